@@ -119,6 +119,10 @@ function defineCommands(cli: CAC, { words, env, screen }: CommandLine): void {
       const { listen } = await import('./events.js')
       return observed(given, (observer, settings) => listen(observer, screen, { ...settings, pattern }))
     })
+  cli.command('runs', 'What shoal/once ran last, and where').action(async (given: GivenOptions) => {
+    const { showRuns } = await import('./runs.js')
+    return observed(given, (observer, settings) => showRuns(observer, screen, { ...settings, now: now() }))
+  })
   cli
     .command('watch', 'A line for each change of a node or service')
     .action((given: GivenOptions) => observed(given, (observer, { json }) => watch(observer, screen, json)))

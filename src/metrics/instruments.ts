@@ -51,28 +51,30 @@ export const PROCESSED = 'messaging.process.duration'
 export const PROBED = 'shoal.probe.duration'
 
 /** They are there from the start: Prometheus does not see the first step of a counter that begins with 1. */
-const FAULTS: Readonly<Record<MembershipFaultCode | RpcFaultCode | 'NAME_CONFLICT' | 'SERVICE_FAILED', 0>> = {
-  JOIN_FAILED: 0,
-  OTHER_KEYS: 0,
-  TLS_EXPIRES: 0,
-  STALLED: 0,
-  UDP_BLOCKED: 0,
-  OWN_ADDRESS: 0,
-  VERSION_CONFLICT: 0,
-  PEER_ERROR: 0,
-  MEMBER_REFUSED: 0,
-  MERGE_REFUSED: 0,
-  HOOK_FAILED: 0,
-  SNAPSHOT_FAILED: 0,
-  SOCKET_ERROR: 0,
-  CALLER_REFUSED: 0,
-  OTHER_MAJOR: 0,
-  EVENT_LOOP: 0,
-  EVENT_LOST: 0,
-  NOT_SENDABLE: 0,
-  NAME_CONFLICT: 0,
-  SERVICE_FAILED: 0,
-}
+const FAULTS: Readonly<Record<MembershipFaultCode | RpcFaultCode | 'NAME_CONFLICT' | 'NOT_RUN' | 'SERVICE_FAILED', 0>> =
+  {
+    JOIN_FAILED: 0,
+    OTHER_KEYS: 0,
+    TLS_EXPIRES: 0,
+    STALLED: 0,
+    UDP_BLOCKED: 0,
+    OWN_ADDRESS: 0,
+    VERSION_CONFLICT: 0,
+    PEER_ERROR: 0,
+    MEMBER_REFUSED: 0,
+    MERGE_REFUSED: 0,
+    HOOK_FAILED: 0,
+    SNAPSHOT_FAILED: 0,
+    SOCKET_ERROR: 0,
+    CALLER_REFUSED: 0,
+    OTHER_MAJOR: 0,
+    EVENT_LOOP: 0,
+    EVENT_LOST: 0,
+    NOT_SENDABLE: 0,
+    NOT_RUN: 0,
+    NAME_CONFLICT: 0,
+    SERVICE_FAILED: 0,
+  }
 
 export const INSTRUMENTS: readonly Instrument[] = [
   {

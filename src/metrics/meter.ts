@@ -2,7 +2,7 @@
  * Gives what a node measures to a meter of OpenTelemetry. Counters and gauges are read when the user's SDK collects;
  * histograms get each time at once, since there is no other way.
  */
-import { INSTRUMENTS, type Instrument, type NodeState, type Reading } from './instruments.js'
+import type { Instrument, NodeState, Reading } from './instruments.js'
 import { type Attributes, BOUNDS, type TimeSink } from './times.js'
 
 export interface InstrumentOptions {
@@ -47,10 +47,15 @@ interface Observed {
 }
 
 /** Nodes of one process may share the meter, which keeps one value for each set of attributes: theirs have the node's name. */
-export function feedMeter(meter: MeterLike, node: string, state: () => NodeState): MeterFeed {
+export function feedMeter(
+  meter: MeterLike,
+  node: string,
+  instruments: readonly Instrument[],
+  state: () => NodeState,
+): MeterFeed {
   const sinks = new Map<string, TimeSink>()
   const readers: Reader[] = []
-  for (const instrument of INSTRUMENTS) {
+  for (const instrument of instruments) {
     const { name, kind, about: description, unit } = instrument
     const options = { description, ...(unit === undefined ? {} : { unit }) }
     if (kind === 'histogram') {

@@ -8,8 +8,9 @@ import { isShoalError } from '../base/errors.js'
 import type { EventStats } from '../events/index.js'
 import type { MemberEvent, Membership } from '../membership/index.js'
 import type { Rpc } from '../rpc/index.js'
+import { instrumentOf, type Metric } from './added-metric.js'
 import { CallSeries, OTHER } from './call-series.js'
-import { CALLED, type NodeState, PROBED, PROCESSED, SERVED } from './instruments.js'
+import { CALLED, INSTRUMENTS, type Instrument, type NodeState, PROBED, PROCESSED, SERVED } from './instruments.js'
 import { RecentLag } from './loop-lag.js'
 import { feedMeter, type MeterFeed, type MeterLike } from './meter.js'
 import { prometheusText } from './prometheus-text.js'
@@ -38,7 +39,8 @@ interface Measured {
   readonly calls: CallSeries
   readonly probes: Times
   readonly lag: RecentLag
-  readonly feed: MeterFeed | undefined
+  readonly meter: MeterLike | undefined
+  readonly feeds: MeterFeed[]
 }
 
 export class NodeMetrics {
@@ -46,6 +48,7 @@ export class NodeMetrics {
   readonly #changes = new Counters()
   readonly #faults = new Counters()
   readonly #services = new Set<string>()
+  readonly #instruments: Instrument[] = [...INSTRUMENTS]
   #measured: Measured | undefined
   #isClosed = false
 
@@ -71,14 +74,22 @@ export class NodeMetrics {
     this.#begin(meter)
   }
 
+  /** Throws INVALID_ARGUMENT. */
+  add(metric: Metric, onFault: (error: unknown) => void): void {
+    const instrument = instrumentOf(metric, this.#instruments, onFault)
+    this.#instruments.push(instrument)
+    if (this.#measured?.meter === undefined || this.#isClosed) return
+    this.#measured.feeds.push(feedMeter(this.#measured.meter, this.#sources.node, [instrument], () => this.#state()))
+  }
+
   /** For Prometheus. */
   text(): string {
-    return prometheusText(this.#state())
+    return prometheusText(this.#instruments, this.#state())
   }
 
   /** To be called once, when nothing is counted any more. */
   close(): void {
-    this.#measured?.feed?.close()
+    for (const feed of this.#measured?.feeds ?? []) feed.close()
     this.#isClosed = true
     this.#measured?.lag.close()
   }
@@ -91,7 +102,7 @@ export class NodeMetrics {
 
   #measure(meter: MeterLike | undefined): Measured {
     const { node, clock, rpc, membership, countInstances } = this.#sources
-    const feed = meter === undefined ? undefined : feedMeter(meter, node, () => this.#state())
+    const feed = meter === undefined ? undefined : feedMeter(meter, node, this.#instruments, () => this.#state())
     const [called, served, processed] = [CALLED, SERVED, PROCESSED].map((name) => feed?.sinks.get(name))
     const sinks = { called, served, processed }
     const calls = new CallSeries(sinks, (service) => {
@@ -100,7 +111,7 @@ export class NodeMetrics {
     const probes = new Times({}, feed?.sinks.get(PROBED))
     rpc.observe(calls)
     membership.onProbed((ms) => probes.add(ms))
-    return { calls, probes, feed, lag: new RecentLag(clock, LAG_PERIOD_MS) }
+    return { calls, probes, meter, feeds: feed === undefined ? [] : [feed], lag: new RecentLag(clock, LAG_PERIOD_MS) }
   }
 
   #state(): NodeState {

@@ -1,14 +1,14 @@
 /** Writes what a node measures as Prometheus reads it: its text format 0.0.4. */
-import { INSTRUMENTS, type NodeState, prometheusName } from './instruments.js'
+import { type Instrument, type NodeState, prometheusName } from './instruments.js'
 import { type Attributes, BOUNDS, type Times } from './times.js'
 
 export const TEXT_TYPE = 'text/plain; version=0.0.4; charset=utf-8'
 
 const ESCAPES: Readonly<Record<string, string>> = { '\\': '\\\\', '\n': '\\n', '"': '\\"' }
 
-export function prometheusText(state: NodeState): string {
+export function prometheusText(instruments: readonly Instrument[], state: NodeState): string {
   const lines: string[] = []
-  for (const instrument of INSTRUMENTS) {
+  for (const instrument of instruments) {
     const name = prometheusName(instrument)
     lines.push(`# HELP ${name} ${instrument.about}`, `# TYPE ${name} ${instrument.kind}`)
     if (instrument.kind === 'histogram')

@@ -3,6 +3,7 @@
  * `node-life.ts` leaves and closes.
  */
 import type { Emitter } from '../base/emitter.js'
+import { asError } from '../base/errors.js'
 import { checkOptions, checkValue, mustBe, unchecked } from '../base/options.js'
 import type {
   DeliveryHandler,
@@ -15,6 +16,7 @@ import type {
   Subscription,
 } from '../events/index.js'
 import type { JoinResult, KeyringControl, Member, Membership, PingOptions } from '../membership/index.js'
+import type { Metric } from '../metrics/added-metric.js'
 import type { NodeMetrics } from '../metrics/node-metrics.js'
 import type { Instance, Registry, ServiceWatch } from '../registry/index.js'
 import type {
@@ -399,6 +401,11 @@ export class ShoalNode implements AsyncDisposable {
    */
   metrics(): string {
     return this.#metrics.text()
+  }
+
+  /** Adds a counter or gauge to the metrics: for libraries that work on this node. Throws INVALID_ARGUMENT. */
+  measure(metric: Metric): void {
+    this.#metrics.add(metric, (error) => this.report(asError(error)))
   }
 
   /**

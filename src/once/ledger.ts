@@ -17,6 +17,8 @@ export interface Note {
   readonly again: boolean
   /** How long the note is kept, unless it is renewed. */
   readonly keepMs: number
+  /** When it was made, in ms since 1970. It is shown to operators, and decides nothing. */
+  readonly at?: number
 }
 
 interface Kept {
@@ -24,6 +26,8 @@ interface Kept {
   readonly until: number
 }
 
+/** All nodes that take part provide it. */
+export const ONCE_SERVICE = 'shoal.once'
 export const NOTES_MAX = 10_000
 export const ID_LENGTH_MAX = 256
 /** Of the ids of `keepOne`. */
@@ -126,7 +130,7 @@ function isFurther(a: Note, b: Note): boolean {
 /** For what other nodes send. */
 export function isNote(value: unknown): value is Note {
   if (typeof value !== 'object' || value === null) return false
-  const { id, node, boot, run, phase, step, again, keepMs } = value as Partial<Record<keyof Note, unknown>>
+  const { id, node, boot, run, phase, step, again, keepMs, at } = value as Partial<Record<keyof Note, unknown>>
   return (
     typeof id === 'string' &&
     id.length <= ID_LENGTH_MAX + KEPT_PREFIX.length &&
@@ -137,6 +141,7 @@ export function isNote(value: unknown): value is Note {
     typeof again === 'boolean' &&
     typeof keepMs === 'number' &&
     keepMs >= 0 &&
-    keepMs <= KEEP_MS_MAX
+    keepMs <= KEEP_MS_MAX &&
+    (at === undefined || Number.isFinite(at))
   )
 }

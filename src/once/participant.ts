@@ -10,9 +10,9 @@ import { asError, invalidArgument, isRpcError, isShoalError, ShoalError } from '
 import { type Member, NO_OTHER_NODE } from '../membership/index.js'
 import type { ShoalNode } from '../node/shoal-node.js'
 import { currentCall, detached } from '../rpc/index.js'
-import { isNote, Ledger, NOTES_MAX, type Note } from './ledger.js'
+import { JobLog } from './job-log.js'
+import { isNote, Ledger, NOTES_MAX, type Note, ONCE_SERVICE } from './ledger.js'
 
-export const SERVICE = 'shoal.once'
 const KEEPERS = 3
 /** By then all nodes that started together know each other. */
 const SETTLE_MS = 2_000
@@ -57,7 +57,7 @@ export interface Run {
   end(): Promise<void>
 }
 
-type Holder = Omit<Note, 'phase' | 'keepMs' | 'step'>
+type Holder = Omit<Note, 'phase' | 'keepMs' | 'step' | 'at'>
 /** Of a keeper: it has made the note, another is in the way, or there is no answer. */
 type Answer = 'noted' | Note | Error
 
@@ -102,6 +102,7 @@ export class Participant {
         `more than ${NOTES_MAX} ids are remembered: some may run again; shorten 'remember'`,
       ),
   )
+  readonly #log = new JobLog()
   /** What this node runs, by number. */
   readonly #runs = new Map<number, Running>()
   /** Sorted again after each change: there may be thousands. */
@@ -129,7 +130,7 @@ export class Participant {
       this.#review(!this.#members.has(member.name))
     })
     node.on('service', ({ instance, type }) => {
-      if (instance.service !== SERVICE) return
+      if (instance.service !== ONCE_SERVICE) return
       this.#byAge = undefined
       if (instance.local && type === 'down') {
         this.#taking = undefined
@@ -137,6 +138,7 @@ export class Participant {
       }
       this.#review(type === 'down')
     })
+    for (const metric of this.#log.metrics()) node.measure(metric)
     void this.#tick()
   }
 
@@ -173,7 +175,7 @@ export class Participant {
   async sleep(ms: number, signal?: AbortSignal): Promise<boolean> {
     const options = { min: Number.MAX_SAFE_INTEGER, timeout: ms, ...(signal === undefined ? {} : { signal }) }
     // There are never so many instances: what ends it is the time limit.
-    const error: unknown = await this.#node.waitForServices([SERVICE], options).catch((reason: unknown) => reason)
+    const error: unknown = await this.#node.waitForServices([ONCE_SERVICE], options).catch((reason: unknown) => reason)
     return !isShoalError(error, 'CLOSED')
   }
 
@@ -203,9 +205,10 @@ export class Participant {
       ask,
       take,
       notes: () => this.#ledger.all(this.#now),
+      jobs: () => this.#log.all(),
       work: (run: unknown) => this.#accompany(run),
     }
-    await this.#node.provide(SERVICE, methods, { maxInFlight: 100_000 })
+    await this.#node.provide(ONCE_SERVICE, methods, { maxInFlight: 100_000 })
     this.#settled = this.sleep(SETTLE_MS)
   }
 
@@ -260,6 +263,7 @@ export class Participant {
   }
 
   #reportNotRun({ id }: Holder, why: string, cause?: Error): void {
+    this.#log.miss(id)
     this.report('NOT_RUN', `'${id}' was not run here: ${why}`, cause)
   }
 
@@ -345,7 +349,7 @@ export class Participant {
   async #stayInCall(run: number): Promise<void> {
     const { name } = this.#node
     while (this.#runs.has(run)) {
-      const call = this.#node.callCb(SERVICE, 'work', [run], { nodes: [name], timeout: CALL_MS_MAX })
+      const call = this.#node.callCb(ONCE_SERVICE, 'work', [run], { nodes: [name], timeout: CALL_MS_MAX })
       const error: unknown = await call.then(() => new Error('this node was closed'), asError)
       if (isRpcError(error, 'DEADLINE_EXCEEDED')) continue
       this.#runs.get(run)?.stop.abort(error)
@@ -375,7 +379,7 @@ export class Participant {
   }
 
   #note(holder: Holder, phase: Note['phase'], keepMs: number): Note {
-    return { ...holder, phase, keepMs, step: ++this.#steps }
+    return { ...holder, phase, keepMs, step: ++this.#steps, at: Date.now() }
   }
 
   #over(holder: Holder, rememberMs: number): Note {
@@ -393,7 +397,12 @@ export class Participant {
   async #tell(keeper: string, note: Note, timeoutMs?: number): Promise<Answer> {
     const timeout = timeoutMs ?? (this.#members.get(keeper)?.isSuspect === false ? ANSWER_MS : SUSPECT_ANSWER_MS)
     try {
-      const answer = await this.#node.callCb(SERVICE, 'ask', [note], { nodes: [keeper], timeout, idempotent: true })
+      const answer = await this.#node.callCb(ONCE_SERVICE, 'ask', [note], {
+        nodes: [keeper],
+        timeout,
+        idempotent: true,
+      })
+      this.#log.see(isNote(answer) ? answer : note)
       return isNote(answer) ? answer : 'noted'
     } catch (error) {
       return asError(error)
@@ -402,7 +411,9 @@ export class Participant {
 
   async #write(note: Note): Promise<'noted' | Note> {
     await untilLatest(() => this.#updated)
-    return this.#ledger.write(note, this.#now) ?? 'noted'
+    const inTheWay = this.#ledger.write(note, this.#now)
+    if (inTheWay === undefined) this.#log.see(note)
+    return inTheWay ?? 'noted'
   }
 
   /** Those that take part, the oldest first. */
@@ -413,7 +424,7 @@ export class Participant {
 
   #sortByAge(): string[] {
     const age = (name: string): string => `${this.#members.get(name)?.boot} ${name}`
-    const names = this.#node.getInstances(SERVICE).map(({ node }) => node)
+    const names = this.#node.getInstances(ONCE_SERVICE).map(({ node }) => node)
     return names.filter((name) => this.#members.has(name)).sort((a, b) => (age(a) < age(b) ? -1 : 1))
   }
 
@@ -454,7 +465,7 @@ export class Participant {
     this.#isUpdated = nodes.length === 0
     if (this.#isUpdated) return
     const options = { nodes, timeout: RENEWED_MS, idempotent: true }
-    const answers = await detached(() => this.#node.callCbAll(SERVICE, 'notes', [], options)).catch(() => [])
+    const answers = await detached(() => this.#node.callCbAll(ONCE_SERVICE, 'notes', [], options)).catch(() => [])
     for (const answer of answers) {
       if (!('value' in answer)) continue
       this.#merge(answer.value)
@@ -463,7 +474,9 @@ export class Participant {
   }
 
   #merge(notes: unknown): void {
-    if (Array.isArray(notes)) this.#ledger.merge(notes.filter(isNote), this.#now)
+    const valid = Array.isArray(notes) ? notes.filter(isNote) : []
+    this.#ledger.merge(valid, this.#now)
+    for (const note of valid) this.#log.see(note)
   }
 
   /** The three oldest that stay get the notes of this node, which leaves. Others that leave too refuse them. */
@@ -473,7 +486,7 @@ export class Participant {
     for (const keeper of this.#participants()) {
       if (wanted === 0) return
       const options = { nodes: [keeper], timeout: ANSWER_MS, idempotent: true }
-      const isTaken = await this.#node.callCb(SERVICE, 'take', [notes], options).then(
+      const isTaken = await this.#node.callCb(ONCE_SERVICE, 'take', [notes], options).then(
         () => true,
         () => false,
       )
@@ -484,13 +497,12 @@ export class Participant {
   /** All keepers know of a lost run, and the oldest tells. */
   #tellLost(): void {
     const lost = this.#ledger.lost(this.#now)
-    this.#ledger.merge(
-      lost.map((note) => ({ ...note, phase: 'ended', step: note.step + 1 })),
-      this.#now,
-    )
+    this.#merge(lost.map((note) => ({ ...note, phase: 'ended', step: note.step + 1 })))
     if (this.#threeOldest()[0] !== this.#node.name) return
-    for (const { id, node } of lost)
+    for (const { id, node } of lost) {
+      this.#log.miss(id)
       this.report('NOT_RUN', `'${id}' may not have finished: '${node}', which ran it, has ended or is out of reach`)
+    }
   }
 
   async #tick(): Promise<void> {

@@ -53,6 +53,7 @@ it('each command does what the page says', () =>
       'call',
       'publish',
       'listen',
+      'runs',
       'watch',
       'top',
       'ui',

@@ -193,6 +193,18 @@ describe('the text for Prometheus', () => {
   })
 })
 
+it('a metric that is added wrongly is refused, and one that cannot be read spoils no other', async () => {
+  const { web } = await twoNodes()
+  const faults: string[] = []
+  web.on('fault', ({ message }) => faults.push(message))
+  const metric = { name: 'shop.open', kind: 'gauge', about: 'Open.', read: () => [] } as const
+  expect(() => web.measure({ ...metric, name: 'shop open' })).toThrow(/name must be letters/)
+  expect(() => web.measure({ ...metric, name: 'shoal_info' })).toThrow(/has the metric 'shoal_info' already/)
+  web.measure({ ...metric, read: () => [{ value: 1, attributes: { 'a b': 'c' } }] })
+  expect(figureOf(read(web), 'shop_open')).toBeUndefined()
+  expect(faults).toEqual([expect.stringMatching(/^a value of 'shop.open' must be/)])
+})
+
 describe('a meter of OpenTelemetry', () => {
   it('gets the same figures under the same names', async () => {
     const reader = new HandReader()
@@ -266,6 +278,16 @@ describe('a meter of OpenTelemetry', () => {
       ?.map(({ labels }) => [labels['shoal_node'], labels['shoal_service']])
     expect(running).toEqual([['web', 'own']])
     expect(theirs.get('shoal_info')?.map(({ labels }) => labels['shoal_node'])).toEqual(['web', 'other'])
+    await provider.shutdown()
+  })
+
+  it('gets the metrics that a library adds, as Prometheus does', async () => {
+    const reader = new HandReader()
+    const provider = new MeterProvider({ readers: [reader] })
+    const { web } = await twoNodes({ meter: provider.getMeter('shoal') })
+    web.measure({ name: 'shop.sold', kind: 'counter', about: 'Sold.', read: () => [{ value: 3, attributes: {} }] })
+    const theirs = parseMetrics(new PrometheusSerializer().serialize((await reader.collect()).resourceMetrics))
+    expect([theirs, read(web)].map((families) => figureOf(families, 'shop_sold_total'))).toEqual([3, 3])
     await provider.shutdown()
   })
 

@@ -2,8 +2,10 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { ShoalNode } from '../../src/index.js'
 import { cronCoordinator, keepOne, runOnce, type WorkContext, type Worker } from '../../src/once/index.js'
+import { JOBS_MAX, JobLog } from '../../src/once/job-log.js'
 import { ID_LENGTH_MAX, Ledger, NOTES_MAX, type Note } from '../../src/once/ledger.js'
 import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../src/testing/index.js'
+import { figureOf, parseMetrics } from '../support/prometheus.js'
 
 let net: TestNetwork
 let faults: string[]
@@ -410,6 +412,37 @@ it('takes the longest ids, and refuses longer ones', async () => {
   const [cron] = nodes.map((node) => cronCoordinator(node))
   expect(await net.run(cron?.shouldRun(longest, 1) as Promise<boolean>)).toBe(true)
   await expect(cron?.shouldRun(`${longest}x`, 1)).rejects.toThrow(/key must be text of 1 to 256 characters/)
+})
+
+describe('the metrics', () => {
+  const figure = (node: ShoalNode, name: string): number | undefined =>
+    figureOf(parseMetrics(node.metrics()), name, { shoal_job: 'report' })
+
+  it('tell the last run of a job on each node that asked, also after its process has gone', async () => {
+    const nodes = await starts('a', 'b', 'c', 'd', 'e')
+    const before = Date.now() / 1_000
+    const results = await net.run(Promise.all(nodes.map((node) => runOnce(node, 'report:monday', () => {}))))
+    net.crash(nodes[results.findIndex(({ ran }) => ran)] as ShoalNode)
+    for (const node of nodes.filter((_, at) => !results[at]?.ran)) {
+      expect(figure(node, 'shoal_once_last_run_seconds')).toBeGreaterThanOrEqual(before)
+      expect(figure(node, 'shoal_once_missed_total')).toBe(0)
+    }
+  })
+
+  it('count the runs that were missed, and know no last one then', async () => {
+    const node = await start('a')
+    for (const day of ['monday', 'tuesday']) await net.run(runOnce(node, `report:${day}`, () => {}, { atLeast: 2 }))
+    expect(figure(node, 'shoal_once_missed_total')).toBe(2)
+    expect(figure(node, 'shoal_once_last_run_seconds')).toBeUndefined()
+  })
+
+  it('name a bounded number of jobs', () => {
+    const log = new JobLog()
+    for (const id of ['db:backup:2026-12-21T23:41:52.000Z', 'keepOne mail:out', 'report:a:b']) log.miss(id)
+    expect(log.all().map(({ job }) => job)).toEqual(['db:backup', 'mail:out', 'report'])
+    for (let id = 0; id < 2 * JOBS_MAX; id++) log.miss(`${id}`)
+    expect(log.all()).toHaveLength(JOBS_MAX + 1)
+  })
 })
 
 describe('the ledger', () => {

@@ -1,0 +1,55 @@
+/** A metric that a library adds to those of a node, and its checks: one wrong name would spoil the whole page of metrics. */
+import { invalidArgument } from '../base/errors.js'
+import { callable, checkOptions, checkValue, mustBe, oneOf, type Rules } from '../base/options.js'
+import { type Instrument, prometheusName, type Reading } from './instruments.js'
+
+/** For `node.measure`. */
+export interface Metric {
+  /** As OpenTelemetry has them: `shop.orders.open`. Prometheus gets underscores, the unit, and `_total` for a counter. */
+  readonly name: string
+  readonly kind: 'counter' | 'gauge'
+  /** Seconds or bytes. */
+  readonly unit?: 's' | 'By'
+  /** One line. */
+  readonly about: string
+  /** Called whenever the metrics are collected. Attributes are named like metrics, and must have few different values. */
+  readonly read: () => readonly Reading[]
+}
+
+const NAME = /^[a-z][a-z0-9_.]{0,254}$/i
+const RULES: Rules<Metric> = {
+  name: mustBe("letters, digits, '_' and '.'", (value) => typeof value === 'string' && NAME.test(value)),
+  kind: oneOf('counter', 'gauge'),
+  unit: oneOf('s', 'By'),
+  about: mustBe('one line without backslashes', (value) => typeof value === 'string' && !/[\n\\]/.test(value)),
+  read: callable,
+}
+
+/** If `read` fails, the metric has no values that time, and `onFault` is told. Throws INVALID_ARGUMENT. */
+export function instrumentOf(
+  metric: Metric,
+  others: readonly Instrument[],
+  onFault: (error: unknown) => void,
+): Instrument {
+  checkOptions('measure', metric, RULES)
+  for (const name of ['name', 'kind', 'about', 'read'] as const) checkValue(name, metric[name], RULES[name])
+  if (others.some((other) => prometheusName(other) === prometheusName(metric)))
+    throw invalidArgument(`this node has the metric '${metric.name}' already; give it another name`)
+  const read = (): readonly Reading[] => {
+    try {
+      return metric.read().map((reading) => checkValue(`a value of '${metric.name}'`, reading, readingRule))
+    } catch (error) {
+      onFault(error)
+      return []
+    }
+  }
+  return { ...metric, read }
+}
+
+const readingRule = mustBe('{ value: a finite number, attributes: strings named like metrics }', (reading) => {
+  const { value, attributes } = reading as Reading
+  return (
+    Number.isFinite(value) &&
+    Object.entries(attributes).every(([name, text]) => NAME.test(name) && typeof text === 'string')
+  )
+})
