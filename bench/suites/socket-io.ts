@@ -1,0 +1,133 @@
+/**
+ * `shoal/socket.io` over loopback: what a broadcast costs as the servers get more, and how soon a killed one is out. This process
+ * is the server that sends. Servers have no clients, so the figures are those of the adapter alone.
+ */
+import { type ChildProcess, fork } from 'node:child_process'
+import { once } from 'node:events'
+import { setTimeout as pause } from 'node:timers/promises'
+import { Server } from 'socket.io'
+import { createNode, type ShoalNode } from '../../src/index.js'
+import { createAdapter } from '../../src/socket-io/index.js'
+import { bundle } from '../../test/support/bundle.js'
+import { machineMs } from '../lib/clock.js'
+import type { Bench, Suite } from '../lib/suite.js'
+
+const SERVICE = 'shoal.socket.io.default'
+const SIZES = [10, 100, 500]
+const MESSAGE = { user: 'ada', room: 'lobby', at: 1_735_689_600_000, text: 'x'.repeat(60) }
+const START_MS = 300_000
+const SETTLE_MS = 2_000
+const IDLE_MS = 3_000
+const OUT_MS = 100
+/** Broadcasts in one turn of the event loop, and about how many deliveries are measured. */
+const LOADS = [
+  { column: 'one at a time', together: 1, deliveries: 10_000 },
+  { column: '100 at a time', together: 100, deliveries: 100_000 },
+]
+
+interface Scene {
+  readonly node: ShoalNode
+  readonly io: Server
+  readonly others: readonly ChildProcess[]
+}
+
+export const socketIoSuite: Suite = {
+  name: 'socket-io',
+  about: 'Socket.IO: a broadcast among 10, 100 and 500 servers (--quick: 10); how soon a killed server is out',
+  plan: ({ quick, repeats }) => ({ steps: 2 * repeats + (quick ? 1 : SIZES.length), seconds: quick ? 30 : 300 }),
+  run: runSocketIo,
+}
+
+async function runSocketIo(bench: Bench): Promise<void> {
+  const { file } = await bundle('bench/socket-io-worker.ts', bench.owner.folder())
+  const within = (what: string, counts: readonly number[], work: (scene: Scene) => Promise<void>): Promise<void> =>
+    bench.attempt(what, async () => {
+      bench.step(what)
+      const cluster = `socket-io-${process.pid}-${Math.round(machineMs())}`
+      const node = await createNode({ cluster, bind: '127.0.0.1:0' })
+      const io = new Server({ adapter: createAdapter(node) })
+      const others = counts.map((count) => fork(file, [cluster, node.address, String(count)], { execArgv: [] }))
+      for (const other of others) bench.owner.adopt(other)
+      try {
+        const min = counts.reduce((sum, count) => sum + count, 1)
+        const signal = AbortSignal.timeout(START_MS)
+        await Promise.all(others.map((other) => once(other, 'message', { signal })))
+        await node.waitForServices([SERVICE], { min, timeout: START_MS })
+        await pause(SETTLE_MS + 40 * min)
+        await work({ node, io, others })
+      } finally {
+        for (const other of others) other.kill('SIGKILL')
+        await node.close()
+      }
+    })
+  for (let left = bench.options.repeats; left > 0; left--)
+    for (const row of ['during fetchSockets', 'at rest'])
+      await within(`a kill ${row}`, [1, 1], (scene) => kill(bench, scene, row))
+  for (const size of bench.options.quick ? SIZES.slice(0, 1) : SIZES)
+    await within(`${size} servers`, [size - 1], (scene) => broadcast(bench, scene, size))
+  bench.note('\nEach server has its own node and sockets. For broadcasts, all that receive share one process.')
+  bench.note('Costs are processor time, less that of the same time at rest.')
+}
+
+async function kill(bench: Bench, { node, io, others }: Scene, row: string): Promise<void> {
+  for (let left = 500; left > 0; left--) await io.fetchSockets()
+  if (row === 'at rest') await pause(SETTLE_MS)
+  const out = new Promise<void>((resolve) => node.on('service', ({ type }) => type === 'down' && resolve()))
+  const at = machineMs()
+  others[1]?.kill('SIGKILL')
+  if (row === 'at rest') await out
+  else while (node.getNodes(SERVICE).length > 2) await io.fetchSockets()
+  const value = machineMs() - at
+  bench.record({
+    table: 'One of three servers is killed',
+    row,
+    column: 'out after',
+    unit: 'ms',
+    better: 'lower',
+    value,
+  })
+  if (value > OUT_MS) bench.miss(`a server killed ${row} was out after ${Math.round(value)} ms, not ${OUT_MS}`)
+}
+
+async function broadcast(bench: Bench, { io, others }: Scene, size: number): Promise<void> {
+  const add = (table: string, column: string, unit: string, value: number): void =>
+    bench.record({ table, row: `${size} servers`, column, unit, better: 'lower', value })
+  const spent = (work: () => Promise<unknown>) => timesOf(others[0] as ChildProcess, work)
+  const send = async (rounds: number, together: number): Promise<void> => {
+    for (let round = 0; round < rounds; round++) {
+      for (let left = together; left > 0; left--) io.to('lobby').emit('message', MESSAGE)
+      await pause((size * Math.sqrt(together)) / 10) // so that each round travels by itself
+    }
+    await io.timeout(START_MS).fetchSockets() // on a busy machine the next line would not wait long enough
+    const counts: number[] = await io.serverSideEmitWithAck('count')
+    const complete = counts.filter((count) => count === rounds * together).length
+    if (complete !== size - 1) bench.miss(`${complete} of ${size - 1} servers got every broadcast`)
+  }
+  await io.timeout(START_MS).fetchSockets() // opens the streams
+  await send(10, 100)
+  for (let left = bench.options.repeats; left > 0; left--) {
+    const rest = await spent(() => pause(IDLE_MS))
+    add('Beside broadcasts', 'sender at rest', '% of a core', (100 * rest.sender) / rest.wall)
+    add('Beside broadcasts', 'fetchSockets', 'ms', (await spent(() => io.fetchSockets())).wall)
+    for (const { column, together, deliveries } of LOADS) {
+      const rounds = Math.max(10, Math.round(deliveries / together / size))
+      const { sender, receivers, wall } = await spent(() => send(rounds, together))
+      const each = (ms: number, atRest: number): number =>
+        (1_000 * (ms - (atRest * wall) / rest.wall)) / rounds / together
+      add('A broadcast costs its sender', column, 'µs', each(sender, rest.sender))
+      add('A broadcast costs each receiver', column, 'µs', each(receivers, rest.receivers) / (size - 1))
+    }
+  }
+}
+
+/** In ms: processor time of this process and of the other one, and the time that passed. */
+async function timesOf(other: ChildProcess, work: () => Promise<unknown>) {
+  const ms = ({ user, system }: NodeJS.CpuUsage): number => (user + system) / 1_000
+  const ofOther = async (): Promise<number> => {
+    other.send('usage')
+    return ms((await once(other, 'message', { signal: AbortSignal.timeout(START_MS) }))[0])
+  }
+  const [receivers, sender, wall] = [await ofOther(), ms(process.cpuUsage()), machineMs()]
+  await work()
+  return { wall: machineMs() - wall, sender: ms(process.cpuUsage()) - sender, receivers: (await ofOther()) - receivers }
+}

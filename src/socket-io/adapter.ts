@@ -1,0 +1,184 @@
+/**
+ * The adapter of one namespace: does each operation here, and has the other servers do it. It extends Socket.IO's plain adapter,
+ * because the one for clusters cannot be told that a server whose acknowledgements it awaits has died.
+ */
+import { Adapter, type BroadcastOptions, type Room } from 'socket.io-adapter'
+import { checkOptions, checkValue, mustBe } from '../base/options.js'
+import type { ShoalNode } from '../node/shoal-node.js'
+import type { Order } from './message.js'
+import { Servers } from './servers.js'
+
+export interface AdapterOptions {
+  /** Servers of the same name are one application, and hear nothing of others in the cluster. Default `'default'`. */
+  readonly name?: string
+}
+
+type Answer = (value: unknown) => void
+type Count = (count: number) => void
+type Packet = { readonly type: number; readonly data: unknown[]; readonly id?: number }
+
+/** The type of Socket.IO's packets that are events. */
+const EVENT = 2
+/** As in Socket.IO's own adapters. */
+const ANSWER_MS = 5_000
+const nodeRule = mustBe('a node', (node) => typeof (node as ShoalNode)?.provide === 'function', 'await createNode()')
+const nameRule = mustBe('1 to 64 characters', (name) => typeof name === 'string' && /^.{1,64}$/.test(name))
+const applications = new WeakMap<ShoalNode, Map<string, Servers>>()
+
+/** For the option `adapter` of a Socket.IO server, or `io.adapter()`. Throws INVALID_ARGUMENT. */
+export function createAdapter(node: ShoalNode, options: AdapterOptions = {}): (nsp: unknown) => Adapter {
+  const { name = 'default' } = checkOptions('createAdapter', options, { name: nameRule })
+  const all = applications.get(checkValue('node', node, nodeRule)) ?? new Map<string, Servers>()
+  if (all.size === 0) {
+    const read = () =>
+      [...all].flatMap(([name, { dropped }]) =>
+        Object.entries(dropped).map(([reason, value]) => ({
+          value,
+          attributes: { 'shoal.name': name, 'shoal.reason': reason },
+        })),
+      )
+    node.measure({ name: 'shoal.socket_io.dropped', kind: 'counter', about: 'Messages of Socket.IO dropped', read })
+  }
+  const servers = all.get(name) ?? new Servers(node, `shoal.socket.io.${name}`)
+  applications.set(node, all.set(name, servers))
+  // Socket.IO calls it with `new`, which an arrow function refuses.
+  return function adapterOf(nsp) {
+    return new ShoalAdapter(nsp, servers)
+  }
+}
+
+class ShoalAdapter extends Adapter {
+  readonly #servers: Servers
+  readonly #from: number
+  /** Each ends a wait for clients or listeners of this server. */
+  readonly #waits = new Set<() => void>()
+
+  constructor(nsp: unknown, servers: Servers) {
+    super(nsp)
+    this.#servers = servers
+    this.#from = servers.add(this.nsp.name, (order, answer) => this.#obey(order, answer))
+  }
+
+  override close(): Promise<void> {
+    for (const end of this.#waits) end()
+    return this.#servers.remove(this.nsp.name, this.#from)
+  }
+
+  override async serverCount(): Promise<number> {
+    return 1 + this.#servers.nodesOf(this.nsp.name).length
+  }
+
+  override broadcast(packet: Packet, options: BroadcastOptions): void {
+    // A packet with an id awaits the acknowledgement of one socket of this server.
+    if (packet.id === undefined) this.#tell('emit', packet.data, options)
+    super.broadcast(packet, options)
+  }
+
+  /** Socket.IO expects one count from each server that there is now. It gets them all at the end, also for those that died. */
+  override broadcastWithAck(packet: Packet, options: BroadcastOptions, onCount: Count, ack: Answer): void {
+    let count = 0
+    const answer: Answer = (value) => {
+      count++
+      ack(value)
+    }
+    const others = this.#ask('emit', packet.data, answer, options)
+    Promise.all([this.#emitWithAck(packet, options, answer), others, this.serverCount()]).then(
+      ([, , servers]) => {
+        for (let left = servers; left > 0; left--) onCount(left === 1 ? count : 0)
+      },
+      () => {}, // the timer of Socket.IO tells the caller
+    )
+  }
+
+  override addSockets(options: BroadcastOptions, rooms: Room[]): void {
+    this.#tell('join', rooms, options)
+    super.addSockets(options, rooms)
+  }
+
+  override delSockets(options: BroadcastOptions, rooms: Room[]): void {
+    this.#tell('leave', rooms, options)
+    super.delSockets(options, rooms)
+  }
+
+  override disconnectSockets(options: BroadcastOptions, close: boolean): void {
+    this.#tell('disconnect', [close], options)
+    super.disconnectSockets(options, close)
+  }
+
+  override async fetchSockets(options: BroadcastOptions): Promise<unknown[]> {
+    const remote: unknown[] = []
+    const asked = this.#ask('fetch', [], (socket) => socket instanceof Object && remote.push(socket), options)
+    const [local] = await Promise.all([super.fetchSockets(options), asked])
+    return local.concat(remote)
+  }
+
+  override serverSideEmit(values: unknown[]): void {
+    const [ack, answers] = [values.at(-1), [] as unknown[]]
+    if (typeof ack !== 'function') this.#tell('serverEmit', values)
+    else
+      this.#ask('serverEmit', values.slice(0, -1), (value) => answers.push(value)).then(
+        () => ack(null, answers),
+        (error: unknown) => ack(error, answers),
+      )
+  }
+
+  #tell(kind: Order['kind'], values: unknown[], options?: BroadcastOptions): void {
+    if (!options?.flags?.local) this.#servers.tell(this.#order(kind, values, options))
+  }
+
+  async #ask(kind: Order['kind'], values: unknown[], answer: Answer, options?: BroadcastOptions): Promise<void> {
+    const flags = { ...options?.flags, timeout: options?.flags?.timeout || ANSWER_MS }
+    if (!flags.local) await this.#servers.ask({ ...this.#order(kind, values, options), flags }, answer)
+  }
+
+  #order(kind: Order['kind'], values: unknown[], options?: BroadcastOptions): Order {
+    const { rooms = [], except = [], flags = {} } = options ?? {}
+    return { kind, nsp: this.nsp.name, from: this.#from, rooms: [...rooms], except: [...except], flags, values }
+  }
+
+  async #obey({ kind, id, flags, ...order }: Order, answer: Answer): Promise<void> {
+    const options = { rooms: new Set(order.rooms), except: new Set(order.except), flags }
+    const data = [...order.values]
+    if (kind === 'emit' && id === undefined) super.broadcast({ type: EVENT, data }, options)
+    else if (kind === 'emit') await this.#emitWithAck({ type: EVENT, data }, options, answer)
+    else if (kind === 'join') super.addSockets(options, data as Room[])
+    else if (kind === 'leave') super.delSockets(options, data as Room[])
+    else if (kind === 'disconnect') super.disconnectSockets(options, data[0] === true)
+    else if (kind === 'serverEmit' && id === undefined) this.nsp._onServerSideEmit(data)
+    else if (kind === 'serverEmit')
+      await this.#collect(options, answer, (expect, ack) => {
+        expect(1)
+        this.nsp._onServerSideEmit([...data, ack])
+      })
+    else
+      for (const { id, handshake, rooms, data } of await super.fetchSockets(options))
+        answer({ id, handshake: { ...handshake, sessionStore: undefined }, rooms: [...rooms], data }) // a store is no data
+  }
+
+  #emitWithAck(packet: Packet, options: BroadcastOptions, answer: Answer): Promise<void> {
+    return this.#collect(options, answer, (expect, ack) => super.broadcastWithAck(packet, options, expect, ack))
+  }
+
+  /** Resolves when the expected answers have come. After the timeout it stays pending: the caller has a timer of its own. */
+  #collect({ flags }: BroadcastOptions, answer: Answer, begin: (expect: Count, ack: Answer) => void): Promise<void> {
+    return new Promise((resolve) => {
+      let missing = 0
+      const end = (): void => {
+        clearTimeout(timer)
+        this.#waits.delete(end)
+        resolve()
+      }
+      const expect: Count = (more) => {
+        missing += more
+        if (missing === 0) end()
+      }
+      const timer = setTimeout(() => this.#waits.delete(end), Number(flags?.timeout) || ANSWER_MS).unref()
+      this.#waits.add(end)
+      begin(expect, (value) => {
+        if (!this.#waits.has(end)) return
+        answer(value)
+        expect(-1)
+      })
+    })
+  }
+}

@@ -1,0 +1,80 @@
+/**
+ * What servers tell each other, as text that is made once for all of them. It is JSON, like Socket.IO's own packets, so remote
+ * clients get what local ones do. Binary data, dates, bigints and `undefined` become strings that begin with a mark.
+ */
+import { isAnyArrayBuffer, isDate } from 'node:util/types'
+import { ShoalError } from '../base/errors.js'
+
+const KINDS = ['emit', 'join', 'leave', 'disconnect', 'fetch', 'serverEmit'] as const
+
+export interface Order {
+  readonly kind: (typeof KINDS)[number]
+  readonly nsp: string
+  /** The adapter that gave it, among those of its node. */
+  readonly from: number
+  readonly rooms: readonly string[]
+  readonly except: readonly string[]
+  readonly flags: { readonly timeout?: number }
+  readonly values: readonly unknown[]
+  /** Set if its sender waits for replies. */
+  readonly id?: number
+}
+
+/** An order with an id gets any number of answers, then one reply that is `done`. */
+export type Reply = { readonly id: number; readonly answer?: unknown; readonly done?: true; readonly failure?: string }
+
+/** With the other messages of its frame it fits into an item of a stream. */
+const BYTES_MAX = 15 * 1_048_576
+const MARK = '\0'
+
+/** Throws if the message is too large or contains itself, and what a getter or `toJSON` throws. */
+export function encode(message: Order | Reply): string {
+  const text = JSON.stringify(marked(message, []))
+  if (text.length * 3 <= BYTES_MAX || Buffer.byteLength(text) <= BYTES_MAX) return text
+  throw new ShoalError('TOO_LARGE', `it takes ${Buffer.byteLength(text)} bytes, the limit is ${BYTES_MAX}: send parts`)
+}
+
+/** Undefined if the text is no JSON. */
+export function decode(text: string): unknown {
+  try {
+    return JSON.parse(text, text.includes('"\\u0000') ? unmarked : undefined)
+  } catch {
+    return undefined // the caller counts it
+  }
+}
+
+export function isOrder(value: unknown): value is Order {
+  const { kind, rooms, except, flags, values } = (value ?? {}) as Order
+  return KINDS.includes(kind) && [rooms, except, values].every(Array.isArray) && flags instanceof Object
+}
+
+function marked(value: unknown, around: object[]): unknown {
+  if (value === undefined) return `${MARK}u`
+  if (typeof value === 'bigint') return `${MARK}n${value}`
+  if (typeof value === 'string' && value.startsWith(MARK)) return `${MARK}s${value}`
+  if (typeof value !== 'object' || value === null) return value
+  if (isDate(value)) return `${MARK}d${value.getTime()}`
+  if (isAnyArrayBuffer(value)) return marked(new Uint8Array(value), around)
+  if (ArrayBuffer.isView(value))
+    return `${MARK}b${Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString('base64')}`
+  if (around.includes(value)) throw new TypeError('a value contains itself')
+  const data: unknown = 'toJSON' in value && typeof value.toJSON === 'function' ? value.toJSON() : value
+  if (data !== value) return marked(data, [...around, value])
+  around.push(value)
+  const copy = (Array.isArray(value) ? value.map((item) => marked(item, around)) : { ...value }) as Record<
+    string,
+    unknown
+  >
+  if (!Array.isArray(copy)) for (const key of Object.keys(copy)) copy[key] = marked(copy[key], around)
+  around.pop()
+  return copy
+}
+
+function unmarked(_key: string, value: unknown): unknown {
+  if (typeof value !== 'string' || !value.startsWith(MARK)) return value
+  const text = value.slice(2)
+  if (value[1] === 'b') return Buffer.from(text, 'base64')
+  if (value[1] === 'd') return new Date(Number(text))
+  if (value[1] === 'n') return BigInt(text)
+  return value[1] === 's' ? text : undefined
+}

@@ -1,0 +1,239 @@
+/**
+ * The other servers of one application, as one node reaches them. Each provides the same service while it has a namespace. With
+ * its first order to a server, a node opens one stream to it; replies come back on that stream, so a node that is leaving, or
+ * not listed yet, can still send and ask. The list of instances alone decides which servers live.
+ */
+import { outsideCalls, presentContext } from '../base/async-context.js'
+import { asError, invalidArgument, isShoalError, ShoalError } from '../base/errors.js'
+import type { Registration } from '../node/services/registration.js'
+import type { ShoalNode } from '../node/shoal-node.js'
+import { type CallContext, currentCall } from '../rpc/index.js'
+import { Link, WAITING_BYTES_MAX } from './link.js'
+import { decode, encode, isOrder, type Order, type Reply } from './message.js'
+
+/** Carries out an order in one namespace of one Socket.IO server. Resolves when no further answer follows. */
+export type Receiver = (order: Order, answer: (value: unknown) => void) => Promise<void> | void
+
+interface Request {
+  readonly missing: Set<string>
+  readonly onAnswer: (value: unknown) => void
+  readonly end: (error?: Error) => void
+}
+
+const REDIAL_MS = { first: 10, last: 1_000 }
+/** How long the place in a broken stream is remembered. */
+const RESUME_MS = 60_000
+const FAULT_EVERY_MS = 60_000
+/** No namespace has this name. The reply shows that all earlier messages have arrived. */
+const FLUSH = { kind: 'fetch', nsp: '', from: 0, rooms: [], except: [], flags: { timeout: 5_000 }, values: [] } as const
+
+export class Servers {
+  readonly dropped = { full: 0, gone: 0, unsendable: 0, malformed: 0 }
+  readonly #node: ShoalNode
+  readonly #service: string
+  /** By namespace, then by `from`. */
+  readonly #receivers = new Map<string, Map<number, Receiver>>()
+  readonly #outgoing = new Map<string, Link>()
+  readonly #incoming = new Map<string, { readonly id: unknown; readonly link: Link }>()
+  readonly #requests = new Map<number, Request>()
+  readonly #reportedAt = new Map<string, number>()
+  #count = 0
+  #registration: Registration | undefined
+  #listing: Promise<void> = Promise.resolve()
+
+  constructor(node: ShoalNode, service: string) {
+    this.#node = node
+    this.#service = service
+    node.on('service', ({ type, instance }) => {
+      if (type === 'down' && instance.service === service) this.#forget(instance.node)
+    })
+    node.on('member', ({ member }) => {
+      if (member.name === node.name && member.state === 'alive') void this.#list() // it may have joined again
+    })
+  }
+
+  /** Returns the `from` of its orders. */
+  add(nsp: string, receiver: Receiver): number {
+    this.#receivers.set(nsp, (this.#receivers.get(nsp) ?? new Map()).set(++this.#count, receiver))
+    void this.#list()
+    return this.#count
+  }
+
+  remove(nsp: string, from: number): Promise<void> {
+    if (this.#receivers.get(nsp)?.delete(from) && this.#receivers.get(nsp)?.size === 0) this.#receivers.delete(nsp)
+    return this.#list()
+  }
+
+  /** The nodes that get an order: this one too, if a second Socket.IO server on it has the namespace. */
+  nodesOf(nsp: string): string[] {
+    const isShared = (this.#receivers.get(nsp)?.size ?? 0) > 1
+    return this.#node.getNodes(this.#service).filter((name) => isShared || name !== this.#node.name)
+  }
+
+  /** Never throws. Returns why a server will not get it. */
+  tell(order: Order, names: readonly string[] = this.nodesOf(order.nsp)): Error | undefined {
+    return this.#send(order, new Map(names.map((name) => [name, this.#outgoing.get(name) ?? this.#open(name)])))
+  }
+
+  /** Resolves when each server has answered or is gone. */
+  ask(order: Order, onAnswer: Request['onAnswer'], names: readonly string[] = this.nodesOf(order.nsp)): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const [id, missing] = [++this.#count, new Set(names)]
+      const late = (): void => end(new Error(`timeout reached: missing ${missing.size} responses`))
+      const timer = setTimeout(late, order.flags.timeout)
+      const end = (error?: Error): void => {
+        clearTimeout(timer)
+        this.#requests.delete(id)
+        if (error === undefined) resolve()
+        else reject(error)
+      }
+      this.#requests.set(id, { missing, onAnswer, end })
+      const error = this.tell({ ...order, id }, names)
+      if (error !== undefined || missing.size === 0) end(error)
+    })
+  }
+
+  #send(message: Order | Reply, links: ReadonlyMap<string, Link>): Error | undefined {
+    let error: Error | undefined
+    try {
+      const text = links.size === 0 ? '' : encode(message)
+      for (const [name, link] of links)
+        if (!link.send(text)) error = this.#drop('full', `${WAITING_BYTES_MAX} bytes wait for '${name}' already`)
+    } catch (cause) {
+      error = this.#drop('unsendable', asError(cause).message)
+    }
+    return error
+  }
+
+  /** Provides the service while there are namespaces, one change after another. */
+  #list(): Promise<void> {
+    const change = async (): Promise<void> => {
+      if (this.#receivers.size > 0) {
+        this.#registration ??= await this.#node.provide(this.#service, { carry: this.#serve.bind(this) }, { stop })
+        return
+      }
+      await this.#registration?.stop()
+      for (const name of this.#outgoing.keys()) this.#forget(name)
+    }
+    const stop = async (): Promise<void> => {
+      this.#registration = undefined
+      const flushed = this.ask(FLUSH, () => {}, [...this.#outgoing.keys()])
+      await Promise.race([flushed.catch(() => {}), this.#sleep(FLUSH.flags.timeout)])
+    }
+    this.#listing = this.#listing.then(change).catch((error: unknown) => {
+      if (!isShoalError(error, 'CLOSED')) this.#node.report(asError(error))
+    })
+    return this.#listing
+  }
+
+  #open(name: string): Link {
+    const link = new Link()
+    this.#outgoing.set(name, link)
+    // The stream outlives the handler that may have caused it, and takes neither its deadline nor its headers.
+    void outsideCalls(presentContext)(() => this.#dial(name, link))
+    return link
+  }
+
+  async #dial(name: string, link: Link): Promise<void> {
+    const id = Math.random()
+    for (let pauseMs = REDIAL_MS.first; this.#outgoing.get(name) === link; pauseMs *= 2) {
+      const signal = link.restart()
+      const args = [id, link.sent, link.received, link.frames(signal)]
+      try {
+        const frames = this.#node.streamCb(this.#service, 'carry', args, { nodes: [name], timeout: Infinity, signal })
+        await this.#read(frames, link, signal, (reply) => this.#handleReply(name, reply as Reply | undefined))
+      } catch (error) {
+        if (pauseMs > REDIAL_MS.last && !signal.aborted)
+          this.#report('waiting', `Socket.IO's messages for '${name}' wait: ${asError(error).message}`)
+      }
+      if (link.sent > Number(args[1])) pauseMs = REDIAL_MS.first
+      // A node that has left may not hear who else has, so it does not try again.
+      const isOver = this.#registration === undefined || !(await this.#sleep(Math.min(pauseMs, REDIAL_MS.last)))
+      if (isOver && this.#outgoing.get(name) === link) this.#forget(name)
+    }
+  }
+
+  async *#serve(id: unknown, sent: number, received: number, frames: AsyncIterable<unknown>): AsyncGenerator<unknown> {
+    if (![sent, received].every(Number.isSafeInteger)) throw invalidArgument('this is no stream of a Socket.IO server')
+    const call = currentCall() as CallContext
+    const name = call.caller.node
+    const known = this.#incoming.get(name)
+    known?.link.restart()
+    // Without its place in the stream, this end skips what it may have had before.
+    const entry = { id, link: known !== undefined && known.id === id ? known.link : new Link(received, sent) }
+    this.#incoming.set(name, entry)
+    const { link } = entry
+    const signal = link.restart()
+    const end = (): unknown => signal.aborted || link.restart()
+    for (const ending of [call.signal, call.drainSignal]) ending.addEventListener('abort', end)
+    if (call.drainSignal.aborted) end()
+    const read = (): Promise<void> => this.#read(frames, link, signal, (order) => this.#handleOrder(name, link, order))
+    outsideCalls(presentContext)(read).then(end, end)
+    try {
+      yield* link.frames(signal)
+    } finally {
+      void this.#sleep(RESUME_MS).then(() => this.#incoming.get(name) === entry && this.#incoming.delete(name))
+    }
+  }
+
+  async #read(frames: AsyncIterable<unknown>, link: Link, signal: AbortSignal, handle: (message: unknown) => void) {
+    for await (const frame of frames) {
+      if (signal.aborted) return
+      for (const text of link.take(frame) ?? ['']) handle(decode(text))
+    }
+  }
+
+  #handleOrder(name: string, link: Link, order: unknown): void {
+    if (!isOrder(order)) return void this.dropped.malformed++
+    const { id } = order
+    let failure: string | undefined
+    const reply = (reply: Omit<Reply, 'id'>): void => {
+      const error = id === undefined ? undefined : this.#send({ id, ...reply }, new Map([[name, link]]))
+      failure ??= error?.message
+    }
+    const work = [...(this.#receivers.get(order.nsp) ?? [])].map(async ([from, receiver]) => {
+      try {
+        if (name !== this.#node.name || from !== order.from) await receiver(order, (answer) => reply({ answer }))
+      } catch (error) {
+        failure ??= asError(error).message
+        this.#node.report(asError(error)) // a listener of the user's has thrown
+      }
+    })
+    if (id !== undefined) void Promise.all(work).then(() => reply({ done: true, ...(failure && { failure }) }))
+  }
+
+  #handleReply(name: string, reply: Reply | undefined): void {
+    if (typeof reply?.id !== 'number') return void this.dropped.malformed++
+    const request = this.#requests.get(reply.id)
+    if (!request?.missing.has(name)) return
+    if (!reply.done) request.onAnswer(reply.answer)
+    else if (typeof reply.failure === 'string') request.end(new Error(`'${name}' could not answer: ${reply.failure}`))
+    else if (request.missing.delete(name) && request.missing.size === 0) request.end()
+  }
+
+  #forget(name: string): void {
+    this.dropped.gone += this.#outgoing.get(name)?.unsent ?? 0
+    this.#outgoing.get(name)?.restart()
+    this.#outgoing.delete(name)
+    for (const id of this.#requests.keys()) this.#handleReply(name, { id, done: true })
+  }
+
+  #drop(reason: 'full' | 'unsendable', why: string): Error {
+    this.dropped[reason]++
+    return this.#report(reason, `a message of Socket.IO was not sent to other servers: ${why}`)
+  }
+
+  #report(kind: string, message: string): Error {
+    const error = new ShoalError(kind === 'waiting' ? 'SERVICE_FAILED' : 'EVENT_LOST', message)
+    if (Date.now() - (this.#reportedAt.get(kind) ?? 0) < FAULT_EVERY_MS) return error
+    this.#reportedAt.set(kind, Date.now())
+    this.#node.report(error)
+    return error
+  }
+
+  /** Waits in the time of the node, which may be virtual: there are never so many instances. False once the node is closed. */
+  async #sleep(timeout: number): Promise<boolean> {
+    const waiting = this.#node.waitForServices([this.#service], { min: Number.MAX_SAFE_INTEGER, timeout })
+    return !isShoalError(await waiting.catch((error: unknown) => error), 'CLOSED')
+  }
+}

@@ -1,0 +1,375 @@
+/** Socket.IO servers in a cluster that changes and fails. */
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import type { Socket } from 'node:net'
+import type { Server } from 'socket.io'
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { currentCall, type NodeOptions, type ShoalNode } from '../../src/index.js'
+import { createAdapter } from '../../src/socket-io/index.js'
+import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
+import { dropped, heard, SocketIoServers } from '../support/socket-io-servers.js'
+import { TestNodes } from '../support/test-nodes.js'
+import { until } from '../support/until.js'
+
+interface Place {
+  readonly node: ShoalNode
+  readonly io: Server
+  /** The arguments of each `news` from another server. */
+  readonly news: unknown[][]
+  readonly faults: Error[]
+}
+
+const SERVICE = 'shoal.socket.io.default'
+const all = new SocketIoServers()
+const real = new TestNodes()
+let net: TestNetwork
+
+beforeEach(() => {
+  net = createTestNetwork({ seed: 1, latencyMs: 1, jitterMs: 2 })
+})
+afterEach(async () => {
+  await Promise.all([net.close(), real.close()])
+  await all.close()
+})
+
+function place(node: ShoalNode, name = 'default'): Place {
+  const io = all.serve(node, { name })
+  io.on('who', (ack) => ack(node.name))
+  return { node, io, news: heard(io, 'news'), faults: faultsOf(node) }
+}
+
+function faultsOf(node: ShoalNode): Error[] {
+  const faults: Error[] = []
+  node.on('fault', (fault) => faults.push(fault))
+  return faults
+}
+
+async function pair(options: Pick<NodeOptions, 'authorize' | 'use'> = {}): Promise<[Place, Place]> {
+  const places: [Place, Place] = [
+    place(await net.node({ name: 'a' })),
+    place(await net.node({ name: 'b', ...options })),
+  ]
+  await net.settled()
+  return places
+}
+
+const who = async ({ io }: Place): Promise<unknown[]> => (await net.run(io.serverSideEmitWithAck('who'))).sort()
+const numbers = (count: number): number[][] => Array.from({ length: count }, (_, n) => [n])
+
+describe('who takes part', () => {
+  it('what a server sends in the tick of its start arrives, and it gets its answers', async () => {
+    const [a] = await pair()
+    const c = place(await net.node({ name: 'c' }))
+    for (let n = 0; n < 500; n++) c.io.serverSideEmit('news', n)
+    expect(await who(c)).toEqual(['a', 'b'])
+    expect(a.news).toEqual(numbers(500))
+  })
+
+  it('no call waits for a server that lacks the namespace', async () => {
+    const [a] = await pair()
+    const lonely = a.io.of('/lonely')
+    const calls = [lonely.fetchSockets(), lonely.serverSideEmitWithAck('who'), lonely.timeout(9_000).emitWithAck('ask')]
+    expect(await net.run(Promise.all(calls), { timeout: 100 })).toEqual([[], [], []])
+  })
+
+  it('a dynamic namespace takes part from its first client to its last', async () => {
+    const a = place(await net.node())
+    const io = all.serve(await net.node(), {}, { cleanupEmptyChildNamespaces: true })
+    io.of(/^\/team-\d+$/)
+    await net.settled()
+    for (let round = 0; round < 2; round++) {
+      const client = await all.connect(io, '/team-7')
+      expect(await net.run(a.io.of('/team-7').fetchSockets())).toMatchObject([{ id: client.id }])
+      client.disconnect()
+      await until('the namespace is gone', () => !io._nsps.has('/team-7'))
+      expect(await net.run(a.io.of('/team-7').serverSideEmitWithAck('who'))).toEqual([])
+    }
+  })
+
+  it('two servers on one node hear each other and the rest, but not themselves', async () => {
+    const [a, b] = await pair()
+    const twin = place(a.node)
+    a.io.serverSideEmit('news', 0)
+    expect([await who(a), await who(b)]).toEqual([
+      ['a', 'b'],
+      ['a', 'a'],
+    ])
+    expect([a.news, twin.news, b.news]).toEqual([[], [[0]], [[0]]])
+    await net.run(twin.io.close())
+    expect([await who(a), await who(b)]).toEqual([['b'], ['a']])
+  })
+
+  it('applications of different names hear nothing of each other', async () => {
+    const [a, b] = await pair()
+    const [chatA, chatB] = [place(a.node, 'chat'), place(b.node, 'chat')]
+    await net.settled()
+    chatA.io.serverSideEmit('news', 0)
+    expect([await who(chatA), await who(a)]).toEqual([['b'], ['b']])
+    expect([a.news, b.news, chatB.news]).toEqual([[], [], [[0]]])
+  })
+
+  it('wrong arguments of createAdapter are named', async () => {
+    const node = await net.node()
+    expect(() => createAdapter(Promise.resolve(node) as never)).toThrow(/node must be a node.*await createNode/)
+    expect(() => createAdapter(node, { name: '' })).toThrow(/name must be 1 to 64 characters/)
+    expect(() => createAdapter(node, { key: 'x' } as never)).toThrow(/unknown option of createAdapter: 'key'/)
+  })
+})
+
+describe('ends and returns', () => {
+  it('io.close() delivers the last messages and delists the server; a new one takes its place', async () => {
+    const [a, b] = await pair()
+    for (let n = 0; n < 3_000; n++) a.io.serverSideEmit('news', n)
+    await net.run(a.io.close())
+    expect(b.news).toEqual(numbers(3_000))
+    await net.settled()
+    expect(b.node.getNodes(SERVICE)).toEqual(['b'])
+    place(a.node)
+    await net.settled()
+    expect(await who(b)).toEqual(['a'])
+  })
+
+  it('streams do not hold up a leave, and what its last handlers send and ask arrives', async () => {
+    const [a, b] = await pair()
+    await a.node.provide('slow', {
+      async work() {
+        await net.sleep(300)
+        const others = await a.io.serverSideEmitWithAck('who')
+        for (let n = 0; n < 3_000; n++) a.io.serverSideEmit('news', n)
+        return others
+      },
+    })
+    await Promise.all([who(a), who(b), net.settled()])
+    const working = b.node.callCb('slow', 'work', [])
+    await net.advance(50)
+    await net.run(a.node.leave({ drain: 60_000 }), { timeout: 3_000 })
+    await net.run(a.node.close())
+    expect(await working).toEqual(['b'])
+    expect(b.news).toEqual(numbers(3_000))
+    expect([a.faults, b.faults]).toEqual([[], []])
+  })
+
+  it('a silent server holds up io.close() for 5 s at most', async () => {
+    const [a] = await pair()
+    await who(a)
+    net.partition(['b'])
+    await net.run(a.io.close(), { timeout: 5_200 })
+  })
+
+  it('servers that all end at about the same time do not wait for each other', async () => {
+    const places = [...(await pair()), place(await net.node()), place(await net.node())]
+    await net.settled()
+    await Promise.all(places.map(who))
+    const ends = places.map(async ({ node }, at) => {
+      await net.sleep(at)
+      await node.leave()
+      await node.close()
+    })
+    await net.run(Promise.all(ends), { timeout: 3_000 })
+  })
+
+  it('a node that joins again takes part again', async () => {
+    const [a, b] = await pair()
+    await Promise.all([who(a), who(b)])
+    await net.run(a.node.leave())
+    expect(await who(b)).toEqual([])
+    await net.run(a.node.join([]))
+    await net.settled()
+    expect([await who(a), await who(b)]).toEqual([['b'], ['a']])
+  })
+
+  it.each([0, 10_000])('a server that is back under its name after %i ms sends and hears', async (ms) => {
+    const [a, b] = await pair()
+    for (const { io } of [a, b]) io.serverSideEmit('news', 'before')
+    await Promise.all([who(a), who(b)])
+    a.io.serverSideEmit('unanswered', () => a.news.push(['released']))
+    net.crash('b')
+    if (ms > 0) await net.advance(ms)
+    const next = place(await net.node({ name: 'b' }))
+    await net.advance(1_000)
+    for (const { io } of [a, next]) io.serverSideEmit('news', 'after')
+    expect([await who(a), await who(next)]).toEqual([['b'], ['a']])
+    expect([a.news.flat(), next.news.flat()]).toEqual([['before', 'released', 'after'], ['after']])
+  })
+
+  it('a server whose node is closed still serves its own clients', async () => {
+    const [a] = await pair()
+    const news = heard(await all.connect(a.io), 'news')
+    await net.run(a.node.close())
+    a.io.emit('news')
+    expect(await a.io.fetchSockets()).toHaveLength(1)
+    await until('the client has it', () => news.length === 1)
+  })
+})
+
+describe('faults', () => {
+  it('connections that break again and again lose, repeat and reorder nothing', async () => {
+    const connections: Socket[] = []
+    const keep = (message: unknown): void => void connections.push((message as { socket: Socket }).socket)
+    subscribe('net.client.socket', keep)
+    try {
+      const [a, b] = (await real.startAll('a', 'b')).map((node) => place(node)) as [Place, Place]
+      await a.node.waitForServices([SERVICE], { min: 2 })
+      let breaks = 0
+      const toB = ({ remotePort, destroyed }: Socket) => !destroyed && b.node.rpcAddress.endsWith(`:${remotePort}`)
+      b.io.on('news', (n, _padding, ack) => {
+        ack(n)
+        if (n % 1_000 !== 500) return
+        for (const connection of connections.filter(toB)) breaks += Number(connection.resetAndDestroy().destroyed)
+      })
+      const padding = 'x'.repeat(500)
+      const asked = numbers(4_000).map(([n]) => a.io.serverSideEmitWithAck('news', n, padding))
+      expect(await Promise.all(asked)).toEqual(numbers(4_000))
+      expect(b.news.map(([n]) => [n])).toEqual(numbers(4_000))
+      expect(breaks).toBeGreaterThan(2)
+    } finally {
+      unsubscribe('net.client.socket', keep)
+    }
+  })
+
+  it('64 MiB wait for a frozen server; the rest is dropped and counted, and others get all', async () => {
+    const [a, b] = await pair()
+    const c = place(await net.node({ name: 'c' }))
+    await net.settled()
+    await who(a)
+    net.cut('a', 'b')
+    const mebibyte = 'x'.repeat(1_048_576)
+    for (let n = 0; n < 70; n++) {
+      a.io.serverSideEmit('news', n, mebibyte)
+      await net.until(() => c.news.length > n)
+    }
+    expect(dropped(a.node, 'full')).toBe(6)
+    expect(a.faults).toMatchObject([{ code: 'EVENT_LOST', message: expect.stringContaining("wait for 'b'") }])
+    await expect(a.io.fetchSockets()).rejects.toThrow("wait for 'b'")
+    net.heal()
+    await net.until(() => b.news.length === 64)
+    await net.advance(100)
+    expect(await who(a)).toEqual(['b', 'c'])
+    expect(b.news.map(([n]) => [n])).toEqual(numbers(64))
+  })
+
+  it('what waited for a server that dies is counted', async () => {
+    const [a] = await pair()
+    net.crash('b')
+    for (let n = 0; n < 3; n++) a.io.serverSideEmit('news')
+    await net.settled()
+    expect(dropped(a.node, 'gone')).toBe(3)
+  })
+
+  it('servers that were split hear each other again, and nothing twice', async () => {
+    const [a, b] = await pair()
+    a.io.serverSideEmit('news', 0)
+    await who(a)
+    net.partition(['b'])
+    await net.advance(90_000)
+    expect(await who(a)).toEqual([])
+    net.heal()
+    await net.settled()
+    a.io.serverSideEmit('news', 1)
+    expect([await who(a), await who(b)]).toEqual([['b'], ['a']])
+    expect(b.news).toEqual(numbers(2))
+  })
+
+  it('10 MiB of binary data arrive; a message above the limit is counted, and the next ones arrive', async () => {
+    const [a, b] = await pair()
+    const large = Buffer.alloc(10 * 1_048_576, 'shoal')
+    a.io.serverSideEmit('news', large)
+    a.io.emit('news', 'ü'.repeat(8 * 1_048_576))
+    expect(await who(a)).toEqual(['b'])
+    expect(large.equals(b.news[0]?.[0] as Buffer)).toBe(true)
+    expect(dropped(a.node, 'unsendable')).toBe(1)
+    expect(a.faults).toMatchObject([{ code: 'EVENT_LOST', message: expect.stringContaining('the limit is 15728640') }])
+  })
+
+  it('a listener that throws is a fault, and later messages arrive', async () => {
+    const [a, b] = await pair()
+    b.io.on('bad', () => {
+      throw new Error('a bug')
+    })
+    a.io.serverSideEmit('bad')
+    expect(await who(a)).toEqual(['b'])
+    expect(b.faults).toMatchObject([{ message: 'a bug' }])
+  })
+
+  it('while authorize refuses, a fault says so and the messages wait', async () => {
+    let isAllowed = false
+    const [a, b] = await pair({ authorize: ({ service }) => service !== SERVICE || isAllowed || 'ask the chat team' })
+    a.io.serverSideEmit('news', 0)
+    await net.advance(10_000)
+    expect(b.news).toEqual([])
+    expect(a.faults).toMatchObject([{ code: 'SERVICE_FAILED', message: expect.stringContaining('ask the chat team') }])
+    isAllowed = true
+    await net.until(() => b.news.length === 1, { timeout: 1_100 })
+  })
+
+  it('a stream that a handler opens has neither its deadline nor its headers, and listeners run in no call', async () => {
+    const streams: unknown[] = []
+    const [a, b] = await pair({ use: [({ headers }, next) => (streams.push(headers['tenant']) ? next() : undefined)] })
+    const calls: unknown[] = []
+    b.io.on('news', () => calls.push(currentCall()))
+    await a.node.provide('orders', {
+      async place() {
+        a.io.serverSideEmit('news', 0)
+        await net.sleep(1_000)
+      },
+    })
+    await net.run(a.node.callCb('orders', 'place', [], { timeout: 100, headers: { tenant: 'acme' } }).catch(() => {}))
+    await net.advance(13_000)
+    a.io.serverSideEmit('news', 1)
+    await who(a)
+    expect([streams, calls]).toEqual([[undefined], [undefined, undefined]])
+  })
+})
+
+describe('a peer that speaks for itself', () => {
+  const order = { kind: 'serverEmit', nsp: '/', from: 1, rooms: [], except: [], flags: {} }
+  const news = (n: number): string => JSON.stringify({ ...order, values: ['news', n] })
+
+  async function carry(from: ShoalNode, [id, sent]: readonly unknown[], ...frames: unknown[]): Promise<void> {
+    async function* items(): AsyncGenerator<unknown> {
+      yield* frames
+    }
+    const stream = from.streamCb(SERVICE, 'carry', [id, sent, 0, items()], { nodes: ['b'] })
+    await net.run(async () => {
+      for await (const _ of stream);
+    })
+  }
+
+  it('malformed frames and messages are counted and dropped', async () => {
+    const [a, b] = await pair()
+    const wrong = [{ kind: 'explode' }, { rooms: 7 }, { flags: null }, { values: 'x' }, { values: ['\0nx'] }]
+    const texts = ['{', 'null', '7', ...wrong.map((each) => JSON.stringify({ ...order, values: [], ...each }))]
+    await carry(a.node, [1, 0], null, [0, 'x', []], [0, 0, [7]], [99, 0, [...texts, news(0)]])
+    expect([dropped(b.node, 'malformed'), b.news, b.faults]).toEqual([11, [[0]], []])
+    await expect(carry(a.node, [1, 'x'])).rejects.toThrow('no stream of a Socket.IO server')
+  })
+
+  it('malformed replies are counted and dropped', async () => {
+    const a = place(await net.node())
+    await (await net.node()).provide(SERVICE, {
+      async *carry(
+        _id: unknown,
+        _sent: unknown,
+        _received: unknown,
+        frames: AsyncIterable<[number, number, string[]]>,
+      ) {
+        for await (const [, , [text = '']] of frames) {
+          const { id } = JSON.parse(text)
+          yield 'no frame'
+          yield [0, 0, ['null', '{"id":999}', `{"id":${id},"answer":null}`, `{"id":${id},"done":true}`]]
+        }
+      },
+    })
+    await net.settled()
+    expect(await net.run(a.io.fetchSockets())).toEqual([])
+    expect(dropped(a.node, 'malformed')).toBe(2)
+  })
+
+  it('what is sent again is dropped, also when the place in the stream is forgotten', async () => {
+    const [a, b] = await pair()
+    await carry(a.node, [1, 0], [0, 0, [news(0), news(1)]])
+    await carry(a.node, [1, 3], [0, 0, [news(0), news(1), news(2)]])
+    await net.advance(61_000)
+    await carry(a.node, [1, 4], [0, 0, [news(0), news(1), news(2), news(-1), news(3)]])
+    expect(b.news).toEqual(numbers(4))
+  })
+})

@@ -1,0 +1,58 @@
+/** Three Socket.IO servers, two of them in processes of their own, which are killed or told to end. */
+import { type ChildProcess, fork } from 'node:child_process'
+import { once } from 'node:events'
+import { rm } from 'node:fs/promises'
+import type { Server } from 'socket.io'
+import { afterEach, beforeEach, expect, it } from 'vitest'
+import { type Bundle, bundle } from '../support/bundle.js'
+import { heard, SocketIoServers } from '../support/socket-io-servers.js'
+import { TestNodes } from '../support/test-nodes.js'
+
+const nodes = new TestNodes()
+const servers = new SocketIoServers()
+let program: Bundle
+let children: ChildProcess[] = []
+let io: Server
+
+beforeEach(async () => {
+  program = await bundle('test/support/socket-io-program.ts')
+  const node = await nodes.start('a')
+  io = servers.serve(node)
+  children = ['b', 'c'].map((name) => fork(program.file, [nodes.cluster, name, node.address], { execArgv: [] }))
+  await Promise.all(children.map((child) => once(child, 'message')))
+  await node.waitForServices(['shoal.socket.io.default'], { min: 3 })
+})
+afterEach(async () => {
+  for (const child of children) child.kill('SIGKILL')
+  await nodes.close()
+  await servers.close()
+  await rm(program.folder, { recursive: true, force: true })
+})
+
+it('none of 1,000 fetchSockets fails while one of three servers is killed', async () => {
+  const found: string[] = []
+  let begun = 0
+  const caller = async (): Promise<void> => {
+    while (begun < 1_000) {
+      if (++begun === 500) children[1]?.kill('SIGKILL')
+      found.push(
+        (await io.fetchSockets())
+          .map(({ data }) => data)
+          .sort()
+          .join(),
+      )
+    }
+  }
+  await Promise.all(Array.from({ length: 10 }, caller))
+  expect(found).toHaveLength(1_000)
+  expect(new Set(found)).toEqual(new Set(['b,c', 'b']))
+})
+
+it('at SIGTERM a server ends without waiting for its streams, and what it sends as its clients go arrives', async () => {
+  const byes = heard(io, 'bye')
+  await io.fetchSockets()
+  const ended = once(children[1] as ChildProcess, 'exit')
+  children[1]?.kill('SIGTERM')
+  expect(await ended).toEqual([null, 'SIGTERM'])
+  expect(byes).toEqual(Array.from({ length: 1_000 }, (_, n) => [n]))
+})

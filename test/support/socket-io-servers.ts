@@ -1,0 +1,65 @@
+/** Socket.IO servers of a test on loopback, and their clients. `close` ends them all. */
+import { once } from 'node:events'
+import { createServer, type Server as HttpServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { Server, type ServerOptions } from 'socket.io'
+import { type Socket as Client, io as connect } from 'socket.io-client'
+import type { ShoalNode } from '../../src/index.js'
+import { type AdapterOptions, createAdapter } from '../../src/socket-io/index.js'
+
+export interface Release {
+  readonly Server: typeof Server
+  readonly createAdapter: typeof createAdapter
+}
+
+export class SocketIoServers {
+  readonly #release: Release
+  readonly #servers = new Map<Server, HttpServer>()
+  readonly #clients: Client[] = []
+
+  constructor(release: Release = { Server, createAdapter }) {
+    this.#release = release
+  }
+
+  /** It listens once a client is asked for. */
+  serve(node: ShoalNode, options: AdapterOptions = {}, more: Partial<ServerOptions> = {}): Server {
+    const http = createServer()
+    const io = new this.#release.Server(http, { ...more, adapter: this.#release.createAdapter(node, options) })
+    this.#servers.set(io, http)
+    return io
+  }
+
+  async connect(io: Server, nsp = '/'): Promise<Client> {
+    const http = this.#servers.get(io) as HttpServer
+    if (!http.listening) await once(http.listen(0, '127.0.0.1'), 'listening')
+    const url = `http://127.0.0.1:${(http.address() as AddressInfo).port}${nsp}`
+    const client = connect(url, { transports: ['websocket'], forceNew: true, reconnection: false })
+    this.#clients.push(client)
+    await new Promise<void>((resolve, reject) => client.once('connect', resolve).once('connect_error', reject))
+    return client
+  }
+
+  /** After the nodes, so that nothing waits for their time. */
+  async close(): Promise<void> {
+    for (const client of this.#clients.splice(0)) client.disconnect()
+    await Promise.all([...this.#servers.keys()].map((io) => new Promise((resolve) => void io.close(resolve))))
+    this.#servers.clear()
+  }
+}
+
+/** The arguments of each such event, as they come. */
+export function heard(
+  emitter: { on(event: string, listener: (...args: unknown[]) => void): unknown },
+  event: string,
+): unknown[][] {
+  const all: unknown[][] = []
+  emitter.on(event, (...args) => void all.push(args))
+  return all
+}
+
+/** The counter `shoal_socket_io_dropped_total`. */
+export function dropped(node: ShoalNode, reason: string): number {
+  return Number(
+    new RegExp(`^shoal_socket_io_dropped_total\\{.*"${reason}".*\\} (\\d+)$`, 'm').exec(node.metrics())?.[1],
+  )
+}
