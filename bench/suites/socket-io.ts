@@ -34,7 +34,7 @@ interface Scene {
 export const socketIoSuite: Suite = {
   name: 'socket-io',
   about: 'Socket.IO: a broadcast among 10, 100 and 500 servers (--quick: 10); how soon a killed server is out',
-  plan: ({ quick, repeats }) => ({ steps: 2 * repeats + (quick ? 1 : SIZES.length), seconds: quick ? 30 : 300 }),
+  plan: ({ quick, repeats }) => ({ steps: 2 * repeats + (quick ? 1 : SIZES.length), seconds: quick ? 45 : 500 }),
   run: runSocketIo,
 }
 
@@ -103,11 +103,14 @@ async function broadcast(bench: Bench, { io, others }: Scene, size: number): Pro
     const complete = counts.filter((count) => count === rounds * together).length
     if (complete !== size - 1) bench.miss(`${complete} of ${size - 1} servers got every broadcast`)
   }
+  const before = await spent(() => pause(IDLE_MS))
+  add('Beside broadcasts', 'at rest, no streams', '% of a core', (100 * before.sender) / before.wall)
   await io.timeout(START_MS).fetchSockets() // opens the streams
   await send(10, 100)
+  await pause(SETTLE_MS)
   for (let left = bench.options.repeats; left > 0; left--) {
     const rest = await spent(() => pause(IDLE_MS))
-    add('Beside broadcasts', 'sender at rest', '% of a core', (100 * rest.sender) / rest.wall)
+    add('Beside broadcasts', 'at rest, streams open', '% of a core', (100 * rest.sender) / rest.wall)
     add('Beside broadcasts', 'fetchSockets', 'ms', (await spent(() => io.fetchSockets())).wall)
     for (const { column, together, deliveries } of LOADS) {
       const rounds = Math.max(10, Math.round(deliveries / together / size))
@@ -115,7 +118,9 @@ async function broadcast(bench: Bench, { io, others }: Scene, size: number): Pro
       const each = (ms: number, atRest: number): number =>
         (1_000 * (ms - (atRest * wall) / rest.wall)) / rounds / together
       add('A broadcast costs its sender', column, 'µs', each(sender, rest.sender))
-      add('A broadcast costs each receiver', column, 'µs', each(receivers, rest.receivers) / (size - 1))
+      // It does not depend on the size, and the gossip of many nodes in one process would drown it.
+      if (size === SIZES[0])
+        add('A broadcast costs each receiver', column, 'µs', each(receivers, rest.receivers) / (size - 1))
     }
   }
 }

@@ -1,22 +1,25 @@
-/** Three Socket.IO servers, two of them in processes of their own, which are killed or told to end. */
+/** Three Socket.IO servers, two of them in processes of their own, which are killed, stopped or told to end. */
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { rm } from 'node:fs/promises'
 import type { Server } from 'socket.io'
 import { afterEach, beforeEach, expect, it } from 'vitest'
+import type { ShoalNode } from '../../src/index.js'
 import { type Bundle, bundle } from '../support/bundle.js'
 import { heard, SocketIoServers } from '../support/socket-io-servers.js'
-import { TestNodes } from '../support/test-nodes.js'
+import { stateOf, TestNodes } from '../support/test-nodes.js'
+import { until } from '../support/until.js'
 
 const nodes = new TestNodes()
 const servers = new SocketIoServers()
 let program: Bundle
 let children: ChildProcess[] = []
+let node: ShoalNode
 let io: Server
 
 beforeEach(async () => {
   program = await bundle('test/support/socket-io-program.ts')
-  const node = await nodes.start('a')
+  node = await nodes.start('a')
   io = servers.serve(node)
   children = ['b', 'c'].map((name) => fork(program.file, [nodes.cluster, name, node.address], { execArgv: [] }))
   await Promise.all(children.map((child) => once(child, 'message')))
@@ -46,6 +49,18 @@ it('none of 1,000 fetchSockets fails while one of three servers is killed', asyn
   await Promise.all(Array.from({ length: 10 }, caller))
   expect(found).toHaveLength(1_000)
   expect(new Set(found)).toEqual(new Set(['b,c', 'b']))
+})
+
+it('calls time out while a server is stopped, and it gets all messages in order when it goes on', async () => {
+  await io.fetchSockets()
+  children[1]?.kill('SIGSTOP')
+  await until('it is suspected', () => stateOf(node, 'c') === 'suspect', { within: 25_000 })
+  const numbers = Array.from({ length: 5_000 }, (_, n) => n)
+  for (const n of numbers) io.serverSideEmit('news', n)
+  await expect(io.timeout(200).fetchSockets()).rejects.toThrow('timeout reached')
+  children[1]?.kill('SIGCONT')
+  await io.timeout(20_000).fetchSockets()
+  expect(await io.serverSideEmitWithAck('heard')).toEqual([numbers, numbers])
 })
 
 it('at SIGTERM a server ends without waiting for its streams, and what it sends as its clients go arrives', async () => {

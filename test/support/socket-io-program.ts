@@ -22,6 +22,8 @@ connect(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, {
   transports: ['websocket'],
   reconnection: false,
 })
+const news: unknown[] = []
+io.on('news', (n) => news.push(n)).on('heard', (ack) => ack(news))
 io.on('connection', (socket) => {
   socket.data = name
   socket.on('disconnect', () => {
