@@ -3,6 +3,7 @@
  * `SHOAL_CLUSTER`, `SHOAL_SEEDS`, `SHOAL_BIND` and `SHOAL_ADVERTISE`. In your own project, import from 'shoal'.
  */
 import { closeOnSignal, createNode } from '../../src/index.js'
+import { Greeter } from './contract.js'
 
 const { NODE_NAME, RPC_BIND = '0.0.0.0:7947', HEALTH_BIND = '0.0.0.0:8080', DRAIN_MS = '10000', SNAPSHOT } = process.env
 
@@ -17,5 +18,5 @@ closeOnSignal(node, ['SIGTERM', 'SIGINT'], { drain: Number(DRAIN_MS) })
 node.on('fault', (error) => console.error(error.message))
 node.on('member', ({ type, member }) => console.log(`${type} ${member.name}`))
 
-await node.provide('greeter', { greet: (name: string) => `Hello ${name}, this is ${node.name}` })
+await node.provide(Greeter, { greet: ({ name }) => `Hello ${name}, this is ${node.name}` })
 console.log(`${node.name} gossips at ${node.address}, health at ${node.healthAddress}`)

@@ -22,6 +22,7 @@ export {
   defineService,
   type EventDefinition,
   event,
+  type HttpOptions,
   isContract,
   type Method,
   type MethodOptions,

@@ -120,7 +120,7 @@ class Load {
       const [response] = await once(get(`${this.#url}/greet/${id}`, { agent: this.#agent }), 'response')
       let text = ''
       for await (const chunk of response) text += String(chunk)
-      if (response.statusCode === 200 && text.startsWith(`Hello ${id}, this is server-`)) this.answered++
+      if (response.statusCode === 200 && text.startsWith(`"Hello ${id}, this is server-`)) this.answered++
       else this.failures.push(`${response.statusCode}: ${text}`)
     } catch (error) {
       this.failures.push(String(error))

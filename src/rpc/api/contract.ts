@@ -222,6 +222,22 @@ export interface MethodOptions {
   readonly idempotent?: boolean | undefined
   /** Milliseconds for a call of this method, unless the call has its own timeout. */
   readonly timeout?: number | undefined
+  /** The route under which `shoal/http` offers the method, such as `'GET /orders/:id'`. Default: it is not offered. */
+  readonly http?: string | HttpOptions | undefined
+}
+
+/** A route with its details. `createEdge` checks them. */
+export interface HttpOptions {
+  /** Such as `'POST /orders'`. */
+  readonly route: string
+  /** The status of success. Default 200, and 204 without a result. */
+  readonly status?: number | undefined
+  /** The status for each `code` that the handler throws, such as `{ NO_ORDER: 404 }`. Clients get the message of these. */
+  readonly errors?: Readonly<Record<string, number>> | undefined
+  /** The media type of an answer that is bytes or text, such as `'text/csv'`. */
+  readonly type?: string | undefined
+  /** Replaces the limit of the edge for this route. */
+  readonly maxBodyBytes?: number | undefined
 }
 
 /**
@@ -238,6 +254,7 @@ export interface Method<
   readonly idempotent: boolean
   readonly timeout: number | undefined
   readonly schemas?: MethodSchemas | undefined
+  readonly http?: string | HttpOptions | undefined
   readonly '~types'?: {
     readonly args: Args
     readonly result: Result
@@ -261,7 +278,17 @@ type TypedOptions<Args extends readonly unknown[], Result> = SchemaOptions<
   StandardSchemaV1<Args[0]> | undefined,
   StandardSchemaV1<Args> | undefined,
   StandardSchemaV1<Result> | undefined
->
+> &
+  Partial<Uploading>
+
+interface Uploading {
+  /** The method takes a stream of bytes after its input. Over HTTP that is the body of the request. */
+  readonly upload: true
+}
+type WithBytes<Input> = [input: Input, bytes: AsyncIterable<Uint8Array>]
+type GivenUpload<Input> = WithBytes<Input extends StandardSchemaV1 ? SchemaInput<Input> : object>
+type HandledUpload<Input> = WithBytes<Input extends StandardSchemaV1 ? SchemaOutput<Input> : object>
+type AnyOptions = SchemaOptions<Schema, Schema, Schema> & Partial<Uploading>
 
 type One<Value> = undefined extends Value ? [input?: Value] : [input: Value]
 type GivenArgs<Input, Args> = Input extends StandardSchemaV1
@@ -281,12 +308,17 @@ const schema = mustBe(
   'a schema that follows the Standard Schema specification (zod, valibot, arktype and others)',
   isSchema,
 )
-const METHOD: Rules<SchemaOptions<Schema, Schema, Schema>> = {
+const METHOD: Rules<AnyOptions> = {
   idempotent: flag,
   timeout: timeoutRule,
   input: schema,
   args: schema,
   output: schema,
+  http: mustBe(
+    "a route such as 'GET /orders/:id', or an object with a route",
+    (value) => typeof value === 'string' || typeof (value as Partial<HttpOptions> | null)?.route === 'string',
+  ),
+  upload: flag,
 }
 
 /**
@@ -296,6 +328,9 @@ const METHOD: Rules<SchemaOptions<Schema, Schema, Schema>> = {
  */
 // This overload must be first: otherwise a bare method() in a contract would take any arguments.
 export function method(options?: SchemaOptions<undefined, undefined, undefined>): Method<[], void>
+export function method<Input extends Schema = undefined, Output extends Schema = undefined>(
+  options: SchemaOptions<Input, undefined, Output> & Uploading,
+): Method<GivenUpload<Input>, GivenResult<Output>, HandledUpload<Input>, HandledResult<Output>>
 export function method<
   Input extends Schema = undefined,
   Args extends ListSchema = undefined,
@@ -306,10 +341,10 @@ export function method<
 export function method<Args extends readonly unknown[], Result = void>(
   options?: TypedOptions<Args, Result>,
 ): Method<Args, Result>
-export function method(options: SchemaOptions<Schema, Schema, Schema> = {}): Method {
+export function method(options: AnyOptions = {}): Method {
   checkOptions('method()', options, METHOD, invalidArgument)
   const { idempotent = false, timeout } = options
-  return Object.freeze({ kind: 'method', idempotent, timeout, ...schemasOf(options) })
+  return Object.freeze({ kind: 'method', idempotent, timeout, ...schemasOf(options), ...httpOf(options) })
 }
 
 /** Options of `stream`, besides schemas. */
@@ -346,7 +381,7 @@ export interface Stream<
 
 type OfStreams = Pick<StreamMethodOptions, 'itemTimeout' | 'window'>
 
-const STREAM: Rules<SchemaOptions<Schema, Schema, Schema> & OfStreams> = {
+const STREAM: Rules<AnyOptions & OfStreams> = {
   ...METHOD,
   timeout: or(Number.POSITIVE_INFINITY, msAboveZero(TIMER_MS_MAX, 'pass Infinity for no limit')),
   itemTimeout: itemTimeoutRule,
@@ -359,6 +394,9 @@ const STREAM: Rules<SchemaOptions<Schema, Schema, Schema> & OfStreams> = {
  * each. Throws INVALID_ARGUMENT.
  */
 export function stream(options?: SchemaOptions<undefined, undefined, undefined> & OfStreams): Stream<[], unknown>
+export function stream<Input extends Schema = undefined, Output extends Schema = undefined>(
+  options: SchemaOptions<Input, undefined, Output> & OfStreams & Uploading,
+): Stream<GivenUpload<Input>, GivenResult<Output, unknown>, HandledUpload<Input>, HandledResult<Output, unknown>>
 export function stream<
   Input extends Schema = undefined,
   Args extends ListSchema = undefined,
@@ -374,16 +412,22 @@ export function stream<
 export function stream<Args extends readonly unknown[], Item>(
   options?: TypedOptions<Args, Item> & OfStreams,
 ): Stream<Args, Item>
-export function stream(options: SchemaOptions<Schema, Schema, Schema> & OfStreams = {}): Stream {
+export function stream(options: AnyOptions & OfStreams = {}): Stream {
   checkOptions('stream()', options, STREAM, invalidArgument)
   const { idempotent = false, timeout, itemTimeout, window } = options
-  return Object.freeze({ kind: 'stream', idempotent, timeout, itemTimeout, window, ...schemasOf(options) })
+  const given = { ...schemasOf(options), ...httpOf(options) }
+  return Object.freeze({ kind: 'stream', idempotent, timeout, itemTimeout, window, ...given })
+}
+
+function httpOf({ http }: MethodOptions): Pick<Method, 'http'> {
+  return http === undefined ? {} : { http }
 }
 
 /** Throws INVALID_ARGUMENT if there are both `input` and `args`. */
-function schemasOf({ input, args, output }: SchemaOptions<Schema, Schema, Schema>): Pick<Method, 'schemas'> {
-  if (input === undefined && args === undefined && output === undefined) return {}
-  if (input === undefined || args === undefined) return { schemas: Object.freeze({ input, args, output }) }
+function schemasOf({ input, args, output, upload }: AnyOptions): Pick<Method, 'schemas'> {
+  if (input === undefined && args === undefined && output === undefined && !upload) return {}
+  if (input === undefined || args === undefined)
+    return { schemas: Object.freeze({ input, args, output, ...(upload && { upload }) }) }
   throw invalidArgument(
     'a method has either input, the schema of its only argument, or args, the schema of all arguments: not both',
   )

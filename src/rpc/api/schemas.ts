@@ -14,6 +14,8 @@ export interface MethodSchemas {
   readonly input: StandardSchemaV1 | undefined
   readonly args: StandardSchemaV1 | undefined
   readonly output: StandardSchemaV1 | undefined
+  /** A stream of bytes follows the argument that `input` describes. */
+  readonly upload?: boolean
 }
 
 /** Why a value was refused: for people, and for programs. */
@@ -50,14 +52,17 @@ export function isSchema(schema: unknown): schema is StandardSchemaV1 {
   return version === 1 && typeof validate === 'function'
 }
 
-function argumentsVerdict({ input, args }: MethodSchemas, given: readonly unknown[]): Verdict | Promise<Verdict> {
+function argumentsVerdict(
+  { input, args, upload }: MethodSchemas,
+  given: readonly unknown[],
+): Verdict | Promise<Verdict> {
   if (input !== undefined) {
-    if (given.length > 1) {
-      const text = `it takes one argument, got ${given.length}`
+    if (upload ? given.length !== 2 : given.length > 1) {
+      const text = `it takes ${upload ? 'its input and a stream of bytes' : 'one argument'}, got ${given.length}`
       return { problem: { text, issues: [{ path: [], message: text }] } }
     }
     return whenSettled(check(input, given[0], 'input'), (verdict) =>
-      'problem' in verdict ? verdict : { value: [verdict.value] },
+      'problem' in verdict ? verdict : { value: upload ? [verdict.value, given[1]] : [verdict.value] },
     )
   }
   if (args === undefined) return { value: given }

@@ -1,0 +1,72 @@
+/**
+ * The processes of the suite `edge`: a provider, and a gateway that makes the same calls behind `edge.listener` and behind a
+ * handler written by hand. The gateway tells its processor time when it is asked.
+ */
+import { once } from 'node:events'
+import { createServer, type IncomingMessage, type RequestListener } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { z } from 'zod'
+import { createEdge } from '../src/http/index.js'
+import { createNode, defineService, method } from '../src/index.js'
+
+const Order = z.object({ id: z.int(), item: z.string(), count: z.int(), tags: z.array(z.string()) })
+const Orders = defineService(
+  'orders',
+  { version: '1.0.0' },
+  {
+    get: method({ http: 'GET /orders/:id', input: z.object({ id: z.int() }), output: Order, idempotent: true }),
+    place: method({ http: 'POST /orders', input: Order.omit({ id: true }), output: Order }),
+  },
+)
+
+const [seed] = process.argv.slice(2)
+const node = await createNode({ cluster: 'edge', bind: '127.0.0.1:0', seeds: seed === undefined ? [] : [seed] })
+process.on('disconnect', () => process.exit(0))
+
+function jsonOf(request: IncomingMessage): Promise<never> {
+  return new Promise<Buffer>((resolve, reject) => {
+    const chunks: Buffer[] = []
+    request.on('data', (chunk: Buffer) => chunks.push(chunk))
+    request.on('end', () => resolve(Buffer.concat(chunks))).on('error', reject)
+  }).then((bytes) => JSON.parse(bytes.toString()) as never)
+}
+
+/** It has no limits, and cancels nothing. */
+function byHand(hasUser: boolean): RequestListener {
+  return async (request, response) => {
+    try {
+      const options = hasUser ? { headers: { user: request.headers.authorization ?? '' } } : undefined
+      const order = await (request.method === 'GET'
+        ? node.callCb(Orders, 'get', [{ id: Number(request.url?.slice('/orders/'.length)) }], options)
+        : node.callCb(Orders, 'place', [await jsonOf(request)], options))
+      const body = JSON.stringify(order)
+      response
+        .writeHead(200, { 'content-type': 'application/json', 'content-length': Buffer.byteLength(body) })
+        .end(body)
+    } catch {
+      response.writeHead(500).end()
+    }
+  }
+}
+
+async function listen(listener: RequestListener): Promise<number> {
+  const server = createServer(listener).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  return (server.address() as AddressInfo).port
+}
+
+if (seed === undefined) {
+  await node.provide(Orders, {
+    get: ({ id }) => ({ id, item: 'tea', count: 2, tags: ['green', 'loose'] }),
+    place: (order) => ({ id: 1, ...order }),
+  })
+  process.send?.(node.address)
+} else {
+  await node.waitForServices([Orders])
+  const guarded = createEdge(node, [Orders], { headers: (request) => ({ user: request.headers.get('authorization') }) })
+  process.on('message', () => process.send?.(process.cpuUsage()))
+  process.send?.({
+    open: [await listen(byHand(false)), await listen(createEdge(node, [Orders]).listener)],
+    guarded: [await listen(byHand(true)), await listen(guarded.listener)],
+  })
+}

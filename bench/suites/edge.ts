@@ -1,0 +1,105 @@
+/**
+ * What `edge.listener` costs beside a handler of plain `node:http` that makes the same call: processor time of the gateway for
+ * each request. Both run in one process and take short turns, so that other work on the machine hits both alike.
+ */
+import { type ChildProcess, fork } from 'node:child_process'
+import { once } from 'node:events'
+import { connect } from 'node:net'
+import type { Bench, Suite } from '../lib/suite.js'
+
+type Ports = Readonly<Record<'open' | 'guarded', readonly [byHand: number, edge: number]>>
+
+const HEAD = 'HTTP/1.1\r\nhost: shop.test\r\nuser-agent: bench\r\naccept: */*\r\nauthorization: ada\r\n'
+const BODY = JSON.stringify({ item: 'tea', count: 2, tags: ['green', 'loose'] })
+const GET = `GET /orders/42 ${HEAD}\r\n`
+const POST = `POST /orders ${HEAD}content-type: application/json\r\ncontent-length: ${BODY.length}\r\n\r\n${BODY}`
+const CASES = [
+  { row: 'GET', request: GET, gateway: 'open' },
+  { row: 'POST', request: POST, gateway: 'open' },
+  { row: 'GET with the option headers', request: GET, gateway: 'guarded' },
+] as const
+const CONNECTIONS = 32
+const REQUESTS_EACH = 100
+const TURNS = 6
+const ANSWER_MS = 30_000
+
+export const edgeSuite: Suite = {
+  name: 'edge',
+  about: 'shoal/http: processor time for a request, beside plain node:http that makes the same call',
+  plan: ({ repeats }) => ({ steps: CASES.length * repeats, seconds: 15 + 8 * repeats }),
+  run: runEdge,
+}
+
+async function runEdge(bench: Bench): Promise<void> {
+  const file = await bench.program('edge-worker')
+  const start = (...args: string[]): ChildProcess => {
+    const child = fork(file, args, { execArgv: [] })
+    bench.owner.adopt(child)
+    return child
+  }
+  const provider = start()
+  const gateway = start(await messageOf<string>(provider))
+  try {
+    const ports = await messageOf<Ports>(gateway)
+    // Twice over all cases, until the compiler has nothing left to do: its threads count as processor time too.
+    for (const { request, gateway: kind } of [...CASES, ...CASES]) await compare(gateway, ports[kind], request)
+    for (let repeat = 0; repeat < bench.options.repeats; repeat++) {
+      for (const { row, request, gateway: kind } of CASES) {
+        bench.step(row)
+        const [byHand, edge] = await compare(gateway, ports[kind], request)
+        const key = {
+          table: `Processor time of the gateway, ${CONNECTIONS} connections`,
+          row,
+          better: 'lower',
+        } as const
+        bench.record({ ...key, column: 'node:http', unit: 'us', value: byHand })
+        bench.record({ ...key, column: 'edge.listener', unit: 'us', value: edge })
+        bench.record({ ...key, column: 'ratio', unit: '', value: edge / byHand })
+      }
+    }
+  } finally {
+    for (const child of [gateway, provider]) child.kill('SIGKILL')
+  }
+}
+
+async function messageOf<Message>(child: ChildProcess): Promise<Message> {
+  return (await once(child, 'message', { signal: AbortSignal.timeout(ANSWER_MS) }))[0] as Message
+}
+
+/** Microseconds for one request at each port. */
+async function compare(gateway: ChildProcess, ports: Ports['open'], request: string): Promise<[number, number]> {
+  const usedUs = async (): Promise<number> => {
+    gateway.send('usage')
+    const { user, system } = await messageOf<NodeJS.CpuUsage>(gateway)
+    return user + system
+  }
+  const sums: [number, number] = [0, 0]
+  for (let turn = 0; turn < TURNS; turn++) {
+    for (const side of turn % 2 === 0 ? ([0, 1] as const) : ([1, 0] as const)) {
+      const before = await usedUs()
+      await Promise.all(Array.from({ length: CONNECTIONS }, () => ask(ports[side], request)))
+      sums[side] += ((await usedUs()) - before) / (TURNS * CONNECTIONS * REQUESTS_EACH)
+    }
+  }
+  return sums
+}
+
+/** One request after the other on one connection. Each answer is small enough to come in one piece. */
+function ask(port: number, request: string): Promise<void> {
+  return new Promise((resolve, reject) => {
+    let left = REQUESTS_EACH
+    const socket = connect({ port, host: '127.0.0.1', noDelay: true, timeout: ANSWER_MS })
+    socket
+      .on('error', reject)
+      .on('close', () => (left === 0 ? resolve() : reject(new Error('a connection was closed'))))
+    socket.on('timeout', () => socket.destroy())
+    socket.on('data', (chunk: Buffer) => {
+      const text = chunk.toString('latin1')
+      if (!text.startsWith('HTTP/1.1 200') || !text.endsWith('"loose"]}'))
+        socket.destroy(new Error(`wrong answer: ${text}`))
+      else if (--left > 0) socket.write(request)
+      else socket.end()
+    })
+    socket.write(request)
+  })
+}

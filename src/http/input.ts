@@ -1,0 +1,162 @@
+/** The arguments of a call, from the path, query and body of a request. All functions throw a `Problem` for bad input. */
+import { Readable } from 'node:stream'
+import { badRequest, Problem } from './problem.js'
+import type { Route } from './routes.js'
+import type { Asked } from './servers.js'
+
+export interface BodyLimits {
+  readonly bytesMax: number
+  readonly timeoutMs: number
+}
+
+type Fields = Record<string, unknown>
+
+const DEPTH_MAX = 64
+const JSON_TYPE = /^application\/([\w.-]+\+)?json *(;|$)/i
+const UTF8 = new TextDecoder('utf-8', { fatal: true })
+
+/** The path wins over the body, and the body over the query. */
+export function inputOf(route: Route, segments: readonly string[], query: string, body: unknown): unknown {
+  const { converter, params, isWhole } = route
+  const path: Fields = {}
+  for (const param of params) path[param] = decode(segments[route.segments.indexOf(`:${param}`)] as string)
+  if (isWhole && params.length > 0) return converter.convert(path[params[0] as string], true)
+  if (isWhole || (body !== undefined && !isFields(body))) {
+    if (params.length > 0) throw badRequest('the body must be a JSON object')
+    return converter.convert(body, false)
+  }
+  const texts = converter.convert(query === '' ? path : Object.assign(fieldsOf(query), path), true) as Fields
+  if (body === undefined) return texts
+  const input = converter.convert(body, false) as Fields
+  for (const key of Object.keys(texts))
+    if (Object.hasOwn(path, key) || !Object.hasOwn(input, key)) input[key] = texts[key]
+  return input
+}
+
+/** Reads `a=1`, lists as `a=1&a=2` or `a[]=1`, and objects as `a[b]=1`. */
+function fieldsOf(query: string): Fields {
+  const fields: Fields = Object.create(null)
+  for (const pair of query.replaceAll('+', ' ').split('&')) {
+    if (pair === '') continue
+    const at = pair.includes('=') ? pair.indexOf('=') : pair.length
+    const [name, value] = [decode(pair.slice(0, at)), decode(pair.slice(at + 1))]
+    const [, outer = name, inner] = /^([^[]+)(?:\[([^[\]]+)\])?(?:\[\])?$/.exec(name) ?? []
+    if (inner !== undefined) fields[outer] ??= Object.create(null)
+    const [into, key] = inner === undefined ? [fields, outer] : [fields[outer], inner]
+    if (!isFields(into) || isFields(into[key])) throw badRequest('the query has one name for a text and for an object')
+    const before = into[key]
+    if (Array.isArray(before)) before.push(value)
+    else into[key] = before === undefined ? value : [before, value]
+  }
+  return checked(fields, 0)
+}
+
+function decode(text: string): string {
+  try {
+    return text.includes('%') ? decodeURIComponent(text) : text
+  } catch {
+    throw badRequest('the URL has a percent sign that does not encode UTF-8')
+  }
+}
+
+function isFields(value: unknown): value is Fields {
+  return typeof value === 'object' && value !== null && !Array.isArray(value)
+}
+
+/** Refuses what overflows a stack, and what changes prototypes when a handler merges it into an object. */
+function checked<Value>(value: Value, depth: number): Value {
+  if (typeof value !== 'object' || value === null) return value
+  if (depth >= DEPTH_MAX) throw badRequest(`the input is nested deeper than ${DEPTH_MAX} levels`)
+  if (Object.hasOwn(value, '__proto__') || (isFields(value.constructor) && 'prototype' in value.constructor))
+    throw badRequest('the input must not have the keys __proto__ or constructor.prototype')
+  for (const inner of Array.isArray(value) ? value : Object.values(value)) checked(inner, depth + 1)
+  return value
+}
+
+export function tooLarge({ bytesMax }: BodyLimits): Problem {
+  return new Problem(413, 'TOO_LARGE', { detail: `the body must have at most ${bytesMax} bytes` })
+}
+
+function tooSlow({ timeoutMs }: BodyLimits): Problem {
+  return new Problem(408, 'REQUEST_TIMEOUT', { detail: `the body did not come within ${timeoutMs} ms` })
+}
+
+function unsupported(detail: string): Problem {
+  return new Problem(415, 'UNSUPPORTED_MEDIA_TYPE', { detail })
+}
+
+/** What a framework has read, it has also decompressed. */
+function bodyOf(asked: Asked): ReturnType<Asked['body']> {
+  const body = asked.body()
+  const isCompressed = (asked.header('content-encoding') ?? 'identity') !== 'identity'
+  if (isCompressed && body instanceof Readable) throw unsupported('the body must not be compressed')
+  return body
+}
+
+/** The value of the body; `undefined` if it is empty. */
+export async function readJson(asked: Asked, limits: BodyLimits): Promise<unknown> {
+  const body = bodyOf(asked)
+  const read = body instanceof Readable ? await readAll(body, limits) : body?.read
+  if (read === undefined || (read instanceof Uint8Array && read.length === 0)) return undefined
+  if (!JSON_TYPE.test(asked.header('content-type') ?? '')) throw unsupported('the body must be application/json')
+  try {
+    return checked(read instanceof Uint8Array ? JSON.parse(UTF8.decode(read)) : read, 0)
+  } catch (error) {
+    throw error instanceof Problem ? error : badRequest('the body is not valid JSON in UTF-8')
+  }
+}
+
+/** Copies the chunks into one buffer: a million chunks of one byte would take a hundred times their size. */
+function readAll(body: Readable, limits: BodyLimits): Promise<Uint8Array> {
+  return new Promise((resolve, reject) => {
+    let bytes: Buffer = Buffer.alloc(0)
+    let size = 0
+    const end = (problem?: Problem): void => {
+      clearTimeout(timer)
+      body.off('data', add).off('end', end).off('close', cut)
+      if (problem === undefined) resolve(bytes.subarray(0, size))
+      else reject(problem)
+      body.pause()
+    }
+    const add = (chunk: Buffer): void => {
+      const at = size
+      size += chunk.length
+      if (size > limits.bytesMax) end(tooLarge(limits))
+      else if (at === 0) bytes = chunk
+      else if (size > bytes.length) bytes = Buffer.concat([bytes.subarray(0, at), chunk], 2 * size)
+      else chunk.copy(bytes, at)
+    }
+    const cut = (): void => end(badRequest('the body is incomplete'))
+    const timer = setTimeout(() => end(tooSlow(limits)), limits.timeoutMs)
+    body.on('data', add).on('end', end).on('close', cut)
+    if (body.destroyed) cut()
+  })
+}
+
+/** The body as a stream. It is not read before the handler asks for it, so another instance can still take the call. */
+export function uploadOf(asked: Asked, limits: BodyLimits): AsyncIterable<Uint8Array> {
+  const body = bodyOf(asked) ?? Readable.from([])
+  if (body instanceof Readable) return chunksOf(body, limits)
+  if (body.read instanceof Uint8Array) return chunksOf(Readable.from([body.read]), limits)
+  throw new Error('the body of an upload was parsed before the edge got it; mount the edge before the body parser')
+}
+
+async function* chunksOf(body: Readable, limits: BodyLimits): AsyncGenerator<Uint8Array> {
+  // Destroying the request would close its connection, over which the client is still to get an answer.
+  const chunks: AsyncIterator<Buffer> = body.iterator({ destroyOnReturn: false })
+  let timer: NodeJS.Timeout | undefined
+  try {
+    for (let size = 0; ; ) {
+      const step = await new Promise<IteratorResult<Buffer>>((resolve, reject) => {
+        timer = setTimeout(() => reject(tooSlow(limits)), limits.timeoutMs)
+        chunks.next().then(resolve, () => reject(badRequest('the body is incomplete')))
+      }).finally(() => clearTimeout(timer))
+      if (step.done) return
+      size += step.value.length
+      if (size > limits.bytesMax) throw tooLarge(limits)
+      yield step.value
+    }
+  } finally {
+    void chunks.return?.()
+  }
+}

@@ -1,0 +1,89 @@
+/**
+ * The JSON Schema of a contract's schema, by Standard JSON Schema. The standard has no way to ask for dates, bigints, maps,
+ * sets and bytes, so each library is asked in its own way to describe their JSON form and to mark it with `x-native`.
+ */
+import type { StandardSchemaV1 } from '../rpc/index.js'
+
+export interface JsonSchema {
+  readonly [keyword: string]: unknown
+  readonly type?: string | readonly string[]
+  readonly enum?: readonly unknown[]
+  readonly properties?: Readonly<Record<string, JsonSchema>>
+  readonly additionalProperties?: JsonSchema
+  readonly required?: readonly string[]
+  readonly items?: JsonSchema
+  readonly prefixItems?: readonly JsonSchema[]
+  readonly $ref?: string
+  readonly $defs?: Readonly<Record<string, JsonSchema>>
+}
+
+export const NATIVE = 'x-native'
+
+const BYTES = { type: 'string', contentEncoding: 'base64', [NATIVE]: 'bytes' }
+const NATIVES: Readonly<Record<string, JsonSchema>> = {
+  date: { type: 'string', format: 'date-time', [NATIVE]: 'date' },
+  bigint: { type: 'string', pattern: '^-?[0-9]+$', [NATIVE]: 'bigint' },
+  map: { type: 'object', additionalProperties: {}, [NATIVE]: 'map' },
+  set: { type: 'array', items: {}, [NATIVE]: 'set' },
+  uint8array: BYTES,
+  buffer: BYTES,
+}
+
+type Class = { readonly name: string } | undefined
+type OfZod = { zodSchema: { _zod: { def: { type: string }; bag: { Class?: Class } } }; jsonSchema: object }
+type OfValibot = { valibotSchema: { type: string; class?: Class } }
+type OfArkType = { base: object; code: string; domain?: string; proto?: Class }
+
+const native = (name: string): JsonSchema | undefined => NATIVES[name.toLowerCase()]
+const ofZod = ({ _zod }: OfZod['zodSchema']) => native(_zod.bag.Class?.name ?? _zod.def.type)
+const ofValibot = ({ valibotSchema: one }: OfValibot) => structuredClone(native(one.class?.name ?? one.type))
+const ofArkType = ({ base, code, domain, proto }: OfArkType) => ({ ...base, ...native(proto?.name ?? domain ?? code) })
+const LIBRARY_OPTIONS: Readonly<Record<string, object>> = {
+  zod: { unrepresentable: 'any', override: (of: OfZod) => Object.assign(of.jsonSchema, ofZod(of.zodSchema)) },
+  valibot: { errorMode: 'ignore', overrideSchema: ofValibot },
+  arktype: { fallback: ofArkType },
+}
+
+/** `undefined` if the library gives none. */
+export function jsonSchemaOf(schema: StandardSchemaV1 | undefined, side: 'input' | 'output'): JsonSchema | undefined {
+  type Converters = Record<typeof side, (options: object) => JsonSchema>
+  const { vendor = '', jsonSchema } = (schema?.['~standard'] ?? {}) as { vendor?: string; jsonSchema?: Converters }
+  try {
+    return jsonSchema?.[side]({ target: 'draft-2020-12', libraryOptions: LIBRARY_OPTIONS[vendor] })
+  } catch {
+    return undefined // `createEdge` reports it
+  }
+}
+
+/** What a `$ref` of `root` points at; any other schema itself. */
+export function resolved(schema: JsonSchema, root: JsonSchema): JsonSchema {
+  if (schema.$ref === undefined) return schema
+  return schema.$ref === '#' ? root : (root.$defs?.[definitionOf(schema.$ref)] ?? {})
+}
+
+/** The key in `$defs`. */
+export function definitionOf(ref: string): string {
+  return ref.replace('#/$defs/', '').replaceAll('~1', '/').replaceAll('~0', '~')
+}
+
+/** The plain schemas that a schema is made of, without references and unions. */
+export function branchesOf(schema: JsonSchema | undefined, root: JsonSchema | undefined = schema): JsonSchema[] {
+  const found = new Set(typeof schema === 'object' ? [schema] : [])
+  const partsOf = (one: JsonSchema) => (one.$ref === undefined ? one[unionOf(one)] : [resolved(one, root ?? {})])
+  for (const one of found) for (const part of (partsOf(one) ?? []) as unknown[]) found.add(Object(part))
+  return [...found].filter((one) => one.type !== undefined || partsOf(one) === undefined)
+}
+
+/** The keyword under which a schema lists its parts, if it has some. */
+export function unionOf(schema: JsonSchema): string {
+  return ['oneOf', 'allOf'].find((keyword) => keyword in schema) ?? 'anyOf'
+}
+
+/** The JSON types that a branch allows; none if it does not say. */
+export function typesOf(branch: JsonSchema): readonly string[] {
+  return [branch.type ?? valuesOf(branch)?.map((value) => (value === null ? 'null' : typeof value)) ?? []].flat()
+}
+
+export function valuesOf(branch: JsonSchema): readonly unknown[] | undefined {
+  return 'const' in branch ? [branch['const']] : branch.enum
+}

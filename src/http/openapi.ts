@@ -1,0 +1,115 @@
+/** The OpenAPI 3.1 document of some routes. */
+import { branchesOf, definitionOf, type JsonSchema, NATIVE, resolved, typesOf, unionOf } from './json-schema.js'
+import { PROBLEM_TYPE } from './problem.js'
+import { BYTES, EVENTS, LINES } from './replies.js'
+import { groupBy, type Route } from './routes.js'
+import { toJson } from './values.js'
+
+/** The `info` of the document. */
+export interface OpenApiInfo {
+  readonly title: string
+  readonly version: string
+  readonly description?: string | undefined
+}
+
+type Components = Record<string, JsonSchema>
+
+const COMPONENTS = '#/components/schemas/'
+const STRING = { type: 'string' }
+const BINARY = { type: 'string', format: 'binary' }
+const OPEN: JsonSchema = { type: 'object', additionalProperties: {} }
+const PATH = { type: 'array', items: { type: ['string', 'integer'] } }
+const ISSUE = { type: 'object', required: ['path', 'message'], properties: { path: PATH, message: STRING } }
+const PROBLEM: JsonSchema = {
+  type: 'object',
+  required: ['title', 'status', 'code', 'executed'],
+  properties: {
+    ...{ title: STRING, status: { type: 'integer' }, code: STRING, detail: STRING, data: {} },
+    executed: { ...STRING, enum: ['no', 'maybe', 'yes'], description: 'Whether the handler has run.' },
+    issues: { type: 'array', items: ISSUE },
+  },
+}
+
+export function documentOf(routes: readonly Route[], info: OpenApiInfo): Record<string, unknown> {
+  const schemas: Components = { Problem: PROBLEM }
+  const byName = groupBy(routes, ({ name }) => name)
+  const paths: Record<string, object> = {}
+  for (const route of routes) {
+    const path = `/${route.segments.join('/').replace(/:(\w+)/g, '{$1}')}`
+    const id = byName.get(route.name)?.length === 1 ? route.name : `${route.name}.v${route.contract.version}`
+    paths[path] = { ...paths[path], [route.verb.toLowerCase()]: operationOf(route, id, schemas) }
+  }
+  return structuredClone({ openapi: '3.1.0', info, paths, components: { schemas } })
+}
+
+function operationOf(route: Route, id: string, components: Components): object {
+  const { verb, params, isWhole, input = OPEN, described } = route
+  const embed = embedder(input, id, 'Input', components)
+  const isUpload = described.schemas?.upload === true
+  const hasJson = !isUpload && verb !== 'GET' && (isWhole ? params.length === 0 : verb !== 'DELETE')
+  const branches = branchesOf(input)
+  const fields = [...new Set(branches.flatMap(({ properties = {} }) => Object.keys(properties)))]
+  const isIn = ({ required }: JsonSchema, name: string): boolean => required?.includes(name) === true
+  const isRequired = (name: string): boolean => branches['allOf' in input ? 'some' : 'every']((one) => isIn(one, name))
+  const parameters = [...new Set([...params, ...(hasJson ? [] : fields)])].map((name) => {
+    const all = isWhole ? [input] : branches.map((one) => one.properties?.[name]).filter((one) => one !== undefined)
+    const schema = all.length > 1 ? { anyOf: all } : (all[0] ?? STRING)
+    const isObject = branchesOf(schema, input).some((one) => typesOf(one).includes('object'))
+    const place = params.includes(name) ? { in: 'path', required: true } : { in: 'query', required: isRequired(name) }
+    return { name, ...place, ...(isObject && { style: 'deepObject', explode: true }), schema: embed(schema) }
+  })
+  const others = fields.filter((name) => !params.includes(name))
+  const required = isWhole || branches.some((one) => others.some((name) => isIn(one, name)))
+  const json = { required, content: { 'application/json': { schema: embed(without(params, input, input)) } } }
+  const upload = { required: true, content: { [BYTES]: { schema: BINARY } } }
+  const requestBody = isUpload ? upload : hasJson && (others.length > 0 || fields.length === 0) && json
+  const responses = responsesOf(route, id, components)
+  return { operationId: id, tags: [route.contract.name], parameters, ...(requestBody && { requestBody }), responses }
+}
+
+/** The schema without the fields that the path gives. */
+function without(params: readonly string[], given: JsonSchema, root: JsonSchema): JsonSchema {
+  if (params.length === 0) return given
+  const { properties, required = [], ...rest } = resolved(given, root)
+  const parts = (rest[unionOf(rest)] as JsonSchema[] | undefined)?.map((one) => without(params, one, root))
+  const kept = properties && Object.fromEntries(Object.entries(properties).filter(([name]) => !params.includes(name)))
+  const fields = kept && { properties: kept, required: required.filter((name) => !params.includes(name)) }
+  return { ...rest, [unionOf(rest)]: parts, ...fields }
+}
+
+function responsesOf(route: Route, id: string, components: Components): object {
+  const { status, type = BYTES, isRaw, errors = {}, described } = route
+  const output = route.output ?? (described.schemas?.output === undefined ? {} : OPEN)
+  const schema = embedder(output, id, '', components)(output)
+  const isStream = described.kind === 'stream'
+  const values = isStream ? { [LINES]: { schema }, [EVENTS]: { schema } } : { 'application/json': { schema } }
+  const success = isStream ? 'A stream. The schema is that of one item.' : 'The result.'
+  const problem = { [PROBLEM_TYPE]: { schema: { $ref: `${COMPONENTS}Problem` } } }
+  const codesOf = (each: number): string => String(Object.keys(errors).filter((code) => errors[code] === each))
+  const named = Object.values(errors).map((each) => [each, { description: codesOf(each), content: problem }])
+  const mayBeEmpty = !isStream && status === undefined && Object.keys(schema).length === 0
+  return {
+    [status ?? 200]: { description: success, content: isRaw ? { [type]: { schema: BINARY } } : values },
+    ...Object.fromEntries(mayBeEmpty ? [...named, [204, { description: 'No result.' }]] : named),
+    default: { description: 'A failure.', content: problem },
+  }
+}
+
+/**
+ * Moves the definitions of `root` into the components, under their own names unless other schemas have these. Returns a
+ * function that copies a part of `root` for the document.
+ */
+function embedder(root: JsonSchema, id: string, suffix: string, components: Components) {
+  let prefix = ''
+  const nameOf = (key: string): string => `${key === '#' ? id : prefix + key}${suffix}`.replace(/[^\w.-]/g, '_')
+  const revive = (key: string, value: unknown): unknown => {
+    if (typeof value !== 'string') return value
+    if (key === '$ref' && value[0] === '#') return COMPONENTS + nameOf(definitionOf(value))
+    return key === NATIVE || key === '$schema' ? undefined : value
+  }
+  const embed = ({ $defs, ...part }: JsonSchema): JsonSchema => JSON.parse(toJson(part), revive)
+  const all = Object.entries({ ...root.$defs, ...(toJson(root).includes('"$ref":"#"') && { '#': root }) })
+  if (all.some(([key, one]) => toJson(components[nameOf(key)] ?? embed(one)) !== toJson(embed(one)))) prefix = `${id}.`
+  for (const [key, one] of all) components[nameOf(key)] = embed(one)
+  return embed
+}

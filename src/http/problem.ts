@@ -1,0 +1,56 @@
+/** Failures as RFC 9457 describes them. The messages of failed calls name nodes and addresses, so none of them gets out. */
+import { STATUS_CODES } from 'node:http'
+import { type Executed, isRpcError, type RpcError } from '../base/errors.js'
+import type { Route } from './routes.js'
+import { toJson } from './values.js'
+
+export const PROBLEM_TYPE = 'application/problem+json'
+
+interface Members {
+  readonly executed?: Executed
+  readonly detail?: string
+  readonly issues?: unknown
+  readonly data?: unknown
+}
+
+/** A failure that is meant for the client. */
+export class Problem extends Error {
+  readonly status: number
+  readonly json: string
+  readonly headers: Record<string, string> = { 'content-type': PROBLEM_TYPE }
+
+  constructor(status: number, code: string, members: Members = {}) {
+    super(code)
+    this.status = status
+    this.json = toJson({ title: STATUS_CODES[status] ?? code, status, code, executed: 'no', ...members })
+    if (status === 503) this.headers['retry-after'] = '1'
+    if (status === 401) this.headers['www-authenticate'] = 'Bearer'
+  }
+}
+
+export function badRequest(detail: string): Problem {
+  return new Problem(400, 'INVALID_ARGUMENT', { detail })
+}
+
+/** The answer for a call that `caller` has made for a route. */
+export function problemOfCall(error: RpcError, { contract, errors = {} }: Route, caller: string): Problem {
+  const { code, executed, remote, cause } = error
+  // The upload was too long or too slow.
+  if (cause instanceof Problem) return new Problem(cause.status, cause.message, { ...JSON.parse(cause.json), executed })
+  const own = String(remote?.code)
+  if (remote !== undefined && Object.hasOwn(errors, own)) {
+    const listed = Object.hasOwn(contract.errors, own) ? contract.errors[own] : undefined
+    const data = listed !== undefined && isRpcError(error, listed) ? remote.data : undefined
+    return new Problem(errors[own] as number, own, { executed, detail: remote.message, data })
+  }
+  return new Problem(statusOf(error, caller), code, { executed, issues: error.data?.issues })
+}
+
+function statusOf({ code, executed, message }: RpcError, caller: string): number {
+  if (code === 'REMOTE') return 500
+  if (code === 'DEADLINE_EXCEEDED') return 504
+  if (code === 'UNAUTHORIZED') return message.includes(` to '${caller}': 401`) ? 401 : 403
+  if (code === 'INVALID_ARGUMENT') return executed === 'no' ? 400 : 500
+  if (code === 'TOO_LARGE') return executed === 'no' ? 413 : 500
+  return executed === 'no' ? 503 : 502
+}

@@ -1,0 +1,101 @@
+/** The routes of some contracts: checked once, and found for each request. */
+import { invalidInput } from '../base/errors.js'
+import { checkOptions, mustBe, or, type Rule, type Rules, text, whole } from '../base/options.js'
+import type { Contract, HttpOptions, Method, Stream } from '../rpc/index.js'
+import { branchesOf, type JsonSchema, jsonSchemaOf, NATIVE, typesOf } from './json-schema.js'
+import { Converter } from './values.js'
+
+export interface Route extends HttpOptions {
+  readonly contract: Contract
+  readonly method: string
+  readonly described: Method | Stream
+  /** `orders.get`. */
+  readonly name: string
+  readonly verb: string
+  /** The parts of the path; those of parameters begin with a colon. */
+  readonly segments: readonly string[]
+  readonly params: readonly string[]
+  readonly input: JsonSchema | undefined
+  readonly output: JsonSchema | undefined
+  /** The input is not an object, so it is the only parameter of the path, or the whole body. */
+  readonly isWhole: boolean
+  /** The result, or each item, is the body as it is; `undefined` if only the value tells. */
+  readonly isRaw: boolean | undefined
+  readonly converter: Converter
+}
+
+const ROUTE = /^(GET|POST|PUT|PATCH|DELETE) +(\/|(?:\/(?::(?!__proto__)[a-z_]\w*|[\w.~@-]+))+)\/?$/i
+/** `URL` reads these as another path, and `headers` may decide by the path. */
+const NOT_A_VALUE = /^(\.|%2e){0,2}$|[\\#]/i
+
+export const bodyBytesRule: Rule = or(Number.POSITIVE_INFINITY, whole(0))
+const isStatusTable = (table: object) => Object.values(table).every((one) => whole(400, 599)(one, '') === undefined)
+const HTTP: Rules<HttpOptions> = {
+  route: text,
+  status: mustBe('200, 201, 202 or 203', (value) => [200, 201, 202, 203].includes(value as number)),
+  errors: mustBe('an object with a status from 400 to 599 for each code', (value) => isStatusTable(Object(value))),
+  type: mustBe("a media type such as 'text/csv'", (value) => /^[\w.+-]+\/[\w.+-]+(;[ -~]*)?$/.test(String(value))),
+  maxBodyBytes: bodyBytesRule,
+}
+
+/** The routes of all methods that say `http`, fixed segments before parameters. Throws INVALID_ARGUMENT. */
+export function routesOf(contracts: readonly Contract[]): Route[] {
+  const routes = [...new Set(contracts)].flatMap((contract) =>
+    Object.entries(contract.methods).flatMap(([method, described]) => routeOf(contract, method, described) ?? []),
+  )
+  for (const [, same] of groupBy(routes, ({ segments }) => segments.join('/').replace(/:\w+/g, ':')))
+    for (const [index, route] of same.entries()) {
+      const other = same.slice(0, index).find((one) => one.verb === route.verb || `${one.params}` !== `${route.params}`)
+      if (other === undefined) continue
+      const wayOut = other.verb === route.verb ? 'change one of them' : 'give their parameters the same names'
+      const [a, b] = [other, route].map((one) => `'${one.route}' of ${one.name}`)
+      throw invalidInput(`${a} conflicts with ${b}; ${wayOut}`)
+    }
+  const rank = ({ segments }: Route): string => segments.map((part) => Number(part[0] === ':')).join('')
+  return routes.sort((a, b) => rank(a).localeCompare(rank(b)))
+}
+
+function routeOf(contract: Contract, method: string, described: Method | Stream): Route | undefined {
+  const { http, schemas } = described
+  if (http === undefined) return undefined
+  const name = `${contract.name}.${method}`
+  const fail = (why: string): Error => invalidInput(`http of ${name}: ${why}`)
+  const options = checkOptions('http', typeof http === 'string' ? { route: http } : http, HTTP, fail)
+  const [, given, path] = ROUTE.exec(options.route) ?? []
+  if (given === undefined || path === undefined)
+    throw fail(`'${options.route}' must be GET, POST, PUT, PATCH or DELETE and a path such as /orders/:id`)
+  const verb = given.toUpperCase()
+  const segments = segmentsOf(path)
+  const params = segments.filter((part) => part[0] === ':').map((part) => part.slice(1))
+  const [input, output] = [jsonSchemaOf(schemas?.input, 'input'), jsonSchemaOf(schemas?.output, 'output')]
+  const branches = branchesOf(input)
+  const isWhole = branches.length > 0 && branches.every((one) => typesOf(one).some((type) => type !== 'object'))
+  const fields = branches.flatMap(({ properties = {} }) => Object.keys(properties))
+  const unknown = params.find((param) => fields.length > 0 && !fields.includes(param))
+  if (unknown !== undefined) throw fail(`its input has no field '${unknown}'; the fields are ${fields.join(', ')}`)
+  if (new Set(params).size < params.length) throw fail(`'${options.route}' has a parameter twice`)
+  if (schemas?.args !== undefined) throw fail('a request makes one argument; use input in place of args')
+  if (schemas?.upload && verb === 'GET') throw fail('GET has no body to upload; use POST or PUT')
+  if (isWhole && (params.length > 1 || (params.length === 0 && (verb === 'GET' || schemas?.upload))))
+    throw fail('its input must be an object, or the only parameter of the path, or the body')
+  const kinds = branchesOf(output).flatMap((one) => one[NATIVE] ?? typesOf(one))
+  const isRaw = options.type !== undefined || (kinds.length === 0 ? undefined : kinds.includes('bytes'))
+  const facts = { verb, segments, params, input, output, isWhole, isRaw, converter: new Converter(input ?? {}) }
+  return { ...options, contract, method, described, name, ...facts }
+}
+
+/** A slash at the end makes no difference. */
+export function segmentsOf(path: string): string[] {
+  return path.slice(1, path.endsWith('/') ? -1 : undefined).split('/')
+}
+
+/** Fixed segments are compared undecoded, as a proxy or middleware does that guards `/admin` in front of the edge. */
+export function matches({ segments }: Route, given: readonly string[]): boolean {
+  return segments.every((part, at) => (part[0] === ':' ? !NOT_A_VALUE.test(given[at] ?? '') : part === given[at]))
+}
+
+export function groupBy<Key>(routes: readonly Route[], keyOf: (route: Route) => Key): Map<Key, Route[]> {
+  const groups = new Map<Key, Route[]>()
+  for (const route of routes) groups.set(keyOf(route), [...(groups.get(keyOf(route)) ?? []), route])
+  return groups
+}

@@ -1,0 +1,173 @@
+/** The two ways in which servers hand over a request: as `node:http` does, with Express and Fastify, or as a web `Request`. */
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { Socket } from 'node:net'
+import { Readable } from 'node:stream'
+import { badRequest } from './problem.js'
+import type { Reply } from './replies.js'
+
+/** A request, whichever way it came. */
+export interface Asked {
+  readonly method: string
+  readonly url: string
+  /** The path at which Express has mounted the edge. */
+  readonly base: string
+  /** Aborted when the client has gone. */
+  readonly signal: AbortSignal
+  readonly incoming: IncomingMessage | undefined
+  header(name: string): string | undefined
+  request(): Request
+  /** The body to be read, or what a framework has read it as; `undefined` if there is none. */
+  body(): Readable | { readonly read: unknown } | undefined
+}
+
+/** Never rejects. `undefined` for an unknown path if `mayPass`. */
+export type Answer = (asked: Asked, mayPass: boolean) => Promise<Reply | Response> | undefined
+
+type Framed = { readonly body?: unknown; readonly baseUrl?: string }
+type FastifyReply = { readonly raw: ServerResponse; hijack(): unknown; getHeaders(): object }
+export type Listener = (
+  request: IncomingMessage | { readonly raw: IncomingMessage },
+  response: ServerResponse | FastifyReply,
+  next?: () => void,
+) => void
+
+export const ORIGIN: RegExp = /^\w+:\/\/[^/?#\\]+/
+/** Closing a connection with unread bytes resets it, and the client may lose its answer: it gets this long to read it. */
+const LINGER_MS = 1_000
+const READ_BEFORE = 'the body of the request was read before the edge got it; mount the edge before the body parser'
+
+const SIGNALS = new WeakMap<Socket, AbortSignal>()
+
+/**
+ * A client has gone when its connection closes, or its stream in HTTP/2; a request closes as soon as its body is read. This
+ * is as much of an `AbortSignal` as calls use: the listeners of a real one add a tenth to the cost of a request.
+ */
+function newSignal(socket: Socket): AbortSignal {
+  const listeners = new Set<() => void>()
+  const signal = {
+    aborted: socket.destroyed,
+    addEventListener: (_abort: string, listener: () => void) => listeners.add(listener),
+    removeEventListener: (_abort: string, listener: () => void) => listeners.delete(listener),
+  }
+  socket.once('close', () => {
+    signal.aborted = true
+    for (const listener of listeners) listener()
+  })
+  return SIGNALS.set(socket, signal as never).get(socket) as AbortSignal
+}
+
+export function listenerOf(answer: Answer): Listener {
+  return (request, given, next) => {
+    const incoming = 'raw' in request ? request.raw : request
+    const response = 'hijack' in given ? takeOver(given) : given
+    const { method = 'GET', url = '/', headers, socket } = incoming
+    const { body: read, baseUrl: base = '' } = request as Framed
+    const length = headers['content-length'] ?? headers['transfer-encoding']
+    const hasBody = length === undefined ? incoming.httpVersionMajor > 1 : length !== '0'
+    const asked: Asked = {
+      method,
+      url,
+      base,
+      signal: SIGNALS.get(socket) ?? newSignal(socket),
+      incoming,
+      header: (name) => headers[name] as string | undefined,
+      request: () => requestOf(incoming, base),
+      body: () => {
+        if (!hasBody || !incoming.readableEnded) return hasBody ? incoming : undefined
+        if (read === undefined) throw new Error(READ_BEFORE)
+        return { read }
+      },
+    }
+    const answered = answer(asked, next !== undefined)
+    if (answered === undefined) next?.()
+    answered
+      ?.then((reply) => {
+        if (hasBody && !incoming.readableEnded) response.once('finish', () => dropBody(incoming))
+        return 'arrayBuffer' in reply ? sendResponse(response, reply) : send(response, reply, asked)
+      })
+      .catch(() => response.destroy()) // a stream has failed, or other middleware has answered meanwhile
+  }
+}
+
+/** Keeps the headers that hooks of Fastify have set, such as those of CORS. */
+function takeOver(reply: FastifyReply): ServerResponse {
+  for (const [name, value] of Object.entries(reply.getHeaders())) reply.raw.setHeader(name, value)
+  reply.hijack()
+  return reply.raw
+}
+
+function requestOf({ method = 'GET', url = '/', headers, socket }: IncomingMessage, base: string): Request {
+  const origin = `${'encrypted' in socket ? 'https' : 'http'}://${headers.host ?? headers[':authority'] ?? 'localhost'}`
+  try {
+    // A Host such as `a/public?` must not change the path that `headers` decides by.
+    const request = new Request((ORIGIN.exec(origin)?.[0] ?? '') + base + url.replace(ORIGIN, ''), { method })
+    for (const name in headers) if (name[0] !== ':') request.headers.append(name, String(headers[name]))
+    return request
+  } catch {
+    throw badRequest('a header of the request is malformed')
+  }
+}
+
+function dropBody(incoming: IncomingMessage): void {
+  if (incoming.resume().complete) return
+  const timer = setTimeout(() => incoming.complete || incoming.socket.destroy(), LINGER_MS).unref()
+  incoming.once('close', () => clearTimeout(timer))
+}
+
+function send(response: ServerResponse, reply: Reply, asked: Asked): Promise<void> | undefined {
+  if (reply.chunks !== undefined) return sendChunks(response, reply, asked).finally(reply.cancel)
+  if (reply.status !== 204) reply.headers['content-length'] = String(Buffer.byteLength(reply.body ?? ''))
+  response.writeHead(reply.status, reply.headers).end(reply.body ?? '')
+  return undefined
+}
+
+async function sendChunks(response: ServerResponse, reply: Reply, asked: Asked): Promise<void> {
+  if (response.hasHeader('vary')) reply.headers['vary'] += `, ${response.getHeader('vary')}`
+  response.writeHead(reply.status, reply.headers)
+  if (asked.method === 'HEAD' || asked.signal.aborted) return void response.end()
+  response.flushHeaders()
+  let wake = (): void => {}
+  response.on('drain', () => wake()).once('close', () => wake())
+  response.once('close', () => reply.cancel?.())
+  for await (const chunk of reply.chunks ?? []) {
+    if (asked.signal.aborted || response.writableEnded) return // `closeOnSignal` ends event streams
+    if (!response.write(chunk)) await new Promise<void>((resolve) => (wake = resolve))
+  }
+  response.end()
+}
+
+async function sendResponse(response: ServerResponse, given: Response): Promise<void> {
+  const body = Buffer.from(await given.clone().arrayBuffer())
+  // Those of a response that `fetch` has got describe its way here.
+  for (const [name, value] of given.headers)
+    if (!/^(content-length|(content|transfer)-encoding|connection|keep-alive)$/.test(name))
+      response.appendHeader(name, value)
+  response.statusCode = given.status
+  response.end(body)
+}
+
+export function fetchOf(answer: Answer): (request: Request) => Promise<Response> {
+  return async (request) => {
+    const { method, url, signal } = request
+    const header = (name: string): string | undefined => request.headers.get(name) ?? undefined
+    const body = (): Readable | undefined => {
+      if (request.bodyUsed) throw new Error(READ_BEFORE)
+      return request.body === null ? undefined : Readable.fromWeb(request.body).on('error', () => {}) // its reader hears of it
+    }
+    const asked = { method, url, base: '', signal, incoming: undefined, header, request: () => request, body }
+    const reply = (await answer(asked, false)) as Reply | Response
+    if ('arrayBuffer' in reply) return reply.clone()
+    const { status, headers, chunks, cancel } = reply
+    if (reply.body !== undefined) headers['content-length'] = String(Buffer.byteLength(reply.body))
+    if (method === 'HEAD') cancel?.()
+    if (method === 'HEAD' || chunks === undefined)
+      return new Response(method === 'HEAD' ? null : reply.body, { status, headers })
+    const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
+      const step = await chunks.next()
+      if (step.done) controller.close()
+      else controller.enqueue(typeof step.value === 'string' ? Buffer.from(step.value) : step.value)
+    }
+    const stream = new ReadableStream({ pull, cancel: () => cancel?.() }, { highWaterMark: 0 })
+    return new Response(stream, { status, headers })
+  }
+}

@@ -1,0 +1,223 @@
+/** The edge behind each server that the guide names, with the service on another node. */
+import { once } from 'node:events'
+import { createServer, get, type IncomingMessage, request, type Server } from 'node:http'
+import * as http2 from 'node:http2'
+import { createRequire } from 'node:module'
+import type { AddressInfo } from 'node:net'
+import { getRequestListener } from '@hono/node-server'
+import Fastify from 'fastify'
+import { Hono } from 'hono'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { createEdge, type EdgeOptions } from '../../src/http/index.js'
+import type { ShoalNode } from '../../src/index.js'
+import { WebServer } from '../../src/node/web-server.js'
+import { CHUNK_BYTES, json, Shop, shop, WebServers } from '../support/http-shop.js'
+import { TestNodes } from '../support/test-nodes.js'
+import { until } from '../support/until.js'
+
+const express = createRequire(import.meta.url)('express') // it has no types
+const nodes = new TestNodes()
+const servers = new WebServers()
+const { counts, handlers } = shop()
+let gateway: ShoalNode
+
+beforeAll(async () => {
+  const [provider, caller] = await nodes.startAll('provider', 'gateway')
+  await provider.provide(Shop, handlers)
+  await caller.waitForServices([Shop])
+  gateway = caller
+})
+afterAll(async () => {
+  await servers.close()
+  await nodes.close()
+})
+
+const headers: EdgeOptions['headers'] = (request) => {
+  const user = request.headers.get('authorization')
+  const cookies = [
+    ['set-cookie', 'a=1'],
+    ['set-cookie', 'b=2'],
+  ]
+  if (user === 'nobody') throw new Response('log in', { status: 401, headers: cookies })
+  return { user }
+}
+const edge = (prefix?: string) => createEdge(gateway, [Shop], { headers, prefix })
+
+const SERVERS: Record<string, () => Server | Promise<Server>> = {
+  'node:http': () => createServer(edge('/api').listener),
+  Express: () => createServer(express().use('/api', edge().listener)),
+  'Express with body parsers': () => createServer(express().use(express.json()).use('/api', edge().listener)),
+  async Fastify() {
+    const app = Fastify()
+    app.addContentTypeParser('*', (_request, _body, done) => done(null)) // for uploads
+    app.all('/api/*', edge('/api').listener)
+    await app.ready()
+    return app.server
+  },
+  Hono: () =>
+    createServer(getRequestListener(new Hono().mount('/api', edge().fetch).fetch, { overrideGlobalObjects: false })),
+}
+
+describe.each(Object.keys(SERVERS))('behind %s', (name) => {
+  let api = ''
+  beforeAll(async () => {
+    api = `${await servers.listen(await SERVERS[name]!())}/api`
+  })
+
+  it('path, query and body reach the handler', async () => {
+    const changed = await fetch(`${api}/orders/7?count=3&id=8`, json({ id: 9, item: 'tea' }, 'PUT'))
+    expect(await changed.json()).toEqual({ id: 7, item: 'tea', count: 3 })
+    expect((await fetch(`${api}/orders/7`, { method: 'DELETE' })).status).toBe(204)
+  })
+
+  it('HEAD and OPTIONS answer without a body', async () => {
+    const head = await fetch(`${api}/orders/7`, { method: 'HEAD' })
+    expect([head.status, head.headers.get('content-length'), await head.text()]).toEqual([200, '31', ''])
+    const options = await fetch(`${api}/orders/7`, { method: 'OPTIONS' })
+    expect([options.status, options.headers.get('allow')]).toEqual([204, 'DELETE, GET, HEAD, OPTIONS, PUT'])
+    const { cancelled } = counts
+    expect((await fetch(`${api}/ticks?count=1&after=wait`, { method: 'HEAD' })).status).toBe(200)
+    await until('the stream is cancelled', () => counts.cancelled === cancelled + 1)
+  })
+
+  it('handlers get only what headers returns, and a thrown Response is the answer', async () => {
+    const seen = await fetch(`${api}/seen`, { headers: { authorization: 'ada', user: 'root', role: 'admin' } })
+    expect(await seen.json()).toEqual({ user: 'ada' })
+    const refused = await fetch(`${api}/seen`, { headers: { authorization: 'nobody' } })
+    expect([refused.status, refused.headers.getSetCookie(), await refused.text()]).toEqual([
+      401,
+      ['a=1', 'b=2'],
+      'log in',
+    ])
+  })
+
+  it('a request whose body has been read is not cancelled', async () => {
+    expect(await (await fetch(`${api}/wait`, json({ ms: 50 }))).json()).toBe(false)
+  })
+
+  it.each([
+    ['its answer', 'wait', json({ ms: 25_000 })],
+    ['the first item', 'ticks?count=0&after=wait', {}],
+    ['the next item', 'ticks?count=1&after=wait', {}],
+  ])('a client that leaves before %s cancels the call', async (_what, path, init) => {
+    const { waiting, cancelled } = counts
+    const controller = new AbortController()
+    const asked = fetch(`${api}/${path}`, { ...init, signal: controller.signal }).catch(() => {})
+    await until('the handler waits', () => counts.waiting > waiting)
+    if (path.includes('count=1')) await asked
+    controller.abort()
+    await until('it is cancelled', () => counts.cancelled === cancelled + 1)
+  })
+
+  it('an upload reaches the handler, and one that is cut off does not look complete', async () => {
+    const done = await fetch(`${api}/files/a%20b`, { method: 'PUT', body: new Uint8Array(3_000_000) })
+    expect(await done.json()).toEqual({ name: 'a b', size: 3_000_000 })
+    const { uploads, brokenUploads } = counts
+    const cut = request(`${api}/files/a`, { method: 'PUT' }).on('error', () => {})
+    cut.write('some')
+    await until('the handler runs', () => counts.uploads > uploads)
+    cut.destroy()
+    await until('its stream fails', () => counts.brokenUploads === brokenUploads + 1)
+  })
+
+  it('a stream that fails ends events with an error event, and breaks the connection after lines', async () => {
+    const logged = vi.spyOn(console, 'error').mockImplementation(() => {}) // Hono logs a body that fails
+    onTestFinished(() => logged.mockRestore())
+    const problem = '{"title":"Internal Server Error","status":500,"code":"REMOTE","executed":"yes"}'
+    const events = await fetch(`${api}/ticks?count=1&after=fail`, { headers: { accept: 'text/event-stream' } })
+    expect(await events.text()).toBe(`data: 1\n\nevent: error\ndata: ${problem}\n\n`)
+    const [lines] = (await once(get(`${api}/ticks?count=1&after=fail`), 'response')) as [IncomingMessage]
+    let text = ''
+    const [error] = await once(
+      lines.on('data', (chunk) => (text += chunk)),
+      'error',
+    )
+    expect([error.code, text]).toEqual(['ECONNRESET', `1\n{"error":${problem}}\n`])
+  })
+
+  it('a slow reader holds the generator back', async () => {
+    const start = counts.chunks
+    const [response] = (await once(get(`${api}/download?chunks=1000`), 'response')) as [IncomingMessage]
+    let last = -1
+    const standsStill = (): boolean => {
+      const before = last
+      last = counts.chunks
+      return last === before
+    }
+    await until('the generator stands still', standsStill, { every: 100 })
+    expect(counts.chunks - start).toBeLessThan(600)
+    let size = 0
+    for await (const chunk of response) size += chunk.length
+    expect([response.headers['content-type'], size]).toEqual(['application/octet-stream', 1_000 * CHUNK_BYTES])
+  })
+})
+
+it('200 clients that leave in mid-answer cancel 200 calls', async () => {
+  const url = await servers.listen(edge().listener)
+  const { waiting, cancelled } = counts
+  const ask = (index: number) =>
+    get(`${url}/ticks?count=1&after=wait`, {
+      agent: false,
+      headers: { accept: index % 2 ? 'text/event-stream' : '*/*' },
+    })
+  const requests = Array.from({ length: 200 }, (_, index) => ask(index))
+  await Promise.all(requests.map(async (one) => once((await once(one, 'response'))[0], 'data')))
+  await until('all wait', () => counts.waiting === waiting + 200)
+  expect(counts.cancelled).toBe(cancelled)
+  for (const one of requests) one.destroy()
+  await until('all are cancelled', () => counts.cancelled === cancelled + 200)
+})
+
+it('Express goes on to its own routes, and the document names the path at which it has mounted the edge', async () => {
+  const { listener } = createEdge(gateway, [Shop], { openapi: { title: 'Shop', version: '1' } })
+  const own = (_request: unknown, response: { send(text: string): void }): void => response.send('own')
+  const url = await servers.listen(express().use('/api', listener).get('/api/own', own))
+  expect(await (await fetch(`${url}/api/own`)).text()).toBe('own')
+  expect(await (await fetch(`${url}/api/openapi.json`)).json()).toMatchObject({ servers: [{ url: '/api' }] })
+})
+
+it('what a body parser has read is checked like any body', async () => {
+  const url = await servers.listen(express().use(express.json(), express.urlencoded(), express.raw(), edge().listener))
+  const form = await fetch(`${url}/orders`, { method: 'POST', body: new URLSearchParams({ item: 'tea', count: '1' }) })
+  const polluting = await fetch(`${url}/orders`, { ...json(0), body: '{"item":"tea","count":1,"__proto__":{}}' })
+  const raw = { method: 'PUT', headers: { 'content-type': 'application/octet-stream' }, body: 'four' }
+  expect([form.status, polluting.status]).toEqual([415, 400])
+  expect(await (await fetch(`${url}/files/a`, raw)).json()).toEqual({ name: 'a', size: 4 })
+})
+
+it('headers that hooks of Fastify set are kept', async () => {
+  const app = Fastify()
+  app.addHook('onRequest', async (_request, reply) => void reply.header('access-control-allow-origin', '*'))
+  await app.all('/*', edge().listener).ready()
+  const response = await fetch(`${await servers.listen(app.server)}/orders/1`)
+  expect([response.status, response.headers.get('access-control-allow-origin')]).toEqual([200, '*'])
+})
+
+it('over HTTP/2 a stream that is closed cancels its own call and no other', async () => {
+  const server = http2.createServer(edge().listener as never).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  const session = http2.connect(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)
+  const { waiting, cancelled } = counts
+  const ask = (ms: number) =>
+    session
+      .request({ ':method': 'POST', ':path': '/wait', 'content-type': 'application/json' })
+      .end(JSON.stringify({ ms }))
+  const [leaving, staying] = [ask(25_000), ask(200)]
+  await until('both wait', () => counts.waiting === waiting + 2)
+  leaving.close(http2.constants.NGHTTP2_CANCEL)
+  expect(String((await once(staying, 'data'))[0])).toBe('false')
+  await until('one is cancelled', () => counts.cancelled === cancelled + 1)
+  session.destroy()
+  await once(server.close(), 'close')
+})
+
+it('a quiet event stream answers before its first item, and a server that stops ends it with its call', async () => {
+  const server = createServer(edge().listener)
+  const front = new WebServer(server) // what `closeOnSignal` stops the server with
+  const { cancelled } = counts
+  const url = `${await servers.listen(server)}/ticks?count=0&after=wait`
+  const response = await fetch(url, { headers: { accept: 'text/event-stream' } })
+  await front.stop({ delayMs: 0, drainMs: 60_000 })
+  expect(await response.text()).toBe(':\n\n') // no `end`, so the client connects again
+  await until('the call is cancelled', () => counts.cancelled === cancelled + 1)
+})
