@@ -24,7 +24,6 @@ import {
   untilBindable,
 } from '../membership/index.js'
 import type { Rpc } from '../rpc/index.js'
-import { FIGURES_MODULE, figuresModule } from './figures.js'
 import { HealthEndpoint } from './health-endpoint.js'
 import { NameClaim } from './name-claim.js'
 import { createParts } from './node-parts.js'
@@ -107,7 +106,6 @@ async function startBehind(
     })
     const started = new ShoalNode({ ...parts, membership, endpoint })
     node = started
-    rpc.services.expose(FIGURES_MODULE, figuresModule({ clock, rpc, membership }))
     link.attach(membership)
     if (called.missing !== undefined) {
       link.awaitAddress(() => calledAt(options, rpcBind), rpcAddressOn)

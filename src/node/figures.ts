@@ -35,6 +35,21 @@ export interface NodeFigures {
   readonly inFlight: number
   /** The longest time for which its event loop stood still. */
   readonly loopLagMs: number
+  // Earlier versions do not tell the following.
+  /** Calls that it served and that ended in an error. */
+  readonly failedPerSecond?: number
+  /** Calls that it made, and those of them that failed after all their attempts. */
+  readonly madePerSecond?: number
+  readonly madeFailedPerSecond?: number
+  /** Half of the calls that it made took no longer; `null` without any. */
+  readonly madeP50Ms?: number | null
+  readonly madeP99Ms?: number | null
+  /** The share of the time in which its event loop worked, 0 to 1. */
+  readonly loopBusy?: number
+  /** Resident memory of the process. */
+  readonly memoryBytes?: number
+  /** How near it is to a limit, 0 to 1: that of the heap or that of its container, whichever is nearer. */
+  readonly memoryUsed?: number
 }
 
 export interface FigureSources {

@@ -8,6 +8,7 @@ import type { Membership } from '../membership/index.js'
 import { NodeMetrics } from '../metrics/node-metrics.js'
 import type { ServiceSource } from '../registry/index.js'
 import { AwaitedServices } from './awaited-services.js'
+import { figuresModule } from './figures.js'
 import type { HealthEndpoint } from './health-endpoint.js'
 import { NodeLife } from './node-life.js'
 import type { NodeParts } from './node-parts.js'
@@ -26,6 +27,8 @@ export interface RunningParts {
   readonly awaited: AwaitedServices
   readonly metrics: NodeMetrics
   readonly life: NodeLife
+  /** The functions of the operators' module that tell figures. */
+  readonly figures: object
 }
 
 export function runningParts(parts: StartedParts): RunningParts {
@@ -63,5 +66,5 @@ export function runningParts(parts: StartedParts): RunningParts {
   const setTimer = (callback: () => void, ms: number): (() => void) => setFairTimer(clock, callback, ms)
   const waiting = { setTimer, whyMissing: () => link.whyAlone() }
   const awaited = new AwaitedServices({ source, metrics, life, ...waiting })
-  return { services, events, awaited, metrics, life }
+  return { services, events, awaited, metrics, life, figures: figuresModule(parts) }
 }

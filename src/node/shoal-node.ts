@@ -42,6 +42,7 @@ import type {
 } from '../rpc/index.js'
 import type { AwaitedServices } from './awaited-services.js'
 import type { ClusterLink } from './cluster-link.js'
+import { FIGURES_MODULE } from './figures.js'
 import { type NodeHealth, nodeHealth } from './health.js'
 import type { HealthEndpoint } from './health-endpoint.js'
 import { inspectNode, type NodeInspection } from './inspection.js'
@@ -90,7 +91,7 @@ export class ShoalNode implements AsyncDisposable {
   /** Use `createNode`. */
   constructor(parts: StartedParts) {
     const { options, membership, registry, rpc, link, emitter, endpoint } = parts
-    const { services, events, awaited, metrics, life } = runningParts(parts)
+    const { services, events, awaited, metrics, life, figures } = runningParts(parts)
     this.name = options.name
     this.cluster = options.cluster
     this.keyring = new NodeKeyring(membership, rpc)
@@ -106,6 +107,7 @@ export class ShoalNode implements AsyncDisposable {
     this.#awaited = awaited
     this.#metrics = metrics
     this.#life = life
+    rpc.services.expose(FIGURES_MODULE, figures)
   }
 
   /** `host:port` at which other nodes reach this one for gossip. It may change when this machine's address does. */
