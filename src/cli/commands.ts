@@ -11,7 +11,7 @@ import { Complaint } from './complaint.js'
 import { showMembers, showServices } from './listings.js'
 import { Observer } from './observer.js'
 import type { Screen } from './screen.js'
-import { type GivenOptions, resolveSettings, type Settings, textOf } from './settings.js'
+import { type GivenOptions, resolveSettings, type Settings, textOf, typed } from './settings.js'
 import { watch } from './watch.js'
 
 const ENVIRONMENT = `  SHOAL_SEEDS, SHOAL_CLUSTER  instead of --seed and --cluster
@@ -81,9 +81,12 @@ function defineCommands(cli: CAC, { words, env, screen }: CommandLine): void {
   const now = systemClock.wallMs
   cli
     .command('members', 'The nodes and their states')
-    .action((given: GivenOptions) =>
-      observed(given, (observer, { json }) => showMembers(observer, screen, { json, now: now() })),
-    )
+    .option('--state <state>', 'Only those in this state; may be repeated')
+    .option('--tag <name=value>', 'Only those with this tag; may be repeated')
+    .action((given: GivenOptions) => {
+      const filter = { states: typed('state', words), tags: typed('tag', words) }
+      return observed(given, (observer, { json }) => showMembers(observer, screen, { json, now: now(), ...filter }))
+    })
   cli
     .command('services [name]', 'Who provides what')
     .action((name: string | undefined, given: GivenOptions) =>
@@ -147,6 +150,13 @@ function defineCommands(cli: CAC, { words, env, screen }: CommandLine): void {
     const { examineCluster } = await import('./doctor.js')
     return examineCluster(settings, screen)
   })
+  cli
+    .command('up [file]', 'Runs the processes of a Procfile on this machine, as one cluster')
+    .action(async (file: string | undefined, given: GivenOptions) => {
+      const settings = settingsOf(given)
+      const { up } = await import('./up.js')
+      return up({ file, cluster: settings.cluster, env }, screen)
+    })
 }
 
 function countOf(value: unknown = 200): number {

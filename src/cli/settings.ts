@@ -53,7 +53,8 @@ export function textOf(option: string, given: GivenOptions, words: readonly stri
   return typed(option, words).find((text) => text.trim() !== '')
 }
 
-function typed(option: string, words: readonly string[]): string[] {
+/** Each value of an option that may be repeated, as it was typed. */
+export function typed(option: string, words: readonly string[]): string[] {
   const name = option.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)
   const options = { [name]: { type: 'string', multiple: true } } as const
   const texts = parseArgs({ args: [...words], options, strict: false }).values[name]
