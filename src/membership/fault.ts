@@ -5,14 +5,14 @@ import { explainResults } from './seeds/seed.js'
 
 /**
  * The fault for a notice, or undefined if the notice is only for the node itself. `latestCall` is the last one that began
- * here.
+ * here, and `garbageMs` how much of a stall went into collecting garbage.
  */
-export function faultOf(notice: Notice, latestCall?: string): MembershipFault | undefined {
+export function faultOf(notice: Notice, latestCall?: string, garbageMs?: number): MembershipFault | undefined {
   switch (notice.kind) {
     case 'stalled': {
       const reason =
         latestCall === undefined ? 'it had served no call' : `the last call that it had begun is ${latestCall}`
-      return fault('STALLED', `this process stood still for ${notice.ms} ms; ${reason}`, { reason })
+      return fault('STALLED', `this process stood still for ${notice.ms} ms${causeOf(notice.ms, garbageMs)}; ${reason}`, { reason })
     }
     case 'udp-blocked': {
       const { member, address, local } = notice
@@ -62,6 +62,13 @@ export function faultOf(notice: Notice, latestCall?: string): MembershipFault | 
     default:
       return unreachable(notice)
   }
+}
+
+function causeOf(stalledMs: number, garbageMs: number | undefined): string {
+  if (garbageMs === undefined) return ''
+  return 2 * garbageMs >= stalledMs
+    ? `, ${garbageMs} of them collecting garbage: it keeps too much in memory, or its heap is too small (--max-old-space-size)`
+    : `, only ${garbageMs} of them collecting garbage: it computed, waited in a synchronous call, or got no processor`
 }
 
 /** `standIn` is the `host:port` that others are told until this machine has what is missing. */

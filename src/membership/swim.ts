@@ -267,7 +267,7 @@ export class Swim {
         responder.handleIndirectPing(message, from, now)
         break
       case 'ack':
-        this.#handleAck(message.seqNo, now)
+        this.#handleAck(message.seqNo, from, now)
         break
       case 'nack':
         roster.handleAnswer(now)
@@ -312,12 +312,12 @@ export class Swim {
   }
 
   /** An ack belongs to the part that sent the ping. */
-  #handleAck(seqNo: number, now: number): void {
+  #handleAck(seqNo: number, from: HostPort, now: number): void {
     const { roster, prober, examiner, watcher, pinger, responder, contest, lookout } = this.#parts
     roster.handleAnswer(now)
     if (responder.handleAck(seqNo) || contest.handleAck(seqNo, now) || pinger.handleAck(seqNo, now)) return
     if (examiner.handleAck(seqNo, now) || watcher.handleAck(seqNo, now) || lookout.handleAck(seqNo, now)) return
-    prober.handleAck(seqNo, now)
+    prober.handleAck(seqNo, from, now)
   }
 
   /** Ends every input that may have changed something. */

@@ -24,6 +24,7 @@ import {
   untilBindable,
 } from '../membership/index.js'
 import type { Rpc } from '../rpc/index.js'
+import { GarbageWatch } from './garbage-watch.js'
 import { HealthEndpoint } from './health-endpoint.js'
 import { NameClaim } from './name-claim.js'
 import { createParts } from './node-parts.js'
@@ -80,6 +81,8 @@ async function startBehind(
   const parts = createParts(options, rpcBind, runtime)
   const { clock, emitter, faults, link, rpc } = parts
   warnIfExposed(called.missing === undefined ? called.host : rpcBind.host, options)
+  // The time of a test network is not that of this process.
+  const garbage = runtime.sockets === undefined ? new GarbageWatch() : undefined
   let node: ShoalNode | undefined
   try {
     const bound = await listen(rpc, rpcBind, bindOption)
@@ -100,11 +103,16 @@ async function startBehind(
         const moved = notice.kind === 'own-address' ? tryParseHostPort(notice.now ?? '') : undefined
         if (moved !== undefined && isWildcard(rpcBind.host) && options.rpcAdvertise === undefined)
           link.moveTo(rpcAddressOn(moved.host))
-        const fault = faultOf(notice, rpc.services.latestCall)
-        if (fault !== undefined) faults.tell(fault)
+        const { latestCall } = rpc.services
+        const tell = (garbageMs?: number): void => {
+          const fault = faultOf(notice, latestCall, garbageMs)
+          if (fault !== undefined) faults.tell(fault)
+        }
+        if (notice.kind === 'stalled' && garbage !== undefined) void garbage.within(notice.ms).then(tell)
+        else tell()
       },
     })
-    const started = new ShoalNode({ ...parts, membership, endpoint })
+    const started = new ShoalNode({ ...parts, membership, endpoint, garbage })
     node = started
     link.attach(membership)
     if (called.missing !== undefined) {
@@ -122,6 +130,7 @@ async function startBehind(
     faults.release()
     return started
   } catch (error) {
+    garbage?.close()
     await (node ?? rpc).close()
     throw error
   }

@@ -24,6 +24,7 @@ export interface NodeLifeParts {
   readonly services: ProvidedServices
   readonly events: Events
   readonly metrics: { close(): void }
+  readonly garbage: { close(): void } | undefined
 }
 
 /** A node that leaves waits this long for its news to spread. */
@@ -110,6 +111,7 @@ export class NodeLife {
     await rpc.close()
     await Promise.all([membership.close(), endpoint?.close()])
     metrics.close()
+    this.#parts.garbage?.close()
     emitter.clear()
   }
 }

@@ -19,6 +19,7 @@ import { VERSION } from './version.js'
 export interface StartedParts extends NodeParts {
   readonly membership: Membership
   readonly endpoint: HealthEndpoint | undefined
+  readonly garbage: { close(): void } | undefined
 }
 
 export interface RunningParts {

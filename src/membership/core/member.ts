@@ -64,8 +64,8 @@ export interface MemberEntry extends HostPort {
   /** The highest incarnation of a reported claim to its name from another address. */
   claimedIncarnation: number
   udpReachable: boolean | undefined
-  /** Probes that it answered over TCP alone since it last answered one over UDP. */
-  tcpOnlyAnswers: number
+  /** Grows with each probe that it answers over TCP but not directly over UDP, until it answers one that way. */
+  udpDoubt: number
   busy: boolean
   /** When it last answered, if we watch it and the connection stands. Monotonic ms. */
   heardAt: number
@@ -100,7 +100,7 @@ export function createEntry(name: string, identity: Identity, now: number): Memb
     rtt: undefined,
     claimedIncarnation: -1,
     udpReachable: undefined,
-    tcpOnlyAnswers: 0,
+    udpDoubt: 0,
     busy: false,
     heardAt: Number.NEGATIVE_INFINITY,
     pingedUsAt: Number.NEGATIVE_INFINITY,
@@ -119,7 +119,7 @@ export function adoptIdentity(entry: MemberEntry, identity: Identity): void {
     entry.proven = false
     entry.unprovenBytes = 0
     entry.udpReachable = undefined
-    entry.tcpOnlyAnswers = 0
+    entry.udpDoubt = 0
   }
   entry.addr = identity.addr
   entry.port = identity.port
@@ -166,7 +166,7 @@ export function observeAnswer(entry: MemberEntry, at: HostPort, ms: number): boo
   if (!isSameEndpoint(entry, at)) return false
   entry.proven = true
   entry.udpReachable = true
-  entry.tcpOnlyAnswers = 0
+  entry.udpDoubt = 0
   observeRtt(entry, ms)
   return true
 }

@@ -2,7 +2,7 @@
  * The failure detector's cycle (SWIM 3.1 and 4.3; memberlist probeNode): one member per interval, first directly, then
  * through others and over TCP. At most one probe is in flight. Decides only whether a probe was answered.
  */
-import { formatHostPort, type HostPort } from '../../base/address.js'
+import { formatHostPort, type HostPort, isSameEndpoint } from '../../base/address.js'
 import { isLive, type MemberEntry, observeAnswer, prove, speaks } from '../core/member.js'
 import { type ExchangeResult, isAckOf } from '../core/swim-contract.js'
 import type { MemberStates } from '../members/member-states.js'
@@ -35,6 +35,8 @@ interface InFlight {
   nacks: number
   /** The TCP ping was answered. Counts only if nothing else was. */
   answeredByTcp: boolean
+  /** The answer came through another member. */
+  isRelayed: boolean
 }
 
 /** Members that wait to be probed out of turn. Further ones wait for their turn. */
@@ -48,6 +50,8 @@ const QUIET_MS = 30_000
 const RESTS_IN_CROWD = 9
 /** Lost packets and restarts make a member answer over TCP alone once or twice. So many times mean that UDP is blocked. */
 const BLOCKED_UDP_PROBES = 3
+/** The same where others still reach it: one lost packet is enough for such an answer. */
+const BLOCKED_WAY_PROBES = 12
 const FIRST_TCP_PROTOCOL = 3
 
 export class Prober {
@@ -87,12 +91,14 @@ export class Prober {
     this.#isRelieved = true
   }
 
-  handleAck(seqNo: number, now: number): void {
+  handleAck(seqNo: number, from: HostPort, now: number): void {
     const probe = this.#inFlight
     if (probe === undefined || probe.seqNo !== seqNo) return
     const { target, at, phase, sentAt } = probe
     if (phase === 'direct' && observeAnswer(target, at, now - sentAt))
       this.#context.outbound.emit({ type: 'probed', rttMs: now - sentAt })
+    probe.isRelayed = phase === 'indirect' && !isSameEndpoint(from, at)
+    if (probe.isRelayed && probe.answeredByTcp) this.#doubtUdp(probe, now)
     this.#succeed(now)
   }
 
@@ -106,10 +112,11 @@ export class Prober {
     if (probe !== undefined && probe.seqNo === seqNo) probe.nacks++
   }
 
-  #handleTcpReply(probe: InFlight, result: ExchangeResult): void {
+  #handleTcpReply(probe: InFlight, result: ExchangeResult, now: number): void {
     if (!isAckOf(probe.seqNo, result)) return
     probe.answeredByTcp = true
     prove(probe.target, probe.at)
+    if (probe.isRelayed) this.#doubtUdp(probe, now)
     // It may never get the ping that tells it of the suspicion.
     if (probe.target.state === 'suspect') this.#parts.sync.heal(probe.target)
   }
@@ -165,6 +172,7 @@ export class Prober {
       nacksExpected: 0,
       nacks: 0,
       answeredByTcp: false,
+      isRelayed: false,
     }
     silence.handleProbe()
     outbound.sendPing(target, this.#inFlight.seqNo)
@@ -203,7 +211,7 @@ export class Prober {
 
   #conclude(probe: InFlight, now: number): void {
     if (probe.answeredByTcp) {
-      this.#doubtUdp(probe.target, now)
+      this.#doubtUdp(probe, now)
       this.#succeed(now)
       return
     }
@@ -219,9 +227,10 @@ export class Prober {
   }
 
   /** Probes it again at once, until it is clear whether UDP is blocked. Reported once, until a ping over UDP is answered. */
-  #doubtUdp(target: MemberEntry, now: number): void {
+  #doubtUdp({ target, isRelayed }: InFlight, now: number): void {
     if (target.udpReachable === false) return
-    if (++target.tcpOnlyAnswers < BLOCKED_UDP_PROBES) {
+    target.udpDoubt += isRelayed ? 1 : BLOCKED_WAY_PROBES / BLOCKED_UDP_PROBES
+    if (target.udpDoubt < BLOCKED_WAY_PROBES) {
       this.probeSoon(target.name, now)
       return
     }
@@ -247,7 +256,7 @@ export class Prober {
     const { target, seqNo } = probe
     const bytes = encodeMessage({ type: 'ping', seqNo, node: target.name, source: outbound.source() })
     const timeoutMs = Math.max(1, probe.deadlineAt - now)
-    const onEnd = (result: ExchangeResult): void => this.#handleTcpReply(probe, result)
+    const onEnd = (result: ExchangeResult, at: number): void => this.#handleTcpReply(probe, result, at)
     outbound.startExchange({ to: target, bytes, expectReply: true, timeoutMs }, onEnd)
   }
 }

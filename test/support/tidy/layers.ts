@@ -70,6 +70,7 @@ export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
   'src/node/cluster-link.ts': ['timers'],
   'src/node/close-on-signal.ts': ['node', 'process', 'timers', 'env'],
   'src/node/figures.ts': [],
+  'src/node/garbage-watch.ts': ['node', 'timers'],
   'src/node/health-endpoint.ts': ['node'],
   'src/node/name-claim.ts': [],
   'src/node/node-life.ts': [],
@@ -113,6 +114,8 @@ export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
   'src/rpc/tls/secure-acceptor.ts': ['node'],
   'src/rpc/calls/stub.ts': [],
   'src/rpc/calls/call-watch.ts': ['node'],
+  'src/socket-io/adapter.ts': ['timers'],
+  'src/socket-io/servers.ts': ['clock', 'random', 'timers'],
   'src/swim/options.ts': ['process'],
   'src/swim/swim.ts': ['node', 'timers'],
   'src/testing/memory-datagrams.ts': ['node', 'timers'],
@@ -179,6 +182,7 @@ export const ROOMS: Readonly<Record<string, readonly string[]>> = {
   testing: ['node'],
   nestjs: ['events', 'node', 'node/services', 'rpc'],
   once: ['membership', 'metrics', 'node', 'rpc'],
+  'socket-io': ['node', 'node/services', 'rpc'],
   swim: ['membership', 'registry'],
   cli: [
     'cli/ui',
@@ -211,6 +215,7 @@ export const PACKAGES: Readonly<Record<string, Capability | 'pure'>> = {
   'semver/ranges/valid.js': 'pure',
   'p-retry': 'retry',
   rxjs: 'pure',
+  'socket.io-adapter': 'pure', // its base class opens nothing by itself
 }
 
 /** The room of a path below `src/`: its folder, '' for the package's own door. */
