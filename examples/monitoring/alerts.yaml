@@ -33,6 +33,24 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.rpc_method }}: {{ $value | humanizePercentage }} of calls may or may not have run"
+      - alert: ShoalCallsFail
+        expr: >
+          sum by (instance, rpc_method) (rate(rpc_server_call_duration_seconds_count{rpc_status_code="REMOTE"}[5m]))
+          / sum by (instance, rpc_method) (rate(rpc_server_call_duration_seconds_count[5m])) > 0.1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }}: {{ $labels.rpc_method }} throws in {{ $value | humanizePercentage }} of its calls"
+      - alert: ShoalMemoryNearLimit
+        expr: min_over_time(shoal_memory_utilization[5m]) > 0.85
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of the memory that it may"
+      - alert: ShoalRunsMissed
+        expr: increase(shoal_faults_total{shoal_fault_code="NOT_RUN"}[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} reports that a scheduled job was lost or not begun"
       - alert: ShoalEventsLost
         expr: increase(shoal_events_missed_total{shoal_reason="lost"}[5m]) > 0
         labels: { severity: warning }

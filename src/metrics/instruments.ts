@@ -26,6 +26,8 @@ export interface NodeState {
   /** Services of this node: 1 for those that run. */
   readonly running: Readonly<Record<string, number>>
   readonly loopLagMs: number
+  /** Of the process. `used` is 0 to 1. */
+  readonly memory: { readonly residentBytes: number; readonly used: number }
 }
 
 export interface Reading {
@@ -191,6 +193,14 @@ export const INSTRUMENTS: readonly Instrument[] = [
       about: 'Longest stall of the event loop, last 30-60 s.',
     },
     read: ({ loopLagMs }) => one(loopLagMs / 1_000),
+  },
+  {
+    ...{ name: 'shoal.memory.usage', kind: 'gauge', unit: 'By', about: 'Resident memory of the process.' },
+    read: ({ memory }) => one(memory.residentBytes),
+  },
+  {
+    ...{ name: 'shoal.memory.utilization', kind: 'gauge', about: 'Of the limit of heap or container; it ends at 1.' },
+    read: ({ memory }) => one(memory.used),
   },
   {
     ...{ name: 'shoal.info', kind: 'gauge', about: 'Always 1.' },

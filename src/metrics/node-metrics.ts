@@ -26,6 +26,7 @@ export interface MetricsSources {
   readonly countInstances: (service: string) => number
   /** Whether no instance need run. A 0 sets off an alert. */
   readonly isEnded: (service: string) => boolean
+  readonly memory: () => NodeState['memory']
   /** The services of this node. */
   readonly services: () => Readonly<Record<string, { readonly status: string }>>
 }
@@ -124,6 +125,7 @@ export class NodeMetrics {
       calls,
       probes,
       loopLagMs: lag.longestMs(),
+      memory: this.#sources.memory(),
       rpc: rpc.stats(),
       events: events.stats(),
       membership: membership.stats(),

@@ -12,6 +12,7 @@ import { figuresModule } from './figures.js'
 import type { HealthEndpoint } from './health-endpoint.js'
 import { NodeLife } from './node-life.js'
 import type { NodeParts } from './node-parts.js'
+import { memoryUsage } from './process-usage.js'
 import { ProvidedServices } from './services/provided-services.js'
 import { VERSION } from './version.js'
 
@@ -59,6 +60,7 @@ export function runningParts(parts: StartedParts): RunningParts {
     countInstances: source.countInstances,
     isEnded: (service) => service === EVENTS_SERVICE || registry.isEnded(service),
     services: () => services.health(),
+    memory: memoryUsage,
   })
   emitter.on('member', metrics.handleMember)
   emitter.onFault = metrics.handleFault

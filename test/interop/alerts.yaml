@@ -94,3 +94,29 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning }
             exp_annotations: { summary: Half of the nodes saw 10 suspicions and deaths in five minutes }
+  # Memory that a collection frees is no trouble.
+  - interval: 1m
+    input_series:
+      - { series: 'rpc_server_call_duration_seconds_count{instance="a", rpc_method="users/get", rpc_status_code="OK"}', values: 0+60x30 }
+      - { series: 'rpc_server_call_duration_seconds_count{instance="a", rpc_method="users/get", rpc_status_code="REMOTE"}', values: 0+1x9 10+20x20 }
+      - { series: 'shoal_memory_utilization{instance="a"}', values: 0.5 0.9 0.9 0.5 0.9 0.9 0.5 0.9x20 }
+      - { series: 'shoal_faults_total{instance="a", shoal_fault_code="NOT_RUN"}', values: 0x20 1x10 }
+    alert_rule_test:
+      - { eval_time: 10m, alertname: ShoalCallsFail }
+      - { eval_time: 10m, alertname: ShoalMemoryNearLimit }
+      - { eval_time: 10m, alertname: ShoalRunsMissed }
+      - eval_time: 25m
+        alertname: ShoalCallsFail
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: a, rpc_method: users/get }
+            exp_annotations: { summary: "a: users/get throws in 25% of its calls" }
+      - eval_time: 25m
+        alertname: ShoalMemoryNearLimit
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: a }
+            exp_annotations: { summary: a uses 90% of the memory that it may }
+      - eval_time: 25m
+        alertname: ShoalRunsMissed
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: a, shoal_fault_code: NOT_RUN }
+            exp_annotations: { summary: a reports that a scheduled job was lost or not begun }

@@ -220,7 +220,11 @@ describe('a meter of OpenTelemetry', () => {
     const ours = read(web)
     const names = INSTRUMENTS.map(prometheusName)
     expect([...ours.keys()].filter((name) => !names.includes(name.replace(/_(bucket|sum|count)$/, '')))).toEqual([])
-    expect(linesOf(theirs)).toEqual(expect.arrayContaining(linesOf(ours)))
+    // Memory changes between two looks.
+    const steady = linesOf(ours).filter((line) => !line.startsWith('shoal_memory_'))
+    expect(linesOf(theirs)).toEqual(expect.arrayContaining(steady))
+    expect(figureOf(ours, 'shoal_memory_usage_bytes')).toBeGreaterThan(10_000_000)
+    expect(figureOf(theirs, 'shoal_memory_utilization')).toBeGreaterThan(0)
     await provider.shutdown()
   })
 

@@ -52,7 +52,7 @@ describe('monitoring', () => {
         .replace(grouped, '')
         .replace(selected, '')
         .match(/[a-z]+(_[a-z]+)+/g) ?? []
-    const functions = ['avg_over_time', 'histogram_quantile', '__rate_interval', 'rate_interval']
+    const functions = ['avg_over_time', 'min_over_time', 'histogram_quantile', '__rate_interval', 'rate_interval']
     const measured = metrics.filter((name) => !functions.includes(name))
     expect(measured).not.toEqual([])
     expect(measured.filter((name) => !names.has(name))).toEqual([])
