@@ -13,6 +13,7 @@ type Fields = Record<string, unknown>
 
 const DEPTH_MAX = 64
 const JSON_TYPE = /^application\/([\w.-]+\+)?json *(;|$)/i
+const NO_BYTES: Buffer = Buffer.alloc(0)
 const UTF8 = new TextDecoder('utf-8', { fatal: true })
 
 /** The path wins over the body, and the body over the query. */
@@ -109,14 +110,13 @@ export async function readJson(asked: Asked, limits: BodyLimits): Promise<unknow
 /** Copies the chunks into one buffer: a million chunks of one byte would take a hundred times their size. */
 function readAll(body: Readable, limits: BodyLimits): Promise<Uint8Array> {
   return new Promise((resolve, reject) => {
-    let bytes: Buffer = Buffer.alloc(0)
+    let bytes = NO_BYTES
     let size = 0
     const end = (problem?: Problem): void => {
       clearTimeout(timer)
-      body.off('data', add).off('end', end).off('close', cut)
       if (problem === undefined) resolve(bytes.subarray(0, size))
       else reject(problem)
-      body.pause()
+      if (problem !== undefined) body.off('data', add).pause()
     }
     const add = (chunk: Buffer): void => {
       const at = size
@@ -126,8 +126,8 @@ function readAll(body: Readable, limits: BodyLimits): Promise<Uint8Array> {
       else if (size > bytes.length) bytes = Buffer.concat([bytes.subarray(0, at), chunk], 2 * size)
       else chunk.copy(bytes, at)
     }
-    const cut = (): void => end(badRequest('the body is incomplete'))
-    const timer = setTimeout(() => end(tooSlow(limits)), limits.timeoutMs)
+    const cut = (): unknown => body.readableEnded || end(badRequest('the body is incomplete'))
+    const timer = setTimeout(() => end(tooSlow(limits)), limits.timeoutMs).unref()
     body.on('data', add).on('end', end).on('close', cut)
     if (body.destroyed) cut()
   })

@@ -40,9 +40,7 @@ const HTTP: Rules<HttpOptions> = {
 
 /** The routes of all methods that say `http`, fixed segments before parameters. Throws INVALID_ARGUMENT. */
 export function routesOf(contracts: readonly Contract[]): Route[] {
-  const routes = [...new Set(contracts)].flatMap((contract) =>
-    Object.entries(contract.methods).flatMap(([method, described]) => routeOf(contract, method, described) ?? []),
-  )
+  const routes = [...new Set(contracts)].flatMap((one) => Object.keys(one.methods).flatMap((key) => routeOf(one, key)))
   for (const [, same] of groupBy(routes, ({ segments }) => segments.join('/').replace(/:\w+/g, ':')))
     for (const [index, route] of same.entries()) {
       const other = same.slice(0, index).find((one) => one.verb === route.verb || `${one.params}` !== `${route.params}`)
@@ -55,9 +53,10 @@ export function routesOf(contracts: readonly Contract[]): Route[] {
   return routes.sort((a, b) => rank(a).localeCompare(rank(b)))
 }
 
-function routeOf(contract: Contract, method: string, described: Method | Stream): Route | undefined {
+function routeOf(contract: Contract, method: string): Route | [] {
+  const described = contract.methods[method] as Method | Stream
   const { http, schemas } = described
-  if (http === undefined) return undefined
+  if (http === undefined) return []
   const name = `${contract.name}.${method}`
   const fail = (why: string): Error => invalidInput(`http of ${name}: ${why}`)
   const options = checkOptions('http', typeof http === 'string' ? { route: http } : http, HTTP, fail)
@@ -86,7 +85,12 @@ function routeOf(contract: Contract, method: string, described: Method | Stream)
 
 /** A slash at the end makes no difference. */
 export function segmentsOf(path: string): string[] {
-  return path.slice(1, path.endsWith('/') ? -1 : undefined).split('/')
+  const segments: string[] = [] // `split` takes several times as long
+  for (let at = 1, next = 0; at < path.length || at === 1; at = next) {
+    next = path.indexOf('/', at) + 1 || path.length + 1
+    segments.push(path.slice(at, next - 1))
+  }
+  return segments
 }
 
 /** Fixed segments are compared undecoded, as a proxy or middleware does that guards `/admin` in front of the edge. */

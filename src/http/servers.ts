@@ -23,7 +23,6 @@ export interface Asked {
 /** Never rejects. `undefined` for an unknown path if `mayPass`. */
 export type Answer = (asked: Asked, mayPass: boolean) => Promise<Reply | Response> | undefined
 
-type Framed = { readonly body?: unknown; readonly baseUrl?: string }
 type FastifyReply = { readonly raw: ServerResponse; hijack(): unknown; getHeaders(): object }
 export type Listener = (
   request: IncomingMessage | { readonly raw: IncomingMessage },
@@ -61,7 +60,7 @@ export function listenerOf(answer: Answer): Listener {
     const incoming = 'raw' in request ? request.raw : request
     const response = 'hijack' in given ? takeOver(given) : given
     const { method = 'GET', url = '/', headers, socket } = incoming
-    const { body: read, baseUrl: base = '' } = request as Framed
+    const { body: read, baseUrl: base = '' } = request as { body?: unknown; baseUrl?: string }
     const length = headers['content-length'] ?? headers['transfer-encoding']
     const hasBody = length === undefined ? incoming.httpVersionMajor > 1 : length !== '0'
     const asked: Asked = {
@@ -127,7 +126,7 @@ async function sendChunks(response: ServerResponse, reply: Reply, asked: Asked):
   if (asked.method === 'HEAD' || asked.signal.aborted) return void response.end()
   response.flushHeaders()
   let wake = (): void => {}
-  response.on('drain', () => wake()).once('close', () => wake())
+  for (const event of ['drain', 'close']) response.on(event, () => wake())
   response.once('close', () => reply.cancel?.())
   for await (const chunk of reply.chunks ?? []) {
     if (asked.signal.aborted || response.writableEnded) return // `closeOnSignal` ends event streams
@@ -160,8 +159,8 @@ export function fetchOf(answer: Answer): (request: Request) => Promise<Response>
     const { status, headers, chunks, cancel } = reply
     if (reply.body !== undefined) headers['content-length'] = String(Buffer.byteLength(reply.body))
     if (method === 'HEAD') cancel?.()
-    if (method === 'HEAD' || chunks === undefined)
-      return new Response(method === 'HEAD' ? null : reply.body, { status, headers })
+    if (method === 'HEAD') return new Response(null, { status, headers })
+    if (chunks === undefined) return new Response(reply.body, { status, headers })
     const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
       const step = await chunks.next()
       if (step.done) controller.close()

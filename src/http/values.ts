@@ -18,11 +18,14 @@ export class Converter {
   readonly #inner = new Map<string | number | undefined, Converter>()
   /** All converters of `root`. They are shared, since a recursive schema has places without end. */
   readonly #all: Converter[]
+  /** Without these, a body needs no conversion. */
+  readonly #hasNatives: boolean
 
   constructor(root: JsonSchema, branches: readonly JsonSchema[] = branchesOf(root), all: Converter[] = []) {
     this.#root = root
     this.#branches = branches
     this.#all = all
+    this.#hasNatives = toJson(root).includes(NATIVE)
     all.push(this)
     this.#types = new Set(this.#branches.flatMap((branch) => branch[NATIVE] ?? typesOf(branch)))
   }
@@ -30,7 +33,7 @@ export class Converter {
   /** `isText`: the value comes from path or query. In a body, a string never becomes a number. */
   convert(value: unknown, isText: boolean): unknown {
     const types = this.#types
-    if (types.size === 0) return value
+    if (types.size === 0 || (!isText && !this.#hasNatives)) return value
     if (typeof value === 'string') return this.#ofString(value, isText)
     if (Number.isSafeInteger(value) && types.has('bigint') && !this.#isNumber()) return BigInt(value as number)
     if (typeof value !== 'object' || value === null) return value
@@ -65,9 +68,13 @@ export class Converter {
   }
 
   #at(key: string | number): Converter {
+    return this.#inner.get(key) ?? this.#find(key)
+  }
+
+  #find(key: string | number): Converter {
     const named = ({ properties = {}, prefixItems }: JsonSchema): JsonSchema | undefined =>
       typeof key === 'number' ? prefixItems?.[key] : Object.hasOwn(properties, key) ? properties[key] : undefined
-    const id = this.#inner.has(key) || this.#branches.some(named) ? key : undefined
+    const id = this.#branches.some(named) ? key : undefined
     let inner = this.#inner.get(id)
     if (inner === undefined) {
       const schemas = this.#branches.map((one) => named(one) ?? one.items ?? one.additionalProperties)
