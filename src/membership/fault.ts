@@ -12,7 +12,11 @@ export function faultOf(notice: Notice, latestCall?: string, garbageMs?: number)
     case 'stalled': {
       const reason =
         latestCall === undefined ? 'it had served no call' : `the last call that it had begun is ${latestCall}`
-      return fault('STALLED', `this process stood still for ${notice.ms} ms${causeOf(notice.ms, garbageMs)}; ${reason}`, { reason })
+      return fault(
+        'STALLED',
+        `this process stood still for ${notice.ms} ms${causeOf(notice.ms, garbageMs)}; ${reason}`,
+        { reason },
+      )
     }
     case 'udp-blocked': {
       const { member, address, local } = notice

@@ -104,6 +104,25 @@ it('a member that answers over TCP only is no suspect, and the blocked UDP is no
   expect(h.sent('suspect')).toEqual([])
 })
 
+it.each([
+  ['through others and over TCP', 'a', true, 1],
+  ['over TCP, and itself but late', 'b', true, 0],
+  ['through others alone', 'a', false, 0],
+])('of a member that answers %s, so often is blocked UDP noticed', (_how, from, hasTcp, notices) => {
+  const h = withSilentB()
+  for (let probes = 0; probes < 14; probes++) {
+    if (probes < 12) expect(h.notices).toEqual([])
+    const { seqNo } = h.untilProbeOf('b').message
+    h.advance(500)
+    // Either answer may come first.
+    if (probes % 2 === 0) h.ack(from, seqNo)
+    if (hasTcp) h.answer(h.exchanges.at(-1)!, { type: 'ack', seqNo, payload: EMPTY })
+    if (probes % 2 === 1) h.ack(from, seqNo)
+  }
+  expect(h.notices).toMatchObject(Array.from({ length: notices }, () => ({ kind: 'udp-blocked', member: 'b' })))
+  expect(h.state('b')).toBe('alive')
+})
+
 it('a suspect that answers over TCP only is shown the suspicion over TCP, and its refutation is fetched', () => {
   const h = withSilentB()
   h.receive('c', h.suspect('b', 1, 'c'))

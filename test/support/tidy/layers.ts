@@ -37,6 +37,7 @@ export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
   'src/cli/top.ts': ['node'],
   'src/cli/ui.ts': [],
   'src/cli/ui/page-server.ts': ['node', 'sockets'],
+  'src/cli/up.ts': ['node', 'process', 'sockets', 'timers'],
   'src/cli/watch.ts': ['node', 'clock'],
   'src/membership/net/advertise.ts': ['node'],
   'src/membership/net/advertised.ts': [],

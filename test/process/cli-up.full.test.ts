@@ -1,0 +1,51 @@
+/** The command `up`, with real processes that know nothing but their environment. */
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { runCommand } from '../../src/cli/commands.js'
+import { type Bundle, bundle } from '../support/bundle.js'
+import { recordingScreen } from '../support/recording-screen.js'
+import { until } from '../support/until.js'
+
+let program: Bundle
+let folder: string
+beforeAll(async () => {
+  program = await bundle('test/support/plain-program.ts')
+  folder = await mkdtemp(join(tmpdir(), 'shoal-up-'))
+})
+afterAll(() => Promise.all([folder, program.folder].map((path) => rm(path, { recursive: true, force: true }))))
+
+async function up(text: string | Buffer, screen = recordingScreen()): Promise<void> {
+  const file = join(folder, 'Procfile')
+  await writeFile(file, text)
+  return runCommand(['up', file], { PATH: process.env['PATH'], SHOAL_CLUSTER: `up-${process.pid}` }, screen)
+}
+
+it('makes one cluster of the processes, which goes on when one fails, and lets them leave at Ctrl-C', async () => {
+  const screen = recordingScreen()
+  const start = `"${process.execPath}" "${program.file}"`
+  const running = up(
+    `# the shop\r\nweb: ${start}\r\n\r\nusers: ${start}\r\nusers : ${start}\r\nbad: exit 3\r\n`,
+    screen,
+  )
+  const said = (what: string): string[] => screen.printed.filter((line) => line.endsWith(what)).sort()
+  try {
+    await until('all see each other', () => said('sees three').length === 3, { within: 25_000 })
+  } finally {
+    screen.interrupt()
+  }
+  await expect(running).rejects.toThrow('failed: bad')
+  expect(said('has left')).toEqual(['users.1 | has left', 'users.2 | has left', 'web     | has left'])
+  expect(screen.notes).toContain('bad     | has ended with code 3')
+})
+
+it('reads a file as Windows saves it, and says what is wrong with one', async () => {
+  for (const encoding of ['utf8', 'utf16le'] as const) {
+    const screen = recordingScreen()
+    await up(Buffer.from('\ufeffweb: echo $SHOAL_BIND', encoding), screen)
+    expect(screen.printed).toEqual([expect.stringMatching(/^web \| 127\.0\.0\.1:\d+$/)])
+  }
+  await expect(up('web: true\nnode web.js')).rejects.toThrow(/line 2 of .* is 'node web.js', but each line is a name/)
+  await expect(up('# nothing')).rejects.toThrow(/names no process/)
+})

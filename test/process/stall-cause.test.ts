@@ -1,0 +1,16 @@
+/** What the fault STALLED says of a real process. */
+import { expect, it } from 'vitest'
+import { BundledProgram } from '../support/bundled-program.js'
+
+it('tells collecting garbage from computing', async () => {
+  const program = await BundledProgram.make('test/support/stalling-program.ts')
+  try {
+    const [collecting, computing] = await Promise.all(
+      ['collecting', 'computing'].map((by) => program.start().ask({ by })),
+    )
+    expect(collecting).toMatch(/ms, \d+ of them collecting garbage: it keeps too much in memory/)
+    expect(computing).toMatch(/ms, only \d+ of them collecting garbage: it computed/)
+  } finally {
+    await program.stop()
+  }
+})
