@@ -14,6 +14,7 @@ import { balanceSuite } from './suites/balance.js'
 import { callsSuite } from './suites/calls.js'
 import { convergenceSuite } from './suites/convergence.js'
 import { crowdSuite } from './suites/crowd.js'
+import { edgeSuite } from './suites/edge.js'
 import { eventsSuite } from './suites/events.js'
 import { floodSuite } from './suites/flood.js'
 import { growthSuite, scaleSuite } from './suites/growth.js'
@@ -23,6 +24,8 @@ import { probeSuite } from './suites/probe.js'
 import { registrySuite } from './suites/registry.js'
 import { restartsSuite } from './suites/restarts.js'
 import { simSuite } from './suites/sim.js'
+import { socketIoSuite } from './suites/socket-io.js'
+import { startsSuite } from './suites/starts.js'
 import { stopsSuite } from './suites/stops.js'
 
 const PATIENCE_MS = 1_000
@@ -32,6 +35,7 @@ const SUITES: readonly Suite[] = [
   ...STANDARD,
   balanceSuite,
   crowdSuite,
+  startsSuite,
   scaleSuite,
   registrySuite,
   simSuite,
@@ -39,6 +43,8 @@ const SUITES: readonly Suite[] = [
   stopsSuite,
   eventsSuite,
   restartsSuite,
+  edgeSuite,
+  socketIoSuite,
 ]
 
 function help(): string {

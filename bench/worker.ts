@@ -1,5 +1,5 @@
 /** One node in a process of its own. Does what the bench says and reports what it sees, with the time it saw it. */
-import { createNode, type Middleware, type Registration, type ShoalNode } from '../src/index.js'
+import { createNode, isShoalError, type Middleware, type Registration, type ShoalNode } from '../src/index.js'
 import { machineMs } from './lib/clock.js'
 import { publishAll, Subscribers, untilHeard } from './lib/event-load.js'
 import { runClosed, runOpen } from './lib/load.js'
@@ -127,6 +127,7 @@ function watch(watched: ShoalNode, expected: number | undefined): void {
   }
   for (const { name, state } of watched.members()) if (state === 'alive') note('join', name)
   watched.on('member', ({ type, member }) => note(type, member.name))
+  if (expected !== undefined) watched.on('fault', (error) => isShoalError(error) && saw(`fault ${error.code}`))
   watched.on('service', ({ type, instance }) => {
     saw(`${type} ${instance.service}`)
     if (type === 'up' && instance.service.startsWith('news-')) void callNow(instance.service)

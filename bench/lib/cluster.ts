@@ -27,6 +27,8 @@ export interface Joined {
 }
 
 const QUIET_LIMIT_MS = 15_000
+/** On one slow core a hundred processes take a minute only to load. */
+const START_LIMIT_MS = 180_000
 
 export class ProcessCluster {
   readonly #parts: ClusterParts
@@ -64,7 +66,7 @@ export class ProcessCluster {
       ...(expected === undefined ? {} : { expected }),
       ...(keys === undefined ? {} : { keys }),
     }
-    const started = await worker.order('start', start)
+    const started = await worker.orderWithin(START_LIMIT_MS, 'start', start)
     if (this.seeds.length === 0) this.seeds = [started.address]
     return { worker, started }
   }

@@ -1,0 +1,121 @@
+/** Real processes that all start at once, with much and with little processor time; then they stand still, and half leave. */
+import { spawn } from 'node:child_process'
+import { availableParallelism } from 'node:os'
+import { setTimeout as pause } from 'node:timers/promises'
+import { machineMs } from '../lib/clock.js'
+import { type ClusterParts, type Place, ProcessCluster } from '../lib/cluster.js'
+import type { Usage } from '../lib/protocol.js'
+import type { Bench, Suite } from '../lib/suite.js'
+import { falseDeaths, observe, SETTLED_MS } from '../scenarios/convergence.js'
+
+interface Machine {
+  readonly row: string
+  readonly place: Place
+  readonly busyLoops: number
+}
+
+const MACHINES: readonly Machine[] = [
+  { row: 'start on one core', place: { enter: ['taskset', '-c', '0'] }, busyLoops: 0 },
+  { row: 'start beside a busy loop for each core', place: {}, busyLoops: availableParallelism() },
+  { row: 'start on all cores', place: {}, busyLoops: 0 },
+]
+const LIMIT_MS = 90_000
+const STOPPED_MS = 30_000
+const AFTERWARDS_MS = 5_000
+/** Ends by itself, should the bench be killed. */
+const BUSY_LOOP = `for (const end = Date.now() + ${2 * LIMIT_MS}; Date.now() < end; );`
+
+export const startsSuite: Suite = {
+  name: 'starts',
+  about: 'real processes: all start at once on one core, beside busy loops and on all cores; stand still; half leave',
+  plan: ({ repeats, nodes }) => ({ steps: MACHINES.length * repeats + 2, seconds: 60 + nodes * repeats }),
+  run: runStarts,
+}
+
+async function runStarts(bench: Bench): Promise<void> {
+  const { options, owner } = bench
+  const parts: ClusterParts = { file: await bench.program('worker'), owner, options }
+  for (let left = options.repeats; left > 0; left--) {
+    for (const machine of MACHINES) {
+      const cluster = new ProcessCluster(parts)
+      await bench.attempt(machine.row, async () => {
+        await start(bench, cluster, machine)
+        if (left > 1 || machine !== MACHINES.at(-1)) return
+        await standStill(bench, cluster)
+        await halfLeave(bench, cluster)
+      })
+      for (const worker of cluster.workers) worker.kill()
+      await cluster.stop()
+    }
+  }
+  bench.note('\nA start counts from the last call of createNode. Packets: sent by each process until all know all.')
+}
+
+async function start(bench: Bench, cluster: ProcessCluster, { row, place, busyLoops }: Machine): Promise<void> {
+  bench.step(row)
+  const { nodes } = bench.options
+  const loops = Array.from({ length: busyLoops }, () => spawn(process.execPath, ['-e', BUSY_LOOP], { stdio: 'ignore' }))
+  for (const loop of loops) bench.owner.adopt(loop)
+  try {
+    const add = () => cluster.add({ ...place, servicesOf: (name) => [`service-of-${name}`], expected: nodes })
+    await add()
+    const starts = await Promise.all(Array.from({ length: nodes - 1 }, add))
+    const lastAt = Math.max(...starts.map(({ started }) => started.calledAt))
+    const times = await observe(cluster.workers, 'complete', { since: 0, limitMs: LIMIT_MS })
+    record(bench, row, { ms: latest(times) - lastAt, packets: meanPackets(await cluster.ask('usage')) })
+  } finally {
+    for (const loop of loops) loop.kill('SIGKILL')
+  }
+  const alone = cluster.workers.filter(({ sightings }) => sightings.some(({ what }) => what === 'fault JOIN_FAILED'))
+  if (alone.length > 0) bench.miss(`${row}: ${alone.length} processes reported JOIN_FAILED`)
+}
+
+async function standStill(bench: Bench, cluster: ProcessCluster): Promise<void> {
+  const row = 'all stopped for 30 s'
+  bench.step(row)
+  await pause(SETTLED_MS)
+  const { workers } = cluster
+  const before = meanPackets(await cluster.ask('usage'))
+  for (const worker of workers) worker.pause()
+  await pause(STOPPED_MS)
+  const at = machineMs()
+  for (const worker of workers) worker.resume()
+  await pause(AFTERWARDS_MS)
+  await cluster.quiet()
+  const changes = workers.flatMap(({ sightings }) => sightings.filter(({ what }) => /^(alive|suspect) /.test(what)))
+  const ms = changes.reduce((last, change) => Math.max(last, change.at - at), 0)
+  record(bench, row, { ms, packets: meanPackets(await cluster.ask('usage')) - before })
+  const deaths = falseDeaths(workers, new Set())
+  if (deaths > 0) bench.miss(`${row}: ${deaths} sightings of a death of a process that lived`)
+}
+
+async function halfLeave(bench: Bench, cluster: ProcessCluster): Promise<void> {
+  const row = 'half leave at once'
+  bench.step(row)
+  const leaving = cluster.workers.slice(cluster.workers.length / 2)
+  const staying = cluster.workers.filter((worker) => !leaving.includes(worker))
+  const before = meanPackets(await cluster.ask('usage', staying))
+  const at = machineMs()
+  await Promise.all(leaving.map((worker) => worker.order('leave')))
+  const limits = { since: at, limitMs: LIMIT_MS }
+  const times = await Promise.all(leaving.map(({ name }) => observe(staying, `leave ${name}`, limits)))
+  record(bench, row, {
+    ms: latest(times.flat()) - at,
+    packets: meanPackets(await cluster.ask('usage', staying)) - before,
+  })
+}
+
+function record(bench: Bench, row: string, { ms, packets }: { readonly ms: number; readonly packets: number }): void {
+  const key = { table: `${bench.options.nodes} processes, until all know all`, row, better: 'lower' } as const
+  if (Number.isFinite(ms)) bench.record({ ...key, column: 'after', unit: 's', value: ms / 1_000 })
+  else bench.miss(`${row}: not within ${LIMIT_MS / 1_000} s`)
+  bench.record({ ...key, column: 'packets each', unit: '', value: packets })
+}
+
+function latest(times: readonly (number | undefined)[]): number {
+  return Math.max(...times.map((time) => time ?? Number.POSITIVE_INFINITY))
+}
+
+function meanPackets(usages: readonly Usage[]): number {
+  return usages.reduce((sum, { packetsSent }) => sum + packetsSent, 0) / usages.length
+}
