@@ -10,6 +10,8 @@ const entry = {
   'testing/index': 'src/testing/index.ts',
   'nestjs/index': 'src/nestjs/index.ts',
   'once/index': 'src/once/index.ts',
+  'http/index': 'src/http/index.ts',
+  'socket-io/index': 'src/socket-io/index.ts',
   'swim/index': 'src/swim/index.ts',
 }
 /** A door with nothing but a default export is that export for `require`, and in the types: `shoal/swim`. */

@@ -28,8 +28,10 @@ const PAGES = [
 /** The doors of the package, as its `exports` name them. */
 const DOORS = {
   shoal: 'src/index.ts',
+  'shoal/http': 'src/http/index.ts',
   'shoal/nestjs': 'src/nestjs/index.ts',
   'shoal/once': 'src/once/index.ts',
+  'shoal/socket.io': 'src/socket-io/index.ts',
   'shoal/swim': 'src/swim/index.ts',
   'shoal/testing': 'src/testing/index.ts',
 }
@@ -207,7 +209,7 @@ describe('the programs of the pages', () => {
     )
     await writeFile(join(home, 'package.json'), JSON.stringify({ name: 'shoal', type: 'module', exports }))
     await symlink(join(ROOT, 'src'), join(home, 'src'))
-    for (const name of ['@nestjs', 'reflect-metadata', 'rxjs'])
+    for (const name of ['@nestjs', 'reflect-metadata', 'rxjs', 'socket.io', 'socket.io-client', 'zod'])
       await symlink(join(ROOT, 'node_modules', name), join(folder, 'node_modules', name))
     await writeFile(join(folder, 'tsconfig.json'), '{ "compilerOptions": { "experimentalDecorators": true } }')
   }
