@@ -1,61 +1,28 @@
 /**
  * What a node tells operators about itself: a module that every node exposes to `call` and `streamCb`, like any other, so
- * that `authorize` decides who gets it. Nothing is measured until somebody reads the stream.
+ * that `authorize` decides who gets it. Calls are always counted, but timed only while the stream has a reader.
  */
 import { formatHostPort } from '../base/address.js'
 import type { Clock } from '../base/clock.js'
 import { invalidArgument } from '../base/errors.js'
 import { describe } from '../base/names.js'
 import type { Membership } from '../membership/index.js'
+import { hasRun } from '../metrics/call-series.js'
 import { LoopLag } from '../metrics/loop-lag.js'
 import { currentCall, type Rpc } from '../rpc/index.js'
+import type { LastMinute } from './last-minute.js'
 import { Percentiles } from './percentiles.js'
-import { VERSION } from './version.js'
+import { FIGURES_MODULE, figuresBetween, type NodeFigures, takeReading } from './readings.js'
+import type { NodeReport, Reporter } from './report.js'
 
-/**
- * The name of the module. Its function `figures(everyMs)` answers with a stream of `NodeFigures`, and `heard(forMs)` with the
- * addresses from which gossip came meanwhile.
- */
-export const FIGURES_MODULE = 'shoal.node'
-
-/** How a node has fared since the figures before. */
-export interface NodeFigures {
-  /** Of the package. */
-  readonly version: string
-  /** The node's wall clock, in ms since 1970. */
-  readonly at: number
-  /** Calls that it served, streams included. */
-  readonly callsPerSecond: number
-  /** Half of these calls took no longer; `null` without calls. Streams do not count. */
-  readonly p50Ms: number | null
-  readonly p99Ms: number | null
-  /** Calls that it refused, for example because a service is full. */
-  readonly refusedPerSecond: number
-  /** Calls that are being served now. */
-  readonly inFlight: number
-  /** The longest time for which its event loop stood still. */
-  readonly loopLagMs: number
-  // Earlier versions do not tell the following.
-  /** Calls that it served and that ended in an error. */
-  readonly failedPerSecond?: number
-  /** Calls that it made, and those of them that failed after all their attempts. */
-  readonly madePerSecond?: number
-  readonly madeFailedPerSecond?: number
-  /** Half of the calls that it made took no longer; `null` without any. */
-  readonly madeP50Ms?: number | null
-  readonly madeP99Ms?: number | null
-  /** The share of the time in which its event loop worked, 0 to 1. */
-  readonly loopBusy?: number
-  /** Resident memory of the process. */
-  readonly memoryBytes?: number
-  /** How near it is to a limit, 0 to 1: that of the heap or that of its container, whichever is nearer. */
-  readonly memoryUsed?: number
-}
+export { FIGURES_MODULE, type NodeFigures }
 
 export interface FigureSources {
   readonly clock: Clock
   readonly rpc: Rpc
   readonly membership: Pick<Membership, 'onPacket'>
+  readonly minute: LastMinute
+  readonly report: Reporter
 }
 
 const EVERY_MS = { default: 1_000, min: 100, max: 60_000 } as const
@@ -63,7 +30,13 @@ const HEARD_MAX = 1_000
 
 /** The functions of the module. */
 export function figuresModule(sources: FigureSources): {
+  /** A stream of figures, each of the time since the ones before. */
   readonly figures: (everyMs?: number) => AsyncGenerator<NodeFigures, void, undefined>
+  /** The figures of the last minute in steps of 5 s, oldest first, without percentiles. */
+  readonly recent: () => NodeFigures[]
+  /** What has gone wrong lately. */
+  readonly report: () => NodeReport
+  /** The addresses from which gossip came meanwhile. */
   readonly heard: (forMs?: number) => Promise<readonly string[]>
 } {
   return {
@@ -71,6 +44,8 @@ export function figuresModule(sources: FigureSources): {
       checkPeriod(everyMs)
       yield* follow(sources, everyMs)
     },
+    recent: () => sources.minute.figures(),
+    report: () => sources.report.tell(),
     async heard(forMs = EVERY_MS.default) {
       checkPeriod(forMs)
       const heard = new Set<string>()
@@ -94,37 +69,40 @@ function endsOf(call: ReturnType<typeof currentCall>): readonly AbortSignal[] {
   return call === undefined ? [] : [call.signal, call.drainSignal]
 }
 
-async function* follow({ clock, rpc }: FigureSources, everyMs: number): AsyncGenerator<NodeFigures, void> {
-  const times = new Percentiles()
+async function* follow(sources: FigureSources, everyMs: number): AsyncGenerator<NodeFigures, void> {
+  const { clock, rpc } = sources
+  const [served, made] = [new Percentiles(), new Percentiles()]
   const lag = new LoopLag(clock)
-  const stopListening = rpc.onServed((ms, { output }, error) => {
-    const hasRun = error === undefined || error.executed === 'yes'
-    if (hasRun && output === undefined) times.add(ms)
+  const stopServed = rpc.onServed((ms, { service, output }, error) => {
+    if (hasRun(error) && output === undefined && service !== FIGURES_MODULE) served.add(ms)
+  })
+  const stopMade = rpc.onCalled((ms, { service, stream, cast }) => {
+    if (stream !== true && !cast && service !== FIGURES_MODULE) made.add(ms)
   })
   const ends = endsOf(currentCall())
   const isOver = (): boolean => ends.some(({ aborted }) => aborted)
-  let before = { ...rpc.stats().handlers, at: clock.monotonicMs() }
+  let before = takeReading(sources)
   try {
     while (!isOver()) {
       await sleep(clock, everyMs, ends)
       if (isOver()) return
-      const now = { ...rpc.stats().handlers, at: clock.monotonicMs() }
-      const seconds = (now.at - before.at) / 1_000
-      yield {
-        version: VERSION,
-        at: clock.wallMs(),
-        callsPerSecond: (now.served - before.served) / seconds,
-        p50Ms: times.at(0.5) ?? null,
-        p99Ms: times.at(0.99) ?? null,
-        refusedPerSecond: (now.refused - before.refused) / seconds,
-        inFlight: now.inFlight - rpc.services.running(FIGURES_MODULE),
+      const now = takeReading(sources)
+      const figures = {
+        ...figuresBetween(before, now, sources),
+        p50Ms: served.at(0.5) ?? null,
+        p99Ms: served.at(0.99) ?? null,
+        madeP50Ms: made.at(0.5) ?? null,
+        madeP99Ms: made.at(0.99) ?? null,
         loopLagMs: lag.take(),
       }
-      times.clear()
+      served.clear()
+      made.clear()
       before = now
+      yield figures
     }
   } finally {
-    stopListening()
+    stopServed()
+    stopMade()
     lag.close()
   }
 }

@@ -4,6 +4,7 @@ import type { Member, Membership, MembershipStats } from '../membership/index.js
 import type { Instance, Registry, RegistryInspection } from '../registry/index.js'
 import type { Rpc, RpcStats } from '../rpc/index.js'
 import type { NodeHealth } from './health.js'
+import { type MemoryUsage, memoryUsage } from './process-usage.js'
 
 export interface NodeInspection {
   readonly name: string
@@ -18,8 +19,11 @@ export interface NodeInspection {
   readonly services: Readonly<Record<string, readonly Instance[]>>
   readonly membership: MembershipStats
   readonly registry: RegistryInspection
+  /** `calls` counts the calls that this node has made, `handlers` those that it has served; both have `failed`. */
   readonly rpc: RpcStats
   readonly events: EventStats
+  /** Of the whole process. */
+  readonly memory: MemoryUsage
 }
 
 export interface Inspected {
@@ -53,5 +57,6 @@ export function inspectNode(
     registry: registry.inspect(),
     rpc: rpc.stats(),
     events: events.stats(),
+    memory: memoryUsage(),
   }
 }

@@ -24,6 +24,7 @@ export interface NodeLifeParts {
   readonly services: ProvidedServices
   readonly events: Events
   readonly metrics: { close(): void }
+  readonly minute: { close(): void }
   readonly garbage: { close(): void } | undefined
 }
 
@@ -103,7 +104,7 @@ export class NodeLife {
   }
 
   async #close(): Promise<void> {
-    const { services, link, feed, rpc, events, membership, endpoint, emitter, metrics } = this.#parts
+    const { services, link, feed, rpc, events, membership, endpoint, emitter, metrics, minute } = this.#parts
     await services.shutDown()
     events.close()
     link.close()
@@ -111,6 +112,7 @@ export class NodeLife {
     await rpc.close()
     await Promise.all([membership.close(), endpoint?.close()])
     metrics.close()
+    minute.close()
     this.#parts.garbage?.close()
     emitter.clear()
   }

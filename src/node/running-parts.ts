@@ -10,9 +10,11 @@ import type { ServiceSource } from '../registry/index.js'
 import { AwaitedServices } from './awaited-services.js'
 import { figuresModule } from './figures.js'
 import type { HealthEndpoint } from './health-endpoint.js'
+import { LastMinute } from './last-minute.js'
 import { NodeLife } from './node-life.js'
 import type { NodeParts } from './node-parts.js'
 import { memoryUsage } from './process-usage.js'
+import { Reporter } from './report.js'
 import { ProvidedServices } from './services/provided-services.js'
 import { VERSION } from './version.js'
 
@@ -63,11 +65,18 @@ export function runningParts(parts: StartedParts): RunningParts {
     memory: memoryUsage,
   })
   emitter.on('member', metrics.handleMember)
-  emitter.onFault = metrics.handleFault
+  const minute = new LastMinute(parts)
+  const report = new Reporter({ clock, rpc, registry, membership, minute })
+  emitter.on('member', report.losses.handleMember)
+  emitter.on('service', report.losses.handleService)
+  emitter.onFault = (error) => {
+    metrics.handleFault(error)
+    report.handleFault(error)
+  }
   if (options.servesMetrics || options.meter !== undefined) metrics.start(options.meter)
-  const life = new NodeLife({ ...parts, services, events, metrics })
+  const life = new NodeLife({ ...parts, services, events, metrics, minute })
   const setTimer = (callback: () => void, ms: number): (() => void) => setFairTimer(clock, callback, ms)
   const waiting = { setTimer, whyMissing: () => link.whyAlone() }
   const awaited = new AwaitedServices({ source, metrics, life, ...waiting })
-  return { services, events, awaited, metrics, life, figures: figuresModule(parts) }
+  return { services, events, awaited, metrics, life, figures: figuresModule({ ...parts, minute, report }) }
 }

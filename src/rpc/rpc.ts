@@ -9,6 +9,7 @@ import { within } from '../base/promises.js'
 import type { StubOptions } from './api/call-options.js'
 import type { ServiceRef } from './api/call-types.js'
 import type { Contract } from './api/contract.js'
+import type { Tallies } from './api/tallies.js'
 import type { CallObserver } from './calls/call-watch.js'
 import type { Calls, CallsStats } from './calls/calls.js'
 import type { AnyApi, ApiStub, ContractStub } from './calls/stub.js'
@@ -20,6 +21,7 @@ import type { HandlersStats } from './serving/provided.js'
 import type { Services } from './serving/services.js'
 import type { ServedListener } from './serving/watched-services.js'
 import type { RpcTlsOptions, TlsValidity } from './tls/certificates.js'
+import type { Expiring } from './tls/expiry-watch.js'
 import type { AddHeaders, RpcOptions } from './wiring.js'
 import { type RpcParts, wireRpc } from './wiring.js'
 
@@ -95,10 +97,26 @@ export class Rpc {
     return this.#parts.watched.listen(listener)
   }
 
-  /** Tells the observer of all calls from now on, in place of any earlier one. */
+  /** Tells the listener of each call that this node has made, until the returned function is called. */
+  onCalled(listener: CallObserver['called']): () => void {
+    return this.#parts.watch.listen(listener)
+  }
+
+  /** The calls that this node has made; `services.tallies` has those that it has served. */
+  get tallies(): Tallies {
+    return this.#parts.calls.tallies
+  }
+
+  /** The parts of `rpc.tls` that expire soon, or have expired. */
+  expiring(): Expiring[] {
+    return this.#parts.expiry?.expiring() ?? []
+  }
+
+  /** Tells the observer of all calls from now on. To be called once. */
   observe(observer: CallObserver): void {
     const { watch, watched } = this.#parts
     watch.observer = observer
+    watch.listen(observer.called)
     watched.listen(observer.served)
   }
 

@@ -99,6 +99,8 @@ export function wireRpc(options: RpcOptions): RpcParts {
   const watch = new CallWatch(now, spans)
   const onOutcome = (request: CallRequest, target: CircuitTarget, error: RpcError | undefined): void => {
     if (error !== undefined || !circuits.isClear) circuits.note(request, target, error, now())
+    // A call that finds its instance full waits for a place.
+    if (error !== undefined && error.code !== 'OVERLOADED') request.tally?.addRejection(error, request.listed)
     watch.observer?.attempted(request, error)
   }
 

@@ -3,6 +3,7 @@ import type { InContext } from '../../base/async-context.js'
 import type { RpcError } from '../../base/errors.js'
 import type { CallTerms } from '../wire/envelope.js'
 import type { Candidate } from './directory.js'
+import type { Tally } from './tallies.js'
 
 /** An outgoing call. All attempts of one pass share the object. */
 export interface CallRequest extends CallTerms {
@@ -21,6 +22,10 @@ export interface CallRequest extends CallTerms {
   readonly signal: AbortSignal | undefined
   /** Told if the instance refuses a cast after it was written, which resolves its attempt. Set by the pass that makes the call. */
   onRefused?: ((error: RpcError) => void) | undefined
+  /** Counts a failure of the attempt, if that is the end of the call. Set by the pass that makes the call. */
+  tally?: Tally | undefined
+  /** The errors that its contract lists, by code. */
+  readonly listed?: object | undefined
   readonly idempotent?: boolean | undefined
   /** Uses the network even if the instance runs in this process. */
   readonly forceRemote?: boolean | undefined

@@ -3,6 +3,7 @@
  * frozen table of methods with their call options and schemas. Types follow from schemas of any library that implements the
  * Standard Schema specification, or are given alone; then nothing is checked at run time.
  */
+
 import { invalidArgument, type ListedError, type RemoteFailure, RpcError } from '../../base/errors.js'
 import { describe, nameProblem } from '../../base/names.js'
 import {
@@ -27,6 +28,7 @@ import {
   type SchemaOutput,
   type StandardSchemaV1,
 } from './schemas.js'
+import { asListed } from './tallies.js'
 
 const CONTRACT = Symbol.for('shoal.contract')
 
@@ -491,7 +493,7 @@ function listed(code: string, schema: StandardSchemaV1): ListedError {
   const make = (data: unknown, message: string = code): Error => {
     const error = Object.assign(new Error(message), { code, data })
     Error.captureStackTrace(error, make)
-    return error
+    return asListed(error)
   }
   /** A schema that answers later is not waited for, and its failure then changes nothing. */
   const isThrown = (remote: RemoteFailure): boolean => {

@@ -53,7 +53,8 @@ export interface CallSpans {
 const calls: TracingChannel<unknown, CallTrace> = tracingChannel('shoal:rpc:call')
 
 export class CallWatch {
-  observer: CallObserver | undefined
+  observer: Pick<CallObserver, 'attempted'> | undefined
+  #listeners: readonly CallObserver['called'][] = []
   readonly #now: () => number
   readonly #spans: CallSpans | undefined
 
@@ -62,8 +63,16 @@ export class CallWatch {
     this.#spans = spans
   }
 
+  /** Tells how long each call has taken. Returns the function that ends it. */
+  listen(listener: CallObserver['called']): () => void {
+    this.#listeners = [...this.#listeners, listener]
+    return () => {
+      this.#listeners = this.#listeners.filter((other) => other !== listener)
+    }
+  }
+
   get isIdle(): boolean {
-    return this.observer === undefined && this.#spans === undefined && !calls.hasSubscribers
+    return this.#listeners.length === 0 && this.#spans === undefined && !calls.hasSubscribers
   }
 
   run(call: Call, make: MakeCall): Promise<unknown> {
@@ -72,10 +81,10 @@ export class CallWatch {
     const trace = spans === undefined && !calls.hasSubscribers ? undefined : new TracedCall(call)
     const endSpan = trace === undefined ? undefined : spans?.called(trace)
     const answer = trace === undefined ? make(call) : traced(trace, make)
-    if (endSpan === undefined && this.observer === undefined) return answer
+    if (endSpan === undefined && this.#listeners.length === 0) return answer
     const end: EndCall = (error) => {
       endSpan?.(error)
-      this.observer?.called(this.#now() - startedAt, call, error)
+      for (const listener of this.#listeners) listener(this.#now() - startedAt, call, error)
     }
     return endingWith(answer, end, call.ends)
   }

@@ -21,6 +21,7 @@ import type { CallRequest } from '../api/call-request.js'
 import type { ServiceRef } from '../api/call-types.js'
 import { type Contract, isContract, type Method, type Stream } from '../api/contract.js'
 import type { Directory, Selection } from '../api/directory.js'
+import type { Tally } from '../api/tallies.js'
 import { findInput } from '../api/user-streams.js'
 import { activeCall } from '../serving/current-call.js'
 import type { ServedCall } from '../serving/served-call.js'
@@ -100,6 +101,8 @@ export function planCall(
     signal,
     cast,
     onRefused: undefined,
+    tally: undefined,
+    listed: contract?.errors,
     forceRemote: options.forceRemote ?? false,
     stream,
     window: described !== undefined && 'window' in described ? described.window : undefined,
@@ -158,6 +161,15 @@ export type MakeCall = (call: Call) => Promise<unknown>
  * undefined if the call succeeded. Must not throw.
  */
 export type EndCall = (error: unknown) => void
+
+/** Passes the answer on, and counts its failure. */
+export function counted(answer: Promise<unknown>, call: Call, tally: Tally | undefined): Promise<unknown> {
+  if (tally === undefined) return answer
+  return answer.then(undefined, (error: unknown) => {
+    tally.addRejection(error, call.listed)
+    throw error
+  })
+}
 
 /** Passes the answer on and ends the call with it. A stream goes on: `later` keeps `end` for it. */
 export function endingWith(answer: Promise<unknown>, end: EndCall, later: EndCall[] | undefined): Promise<unknown> {

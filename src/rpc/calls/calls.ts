@@ -27,6 +27,7 @@ import type { Attempt, Cancellable } from '../api/call-request.js'
 import type { ServiceRef } from '../api/call-types.js'
 import { isContract } from '../api/contract.js'
 import type { Directory } from '../api/directory.js'
+import { sumOf, Tallies } from '../api/tallies.js'
 import { closeStreams, ignoreStreamErrors, isAsyncIterable } from '../api/user-streams.js'
 import { currentCall } from '../serving/current-call.js'
 import { type Call, type CallSpec, calledBy, type EndCall, type MakeCall, type NodeResult, planCall } from './call.js'
@@ -55,6 +56,8 @@ export interface CallsOptions {
 }
 
 export interface CallsStats {
+  /** Calls that this node has made, and those that failed after all their attempts. Errors that a contract lists are no failures. */
+  readonly calls: { readonly made: number; readonly failed: number }
   /** Calls that wait for their next pass. */
   readonly retryPauses: number
   /** Calls that wait for a free place at an instance. */
@@ -73,6 +76,7 @@ type CallFunction<Options, Answer> = (
 ) => Answer
 
 export class Calls {
+  readonly tallies: Tallies
   readonly #options: CallsOptions
   readonly #now: () => number
   readonly #budget: RetryBudget
@@ -92,12 +96,13 @@ export class Calls {
     const aborts = this.#aborts
     this.#options = options
     this.#now = now
+    this.tallies = new Tallies(now)
     this.#budget = new RetryBudget(now())
     this.#deadlines = new Deadlines(now, clock)
     this.#parking = new Parking({ now, deadlines: this.#deadlines, aborts })
     const parts = { budget: this.#budget, parking: this.#parking, clock }
     this.#routing = new Routing({ ...parts, directory, attempt, circuits, aborts })
-    this.#retrier = new Retrier({ ...parts, pass: this.#run, random })
+    this.#retrier = new Retrier({ ...parts, pass: (call) => this.#routing.run(call), random })
     this.#middleware = useOutgoing.length === 0 ? undefined : { layers: [...useOutgoing], now, parking: this.#parking }
   }
 
@@ -112,7 +117,7 @@ export class Calls {
       const now = this.#now()
       const call = planCall(spec, now, CALL_TIMEOUT_MS, this.#options.directory)
       return this.#middleware === undefined && call.input === undefined && this.#options.watch.isIdle
-        ? this.#routing.run(call, now)
+        ? this.#routing.run(call, this.tallies.of(call.service), now)
         : this.#around(call, this.#run)
     } catch (error) {
       return refused(spec, error)
@@ -129,7 +134,9 @@ export class Calls {
           'a stream among the arguments can be read only once: use callCb, which calls one instance',
         )
       }
-      return this.#around(call, (changed) => this.#routing.runAll(changed)) as Promise<NodeResult[]>
+      return this.#around(call, (changed) =>
+        this.#routing.runAll(changed, this.tallies.of(changed.service)),
+      ) as Promise<NodeResult[]>
     })
   }
 
@@ -186,7 +193,9 @@ export class Calls {
   }
 
   stats(): CallsStats {
+    const { calls: made, failed } = sumOf(this.tallies.all())
     return {
+      calls: { made, failed },
       retryPauses: this.#retrier.pausing(),
       waitingForPlace: this.#routing.waiting,
       retriesDenied: this.#budget.denied,
@@ -207,13 +216,13 @@ export class Calls {
     return planCall(spec, this.#now(), defaultTimeoutMs, this.#options.directory)
   }
 
-  readonly #run: MakeCall = (call) => this.#routing.run(call)
+  readonly #run: MakeCall = (call) => this.#routing.run(call, this.tallies.of(call.service))
 
   #retry(spec: CallSpec, retry: RetryOptions, defaultTimeoutMs: number): Promise<unknown> {
     return this.#begin(spec, () => {
       const planned = this.#plan(spec, defaultTimeoutMs)
       const policy = retryPolicy(retry)
-      return this.#around(planned, (call) => this.#retrier.run(call, policy))
+      return this.#around(planned, (call) => this.#retrier.run(call, policy, this.tallies.of(call.service)))
     })
   }
 
@@ -249,7 +258,8 @@ export class Calls {
     const answer = await this.#around(planned, async (call) => {
       executed = 'maybe'
       try {
-        const opened = policy === undefined ? this.#routing.run(call) : this.#retrier.run(call, policy)
+        const tally = this.tallies.of(call.service)
+        const opened = policy === undefined ? this.#routing.run(call, tally) : this.#retrier.run(call, policy, tally)
         source = (await opened) as AsyncIterator<unknown>
       } catch (error) {
         if (isRpcError(error)) executed = error.executed

@@ -12,7 +12,8 @@ import { isRpcError, type RpcError } from '../../base/errors.js'
 import { Portions } from '../../base/portions.js'
 import { backoffMs, type Random } from '../../base/random.js'
 import type { RetryPolicy } from '../api/call-options.js'
-import type { Call } from './call.js'
+import type { Tally } from '../api/tallies.js'
+import { type Call, counted } from './call.js'
 import type { Parking } from './parking.js'
 import { isHopeless } from './place-queue.js'
 import type { RetryBudget } from './retry-budget.js'
@@ -51,8 +52,11 @@ export class Retrier {
   }
 
   /** Makes a first pass, and retries only if it fails. */
-  run(call: Call, policy: RetryPolicy): Promise<unknown> {
-    return this.#options.pass(call).then(undefined, (error: unknown) => this.#again(error, call, policy))
+  run(call: Call, policy: RetryPolicy, tally: Tally): Promise<unknown> {
+    tally.calls++
+    return this.#options
+      .pass(call)
+      .then(undefined, (error: unknown) => counted(this.#again(error, call, policy), call, tally))
   }
 
   /** An instance of this service can be called from now on: calls that wait for one go on, the oldest first. */

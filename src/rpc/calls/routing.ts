@@ -10,8 +10,9 @@ import { isRpcError, RpcError } from '../../base/errors.js'
 import { callError, rejectCall } from '../api/call-failure.js'
 import type { Attempt, Cancellable } from '../api/call-request.js'
 import type { Candidate, Directory, Selection } from '../api/directory.js'
+import type { Tally } from '../api/tallies.js'
 import { ignoreStreamErrors } from '../api/user-streams.js'
-import type { Call, NodeResult } from './call.js'
+import { type Call, counted, type NodeResult } from './call.js'
 import type { Circuits } from './circuits.js'
 import { Failover, type FailoverParts } from './failover.js'
 import type { Parking } from './parking.js'
@@ -65,8 +66,9 @@ export class Routing {
     })
   }
 
-  /** Resolves with the first answer. `startedAt` saves a look at the clock. */
-  run(call: Call, startedAt?: number): Promise<unknown> {
+  /** Resolves with the first answer. `tally` counts the call, if this is its only pass. `startedAt` saves a look at the clock. */
+  run(call: Call, tally?: Tally, startedAt?: number): Promise<unknown> {
+    if (tally !== undefined) tally.calls++
     if (call.cast) call.onRefused = this.#moverOf(call)
     const { directory, circuits, budget } = this.#options
     budget.noteCall()
@@ -74,13 +76,15 @@ export class Routing {
     const first = isPlain
       ? directory.first?.(call.service, call.method, call.selection, startedAt ?? this.#now())
       : undefined
-    if (first !== undefined) return this.#tryFrom(first, call, NONE, startedAt)
+    if (first !== undefined)
+      return this.#attempt(first, call, startedAt).then(undefined, this.#goOn(first, call, NONE, tally))
     const candidates = this.#candidates(call, startedAt)
     // Calls that wait already go first.
-    if (this.#queue.isLineFor(call.service, awaited(call, candidates))) return this.#wait(call, undefined, candidates)
+    if (this.#queue.isLineFor(call.service, awaited(call, candidates)))
+      return counted(this.#wait(call, undefined, candidates), call, tally)
     if (call.hedgeMs !== undefined && candidates.length > 1)
-      return new Failover(this.#failover, call, candidates).hedge(call.hedgeMs)
-    return this.#try(call, candidates, startedAt)
+      return counted(new Failover(this.#failover, call, candidates).hedge(call.hedgeMs), call, tally)
+    return this.#try(call, candidates, tally, startedAt)
   }
 
   /** How many calls wait for a place. */
@@ -89,7 +93,7 @@ export class Routing {
   }
 
   /** Calls all instances in parallel. With `nodes` and no filter, a node that is not there has a failed result. */
-  runAll(call: Call): Promise<NodeResult[]> {
+  runAll(call: Call, tally: Tally): Promise<NodeResult[]> {
     const { nodes, version, where, zone } = call.selection
     const listed = this.#options.directory.candidates(call.service, undefined, call.selection, this.#now())
     const isNamed = nodes !== undefined && version === undefined && where === undefined && zone !== 'only'
@@ -97,9 +101,10 @@ export class Routing {
     return Promise.all(
       Array.from(isNamed ? new Set(nodes) : known.keys(), async (node): Promise<NodeResult> => {
         const candidate = known.get(node)
+        tally.calls++
         try {
           const alone = { ...call, selection: { nodes: [node] } }
-          return { node, ok: true, value: await this.#try(alone, candidate === undefined ? NONE : [candidate]) }
+          return { node, ok: true, value: await this.#try(alone, candidate === undefined ? NONE : [candidate], tally) }
         } catch (error) {
           if (!isRpcError(error)) throw error
           return { node, ok: false, error: callError(call, error) }
@@ -109,30 +114,43 @@ export class Routing {
   }
 
   /** Rejects with the last failure and all `attempts`, or with NO_INSTANCES if there are no candidates. */
-  #try(call: Call, candidates: readonly Candidate[], now?: number): Promise<unknown> {
+  #try(call: Call, candidates: readonly Candidate[], tally?: Tally, now?: number): Promise<unknown> {
     const first = candidates[0]
     if (first === undefined) {
       ignoreStreamErrors(call.args)
-      return rejectCall(call, noInstances(call, this.#options.directory.whyAlone?.()))
+      const error = noInstances(call, this.#options.directory.whyAlone?.())
+      tally?.addFailure(error)
+      return rejectCall(call, error)
     }
     // This process refuses at once, unless it may hold the call: no other instance can have started since.
     if (!first.local || candidates.length > 1 || call.forceRemote === true || call.mayWait === true)
-      return this.#tryFrom(first, call, candidates, now)
+      return this.#attempt(first, call, now).then(undefined, this.#goOn(first, call, candidates, tally))
     const { circuits } = this.#options
     const { refusals } = circuits
+    call.tally = tally // one more promise would slow down every local call
     const answer = this.#attempt(first, call, now)
     if (circuits.refusals === refusals) return answer
     return answer.then(undefined, (error: unknown) => {
-      if (isRpcError(error) && isFull(error)) return this.#wait(call, error)
+      if (isRpcError(error) && isFull(error))
+        return counted(this.#wait({ ...call, tally: undefined }, error), call, tally)
       throw error
     })
   }
 
-  #tryFrom(first: Candidate, call: Call, candidates: readonly Candidate[], now?: number): Promise<unknown> {
-    return this.#attempt(first, call, now).then(undefined, (error: unknown) => {
-      if (isRpcError(error) && !mayTryAgain(error, call) && !isArgumentRefusal(error)) throw callError(call, error)
-      return new Failover(this.#failover, call, candidates).goOn(first, error)
-    })
+  /** What to do if the attempt on `first` fails. */
+  #goOn(
+    first: Candidate,
+    call: Call,
+    candidates: readonly Candidate[],
+    tally?: Tally,
+  ): (error: unknown) => Promise<unknown> {
+    return (error) => {
+      if (isRpcError(error) && !mayTryAgain(error, call) && !isArgumentRefusal(error)) {
+        tally?.addRejection(error, call.listed)
+        throw callError(call, error)
+      }
+      return counted(new Failover(this.#failover, call, candidates).goOn(first, error), call, tally)
+    }
   }
 
   /** Gives a cast that was refused after it was sent to the next instance. Each is asked once. */

@@ -5,6 +5,7 @@
 import { invalidInput } from '../../base/errors.js'
 import { checkValue, layers, whole } from '../../base/options.js'
 import type { MethodSchemas } from '../api/schemas.js'
+import type { Tally } from '../api/tallies.js'
 import { Load } from './capacity.js'
 import { DrainNotice } from './drain-signal.js'
 import { CallableMethods, tryMethod } from './methods.js'
@@ -50,6 +51,7 @@ export interface CallableService {
   readonly schemas: ReadonlyMap<string, MethodSchemas> | undefined
   readonly maxInFlight: number
   readonly load: Load
+  readonly tally: Tally
   readonly drain: DrainNotice
   /** How many calls from this process `FirstCalls` has looked at, by method. */
   readonly localCalls: Map<string, number>
@@ -66,6 +68,8 @@ export interface HandlersStats {
   /** Cancelled calls that still returned a result: their handlers ignore `signal`. */
   readonly ignoredCancel: number
   readonly served: number
+  /** Served calls that ended in an error or ran out of time. Errors that a contract lists are no failures. */
+  readonly failed: number
   readonly refused: number
   /** Refused by `authorize`. */
   readonly unauthorized: number
@@ -77,6 +81,7 @@ export interface HandlersStats {
 export function callableService(
   name: string,
   provided: Provided,
+  tally: Tally,
   outerUse: readonly Middleware[] = [],
 ): CallableService {
   const { methods, only, streams, schemas, admission, reason = () => undefined, use = [] } = provided
@@ -101,6 +106,7 @@ export function callableService(
     schemas,
     maxInFlight,
     load: new Load(),
+    tally,
     drain: new DrainNotice(name),
     localCalls: new Map(),
   }

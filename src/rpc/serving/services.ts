@@ -9,6 +9,7 @@ import { invalidInput, RpcError, ShoalError } from '../../base/errors.js'
 import { describe, nameProblem } from '../../base/names.js'
 import { isThenable } from '../../base/promises.js'
 import { type CancelReason, nameOf } from '../api/call-request.js'
+import { isListed, sumOf, Tallies } from '../api/tallies.js'
 import { Authorization, type Authorize, type Denial } from './authorization.js'
 import { capacityProblem, Load } from './capacity.js'
 import { runInCall } from './current-call.js'
@@ -44,6 +45,7 @@ interface Overdue {
 }
 
 export class Services implements CallServer, CallHolder {
+  readonly tallies: Tallies
   readonly #options: ServicesOptions
   readonly #node: string
   readonly #now: () => number
@@ -58,7 +60,6 @@ export class Services implements CallServer, CallHolder {
   readonly #overdue = new Map<string, Overdue>()
   #cancelledRunning = 0
   #ignoredCancel = 0
-  #served = 0
   /** Names only: the call itself would keep its arguments in memory. */
   #latestService = ''
   #latestMethod = ''
@@ -69,6 +70,7 @@ export class Services implements CallServer, CallHolder {
     const { node, authorize: hook, now, clock, onFault: onFailed } = options
     this.#node = node
     this.#now = now
+    this.tallies = new Tallies(now)
     this.#authorization = hook === undefined ? undefined : new Authorization({ hook, now, onFailed })
     this.#run = new HandlerRun(options)
     this.#waiting = new HeldCalls({ serve: (call) => this.serve(call), now, clock, load: this.#load })
@@ -77,7 +79,7 @@ export class Services implements CallServer, CallHolder {
   /** Makes a service callable. Throws INVALID_ARGUMENT, and changes nothing, if its name is invalid or taken. */
   provide(service: string, provided: Provided): void {
     this.#checkNew('service', service, provided.methods)
-    this.#services.set(service, callableService(service, provided, this.#options.use))
+    this.#services.set(service, callableService(service, provided, this.tallies.of(service), this.#options.use))
   }
 
   /** Makes the functions of a module callable on this node, without a status or an announcement. Throws as `provide`. */
@@ -128,19 +130,29 @@ export class Services implements CallServer, CallHolder {
 
   /** The call whose handler was started last, as `service.method`. */
   get latestCall(): string | undefined {
-    return this.#served === 0 ? undefined : `${this.#latestService}.${this.#latestMethod}`
+    return this.#latestService === '' ? undefined : `${this.#latestService}.${this.#latestMethod}`
+  }
+
+  get inFlight(): number {
+    return this.#load.count
+  }
+
+  get refused(): number {
+    return this.#refused
   }
 
   stats(): HandlersStats {
     const inFlightByService: Record<string, number> = Object.create(null)
     for (const { name, load } of this.#services.values()) inFlightByService[name] = load.count
+    const { calls: served, failed } = sumOf(this.tallies.all())
     return {
       inFlight: this.#load.count,
       inFlightByService,
       cancelledRunning: this.#cancelledRunning,
       overdue: [...this.#overdue.values()].reduce((sum, { count }) => sum + count, 0),
       ignoredCancel: this.#ignoredCancel,
-      served: this.#served,
+      served,
+      failed,
       refused: this.#refused,
       unauthorized: this.#authorization?.denied ?? 0,
       authorizeFailed: this.#authorization?.failed ?? 0,
@@ -156,6 +168,7 @@ export class Services implements CallServer, CallHolder {
       const refusal = handler as RpcError
       if (service !== undefined && this.#waiting.tryHold(service, call, refusal)) return
       this.#refused++
+      service?.tally.addRefusal(refusal)
       call.settle({ ok: false, error: refusal })
       return
     }
@@ -229,6 +242,7 @@ export class Services implements CallServer, CallHolder {
   /** Of a call that has a place. */
   #refuse(call: ServedCall, error: RpcError): void {
     this.#refused++
+    call.provided?.tally.addRefusal(error)
     this.#finish(call, false)
     call.settle({ ok: false, error })
   }
@@ -236,7 +250,7 @@ export class Services implements CallServer, CallHolder {
   #start(call: ServedCall, service: CallableService, handler: AnyFunction): void {
     call.state = 'running'
     call.handler = handler
-    this.#served++
+    service.tally.calls++
     this.#latestService = service.name
     this.#latestMethod = call.method
     let result: unknown
@@ -264,7 +278,10 @@ export class Services implements CallServer, CallHolder {
 
   #failed(call: ServedCall, thrown: unknown): void {
     this.#finish(call, false)
-    call.settle(this.#run.failure(call, thrown))
+    const outcome = this.#run.failure(call, thrown)
+    // A call that ran out of time is counted then, since its handler may never end.
+    if (!outcome.ok && !call.isCancelled() && !isListed(thrown)) call.provided?.tally.addFailure(outcome.error)
+    call.settle(outcome)
   }
 
   /** Nothing of the call runs any more. */
@@ -301,6 +318,10 @@ export class Services implements CallServer, CallHolder {
   #cancel(call: ServedCall, reason: CancelReason): void {
     if (call.isCancelled()) return
     this.#cancelledRunning++
+    if (reason === 'deadline' && call.state === 'running') {
+      const message = `${nameOf(call)} did not answer before its deadline`
+      call.provided?.tally.addFailure({ code: 'DEADLINE_EXCEEDED', message })
+    }
     if (call.output !== undefined) this.#unread.set(call, this.#now())
     call.cancel(reason)
     if (call.state !== 'over') this.#awaitEnd(call)

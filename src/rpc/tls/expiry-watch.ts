@@ -19,12 +19,25 @@ const NOTICE_PART = 1 / 5
 /** A report is repeated, and the wall clock looked at again, after this long. */
 const AGAIN_MS = DAY_MS
 
+const PARTS = ['cert', 'ca', 'crl'] as const
 const CUT_OFF = 'without a valid one this node opens and accepts no connections'
 const WORDS = {
   cert: ['the certificate', CUT_OFF],
   ca: ['an authority of the certificate', CUT_OFF],
   crl: ['a revocation list', 'certificates that were revoked later are not on it'],
 } as const
+
+/** A part of `rpc.tls` whose end is near, or past. */
+export interface Expiring {
+  readonly part: keyof typeof WORDS
+  /** In ms since 1970. */
+  readonly endsAt: number
+}
+
+/** From when on the end of a certificate with this life is reported. */
+export function noticeOf({ from, to }: { readonly from: number; readonly to: number }): number {
+  return to - Math.min(NOTICE_MS, (to - from) * NOTICE_PART)
+}
 
 export class ExpiryWatch {
   readonly #options: ExpiryWatchOptions
@@ -41,15 +54,23 @@ export class ExpiryWatch {
     const now = clock.wallMs()
     const given = validity()
     let waitMs = AGAIN_MS
-    for (const part of ['cert', 'ca', 'crl'] as const) {
+    for (const part of PARTS) {
       const span = given[part]
       if (span === undefined) continue
-      const noticeAt = span.to - Math.min(NOTICE_MS, (span.to - span.from) * NOTICE_PART)
+      const noticeAt = noticeOf(span)
       if (now >= noticeAt) this.#tell(part, span.to, now >= span.to)
       for (const at of [noticeAt, span.to]) if (at > now) waitMs = Math.min(waitMs, at - now)
     }
     this.#timer = clock.setTimeout(() => this.start(), Math.ceil(waitMs))
     this.#timer.unref()
+  }
+
+  expiring(): Expiring[] {
+    const { clock, validity } = this.#options
+    return PARTS.flatMap((part) => {
+      const span = validity()[part]
+      return span !== undefined && clock.wallMs() >= noticeOf(span) ? [{ part, endsAt: span.to }] : []
+    })
   }
 
   close(): void {
