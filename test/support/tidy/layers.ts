@@ -39,6 +39,12 @@ export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
   'src/cli/ui/page-server.ts': ['node', 'sockets'],
   'src/cli/up.ts': ['node', 'process', 'sockets', 'timers'],
   'src/cli/watch.ts': ['node', 'clock'],
+  'src/http/edge.ts': ['node', 'process', 'clock'],
+  'src/http/input.ts': ['node', 'timers'],
+  'src/http/openapi.ts': [],
+  'src/http/problem.ts': ['node'],
+  'src/http/replies.ts': ['node'],
+  'src/http/servers.ts': ['node', 'timers'],
   'src/membership/net/advertise.ts': ['node'],
   'src/membership/net/advertised.ts': [],
   'src/membership/net/late-address.ts': ['node'],
@@ -182,6 +188,7 @@ export const ROOMS: Readonly<Record<string, readonly string[]>> = {
   base: [],
   testing: ['node'],
   nestjs: ['events', 'node', 'node/services', 'rpc'],
+  http: ['node', 'rpc'],
   once: ['membership', 'metrics', 'node', 'rpc'],
   'socket-io': ['node', 'node/services', 'rpc'],
   swim: ['membership', 'registry'],
@@ -200,7 +207,7 @@ export const ROOMS: Readonly<Record<string, readonly string[]>> = {
 }
 
 /** What the modules for sockets have that only computes. */
-export const COMPUTING_IMPORTS: ReadonlySet<string> = new Set(['isIP', 'isIPv4', 'isIPv6', 'BlockList'])
+export const COMPUTING_IMPORTS: ReadonlySet<string> = new Set(['isIP', 'isIPv4', 'isIPv6', 'BlockList', 'STATUS_CODES'])
 
 /** Packages and built-in modules that compute and do nothing else; the others need a capability. */
 export const PACKAGES: Readonly<Record<string, Capability | 'pure'>> = {
