@@ -6,15 +6,20 @@ import { Complaint } from './complaint.js'
 import type { Observer } from './observer.js'
 import type { Screen } from './screen.js'
 import { duration, jsonLine, plain, table } from './text.js'
+import { isLive } from './visit.js'
 
-/** Trouble comes last, next to the prompt. */
-const ORDER: readonly Member['state'][] = ['alive', 'left', 'suspect', 'dead']
+/** The living come first. */
+const ORDER: readonly Member['state'][] = ['alive', 'suspect', 'left', 'dead']
+/** So many push the living off a terminal. */
+const GONE_MANY = 20
 
-export function showMembers(observer: Observer, screen: Screen, { json, now }: ListingOptions): void {
+/** Throws a Complaint for a filter that it does not understand. */
+export function showMembers(observer: Observer, screen: Screen, options: ListingOptions & MemberFilter): void {
+  const { json, now } = options
   const { witness } = observer
-  const members = [...observer.members].sort(
-    (a, b) => ORDER.indexOf(a.state) - ORDER.indexOf(b.state) || (a.name < b.name ? -1 : 1),
-  )
+  const members = observer.members
+    .filter(resolveFilter(options))
+    .sort((a, b) => ORDER.indexOf(a.state) - ORDER.indexOf(b.state) || (a.name < b.name ? -1 : 1))
   if (json) {
     const shown = members.map((member) => ({ ...describeMember(member), startedAt: startedAt(member) ?? null }))
     screen.print(jsonLine({ seenBy: witness, members: shown }))
@@ -22,7 +27,7 @@ export function showMembers(observer: Observer, screen: Screen, { json, now }: L
   }
   const rows = members.map((member) => {
     const { name, state, address, calls, tags } = describeMember(member)
-    const bootAt = startedAt(member)
+    const bootAt = isLive(member) ? startedAt(member) : undefined
     const shownTags = Object.entries(tags).map(([tag, value]) => `${tag}=${value}`)
     return [name, state, bootAt === undefined ? '' : duration(now - bootAt), address, calls ?? '', shownTags.join(',')]
   })
@@ -30,7 +35,44 @@ export function showMembers(observer: Observer, screen: Screen, { json, now }: L
     screen.print(line)
   const counts = ORDER.map((state) => [members.filter((member) => member.state === state).length, state] as const)
   const summary = counts.filter(([count]) => count > 0).map(([count, state]) => `${count} ${state}`)
-  screen.note(plain(`${summary.join(', ')}, as ${witness.name} at ${witness.address} sees it`))
+  const hidden = observer.members.length - members.length
+  if (hidden > 0) summary.push(members.length === 0 ? `none of ${hidden} passes the filter` : `${hidden} filtered out`)
+  const isCrowded = (options.states ?? []).length === 0 && members.filter((each) => !isLive(each)).length >= GONE_MANY
+  const hint = isCrowded ? '; --state alive,suspect shows only the living' : ''
+  screen.note(plain(`${summary.join(', ')}, as ${witness.name} at ${witness.address} sees it${hint}`))
+}
+
+/** Which members to show, as the user typed it. */
+export interface MemberFilter {
+  /** One of these; each may be a list with commas. */
+  readonly states?: readonly string[]
+  /** `name=value`, or `name` for any value. Each name must match, with one of the values given for it. */
+  readonly tags?: readonly string[]
+}
+
+/** Throws a Complaint for a state that does not exist, or a tag without a name. */
+export function resolveFilter({ states = [], tags = [] }: MemberFilter): (member: Member) => boolean {
+  const wanted = states.flatMap((list) => list.split(',')).map(stateNamed)
+  // A value may have commas too: only one that is followed by `name=` begins the next tag.
+  const pairs = tags.flatMap((list) => list.split(/,(?=[^,=]+=)/)).map(tagOf)
+  const hasTag = ({ tags: own }: Member, name: string): boolean =>
+    Object.hasOwn(own, name) && pairs.some(([tag, value]) => tag === name && (value ?? own[name]) === own[name])
+  return (member) =>
+    (wanted.length === 0 || wanted.includes(member.state)) && pairs.every(([name]) => hasTag(member, name))
+}
+
+function stateNamed(text: string): Member['state'] {
+  const word = text.trim().toLowerCase()
+  // Serf calls the dead failed.
+  const state = word === 'failed' ? 'dead' : ORDER.find((each) => each === word)
+  if (state === undefined) throw new Complaint('usage', `--state takes ${ORDER.join(', ')}; got '${text}'`)
+  return state
+}
+
+function tagOf(text: string): readonly [name: string, value: string | undefined] {
+  const [name = '', ...value] = text.split('=')
+  if (name.trim() === '') throw new Complaint('usage', `--tag takes name=value, such as role=web; got '${text}'`)
+  return [name.trim(), value.length === 0 ? undefined : value.join('=')]
 }
 
 /** Throws a Complaint if `name` has no running instance. */

@@ -63,7 +63,13 @@ export function duration(ms: number): string {
   return seconds < 172_800 ? `${Math.floor(seconds / 3_600)}h` : `${Math.floor(seconds / 86_400)}d`
 }
 
-function widthOf(text: string): number {
+/** Three digits say enough; whole numbers stay whole. */
+export function amount(value: number): string {
+  if (value >= 100 || Number.isInteger(value)) return String(Math.round(value))
+  return value.toFixed(value >= 10 ? 1 : 2)
+}
+
+export function widthOf(text: string): number {
   let width = 0
   for (const character of text) width += /^\p{M}$/u.test(character) ? 0 : WIDE.test(character) ? 2 : 1
   return width

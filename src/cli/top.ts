@@ -5,9 +5,14 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { systemClock } from '../base/clock.js'
 import { FigureBoard, type NodeRow } from './figure-board.js'
+import { judge, readGauges, type Verdict, wordFor } from './gauges.js'
+import { type MemberFilter, resolveFilter } from './listings.js'
+import { type Losses, NEWS_MS } from './losses.js'
 import type { Observer } from './observer.js'
 import type { Screen } from './screen.js'
-import { cut, jsonLine, padTo, plain, right } from './text.js'
+import { amount, cut, duration, jsonLine, padTo, plain, right, widthOf } from './text.js'
+import type { Gauge } from './ui/page-view.js'
+import { Watcher } from './watcher.js'
 
 const EVERY_MS = 1_000
 /** For one table: nodes that have told nothing by then are shown without figures. */
@@ -17,54 +22,96 @@ const OTHER_SCREEN = '\u001b[?1049h\u001b[?25l'
 const FIRST_SCREEN = '\u001b[?25h\u001b[?1049l'
 const [HOME, CLEAR_LINE, CLEAR_BELOW] = ['\u001b[H', '\u001b[K', '\u001b[J']
 
-const COLUMNS = ['CALLS/S', 'P50ms', 'P99ms', 'RUNNING', 'REFUSED', 'LAGms'] as const
-const WORDS: Readonly<Record<string, string>> = {
-  UNAUTHORIZED: 'refuses',
-  NOT_PROVIDED: 'older',
-  SILENT: 'silent',
-  LEAVING: 'leaving',
-}
-const [NUMBER_WIDTH, STATE_WIDTH, NAME_WIDTH_MIN] = [8, 7, 10]
+/** Scripts count columns, so new ones go to the end. */
+const COLUMNS: readonly (readonly [Gauge, string])[] = [
+  ['calls', 'CALLS/S'],
+  ['p50', 'P50ms'],
+  ['p99', 'P99ms'],
+  ['running', 'RUNNING'],
+  ['refused', 'REFUSED'],
+  ['lag', 'LAGms'],
+  ['failed', 'FAIL%'],
+  ['made', 'MADE/S'],
+  ['madeFailed', 'MFAIL%'],
+  ['madeP99', 'MP99ms'],
+  ['busy', 'BUSY%'],
+  ['memory', 'MEMmb'],
+  ['memoryUsed', 'MEM%'],
+]
+/** What a narrow terminal does without, in this order. The state still names a trouble that these would show. */
+const SPARED: readonly Gauge[] = [
+  ...(['running', 'p50', 'madeP99', 'memory', 'busy', 'refused'] as const),
+  ...(['lag', 'madeFailed', 'memoryUsed', 'made'] as const),
+]
+const STATE_WIDTH = 7
+/** Names are cut to `fair` before columns go, and to `min` when no more can. */
+const NAME_WIDTH = { min: 10, fair: 18 } as const
+const STYLES = { bad: 'red', odd: 'yellow', off: undefined, good: undefined } as const
 
-export async function top(observer: Observer, screen: Screen, json: boolean): Promise<void> {
+/** Throws a Complaint for a filter that it does not understand. */
+export async function top(observer: Observer, screen: Screen, json: boolean, filter: MemberFilter = {}): Promise<void> {
+  const passes = resolveFilter(filter)
   const board = await FigureBoard.open(observer, screen.signal)
-  if (screen.isTerminal && !json) return followOn(screen, observer, board)
+  const rowsNow = (): NodeRow[] => {
+    const names = new Set(observer.members.filter(passes).map(({ name }) => name))
+    return board.rows().filter(({ name }) => names.has(name))
+  }
+  if (screen.isTerminal && !json) return followOn(screen, observer, rowsNow)
   const startedAt = systemClock.monotonicMs()
-  let rows = board.rows()
+  let rows = rowsNow()
   while (rows.some(isWaiting) && systemClock.monotonicMs() - startedAt < FIRST_MS && !screen.signal.aborted) {
     await pause(50)
-    rows = board.rows()
+    rows = rowsNow()
   }
   if (json) screen.print(jsonLine({ seenBy: observer.witness, nodes: sorted(rows).map(forJson) }))
   else for (const line of frame(rows, screen.columns(), Number.POSITIVE_INFINITY)) screen.print(line.text)
 }
 
-async function followOn(screen: Screen, observer: Observer, board: FigureBoard): Promise<void> {
+async function followOn(screen: Screen, observer: Observer, rowsNow: () => NodeRow[]): Promise<void> {
   const { signal } = screen
-  let trouble = ''
+  const watcher = new Watcher(observer, EVERY_MS)
+  const draw = (): void => {
+    const rows = rowsNow()
+    const news = watcher.staleness() ?? deathsOf(rows, watcher.losses)
+    const lines: Line[] = [
+      { text: cut(headOf(observer, rows), screen.columns()) },
+      { text: cut(plain(news), screen.columns()), style: 'red' },
+      ...frame(rows, screen.columns(), screen.rows() - 3),
+    ]
+    const painted = lines.map(({ text, style }) => (style === undefined ? text : screen.paint(style, text)))
+    // Cleared first: after a full line the cursor stands on its last character, which clearing would take.
+    screen.write(`${HOME}${painted.map((line) => `${CLEAR_LINE}${line}\n`).join('')}${CLEAR_BELOW}`)
+  }
   screen.write(OTHER_SCREEN)
+  const timer = systemClock.setInterval(draw, EVERY_MS)
   try {
-    while (!signal.aborted) {
-      const lines = frame(board.rows(), screen.columns(), screen.rows() - 2)
-      const painted = lines.map(({ text, style }) => (style === undefined ? text : screen.paint(style, text)))
-      const head = cut(headOf(observer, board.rows()) + trouble, screen.columns())
-      screen.write(`${HOME}${[head, ...painted].map((line) => `${line}${CLEAR_LINE}`).join('\n')}${CLEAR_BELOW}`)
-      await pause(EVERY_MS, undefined, { signal }).catch(() => {})
-      trouble = await observer.refresh().then(
-        () => '',
-        () => '; no node answers any more',
-      )
-    }
+    draw()
+    await watcher.run(signal)
   } finally {
+    systemClock.clearTimer(timer)
     screen.write(FIRST_SCREEN)
   }
 }
 
 function headOf({ witness }: Observer, rows: readonly NodeRow[]): string {
-  const calls = rows.reduce((sum, { figures }) => sum + (figures?.callsPerSecond ?? 0), 0)
-  const alive = rows.filter(({ state }) => state === 'alive').length
-  const nodes = alive === rows.length ? `${alive} nodes` : `${alive} of ${rows.length} nodes alive`
-  return plain(`${nodes}, ${amount(calls)} calls/s, as ${witness.name} sees it`)
+  const sum = (key: 'callsPerSecond' | 'failedPerSecond'): number =>
+    rows.reduce((total, { figures }) => total + (figures?.[key] ?? 0), 0)
+  const count = (state: string): number => rows.filter((row) => row.state === state).length
+  const others = ['suspect', 'dead'].filter((state) => count(state) > 0).map((state) => `, ${count(state)} ${state}`)
+  const failed = sum('failedPerSecond') === 0 ? '' : `, ${amount(sum('failedPerSecond'))} fail`
+  const calls = `${amount(sum('callsPerSecond'))} calls/s${failed}`
+  return plain(`${count('alive')} alive${others.join('')}; ${calls}; as ${witness.name} sees it`)
+}
+
+/** Their rows are last, and may be off the screen. */
+function deathsOf(rows: readonly NodeRow[], losses: Losses): string {
+  const now = systemClock.monotonicMs()
+  const deaths = rows
+    .map(({ name }) => ({ name, agoMs: now - (losses.diedAt(name) ?? Number.NEGATIVE_INFINITY) }))
+    .filter(({ agoMs }) => agoMs < NEWS_MS)
+    .sort((a, b) => a.agoMs - b.agoMs)
+    .map(({ name, agoMs }) => `${name} ${duration(agoMs)} ago`)
+  return deaths.length === 0 ? '' : `${deaths.length} died: ${deaths.join(', ')}`
 }
 
 interface Line {
@@ -72,47 +119,70 @@ interface Line {
   readonly style?: 'red' | 'yellow' | 'dim' | 'bold' | undefined
 }
 
-/** The table, within these columns and lines: trouble first, then the busiest. */
+type JudgedRow = NodeRow & Verdict
+
+/** The table, within these columns and lines: trouble first, then the busiest, and the dead last. */
 export function frame(rows: readonly NodeRow[], columns: number, height: number): Line[] {
-  const numbersWidth = 1 + STATE_WIDTH + COLUMNS.length * NUMBER_WIDTH
-  const longest = Math.max(NAME_WIDTH_MIN, ...rows.map(({ name }) => plain(name).length))
-  const nameWidth = Math.min(longest, Math.max(NAME_WIDTH_MIN, columns - numbersWidth))
+  const all = sorted(rows)
+  const shown = all.length + 1 <= height ? all : all.slice(0, Math.max(0, height - 2))
+  const longest = Math.max(NAME_WIDTH.min, ...shown.map(({ name }) => widthOf(plain(name))))
+  const kept = columnsWithin(columns - Math.min(longest, NAME_WIDTH.fair))
+  const nameWidth = Math.min(longest, Math.max(NAME_WIDTH.min, columns - widthAfterName(kept)))
   const lineOf = (name: string, state: string, cells: readonly string[]): string => {
-    const numbers = cells.map((cell) => right(cell, NUMBER_WIDTH)).join('')
+    const numbers = kept.map(([, head], index) => ` ${right(cells[index] ?? '', head.length)}`).join('')
     return cut(`${padTo(cutMiddle(plain(name), nameWidth), nameWidth)} ${padTo(state, STATE_WIDTH)}${numbers}`, columns)
   }
-  const shown = rows.length + 1 <= height ? sorted(rows) : sorted(rows).slice(0, Math.max(0, height - 2))
-  const rest = rows.length - shown.length
+  const isForScripts = columns === Number.POSITIVE_INFINITY
+  const rowOf = (row: JudgedRow): Line => {
+    const gauges = readGauges(row.figures === undefined ? [] : [row.figures])
+    const cells = kept.map(([gauge]) => cellOf(gauge, gauges[gauge], isForScripts))
+    const trouble = isForScripts || wordFor(row) !== 'alive' ? undefined : row.troubles[0]?.word
+    return {
+      text: lineOf(row.name, trouble ?? wordFor(row), cells),
+      style: row.state === 'dead' ? 'dim' : STYLES[row.mark],
+    }
+  }
+  const heads = kept.map(([, head]) => head)
+  const rest = restOf(all.slice(shown.length))
   return [
-    { text: lineOf('NODE', 'STATE', COLUMNS), style: 'bold' },
-    ...shown.map((row) => ({ text: lineOf(row.name, wordFor(row), cellsOf(row)), style: styleOf(row) })),
-    ...(rest === 0 ? [] : [{ text: cut(`and ${rest} more with fewer calls`, columns), style: 'dim' as const }]),
+    { text: lineOf('NODE', 'STATE', heads), style: 'bold' },
+    ...shown.map(rowOf),
+    ...(rest === '' ? [] : [{ text: cut(`and ${rest}`, columns), style: 'dim' as const }]),
   ]
 }
 
-function sorted(rows: readonly NodeRow[]): NodeRow[] {
-  const rank = ({ state, missing }: NodeRow): number => (state !== 'alive' ? 0 : missing !== undefined ? 1 : 2)
-  const calls = ({ figures }: NodeRow): number => Math.round(figures?.callsPerSecond ?? 0)
-  return [...rows].sort((a, b) => rank(a) - rank(b) || calls(b) - calls(a) || (a.name < b.name ? -1 : 1))
+function columnsWithin(width: number): typeof COLUMNS {
+  let kept = COLUMNS
+  for (const spared of SPARED) if (widthAfterName(kept) > width) kept = kept.filter(([gauge]) => gauge !== spared)
+  return kept
 }
 
-function cellsOf({ figures }: NodeRow): string[] {
-  if (figures === undefined) return COLUMNS.map(() => '-')
-  const { callsPerSecond, p50Ms, p99Ms, inFlight, refusedPerSecond, loopLagMs } = figures
-  return [callsPerSecond, p50Ms, p99Ms, inFlight, refusedPerSecond, loopLagMs].map((value) =>
-    value === null ? '-' : amount(value),
-  )
+function widthAfterName(columns: typeof COLUMNS): number {
+  return columns.reduce((sum, [, head]) => sum + 1 + head.length, 1 + STATE_WIDTH)
 }
 
-/** What matters of a node in one word: one that lives may have no figures for us. */
-export function wordFor({ state, missing }: NodeRow): string {
-  if (state !== 'alive' || missing === undefined) return state
-  return WORDS[missing] ?? 'lost'
+function cellOf(gauge: Gauge, value: number | null, isForScripts: boolean): string {
+  if (value === null) return '-'
+  if (gauge === 'memory') return String(Math.round(value / 2 ** 20))
+  if (gauge === 'busy' || gauge === 'memoryUsed') return String(Math.round(value))
+  return value < 99_999.5 || isForScripts ? amount(value) : `${Math.round(value / 1_000)}k`
 }
 
-function styleOf({ state, missing, figures }: NodeRow): Line['style'] {
-  if (state !== 'alive') return 'red'
-  return missing !== undefined || (figures?.loopLagMs ?? 0) > 100 ? 'yellow' : undefined
+function restOf(rows: readonly JudgedRow[]): string {
+  const living = rows.filter(({ state }) => state !== 'dead')
+  const troubled = living.filter(({ mark }) => mark === 'bad' || mark === 'odd').length
+  const counts = [
+    [troubled, 'more in trouble'],
+    [living.length - troubled, troubled === 0 ? 'more with fewer calls' : 'others'],
+    [rows.length - living.length, 'dead'],
+  ] as const
+  return counts.flatMap(([count, what]) => (count === 0 ? [] : `${count} ${what}`)).join(', ')
+}
+
+function sorted(rows: readonly NodeRow[]): JudgedRow[] {
+  return rows
+    .map((row) => ({ ...row, ...judge(row) }))
+    .sort((a, b) => a.rank - b.rank || Math.round(b.load) - Math.round(a.load) || (a.name < b.name ? -1 : 1))
 }
 
 function isWaiting({ state, figures, missing }: NodeRow): boolean {
@@ -121,15 +191,11 @@ function isWaiting({ state, figures, missing }: NodeRow): boolean {
 
 /** The names of a deployment begin with what it runs, and differ at their ends. */
 function cutMiddle(name: string, width: number): string {
-  if (name.length <= width) return name
-  const start = Math.floor((width - 1) / 2)
-  return `${name.slice(0, start)}…${name.slice(start + 1 - width)}`
-}
-
-/** Three digits say enough; whole numbers stay whole. */
-function amount(value: number): string {
-  if (value >= 100 || Number.isInteger(value)) return String(Math.round(value))
-  return value.toFixed(value >= 10 ? 1 : 2)
+  if (widthOf(name) <= width) return name
+  const start = cut(name, Math.floor((width + 1) / 2))
+  const end = [...name]
+  while (widthOf(start + end.join('')) > width) end.shift()
+  return start + end.join('')
 }
 
 function forJson({ name, state, figures, missing }: NodeRow): object {

@@ -47,9 +47,11 @@ it('top shows the figures of each node, and who refuses to tell them', async () 
   const load = setInterval(() => void api.callCb('users', 'get', []), 10)
   const screen = recordingScreen(80)
   await runCommand(['top'], envOf(api), screen).finally(() => clearInterval(load))
-  expect(screen.printed[0]).toMatch(/^NODE +STATE +CALLS\/S +P50ms +P99ms +RUNNING +REFUSED +LAGms$/)
-  expect(screen.printed[1]).toMatch(/^shy +refuses( +-){6}$/)
-  expect(screen.printed[2]).toMatch(/^api-1 +alive +[1-9][\d.]+( +[\d.]+){5}$/)
+  expect(screen.printed[0]).toMatch(
+    /^NODE +STATE +CALLS\/S +P99ms +REFUSED +LAGms +FAIL% +MADE\/S +MFAIL% +BUSY% +MEM%$/,
+  )
+  expect(screen.printed).toContainEqual(expect.stringMatching(/^shy +refuses( +-){9}$/))
+  expect(screen.printed).toContainEqual(expect.stringMatching(/^api-1 +\w+ +[1-9][\d.]*( +[\d.]+){8}$/))
 })
 
 it('bench measures each node and runs nothing there', async () => {

@@ -4,7 +4,7 @@ import { afterEach, expect, it } from 'vitest'
 import { runCommand } from '../../src/cli/commands.js'
 import type { PageView } from '../../src/cli/ui/page-view.js'
 import { type RecordingScreen, recordingScreen } from '../support/recording-screen.js'
-import { TestNodes } from '../support/test-nodes.js'
+import { stateOf, TestNodes } from '../support/test-nodes.js'
 import { until } from '../support/until.js'
 
 const MARKUP = '<img src=x onerror=alert(1)>'
@@ -56,6 +56,11 @@ function get(url: URL, path: string, { host = url.host, method = 'GET' } = {}): 
   })
 }
 
+async function viewAt(url: URL): Promise<PageView> {
+  const { text } = await get(url, `${url.pathname}events`)
+  return JSON.parse(text.slice('data: '.length)) as PageView
+}
+
 it('nothing is answered without the token, or to a request for another host', async () => {
   const { address } = await cluster.start('api-1')
   const { url } = await openPage(address)
@@ -93,16 +98,15 @@ it('tells of nodes, services and what happened, and ends by Ctrl-C with a page o
   const [first, second] = await cluster.startAll('api-1', 'api-2')
   await second.provide('users', { get: () => 1 }, { version: '1.2.0' })
   const { url, screen, running } = await openPage(first.address)
-  const look = async (): Promise<PageView> => {
-    const { text } = await get(url, `${url.pathname}events`)
-    return JSON.parse(text.slice('data: '.length)) as PageView
-  }
+  const look = () => viewAt(url)
   const view = await until('both tell figures', async () => {
     const now = await look()
     return now.nodes.every(({ figures }) => figures !== null) && now.services.length > 0 && now
   })
   expect(view).toMatchObject({ cluster: cluster.cluster, seenBy: 'api-1', lost: null })
-  expect(view.services).toEqual([{ name: 'users', versions: ['1.2.0'], running: ['api-2'], others: [] }])
+  expect(view.services).toEqual([
+    { name: 'users', mark: expect.any(String), versions: ['1.2.0'], running: ['api-2'], others: expect.any(Array) },
+  ])
   await second.leave()
   const { events } = await until('its leave is told', async () => {
     const now = await look()
@@ -115,4 +119,32 @@ it('tells of nodes, services and what happened, and ends by Ctrl-C with a page o
   await running
   await expect(open.text()).rejects.toThrow()
   await expect(get(url, url.pathname)).rejects.toThrow('ECONNREFUSED')
+})
+
+it('tells of a death before it began, of the service that went with it, and of calls that fail', async () => {
+  const [web, api, victim] = await cluster.startAll('web-1', 'api-1', 'mail-1')
+  await api.provide('users', { get: () => Promise.reject(new Error('no database')) })
+  await victim.provide('mail', { send: () => 1 })
+  await web.waitForServices(['users', 'mail'])
+  await victim.close()
+  await until('it is dead', () => stateOf(web, 'mail-1') === 'dead', { within: 20_000 })
+  const { url } = await openPage(web.address)
+  const view = await until('all of it is told', async () => {
+    await web.callCb('users', 'get', []).catch(() => {})
+    const now = await viewAt(url)
+    const failing = now.nodes.filter(({ marks }) => marks.failed === 'bad' || marks.madeFailed === 'bad')
+    return now.services.length === 2 && failing.length === 2 && now
+  })
+  expect(view.services[0]).toMatchObject({ name: 'mail', mark: 'bad', others: [{ node: 'mail-1', status: 'lost' }] })
+  expect(view.nodes.at(-1)).toMatchObject({ name: 'mail-1', life: 'died' })
+  const { figures } = view.nodes.find(({ name }) => name === 'web-1') ?? {}
+  expect(figures?.made).toBeGreaterThan(0)
+  expect(figures?.memory).toBeGreaterThan(1e6)
+})
+
+it('says that it is out of date when no node answers', async () => {
+  const only = await cluster.start('api-1')
+  const { url } = await openPage(only.address)
+  await only.close()
+  expect(await until('it says so', async () => (await viewAt(url)).lost ?? false)).toMatch(/answer/)
 })

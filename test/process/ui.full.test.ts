@@ -60,7 +60,9 @@ describe.skipIf(Browser.isMissing())('the page of shoal ui, in Chromium', () => 
     for (const key of '-2') await page.press(key)
     expect(await rows()).toEqual({ 'api-2': 'alive' })
     await page.press('Escape')
-    expect(Object.keys(await rows())).toEqual(['api-3', 'api-1', 'api-2'])
+    expect(Object.keys(await rows())).toEqual(expect.arrayContaining(['api-1', 'api-2']))
+    expect(Object.keys(await rows())[2]).toBe('api-3')
+    expect(await page.read(`document.querySelector('#alive .note').textContent`)).toBe('1 died: api-3')
 
     command.kill('SIGINT')
     expect(await once(command, 'exit')).toEqual([0, null])

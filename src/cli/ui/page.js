@@ -2,22 +2,40 @@
  * The page of `shoal ui`: draws each view of the cluster that the server sends. Names come from the network, so they are
  * only ever set as text.
  *
- * @import { EventView, Mark, NodeView, PageView, ServiceView } from './page-view.js'
+ * @import { EventView, Gauge, Mark, NodeView, PageView, ServiceView, Trend } from './page-view.js'
  *
  * @typedef {object} Item One row of a list. `texts` go to the elements of these classes in the template of the list.
  * @property {string} key
  * @property {Mark} mark
  * @property {Readonly<Record<string, string>>} texts
+ * @property {Readonly<Record<string, Mark | undefined>>} [marks] Of the same elements.
+ * @property {Readonly<Record<string, string>>} [titles] The whole of texts that are cut.
+ * @property {Trend} [trend]
  */
 
-const TREND_POINTS = 60
+/** The server sends a view each second. */
+const SILENT_MS = 3_500
+/** Rows that are sorted by a figure keep their places for so long. */
+const ORDER_MS = 5_000
+/** @type {readonly Gauge[]} */
+const SHARES = ['failed', 'madeFailed', 'busy', 'memoryUsed']
+const WHOLE = new Intl.NumberFormat('en', { maximumFractionDigits: 0 })
+const SHORT = new Intl.NumberFormat('en', { notation: 'compact' })
+const NAMES = new Intl.Collator('en', { numeric: true })
+/** @type {readonly Gauge[]} */
+const GAUGES = [...SHARES, 'calls', 'refused', 'running', 'p50', 'p99', 'made', 'madeP99', 'lag', 'memory']
+const LIVES = ['lives', 'died', 'gone']
 
 /** @type {PageView | undefined} */
 let view
-/** Calls a second of each node in the last minute. @type {Map<string, readonly number[]>} */
-let trends = new Map()
-/** When its latest values came, by the browser's clock. */
-let trendsAt = 0
+/** @type {ReturnType<typeof setTimeout> | undefined} */
+let watchdog
+let sorting = { column: 'state', isReversed: false }
+/** The place of each node in the table, and since when. @type {{ places: Map<string, number>, at: number }} */
+let order = { places: new Map(), at: 0 }
+let isUnfolded = false
+/** Not `:hover`, which stays after a tap. */
+let isMouseOnRows = false
 
 /** @param {string} id */
 function byId(id) {
@@ -33,6 +51,12 @@ function setText(element, text) {
   if (element !== null && element.textContent !== text) element.textContent = text
 }
 
+/** @param {Element | null} element @param {string} name @param {string | undefined} value */
+function setAttribute(element, name, value) {
+  if (value === undefined) element?.removeAttribute(name)
+  else if (element?.getAttribute(name) !== value) element?.setAttribute(name, value)
+}
+
 /** Keeps the element of each key, and with it the focus. @param {string} id @param {readonly Item[]} items */
 function drawList(id, items) {
   const list = byId(id)
@@ -42,15 +66,21 @@ function drawList(id, items) {
   for (const child of former.values()) child.remove()
   const kept = new Map([...list.children].map((child) => [child.getAttribute('data-key'), child]))
   const focused = document.activeElement
-  items.forEach(({ key, mark, texts }, index) => {
+  items.forEach(({ key, mark, texts, marks = {}, titles = {}, trend }, index) => {
     const made = kept.get(key) ?? template.content.firstElementChild?.cloneNode(true)
     const element = /** @type {Element} */ (made)
-    element.setAttribute('data-key', key)
-    element.setAttribute('data-mark', mark)
-    for (const [name, text] of Object.entries(texts)) setText(element.querySelector(`.${name}`), text)
+    setAttribute(element, 'data-key', key)
+    setAttribute(element, 'data-mark', mark)
+    for (const [name, text] of Object.entries(texts)) {
+      const part = element.querySelector(`.${name}`)
+      setText(part, text)
+      setAttribute(part, 'data-high', marks[name])
+      setAttribute(part, 'title', titles[name])
+    }
+    if (trend !== undefined) drawTrend(element, trend)
     if (list.children[index] !== element) list.insertBefore(element, list.children[index] ?? null)
     // One stop for Tab; the arrows go on from there.
-    element.querySelector('button')?.setAttribute('tabindex', index === 0 ? '0' : '-1')
+    setAttribute(element.querySelector('button'), 'tabindex', index === 0 ? '0' : '-1')
   })
   // A row that moves loses it.
   if (focused instanceof HTMLElement && list.contains(focused)) focused.focus({ preventScroll: true })
@@ -59,15 +89,39 @@ function drawList(id, items) {
 /** @param {number | null | undefined} value */
 function amount(value) {
   if (value === null || value === undefined) return '–'
-  if (value >= 100 || Number.isInteger(value)) return Math.round(value).toLocaleString('en')
+  if (value >= 1e5) return SHORT.format(value)
+  if (value >= 100 || Number.isInteger(value)) return WHOLE.format(value)
   return value.toFixed(value >= 10 ? 1 : 2)
 }
 
-/** @param {Element | null} line @param {readonly number[]} values @param {number} top */
-function drawTrend(line, values, top) {
-  const start = TREND_POINTS - values.length
-  const points = values.map((value, index) => `${start + index},${(19 - (18 * value) / Math.max(top, 1)).toFixed(1)}`)
-  line?.setAttribute('points', points.join(' '))
+/** @param {Gauge} gauge @param {number | null | undefined} value */
+function reading(gauge, value) {
+  if (value === null || value === undefined) return '–'
+  if (gauge === 'memory')
+    return value < 1e9 ? `${Math.round(value / 2 ** 20)} MB` : `${(value / 2 ** 30).toFixed(1)} GB`
+  if (!SHARES.includes(gauge)) return amount(value)
+  return value > 0 && value < 1 ? '<1%' : `${Math.round(value)}%`
+}
+
+/** Each trend has its own scale, from zero. @param {Element} parent @param {Trend} trend */
+function drawTrend(parent, { calls, failed }) {
+  const top = Math.max(1, ...calls.map((value) => value ?? 0))
+  /** @param {Trend['calls']} values */
+  const pathOf = (values) =>
+    values
+      .map((value, x) => {
+        if (value === null) return ''
+        const point = `${x},${(19 - 18 * Math.min(1, value / top)).toFixed(1)}`
+        return (values[x - 1] ?? null) === null ? `M${point}h0` : `L${point}`
+      })
+      .join('')
+  const [line = null, failures = null] = parent.querySelectorAll('.trend path')
+  setAttribute(line, 'd', pathOf(calls))
+  setAttribute(
+    failures,
+    'd',
+    pathOf(failed.map((value, x) => (value || failed[x - 1] || failed[x + 1] ? value : null))),
+  )
 }
 
 /** What the filter lets through: exactly a name, if there is one like it. @param {PageView} shown */
@@ -78,41 +132,82 @@ function matcher({ nodes, services }) {
   return (texts) => texts.some((text) => (isName ? text.toLowerCase() === sought : text.toLowerCase().includes(sought)))
 }
 
-/** Trouble first, those who left last. @param {NodeView} a @param {NodeView} b */
-function byNeed(a, b) {
-  const order = ['bad', 'odd', 'good', 'off']
-  return order.indexOf(a.mark) - order.indexOf(b.mark) || a.name.localeCompare(b.name, 'en', { numeric: true }) || 0
+/** By the chosen column, the highest figure first; the living stay above the dead. @param {readonly NodeView[]} nodes */
+function sorted(nodes) {
+  const { column, isReversed } = sorting
+  /** The server sends the worst first. @param {NodeView} node @param {number} index */
+  const sizeOf = ({ figures, upMs }, index) =>
+    column === 'state' ? -index : column === 'up' ? upMs : (figures?.[/** @type {Gauge} */ (column)] ?? null)
+  const sign = isReversed ? -1 : 1
+  return nodes
+    .map((node, index) => ({ ...node, size: sizeOf(node, index) }))
+    .sort(
+      (a, b) =>
+        LIVES.indexOf(a.life) - LIVES.indexOf(b.life) ||
+        Number(a.size === null) - Number(b.size === null) ||
+        sign * ((b.size ?? 0) - (a.size ?? 0)) ||
+        (column === 'name' ? sign : 1) * NAMES.compare(a.name, b.name),
+    )
+}
+
+/** Whether somebody is about to choose a row. */
+function isPointedAt() {
+  return isMouseOnRows || byId('nodes').querySelector(':focus-visible') !== null
+}
+
+/** @param {readonly NodeView[]} nodes */
+function inOrder(nodes) {
+  const isDue = sorting.column === 'state' || performance.now() - order.at >= ORDER_MS
+  const isNew = order.places.size === 0
+  if (isNew || (isDue && !isPointedAt()))
+    order = { places: new Map(sorted(nodes).map(({ name }, index) => [name, index])), at: performance.now() }
+  /** Newcomers wait below the living. @param {NodeView} node */
+  const placeOf = ({ name }) => order.places.get(name) ?? last + 0.5
+  const last = Math.max(-1, ...nodes.map(({ name, life }) => (life === 'lives' ? (order.places.get(name) ?? -1) : -1)))
+  return [...nodes].sort((a, b) => placeOf(a) - placeOf(b))
 }
 
 /** @param {NodeView} node @returns {Item} */
-function nodeItem({ name, mark, state, tags, up, figures, address }) {
+function nodeItem({ name, mark, state, troubles, tags, up, figures, marks, address, trend }) {
+  const readings = GAUGES.map((gauge) => [gauge, reading(gauge, figures?.[gauge])])
   return {
-    ...{ key: name, mark },
+    ...{ key: name, mark, marks, trend },
+    titles: { troubles: troubles.join(', '), tags: tags.join(' ') },
     texts: {
-      ...{ name, state, address, tags: tags.join(' '), up: up ?? '' },
-      calls: amount(figures?.callsPerSecond),
-      p50: amount(figures?.p50Ms),
-      p99: amount(figures?.p99Ms),
-      running: amount(figures?.inFlight),
-      refused: amount(figures?.refusedPerSecond),
-      lag: amount(figures?.loopLagMs),
+      ...{ name, state, address, tags: tags.join(' '), up: up ?? '–', troubles: firstOf(troubles) },
+      ...Object.fromEntries(readings),
+      ...((figures?.memoryUsed ?? null) === null ? { memoryUsed: '' } : {}),
     },
   }
 }
 
+/** @param {readonly string[]} texts */
+function firstOf([first = '', ...others]) {
+  return others.length === 0 ? first : `${first} +${others.length}`
+}
+
+/** The names of a deployment begin with what it runs, and differ at their ends. @param {string} name */
+function short(name) {
+  const letters = [...name]
+  return letters.length <= 15 ? name : `${letters.slice(0, 8).join('')}…${letters.slice(-5).join('')}`
+}
+
 /** @param {ServiceView} service @returns {Item} */
-function serviceItem({ name, versions, running, others }) {
-  const all = running.length + others.length
-  const shown = [...others.map(({ node, status }) => `${node} (${status})`), ...running]
-  const rest = shown.length > 6 ? ` and ${shown.length - 5} more` : ''
+function serviceItem({ name, mark, versions, running, others }) {
+  const all = new Set([...running, ...others.map(({ node }) => node)]).size
+  /** @param {Mark} sought */
+  const told = (sought) => {
+    const lines = others.filter((other) => other.mark === sought).map(({ node, status }) => `${short(node)}: ${status}`)
+    return lines.length <= 3 ? lines : [...lines.slice(0, 2), `and ${lines.length - 2} more`]
+  }
+  const well = running.filter((node) => !others.some((other) => other.node === node))
+  const share = running.length === all ? `on ${all}` : `on ${running.length} of ${all}`
   return {
-    key: name,
-    mark: running.length === 0 ? 'bad' : others.length > 0 ? 'odd' : 'good',
+    ...{ key: name, mark, titles: { where: well.join(', ') } },
     texts: {
-      name,
-      versions: versions.join(', '),
-      state: others.length === 0 ? `on ${all}` : `on ${running.length} of ${all}`,
-      where: shown.slice(0, rest === '' ? 6 : 5).join(', ') + rest,
+      ...{ name, versions: versions.join(', '), state: running.length === 0 ? 'none runs' : share },
+      ...{ missing: told('bad').join('\n'), ailing: told('odd').join('\n') },
+      where: [...told('off'), ...well.map(short)].join(', '),
     },
   }
 }
@@ -122,54 +217,86 @@ function eventItem({ id, at, mark, name, what, detail }) {
   return { key: String(id), mark, texts: { name, detail, state: what, time: new Date(at).toTimeString().slice(0, 8) } }
 }
 
+/** @param {string} id @param {{ value: string, note: string, mark?: Mark | undefined }} total */
+function drawTotal(id, { value, note, mark }) {
+  setText(byId(id).querySelector('.value'), value)
+  setText(byId(id).querySelector('.note'), note)
+  setAttribute(byId(id).querySelector('.value'), 'data-high', mark)
+}
+
 /** @param {PageView} shown */
-function drawTotals({ cluster, nodes }) {
-  const present = nodes.filter(({ mark }) => mark !== 'off')
-  const dead = present.filter(({ mark }) => mark === 'bad').length
-  const figures = present.flatMap((node) => node.figures ?? [])
-  const slowest = Math.max(...figures.map(({ p99Ms }) => p99Ms ?? -1))
-  const longest = Math.max(...figures.map(({ loopLagMs }) => loopLagMs))
-  const alive = present.length - dead
-  setText(byId('cluster'), cluster === '' ? 'shoal' : cluster)
-  setText(byId('alive'), dead === 0 ? String(alive) : `${alive} of ${present.length}`)
-  const calls = figures.reduce((sum, { callsPerSecond }) => sum + callsPerSecond, 0)
-  setText(byId('calls'), figures.length === 0 ? '–' : amount(calls))
-  setText(byId('p99'), slowest < 0 ? '–' : `${amount(slowest)} ms`)
-  setText(byId('lag'), figures.length === 0 ? '–' : `${amount(longest)} ms`)
-  document.title = `${dead === 0 ? '' : `${dead} dead · `}${cluster === '' ? 'shoal' : cluster}`
+function drawTotals({ nodes, trend }) {
+  const living = nodes.filter(({ life }) => life === 'lives')
+  const died = nodes.filter(({ life }) => life === 'died').map(({ name }) => name)
+  const ill = living.filter(({ mark }) => mark === 'bad' || mark === 'odd').length
+  const others = ill > 0 ? `${ill} in trouble` : ''
+  drawTotal('alive', {
+    value: died.length === 0 ? String(living.length) : `${living.length} of ${living.length + died.length}`,
+    note: died.length === 0 ? others : `${died.length} died: ${died.map(short).join(', ')}`,
+    mark: died.length === 0 ? undefined : 'bad',
+  })
+  const figures = living.flatMap((node) => node.figures ?? [])
+  const calls = figures.reduce((sum, each) => sum + (each.calls ?? 0), 0)
+  drawTotal('calls', { value: figures.length === 0 ? '–' : amount(calls), note: '' })
+  drawTrend(byId('calls'), trend)
+  for (const gauge of /** @type {const} */ (['failed', 'p99', 'lag', 'memoryUsed'])) {
+    const [worst] = living
+      .flatMap(({ name, marks, figures }) => {
+        const value = figures?.[gauge] ?? null
+        return value === null ? [] : { name, value, mark: marks[gauge] }
+      })
+      .sort((a, b) => b.value - a.value)
+    if (worst === undefined) drawTotal(gauge, { value: '–', note: '' })
+    else {
+      const time = worst.value < 1_000 ? `${amount(worst.value)} ms` : `${(worst.value / 1_000).toFixed(1)} s`
+      const value = SHARES.includes(gauge) ? reading(gauge, worst.value) : time
+      drawTotal(gauge, { value, note: worst.value === 0 ? '' : short(worst.name), mark: worst.mark })
+    }
+  }
+}
+
+/** @param {readonly NodeView[]} nodes Those that pass the filter. */
+function drawNodes(nodes) {
+  const count = (/** @type {(node: NodeView) => boolean} */ test) => nodes.filter(test).length
+  const isFiltered = filter.value.trim() !== ''
+  // A row that is being pointed at stays when its node leaves.
+  const held = new Set(isPointedAt() ? [...byId('nodes').children].map((row) => row.getAttribute('data-key')) : [])
+  const isOpen = isUnfolded || (isFiltered && nodes.every(({ life }) => life === 'gone'))
+  drawList('nodes', nodes.filter(({ name, life }) => life !== 'gone' || isOpen || held.has(name)).map(nodeItem))
+  const ill = count(({ life, mark }) => life === 'lives' && (mark === 'bad' || mark === 'odd'))
+  setText(byId('nodes-count'), `${count(({ life }) => life === 'lives')}${ill === 0 ? '' : `, ${ill} in trouble`}`)
+  const gone = ['dead', 'left'].flatMap((state) => {
+    const found = count((node) => node.life === 'gone' && node.state === state)
+    return found === 0 ? [] : `${found} ${state}`
+  })
+  byId('fold').hidden = gone.length === 0
+  setAttribute(byId('fold'), 'aria-expanded', String(isOpen))
+  setText(byId('fold'), `Gone earlier: ${gone.join(', ')}`)
+  const usage = 'Choose a name to see what belongs to it. Esc shows all, ↑ ↓ move.'
+  setText(byId('hint'), isPointedAt() ? 'Rows keep their places while you are on them.' : usage)
+  for (const button of document.querySelectorAll('[data-sort]')) {
+    const isUp = sorting.isReversed !== (sorting.column === 'name')
+    const way = button.getAttribute('data-sort') !== sorting.column ? undefined : isUp ? 'ascending' : 'descending'
+    setAttribute(button.parentElement, 'aria-sort', way)
+  }
 }
 
 function draw() {
   if (view === undefined) return
   const matches = matcher(view)
   const { nodes, services, events } = view
-  const servicesOf = (/** @type {string} */ node) =>
-    services.filter(({ running, others }) => running.includes(node) || others.some((other) => other.node === node))
-  const shownNodes = nodes.filter(({ name, state, address, tags }) =>
-    matches([name, state, address, ...tags, ...servicesOf(name).map((service) => service.name)]),
-  )
-  const shownServices = services.filter(({ name, running, others }) =>
-    matches([name, ...running, ...others.map(({ node }) => node)]),
-  )
+  const placesOf = (/** @type {ServiceView} */ { running, others }) => [...running, ...others.map(({ node }) => node)]
+  const providers = new Set(services.filter(({ name }) => matches([name])).flatMap(placesOf))
+  const shownServices = services.filter((service) => matches([service.name, ...placesOf(service)]))
   drawTotals(view)
-  drawList('nodes', shownNodes.sort(byNeed).map(nodeItem))
+  drawNodes(
+    inOrder(nodes).filter(
+      ({ name, state, address, tags }) => providers.has(name) || matches([name, state, address, ...tags]),
+    ),
+  )
   drawList('services', shownServices.map(serviceItem))
   drawList('events', events.filter(({ name, node, what }) => matches([name, node, what])).map(eventItem))
-  setText(byId('nodes-count'), `${shownNodes.length}`)
   setText(byId('services-count'), `${shownServices.length}`)
-  drawTrends()
-}
-
-function drawTrends() {
-  const all = [...trends.values()]
-  const top = Math.max(...all.map((values) => Math.max(...values)))
-  for (const row of byId('nodes').children)
-    drawTrend(row.querySelector('polyline'), trends.get(row.getAttribute('data-key') ?? '') ?? [], top)
-  const longest = Math.max(0, ...all.map(({ length }) => length))
-  const sums = Array.from({ length: longest }, (_, index) =>
-    all.reduce((sum, values) => sum + (values[values.length - longest + index] ?? 0), 0),
-  )
-  drawTrend(byId('trend'), sums, Math.max(...sums))
 }
 
 /** @param {Mark} mark @param {string} text */
@@ -177,42 +304,64 @@ function setStatus(mark, text) {
   byId('status').setAttribute('data-mark', mark)
   setText(byId('status'), text)
   document.querySelector('main')?.classList.toggle('stale', mark === 'bad')
+  const count = (/** @type {NodeView['life']} */ life) =>
+    view?.nodes.filter((node) => node.life === life && node.mark === 'bad').length ?? 0
+  const news = mark === 'bad' ? ['no news'] : [`${count('died')} dead`, `${count('lives')} in trouble`]
+  const cluster = view?.cluster || 'shoal'
+  setText(byId('cluster'), cluster)
+  document.title = [...news.filter((each) => !each.startsWith('0')), cluster].join(' · ')
 }
 
-/** Adds a point for each node. @param {PageView} shown */
-function followTrends({ nodes }) {
-  const former = trends
-  trendsAt = Date.now()
-  trends = new Map(
-    nodes.map(({ name, figures }) => [
-      name,
-      [...(former.get(name) ?? []), figures?.callsPerSecond ?? 0].slice(-TREND_POINTS),
-    ]),
-  )
+/** A command that hangs, or a tunnel that is cut, keeps the connection open. */
+function expectNews() {
+  const since = new Date().toTimeString().slice(0, 8)
+  clearTimeout(watchdog)
+  watchdog = setTimeout(() => setStatus('bad', `no news from shoal ui since ${since}`), SILENT_MS)
 }
 
 const source = new EventSource('events')
+expectNews()
 source.addEventListener('message', ({ data }) => {
   const shown = /** @type {PageView} */ (JSON.parse(data))
   view = shown
-  // Changes come in between.
-  if (Date.now() - trendsAt >= 900) followTrends(shown)
-  if (shown.lost === null) setStatus('good', `live, as ${shown.seenBy} sees it`)
-  else setStatus('bad', shown.lost)
+  if (shown.lost === null) setStatus('good', `live, as ${short(shown.seenBy)} sees it`)
+  else setStatus('bad', `out of date: ${shown.lost}`)
   draw()
+  expectNews()
 })
-source.addEventListener('error', () => setStatus('bad', 'shoal ui has ended; start it again and open its new address'))
+source.addEventListener('error', () => {
+  clearTimeout(watchdog)
+  setStatus('bad', 'shoal ui has ended; start it again and open its new address')
+})
 
 filter.addEventListener('input', draw)
+for (const type of /** @type {const} */ (['pointerenter', 'pointerleave'])) {
+  byId('nodes').addEventListener(type, () => {
+    isMouseOnRows = type === 'pointerenter'
+    draw()
+  })
+}
 document.addEventListener('click', ({ target }) => {
   if (!(target instanceof HTMLButtonElement)) return
-  filter.value = filter.value === target.textContent ? '' : (target.textContent ?? '')
+  const column = target.getAttribute('data-sort')
+  if (column !== null) {
+    sorting = { column, isReversed: column === sorting.column && !sorting.isReversed }
+    order.places.clear()
+    byId('table').scrollTop = 0
+  } else if (target.id === 'fold') isUnfolded = !isUnfolded
+  else filter.value = filter.value === target.textContent ? '' : (target.textContent ?? '')
   draw()
+  if (target.id !== 'fold' || !isUnfolded) return
+  const gone = new Set(view?.nodes.filter(({ life }) => life === 'gone').map(({ name }) => name))
+  const rows = [...byId('nodes').children]
+  rows.find((row) => gone.has(row.getAttribute('data-key') ?? ''))?.scrollIntoView({ block: 'center' })
 })
 document.addEventListener('keydown', (event) => {
   const { key, target } = event
-  if (key === 'Escape') filter.value = ''
-  else if (key === '/' && target !== filter) {
+  if (key === 'Escape') {
+    filter.value = ''
+    if (target instanceof HTMLElement && byId('nodes').contains(target)) target.blur()
+  } else if (key === '/' && target !== filter) {
     event.preventDefault()
     filter.select()
   } else if ((key === 'ArrowDown' || key === 'ArrowUp') && target instanceof HTMLButtonElement) {

@@ -1,0 +1,123 @@
+/** What `top` and `ui` read from the figures of a node, when a number is too high, and which nodes come first. */
+import type { NodeFigures } from '../node/figures.js'
+import type { NodeRow } from './figure-board.js'
+import { amount } from './text.js'
+import type { FiguresView, Gauge, Mark } from './ui/page-view.js'
+
+/** Something that is wrong with a node. */
+export interface Trouble {
+  readonly mark: 'odd' | 'bad'
+  /** Of at most seven letters. */
+  readonly word: string
+  readonly text: string
+}
+
+interface Limit {
+  readonly odd: number
+  readonly bad: number
+  readonly word: string
+  readonly text: (shown: string) => string
+}
+
+/** Causes come before what follows from them. */
+const LIMITS: ReadonlyMap<Gauge, Limit> = new Map<Gauge, Limit>([
+  ['failed', { odd: 1, bad: 5, word: 'failing', text: (shown) => `${shown}% fail` }],
+  ['memoryUsed', { odd: 80, bad: 90, word: 'memory', text: (shown) => `memory ${shown}%` }],
+  ['busy', { odd: 75, bad: 90, word: 'busy', text: (shown) => `${shown}% busy` }],
+  ['lag', { odd: 100, bad: 1_000, word: 'stalls', text: (shown) => `stalled ${shown} ms` }],
+  ['refused', { odd: 0.01, bad: 10, word: 'full', text: (shown) => `refuses ${shown}/s` }],
+  ['p99', { odd: 500, bad: 2_000, word: 'slow', text: (shown) => `p99 ${shown} ms` }],
+  ['madeFailed', { odd: 1, bad: 5, word: 'errors', text: (shown) => `outgoing: ${shown}% fail` }],
+  ['madeP99', { odd: 500, bad: 2_000, word: 'waits', text: (shown) => `waits ${shown} ms` }],
+])
+
+/** A node is judged by so much of its past: a stall stays long enough to be read, and rows keep their places. */
+const LATELY_MS = 10_000
+
+const WORDS: ReadonlyMap<string, string> = new Map([
+  ['UNAUTHORIZED', 'refuses'],
+  ['NOT_PROVIDED', 'older'],
+  ['SILENT', 'silent'],
+  ['LEAVING', 'leaving'],
+  ['GARBLED', 'garbled'],
+])
+
+/** Over several figures: means of rates, the peaks of times, and the latest of what is a level. */
+export function readGauges(all: readonly NodeFigures[]): FiguresView {
+  type Key = Exclude<keyof NodeFigures, 'version'>
+  const told = (key: Key): number[] => all.flatMap((figures) => figures[key] ?? [])
+  const latest = (key: Key): number | null => told(key).at(-1) ?? null
+  const peak = (key: Key): number | null => (latest(key) === null ? null : Math.max(...told(key)))
+  const mean = (key: Key): number | null =>
+    latest(key) === null ? null : told(key).reduce((sum, value) => sum + value) / told(key).length
+  const percent = (part: number | null, whole: number | null = 1): number | null =>
+    part === null || whole === null ? null : part === 0 ? 0 : Math.min(100, (100 * part) / whole)
+  return {
+    calls: mean('callsPerSecond'),
+    failed: percent(mean('failedPerSecond'), mean('callsPerSecond')),
+    refused: mean('refusedPerSecond'),
+    p50: latest('p50Ms'),
+    p99: peak('p99Ms'),
+    running: latest('inFlight'),
+    made: mean('madePerSecond'),
+    madeFailed: percent(mean('madeFailedPerSecond'), mean('madePerSecond')),
+    madeP99: peak('madeP99Ms'),
+    busy: percent(mean('loopBusy')),
+    lag: peak('loopLagMs'),
+    memory: latest('memoryBytes'),
+    memoryUsed: percent(latest('memoryUsed')),
+  }
+}
+
+/** Of the gauges that are too high. */
+export function marksOf(gauges: FiguresView): Partial<Record<Gauge, Trouble['mark']>> {
+  const marks: Partial<Record<Gauge, Trouble['mark']>> = {}
+  for (const [gauge, { odd, bad }] of LIMITS) {
+    const value = gauges[gauge] ?? 0
+    if (value >= odd) marks[gauge] = value >= bad ? 'bad' : 'odd'
+  }
+  return marks
+}
+
+/** What matters of a node in one word: one that lives may have no figures for us. */
+export function wordFor({ state, missing }: NodeRow): string {
+  if (state !== 'alive' || missing === undefined) return state
+  return WORDS.get(missing) ?? 'lost'
+}
+
+export interface Verdict {
+  readonly mark: Mark
+  /** The worst first. */
+  readonly troubles: readonly Trouble[]
+  /** Lower is worse. The dead come after all that lives. */
+  readonly rank: number
+  /** Calls a second that it served and made lately. */
+  readonly load: number
+}
+
+/** `failedServices` are those of this node. */
+export function judge(row: NodeRow, failedServices: readonly string[] = []): Verdict {
+  const word = wordFor(row)
+  if (word === 'dead') return { mark: 'bad', troubles: [], rank: 9, load: 0 }
+  const lately = (row.past ?? []).filter(({ ageMs }) => ageMs < LATELY_MS).map(({ figures }) => figures)
+  const gauges = readGauges(row.figures === undefined ? [] : lately.length > 0 ? lately : [row.figures])
+  const marks = marksOf(gauges)
+  const troubles = [...LIMITS]
+    .flatMap(([gauge, limit]): Trouble | [] => {
+      const [mark, value] = [marks[gauge], gauges[gauge] ?? 0]
+      if (mark === undefined) return []
+      return { mark, word: limit.word, text: limit.text(amount(value >= 1 ? Math.round(value) : value)) }
+    })
+    .sort((a, b) => Number(b.mark === 'bad') - Number(a.mark === 'bad'))
+  troubles.unshift(...failedServices.map((name): Trouble => ({ mark: 'bad', word: 'failed', text: `${name} failed` })))
+  const load = (gauges.calls ?? 0) + (gauges.made ?? 0)
+  if (word === 'suspect' || word === 'silent' || word === 'lost') return { mark: 'bad', troubles, rank: 0, load }
+  const [worst] = troubles
+  if (worst === undefined && word === 'garbled') return { mark: 'odd', troubles, rank: 3, load }
+  // A node that is older, or that refuses us, may well be healthy.
+  if (worst === undefined)
+    return { mark: word === 'alive' ? 'good' : 'off', troubles, rank: word === 'alive' ? 6 : 5, load }
+  // A node whose calls fail elsewhere comes after the node at which they do.
+  const isCaller = worst.word === 'errors' || worst.word === 'waits'
+  return { mark: worst.mark, troubles, rank: (worst.mark === 'bad' ? 1 : 3) + Number(isCaller), load }
+}

@@ -1,0 +1,77 @@
+/**
+ * Who has died, and which instances went with them. A list of members tells neither when one died nor what it provided,
+ * so this compares each look with the one before, and takes from the reports of nodes what happened before the first.
+ */
+import type { Member } from '../membership/index.js'
+import type { Instance } from '../registry/index.js'
+
+export interface LostInstance {
+  readonly service: string
+  readonly node: string
+  /** Undefined if it was lost before the first look. */
+  readonly version: string | undefined
+  readonly at: number
+}
+
+/** For so long a death is news. */
+export const NEWS_MS = 600_000
+
+/** Of each kind, from one report. */
+const REPORTED_MAX = 200
+const MEANT_TO_RUN: readonly Instance['status'][] = ['starting', 'running', 'failed']
+
+export class Losses {
+  #members: ReadonlyMap<string, Member> = new Map()
+  #instances: readonly Instance[] = []
+  readonly #diedAt = new Map<string, number>()
+  #lost: readonly LostInstance[] = []
+
+  /** Instances that died with their node: for ten minutes, and for longer while their service has no other. */
+  get instances(): readonly LostInstance[] {
+    return this.#lost
+  }
+
+  /** Undefined unless it is dead, and it is known since when. */
+  diedAt(name: string): number | undefined {
+    return this.#diedAt.get(name)
+  }
+
+  handleLook(members: readonly Member[], instances: readonly Instance[], now: number): void {
+    const states = new Map(members.map((member) => [member.name, member]))
+    const isDead = (name: string): boolean => states.get(name)?.state === 'dead'
+    for (const name of this.#diedAt.keys()) if (!isDead(name)) this.#diedAt.delete(name)
+    for (const { name, state } of this.#members.values())
+      if (isDead(name) && (state === 'alive' || state === 'suspect')) this.#diedAt.set(name, now)
+    const providers = new Map<string, Set<string>>()
+    for (const { service, node } of instances)
+      providers.set(service, (providers.get(service) ?? new Set<string>()).add(node))
+    const fresh = this.#instances
+      .filter(({ node, status }) => isDead(node) && MEANT_TO_RUN.includes(status))
+      .map(({ service, node, version }) => ({ service, node, version, at: now }))
+    this.#lost = [...this.#lost, ...fresh].filter(({ service, node, at }) => {
+      if (!states.has(node) || providers.get(service)?.has(node) === true) return false
+      return now - at < NEWS_MS || (!providers.has(service) && isDead(node))
+    })
+    this.#members = states
+    this.#instances = instances
+  }
+
+  /** Takes a `NodeReport`, or whatever a node has answered instead. It counts only for members that are dead. */
+  handleReport(report: unknown, now: number): void {
+    const entriesOf = (key: 'deaths' | 'lost') => {
+      const list: unknown = Object(report)[key]
+      return (Array.isArray(list) ? list.slice(-REPORTED_MAX) : []).flatMap((entry: unknown) => {
+        const { node, service, agoMs, hasDied } = Object(entry) as Record<string, unknown>
+        const isDead = typeof node === 'string' && this.#members.get(node)?.state === 'dead'
+        return isDead && typeof agoMs === 'number' && agoMs >= 0 ? { node, service, hasDied, at: now - agoMs } : []
+      })
+    }
+    for (const { node, at } of entriesOf('deaths')) if (!this.#diedAt.has(node)) this.#diedAt.set(node, at)
+    for (const { node, service, hasDied, at } of entriesOf('lost')) {
+      if (hasDied !== true || typeof service !== 'string') continue
+      if (!this.#lost.some((lost) => lost.node === node && lost.service === service))
+        this.#lost = [...this.#lost, { service, node, version: undefined, at }]
+    }
+    this.handleLook([...this.#members.values()], this.#instances, now)
+  }
+}

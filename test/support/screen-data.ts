@@ -1,0 +1,48 @@
+/** Made-up members, figures and instances, for tests of what `members`, `top` and `ui` show. */
+import type { NodeRow } from '../../src/cli/figure-board.js'
+import { Losses } from '../../src/cli/losses.js'
+import type { PageView } from '../../src/cli/ui/page-view.js'
+import { type Known, viewOf } from '../../src/cli/ui.js'
+import type { Member } from '../../src/index.js'
+import type { NodeFigures } from '../../src/node/figures.js'
+import type { Instance } from '../../src/registry/index.js'
+
+/** Of a version that tells no more than this. */
+export const OLD_FIGURES: NodeFigures = {
+  ...{ version: '0.1.0', at: 0, callsPerSecond: 100, p50Ms: 0.5, p99Ms: 12.34 },
+  ...{ refusedPerSecond: 0, inFlight: 3, loopLagMs: 2 },
+}
+
+export const FIGURES: NodeFigures = {
+  ...{ ...OLD_FIGURES, failedPerSecond: 0, madePerSecond: 0, madeFailedPerSecond: 0, madeP99Ms: null },
+  ...{ loopBusy: 0.2, memoryBytes: 200 * 2 ** 20, memoryUsed: 0.3 },
+}
+
+export function memberNamed(name: string, state: Member['state'] = 'alive', tags: Member['tags'] = {}): Member {
+  return {
+    ...{ name, state, tags, address: '10.0.0.1:7946', rpcAddress: undefined, incarnation: 1 },
+    ...{ meta: new Uint8Array(), rtt: undefined, udpReachable: undefined, since: 0 },
+  }
+}
+
+/** Their names come first in the alphabet. */
+export function goneMembers(count: number): Member[] {
+  return Array.from({ length: count }, (_, index) => memberNamed(`a-job-${index}`, index % 3 === 0 ? 'left' : 'dead'))
+}
+
+export function rowNamed(name: string, figures: Partial<NodeFigures> = {}, state = 'alive'): NodeRow {
+  return { name, state, missing: undefined, figures: state === 'dead' ? undefined : { ...FIGURES, ...figures } }
+}
+
+export function instanceAt(node: string, service: string, status: Instance['status'] = 'running'): Instance {
+  return { node, service, status, version: '1.0.0' } as Instance
+}
+
+/** With a member for each row, beside those given. */
+export function pageOf({ rows = [], members = [], ...known }: Partial<Known>): PageView {
+  const all = [...members, ...rows.map(({ name, state }) => memberNamed(name, state as Member['state']))]
+  return {
+    ...{ cluster: 'shop', seenBy: 'api-1', lost: null, events: [] },
+    ...viewOf({ rows, members: all, instances: [], losses: new Losses(), now: 0, wallMs: 0, ...known }),
+  }
+}
