@@ -10,6 +10,7 @@ type Listener<T> = (value: T) => void
 export class Emitter<Events extends { readonly fault: Error }> {
   readonly #listeners: ReadonlyMap<keyof Events, Set<Listener<never>>>
   readonly #onUnheardFault: (error: Error) => void
+  readonly #faultWatchers: Listener<Error>[] = []
   /** Called for each fault, beside the listeners of users. It must not throw. */
   onFault: (error: Error) => void = () => {}
 
@@ -36,10 +37,16 @@ export class Emitter<Events extends { readonly fault: Error }> {
     this.#listeners.get(name)?.delete(listener as Listener<never>)
   }
 
+  /** As `onFault`, for further parts of the node. A fault that only they hear still counts as unheard. */
+  watchFaults(watcher: Listener<Error>): void {
+    this.#faultWatchers.push(watcher)
+  }
+
   emit<Name extends keyof Events>(name: Name, value: Events[Name]): void {
     const listeners = [...(this.#listeners.get(name) ?? [])]
     if (name === 'fault') {
       this.onFault(value as Error)
+      for (const watcher of this.#faultWatchers) watcher(value as Error)
       if (listeners.length === 0) this.#onUnheardFault(value as Error)
     }
     for (const listener of listeners) {

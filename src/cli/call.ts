@@ -22,11 +22,27 @@ export function parseCall(target: string, values: readonly string[]): TypedCall 
 
 /** A JSON value of the command line. Throws a Complaint. */
 export function parseValue(value: string): unknown {
+  let parsed: unknown
   try {
-    return JSON.parse(value) as unknown
+    parsed = JSON.parse(value)
   } catch {
     throw new Complaint('usage', `the argument ${value} is no JSON: text needs its own quotes, as in '"${value}"'`)
   }
+  for (const [token] of value.matchAll(/"(?:[^"\\]|\\.)*"|-?\d[\d.eE+-]*/g)) {
+    if (token.startsWith('"') || isKept(token)) continue
+    const changed = `the number ${token} would not arrive whole, since JavaScript keeps about 16 digits`
+    throw new Complaint('usage', `${changed}: pass it as text, as in '"${token}"'`)
+  }
+  return parsed
+}
+
+/** Whether a number of JSON is still the same as a number of JavaScript. */
+function isKept(token: string): boolean {
+  const number = Number(token)
+  if (!Number.isFinite(number)) return false
+  if (/^-?\d+$/.test(token)) return BigInt(token) === BigInt(number)
+  const digitsOf = (text: string): string => text.replace(/e.*|\D/gi, '').replace(/^0+|0+$/g, '')
+  return digitsOf(token) === digitsOf(String(number))
 }
 
 export interface CallSettings {

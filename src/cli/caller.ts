@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises'
 import { messageOf } from '../base/names.js'
 import { Keyring } from '../membership/index.js'
-import { type Directory, Rpc, type RpcTlsOptions } from '../rpc/index.js'
+import { type Directory, mergeHeaders, Rpc, type RpcTlsOptions } from '../rpc/index.js'
 import { Complaint } from './complaint.js'
 import type { Settings } from './settings.js'
 
@@ -14,19 +14,38 @@ export interface CallerIdentity {
 /** Throws a Complaint if a certificate cannot be read. */
 export async function connectCaller(settings: Settings, identity: CallerIdentity, directory: Directory): Promise<Rpc> {
   const { cluster, keys, tls } = settings
-  return new Rpc({
+  const headers = checkHeaders(settings)
+  const rpc = new Rpc({
     ...{ cluster, ...identity, directory, bind: { host: '127.0.0.1', port: 0 } },
     keys: keys === undefined ? undefined : new Keyring(keys).keys,
     tls: tls === undefined ? undefined : await readTls(tls),
   })
+  if (headers !== undefined) rpc.addHeaders = (own) => ({ ...headers, ...own })
+  return rpc
+}
+
+/** Throws a Complaint if they cannot be sent. */
+export function checkHeaders({ headers }: Pick<Settings, 'headers'>): Settings['headers'] {
+  try {
+    return mergeHeaders(undefined, headers)
+  } catch (error) {
+    throw new Complaint('usage', messageOf(error, 'the headers cannot be sent'))
+  }
 }
 
 /** Throws a Complaint. */
 export async function readTls({ cert, key, ca }: NonNullable<Settings['tls']>): Promise<RpcTlsOptions> {
+  return { cert: await readPem(cert), key: await readPem(key, 'its key'), ca: await readPem(ca) }
+}
+
+/** A file, or the text itself. With `secretName` errors do not repeat the value, which may be a key in another form. */
+async function readPem(given: string, secretName?: string): Promise<Buffer> {
+  if (given.includes('-----BEGIN ')) return Buffer.from(given.replaceAll('\\n', '\n'))
   try {
-    const [certText, keyText, caText] = await Promise.all([readFile(cert), readFile(key), readFile(ca)])
-    return { cert: certText, key: keyText, ca: caText }
+    return await readFile(given)
   } catch (error) {
-    throw new Complaint('usage', `cannot read a certificate: ${messageOf(error, 'no reason')}`)
+    const message = messageOf(error, 'no reason')
+    const why = secretName === undefined ? message : `the file of ${secretName}: ${message.split(',')[0]}`
+    throw new Complaint('usage', `cannot read a certificate: ${why}`)
   }
 }

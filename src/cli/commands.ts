@@ -4,33 +4,49 @@
  */
 import { type CAC, cac } from 'cac'
 import { systemClock } from '../base/clock.js'
-import type { Environment } from '../node/environment.js'
+import { type Environment, listFrom } from '../node/environment.js'
 import { VERSION } from '../node/version.js'
+import type { Action } from './actions/ask.js'
 import { makeCall, parseCall, parseValue } from './call.js'
 import { Complaint } from './complaint.js'
 import { showMembers, showServices } from './listings.js'
 import { Observer } from './observer.js'
 import type { Screen } from './screen.js'
-import { type GivenOptions, resolveSettings, type Settings, textOf, typed } from './settings.js'
+import {
+  ANSWER_MS,
+  type GivenOptions,
+  resolveSettings,
+  type Settings,
+  textOf,
+  typed,
+  withEnvFiles,
+} from './settings.js'
 import { watch } from './watch.js'
 
 const ENVIRONMENT = `  SHOAL_SEEDS, SHOAL_CLUSTER  instead of --seed and --cluster
-  SHOAL_KEYS                  the keys of the cluster, with commas between them`
+  SHOAL_KEYS                  the keys of the cluster, with commas between them
+  SHOAL_NEW_KEY               the key that keys rotate brings in
+  SHOAL_CERT, SHOAL_CERT_KEY  instead of --cert and --cert-key: a file, or its text
+  SHOAL_CA, SHOAL_CERT_NAME   instead of --ca and --name
+  SHOAL_HEADERS               as --header, one a line: for tokens`
 const EXIT = '  0 good, 1 the answer is bad, 2 wrong use, 3 no seed answered'
 
 /** Carries out one command line. Throws a Complaint if it is wrong, or if the answer is bad. */
 export async function runCommand(words: readonly string[], env: Environment, screen: Screen): Promise<void> {
   const cli = cac('shoal')
   defineOptions(cli)
-  defineCommands(cli, { words, env, screen })
+  const line = commandLine(words, env, screen)
+  defineCommands(cli, line)
+  defineActions(cli, line)
   cli.help((sections) => [
     ...sections.filter(({ title }) => title?.startsWith('For more info') !== true),
     { title: 'Environment', body: ENVIRONMENT },
     { title: 'Exit code', body: EXIT },
   ])
   cli.version(VERSION)
+  if (words[0] === '__complete') return completeWords(cli, words.slice(1), line)
   try {
-    cli.parse(['', 'shoal', ...words], { run: false })
+    cli.parse(['', 'shoal', ...withFlagValues(cli, words)], { run: false })
     if (cli.matchedCommand === undefined) {
       const [unknown] = cli.args
       if (cli.options['help'] === true || cli.options['version'] === true) return
@@ -41,9 +57,36 @@ export async function runCommand(words: readonly string[], env: Environment, scr
     await cli.runMatchedCommand()
   } catch (error) {
     if (error instanceof Error && error.name === 'CACError')
-      throw new Complaint('usage', `${error.message}; shoal ${cli.matchedCommandName ?? ''} --help shows what there is`)
+      throw new Complaint(
+        'usage',
+        `${withoutKeys(error.message, cli)}; shoal ${cli.matchedCommandName ?? ''} --help shows what there is`,
+      )
     throw error
   }
+}
+
+/** The parser takes the word after a flag for its value, and gives it back as a number: `--json 007` would be 7. */
+function withFlagValues(cli: CAC, words: readonly string[]): string[] {
+  const options = [cli.globalCommand, ...cli.commands].flatMap((command) => command.options)
+  const flags = options.filter(({ isBoolean }) => isBoolean).map(({ rawName }) => rawName)
+  const end = words.includes('--') ? words.indexOf('--') : words.length
+  const hasValue = (at: number): boolean => ['true', 'false'].includes(words[at + 1] ?? '')
+  return words.map((word, at) => (at < end && flags.includes(word) && !hasValue(at) ? `${word}=true` : word))
+}
+
+/** A spare argument of `keys` is most likely a key. */
+function withoutKeys(message: string, { matchedCommandName }: CAC): string {
+  const isKey = matchedCommandName === 'keys' && message.startsWith('Unused args')
+  return isKey ? 'keys come from SHOAL_KEYS and SHOAL_NEW_KEY, never from arguments' : message
+}
+
+async function completeWords(cli: CAC, words: readonly string[], { env, screen }: CommandLine): Promise<void> {
+  const { complete } = await import('./actions/completion.js')
+  const given = { seed: typed('seed', words)[0], cluster: typed('cluster', words)[0], timeout: 1 }
+  // A cluster that does not answer has no names to offer.
+  const look = async (): Promise<Observer | undefined> =>
+    Observer.reach(resolveSettings(given, words, env())).catch(() => undefined)
+  for (const word of await complete(cli, words, look)) screen.print(word)
 }
 
 function defineOptions(cli: CAC): void {
@@ -56,20 +99,31 @@ function defineOptions(cli: CAC): void {
     .option('--cert <file>', 'Certificate, for a cluster with rpc.tls; its name must be --name')
     .option('--cert-key <file>', 'Its key')
     .option('--ca <file>', 'The authorities of the cluster')
+    .option('--header <name=value>', 'Sent with each call, as for authorize; may be repeated')
+    .option('--env, --env-file <file>', 'Reads variables from a file such as .env')
 }
 
 interface CommandLine {
   readonly words: readonly string[]
-  readonly env: Environment
+  /** With the file of `--env`, which is read only once: it may be a pipe. */
+  readonly env: () => Environment
   readonly screen: Screen
+  readonly settingsOf: (given: GivenOptions) => Settings
+  readonly observed: (given: GivenOptions, use: (observer: Observer, settings: Settings) => unknown) => Promise<void>
 }
 
-function defineCommands(cli: CAC, { words, env, screen }: CommandLine): void {
-  const settingsOf = (given: GivenOptions): Settings => resolveSettings(given, words, env)
-  const observed = async (
-    given: GivenOptions,
-    use: (observer: Observer, settings: Settings) => unknown,
-  ): Promise<void> => {
+function commandLine(words: readonly string[], ownEnv: Environment, screen: Screen): CommandLine {
+  let wholeEnv: Environment | undefined
+  const env = (): Environment => {
+    wholeEnv ??= withEnvFiles(ownEnv, words)
+    return wholeEnv
+  }
+  const settingsOf = (given: GivenOptions): Settings => {
+    const settings = resolveSettings(given, words, env())
+    // Where a change of keys has stopped halfway, nodes answer with the new one.
+    return { ...settings, keys: settings.keys?.concat(listFrom(env(), 'SHOAL_NEW_KEY') ?? []) }
+  }
+  const observed: CommandLine['observed'] = async (given, use) => {
     const settings = settingsOf(given)
     const observer = await Observer.reach(settings)
     try {
@@ -78,6 +132,10 @@ function defineCommands(cli: CAC, { words, env, screen }: CommandLine): void {
       await observer.close()
     }
   }
+  return { words, env, screen, settingsOf, observed }
+}
+
+function defineCommands(cli: CAC, { words, env, screen, settingsOf, observed }: CommandLine): void {
   const now = systemClock.wallMs
   cli
     .command('members', 'The nodes and their states')
@@ -108,7 +166,8 @@ function defineCommands(cli: CAC, { words, env, screen }: CommandLine): void {
     .command('publish <event> [data]', 'Publishes an event; its data are a JSON value')
     .example(`  $ shoal publish orders.placed '{"id":"42"}'`)
     .action(async (event: string, data: unknown, given: GivenOptions) => {
-      const value = data === undefined ? undefined : parseValue(String(data))
+      const text = data ?? (given['--'] as string[])[0]
+      const value = text === undefined ? undefined : parseValue(String(text))
       const { publishEvent } = await import('./events.js')
       return observed(given, (observer, settings) => {
         const handledMs = given['timeout'] === undefined ? 30_000 : settings.timeoutMs
@@ -141,7 +200,7 @@ function defineCommands(cli: CAC, { words, env, screen }: CommandLine): void {
     .command('bench', 'How long calls take from here to each node; runs no code of yours')
     .option('--calls <count>', 'To each node; default 200')
     .action(async (given: GivenOptions) => {
-      const calls = countOf(given['calls'])
+      const calls = countOf('calls', given['calls'] ?? 200)
       const { bench } = await import('./bench.js')
       return observed(given, (observer, { json, timeoutMs }) => bench(observer, screen, { json, timeoutMs, calls }))
     })
@@ -155,11 +214,79 @@ function defineCommands(cli: CAC, { words, env, screen }: CommandLine): void {
     .action(async (file: string | undefined, given: GivenOptions) => {
       const settings = settingsOf(given)
       const { up } = await import('./up.js')
-      return up({ file, cluster: settings.cluster, env }, screen)
+      return up({ file, cluster: settings.cluster, env: env() }, screen)
     })
 }
 
-function countOf(value: unknown = 200): number {
+/** The commands that change nodes, and those that go with them. */
+function defineActions(cli: CAC, { words, env, screen, settingsOf, observed }: CommandLine): void {
+  const act = (given: GivenOptions, use: (action: Action) => Promise<void>): Promise<void> =>
+    observed(given, (observer, settings) => use({ observer, screen, settings }))
+  /** Here `--timeout` limits the whole wait, and each answer has its usual time. */
+  const waiting = (given: GivenOptions, defaultS: number): { waitMs: number; forEach: GivenOptions } => {
+    const { timeoutMs: waitMs } = settingsOf({ timeout: defaultS, ...given })
+    return { waitMs, forEach: { ...given, timeout: Math.min(waitMs, ANSWER_MS) / 1_000 } }
+  }
+  cli.command('faults', 'A line for each fault of any node').action(async (given: GivenOptions) => {
+    const { followFaults } = await import('./actions/faults.js')
+    return act(given, followFaults)
+  })
+  cli
+    .command('inspect <node>', 'The state and all counters of a node')
+    .action(async (node: string, given: GivenOptions) => {
+      const { inspect } = await import('./actions/inspect.js')
+      return act(given, (action) => inspect(action, node))
+    })
+  cli
+    .command('wait <service>', 'Ends when the service runs; fails after --timeout, default 60')
+    .option('--instances <count>', 'How many must run; default 1')
+    .action(async (service: string, given: GivenOptions) => {
+      const instances = countOf('instances', given['instances'] ?? 1)
+      const { waitMs, forEach } = waiting(given, 60)
+      const { wait } = await import('./actions/wait.js')
+      return wait(settingsOf(forEach), screen, { service, instances, waitMs })
+    })
+  cli
+    .command('drain <node> [service]', 'Sends no more calls there; waits --timeout for running ones, default 30')
+    .action(async (node: string, service: string | undefined, given: GivenOptions) => {
+      const { waitMs, forEach } = waiting(given, 30)
+      const { drain } = await import('./actions/drain.js')
+      return act(forEach, (action) => drain(action, { node, service }, waitMs))
+    })
+  cli
+    .command('resume <node> [service]', 'Ends a drain')
+    .action(async (node: string, service: string | undefined, given: GivenOptions) => {
+      const { resume } = await import('./actions/drain.js')
+      return act(given, (action) => resume(action, { node, service }))
+    })
+  cli
+    .command('forget <node>', 'Takes a dead member off all lists')
+    .action(async (node: string, given: GivenOptions) => {
+      const { forget } = await import('./actions/forget.js')
+      return act(given, (action) => forget(action, node))
+    })
+  cli
+    .command('keys <list|rotate>', 'Which node has which key; replaces SHOAL_KEYS by SHOAL_NEW_KEY on all')
+    .option('--keep-old', 'Nodes use the new key, and still accept the old one')
+    .option('--ignore-dead', 'Go on though members are dead; those that still run are locked out')
+    .action(async (what: string, given: GivenOptions) => {
+      if (what !== 'list' && what !== 'rotate') throw new Complaint('usage', 'write keys list, or keys rotate')
+      const isSet = (flag: string): boolean => String(given[flag]) === 'true'
+      const newKeys = listFrom(env(), 'SHOAL_NEW_KEY') ?? []
+      const options = { newKeys, keepsOld: isSet('keepOld'), ignoresDead: isSet('ignoreDead') }
+      const { listKeys, rotateKeys } = await import('./actions/keys.js')
+      return (what === 'list' ? listKeys : rotateKeys)(resolveSettings(given, words, env()), screen, options)
+    })
+  cli
+    .command('completion <bash|zsh|fish>', 'Prints a script by which the shell completes commands and names')
+    .example('  $ source <(shoal completion bash)')
+    .action(async (shell: string) => {
+      const { completionScript } = await import('./actions/completion.js')
+      screen.print(completionScript(shell))
+    })
+}
+
+function countOf(option: string, value: unknown): number {
   if (typeof value === 'number' && Number.isInteger(value) && value >= 1 && value <= 100_000) return value
-  throw new Complaint('usage', '--calls is a whole number from 1 to 100000')
+  throw new Complaint('usage', `--${option} is a whole number from 1 to 100000`)
 }

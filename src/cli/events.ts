@@ -8,7 +8,7 @@ import { isLoopback } from '../membership/index.js'
 import { createNode } from '../node/create-node.js'
 import type { ShoalNode } from '../node/shoal-node.js'
 import { currentCall } from '../rpc/index.js'
-import { readTls } from './caller.js'
+import { checkHeaders, readTls } from './caller.js'
 import { Complaint } from './complaint.js'
 import type { Observer } from './observer.js'
 import type { Screen } from './screen.js'
@@ -28,7 +28,7 @@ export async function publishEvent(
     const isMissed = fault.message.startsWith(`the event '${event}' did not reach`)
     if (isShoalError(fault, 'EVENT_LOST') && !isMissed) lost = fault.message
   })
-  const receipt = await node.publish(event, data, { receipt: true })
+  const receipt = await node.publish(event, data, { receipt: true, headers: checkHeaders(settings) ?? {} })
   const { taken, groups, missed } = receipt
   const inGroups = groups.length === 0 ? '' : `; groups: ${groups.map(plain).join(', ')}`
   if (settings.json) screen.print(jsonLine(receipt))

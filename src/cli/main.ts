@@ -1,5 +1,6 @@
 #!/usr/bin/env node
 /** The program `shoal`: gives a command line its terminal, and ends with the exit code that the command asks for. */
+import { setMaxListeners } from 'node:events'
 import { styleText } from 'node:util'
 import { messageOf } from '../base/names.js'
 import { runCommand } from './commands.js'
@@ -9,6 +10,7 @@ import { plain } from './text.js'
 
 const { stdout, stderr } = process
 const ended = new AbortController()
+setMaxListeners(0, ended.signal) // commands that follow all nodes wait for each
 const screen: Screen = {
   isTerminal: stdout.isTTY === true,
   columns: () => (stdout.isTTY ? stdout.columns : Number.POSITIVE_INFINITY),

@@ -31,7 +31,8 @@ export class Observer {
   readonly #registry: Registry
   #at: HostPort | undefined
   #members: readonly Member[] = []
-  #rpc: Promise<Rpc> | undefined
+  /** By the key that opens their connections. */
+  readonly #callers = new Map<string | undefined, Promise<Rpc>>()
 
   constructor(settings: Settings) {
     this.#settings = settings
@@ -109,15 +110,16 @@ export class Observer {
     return this.#registry.drain().flatMap((effect) => (effect.type === 'event' ? [effect.event] : []))
   }
 
-  /** For calls to the nodes. It never listens. */
-  rpc(): Promise<Rpc> {
-    this.#rpc ??= this.#connect()
-    return this.#rpc
+  /** For calls to the nodes. It never listens. The first of the keys opens its connections. */
+  rpc(keys: Settings['keys'] = this.#settings.keys): Promise<Rpc> {
+    const rpc = this.#callers.get(keys?.[0]) ?? this.#connect(keys)
+    this.#callers.set(keys?.[0], rpc)
+    return rpc
   }
 
   async close(): Promise<void> {
     this.onlooker.close()
-    await (await this.#rpc)?.close()
+    await Promise.all([...this.#callers.values()].map(async (rpc) => (await rpc).close()))
   }
 
   #ask(at: HostPort): Promise<Look> {
@@ -142,7 +144,7 @@ export class Observer {
     this.#registry.handleMember({ name, bootId: tags[TAG_BOOT_ID], state, rpcAddress, zone: tags[TAG_ZONE] })
   }
 
-  async #connect(): Promise<Rpc> {
+  async #connect(keys: Settings['keys']): Promise<Rpc> {
     const { connectCaller } = await import('./caller.js') // the largest part of the program
     const registry = this.#registry
     const directory: Directory = {
@@ -150,7 +152,7 @@ export class Observer {
         registry.candidates(service, { ...selection, major: undefined, method }, selection.nodes),
       announced: (service, method) => registry.announced(service, method),
     }
-    return connectCaller(this.#settings, { node: this.#name, bootId: this.#bootId }, directory)
+    return connectCaller({ ...this.#settings, keys }, { node: this.#name, bootId: this.#bootId }, directory)
   }
 }
 

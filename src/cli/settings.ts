@@ -2,9 +2,10 @@
  * What all commands need to know: which cluster, where to ask, with which secrets. Options come first, then the variables
  * that nodes read too. Keys come only from the environment, because other users of a machine see the arguments.
  */
-import { parseArgs } from 'node:util'
+import { readFileSync } from 'node:fs'
+import { parseArgs, parseEnv } from 'node:util'
 import { utf8Encode } from '../base/bytes.js'
-import { NAME_BYTES_MAX } from '../base/names.js'
+import { messageOf, NAME_BYTES_MAX } from '../base/names.js'
 import { type Environment, itemsOf, listFrom, settingFrom } from '../node/environment.js'
 import { Complaint } from './complaint.js'
 
@@ -16,8 +17,10 @@ export interface Settings {
   readonly timeoutMs: number
   /** By which nodes know the caller. */
   readonly name: string | undefined
-  /** Paths of PEM files, for clusters with certificates. */
+  /** PEM files or their text, for clusters with certificates. */
   readonly tls: { readonly cert: string; readonly key: string; readonly ca: string } | undefined
+  /** Sent with each call, for `authorize` and the handlers. */
+  readonly headers?: Readonly<Record<string, string>> | undefined
   readonly json: boolean
 }
 
@@ -26,10 +29,28 @@ export type GivenOptions = Readonly<Record<string, unknown>>
 
 export const GOSSIP_PORT = 7_946
 const TIMEOUT_S_MAX = 600
+/** For each answer, unless `--timeout` says otherwise. */
+export const ANSWER_MS = 3_000
+
+/** The environment with the files that `--env` names. As in Node.js, what is set already wins, and then the last file. */
+export function withEnvFiles(env: Environment, words: readonly string[]): Environment {
+  const read = (file: string): object => {
+    try {
+      return parseEnv(readFileSync(file, 'utf8').replace(/^\uFEFF/, ''))
+    } catch (error) {
+      throw new Complaint('usage', `cannot read the file of --env: ${messageOf(error, 'no reason')}`)
+    }
+  }
+  const files = [...typed('env', words), ...typed('envFile', words)]
+  const set = Object.fromEntries(Object.entries(env).filter(([, value]) => value !== undefined))
+  return Object.assign({}, ...files.map(read), set)
+}
 
 /** `words` are the arguments as they were typed. */
 export function resolveSettings(given: GivenOptions, words: readonly string[], env: Environment): Settings {
   const text = (option: string): string | undefined => textOf(option, given, words)
+  const textOr = (option: string, variable: string): string | undefined =>
+    text(option) ?? (settingFrom(env, variable) || undefined)
   const cluster = text('cluster') ?? settingFrom(env, 'SHOAL_CLUSTER') ?? ''
   if (utf8Encode(cluster).length > NAME_BYTES_MAX)
     throw new Complaint('usage', `the name of a cluster has at most ${NAME_BYTES_MAX} bytes`)
@@ -39,8 +60,9 @@ export function resolveSettings(given: GivenOptions, words: readonly string[], e
     keys: filled(listFrom(env, 'SHOAL_KEYS')),
     seeds: filled(seeds) ?? filled(listFrom(env, 'SHOAL_SEEDS')) ?? [`127.0.0.1:${GOSSIP_PORT}`],
     timeoutMs: timeoutOf(given['timeout']),
-    name: text('name'),
-    tls: tlsOf(text('cert'), text('certKey'), text('ca')),
+    name: textOr('name', 'SHOAL_CERT_NAME'),
+    tls: tlsOf(textOr('cert', 'SHOAL_CERT'), textOr('certKey', 'SHOAL_CERT_KEY'), textOr('ca', 'SHOAL_CA')),
+    headers: headersOf([...(settingFrom(env, 'SHOAL_HEADERS')?.split('\n') ?? []), ...typed('header', words)]),
     json: given['json'] === true,
   }
 }
@@ -65,7 +87,7 @@ function filled(items: string[] | undefined): string[] | undefined {
   return items?.length === 0 ? undefined : items
 }
 
-function timeoutOf(value: unknown = 3): number {
+function timeoutOf(value: unknown = ANSWER_MS / 1_000): number {
   if (typeof value === 'number' && value > 0 && value <= TIMEOUT_S_MAX) return 1_000 * value
   throw new Complaint('usage', `--timeout is a number of seconds, at most ${TIMEOUT_S_MAX}`)
 }
@@ -73,5 +95,21 @@ function timeoutOf(value: unknown = 3): number {
 function tlsOf(cert: string | undefined, key: string | undefined, ca: string | undefined): Settings['tls'] {
   if (cert === undefined && key === undefined && ca === undefined) return undefined
   if (cert !== undefined && key !== undefined && ca !== undefined) return { cert, key, ca }
-  throw new Complaint('usage', '--cert, --cert-key and --ca belong together: give all three, or none')
+  throw new Complaint(
+    'usage',
+    '--cert, --cert-key and --ca belong together: give all three, or none (or SHOAL_CERT, SHOAL_CERT_KEY and SHOAL_CA)',
+  )
+}
+
+/** `name=value`, or `name: value` as for curl. Errors do not repeat them: they may be tokens. */
+function headersOf(lines: readonly string[]): Settings['headers'] {
+  const pairs = lines
+    .filter((line) => line.trim() !== '')
+    .map((line) => {
+      const [, name, value] = /^\s*([^=:\s]+)\s*[=:](.*)$/s.exec(line) ?? []
+      if (name === undefined || value === undefined)
+        throw new Complaint('usage', 'a header is written name=value, as in --header user=ada')
+      return [name, value.trim()]
+    })
+  return pairs.length === 0 ? undefined : Object.fromEntries(pairs)
 }

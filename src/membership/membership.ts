@@ -217,6 +217,11 @@ export class Membership {
     this.#driver.input((swim, now) => swim.send(name, payload, now, mayBeLost))
   }
 
+  /** Forgets a member that is dead or has left, on this node alone. Does nothing to a live one. It can join again. */
+  forget(name: string): void {
+    this.#driver.input((swim, now) => swim.forget(name, now))
+  }
+
   /** Probes this member at once, because something outside membership suggests that it is down. */
   probeSoon(name: string): void {
     this.#driver.input((swim, now) => swim.probeSoon(name, now))

@@ -172,6 +172,12 @@ export class Swim {
     return entry === undefined ? undefined : this.#parts.pinger.ping(entry, timeoutMs, now)
   }
 
+  /** Takes a member that is dead or has left out of the table, as reaping does. Tells no other member. */
+  forget(name: string, now: number): void {
+    this.#parts.roster.forget(name, now)
+    this.#finish(now)
+  }
+
   updateMeta(meta: Uint8Array, now: number): void {
     this.#parts.own.updateMeta(meta, now)
     this.#finish(now)

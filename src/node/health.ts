@@ -6,12 +6,14 @@ export interface NodeHealth {
   readonly live: boolean
   /**
    * True while the node is in its cluster, all services in the option `health.services` run, and so does each other service
-   * that was not paused, drained or deactivated on purpose.
+   * that was not paused, drained or deactivated on purpose. False while an operator has drained the whole node.
    */
   readonly ready: boolean
   readonly services: Readonly<Record<string, ServiceHealth>>
   /** Only while the node is not in its cluster, and so not ready: with the reason, such as a seed that refuses its keys. */
   readonly cluster?: { readonly joined: false; readonly why: string }
+  /** Only while an operator has drained the whole node, by `shoal drain`. */
+  readonly drained?: true
 }
 
 export interface HealthSource {
@@ -21,12 +23,14 @@ export interface HealthSource {
   readonly required: readonly string[]
   /** Why the node is not in its cluster. */
   readonly whyOut: string | undefined
+  readonly isDrained?: boolean
 }
 
-export function nodeHealth({ phase, services, required, whyOut }: HealthSource): NodeHealth {
+export function nodeHealth({ phase, services, required, whyOut, isDrained }: HealthSource): NodeHealth {
   const runs =
     Object.values(services).every(isAsOrdered) && required.every((name) => services[name]?.status === 'running')
-  const health = { live: phase !== 'closed', ready: phase === 'open' && runs && whyOut === undefined, services }
+  const own = { live: phase !== 'closed', ready: phase === 'open' && runs && whyOut === undefined, services }
+  const health: NodeHealth = isDrained === true ? { ...own, ready: false, drained: true } : own
   return whyOut === undefined ? health : { ...health, cluster: { joined: false, why: whyOut } }
 }
 

@@ -42,6 +42,7 @@ import type {
 } from '../rpc/index.js'
 import type { AwaitedServices } from './awaited-services.js'
 import type { ClusterLink } from './cluster-link.js'
+import { controlModule } from './control.js'
 import { FIGURES_MODULE } from './figures.js'
 import { type NodeHealth, nodeHealth } from './health.js'
 import type { HealthEndpoint } from './health-endpoint.js'
@@ -107,7 +108,8 @@ export class ShoalNode implements AsyncDisposable {
     this.#awaited = awaited
     this.#metrics = metrics
     this.#life = life
-    rpc.services.expose(FIGURES_MODULE, figures)
+    const control = controlModule({ ...parts, services, keyring: this.keyring, inspect: () => this.inspect() })
+    rpc.services.expose(FIGURES_MODULE, { ...figures, ...control })
   }
 
   /** `host:port` at which other nodes reach this one for gossip. It may change when this machine's address does. */
@@ -377,7 +379,8 @@ export class ShoalNode implements AsyncDisposable {
   health(): NodeHealth {
     const phase = isEnding(this) ? 'leaving' : this.#life.phase
     const whyOut = this.#membership.whyOut()
-    return nodeHealth({ phase, services: this.#services.health(), required: this.#required, whyOut })
+    const isDrained = this.#services.isDrained()
+    return nodeHealth({ phase, services: this.#services.health(), required: this.#required, whyOut, isDrained })
   }
 
   /** `host:port` of the HTTP endpoint for health; undefined without the option `health`. */

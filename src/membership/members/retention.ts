@@ -60,6 +60,16 @@ export class Retention {
     return reaped
   }
 
+  /** Forgets a member that is dead or has left, and returns it. Undefined for a live or unknown one, and for this node. */
+  tryForget(name: string, now: number): MemberEntry | undefined {
+    const { members, self } = this.#context
+    const entry = members.get(name)
+    if (entry === undefined || isLive(entry) || name === self.name) return undefined
+    members.delete(name)
+    this.#tombstones.set(name, entry.incarnation, now)
+    return entry
+  }
+
   #makeRoom(entry: MemberEntry, now: number): MemberEntry | undefined {
     const { members, self } = this.#context
     const evicted = members.replaceLowest(entry, (each) => (each.name === self.name ? STAYS : rankOf(each)))

@@ -152,6 +152,12 @@ export class Roster {
     for (const entry of this.#retention.reap(now)) this.#states.dismiss(entry)
   }
 
+  /** Forgets a member before its time, if it is dead or has left. */
+  forget(name: string, now: number): void {
+    const entry = this.#retention.tryForget(name, now)
+    if (entry !== undefined) this.#states.dismiss(entry)
+  }
+
   #suspect(suspect: Suspect, now: number): void {
     const { self, members } = this.#context
     if (suspect.node === self.name) {

@@ -31,6 +31,7 @@ import {
   type Rpc,
   type ServiceRef,
 } from '../../rpc/index.js'
+import { isBuiltIn } from './built-in.js'
 import { Registration, type ServiceHealth } from './registration.js'
 import type { ServiceHook } from './service-hooks.js'
 
@@ -83,6 +84,10 @@ const START_TIMEOUT_MS = 30_000
 export class ProvidedServices {
   readonly #parts: ProvidedServicesParts
   readonly #registrations = new Map<string, Registration>()
+  /** An operator has drained the whole node. */
+  #isNodeDrained = false
+  /** What operators have ordered for single services since: true is drained. It outlasts a `stop` of the service. */
+  readonly #drained = new Map<string, boolean>()
 
   constructor(parts: ProvidedServicesParts) {
     this.#parts = parts
@@ -105,6 +110,7 @@ export class ProvidedServices {
       ...{ start, stop, startTimeoutMs },
       healthCheck: healthCheck === undefined ? undefined : resolveHealthCheck(healthCheck),
       paused: options.paused === true,
+      isDrained: () => this.isDrained(name),
       onWithdrawn: () => this.#registrations.delete(name),
     })
     const only = contract === undefined ? undefined : Object.keys(contract.methods)
@@ -142,6 +148,23 @@ export class ProvidedServices {
     const health: Record<string, ServiceHealth> = Object.create(null)
     for (const [name, registration] of this.#registrations) health[name] = registration.health()
     return health
+  }
+
+  /** Whether an operator has drained this service; without a name, the whole node. */
+  isDrained(service?: string): boolean {
+    if (service === undefined) return this.#isNodeDrained
+    return !isBuiltIn(service) && (this.#drained.get(service) ?? this.#isNodeDrained)
+  }
+
+  /** An operator drains or resumes one service, or all, including those that are provided later. */
+  setDrained(isDrained: boolean, service?: string): void {
+    const before = [...this.#registrations.values()].map((each) => [each, this.isDrained(each.service)] as const)
+    if (service !== undefined) this.#drained.set(service, isDrained)
+    else {
+      this.#isNodeDrained = isDrained
+      this.#drained.clear()
+    }
+    for (const [each, was] of before) if (was !== this.isDrained(each.service)) each.handleDrain()
   }
 
   /** The node leaves: delists all services but one, refuses new calls of them, and waits for the running ones. */

@@ -47,7 +47,7 @@ export class Registration implements AsyncDisposable {
   }
 
   get status(): ServiceStatus {
-    return this.#life.state.status
+    return this.#life.status
   }
 
   /** The last order: `active`, `pause` or `inactive`. */
@@ -57,7 +57,7 @@ export class Registration implements AsyncDisposable {
 
   /** Whether calls are admitted now. */
   admission(): Admission {
-    const { status } = this.#life.state
+    const { status } = this.#life
     if (status === 'draining') return this.#life.isOver ? 'drained' : 'draining'
     return status === 'running' ? status : 'unavailable'
   }
@@ -136,6 +136,14 @@ export class Registration implements AsyncDisposable {
     const { timeout = DRAIN_MS } = checkOptions('drain', options, TIMEOUT)
     this.#order('drain')
     return this.#parts.rpc.drain(this.service, timeout)
+  }
+
+  /**
+   * An operator has drained or resumed the service.
+   * @internal
+   */
+  handleDrain(): void {
+    this.#life.handleDrain()
   }
 
   /**

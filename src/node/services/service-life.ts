@@ -30,6 +30,8 @@ export interface ServiceLifeParts {
   /** Limit for one run of the start hook. */
   readonly startTimeoutMs: number
   readonly paused: boolean
+  /** Whether an operator has drained the service, or its node. */
+  readonly isDrained: () => boolean
   /** Sends out what the registry has to say. */
   readonly flush: () => void
   readonly onWithdrawn: () => void
@@ -50,6 +52,7 @@ export const STOP_HOOK_MS = 10_000
 const FINISH_MS = 5_000
 /** In these the provider wants no more calls, and waits for those that run. */
 const ENDING: ReadonlySet<ServiceStatus> = new Set(['pausing', 'paused', 'draining', 'stopping', 'stopped'])
+const DRAINED = 'drained by an operator'
 
 export class ServiceLife {
   readonly #parts: ServiceLifeParts
@@ -86,8 +89,13 @@ export class ServiceLife {
     return this.#state
   }
 
+  /** As callers see it. An operator's drain only hides a running service: the provider's orders and checks go on beneath it. */
+  get status(): ServiceStatus {
+    return this.#isHidden(this.#state) ? 'draining' : this.#state.status
+  }
+
   get reason(): string | undefined {
-    return this.#reason
+    return this.#isHidden(this.#state) ? DRAINED : this.#reason
   }
 
   /** Withdrawn, or ended with its node: it will not run again. */
@@ -110,6 +118,12 @@ export class ServiceLife {
     const wasStarting = this.#state.status === 'starting'
     this.#apply(input, input === 'activate' && !this.#state.isHealthy ? this.#unhealthyReason : reason)
     if (wasStarting && this.#state.admin !== 'active') this.#hooks.cancelStart()
+  }
+
+  /** `isDrained` has changed. */
+  handleDrain(): void {
+    if (this.isOver || this.#state.status !== 'running') return
+    this.#list(this.#state, this.#reason)
   }
 
   /** Resolves at the next change of state, or after `limitMs`. */
@@ -183,19 +197,30 @@ export class ServiceLife {
     this.#wake()
   }
 
-  /** The registry comes first because it may throw: what it lists and what rpc admits must not differ. */
   #enter(step: LifecycleStep, reason: string | undefined): void {
-    const { service, clock, registry, rpc, flush } = this.#parts
+    const { service, rpc } = this.#parts
     const { state, hook } = this.#withoutHook(step)
     const isIdle = state.status === 'pausing' && rpc.services.running(service) === 0
-    const next = isIdle ? nextStep(state, 'idle').state : state
-    registry.setStatus(service, { status: next.status, reason, at: clock.wallMs() })
+    this.#list(isIdle ? nextStep(state, 'idle').state : state, reason)
+    this.#follow(hook)
+    this.#wake()
+  }
+
+  /** The registry comes first because it may throw: what it lists and what rpc admits must not differ. */
+  #list(next: LifecycleState, reason: string | undefined): void {
+    const { service, clock, registry, rpc, flush } = this.#parts
+    const listed = this.#isHidden(next)
+      ? ({ status: 'draining', reason: DRAINED } as const)
+      : { status: next.status, reason }
+    registry.setStatus(service, { ...listed, at: clock.wallMs() })
     this.#state = next
     this.#reason = reason
     flush()
-    rpc.services.setDraining(ENDING.has(next.status), service)
-    this.#follow(hook)
-    this.#wake()
+    rpc.services.setDraining(ENDING.has(listed.status), service)
+  }
+
+  #isHidden({ status }: LifecycleState): boolean {
+    return status === 'running' && this.#parts.isDrained()
   }
 
   /** Skips a hook that the provider did not give. A stop still has to wait for running calls. */

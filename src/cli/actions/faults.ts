@@ -1,0 +1,87 @@
+/** The command `faults`: a line for each fault of any node, until Ctrl-C. Follows nodes that join or restart. */
+import { TAG_BOOT_ID } from '../../membership/wire/tags.js'
+import type { FaultBatch } from '../../node/fault-log.js'
+import { FIGURES_MODULE } from '../../node/figures.js'
+import type { Rpc } from '../../rpc/index.js'
+import { Complaint } from '../complaint.js'
+import { jsonLine, plain, table } from '../text.js'
+import { changesOf } from '../watch.js'
+import { type Action, askEach, counted, failureOf, inWords, pause } from './ask.js'
+
+/** One boot of a node. */
+interface Followed {
+  readonly node: string
+  readonly boot: string | undefined
+  /** How many of its faults are behind us; null until it has told that. */
+  count: number | null
+  /** The code of the failure that was told last. */
+  failure: string | undefined
+}
+
+/** Between two reads, so that a node with many faults sends them in batches. */
+const READ_PAUSE_MS = 100
+const RETRY_MS = 2_000
+
+/** Throws a Complaint if no node tells its faults at the start. */
+export async function followFaults(action: Action): Promise<void> {
+  const { observer, screen } = action
+  const rpc = await observer.rpc()
+  const followed = new Map<string, Followed>()
+  const isLive = ({ node, boot }: Followed): boolean =>
+    observer.live.some(({ name, tags }) => name === node && tags[TAG_BOOT_ID] === boot)
+  const follow = async (one: Followed): Promise<void> => {
+    while (await pause(one.failure === undefined ? READ_PAUSE_MS : RETRY_MS, screen.signal)) {
+      // A node that is only held for dead may return, with faults that were not shown yet.
+      if (followed.get(one.node) !== one) return
+      if (isLive(one)) await read(action, rpc, one)
+      else if (!(await pause(RETRY_MS, screen.signal))) return
+    }
+  }
+  const enroll = (count: number | null): Followed[] => {
+    const listed = new Set(observer.members.map(({ name }) => name))
+    for (const name of followed.keys()) if (!listed.has(name)) followed.delete(name)
+    const fresh = observer.live
+      .map(({ name: node, tags }) => ({ node, boot: tags[TAG_BOOT_ID], count, failure: undefined }))
+      .filter(({ node, boot }) => !followed.has(node) || followed.get(node)?.boot !== boot)
+    for (const one of fresh) followed.set(one.node, one)
+    return fresh
+  }
+  const first = enroll(null)
+  await askEach([...followed.keys()], (node) => read(action, rpc, followed.get(node) as Followed))
+  const telling = first.filter(({ failure }) => failure === undefined).length
+  if (telling === 0) throw new Complaint('bad', 'no node tells its faults')
+  screen.note(`following the faults of ${counted(telling, 'node')}; Ctrl-C ends`)
+  for (const one of first) void follow(one)
+  for await (const changes of changesOf(observer, screen.signal)) {
+    for (const { kind, what, detail } of changes) if (kind === 'watch') screen.note(plain(`${what}: ${detail}`))
+    for (const one of enroll(0)) void follow(one)
+  }
+}
+
+/** Waits for the next faults of a node, and prints them. Never rejects. */
+async function read({ screen, settings }: Action, rpc: Rpc, one: Followed): Promise<void> {
+  const { node, count } = one
+  const timeout = count === null ? settings.timeoutMs : Number.POSITIVE_INFINITY
+  try {
+    for await (const item of rpc.streamCb(FIGURES_MODULE, 'faults', [count], {
+      nodes: [node],
+      timeout,
+      signal: screen.signal,
+    })) {
+      const batch = item as FaultBatch
+      if (batch.missed > 0) screen.note(plain(`${node}: ${counted(batch.missed, 'fault')} came too fast to be shown`))
+      for (const { at, code, message } of batch.faults) {
+        const time = new Date(at)
+        if (settings.json) screen.print(jsonLine({ at: time.toISOString(), node, code, message }))
+        else screen.print(table([[time.toTimeString().slice(0, 8), node, code, message]])[0] ?? '')
+      }
+      one.count = batch.count
+    }
+    one.failure = undefined
+  } catch (error) {
+    const failure = failureOf(error)
+    if (one.failure === undefined && !screen.signal.aborted)
+      screen.note(plain(`${node} is not followed: ${inWords(failure)}`))
+    one.failure = failure.code
+  }
+}

@@ -1,0 +1,216 @@
+/** Keys are replaced from the command line while things go wrong, and no node is locked out. */
+import { randomBytes } from 'node:crypto'
+import { inspect } from 'node:util'
+import { afterEach, beforeEach, expect, it } from 'vitest'
+import type { NodeOptions, ShoalNode } from '../../src/index.js'
+import { fingerprintOf } from '../../src/node/key-transfer.js'
+import { Authority } from '../support/certificates.js'
+import { OperatedCluster } from '../support/operated-cluster.js'
+import { recordingScreen } from '../support/recording-screen.js'
+import { gate, until } from '../support/until.js'
+
+const [OLD, NEW] = [randomBytes(32).toString('base64'), randomBytes(32).toString('base64')]
+const env = { SHOAL_NEW_KEY: NEW }
+const cluster = new OperatedCluster()
+const rings = (): string[] =>
+  cluster.nodes.map(({ keyring }) =>
+    keyring
+      .list()
+      .map((key) => (key === NEW ? 'new' : 'old'))
+      .join(),
+  )
+
+/** Runs `work` when the node is first asked for this function, before it obeys. */
+function before(method: string, work: () => unknown): NodeOptions {
+  let isDue = true
+  return {
+    authorize: async (call) => {
+      if (call.method !== method || !isDue) return true
+      isDue = false
+      await work()
+      return true
+    },
+  }
+}
+
+async function expectAllToTalk(): Promise<void> {
+  for (const from of cluster.nodes) {
+    for (const { name } of cluster.nodes) {
+      await from.ping(name, { timeout: 5_000 })
+      await from.call('shoal.node', 'drainState', [], { nodes: [name] })
+    }
+  }
+}
+
+beforeEach(() => {
+  cluster.keys = [OLD]
+})
+afterEach(() => cluster.close())
+
+it('a key is replaced on eight nodes under load, a node drained and brought back, and no call fails', async () => {
+  const served = new Map<string, number>()
+  const logged: string[] = []
+  const troubles: unknown[] = []
+  const log: NonNullable<NodeOptions['use']>[number] = async ({ service, args }, next) => {
+    const result = await next()
+    if (service === 'shoal.node')
+      logged.push(
+        inspect([args, result], { depth: 9 }),
+        ...args.map((arg) => Buffer.from(arg instanceof Uint8Array ? arg : []).toString('hex')),
+      )
+    return result
+  }
+  for (let at = 1; at <= 8; at++) {
+    const node = await cluster.start(`n${at}`, { use: [log] })
+    const pay = async (): Promise<void> => {
+      await new Promise((resolve) => setTimeout(resolve, 5))
+      served.set(node.name, (served.get(node.name) ?? 0) + 1)
+    }
+    await node.provide('bank', { pay })
+    if (at === 8) await node.provide('single', { pay })
+  }
+  await Promise.all(
+    cluster.nodes.flatMap((node) => [node.waitForServices(['bank'], { min: 8 }), node.waitForServices(['single'])]),
+  )
+  let isLoaded = true
+  const load = async (node: ShoalNode, service: string): Promise<void> => {
+    while (isLoaded)
+      await node
+        .callCb(service, 'pay', [], { forceRemote: service === 'bank' })
+        .catch((error: unknown) => troubles.push(error))
+  }
+  const loads = cluster.nodes.flatMap((node) =>
+    ['bank', 'bank', 'bank', 'single'].map((service) => load(node, service)),
+  )
+  for (const node of cluster.nodes) node.on('member', ({ type, member }) => type === 'dead' && troubles.push(member))
+  const serves = async (name: string, calls: number): Promise<void> => {
+    const from = served.get(name) ?? 0
+    await until(`${name} serves`, () => (served.get(name) ?? 0) > from + calls)
+  }
+  try {
+    await serves('n3', 20)
+    const rotated = await cluster.shoal('keys rotate', env)
+    expect(rotated).toMatchObject({ code: 0, err: expect.stringContaining('set SHOAL_KEYS to the new key') })
+    expect(rings()).toEqual(Array(8).fill('new'))
+    cluster.keys = [NEW]
+    const listed = await cluster.shoal('keys list --json')
+    expect(JSON.parse(listed.out).nodes).toEqual(
+      cluster.nodes.map(({ name }) => ({ node: name, keys: [fingerprintOf(NEW)] })),
+    )
+    expect((await cluster.shoal('drain n3')).code).toBe(0)
+    const drainedAt = served.get('n3')
+    await serves('n4', 100)
+    expect(served.get('n3')).toBe(drainedAt)
+    expect((await cluster.shoal('resume n3')).code).toBe(0)
+    await serves('n3', 20)
+    const shown = JSON.stringify([rotated, listed, await cluster.shoal('inspect n1'), logged])
+    for (const key of [OLD, NEW].flatMap((each) => [each, Buffer.from(each, 'base64').toString('hex')]))
+      expect(shown).not.toContain(key)
+  } finally {
+    isLoaded = false
+    await Promise.all(loads)
+  }
+  expect(troubles).toEqual([])
+})
+
+it.each([
+  ['addKey', 'old,new'],
+  ['useKey', 'new,old'],
+])('after Ctrl-C during %s all nodes talk, and the same command finishes the change', async (method, ring) => {
+  const screen = recordingScreen()
+  await cluster.start('a', before(method, screen.interrupt))
+  await cluster.start('b')
+  expect(await cluster.shoal('keys rotate', env, screen)).toMatchObject({
+    code: 1,
+    err: expect.stringContaining('again to finish'),
+  })
+  expect(rings()).toEqual([ring, ring])
+  await expectAllToTalk()
+  expect([(await cluster.shoal('keys rotate', env)).code, rings()]).toEqual([0, ['new', 'new']])
+})
+
+it.each([
+  ['addKey', ['old,new', 'old']],
+  ['useKey', ['new,old', 'old,new']],
+  ['removeKey', ['new', 'new,old']],
+])('a node that stands still at %s stops the change there, and a second run finishes it', async (method, expected) => {
+  const { opened, open } = gate()
+  await cluster.start('a')
+  await cluster.start(
+    'slow',
+    before(method, () => opened),
+  )
+  expect(await cluster.shoal('keys rotate --timeout 1', env)).toMatchObject({
+    code: 1,
+    err: expect.stringContaining('slow did not follow'),
+  })
+  expect(rings()).toEqual(expected)
+  await expectAllToTalk()
+  open()
+  expect([(await cluster.shoal('keys rotate', env)).code, rings()]).toEqual([0, ['new', 'new']])
+})
+
+it('a node that joins with the old key in the midst catches up', async () => {
+  await cluster.start(
+    'a',
+    before('useKey', () => cluster.start('late')),
+  )
+  await cluster.start('b')
+  expect([(await cluster.shoal('keys rotate', env)).code, rings()]).toEqual([0, ['new', 'new', 'new']])
+  await expectAllToTalk()
+})
+
+it('a node that dies in the midst keeps the old key in, until it is forgotten', async () => {
+  await cluster.start(
+    'a',
+    before('useKey', () => cluster.crash(doomed)),
+  )
+  const doomed: ShoalNode = await cluster.start('doomed')
+  expect((await cluster.shoal('keys rotate', env)).code).toBe(1)
+  expect(await cluster.shoal('keys rotate', env)).toMatchObject({
+    code: 1,
+    err: expect.stringContaining('locked out: doomed'),
+  })
+  expect(rings()).toEqual(['new,old'])
+  expect((await cluster.shoal('forget doomed', env)).code).toBe(0)
+  expect([(await cluster.shoal('keys rotate', env)).code, rings()]).toEqual([0, ['new']])
+})
+
+it('with --keep-old processes can start with the old settings and with the new', async () => {
+  await cluster.start('a')
+  await cluster.crash(await cluster.start('dead'))
+  expect((await cluster.shoal('keys --keep-old rotate --ignore-dead', env)).code).toBe(0)
+  await cluster.start('before', { keys: [OLD, NEW] })
+  expect((await cluster.shoal('keys rotate --keep-old --ignore-dead', env)).code).toBe(0)
+  await cluster.start('after', { keys: [NEW] })
+  await expectAllToTalk()
+  const unnamed = await cluster.shoal('keys rotate --ignore-dead', { ...env, SHOAL_KEYS: NEW })
+  expect(unnamed).toMatchObject({ code: 1, err: expect.stringContaining(`still accept ${fingerprintOf(OLD)}`) })
+  const { code, out } = await cluster.shoal('keys rotate --ignore-dead --json', env)
+  expect([code, rings()]).toEqual([0, ['new', 'new', 'new']])
+  expect(JSON.parse(out)).toMatchObject({ done: true, rounds: [{ type: 'remove', nodes: ['a', 'before'] }] })
+})
+
+it('the key of gossip is replaced where calls use certificates', async () => {
+  const authority = new Authority()
+  for (const name of ['a', 'b']) {
+    const { cert, key } = authority.issue({ names: [name] })
+    await cluster.start(name, { rpc: { tls: { cert, key, ca: authority.ca } } })
+  }
+  const { cert, key } = authority.issue({ names: ['ops'] })
+  const tls = { SHOAL_CERT: cert, SHOAL_CERT_KEY: key, SHOAL_CA: authority.ca, SHOAL_CERT_NAME: 'ops' }
+  expect([(await cluster.shoal('keys rotate', { ...env, ...tls })).code, rings()]).toEqual([0, ['new', 'new']])
+})
+
+it('a key in the wrong place is refused, and not repeated', async () => {
+  await cluster.start('a')
+  const tries = [
+    await cluster.shoal(['keys', 'rotate', NEW]),
+    await cluster.shoal(['keys', NEW]),
+    await cluster.shoal('keys rotate'),
+    await cluster.shoal('keys rotate', { SHOAL_NEW_KEY: NEW.slice(0, 40) }),
+    await cluster.shoal('keys rotate', { ...env, SHOAL_KEYS: undefined }),
+  ]
+  expect(tries.map(({ code }) => code)).toEqual([2, 2, 2, 2, 2])
+  expect([JSON.stringify(tries).includes(NEW.slice(0, 40)), rings()]).toEqual([false, ['old']])
+})

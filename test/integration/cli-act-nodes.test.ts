@@ -1,0 +1,156 @@
+/** The commands that act on nodes, and what all commands read, against nodes on loopback. */
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterEach, expect, it, onTestFinished } from 'vitest'
+import { currentCall } from '../../src/index.js'
+import { Authority } from '../support/certificates.js'
+import { OperatedCluster } from '../support/operated-cluster.js'
+import { recordingScreen } from '../support/recording-screen.js'
+import { gate, until } from '../support/until.js'
+
+const cluster = new OperatedCluster()
+const failed = (code: number, text: string) => ({ code, err: expect.stringContaining(text) })
+
+afterEach(() => cluster.close())
+
+it('drain warns of a last instance, waits for running calls, and says so if they do not end', async () => {
+  const api = await cluster.start('007')
+  const { opened, open } = gate()
+  await api.provide('users', { slow: () => opened })
+  await api.provide('orders', { get: () => 1 })
+  const call = api.callCb('users', 'slow', [])
+  const late = await cluster.shoal('drain --json 007 users --timeout 0.5')
+  expect(late).toMatchObject(failed(1, 'stays drained, with 1 call still running'))
+  expect(late.err).toContain("warning: no other node runs 'users'")
+  expect(JSON.parse(late.out)).toMatchObject({
+    node: '007',
+    services: [{ service: 'users', status: 'draining', running: 1 }],
+  })
+  expect(await api.callCb('orders', 'get', [])).toBe(1)
+  const draining = cluster.shoal('drain 007')
+  await until('the node is drained', () => api.health().drained)
+  open()
+  await call
+  expect(await draining).toMatchObject({ code: 0, out: expect.stringMatching(/007 +users +draining +0/) })
+  expect(await cluster.shoal('resume 007 users')).toMatchObject(failed(0, 'the rest of 007 stays drained'))
+  expect([api.getNodes('users'), api.getNodes('orders')]).toEqual([['007'], []])
+})
+
+it('a wrong name or a refusal by authorize changes nothing', async () => {
+  const api = await cluster.start('api', { authorize: ({ method }) => method !== 'drain' || 'ask Ada' })
+  await api.provide('users', { get: () => 1 })
+  expect(await cluster.shoal('drain apu')).toMatchObject(failed(1, "there is no node 'apu'; there are: api"))
+  expect(await cluster.shoal('resume api user')).toMatchObject(failed(1, 'there are: users'))
+  expect(await cluster.shoal('drain api')).toMatchObject(failed(1, 'ask Ada (nothing was changed)'))
+  expect(JSON.parse((await cluster.shoal('inspect api')).out)).toMatchObject({ name: 'api', health: { ready: true } })
+})
+
+it('forget takes a dead member off all lists, and neither a living nor an unknown one', async () => {
+  let isShy = true
+  await cluster.start('a')
+  await cluster.start('b', { authorize: () => !isShy })
+  const gone = await cluster.start('gone')
+  expect(await cluster.shoal('forget gone')).toMatchObject(failed(1, 'is alive or suspect'))
+  await cluster.crash(gone)
+  expect(await cluster.shoal('forget gone')).toMatchObject(failed(1, 'nothing was changed: b did not tell'))
+  await cluster.seen('gone', 'dead')
+  isShy = false
+  const { code, out } = await cluster.shoal('forget gone --json')
+  expect([code, JSON.parse(out).nodes]).toEqual([0, ['a', 'b'].map((node) => ({ node, saw: 'dead', forgotten: true }))])
+  expect(cluster.nodes.map((node) => node.members().length)).toEqual([2, 2])
+  expect(await cluster.shoal('forget gone')).toMatchObject(failed(1, "no node lists 'gone'"))
+  await cluster.start('gone')
+})
+
+it('faults shows those of all nodes as they come, also of one that joins, as text', async () => {
+  const api = await cluster.start('api')
+  api.report(new Error('long ago'))
+  const screen = recordingScreen()
+  const following = cluster.shoal('faults', {}, screen)
+  await until('it follows', () => screen.notes.length > 0)
+  api.report(new Error('red \x1b[31m'))
+  const late = await cluster.start('late')
+  late.report(new Error('at its start'))
+  await until('both are shown', () => screen.printed.length >= 2, { show: () => screen })
+  screen.interrupt()
+  expect((await following).code).toBe(0)
+  expect(screen.printed.map((line) => line.slice(10))).toEqual([
+    'api  FAULT  red \\u{1b}[31m',
+    'late  FAULT  at its start',
+  ])
+})
+
+it('wait ends when enough instances run, and outlasts a seed that is not there yet', async () => {
+  const former = await cluster.start('a')
+  const env = { SHOAL_SEEDS: former.address }
+  await cluster.crash(former)
+  expect(await cluster.shoal('wait users --timeout 0.1', env)).toMatchObject(failed(3, 'no seed answered'))
+  const waiting = cluster.shoal('wait users --instances 2', env)
+  await (await cluster.start('a', { bind: env.SHOAL_SEEDS })).provide('users', {})
+  expect(await cluster.shoal('wait users --instances 2 --timeout 0.5')).toMatchObject(failed(1, 'has 1 of 2 instances'))
+  await (await cluster.start('b')).provide('users', {})
+  expect(await waiting).toMatchObject({ code: 0, out: "'users' runs on a, b" })
+})
+
+it('headers come from options and the environment, for each command; arguments stay as they were typed', async () => {
+  const api = await cluster.start('api', { authorize: ({ headers }) => headers['token'] === 'a=b' })
+  await api.provide('s', { who: () => currentCall()?.headers['user'], echo: (value: unknown) => value })
+  const env = { SHOAL_HEADERS: 'token=a=b\nuser=bob' }
+  expect((await cluster.shoal(['call', 's.who', '--header', 'user: 007'], env)).out).toBe('"007"')
+  expect([(await cluster.shoal('inspect api')).code, (await cluster.shoal('inspect api', env)).code]).toEqual([1, 0])
+  expect((await cluster.shoal('call s.echo --json 12', env)).out).toBe('12')
+  for (const line of [
+    'call s.echo --json 9007199254740993',
+    'publish e --json 9007199254740993',
+    'publish e -- -9007199254740993',
+  ])
+    expect(await cluster.shoal(line, env)).toMatchObject(failed(2, '9007199254740993 would not arrive whole'))
+  expect(await cluster.shoal('call s.who --header secret')).toEqual({
+    code: 2,
+    out: '',
+    err: expect.not.stringContaining('secret'),
+  })
+})
+
+it('certificates come from variables, and variables from a file when told', async () => {
+  const authority = new Authority()
+  const [own, ops] = [authority.issue({ names: ['api'] }), authority.issue({ names: ['ops'] })]
+  const { address } = await cluster.start('api', {
+    rpc: { tls: { cert: own.cert, key: own.key, ca: authority.ca } },
+    authorize: ({ caller }) => caller.verified && caller.node === 'ops',
+  })
+  const folder = await mkdtemp(join(tmpdir(), 'shoal-env-'))
+  onTestFinished(() => rm(folder, { recursive: true, force: true }))
+  const [file, ca] = [join(folder, '.env'), join(folder, 'ca.pem')]
+  await writeFile(ca, authority.ca)
+  const lines = ['# for operators', `export SHOAL_SEEDS=${address}`, 'SHOAL_CLUSTER=overridden', 'SHOAL_CERT_NAME=ops']
+  await writeFile(
+    file,
+    [...lines, `SHOAL_CA=${ca}`, `SHOAL_CERT="${ops.cert}"`, `SHOAL_CERT_KEY="${ops.key}"`].join('\n'),
+  )
+  for (const option of ['--env', '--env-file'])
+    expect(await cluster.shoal(['inspect', 'api', option, file], { SHOAL_SEEDS: undefined })).toMatchObject({ code: 0 })
+  expect(await cluster.shoal(['members', '--env', `${file}.none`])).toMatchObject(failed(2, 'cannot read the file'))
+  const garbled = await cluster.shoal(['inspect', 'api', '--env', file], { SHOAL_CERT_KEY: 'c2VjcmV0' })
+  expect(garbled).toEqual({ code: 2, out: '', err: expect.not.stringContaining('c2VjcmV0') })
+})
+
+it('completion offers commands, options, and harmless names from the cluster', async () => {
+  await (await cluster.start('api-1')).provide('users', { get: () => 1 })
+  await (await cluster.start('api-$(x)')).provide('orders', { place: () => 1 })
+  await until('both services are known', () => cluster.nodes[0]?.getNodes('orders').length === 1)
+  const offers = {
+    dr: 'drain',
+    'keys r': 'rotate',
+    'wait x --in': '--instances',
+    'drain a': 'api-1',
+    'drain api-1 ': 'users',
+    'call o': 'orders.place',
+    '--timeout 3 inspect ': 'api-1',
+    'members --cert ': '',
+    'forget ': '',
+  }
+  for (const [line, out] of Object.entries(offers))
+    expect(await cluster.shoal(`__complete ${line}`)).toMatchObject({ code: 0, out })
+})

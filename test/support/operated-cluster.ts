@@ -1,0 +1,62 @@
+/** Nodes on loopback, and the command line that an operator turns on them. */
+import { runCommand } from '../../src/cli/commands.js'
+import type { Complaint } from '../../src/cli/complaint.js'
+import { createNode, type NodeOptions, type ShoalNode } from '../../src/index.js'
+import type { Environment } from '../../src/node/environment.js'
+import { type RecordingScreen, recordingScreen } from './recording-screen.js'
+import { until } from './until.js'
+
+export interface Outcome {
+  readonly code: number
+  /** What went to stdout, and to stderr with the complaint. */
+  readonly out: string
+  readonly err: string
+}
+
+export class OperatedCluster {
+  readonly nodes: ShoalNode[] = []
+  /** For all nodes that start from now on, and for the commands. */
+  keys: readonly string[] | undefined
+  readonly #all: ShoalNode[] = []
+
+  /** Resolves when all nodes see it. */
+  async start(name: string, options: NodeOptions = {}): Promise<ShoalNode> {
+    const seeds = this.nodes.slice(0, 1).map(({ address }) => address)
+    const keys = this.keys === undefined ? {} : { keys: this.keys }
+    const node = await createNode({ cluster: 'shop', name, bind: '127.0.0.1:0', seeds, ...keys, ...options })
+    this.#all.push(node.on('fault', () => {}))
+    this.nodes.push(node)
+    await this.seen(name, 'alive')
+    return node
+  }
+
+  async crash(node: ShoalNode): Promise<void> {
+    this.nodes.splice(this.nodes.indexOf(node), 1)
+    await node.close()
+    await this.seen(node.name, 'dead')
+  }
+
+  async seen(name: string, state: string): Promise<void> {
+    const sees = (node: ShoalNode): boolean => node.members().some((each) => each.name === name && each.state === state)
+    await until(`all see ${name} ${state}`, () => this.nodes.every(sees))
+  }
+
+  /** Never rejects. */
+  async shoal(
+    line: string | readonly string[],
+    env: Environment = {},
+    screen: RecordingScreen = recordingScreen(),
+  ): Promise<Outcome> {
+    const own = { SHOAL_CLUSTER: 'shop', SHOAL_SEEDS: this.nodes[0]?.address, SHOAL_KEYS: this.keys?.join(',') }
+    const words = typeof line === 'string' ? line.split(' ') : line
+    const failure = await runCommand(words, { ...own, ...env }, screen).catch((error: Complaint) => error)
+    const err = [...screen.notes, failure?.message ?? ''].join('\n')
+    return { code: failure === undefined ? 0 : (failure.exitCode ?? -1), out: screen.printed.join('\n'), err }
+  }
+
+  async close(): Promise<void> {
+    this.nodes.length = 0
+    this.keys = undefined
+    await Promise.all(this.#all.splice(0).map((node) => node.close()))
+  }
+}
