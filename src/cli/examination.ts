@@ -1,57 +1,147 @@
 /**
- * What `doctor` looks at: each seed, and each node that any of them lists, is asked over TCP, over UDP and by a call. Judges
+ * What `doctor` looks at: each seed, and each node that any of them lists, is asked over TCP, over UDP and by calls. Judges
  * nothing: `diagnosis.ts` does.
  */
+import { createHash } from 'node:crypto'
+import { connect } from 'node:tls'
 import { formatHostPort, tryParseHostPort } from '../base/address.js'
 import { systemClock } from '../base/clock.js'
 import { isRpcError } from '../base/errors.js'
 import { messageOf } from '../base/names.js'
 import { type Member, TAG_BOOT_ID } from '../membership/index.js'
 import { Onlooker } from '../membership/outside/onlooker.js'
-import { FIGURES_MODULE, type NodeFigures } from '../node/figures.js'
-import { makeBootId } from '../registry/index.js'
-import type { Rpc } from '../rpc/index.js'
+import { FIGURES_MODULE } from '../node/figures.js'
+import { type Instance, makeBootId, Registry } from '../registry/index.js'
+import { noticeOf, type Rpc } from '../rpc/index.js'
 import { connectCaller } from './caller.js'
+import { clip, tryAddresses, tryFigures, tryReport } from './doctor/answers.js'
+import { CLOSED, isLive, isRefusal, type Refusal, SECURED, type Visit } from './doctor/visit.js'
 import { callerName, findSeeds, ownEntry } from './observer.js'
 import type { Settings } from './settings.js'
-import { type FiguresRefusal, isLive, type Visit } from './visit.js'
 
 /** More nodes than this are not visited one by one. */
-export const VISITS_MAX = 100
-/** Members are listed for a day after their death: a few show whether they are. */
+const VISITS_MAX = 100
+/** Members are listed for a day after their death: the latest few show whether they are dead. */
 const DEAD_MAX = 20
+/** Their machines are often gone, which must not make each look slow. */
+const DEAD_TIMEOUT_MS = 600
 const UDP_TIMEOUT_MS = 700
+/** For a node that has closed our connection. One of another cluster does not answer. */
+const CLOSED_UDP_TIMEOUT_MS = 200
 const FIGURES_MS = 500
 const HEARD_MS = 1_000
 /** Each node pings so many others, and is pinged by as many: all pairs of up to 13 nodes. */
 const PINGS = 6
 
-export async function examine(settings: Settings): Promise<readonly Visit[]> {
-  const onlooker = new Onlooker(settings.cluster, settings.keys)
-  const { targets, failures } = await findSeeds(settings)
-  const visits = new Map<string, Visit>()
-  for (const { seed, error } of failures) visits.set(seed, { ...NOTHING, address: '', seed, error })
-  const visit = async (address: string, seed: string | undefined, listed: Member | undefined): Promise<void> => {
-    const found = await ask(onlooker, address, settings.timeoutMs)
-    visits.set(address, { ...found, address, seed, listed })
-  }
+export interface Examined {
+  readonly visits: readonly Visit[]
+  /** In any status. */
+  readonly instances: readonly Instance[]
+}
+
+export async function examine(settings: Settings): Promise<Examined> {
+  const round = new Round(settings)
   try {
-    await Promise.all(targets.map(({ address, seed }) => visit(formatHostPort(address), seed, undefined)))
-    for (
-      let next = unvisited(visits, isLive);
-      next.length > 0 && visits.size < VISITS_MAX;
-      next = unvisited(visits, isLive)
-    )
-      await Promise.all(next.slice(0, VISITS_MAX).map((member) => visit(member.address, undefined, member)))
-    const dead = unvisited(visits, ({ state }) => state === 'dead').slice(0, DEAD_MAX)
-    await Promise.all(dead.map((member) => visit(member.address, undefined, member)))
-    return await askMore([...visits.values()], onlooker, settings)
+    await round.visitSeeds()
+    await round.visitLiving()
+    const living = round.visits()
+    // The living are called while the dead keep us waiting. Those that answer after all may list further members.
+    const [told] = await Promise.all([
+      askMore(living, round.onlooker, settings),
+      round.visitDead().then(() => round.visitLiving()),
+    ])
+    const rest = round.visits().slice(living.length)
+    const isAnyAlive = rest.some(({ own }) => own !== undefined)
+    const visits = isAnyAlive ? await askMore(round.visits(), round.onlooker, settings) : [...told, ...rest]
+    return { visits, instances: round.instances() }
   } finally {
-    onlooker.close()
+    round.onlooker.close()
+  }
+}
+
+/** Asks addresses for their members and services, each once. */
+class Round {
+  readonly onlooker: Onlooker
+  readonly #settings: Settings
+  readonly #visits = new Map<string, Visit>()
+  readonly #registry: Registry
+  readonly #living = new Set<string>()
+
+  constructor(settings: Settings) {
+    this.onlooker = new Onlooker(settings.cluster, settings.keys)
+    this.#settings = settings
+    this.#registry = new Registry({
+      ...{ node: `shoal-doctor-${Math.random()}`, rpcAddress: '', random: Math.random },
+      bootId: makeBootId(systemClock.wallMs(), Math.random),
+      sha256: (bytes) => createHash('sha256').update(bytes).digest('hex'),
+    })
+  }
+
+  /** In the order in which they ended. */
+  visits(): Visit[] {
+    return [...this.#visits.values()]
+  }
+
+  instances(): Instance[] {
+    return [...this.#living].flatMap((name) => this.#registry.instancesOf(name))
+  }
+
+  async visitSeeds(): Promise<void> {
+    const { targets, failures } = await findSeeds(this.#settings)
+    for (const { seed, error } of failures) this.#visits.set(seed, { ...NOTHING, address: '', seed, error })
+    await Promise.all(targets.map(({ address, seed }) => this.#visit({ address: formatHostPort(address), seed })))
+  }
+
+  async visitLiving(): Promise<void> {
+    for (;;) {
+      const next = this.#unvisited(isLive).slice(0, Math.max(0, VISITS_MAX - this.#visits.size))
+      if (next.length === 0) return
+      await Promise.all(next.map((listed) => this.#visit({ address: listed.address, listed })))
+    }
+  }
+
+  async visitDead(): Promise<void> {
+    const living = new Set(this.visits().flatMap(({ members }) => members.filter(isLive).map(({ address }) => address)))
+    const dead = this.#unvisited(({ state, address }) => state === 'dead' && !living.has(address))
+    const latest = dead.sort((a, b) => b.incarnation - a.incarnation).slice(0, DEAD_MAX)
+    const timeoutMs = Math.min(DEAD_TIMEOUT_MS, this.#settings.timeoutMs)
+    await Promise.all(latest.map((listed) => this.#visit({ address: listed.address, listed }, timeoutMs)))
+  }
+
+  /** Such members that some node lists, at addresses where nobody was asked. A node may be known at several. */
+  #unvisited(isWanted: (member: Member) => boolean): Member[] {
+    const listed = this.visits().flatMap(({ members }) => members)
+    const wanted = listed.filter((member) => isWanted(member) && !this.#visits.has(member.address))
+    return [...new Map(wanted.map((member) => [member.address, member])).values()]
+  }
+
+  async #visit(where: Pick<Visit, 'address'> & Partial<Visit>, timeoutMs = this.#settings.timeoutMs): Promise<void> {
+    const found = await this.#ask(where.address, timeoutMs)
+    this.#visits.set(where.address, { ...NOTHING, ...where, ...found })
+  }
+
+  async #ask(address: string, timeoutMs: number): Promise<Partial<Visit>> {
+    const at = tryParseHostPort(address)
+    if (at === undefined) return { error: 'this is no address' }
+    const ping = (ms: number): Promise<boolean | undefined> =>
+      this.onlooker.ping(at, Math.min(timeoutMs, ms)).catch(() => undefined)
+    try {
+      const { members, state } = await this.onlooker.look(at, timeoutMs, this.#registry.localState(undefined))
+      for (const { name, state, tags, rpcAddress } of members.filter(isLive)) {
+        this.#living.add(name)
+        this.#registry.handleMember({ name, state, rpcAddress, bootId: tags[TAG_BOOT_ID], zone: undefined })
+      }
+      if (state.length > 0) this.#registry.mergeState(state)
+      return { members, own: ownEntry(members, address), udp: await ping(UDP_TIMEOUT_MS) }
+    } catch (thrown) {
+      const error = clip(messageOf(thrown, 'no answer'))
+      return { error, udp: CLOSED.test(error) ? await ping(CLOSED_UDP_TIMEOUT_MS) : undefined }
+    }
   }
 }
 
 const NOTHING = {
+  seed: undefined,
   listed: undefined,
   error: undefined,
   own: undefined,
@@ -62,26 +152,6 @@ const NOTHING = {
   figures: undefined,
   figuresAt: 0,
 } as const
-
-/** Such members that some node lists, at addresses where nobody was asked. A node may be known at several. */
-function unvisited(visits: ReadonlyMap<string, Visit>, isWanted: (member: Member) => boolean): Member[] {
-  const found = new Map<string, Member>()
-  for (const { members } of visits.values())
-    for (const member of members) if (isWanted(member) && !visits.has(member.address)) found.set(member.address, member)
-  return [...found.values()]
-}
-
-async function ask(onlooker: Onlooker, address: string, timeoutMs: number): Promise<Omit<Visit, 'address' | 'seed'>> {
-  const at = tryParseHostPort(address)
-  if (at === undefined) return { ...NOTHING, error: 'this is no address' }
-  try {
-    const { members } = await onlooker.look(at, timeoutMs)
-    const udp = await onlooker.ping(at, Math.min(timeoutMs, UDP_TIMEOUT_MS))
-    return { ...NOTHING, members, own: ownEntry(members, address), udp }
-  } catch (error) {
-    return { ...NOTHING, error: messageOf(error, 'no answer') }
-  }
-}
 
 /** By the address of each node, the others that it cannot ping. */
 async function pairsWithoutUdp(
@@ -109,7 +179,7 @@ async function askMore(visits: readonly Visit[], onlooker: Onlooker, settings: S
   try {
     const [pinged, told] = await Promise.all([
       pairsWithoutUdp(onlooker, visits),
-      withFigures(visits, rpc, settings.timeoutMs),
+      Promise.all(visits.map((visit) => withAnswers(visit, rpc, settings.timeoutMs))),
     ])
     const seen = told.map((visit) => ({ ...visit, withoutUdp: pinged.get(visit.address) ?? [] }))
     return await withHeard(seen, onlooker, rpc)
@@ -121,7 +191,7 @@ async function askMore(visits: readonly Visit[], onlooker: Onlooker, settings: S
 /** Where UDP is blocked, the nodes tell what arrives while all try again: that shows which way it is blocked. */
 async function withHeard(visits: readonly Visit[], onlooker: Onlooker, rpc: Rpc): Promise<readonly Visit[]> {
   const nodes = new Map(visits.map((visit) => [visit.own?.name, visit]))
-  const mute = visits.filter(({ udp }) => udp === false)
+  const mute = visits.filter(({ own, udp }) => own !== undefined && udp === false)
   const pairs = visits.flatMap((visit) =>
     visit.withoutUdp.flatMap((name) => {
       const other = nodes.get(name)
@@ -132,7 +202,7 @@ async function withHeard(visits: readonly Visit[], onlooker: Onlooker, rpc: Rpc)
   const listen = async (visit: Visit): Promise<void> => {
     const options = { nodes: [visit.own?.name ?? ''], timeout: 2 * HEARD_MS }
     const answer = await rpc.call(FIGURES_MODULE, 'heard', [HEARD_MS], options).catch(() => undefined)
-    heard.set(visit, answer as readonly string[] | undefined)
+    heard.set(visit, tryAddresses(answer))
   }
   const pingFromHere = async ({ address }: Visit): Promise<void> => {
     const at = tryParseHostPort(address)
@@ -152,7 +222,8 @@ async function withHeard(visits: readonly Visit[], onlooker: Onlooker, rpc: Rpc)
 }
 
 async function connectTo(visits: readonly Visit[], settings: Settings): Promise<Rpc> {
-  const called = new Map(visits.flatMap(({ own }) => (own === undefined ? [] : [[own.name, own] as const])))
+  const members = [...visits.map(calledAt), ...visits.map(({ own }) => own)].filter((member) => member !== undefined)
+  const called = new Map(members.map((member) => [member.name, member]))
   const candidates = (
     _service: string,
     _method: string | undefined,
@@ -166,16 +237,6 @@ async function connectTo(visits: readonly Visit[], settings: Settings): Promise<
   return connectCaller(settings, { node: callerName(settings), bootId }, { candidates })
 }
 
-function withFigures(visits: readonly Visit[], rpc: Rpc, timeoutMs: number): Promise<readonly Visit[]> {
-  return Promise.all(
-    visits.map(async (visit) => {
-      if (visit.own?.rpcAddress === undefined) return visit
-      const figures = await figuresOf(rpc, visit.own.name, timeoutMs)
-      return { ...visit, figures, figuresAt: systemClock.wallMs() }
-    }),
-  )
-}
-
 function candidateOf({ name, tags, rpcAddress = '' }: Member): {
   node: string
   bootId: string
@@ -185,13 +246,58 @@ function candidateOf({ name, tags, rpcAddress = '' }: Member): {
   return { node: name, bootId: tags[TAG_BOOT_ID] ?? '', address: rpcAddress, local: false }
 }
 
-async function figuresOf(rpc: Rpc, node: string, timeoutMs: number): Promise<NodeFigures | FiguresRefusal> {
-  const options = { nodes: [node], timeout: timeoutMs + FIGURES_MS }
-  try {
-    for await (const figures of rpc.streamCb(FIGURES_MODULE, 'figures', [FIGURES_MS], options))
-      return figures as NodeFigures
-    return { code: 'DRAINING', message: 'it leaves' }
-  } catch (error) {
-    return isRpcError(error) ? error : { code: 'UNREACHABLE', message: messageOf(error, 'no answer') }
+/** A suspect that refuses our connection is called too: an answer shows that it runs, and has told a wrong address. */
+function calledAt({ own, listed, error }: Visit): Member | undefined {
+  return own ?? (listed !== undefined && isLive(listed) && /ECONNREFUSED/.test(error ?? '') ? listed : undefined)
+}
+
+async function withAnswers(visit: Visit, rpc: Rpc, timeoutMs: number): Promise<Visit> {
+  const member = calledAt(visit)
+  if (member?.rpcAddress === undefined) return visit
+  const options = { nodes: [member.name], timeout: timeoutMs + FIGURES_MS }
+  const first = async (): Promise<unknown> => {
+    for await (const figures of rpc.streamCb(FIGURES_MODULE, 'figures', [FIGURES_MS], options)) return figures
+    return LEAVING
   }
+  const [{ figures, figuresAt }, report] = await Promise.all([
+    answerOf(first(), tryFigures).then((figures) => ({ figures, figuresAt: systemClock.wallMs() })),
+    answerOf(rpc.call(FIGURES_MODULE, 'report', [], options), tryReport),
+  ])
+  const isShut = isRefusal(figures) && SECURED.test(figures.message)
+  const certificateEndsAt = isShut ? await nearEndOfCertificate(member.rpcAddress, timeoutMs) : undefined
+  return { ...visit, figures, figuresAt, report, certificateEndsAt }
+}
+
+const LEAVING: Refusal = { code: 'DRAINING', message: 'it leaves' }
+
+async function answerOf<Answer>(
+  call: Promise<unknown>,
+  tryRead: (answer: unknown) => Answer | undefined,
+): Promise<Answer | Refusal> {
+  try {
+    const answer = await call
+    return answer === LEAVING ? LEAVING : (tryRead(answer) ?? { code: 'REMOTE', message: 'the answer makes no sense' })
+  } catch (error) {
+    return { code: isRpcError(error) ? error.code : 'UNREACHABLE', message: clip(messageOf(error, 'no answer')) }
+  }
+}
+
+/** Reads the dates of the certificate that a port shows. It is not trusted, and nothing is sent. */
+function nearEndOfCertificate(address: string, timeoutMs: number): Promise<number | undefined> {
+  const at = tryParseHostPort(address)
+  if (at === undefined) return Promise.resolve(undefined)
+  return new Promise((resolve) => {
+    const socket = connect({ host: at.host, port: at.port, rejectUnauthorized: false }, () => {
+      const { validFrom = '', validTo = '' } = socket.getPeerX509Certificate() ?? {}
+      const life = { from: Date.parse(validFrom), to: Date.parse(validTo) }
+      end(systemClock.wallMs() >= noticeOf(life) ? life.to : undefined)
+    })
+    const end = (endsAt?: number): void => {
+      systemClock.clearTimer(timer)
+      socket.destroy()
+      resolve(endsAt)
+    }
+    const timer = systemClock.setTimeout(end, timeoutMs)
+    socket.on('error', () => end())
+  })
 }

@@ -1,11 +1,9 @@
 /** `shoal doctor` against real nodes on loopback, each trouble set up as it happens. */
 import { afterEach, describe, expect, it } from 'vitest'
-import { runCommand } from '../../src/cli/commands.js'
-import type { Finding } from '../../src/cli/diagnosis.js'
 import { createNode, type NodeOptions, type ShoalNode } from '../../src/index.js'
 import { FIGURES_MODULE } from '../../src/node/figures.js'
+import { troubles } from '../support/doctor-troubles.js'
 import { NodeProcesses } from '../support/node-process.js'
-import { recordingScreen } from '../support/recording-screen.js'
 import { until } from '../support/until.js'
 
 const [KEY, OTHER_KEY] = [1, 2].map((byte) => Buffer.alloc(32, byte).toString('base64'))
@@ -25,17 +23,6 @@ async function cluster(count: number, prefix: string): Promise<string> {
   const all = [first, ...(await Promise.all(rest))]
   await until('all know each other', () => all.every((node) => node.members().length === count))
   return first.address
-}
-
-/** What is wrong, by check. */
-async function troubles(seeds: string, env: Record<string, string> = {}, words: string[] = []): Promise<string[]> {
-  const screen = recordingScreen()
-  await runCommand(['doctor', '--json', ...words], { SHOAL_CLUSTER: 'shop', SHOAL_SEEDS: seeds, ...env }, screen).catch(
-    () => {},
-  )
-  const findings = screen.printed.map((line) => JSON.parse(line) as Finding)
-  expect(findings.length).toBeGreaterThan(0)
-  return findings.flatMap(({ check, ok, text }) => (ok ? [] : [`${check}: ${text}`]))
 }
 
 afterEach(async () => {

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import { diagnose } from '../../src/cli/diagnosis.js'
-import type { Visit } from '../../src/cli/visit.js'
+import { lasting, shown } from '../../src/cli/doctor/finding.js'
+import type { Visit } from '../../src/cli/doctor/visit.js'
 import type { Member } from '../../src/index.js'
 import type { NodeFigures } from '../../src/node/figures.js'
 
@@ -39,6 +40,9 @@ function visits(told: Partial<Record<string, Partial<Visit>>> = {}): Visit[] {
 const wrong = (...given: Parameters<typeof visits>): string[] =>
   diagnose(visits(...given), 'shop').flatMap(({ check, ok, text }) => (ok ? [] : [`${check}: ${text}`]))
 
+const remarks = (...given: Parameters<typeof visits>): string[] =>
+  diagnose(visits(...given), 'shop').flatMap(({ check, remark, text }) => (remark ? [`${check}: ${text}`] : []))
+
 it('a healthy cluster has nothing wrong', () => {
   expect(wrong()).toEqual([])
 })
@@ -63,12 +67,12 @@ it('UDP that is blocked between two nodes is told once, with both addresses', ()
   ])
 })
 
-it('a stalled loop, a wrong clock and an old version are found', () => {
+it('a stalled loop and a wrong clock are failures, and an old version is a remark', () => {
   const a = { figures: { ...FIGURES, loopLagMs: 2_500 } }
   const b = { figures: { ...FIGURES, at: 940_000 } }
   const c = { figures: { code: 'NOT_PROVIDED', message: '' } }
+  expect(remarks({ a, b, c })).toEqual([expect.stringMatching("versions: 'c' runs an earlier version")])
   expect(wrong({ a, b, c })).toEqual([
-    "versions: 'c' runs an earlier version, others 0.2.0: update it",
     "clocks: the clock of 'b' is 60 s behind the others: run NTP there",
     expect.stringMatching("loops: the event loop of 'a' stood still for 2500 ms"),
   ])
@@ -76,7 +80,8 @@ it('a stalled loop, a wrong clock and an old version are found', () => {
 
 it('versions are compared as numbers', () => {
   const a = { figures: { ...FIGURES, version: '0.10.0' } }
-  expect(wrong({ a })).toEqual(["versions: 'b' runs 0.2.0, others 0.10.0: update it", expect.stringContaining("'c'")])
+  expect(remarks({ a })).toEqual(["versions: 'b', 'c' run 0.2.0, older than 0.10.0"])
+  expect(wrong({ a })).toEqual([])
 })
 
 it('a loopback address counts only if the cluster is not all on one machine', () => {
@@ -109,4 +114,61 @@ it('a dead member is no trouble, unless its process is there and stands still', 
   expect(wrong({ ...seen, c: { ...gone, error: 'no reply within 3000 ms: …' } })).toEqual([
     expect.stringMatching("addresses: 'c' is dead: .*10.0.0.3:7946 takes connections and answers nothing"),
   ])
+})
+
+it('a suspect whose port is closed has died, unless it takes calls', () => {
+  const suspect = { ...members[2]!, state: 'suspect' as const }
+  const seen = { members: [members[0]!, members[1]!, suspect] }
+  const c = { listed: suspect, own: undefined, members: [], udp: undefined, error: 'connect ECONNREFUSED' }
+  expect(wrong({ a: seen, b: seen, c: { ...c, figures: undefined } })).toEqual([
+    expect.stringMatching("deaths: 'c' has just died"),
+  ])
+  expect(wrong({ a: seen, b: seen, c })).toEqual([expect.stringMatching("addresses: 'c' tells others .*'advertise'")])
+})
+
+it.each(["closed without a reply: the node there has another 'cluster'", 'read ECONNRESET'])(
+  'a member that closes each connection lacks descriptors, and not the name of the cluster: %s',
+  (error) => {
+    const c = { own: undefined, members: [], figures: undefined, error }
+    const found = [
+      wrong({ c }),
+      wrong({ c: { ...c, udp: false } }),
+      wrong({ c: { ...c, listed: undefined, seed: 'c' } }),
+    ]
+    for (const troubles of found) expect(troubles).toEqual([expect.stringContaining('file descriptors')])
+    expect(found.join()).not.toMatch(/'cluster'|'advertise'/)
+  },
+)
+
+it('a container that is nearly full, a busy loop and repeated stalls are named with their way out', () => {
+  const quiet = { served: [], made: [], deaths: [], lost: [], loopBusy: 0.5, stalls: [], limits: [], expiring: [] }
+  const a = { report: { ...quiet, limits: [{ of: 'container', used: 490 * 2 ** 20, limit: 2 ** 29 }] } }
+  const b = { report: { ...quiet, loopBusy: 0.95 }, figures: { ...FIGURES, loopBusy: 0.8 } }
+  const c = { report: { ...quiet, stalls: ['one', 'two', 'three'] } }
+  expect(wrong({ a, b, c })).toEqual([
+    expect.stringMatching("loops: the event loop of 'b' is 95 % busy.*more instances"),
+    expect.stringMatching("loops: the event loop of 'c' stood still 3 times in the last minute: three"),
+    expect.stringMatching("memory: 'a' uses 490 of the 512 MiB of its container.*more memory"),
+  ])
+  expect(wrong({ c: { report: { ...quiet, loopBusy: 1, stalls: ['one'] } } })).toEqual([])
+})
+
+it('a second look gives all lines, and what may pass fails only if the first saw it too', () => {
+  const busy = { figures: { ...FIGURES, loopBusy: 1 } }
+  const [first, second] = [
+    diagnose(visits({ a: busy, b: busy }), 'shop'),
+    diagnose(visits({ b: busy, c: busy }), 'shop'),
+  ]
+  expect(lasting(first, second).filter(({ check }) => check === 'loops')).toMatchObject([
+    { ok: false, text: expect.stringContaining("'b'") },
+    { ok: true, remark: true, text: expect.stringContaining("'c'") },
+  ])
+})
+
+it('a check shows its failures first, and eight at most', () => {
+  const many = (ok: boolean) =>
+    Array.from({ length: 300 }, (_, at) => ({ check: 'deaths' as const, ok, text: `${at}` }))
+  const lines = shown([...many(true), ...many(false)])
+  expect(lines).toHaveLength(18)
+  expect(lines[8]).toMatchObject({ ok: false, text: 'and 292 more like these' })
 })

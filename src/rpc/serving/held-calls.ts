@@ -58,7 +58,10 @@ export class HeldCalls {
 
   /** It has waited for too long, or was ended. */
   refuse(call: ServedCall): void {
-    this.#leave(call, ({ refusal }) => call.settle({ ok: false, error: refusal }))
+    this.#leave(call, ({ service, refusal }) => {
+      service.tally.addRefusal(refusal)
+      call.settle({ ok: false, error: refusal })
+    })
   }
 
   #start(call: ServedCall): void {

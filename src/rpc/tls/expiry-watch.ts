@@ -29,7 +29,7 @@ const WORDS = {
 
 /** A part of `rpc.tls` whose end is near, or past. */
 export interface Expiring {
-  readonly part: keyof typeof WORDS
+  readonly part: keyof TlsValidity
   /** In ms since 1970. */
   readonly endsAt: number
 }

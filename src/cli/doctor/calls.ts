@@ -1,0 +1,118 @@
+/** Whether each node can be called, and whether its certificates will go on allowing that. */
+import { failingTroubles } from './failing-calls.js'
+import { conclude, type Finding, groupBy, shorten, span, type Trouble } from './finding.js'
+import { isRefusal, type Refusal, type Scene, SECURED } from './visit.js'
+
+/** These codes are answers: the node was reached. */
+const ANSWERS = new Set([
+  'UNAUTHORIZED',
+  'NOT_PROVIDED',
+  'NO_METHOD',
+  'DRAINING',
+  'UNAVAILABLE',
+  'OVERLOADED',
+  'REMOTE',
+])
+/** The callee says so. */
+const OURS = /your certificate/
+const THEIRS_ENDED = /its certificate is not valid at this time/
+
+const PARTS: Readonly<Record<string, string>> = {
+  cert: 'the certificate',
+  ca: 'an authority in the certificate',
+  crl: 'the revocation list',
+}
+
+interface Uncalled extends Refusal {
+  readonly name: string
+  readonly address: string
+}
+
+export function callFindings(scene: Scene): Finding[] {
+  const refusals = scene.answered.flatMap(({ own, figures, report }) => {
+    const refusal = [figures, report].find(isRefusal)
+    return own === undefined || refusal === undefined
+      ? []
+      : [{ name: own.name, address: own.rpcAddress ?? '', code: refusal.code, message: refusal.message }]
+  })
+  const uncalled = refusals.filter(({ code }) => !ANSWERS.has(code))
+  const called = scene.answered.filter(({ figures }) => figures !== undefined).length
+  // All nodes refuse our connection for its lack of a certificate: nothing is wrong with them.
+  const lacksCertificate =
+    uncalled.length > 0 && uncalled.length === called && uncalled.every(({ message }) => SECURED.test(message))
+  if (lacksCertificate) {
+    const blind = {
+      text: 'without a certificate that the nodes accept, they tell nothing of failed calls, deaths and limits',
+      remark: true,
+    }
+    return [
+      ...conclude('calls', [], 'not looked at: the nodes want a certificate, see --cert'),
+      ...conclude('certificates', [...certificateTroubles(scene, uncalled), blind], undefined),
+    ]
+  }
+  const unreached = uncalled.flatMap((each) => uncalledTrouble(each, scene) ?? [])
+  const well = scene.reports.length === 0 ? 'each node can be called' : 'each node can be called, and no calls fail'
+  return [
+    ...conclude('calls', [...unreached, ...failingTroubles(scene), ...untoldRemarks(refusals)], well),
+    ...conclude('certificates', certificateTroubles(scene, uncalled), undefined),
+  ]
+}
+
+function uncalledTrouble({ name, address, code, message }: Uncalled, scene: Scene): Trouble | undefined {
+  const hasEnded = expiringOf(scene).some(
+    (each) => each.name === name && each.part !== 'crl' && each.endsAt <= scene.at,
+  )
+  if (hasEnded || THEIRS_ENDED.test(message) || OURS.test(message)) return undefined
+  if (code === 'DEADLINE_EXCEEDED')
+    return {
+      text: `'${name}' did not answer a call at ${address} in time: look whether its event loop is busy, and whether TCP reaches this port`,
+      doubt: name,
+    }
+  const wayOut = SECURED.test(message)
+    ? "Give all nodes 'rpc.tls', or none"
+    : "Allow TCP to this port, or set its option 'rpc.advertise'"
+  return { text: `'${name}' cannot be called at ${address}: ${message}. ${wayOut}`, doubt: name }
+}
+
+/** What `doctor` could not look at. */
+function untoldRemarks(refusals: readonly Uncalled[]): Trouble[] {
+  const remark = (code: string, why: string): Trouble[] => {
+    const names = refusals.filter((refusal) => refusal.code === code).map(({ name }) => name)
+    return names.length === 0 ? [] : [{ text: `no figures from ${shorten(names)}: ${why}`, remark: true }]
+  }
+  return [...remark('UNAUTHORIZED', "refused by 'authorize'"), ...remark('REMOTE', 'the answer makes no sense')]
+}
+
+function expiringOf({ answered, reports }: Scene): { name: string; part: string; endsAt: number }[] {
+  return [
+    ...reports.flatMap(({ name, report }) => report.expiring.map((each) => ({ ...each, name }))),
+    ...answered.flatMap(({ own, certificateEndsAt: endsAt }) =>
+      own === undefined || endsAt === undefined ? [] : [{ name: own.name, part: 'cert', endsAt }],
+    ),
+  ]
+}
+
+function certificateTroubles(scene: Scene, uncalled: readonly Uncalled[]): Trouble[] {
+  const expiring = expiringOf(scene).sort((a, b) => a.endsAt - b.endsAt)
+  const ending = groupBy(expiring, ({ part, endsAt }) => `${part} ${endsAt}`).map((group) => {
+    const [{ part, endsAt }] = group
+    const when = endsAt > scene.at ? `expires in ${span(endsAt - scene.at)}` : `expired ${span(scene.at - endsAt)} ago`
+    const what = Object.hasOwn(PARTS, part) ? PARTS[part] : part
+    return {
+      text: `${what} of ${shorten(group.map(({ name }) => name))} ${when}: renew it, and pass it to 'setTls' or restart the node`,
+    }
+  })
+  const invalid = uncalled.filter(
+    ({ name, message }) => THEIRS_ENDED.test(message) && !expiring.some((each) => each.name === name),
+  )
+  const ours = uncalled.filter(({ message }) => OURS.test(message))
+  return [
+    ...ending,
+    ...invalid.map(({ name }) => ({
+      text: `the certificate of '${name}', or its authority, is not valid at this time: renew it, or correct the clock of this machine`,
+    })),
+    ...ours.slice(0, 1).map(({ message }) => ({
+      text: `${shorten(ours.map(({ name }) => name))} refused the certificate of this command: ${message}. Give it another with --cert`,
+    })),
+  ]
+}

@@ -1,0 +1,75 @@
+/** Calls that fail or are refused. The callee knows best; callers add what it cannot see, such as calls that never arrive. */
+import type { FailingCalls } from '../../node/last-minute.js'
+import { groupBy, percent, shorten, span, type Trouble } from './finding.js'
+import { isOwn } from './services.js'
+import type { Scene } from './visit.js'
+
+/** Fewer failures, or a smaller share, are a remark. */
+const COUNT_MIN = 2
+const SHARE_MIN = 0.05
+/** The trouble is over if, at its rate, so many more calls would have failed since the last one. */
+const MISSED_FAILURES = 10
+const QUIET_MS = 3_000
+
+/** The callee's word counts for these. Others are part of a deployment or a mistake of one caller, unless calls fail in the end. */
+const OF_CALLEES: ReadonlySet<string> = new Set(['REMOTE', 'DEADLINE_EXCEEDED', 'OVERLOADED', 'UNAUTHORIZED'])
+
+const WAYS_OUT: Readonly<Record<string, string>> = {
+  REMOTE: "Read the log there; list errors that are thrown on purpose under 'errors' in the contract",
+  DEADLINE_EXCEEDED: 'Look what its handlers wait for, or give callers more time',
+  OVERLOADED: "Start more instances, or raise 'maxInFlight' if they have CPU to spare",
+  UNAUTHORIZED: "Check the caller's name and headers against 'authorize' there",
+  NO_INSTANCES: 'Start an instance, or correct the name, version or zone that callers ask for',
+  NOT_PROVIDED: 'Call a node that provides it',
+  NO_METHOD: 'Deploy a version that has the method, or correct its name',
+  UNAVAILABLE: 'Remove the cause that it names, or start another instance',
+  DRAINING: "Start another instance, or end the drain with 'shoal resume'",
+  UNREACHABLE: 'Check that the callee runs, and that its port for calls is open to this caller',
+  CONNECTION_LOST: 'Look whether the callee has crashed or stood still, and at the network between them',
+  TOO_LARGE: 'Send less in one call, or use a stream',
+}
+
+interface Told extends FailingCalls {
+  readonly teller: string
+}
+
+export function failingTroubles({ reports }: Scene): Trouble[] {
+  const of = (side: 'served' | 'made'): Told[] =>
+    reports.flatMap(({ name, report }) => report[side].map((failing) => ({ ...failing, teller: name })))
+  const served = of('served').filter(({ code }) => OF_CALLEES.has(code))
+  const tellers = new Set(reports.map(({ name }) => name))
+  const made = of('made').filter(({ service, code, node }) => {
+    // A gateway passes on the bad arguments of its users. Only a callee knows for sure which errors its contract lists.
+    if (isOwn(service) || code === 'INVALID_ARGUMENT' || (code === 'REMOTE' && tellers.has(node))) return false
+    return !served.some((told) => told.service === service && told.code === code && isGrave(told))
+  })
+  const troubles = (told: readonly Told[], side: 'served' | 'made'): Trouble[] =>
+    groupBy(told, (each) => `${each.service}\0${each.code}\0${isGrave(each)}`).map((group) => troubleOf(group, side))
+  return [...troubles(served, 'served'), ...troubles(made, 'made')]
+}
+
+function shareOf({ count, calls }: Pick<Told, 'count' | 'calls'>): number {
+  return count / Math.max(1, count, calls)
+}
+
+function isGrave(told: Told): boolean {
+  const whileFailing = shareOf({ count: told.count, calls: told.calls - told.callsSince })
+  const isOver = told.agoMs > QUIET_MS && told.callsSince * whileFailing >= MISSED_FAILURES
+  return told.count >= COUNT_MIN && shareOf(told) >= SHARE_MIN && !isOver
+}
+
+function troubleOf(group: readonly [Told, ...Told[]], side: 'served' | 'made'): Trouble {
+  const sum = (name: 'count' | 'calls'): number => group.reduce((total, told) => total + told[name], 0)
+  const [count, calls] = [sum('count'), Math.max(sum('count'), sum('calls'))]
+  const { service, code, message, agoMs } = group.reduce((one, other) => (other.agoMs < one.agoMs ? other : one))
+  const tellers = shorten(group.toSorted((a, b) => shareOf(b) - shareOf(a)).map(({ teller }) => teller))
+  const callees = [...new Set(group.map(({ node }) => node))].filter((node) => node !== '')
+  const where =
+    side === 'served' ? `on ${tellers}` : `from ${tellers}${callees.length === 0 ? '' : ` to ${shorten(callees)}`}`
+  const verb = code === 'OVERLOADED' || code === 'UNAUTHORIZED' ? 'were refused' : 'failed'
+  const what = `${count} of ${calls} calls of ${service === '' ? 'further services' : `'${service}'`} ${where} ${verb} with ${code}`
+  const when = `${percent(count / calls)} in ${span(Math.max(...group.map(({ forMs }) => forMs)))}, the last ${span(agoMs)} ago`
+  const text = `${what} (${when}): ${message}`
+  if (!isGrave(group[0])) return { text, remark: true }
+  return { text: Object.hasOwn(WAYS_OUT, code) ? `${text}. ${WAYS_OUT[code]}` : text }
+}

@@ -1,0 +1,121 @@
+/** Services that have failed, run nowhere, or have lost instances. What an operator or a deployment has ended is a remark. */
+import type { LostInstance } from '../../node/losses.js'
+import type { Instance } from '../../registry/index.js'
+import { clip } from './answers.js'
+import { conclude, type Finding, groupBy, shorten, span, type Trouble } from './finding.js'
+import { RECENT_MS, type Scene } from './visit.js'
+
+/** A start hook that takes longer leaves its service down. */
+const STARTING_MS = 60_000
+
+export interface Lost extends LostInstance {
+  /** As many run as before. */
+  readonly isReplaced: boolean
+}
+
+/** What the nodes agree on, the latest first. */
+export function lostInstances({ reports, instances, members }: Scene): Lost[] {
+  const running = new Map(
+    groupBy(instances.filter(runs), ({ service }) => service).map((group) => [group[0].service, group.length]),
+  )
+  const told = groupBy(
+    reports.flatMap(({ report }) => report.lost),
+    ({ service, node }) => `${service}\0${node}`,
+  )
+  return told
+    .map((group) => {
+      const latest = group.reduce((one, other) => (other.agoMs < one.agoMs ? other : one))
+      const before = Math.max(...group.map((lost) => lost.before))
+      const hasDied = latest.hasDied && members.get(latest.node)?.state !== 'left'
+      return { ...latest, before, hasDied, isReplaced: (running.get(latest.service) ?? 0) >= before }
+    })
+    .filter(({ node, hasDied }) => !hasDied || members.has(node))
+    .sort((a, b) => a.agoMs - b.agoMs)
+}
+
+export function serviceFindings(scene: Scene, lostAnywhere: readonly Lost[]): Finding[] {
+  const names = new Set([...scene.instances, ...lostAnywhere].map(({ service }) => service))
+  const services = [...names].filter((name) => !isOwn(name)).sort()
+  const troubles = services.flatMap((service) => {
+    const listed = scene.instances.filter((instance) => instance.service === service)
+    const lost = lostAnywhere.filter((instance) => instance.service === service && !instance.isReplaced)
+    const failed = failedTroubles(listed)
+    return [
+      ...failed,
+      ...fewerTroubles({ service, listed, lost }, scene).filter(({ remark }) => !remark || failed.length === 0),
+    ]
+  })
+  return conclude('services', troubles, services.length === 0 ? 'no node provides any' : `all ${services.length} run`)
+}
+
+/** Those of shoal come and go with subscriptions and jobs. */
+export function isOwn(service: string): boolean {
+  return service.startsWith('shoal.')
+}
+
+function runs({ status }: Instance): boolean {
+  return status === 'running'
+}
+
+function failedTroubles(listed: readonly Instance[]): Trouble[] {
+  const running = listed.filter(runs).length
+  const rest = running === 0 ? 'no instance runs' : `${running} of ${listed.length} instances run`
+  return groupBy(
+    listed.filter(({ status }) => status === 'failed'),
+    ({ reason }) => reason ?? '',
+  ).map((group) => {
+    const [{ service, reason = 'no reason given' }] = group
+    const wayOut = 'Repair that: it returns by itself once its health check or start hook succeeds'
+    return {
+      text: `'${service}' has failed on ${shorten(group.map(({ node }) => node))}, and ${rest}: ${clip(reason)}. ${wayOut}`,
+    }
+  })
+}
+
+interface Service {
+  readonly service: string
+  readonly listed: readonly Instance[]
+  readonly lost: readonly Lost[]
+}
+
+function fewerTroubles({ service, listed, lost }: Service, { members, present, at }: Scene): Trouble[] {
+  const running = listed.filter(runs).length
+  const stuck = listed.filter(({ status, statusAt }) => status === 'starting' && at - statusAt > STARTING_MS)
+  const dead = lost.filter(({ hasDied, agoMs }) => hasDied && (running === 0 || agoMs < RECENT_MS))
+  const now =
+    running === 0
+      ? `no instance of '${service}' runs`
+      : `'${service}' runs on ${running} of ${Math.max(...lost.map(({ before }) => before))} nodes`
+  const [latest] = dead
+  // Whoever has ended the last instance on purpose does not miss those that died before.
+  if (latest !== undefined && (running > 0 || latest === lost[0])) {
+    const verb = present.has(latest.node) ? 'was lost' : 'died'
+    const died = `${shorten(dead.map(({ node }) => node))} ${verb} ${span(latest.agoMs)} ago`
+    return [{ text: `${now}: ${died}. Start ${running === 0 ? 'one' : 'another'}` }]
+  }
+  if (running === 0 && stuck.length > 0)
+    return [
+      {
+        text: `${now}: it has been starting on ${shorten(stuck.map(({ node }) => node))} for over a minute. Look what its start hook waits for`,
+      },
+    ]
+  const idle = listed.filter((instance) => !runs(instance))
+  const ended = lost.filter(({ node, hasDied }) => !hasDied && !listed.some((instance) => instance.node === node))
+  const causes = [
+    ...groupBy(idle, ({ status }) => status).map(
+      (group) => `it is ${group[0].status} on ${shorten(group.map(({ node }) => node))}${because(group[0])}`,
+    ),
+    ...groupBy(ended, ({ node }) => String(members.get(node)?.state === 'left')).map((group) => {
+      const names = shorten(group.map(({ node }) => node))
+      return members.get(group[0].node)?.state === 'left' ? `${names} left on purpose` : `it was stopped on ${names}`
+    }),
+  ]
+  if (causes.length === 0) return []
+  const count = running > 0 && ended.length === 0 ? `'${service}' runs on ${running} of ${listed.length} nodes` : now
+  const wayOut = idle.some(({ status }) => status === 'draining') ? ". 'shoal resume' ends a drain" : ''
+  return [{ text: `${count}: ${causes.join('; ')}${wayOut}`, remark: true }]
+}
+
+function because({ reason }: Instance): string {
+  return reason === undefined || reason === '' ? '' : ` (${clip(reason)})`
+}

@@ -1,0 +1,44 @@
+/** Where UDP is blocked, and which way. */
+import type { Trouble } from './finding.js'
+import type { Visit } from './visit.js'
+
+export function udpTroubles(answered: readonly Visit[]): Trouble[] {
+  const nodes = new Map(
+    answered.flatMap((visit) => (visit.own === undefined ? [] : [[visit.own.name, visit] as const])),
+  )
+  const pairs = new Map<string, string>()
+  for (const [name, { withoutUdp }] of nodes) {
+    for (const other of withoutUdp) {
+      const [one = '', two = ''] = [name, other].sort()
+      pairs.set(`${one}\n${two}`, pairTrouble(nodes.get(one), nodes.get(two)))
+    }
+  }
+  const addresses = new Set(answered.map(({ own }) => own?.address))
+  return [
+    ...answered
+      .filter(({ udp }) => udp === false)
+      .map((visit) => ({ text: muteTrouble(visit, addresses), doubt: `udp ${visit.address}` })),
+    ...Array.from(pairs, ([pair, text]) => ({ text, doubt: `udp ${pair}` })),
+  ]
+}
+
+/** A node that answers us over TCP alone. What it hears from an address of no member is from us. */
+function muteTrouble({ own, address, heard }: Visit, members: ReadonlySet<string | undefined>): string {
+  if (heard?.some((from) => !members.has(from)))
+    return `'${own?.name}' gets UDP from here, but its answers are lost: allow UDP from ${address} to this machine`
+  const lost =
+    heard === undefined ? 'answers over TCP, but not over UDP' : 'answers over TCP, but gets no UDP from here'
+  return `'${own?.name}' ${lost}: allow UDP from this machine to ${address}, and back`
+}
+
+function pairTrouble(one: Visit | undefined, two: Visit | undefined): string {
+  const [name, other] = [`'${one?.own?.name}'`, `'${two?.own?.name}'`]
+  const [at, otherAt] = [one?.own?.address ?? '', two?.own?.address ?? '']
+  const [there, back] = [two?.heard?.includes(at), one?.heard?.includes(otherAt)]
+  if (there === false && back === true)
+    return `UDP from ${name} does not reach ${other}: allow it from ${at} to ${otherAt}`
+  if (there === true && back === false)
+    return `UDP from ${other} does not reach ${name}: allow it from ${otherAt} to ${at}`
+  const both = there === false && back === false ? ' either way' : ''
+  return `${name} and ${other} reach each other over TCP, but not over UDP${both}: allow UDP from ${at} to ${otherAt}, and back`
+}

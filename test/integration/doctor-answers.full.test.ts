@@ -1,0 +1,60 @@
+/** `shoal doctor` against nodes whose certificates end, and against nodes that answer other things than ours. */
+import { afterEach, expect, it } from 'vitest'
+import { createNode, type NodeOptions, type ShoalNode } from '../../src/index.js'
+import { FIGURES_MODULE } from '../../src/node/figures.js'
+import { Authority } from '../support/certificates.js'
+import { findings, troubles } from '../support/doctor-troubles.js'
+import { until } from '../support/until.js'
+
+const HOUR_MS = 3_600_000
+const nodes: ShoalNode[] = []
+
+async function start(options: NodeOptions): Promise<ShoalNode> {
+  const seeds = nodes.slice(0, 1).map(({ address }) => address)
+  const node = await createNode({ cluster: 'shop', bind: '127.0.0.1:0', seeds, ...options })
+  nodes.push(node.on('fault', () => {}))
+  await until('all know each other', () => nodes.every((each) => each.members().length === nodes.length))
+  return node
+}
+
+afterEach(async () => {
+  await Promise.all(nodes.splice(0).map((node) => node.close()))
+})
+
+it('names certificates that end soon or have ended, with or without one of its own', async () => {
+  const authority = new Authority()
+  const tls = (name: string, endsInMs: number) => ({
+    ...authority.issue({ names: [name], validMs: [-HOUR_MS, endsInMs] }),
+    ca: authority.ca,
+  })
+  const { address } = await start({ name: 'good', rpc: { tls: tls('good', HOUR_MS) } })
+  await start({ name: 'soon', rpc: { tls: tls('soon', HOUR_MS / 10) } })
+  const ended = await start({ name: 'ended', rpc: { tls: tls('ended', 4_000) } })
+  await until('it has ended', () => Date.now() > Date.parse(ended.inspect().rpc.expires?.cert ?? '') + 1_000)
+  const { cert, key, ca } = tls('ops', HOUR_MS)
+  const own = { SHOAL_CERT: cert, SHOAL_CERT_KEY: key, SHOAL_CA: ca, SHOAL_CERT_NAME: 'ops' }
+  const expected = [
+    expect.stringMatching(/^certificates: the certificate of 'ended' expired \d+ s ago: renew it/),
+    expect.stringMatching(/^certificates: the certificate of 'soon' expires in 5 min: renew it/),
+  ]
+  expect(await Promise.all([troubles(address, own), troubles(address)])).toEqual([expected, expected])
+})
+
+it('remarks on a node that answers nonsense, and still looks at the others', async () => {
+  const { address } = await start({ name: 'good' })
+  async function* nulls(): AsyncGenerator<null> {
+    yield null
+  }
+  await start({
+    name: 'odd',
+    use: [
+      async ({ service, method }, next) =>
+        service !== FIGURES_MODULE ? next() : method === 'figures' ? nulls() : { served: 7 },
+    ],
+  })
+  const found = await findings(address)
+  expect(found.filter(({ ok, remark }) => !ok || remark)).toEqual([
+    { check: 'calls', ok: true, remark: true, text: "no figures from 'odd': the answer makes no sense" },
+  ])
+  expect(found).toContainEqual({ check: 'memory', ok: true, text: 'no node is near its limit' })
+})

@@ -1,0 +1,64 @@
+/** `shoal doctor` against processes that are really short of something, or really killed. */
+import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { rm } from 'node:fs/promises'
+import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest'
+import { createNode, type ShoalNode } from '../../src/index.js'
+import { type Bundle, bundle } from '../support/bundle.js'
+import { troubles } from '../support/doctor-troubles.js'
+
+let program: Bundle
+let first: ShoalNode
+const children: ChildProcess[] = []
+
+beforeAll(async () => {
+  program = await bundle('test/support/ailing-program.ts')
+})
+afterAll(() => rm(program.folder, { recursive: true }))
+beforeEach(async () => {
+  first = await createNode({ cluster: 'shop', name: 'first', bind: '127.0.0.1:0', seeds: [] })
+  first.on('fault', () => {})
+})
+afterEach(async () => {
+  await Promise.all([...children.splice(0).map(kill), first.close()])
+})
+
+async function start(ailment: string): Promise<{ child: ChildProcess; address: string }> {
+  const words = [process.execPath, '--max-old-space-size=100', program.file, ailment, first.address]
+  const child = spawn('sh', ['-c', 'ulimit -n 256; exec "$@"', 'sh', ...words], {
+    stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
+  })
+  children.push(child)
+  const [{ address }] = (await once(child, 'message')) as [{ address: string }]
+  return { child, address }
+}
+
+async function kill(child: ChildProcess): Promise<void> {
+  if (child.kill('SIGKILL')) await once(child, 'exit')
+}
+
+it('names a busy loop, a full heap, and descriptors that run short', async () => {
+  await Promise.all(['busy', 'heavy', 'leaky'].map(start))
+  expect(await troubles(first.address)).toEqual([
+    expect.stringMatching(/^loops: the event loop of 'busy' is \d+ % busy/),
+    expect.stringMatching(/^memory: 'heavy' uses \d+ of the 100 MiB of its heap.*--max-old-space-size/),
+    expect.stringMatching(/^descriptors: 'leaky' uses \d+ of its 256 file descriptors/),
+  ])
+})
+
+it('names a process without descriptors, as a member and as the seed', async () => {
+  const { address } = await start('full')
+  expect(await Promise.all([troubles(first.address), troubles(address)])).toEqual([
+    [expect.stringMatching(/^descriptors: 'full' .*file descriptors.*ulimit -n/)],
+    [expect.stringMatching(/^seeds: .*file descriptors.*ulimit -n/)],
+  ])
+})
+
+it('names a process that was killed this moment, and its service', async () => {
+  const { child } = await start('killed')
+  await first.waitForServices(['users'])
+  await kill(child)
+  const found = await troubles(first.address)
+  expect(found[0]).toMatch(/^deaths: 'killed' (died|has just died)/)
+  expect(found.filter((line) => !/^(deaths|services): /.test(line))).toEqual([])
+})

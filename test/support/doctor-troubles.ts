@@ -1,0 +1,28 @@
+/** Runs `shoal doctor` in this process, against the cluster 'shop'. */
+import { expect } from 'vitest'
+import { runCommand } from '../../src/cli/commands.js'
+import type { Finding } from '../../src/cli/doctor/finding.js'
+import { recordingScreen } from './recording-screen.js'
+
+/** Other nodes than 'busy' may share the event loop of the test, on a machine with any load: their loops are left out. */
+export async function findings(
+  seeds: string,
+  env: Record<string, string> = {},
+  words: string[] = [],
+): Promise<Finding[]> {
+  const screen = recordingScreen()
+  const variables = { SHOAL_CLUSTER: 'shop', SHOAL_SEEDS: seeds, ...env }
+  const hasFailed = await runCommand(['doctor', '--json', ...words], variables, screen).then(
+    () => false,
+    () => true,
+  )
+  const found = screen.printed.map((line) => JSON.parse(line) as Finding)
+  expect(found.length).toBeGreaterThan(0)
+  expect(hasFailed).toBe(found.some(({ ok }) => !ok))
+  return found.filter(({ check, text }) => check !== 'loops' || text.includes("'busy'"))
+}
+
+/** What is wrong, by check. */
+export async function troubles(...given: Parameters<typeof findings>): Promise<string[]> {
+  return (await findings(...given)).flatMap(({ check, ok, text }) => (ok ? [] : [`${check}: ${text}`]))
+}
