@@ -12,15 +12,7 @@ import { Complaint } from './complaint.js'
 import { showMembers, showServices } from './listings.js'
 import { Observer } from './observer.js'
 import type { Screen } from './screen.js'
-import {
-  ANSWER_MS,
-  type GivenOptions,
-  resolveSettings,
-  type Settings,
-  textOf,
-  typed,
-  withEnvFiles,
-} from './settings.js'
+import { type GivenOptions, resolveSettings, type Settings, textOf, typed, withEnvFiles } from './settings.js'
 import { watch } from './watch.js'
 
 const ENVIRONMENT = `  SHOAL_SEEDS, SHOAL_CLUSTER  instead of --seed and --cluster
@@ -221,11 +213,14 @@ function defineCommands(cli: CAC, { words, env, screen, settingsOf, observed }: 
 /** The commands that change nodes, and those that go with them. */
 function defineActions(cli: CAC, { words, env, screen, settingsOf, observed }: CommandLine): void {
   const act = (given: GivenOptions, use: (action: Action) => Promise<void>): Promise<void> =>
-    observed(given, (observer, settings) => use({ observer, screen, settings }))
+    observed(given, (observer, settings) => {
+      if (screen.signal.aborted) throw new Complaint('bad', 'interrupted')
+      return use({ observer, screen, settings })
+    })
   /** Here `--timeout` limits the whole wait, and each answer has its usual time. */
   const waiting = (given: GivenOptions, defaultS: number): { waitMs: number; forEach: GivenOptions } => {
     const { timeoutMs: waitMs } = settingsOf({ timeout: defaultS, ...given })
-    return { waitMs, forEach: { ...given, timeout: Math.min(waitMs, ANSWER_MS) / 1_000 } }
+    return { waitMs, forEach: { ...given, timeout: undefined } }
   }
   cli.command('faults', 'A line for each fault of any node').action(async (given: GivenOptions) => {
     const { followFaults } = await import('./actions/faults.js')

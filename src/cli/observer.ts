@@ -112,7 +112,7 @@ export class Observer {
 
   /** For calls to the nodes. It never listens. The first of the keys opens its connections. */
   rpc(keys: Settings['keys'] = this.#settings.keys): Promise<Rpc> {
-    const rpc = this.#callers.get(keys?.[0]) ?? this.#connect(keys)
+    const rpc = this.#callers.get(keys?.[0]) ?? this.connect(keys)
     this.#callers.set(keys?.[0], rpc)
     return rpc
   }
@@ -144,7 +144,8 @@ export class Observer {
     this.#registry.handleMember({ name, bootId: tags[TAG_BOOT_ID], state, rpcAddress, zone: tags[TAG_ZONE] })
   }
 
-  async #connect(keys: Settings['keys']): Promise<Rpc> {
+  /** As `rpc`, with connections of its own. The caller closes it. */
+  async connect(keys: Settings['keys'] = this.#settings.keys): Promise<Rpc> {
     const { connectCaller } = await import('./caller.js') // the largest part of the program
     const registry = this.#registry
     const directory: Directory = {

@@ -29,8 +29,6 @@ export type GivenOptions = Readonly<Record<string, unknown>>
 
 export const GOSSIP_PORT = 7_946
 const TIMEOUT_S_MAX = 600
-/** For each answer, unless `--timeout` says otherwise. */
-export const ANSWER_MS = 3_000
 
 /** The environment with the files that `--env` names. As in Node.js, what is set already wins, and then the last file. */
 export function withEnvFiles(env: Environment, words: readonly string[]): Environment {
@@ -87,7 +85,7 @@ function filled(items: string[] | undefined): string[] | undefined {
   return items?.length === 0 ? undefined : items
 }
 
-function timeoutOf(value: unknown = ANSWER_MS / 1_000): number {
+function timeoutOf(value: unknown = 3): number {
   if (typeof value === 'number' && value > 0 && value <= TIMEOUT_S_MAX) return 1_000 * value
   throw new Complaint('usage', `--timeout is a number of seconds, at most ${TIMEOUT_S_MAX}`)
 }

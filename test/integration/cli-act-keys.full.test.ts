@@ -140,7 +140,7 @@ it.each([
     'slow',
     before(method, () => opened),
   )
-  expect(await cluster.shoal('keys rotate --timeout 1', env)).toMatchObject({
+  expect(await cluster.shoal('keys rotate --timeout 2', env)).toMatchObject({
     code: 1,
     err: expect.stringContaining('slow did not follow'),
   })

@@ -5,6 +5,7 @@ import { nextRotationStep } from '../../src/cli/actions/rotation.js'
 import { parseValue } from '../../src/cli/call.js'
 import type { ShoalNode } from '../../src/index.js'
 import type { FaultBatch } from '../../src/node/fault-log.js'
+import { runOnce } from '../../src/once/index.js'
 import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
 
 let network: TestNetwork
@@ -74,11 +75,13 @@ it('health checks go on during a drain, and neither undo it nor are undone by re
   expect(statesOf(api)).toEqual(['users failed'])
 })
 
-it('subscribers of a drained node still hear events', async () => {
+it('a drained node still hears events, and keeps the notes of shoal/once', async () => {
   const [api, web] = (await start('api', 'web')) as [ShoalNode, ShoalNode]
   await network.run(api.subscribe('price.changed', () => {}))
+  await network.run(runOnce(api, 'job', () => {}))
   await order(api, 'drain')
   await network.advance(2_000)
+  expect(web.getNodes('shoal.once')).toEqual(['api'])
   expect(await network.run(web.publish('price.changed'))).toBe(1)
   await expect(order(api, 'drain', 'shoal.events')).rejects.toThrow('not among the services')
 })

@@ -36,11 +36,11 @@ export async function drain(action: Action, target: DrainTarget, waitMs: number)
   )
     throw new Complaint('bad', `${nameOf(target)} was resumed meanwhile`)
   const running = runningOf(state, service)
-  if (running > 0)
-    throw new Complaint(
-      'bad',
-      `${nameOf(target)} stays drained, with ${counted(running, 'call')} still running; ${back} ends the drain`,
-    )
+  if (running > 0) {
+    const message = `${nameOf(target)} stays drained, with ${counted(running, 'call')} still running; ${back} ends the drain`
+    if (screen.signal.aborted) screen.note(plain(message)) // a complaint is not shown after Ctrl-C
+    throw new Complaint('bad', message)
+  }
   screen.note(plain(`drained until '${back}' or a restart`))
   if (service === undefined) screen.note('it is not ready; its event subscribers and its shoal/once work go on')
 }

@@ -12,6 +12,8 @@ import { type Action, askEach, counted, failureOf, inWords, pause } from './ask.
 interface Followed {
   readonly node: string
   readonly boot: string | undefined
+  /** Its own, to be closed alone: an open connection holds up the leave of an earlier version with keys. */
+  readonly rpc: Rpc
   /** How many of its faults are behind us; null until it has told that. */
   count: number | null
   /** The code of the failure that was told last. */
@@ -25,42 +27,50 @@ const RETRY_MS = 2_000
 /** Throws a Complaint if no node tells its faults at the start. */
 export async function followFaults(action: Action): Promise<void> {
   const { observer, screen } = action
-  const rpc = await observer.rpc()
   const followed = new Map<string, Followed>()
-  const isLive = ({ node, boot }: Followed): boolean =>
-    observer.live.some(({ name, tags }) => name === node && tags[TAG_BOOT_ID] === boot)
   const follow = async (one: Followed): Promise<void> => {
-    while (await pause(one.failure === undefined ? READ_PAUSE_MS : RETRY_MS, screen.signal)) {
-      // A node that is only held for dead may return, with faults that were not shown yet.
-      if (followed.get(one.node) !== one) return
-      if (isLive(one)) await read(action, rpc, one)
-      else if (!(await pause(RETRY_MS, screen.signal))) return
+    while (followed.get(one.node) === one && one.failure !== 'OLDER') {
+      // A node that is held for dead may return, with faults that were not shown yet.
+      const isLive = observer.live.some(({ name }) => name === one.node)
+      if (isLive) await read(action, one)
+      if (!(await pause(isLive && one.failure === undefined ? READ_PAUSE_MS : RETRY_MS, screen.signal))) break
     }
+    await one.rpc.close()
   }
-  const enroll = (count: number | null): Followed[] => {
+  const enroll = async (count: number | null): Promise<Followed[]> => {
     const listed = new Set(observer.members.map(({ name }) => name))
     for (const name of followed.keys()) if (!listed.has(name)) followed.delete(name)
-    const fresh = observer.live
-      .map(({ name: node, tags }) => ({ node, boot: tags[TAG_BOOT_ID], count, failure: undefined }))
-      .filter(({ node, boot }) => !followed.has(node) || followed.get(node)?.boot !== boot)
-    for (const one of fresh) followed.set(one.node, one)
+    const fresh: Followed[] = []
+    for (const { name: node, tags } of observer.live) {
+      const boot = tags[TAG_BOOT_ID]
+      if (followed.has(node) && followed.get(node)?.boot === boot) continue
+      const one = { node, boot, rpc: await observer.connect(), count, failure: undefined }
+      followed.set(node, one)
+      fresh.push(one)
+    }
     return fresh
   }
-  const first = enroll(null)
-  await askEach([...followed.keys()], (node) => read(action, rpc, followed.get(node) as Followed))
-  const telling = first.filter(({ failure }) => failure === undefined).length
-  if (telling === 0) throw new Complaint('bad', 'no node tells its faults')
-  screen.note(`following the faults of ${counted(telling, 'node')}; Ctrl-C ends`)
-  for (const one of first) void follow(one)
-  for await (const changes of changesOf(observer, screen.signal)) {
-    for (const { kind, what, detail } of changes) if (kind === 'watch') screen.note(plain(`${what}: ${detail}`))
-    for (const one of enroll(0)) void follow(one)
+  try {
+    const first = await enroll(null)
+    await askEach([...followed.keys()], (node) => read(action, followed.get(node) as Followed))
+    const telling = first.filter(({ failure }) => failure === undefined).length
+    if (telling === 0) throw new Complaint('bad', 'no node tells its faults')
+    screen.note(`following the faults of ${counted(telling, 'node')}; Ctrl-C ends`)
+    for (const one of first) void follow(one)
+    for await (const changes of changesOf(observer, screen.signal)) {
+      for (const { kind, what, detail } of changes) if (kind === 'watch') screen.note(plain(`${what}: ${detail}`))
+      for (const one of await enroll(0)) void follow(one)
+    }
+  } finally {
+    const open = [...followed.values()]
+    followed.clear()
+    await Promise.all(open.map(({ rpc }) => rpc.close()))
   }
 }
 
 /** Waits for the next faults of a node, and prints them. Never rejects. */
-async function read({ screen, settings }: Action, rpc: Rpc, one: Followed): Promise<void> {
-  const { node, count } = one
+async function read({ screen, settings }: Action, one: Followed): Promise<void> {
+  const { node, rpc, count } = one
   const timeout = count === null ? settings.timeoutMs : Number.POSITIVE_INFINITY
   try {
     for await (const item of rpc.streamCb(FIGURES_MODULE, 'faults', [count], {
