@@ -24,7 +24,7 @@ const LIMITS: ReadonlyMap<Gauge, Limit> = new Map<Gauge, Limit>([
   ['failed', { odd: 1, bad: 5, word: 'failing', text: (shown) => `${shown}% fail` }],
   ['memoryUsed', { odd: 80, bad: 90, word: 'memory', text: (shown) => `memory ${shown}%` }],
   ['busy', { odd: 75, bad: 90, word: 'busy', text: (shown) => `${shown}% busy` }],
-  ['lag', { odd: 100, bad: 1_000, word: 'stalls', text: (shown) => `stalled ${shown} ms` }],
+  ['lag', { odd: 250, bad: 1_000, word: 'stalls', text: (shown) => `stalled ${shown} ms` }],
   ['refused', { odd: 0.01, bad: 10, word: 'full', text: (shown) => `refuses ${shown}/s` }],
   ['p99', { odd: 500, bad: 2_000, word: 'slow', text: (shown) => `p99 ${shown} ms` }],
   ['madeFailed', { odd: 1, bad: 5, word: 'errors', text: (shown) => `outgoing: ${shown}% fail` }],
@@ -45,11 +45,13 @@ const WORDS: ReadonlyMap<string, string> = new Map([
 /** Over several figures: means of rates, the peaks of times, and the latest of what is a level. */
 export function readGauges(all: readonly NodeFigures[]): FiguresView {
   type Key = Exclude<keyof NodeFigures, 'version'>
-  const told = (key: Key): number[] => all.flatMap((figures) => figures[key] ?? [])
-  const latest = (key: Key): number | null => told(key).at(-1) ?? null
-  const peak = (key: Key): number | null => (latest(key) === null ? null : Math.max(...told(key)))
-  const mean = (key: Key): number | null =>
-    latest(key) === null ? null : told(key).reduce((sum, value) => sum + value) / told(key).length
+  const over = (key: Key, join: (values: number[]) => number): number | null => {
+    const values = all.map((figures) => figures[key]).filter((value) => typeof value === 'number')
+    return values.length === 0 ? null : join(values)
+  }
+  const latest = (key: Key): number | null => over(key, (values) => values.at(-1) ?? 0)
+  const peak = (key: Key): number | null => over(key, (values) => Math.max(...values))
+  const mean = (key: Key): number | null => over(key, (values) => values.reduce((a, b) => a + b) / values.length)
   const percent = (part: number | null, whole: number | null = 1): number | null =>
     part === null || whole === null ? null : part === 0 ? 0 : Math.min(100, (100 * part) / whole)
   return {
@@ -67,6 +69,13 @@ export function readGauges(all: readonly NodeFigures[]): FiguresView {
     memory: latest('memoryBytes'),
     memoryUsed: percent(latest('memoryUsed')),
   }
+}
+
+/** Over the last ten seconds; nothing for a node that tells no figures now. */
+export function readLately({ figures, past = [] }: NodeRow): FiguresView {
+  if (figures === undefined) return readGauges([])
+  const lately = past.filter(({ ageMs }) => ageMs < LATELY_MS).map((each) => each.figures)
+  return readGauges(lately.length > 0 ? lately : [figures])
 }
 
 /** Of the gauges that are too high. */
@@ -99,8 +108,7 @@ export interface Verdict {
 export function judge(row: NodeRow, failedServices: readonly string[] = []): Verdict {
   const word = wordFor(row)
   if (word === 'dead') return { mark: 'bad', troubles: [], rank: 9, load: 0 }
-  const lately = (row.past ?? []).filter(({ ageMs }) => ageMs < LATELY_MS).map(({ figures }) => figures)
-  const gauges = readGauges(row.figures === undefined ? [] : lately.length > 0 ? lately : [row.figures])
+  const gauges = readLately(row)
   const marks = marksOf(gauges)
   const troubles = [...LIMITS]
     .flatMap(([gauge, limit]): Trouble | [] => {

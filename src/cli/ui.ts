@@ -3,7 +3,7 @@ import { systemClock } from '../base/clock.js'
 import type { Member } from '../membership/index.js'
 import type { Instance } from '../registry/index.js'
 import { FigureBoard, type NodeRow, type PastFigures } from './figure-board.js'
-import { judge, marksOf, readGauges, wordFor } from './gauges.js'
+import { judge, marksOf, readLately, wordFor } from './gauges.js'
 import { describeMember, startedAt } from './listings.js'
 import { type Losses, NEWS_MS } from './losses.js'
 import type { Observer } from './observer.js'
@@ -91,7 +91,7 @@ function nodesOf({ members, instances, rows, losses, now, wallMs }: Known): Node
     })
     .sort((a, b) => a.rank - b.rank || byName(a.member.name, b.member.name))
     .map(({ member, row, mark, troubles }): NodeView => {
-      const figures = row.figures === undefined ? null : readGauges([row.figures])
+      const figures = row.figures === undefined ? null : readLately(row)
       const upMs = wallMs - (startedAt(member) ?? Number.NaN)
       return {
         ...bareViewOf(member, row),
@@ -157,7 +157,7 @@ function servicesOf({ instances, rows, losses }: Known): ServiceView[] {
   const rowsByName = new Map(rows.map((row) => [row.name, row]))
   const troubleOf = ({ node, status, reason }: Instance): ServiceView['others'] => {
     if (status !== 'running')
-      return [{ node, mark: markOf(status), status: reason === undefined ? status : `${status}: ${reason}` }]
+      return [{ node, mark: markOf(status), status: reason === undefined ? status : `${status} (${reason})` }]
     const row = rowsByName.get(node)
     const verdict = row === undefined ? undefined : judge(row)
     if (row === undefined || verdict?.mark !== 'bad') return []

@@ -1,4 +1,5 @@
 /** Keeps an observer up to date for a screen that is drawn at its own pace, since a look may hang for many seconds. */
+import { once } from 'node:events'
 import { systemClock } from '../base/clock.js'
 import type { Member } from '../membership/index.js'
 import { FIGURES_MODULE } from '../node/figures.js'
@@ -32,9 +33,14 @@ export class Watcher {
     return this.#lost ?? (isLate ? `${this.#observer.witness.name} does not answer` : undefined)
   }
 
-  /** Until the signal is aborted. */
+  /** Until the signal is aborted, also while a look hangs. */
   async run(signal: AbortSignal, onChanges: (changes: readonly Change[]) => void = () => {}): Promise<void> {
+    if (signal.aborted) return
     this.#recall(signal)
+    await Promise.race([this.#follow(signal, onChanges), once(signal, 'abort')])
+  }
+
+  async #follow(signal: AbortSignal, onChanges: (changes: readonly Change[]) => void): Promise<void> {
     for await (const changes of changesOf(this.#observer, signal, this.#intervalMs)) {
       this.#lost = changes.find(({ kind, what }) => kind === 'watch' && what === 'lost')?.detail
       if (this.#lost === undefined) this.#handleLook()

@@ -3,6 +3,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
 import type { Readable } from 'node:stream'
+import { isDeepStrictEqual } from 'node:util'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { Browser } from '../support/browser.js'
 import { BuiltPackage } from '../support/built-package.js'
@@ -47,7 +48,8 @@ describe.skipIf(Browser.isMissing())('the page of shoal ui, in Chromium', () => 
     const rows = () => page.read(ROWS) as Promise<Record<string, string>>
     const isSettled = async () => Number(await page.read(UP)) >= 7
     const all = { 'api-1': 'alive', 'api-2': 'alive', 'api-3': 'alive' }
-    await until('all are alive', async () => JSON.stringify(await rows()) === JSON.stringify(all), { show: rows })
+    // In any order: a node that stalls as it starts comes first.
+    await until('all are alive', async () => isDeepStrictEqual(await rows(), all), { within: 30_000 })
     expect(await page.read(`document.querySelector('.tags').textContent`)).toBe(`zone=${MARKUP}`)
     expect(await page.read(`document.querySelectorAll('img').length`)).toBe(0)
 

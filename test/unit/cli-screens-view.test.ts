@@ -99,3 +99,10 @@ it('the last minute is filled at once from what a node recalls, beside an older 
   expect([...new Set(trend.calls)].filter((value) => value !== null)).toEqual(minute.map((_, step) => step))
   expect(trend.failed[30]).toBe(1)
 })
+
+it('the figures of a row cover the same ten seconds as its trouble', () => {
+  const told = (ageMs: number, p99Ms: number | null) => ({ ageMs, spanMs: 1_000, figures: { ...FIGURES, p99Ms } })
+  const past = [told(11_000, 9_000), told(4_000, 2_400), told(0, null)]
+  const [node] = pageOf({ rows: [{ ...rowNamed('api', { p99Ms: null }), past }] }).nodes
+  expect(node).toMatchObject({ troubles: ['p99 2400 ms'], figures: { p99: 2_400 }, marks: { p99: 'bad' } })
+})

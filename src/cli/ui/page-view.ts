@@ -31,7 +31,7 @@ export interface NodeView {
   /** For how long it has run; `null` if unknown or no longer so. */
   readonly up: string | null
   readonly upMs: number | null
-  /** `null` if it tells none. */
+  /** Of the last ten seconds; `null` if it tells none. */
   readonly figures: FiguresView | null
   /** Those of its figures that are too high. */
   readonly marks: Readonly<Partial<Record<Gauge, Mark>>>

@@ -205,7 +205,7 @@ function serviceItem({ name, mark, versions, running, others }) {
   return {
     ...{ key: name, mark, titles: { where: well.join(', ') } },
     texts: {
-      ...{ name, versions: versions.join(', '), state: running.length === 0 ? 'none runs' : share },
+      ...{ name, versions: versions.join(', '), state: running.length === 0 ? 'not running' : share },
       ...{ missing: told('bad').join('\n'), ailing: told('odd').join('\n') },
       where: [...told('off'), ...well.map(short)].join(', '),
     },
@@ -264,7 +264,7 @@ function drawNodes(nodes) {
   const isOpen = isUnfolded || (isFiltered && nodes.every(({ life }) => life === 'gone'))
   drawList('nodes', nodes.filter(({ name, life }) => life !== 'gone' || isOpen || held.has(name)).map(nodeItem))
   const ill = count(({ life, mark }) => life === 'lives' && (mark === 'bad' || mark === 'odd'))
-  setText(byId('nodes-count'), `${count(({ life }) => life === 'lives')}${ill === 0 ? '' : `, ${ill} in trouble`}`)
+  setText(byId('nodes-count'), `${count(({ life }) => life === 'lives')}${ill === 0 ? '' : ` · ${ill} in trouble`}`)
   const gone = ['dead', 'left'].flatMap((state) => {
     const found = count((node) => node.life === 'gone' && node.state === state)
     return found === 0 ? [] : `${found} ${state}`
@@ -272,7 +272,7 @@ function drawNodes(nodes) {
   byId('fold').hidden = gone.length === 0
   setAttribute(byId('fold'), 'aria-expanded', String(isOpen))
   setText(byId('fold'), `Gone earlier: ${gone.join(', ')}`)
-  const usage = 'Choose a name to see what belongs to it. Esc shows all, ↑ ↓ move.'
+  const usage = 'Figures of the last 10 s. Choose a name to filter; Esc shows all, ↑ ↓ move.'
   setText(byId('hint'), isPointedAt() ? 'Rows keep their places while you are on them.' : usage)
   for (const button of document.querySelectorAll('[data-sort]')) {
     const isUp = sorting.isReversed !== (sorting.column === 'name')
