@@ -25,7 +25,8 @@ export interface RequestTarget {
 export interface EdgeOptions {
   /**
    * Gives the headers of the call, before the body is read. Of the client's own headers, handlers get only the trace
-   * context. A `Response` that is thrown or returned here is the answer.
+   * context. A `Response` that is thrown or returned here is the answer. Do not read the body of `request`: with
+   * `listener` it has none.
    */
   readonly headers?: ((request: Request, target: RequestTarget) => GivenHeaders | PromiseLike<GivenHeaders>) | undefined
   /** Serves the document at `GET /openapi.json`, to everybody. */
@@ -84,14 +85,17 @@ export function createEdge(node: ShoalNode, contracts: readonly Contract[], opti
   const open = routes.flatMap((route) => openOf(route).map((side) => `${side} of ${route.name}`)).join(', ')
   const effect = 'so OpenAPI shows open objects and texts are not converted; use a library with Standard JSON Schema'
   if (open !== '') process.emitWarning(`no JSON Schema for ${open}, ${effect}`, { code: 'SHOAL_OPEN_SCHEMA' })
-  const answer = answerOf(node, routes, options)
-  const openapi: Edge['openapi'] = (info) => documentOf(routes, checkValue('info', info, infoRule))
+  const prefix = options.prefix?.replace(/\/$/, '') ?? ''
+  const answer = answerOf(node, routes, { ...options, prefix })
+  const openapi: Edge['openapi'] = (info) => ({
+    ...documentOf(routes, checkValue('info', info, infoRule)),
+    servers: [{ url: prefix || '/' }],
+  })
   return { listener: listenerOf(answer), fetch: fetchOf(answer), openapi }
 }
 
 function answerOf(node: ShoalNode, routes: readonly Route[], options: EdgeOptions): Answer {
-  const { maxBodyBytes = 1_048_576, bodyTimeout: timeoutMs = 10_000, retry } = options
-  const prefix = options.prefix?.replace(/\/$/, '') ?? ''
+  const { maxBodyBytes = 1_048_576, bodyTimeout: timeoutMs = 10_000, prefix = '', retry } = options
   const byLength = groupBy(routes, ({ segments }) => segments.length)
   const document = options.openapi && documentOf(routes, options.openapi)
   let toldAt = Number.NEGATIVE_INFINITY
@@ -132,7 +136,7 @@ function answerOf(node: ShoalNode, routes: readonly Route[], options: EdgeOption
     }
   }
 
-  /** Answers a request that calls nothing. `verbs` are those that its path has routes for. */
+  /** Answers a request that makes no call: 414, 404, `OPTIONS`, 405, or else the document. `verbs` are those of its path. */
   const unrouted = ({ method, base }: Asked, url: string, verbs: readonly string[]): Reply => {
     const detail = `the URL must have at most ${URL_LENGTH_MAX} characters`
     if (url.length > URL_LENGTH_MAX) return failure(new Problem(414, 'TOO_LARGE', { detail }))
@@ -163,7 +167,7 @@ function failure({ status, headers, json }: Problem, more?: Record<string, strin
   return { status, headers: { ...headers, ...more }, body: json }
 }
 
-/** Servers replace the global class with their own. */
+/** Not `instanceof`: some servers replace the global `Response` with a class of their own. */
 function isResponse(value: unknown): value is Response {
   return typeof (value as Partial<Response> | undefined)?.arrayBuffer === 'function'
 }

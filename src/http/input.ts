@@ -37,7 +37,8 @@ export function inputOf(route: Route, segments: readonly string[], query: string
 /** Reads `a=1`, lists as `a=1&a=2` or `a[]=1`, and objects as `a[b]=1`. */
 function fieldsOf(query: string): Fields {
   const fields: Fields = Object.create(null)
-  for (const pair of query.replaceAll('+', ' ').split('&')) {
+  // `URL` ends the query at a #, and `headers` may decide by the query.
+  for (const pair of query.replace(/#.*/s, '').replaceAll('+', ' ').split('&')) {
     if (pair === '') continue
     const at = pair.includes('=') ? pair.indexOf('=') : pair.length
     const [name, value] = [decode(pair.slice(0, at)), decode(pair.slice(at + 1))]
@@ -86,7 +87,7 @@ function unsupported(detail: string): Problem {
   return new Problem(415, 'UNSUPPORTED_MEDIA_TYPE', { detail })
 }
 
-/** What a framework has read, it has also decompressed. */
+/** Refuses a compressed body, unless a framework has read it and so has decompressed it. */
 function bodyOf(asked: Asked): ReturnType<Asked['body']> {
   const body = asked.body()
   const isCompressed = (asked.header('content-encoding') ?? 'identity') !== 'identity'
@@ -115,8 +116,10 @@ function readAll(body: Readable, limits: BodyLimits): Promise<Uint8Array> {
     const end = (problem?: Problem): void => {
       clearTimeout(timer)
       if (problem === undefined) resolve(bytes.subarray(0, size))
-      else reject(problem)
-      if (problem !== undefined) body.off('data', add).pause()
+      else {
+        body.off('data', add).pause()
+        reject(problem)
+      }
     }
     const add = (chunk: Buffer): void => {
       const at = size
@@ -148,7 +151,7 @@ async function* chunksOf(body: Readable, limits: BodyLimits): AsyncGenerator<Uin
   try {
     for (let size = 0; ; ) {
       const step = await new Promise<IteratorResult<Buffer>>((resolve, reject) => {
-        timer = setTimeout(() => reject(tooSlow(limits)), limits.timeoutMs)
+        timer = setTimeout(() => reject(tooSlow(limits)), limits.timeoutMs).unref()
         chunks.next().then(resolve, () => reject(badRequest('the body is incomplete')))
       }).finally(() => clearTimeout(timer))
       if (step.done) return

@@ -49,6 +49,7 @@ export function problemOfCall(error: RpcError, { contract, errors = {} }: Route,
 function statusOf({ code, executed, message }: RpcError, caller: string): number {
   if (code === 'REMOTE') return 500
   if (code === 'DEADLINE_EXCEEDED') return 504
+  // The message of a refusal ends in the caller's name and the reason that `authorize` gave.
   if (code === 'UNAUTHORIZED') return message.includes(` to '${caller}': 401`) ? 401 : 403
   if (code === 'INVALID_ARGUMENT') return executed === 'no' ? 400 : 500
   if (code === 'TOO_LARGE') return executed === 'no' ? 413 : 500

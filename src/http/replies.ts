@@ -21,11 +21,11 @@ export const EVENTS = 'text/event-stream'
 export const LINES = 'application/x-ndjson'
 export const BYTES = 'application/octet-stream'
 
-/** A failure within this time, and before the first item, gets its own status. Then a quiet stream answers 200. */
+/** How long the head waits for the first item, so that an early failure gets its own status. After that it says 200. */
 const HEAD_MS = 1_000
 /** Proxies close connections that are silent for longer. */
 const KEEP_ALIVE_MS = 15_000
-/** A server that breaks a connection drops what it has not sent yet. */
+/** Time for the last line to leave before the connection breaks, which drops unsent bytes. */
 const FLUSH_MS = 20
 const UNBUFFERED = { 'cache-control': 'no-cache, no-transform', 'x-accel-buffering': 'no' }
 
@@ -80,14 +80,25 @@ export async function streamReplyOf(route: Route, items: Items, accept: string, 
 async function* keptAlive<Chunk>(events: AsyncGenerator<Chunk, void>): AsyncGenerator<Chunk | string, void> {
   for (;;) {
     const next = events.next()
-    let step = await within(next, KEEP_ALIVE_MS, systemClock)
-    for (; step === undefined; step = await within(next, KEEP_ALIVE_MS, systemClock)) yield ':\n\n'
+    let hasCome = false
+    let wake = (): void => {}
+    const come = (): void => {
+      hasCome = true
+      wake()
+    }
+    // Only once: waiting on `next` again after each comment would pile up callbacks for as long as the stream is quiet.
+    next.then(come, come)
+    while (!hasCome) {
+      await within(new Promise<void>((resolve) => (wake = resolve)), KEEP_ALIVE_MS, systemClock)
+      if (!hasCome) yield ':\n\n'
+    }
+    const step = await next
     if (step.done) return
     yield step.value
   }
 }
 
-/** The type of events or lines that the client names, and likes best; `undefined` if it names none. */
+/** Of the types for events and lines, the one that `Accept` prefers; `undefined` if it names none of them. */
 function wantedOf(accept: string): string | undefined {
   const named = accept.toLowerCase().matchAll(/(text\/event-stream|application\/(?:x-ndjson|jsonl))\b([^,]*)/g)
   const rated = [...named].map(([, type, rest = '']) => ({ type, q: Number(/q=([\d.]+)/.exec(rest)?.[1] ?? 1) }))

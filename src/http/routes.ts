@@ -25,7 +25,7 @@ export interface Route extends HttpOptions {
 }
 
 const ROUTE = /^(GET|POST|PUT|PATCH|DELETE) +(\/|(?:\/(?::(?!__proto__)[a-z_]\w*|[\w.~@-]+))+)\/?$/i
-/** `URL` reads these as another path, and `headers` may decide by the path. */
+/** Not allowed as a parameter: `URL` would resolve these to another path, and `headers` may decide by the path. */
 const NOT_A_VALUE = /^(\.|%2e){0,2}$|[\\#]/i
 
 export const bodyBytesRule: Rule = or(Number.POSITIVE_INFINITY, whole(0))

@@ -38,8 +38,8 @@ const READ_BEFORE = 'the body of the request was read before the edge got it; mo
 const SIGNALS = new WeakMap<Socket, AbortSignal>()
 
 /**
- * A client has gone when its connection closes, or its stream in HTTP/2; a request closes as soon as its body is read. This
- * is as much of an `AbortSignal` as calls use: the listeners of a real one add a tenth to the cost of a request.
+ * A signal that aborts when the connection closes, or the stream in HTTP/2. The `close` of a request will not do: it comes as
+ * soon as the body is read. It has only the members that calls use, since a real `AbortSignal` makes a request a tenth slower.
  */
 function newSignal(socket: Socket): AbortSignal {
   const listeners = new Set<() => void>()
@@ -84,8 +84,20 @@ export function listenerOf(answer: Answer): Listener {
         if (hasBody && !incoming.readableEnded) response.once('finish', () => dropBody(incoming))
         return 'arrayBuffer' in reply ? sendResponse(response, reply) : send(response, reply, asked)
       })
-      .catch(() => response.destroy()) // a stream has failed, or other middleware has answered meanwhile
+      .catch((error: Error) => {
+        if (!response.writableEnded) breakOff(incoming, response, error) // else other middleware has answered meanwhile
+      })
   }
+}
+
+/** Ends an answer so that the client sees that it is incomplete. In HTTP/2 and HTTP/1.0 a plain close is a proper end. */
+function breakOff({ httpVersion, socket }: IncomingMessage, response: ServerResponse, error: Error): void {
+  try {
+    if (httpVersion === '1.0') socket.resetAndDestroy()
+  } catch {
+    // TLS and Unix sockets cannot be reset.
+  }
+  response.destroy(httpVersion === '2.0' ? error : undefined)
 }
 
 /** Keeps the headers that hooks of Fastify have set, such as those of CORS. */
@@ -107,6 +119,7 @@ function requestOf({ method = 'GET', url = '/', headers, socket }: IncomingMessa
   }
 }
 
+/** Discards the rest of a body after the answer, and closes the connection if the client goes on sending. */
 function dropBody(incoming: IncomingMessage): void {
   if (incoming.resume().complete) return
   const timer = setTimeout(() => incoming.complete || incoming.socket.destroy(), LINGER_MS).unref()
@@ -137,7 +150,7 @@ async function sendChunks(response: ServerResponse, reply: Reply, asked: Asked):
 
 async function sendResponse(response: ServerResponse, given: Response): Promise<void> {
   const body = Buffer.from(await given.clone().arrayBuffer())
-  // Those of a response that `fetch` has got describe its way here.
+  // If the response came from `fetch`, these headers describe that connection and not ours.
   for (const [name, value] of given.headers)
     if (!/^(content-length|(content|transfer)-encoding|connection|keep-alive)$/.test(name))
       response.appendHeader(name, value)
@@ -151,15 +164,18 @@ export function fetchOf(answer: Answer): (request: Request) => Promise<Response>
     const header = (name: string): string | undefined => request.headers.get(name) ?? undefined
     const body = (): Readable | undefined => {
       if (request.bodyUsed) throw new Error(READ_BEFORE)
-      return request.body === null ? undefined : Readable.fromWeb(request.body).on('error', () => {}) // its reader hears of it
+      // An error must not end the process if it comes while the body is not being read.
+      return request.body === null ? undefined : Readable.fromWeb(request.body).on('error', () => {})
     }
     const asked = { method, url, base: '', signal, incoming: undefined, header, request: () => request, body }
     const reply = (await answer(asked, false)) as Reply | Response
     if ('arrayBuffer' in reply) return reply.clone()
     const { status, headers, chunks, cancel } = reply
     if (reply.body !== undefined) headers['content-length'] = String(Buffer.byteLength(reply.body))
-    if (method === 'HEAD') cancel?.()
-    if (method === 'HEAD') return new Response(null, { status, headers })
+    if (method === 'HEAD') {
+      cancel?.()
+      return new Response(null, { status, headers })
+    }
     if (chunks === undefined) return new Response(reply.body, { status, headers })
     const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
       const step = await chunks.next()

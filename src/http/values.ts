@@ -4,7 +4,7 @@ import { branchesOf, type JsonSchema, NATIVE, typesOf, valuesOf } from './json-s
 
 const NUMBER = /^-?\d+(\.\d+)?(e[+-]?\d+)?$/i
 const BIGINT = /^-?\d{1,1000}$/
-/** A time needs its zone: that of this machine means nothing to the client. */
+/** A time must name its zone, or `Date` would read it in the zone of this machine. */
 const DATE = /^\d{4}-\d\d-\d\d(T\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d))?$/i
 const BASE64 = /^[\w+/-]*={0,2}$/
 
@@ -16,9 +16,9 @@ export class Converter {
   readonly #types: ReadonlySet<unknown>
   /** The converters of named fields and places, and under `undefined` that of all others. */
   readonly #inner = new Map<string | number | undefined, Converter>()
-  /** All converters of `root`. They are shared, since a recursive schema has places without end. */
+  /** All converters of `root`. Equal ones are shared, or a recursive schema would need one for every depth. */
   readonly #all: Converter[]
-  /** Without these, a body needs no conversion. */
+  /** Whether the schema has types that JSON lacks. If not, a body needs no conversion. */
   readonly #hasNatives: boolean
 
   constructor(root: JsonSchema, branches: readonly JsonSchema[] = branchesOf(root), all: Converter[] = []) {
@@ -58,7 +58,7 @@ export class Converter {
     const day = types.has('date') && DATE.test(text) ? text.slice(0, 10) : undefined
     if (day !== undefined && new Date(day).toJSON()?.startsWith(day)) return new Date(text)
     if (types.has('bytes') && BASE64.test(text)) return Buffer.from(text, 'base64')
-    // A list of one item. A recursive schema would ask for lists within lists without end.
+    // One text becomes a list of one item, but not a list of lists: a recursive schema would nest them without end.
     const isList = isText && (types.has('array') || types.has('set')) && !this.#at(0).#types.has('array')
     return isList ? this.convert([text], true) : text
   }

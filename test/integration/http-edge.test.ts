@@ -1,7 +1,8 @@
 /** What the edge makes of requests, results and failures. */
-import { afterEach, describe, expect, expectTypeOf, it, vi } from 'vitest'
+import { afterEach, describe, expect, expectTypeOf, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
 import { createEdge, type EdgeOptions } from '../../src/http/index.js'
+import { streamReplyOf } from '../../src/http/replies.js'
 import {
   type Contract,
   defineService,
@@ -67,6 +68,18 @@ describe('routes', () => {
     expect((await ask('/api/orders/1/')).status).toBe(200)
     const wrong = await ask('/api/orders')
     expect([wrong.status, wrong.headers.get('allow')]).toEqual([405, 'OPTIONS, POST'])
+  })
+
+  it('the document has the prefix, also when it is not served, and nothing of methods without http', async () => {
+    const Secret = z.object({ pin: z.string() }).meta({ id: 'Secret' })
+    const methods = { open: method({ http: 'GET /open' }), purge: method({ input: Secret, output: Secret }) }
+    const own = defineService('own', { version: '1.0.0', errors: { INNER: Secret } }, methods)
+    const document = createEdge(await nodes.start('a'), [own], { prefix: '/api/' }).openapi({
+      title: 'a',
+      version: '1',
+    })
+    expect(document).toMatchObject({ servers: [{ url: '/api' }], paths: { '/open': {} } })
+    expect(JSON.stringify(document)).not.toMatch(/purge|Secret|pin|INNER/)
   })
 
   const ById = z.object({ id: z.string() })
@@ -231,6 +244,28 @@ describe('streams', () => {
     await vi.advanceTimersByTimeAsync(15_000)
     expect(String((await next).value)).toBe(':\n\n')
     await reader.cancel()
+  })
+
+  it('of events keep nothing for each comment, however long they are quiet', async () => {
+    // Each `then` on a pending promise holds its callbacks.
+    const { then } = Promise.prototype
+    const counts = new Map<unknown, number>()
+    onTestFinished(() => void Reflect.set(Promise.prototype, 'then', then))
+    Reflect.set(Promise.prototype, 'then', function (this: unknown, ...callbacks: []) {
+      counts.set(this, (counts.get(this) ?? 0) + 1)
+      return then.apply(this, callbacks)
+    })
+    const items = { next: () => new Promise(() => {}), return() {} }
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
+    const replying = streamReplyOf({} as never, items as never, 'text/event-stream', () => expect.unreachable())
+    await vi.advanceTimersByTimeAsync(1_000)
+    const { chunks } = await replying
+    for (let comments = 0; comments < 20; comments++) {
+      const next = chunks!.next()
+      await vi.advanceTimersByTimeAsync(15_000)
+      expect((await next).value).toBe(':\n\n')
+    }
+    expect(Math.max(...counts.values())).toBeLessThan(5)
   })
 })
 
@@ -418,6 +453,41 @@ describe('hostile requests', () => {
     expect((await fetch(`${url}/orders`, json({ item: 'a'.repeat(5_000_000), count: 1 }))).status).toBe(413)
     const item = Array.from({ length: 100_000 }, (_, index) => `é${index}`).join('')
     expect(await read(fetch(`${url}/orders`, json({ item, count: 1 })))).toEqual({ id: 1, item, count: 1 })
+  })
+
+  it('the query ends at a #, as it does for the URL that headers sees', async () => {
+    const ask = await offer(method({ http: 'GET /' }), (input) => input)
+    expect(await read(ask('/?a=1#&account=2'))).toEqual({ a: '1' })
+  })
+
+  it.each([
+    ['announces too much', 'POST', '/orders', { 'content-length': '1048577' }, 0],
+    ['has no end', 'POST', '/orders', {}, 1_048_576],
+    ['is an upload without end', 'PUT', '/files/a', {}, 4_000_000],
+  ])('of a body that %s, little more than the limit is read', async (_what, method, path, headers, limit) => {
+    let size = 0
+    const pull = (controller: ReadableStreamDefaultController): void => {
+      size += 1_024
+      controller.enqueue(new Uint8Array(1_024))
+    }
+    const body = new ReadableStream({ pull }, { highWaterMark: 0 })
+    const response = await (await start()).ask(path, { method, headers, body, duplex: 'half' })
+    expect(response.status).toBe(413)
+    expect(size).toBeLessThanOrEqual(limit * 1.2)
+  })
+
+  it('requests on one connection leave no listeners on it', async () => {
+    const counts: number[] = []
+    const { edge } = await start({
+      headers(_request, { incoming }) {
+        const { socket } = incoming!
+        counts.push(socket.eventNames().reduce((sum, name) => sum + socket.listenerCount(name), 0))
+        return {}
+      },
+    })
+    const some = ['GET /orders/1', 'GET /orders/500', 'GET /ticks?count=1'].map((line) => head(line)).join('')
+    await exchange(await servers.listen(edge.listener), some.repeat(10) + get('/seen'))
+    expect(counts).toEqual(Array(31).fill(counts[0]))
   })
 
   it('a Host cannot change the path that headers sees', async () => {

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { createServer, get, type IncomingMessage, request, type Server } from 'node:http'
 import * as http2 from 'node:http2'
 import { createRequire } from 'node:module'
-import type { AddressInfo } from 'node:net'
+import { type AddressInfo, connect } from 'node:net'
 import { getRequestListener } from '@hono/node-server'
 import Fastify from 'fastify'
 import { Hono } from 'hono'
@@ -41,7 +41,8 @@ const headers: EdgeOptions['headers'] = (request) => {
   if (user === 'nobody') throw new Response('log in', { status: 401, headers: cookies })
   return { user }
 }
-const edge = (prefix?: string) => createEdge(gateway, [Shop], { headers, prefix })
+const edge = (prefix?: string) =>
+  createEdge(gateway, [Shop], { headers, prefix, openapi: { title: 'Shop', version: '1' } })
 
 const SERVERS: Record<string, () => Server | Promise<Server>> = {
   'node:http': () => createServer(edge('/api').listener),
@@ -54,8 +55,11 @@ const SERVERS: Record<string, () => Server | Promise<Server>> = {
     await app.ready()
     return app.server
   },
-  Hono: () =>
-    createServer(getRequestListener(new Hono().mount('/api', edge().fetch).fetch, { overrideGlobalObjects: false })),
+  Hono() {
+    const { fetch } = edge('/api')
+    const app = new Hono().all('/api/*', ({ req }) => fetch(req.raw))
+    return createServer(getRequestListener(app.fetch, { overrideGlobalObjects: false }))
+  },
 }
 
 describe.each(Object.keys(SERVERS))('behind %s', (name) => {
@@ -68,6 +72,10 @@ describe.each(Object.keys(SERVERS))('behind %s', (name) => {
     const changed = await fetch(`${api}/orders/7?count=3&id=8`, json({ id: 9, item: 'tea' }, 'PUT'))
     expect(await changed.json()).toEqual({ id: 7, item: 'tea', count: 3 })
     expect((await fetch(`${api}/orders/7`, { method: 'DELETE' })).status).toBe(204)
+  })
+
+  it('the document names the path of the routes', async () => {
+    expect(await (await fetch(`${api}/openapi.json`)).json()).toMatchObject({ servers: [{ url: '/api' }] })
   })
 
   it('HEAD and OPTIONS answer without a body', async () => {
@@ -168,12 +176,11 @@ it('200 clients that leave in mid-answer cancel 200 calls', async () => {
   await until('all are cancelled', () => counts.cancelled === cancelled + 200)
 })
 
-it('Express goes on to its own routes, and the document names the path at which it has mounted the edge', async () => {
-  const { listener } = createEdge(gateway, [Shop], { openapi: { title: 'Shop', version: '1' } })
+it('Express goes on to its own routes', async () => {
+  const { listener } = edge()
   const own = (_request: unknown, response: { send(text: string): void }): void => response.send('own')
   const url = await servers.listen(express().use('/api', listener).get('/api/own', own))
   expect(await (await fetch(`${url}/api/own`)).text()).toBe('own')
-  expect(await (await fetch(`${url}/api/openapi.json`)).json()).toMatchObject({ servers: [{ url: '/api' }] })
 })
 
 it('what a body parser has read is checked like any body', async () => {
@@ -193,22 +200,59 @@ it('headers that hooks of Fastify set are kept', async () => {
   expect([response.status, response.headers.get('access-control-allow-origin')]).toEqual([200, '*'])
 })
 
-it('over HTTP/2 a stream that is closed cancels its own call and no other', async () => {
-  const server = http2.createServer(edge().listener as never).listen(0, '127.0.0.1')
-  await once(server, 'listening')
-  const session = http2.connect(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)
-  const { waiting, cancelled } = counts
-  const ask = (ms: number) =>
-    session
-      .request({ ':method': 'POST', ':path': '/wait', 'content-type': 'application/json' })
-      .end(JSON.stringify({ ms }))
-  const [leaving, staying] = [ask(25_000), ask(200)]
-  await until('both wait', () => counts.waiting === waiting + 2)
-  leaving.close(http2.constants.NGHTTP2_CANCEL)
-  expect(String((await once(staying, 'data'))[0])).toBe('false')
-  await until('one is cancelled', () => counts.cancelled === cancelled + 1)
-  session.destroy()
-  await once(server.close(), 'close')
+describe('over HTTP/2', () => {
+  async function connected(): Promise<http2.ClientHttp2Session> {
+    const server = http2.createServer(edge().listener as never).listen(0, '127.0.0.1')
+    await once(server, 'listening')
+    const session = http2.connect(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)
+    onTestFinished(async () => {
+      session.destroy()
+      await new Promise((resolve) => server.close(resolve))
+    })
+    return session
+  }
+
+  it('a stream that is closed cancels its own call and no other', async () => {
+    const session = await connected()
+    const { waiting, cancelled } = counts
+    const ask = (ms: number) =>
+      session
+        .request({ ':method': 'POST', ':path': '/wait', 'content-type': 'application/json' })
+        .end(JSON.stringify({ ms }))
+    const leaving = ask(25_000)
+    await until('it waits', () => counts.waiting === waiting + 1)
+    const staying = ask(200)
+    await until('both wait', () => counts.waiting === waiting + 2)
+    leaving.close(http2.constants.NGHTTP2_CANCEL)
+    expect(String((await once(staying, 'data'))[0])).toBe('false')
+    await until('one is cancelled', () => counts.cancelled === cancelled + 1)
+  })
+
+  it('a stream that fails does not look complete', async () => {
+    const asked = (await connected()).request({ ':path': '/ticks?count=1&after=fail' }).on('error', () => {})
+    await new Promise((resolve) => asked.resume().once('close', resolve))
+    expect(asked.rstCode).toBe(http2.constants.NGHTTP2_INTERNAL_ERROR)
+  })
+
+  it('an upload that is cut off does not look complete', async () => {
+    const { uploads, brokenUploads } = counts
+    const cut = (await connected()).request({ ':method': 'PUT', ':path': '/files/a' }).on('error', () => {})
+    cut.write('some')
+    await until('the handler runs', () => counts.uploads > uploads)
+    cut.destroy()
+    await until('its stream fails', () => counts.brokenUploads === brokenUploads + 1)
+  })
+})
+
+it('over HTTP/1.0, as proxies speak it, a stream that fails does not look complete', async () => {
+  const { port } = new URL(await servers.listen(edge().listener))
+  const socket = connect({ port: Number(port), host: '127.0.0.1', allowHalfOpen: true }).resume()
+  onTestFinished(() => void socket.destroy())
+  socket.on('error', () => {})
+  socket.write('GET /ticks?count=1&after=fail HTTP/1.0\r\n\r\n')
+  // A reset that comes together with data reads as an end, but then the connection takes no further bytes.
+  const written = () => new Promise((resolve) => socket.write('\r\n', resolve))
+  expect(await once(socket, 'end').then(written, (error: unknown) => error)).toBeInstanceOf(Error)
 })
 
 it('a quiet event stream answers before its first item, and a server that stops ends it with its call', async () => {
