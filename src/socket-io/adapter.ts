@@ -15,6 +15,7 @@ export interface AdapterOptions {
 
 type Answer = (value: unknown) => void
 type Count = (count: number) => void
+type Begin = (expect: Count, ack: Answer) => void
 type Packet = { readonly type: number; readonly data: unknown[]; readonly id?: number }
 
 /** The type of Socket.IO's packets that are events. */
@@ -56,7 +57,10 @@ class ShoalAdapter extends Adapter {
   constructor(nsp: unknown, servers: Servers) {
     super(nsp)
     this.#servers = servers
-    this.#from = servers.add(this.nsp.name, (order, answer) => this.#obey(order, answer))
+    this.#from = servers.add(this.nsp.name, async (order, answer) => {
+      // `io.adapter()` replaces adapters without closing them.
+      if (this.nsp.adapter === this) await this.#obey(order, answer)
+    })
   }
 
   override close(): Promise<void> {
@@ -74,7 +78,7 @@ class ShoalAdapter extends Adapter {
     super.broadcast(packet, options)
   }
 
-  /** Socket.IO expects one count from each server that there is now. It gets them all at the end, also for those that died. */
+  /** Socket.IO waits for one count of clients from each server. All are given at the end, so none is missing if a server dies. */
   override broadcastWithAck(packet: Packet, options: BroadcastOptions, onCount: Count, ack: Answer): void {
     let count = 0
     const answer: Answer = (value) => {
@@ -150,17 +154,22 @@ class ShoalAdapter extends Adapter {
         expect(1)
         this.nsp._onServerSideEmit([...data, ack])
       })
+    // express-session puts its store, which cannot be sent, on the handshake.
     else
       for (const { id, handshake, rooms, data } of await super.fetchSockets(options))
-        answer({ id, handshake: { ...handshake, sessionStore: undefined }, rooms: [...rooms], data }) // a store is no data
+        answer({ id, handshake: { ...handshake, sessionStore: undefined }, rooms: [...rooms], data })
   }
 
   #emitWithAck(packet: Packet, options: BroadcastOptions, answer: Answer): Promise<void> {
-    return this.#collect(options, answer, (expect, ack) => super.broadcastWithAck(packet, options, expect, ack))
+    // A socket keeps the callback for as long as its client is connected and does not answer.
+    const onLate = (): void => {
+      for (const socket of this.nsp.sockets.values()) socket.acks.delete(packet.id)
+    }
+    return this.#collect(options, answer, (expect, ack) => super.broadcastWithAck(packet, options, expect, ack), onLate)
   }
 
   /** Resolves when the expected answers have come. After the timeout it stays pending: the caller has a timer of its own. */
-  #collect({ flags }: BroadcastOptions, answer: Answer, begin: (expect: Count, ack: Answer) => void): Promise<void> {
+  #collect({ flags }: BroadcastOptions, answer: Answer, begin: Begin, onLate?: () => void): Promise<void> {
     return new Promise((resolve) => {
       let missing = 0
       const end = (): void => {
@@ -172,7 +181,11 @@ class ShoalAdapter extends Adapter {
         missing += more
         if (missing === 0) end()
       }
-      const timer = setTimeout(() => this.#waits.delete(end), Number(flags?.timeout) || ANSWER_MS).unref()
+      const late = (): void => {
+        this.#waits.delete(end)
+        onLate?.()
+      }
+      const timer = setTimeout(late, Number(flags?.timeout) || ANSWER_MS).unref()
       this.#waits.add(end)
       begin(expect, (value) => {
         if (!this.#waits.has(end)) return

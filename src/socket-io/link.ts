@@ -1,15 +1,15 @@
 /**
- * One end of the way between two servers. It numbers its messages and keeps them until the other end confirms them, so that a
- * new stream goes on where a broken one ended: in order, and without duplicates. Knows no node and no time.
+ * One end of the link between two servers. It numbers its messages and keeps them until the other end confirms them, so that a
+ * new stream goes on where a broken one ended: in order, and without duplicates. It uses no node and no clock.
  */
 
-/** How many messages its sender has got, the number of the first that follows, and these. */
+/** How many messages the sender of the frame has received; the number of the first text; the texts. */
 type Frame = readonly [received: number, first: number, texts: readonly string[]]
 
 export const WAITING_BYTES_MAX: number = 64 * 1_048_576
-/** A frame ends after this much, and so much is confirmed at once. */
+/** A frame is full at this size. A receiver with nothing to send confirms after this many bytes. */
 const FRAME_BYTES = 65_536
-/** About the memory that a message takes. */
+/** Roughly the memory that messages take. */
 const weigh = (texts: readonly string[]): number => texts.reduce((sum, text) => sum + text.length + 32, 0)
 
 export class Link {
@@ -17,7 +17,7 @@ export class Link {
   sent: number
   received: number
   readonly #kept: string[] = []
-  /** The number of the first that is kept. */
+  /** The number of the first message in `#kept`. */
   #first: number
   #keptBytes = 0
   #unconfirmedBytes = 0
@@ -66,7 +66,7 @@ export class Link {
     }
   }
 
-  /** The messages of a frame that have not come before. Undefined if it is no frame. */
+  /** The messages of a frame that have not come before. Undefined if the frame is malformed. */
   take(frame: unknown): readonly string[] | undefined {
     const [received, first, texts] = Array.isArray(frame) ? frame : []
     if (![received, first].every(Number.isSafeInteger) || !Array.isArray(texts)) return undefined

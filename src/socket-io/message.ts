@@ -10,7 +10,7 @@ const KINDS = ['emit', 'join', 'leave', 'disconnect', 'fetch', 'serverEmit'] as 
 export interface Order {
   readonly kind: (typeof KINDS)[number]
   readonly nsp: string
-  /** The adapter that gave it, among those of its node. */
+  /** Which adapter of the sending node gave the order. */
   readonly from: number
   readonly rooms: readonly string[]
   readonly except: readonly string[]
@@ -34,7 +34,7 @@ export function encode(message: Order | Reply): string {
   throw new ShoalError('TOO_LARGE', `it takes ${Buffer.byteLength(text)} bytes, the limit is ${BYTES_MAX}: send parts`)
 }
 
-/** Undefined if the text is no JSON. */
+/** Undefined if the text is malformed. */
 export function decode(text: string): unknown {
   try {
     return JSON.parse(text, text.includes('"\\u0000') ? unmarked : undefined)
@@ -48,7 +48,9 @@ export function isOrder(value: unknown): value is Order {
   return KINDS.includes(kind) && [rooms, except, values].every(Array.isArray) && flags instanceof Object
 }
 
-function marked(value: unknown, around: object[]): unknown {
+/** A copy for `JSON.stringify`. As there, `toJSON` is not called again on its own result. */
+function marked(value: unknown, around: object[], isConverted = false): unknown {
+  if (typeof value === 'function') return undefined
   if (value === undefined) return `${MARK}u`
   if (typeof value === 'bigint') return `${MARK}n${value}`
   if (typeof value === 'string' && value.startsWith(MARK)) return `${MARK}s${value}`
@@ -58,16 +60,17 @@ function marked(value: unknown, around: object[]): unknown {
   if (ArrayBuffer.isView(value))
     return `${MARK}b${Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString('base64')}`
   if (around.includes(value)) throw new TypeError('a value contains itself')
-  const data: unknown = 'toJSON' in value && typeof value.toJSON === 'function' ? value.toJSON() : value
-  if (data !== value) return marked(data, [...around, value])
+  const data: unknown = !isConverted && 'toJSON' in value && typeof value.toJSON === 'function' ? value.toJSON() : value
+  if (data !== value) return marked(data, [...around, value], true)
   around.push(value)
-  const copy = (Array.isArray(value) ? value.map((item) => marked(item, around)) : { ...value }) as Record<
-    string,
-    unknown
-  >
-  if (!Array.isArray(copy)) for (const key of Object.keys(copy)) copy[key] = marked(copy[key], around)
+  const copy = Array.isArray(value) ? value.map((item) => marked(item, around)) : markedFields({ ...value }, around)
   around.pop()
   return copy
+}
+
+function markedFields(fields: Record<string, unknown>, around: object[]): object {
+  for (const key of Object.keys(fields)) fields[key] = marked(fields[key], around)
+  return fields
 }
 
 function unmarked(_key: string, value: unknown): unknown {

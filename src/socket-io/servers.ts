@@ -21,10 +21,10 @@ interface Request {
 }
 
 const REDIAL_MS = { first: 10, last: 1_000 }
-/** How long the place in a broken stream is remembered. */
+/** How long the receiver of a broken stream remembers its position. */
 const RESUME_MS = 60_000
 const FAULT_EVERY_MS = 60_000
-/** No namespace has this name. The reply shows that all earlier messages have arrived. */
+/** An order for no namespace, so it does nothing. Its reply shows that all earlier messages have arrived. */
 const FLUSH = { kind: 'fetch', nsp: '', from: 0, rooms: [], except: [], flags: { timeout: 5_000 }, values: [] } as const
 
 export class Servers {
@@ -70,7 +70,7 @@ export class Servers {
     return this.#node.getNodes(this.#service).filter((name) => isShared || name !== this.#node.name)
   }
 
-  /** Never throws. Returns why a server will not get it. */
+  /** Sends an order. Never throws: returns an error if it was dropped for any server. */
   tell(order: Order, names: readonly string[] = this.nodesOf(order.nsp)): Error | undefined {
     return this.#send(order, new Map(names.map((name) => [name, this.#outgoing.get(name) ?? this.#open(name)])))
   }
@@ -113,7 +113,8 @@ export class Servers {
         return
       }
       await this.#registration?.stop()
-      for (const name of this.#outgoing.keys()) this.#forget(name)
+      // A server that has started meanwhile already uses the links.
+      if (this.#receivers.size === 0) for (const name of this.#outgoing.keys()) this.#forget(name)
     }
     const stop = async (): Promise<void> => {
       this.#registration = undefined
@@ -147,19 +148,20 @@ export class Servers {
           this.#report('waiting', `Socket.IO's messages for '${name}' wait: ${asError(error).message}`)
       }
       if (link.sent > Number(args[1])) pauseMs = REDIAL_MS.first
-      // A node that has left may not hear who else has, so it does not try again.
+      // A node that has left may never learn that the other server is gone too, so it does not try again.
       const isOver = this.#registration === undefined || !(await this.#sleep(Math.min(pauseMs, REDIAL_MS.last)))
       if (isOver && this.#outgoing.get(name) === link) this.#forget(name)
     }
   }
 
   async *#serve(id: unknown, sent: number, received: number, frames: AsyncIterable<unknown>): AsyncGenerator<unknown> {
-    if (![sent, received].every(Number.isSafeInteger)) throw invalidArgument('this is no stream of a Socket.IO server')
+    if (![sent, received].every(Number.isSafeInteger))
+      throw invalidArgument('only shoal/socket.io may call this method')
     const call = currentCall() as CallContext
     const name = call.caller.node
     const known = this.#incoming.get(name)
     known?.link.restart()
-    // Without its place in the stream, this end skips what it may have had before.
+    // If the position is unknown, skip all that was sent before: it may have been carried out already.
     const entry = { id, link: known !== undefined && known.id === id ? known.link : new Link(received, sent) }
     this.#incoming.set(name, entry)
     const { link } = entry
@@ -179,7 +181,9 @@ export class Servers {
   async #read(frames: AsyncIterable<unknown>, link: Link, signal: AbortSignal, handle: (message: unknown) => void) {
     for await (const frame of frames) {
       if (signal.aborted) return
-      for (const text of link.take(frame) ?? ['']) handle(decode(text))
+      const texts = link.take(frame)
+      if (texts === undefined) this.dropped.malformed++
+      else for (const text of texts) handle(decode(text))
     }
   }
 
@@ -231,7 +235,7 @@ export class Servers {
     return error
   }
 
-  /** Waits in the time of the node, which may be virtual: there are never so many instances. False once the node is closed. */
+  /** Sleeps on the node's clock, which may be virtual, by a wait that can only time out. False once the node is closed. */
   async #sleep(timeout: number): Promise<boolean> {
     const waiting = this.#node.waitForServices([this.#service], { min: Number.MAX_SAFE_INTEGER, timeout })
     return !isShoalError(await waiting.catch((error: unknown) => error), 'CLOSED')

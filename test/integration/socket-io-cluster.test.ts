@@ -98,6 +98,15 @@ describe('who takes part', () => {
     expect([await who(a), await who(b)]).toEqual([['b'], ['a']])
   })
 
+  it('an adapter that io.adapter() has replaced hears nothing more', async () => {
+    const [a, b] = await pair()
+    b.io.adapter(createAdapter(b.node))
+    a.io.serverSideEmit('news', 0)
+    b.io.serverSideEmit('news', 1)
+    expect([await who(a), await who(b)]).toEqual([['b'], ['a']])
+    expect([a.news, b.news]).toEqual([[[1]], [[0]]])
+  })
+
   it('applications of different names hear nothing of each other', async () => {
     const [a, b] = await pair()
     const [chatA, chatB] = [place(a.node, 'chat'), place(b.node, 'chat')]
@@ -126,6 +135,23 @@ describe('ends and returns', () => {
     place(a.node)
     await net.settled()
     expect(await who(b)).toEqual(['a'])
+  })
+
+  it('a server that starts while the last one of its node closes loses no message and no answer', async () => {
+    const [a, b] = await pair()
+    await who(a)
+    const closed = a.io.close()
+    await net.advance(1)
+    const next = place(a.node)
+    const asked: Promise<unknown>[] = []
+    for (let n = 0; n < 100; n++) {
+      next.io.serverSideEmit('news', n)
+      asked.push(next.io.serverSideEmitWithAck('who'))
+      await net.advance(1)
+    }
+    await net.run(closed)
+    expect(await net.run(Promise.all(asked))).toEqual(Array(100).fill(['b']))
+    expect(b.news).toEqual(numbers(100))
   })
 
   it('streams do not hold up a leave, and what its last handlers send and ask arrives', async () => {
@@ -320,7 +346,7 @@ describe('faults', () => {
   })
 })
 
-describe('a peer that speaks for itself', () => {
+describe('a peer that is not the adapter', () => {
   const order = { kind: 'serverEmit', nsp: '/', from: 1, rooms: [], except: [], flags: {} }
   const news = (n: number): string => JSON.stringify({ ...order, values: ['news', n] })
 
@@ -340,7 +366,7 @@ describe('a peer that speaks for itself', () => {
     const texts = ['{', 'null', '7', ...wrong.map((each) => JSON.stringify({ ...order, values: [], ...each }))]
     await carry(a.node, [1, 0], null, [0, 'x', []], [0, 0, [7]], [99, 0, [...texts, news(0)]])
     expect([dropped(b.node, 'malformed'), b.news, b.faults]).toEqual([11, [[0]], []])
-    await expect(carry(a.node, [1, 'x'])).rejects.toThrow('no stream of a Socket.IO server')
+    await expect(carry(a.node, [1, 'x'])).rejects.toThrow('only shoal/socket.io may call')
   })
 
   it('malformed replies are counted and dropped', async () => {

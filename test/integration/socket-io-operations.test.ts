@@ -110,6 +110,12 @@ describe.each(['oldest', 'newest'])('with the %s Socket.IO', (release) => {
       never: new Date(Number.NaN),
       order: new Order(),
       price: { toJSON: () => '1.50' },
+      user: {
+        password: 'hunter2',
+        toJSON() {
+          return { ...this, password: undefined }
+        },
+      },
       list: [undefined, () => {}, Number.NaN, Symbol('s')],
       missing: undefined,
       map: new Map([[1, 2]]),
@@ -149,6 +155,8 @@ describe.each(['oldest', 'newest'])('with the %s Socket.IO', (release) => {
       message: 'operation has timed out',
       responses: expect.arrayContaining(['a', 'b']),
     })
+    // The silent client may stay connected for days.
+    expect((sockets[2] as unknown as { acks: Map<number, unknown> }).acks.size).toBe(0)
   })
 
   it('a broadcast does not wait for the clients of a server that dies', async () => {
