@@ -2,7 +2,7 @@
  * The commands of `shoal` and their options, as its help shows them. Everything else is in the file of each command; those
  * that call nodes load it when they run, which spares the others half of their time.
  */
-import { type CAC, cac } from 'cac'
+import { type CAC, type Command, cac } from 'cac'
 import { systemClock } from '../base/clock.js'
 import { type Environment, listFrom } from '../node/environment.js'
 import { VERSION } from '../node/version.js'
@@ -129,14 +129,15 @@ function commandLine(words: readonly string[], ownEnv: Environment, screen: Scre
 
 function defineCommands(cli: CAC, { words, env, screen, settingsOf, observed }: CommandLine): void {
   const now = systemClock.wallMs
-  cli
-    .command('members', 'The nodes and their states')
-    .option('--state <state>', 'Only those in this state; may be repeated')
-    .option('--tag <name=value>', 'Only those with this tag; may be repeated')
-    .action((given: GivenOptions) => {
-      const filter = { states: typed('state', words), tags: typed('tag', words) }
-      return observed(given, (observer, { json }) => showMembers(observer, screen, { json, now: now(), ...filter }))
-    })
+  const filter = { states: typed('state', words), tags: typed('tag', words) }
+  const filtered = (name: string, about: string): Command =>
+    cli
+      .command(name, about)
+      .option('--state <state>', 'Only those in this state; may be repeated')
+      .option('--tag <name=value>', 'Only those with this tag; may be repeated')
+  filtered('members', 'The nodes and their states').action((given: GivenOptions) =>
+    observed(given, (observer, { json }) => showMembers(observer, screen, { json, now: now(), ...filter })),
+  )
   cli
     .command('services [name]', 'Who provides what')
     .action((name: string | undefined, given: GivenOptions) =>
@@ -180,9 +181,9 @@ function defineCommands(cli: CAC, { words, env, screen, settingsOf, observed }: 
   cli
     .command('watch', 'A line for each change of a node or service')
     .action((given: GivenOptions) => observed(given, (observer, { json }) => watch(observer, screen, json)))
-  cli.command('top', 'Calls, latency and event loop of each node').action(async (given: GivenOptions) => {
+  filtered('top', 'Calls, failures, latency and memory of each node').action(async (given: GivenOptions) => {
     const { top } = await import('./top.js')
-    return observed(given, (observer, { json }) => top(observer, screen, json))
+    return observed(given, (observer, { json }) => top(observer, screen, json, filter))
   })
   cli.command('ui', 'All of this live, on a page for your browser').action(async (given: GivenOptions) => {
     const { ui } = await import('./ui.js')

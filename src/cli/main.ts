@@ -24,7 +24,8 @@ const screen: Screen = {
 
 // The reader of a pipe has seen enough, as in `shoal members | head -1`.
 stdout.on('error', () => process.exit(0))
-for (const signal of ['SIGINT', 'SIGTERM'] as const) {
+// SIGHUP: the terminal was closed, and the processes of `up` must not stay behind.
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
   process.on(signal, () => {
     if (ended.signal.aborted) process.exit(130)
     ended.abort()

@@ -31,6 +31,7 @@ export class Observer {
   readonly #registry: Registry
   #at: HostPort | undefined
   #members: readonly Member[] = []
+  #isClosed = false
   /** By the key that opens their connections. */
   readonly #callers = new Map<string | undefined, Promise<Rpc>>()
 
@@ -88,7 +89,7 @@ export class Observer {
     const others = this.live.map(({ address }) => tryParseHostPort(address)).filter((at) => at !== undefined)
     let failure: unknown
     for (const at of [this.#at, ...others.slice(0, 5)]) {
-      if (at === undefined) continue
+      if (at === undefined || this.#isClosed) continue
       try {
         this.#take(at, await this.#ask(at))
         return
@@ -118,6 +119,7 @@ export class Observer {
   }
 
   async close(): Promise<void> {
+    this.#isClosed = true
     this.onlooker.close()
     await Promise.all([...this.#callers.values()].map(async (rpc) => (await rpc).close()))
   }

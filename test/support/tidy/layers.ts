@@ -24,6 +24,16 @@ export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
   'src/base/clock.ts': ['clock', 'node', 'timers'],
   'src/base/log.ts': ['env', 'log'],
   'src/base/runtime.ts': ['node', 'random'],
+  'src/cli/actions/ask.ts': ['node'],
+  'src/cli/actions/completion.ts': ['process'],
+  'src/cli/actions/drain.ts': ['timers'],
+  'src/cli/actions/faults.ts': [],
+  'src/cli/actions/forget.ts': [],
+  'src/cli/actions/inspect.ts': [],
+  'src/cli/actions/key-access.ts': [],
+  'src/cli/actions/keys.ts': [],
+  'src/cli/actions/rotation.ts': [],
+  'src/cli/actions/wait.ts': ['timers'],
   'src/cli/bench.ts': [],
   'src/cli/caller.ts': ['node'],
   'src/cli/commands.ts': ['process'],
@@ -39,6 +49,7 @@ export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
   'src/cli/ui/page-server.ts': ['node', 'sockets'],
   'src/cli/up.ts': ['node', 'process', 'sockets', 'timers'],
   'src/cli/watch.ts': ['node', 'clock'],
+  'src/cli/watcher.ts': ['node'],
   'src/http/edge.ts': ['node', 'process', 'clock'],
   'src/http/input.ts': ['node', 'timers'],
   'src/http/openapi.ts': [],
@@ -73,12 +84,14 @@ export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
   'src/metrics/spans.ts': [],
   'src/metrics/trace-context.ts': ['global'],
   'src/node/awaited-services.ts': [],
+  'src/node/control.ts': [],
   'src/node/create-node.ts': ['node', 'env', 'process'],
   'src/node/cluster-link.ts': ['timers'],
   'src/node/close-on-signal.ts': ['node', 'process', 'timers', 'env'],
   'src/node/figures.ts': [],
   'src/node/garbage-watch.ts': ['node', 'timers'],
   'src/node/health-endpoint.ts': ['node'],
+  'src/node/key-transfer.ts': ['node'],
   'src/node/name-claim.ts': [],
   'src/node/node-life.ts': [],
   'src/node/node-parts.ts': ['node'],
@@ -199,6 +212,7 @@ export const ROOMS: Readonly<Record<string, readonly string[]>> = {
     'membership/seeds',
     'membership/wire',
     'node',
+    'node/services',
     'once',
     'registry',
     'rpc',
@@ -226,9 +240,13 @@ export const PACKAGES: Readonly<Record<string, Capability | 'pure'>> = {
   'socket.io-adapter': 'pure', // its base class opens nothing by itself
 }
 
-/** The room of a path below `src/`: its folder, '' for the package's own door. */
+/** The room of a path below `src/`: its folder, '' for the package's own door. Commands with a folder belong to `cli`. */
 export function roomOf(path: string): string {
-  return path.split('/').slice(1, -1).join('/')
+  return path
+    .split('/')
+    .slice(1, -1)
+    .join('/')
+    .replace(/^cli\/(actions|doctor)$/, 'cli')
 }
 
 /** A door: a list of exports, which takes the purity of what it lists. */
