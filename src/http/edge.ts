@@ -124,9 +124,7 @@ function answerOf(node: ShoalNode, routes: readonly Route[], options: EdgeOption
       const body = verb === 'GET' || isUpload ? undefined : await readJson(asked, limits)
       const input = inputOf(route, segments, query, body)
       const args = isUpload ? [input, uploadOf(asked, limits)] : [input]
-      // HTTP lets anybody repeat a GET, so another instance may take over when one is lost.
-      const idempotent = verb === 'GET' || described.idempotent
-      const terms: CallCbOptions = { signal: asked.signal, headers: headersOf(asked, own), idempotent, retry }
+      const terms: CallCbOptions = { signal: asked.signal, headers: headersOf(asked, own), retry }
       isCalled = true
       if (described.kind === 'method') return replyOf(route, await node.callCb(contract, method, args, terms))
       const items = node.streamCb(contract, method, args, terms)

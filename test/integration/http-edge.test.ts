@@ -50,6 +50,12 @@ async function offer(described: Contract['methods'][string], handler: (input: ne
 const read = async (asked: Promise<Response>): Promise<unknown> => (await asked).json()
 
 describe('routes', () => {
+  it('only a GET is idempotent by default, and its method may say otherwise', () => {
+    const gets = [method({ http: 'get /a' }), stream({ http: { route: 'GET /a' } })]
+    const others = [method({ http: 'GET /a', idempotent: false }), method({ http: 'POST /a' }), method()]
+    expect([...gets, ...others].map(({ idempotent }) => idempotent)).toEqual([true, true, false, false, false])
+  })
+
   it('only methods that say http are reached, under their prefix', async () => {
     const { ask } = await start({ prefix: '/api/' })
     for (const path of [

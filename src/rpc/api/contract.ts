@@ -219,7 +219,7 @@ export function methodNameProblem(name: unknown): string | undefined {
 export interface MethodOptions {
   /**
    * Executing a call twice does no harm, so it may be retried when it is unknown whether it was executed. Default
-   * false.
+   * false, but true with a `GET` route.
    */
   readonly idempotent?: boolean | undefined
   /** Milliseconds for a call of this method, unless the call has its own timeout. */
@@ -345,13 +345,13 @@ export function method<Args extends readonly unknown[], Result = void>(
 ): Method<Args, Result>
 export function method(options: AnyOptions = {}): Method {
   checkOptions('method()', options, METHOD, invalidArgument)
-  const { idempotent = false, timeout } = options
+  const { idempotent = isGet(options), timeout } = options
   return Object.freeze({ kind: 'method', idempotent, timeout, ...schemasOf(options), ...httpOf(options) })
 }
 
 /** Options of `stream`, besides schemas. */
 export interface StreamMethodOptions extends MethodOptions {
-  /** Starting the stream twice does no harm, so it may be retried until the first item has come. Default false. */
+  /** Starting the stream twice does no harm, so it may be retried until the first item has come. Default as for methods. */
   readonly idempotent?: boolean | undefined
   /**
    * Milliseconds for the whole stream, unless the call has its own timeout; `Infinity` for no limit. Default 30,000.
@@ -416,9 +416,14 @@ export function stream<Args extends readonly unknown[], Item>(
 ): Stream<Args, Item>
 export function stream(options: AnyOptions & OfStreams = {}): Stream {
   checkOptions('stream()', options, STREAM, invalidArgument)
-  const { idempotent = false, timeout, itemTimeout, window } = options
+  const { idempotent = isGet(options), timeout, itemTimeout, window } = options
   const given = { ...schemasOf(options), ...httpOf(options) }
   return Object.freeze({ kind: 'stream', idempotent, timeout, itemTimeout, window, ...given })
+}
+
+/** HTTP lets anybody repeat a GET. */
+function isGet({ http }: MethodOptions): boolean {
+  return /^GET /i.test(String(typeof http === 'string' ? http : http?.route))
 }
 
 function httpOf({ http }: MethodOptions): Pick<Method, 'http'> {
