@@ -166,8 +166,11 @@ async function pairsWithoutUdp(
   const pingFrom = async ({ address, via }: (typeof nodes)[number], at: number): Promise<[string, string[]]> => {
     const lost: string[] = []
     const others = [...nodes, ...nodes].slice(at + 1, at + 1 + Math.min(PINGS, Math.floor(nodes.length / 2)))
-    for (const { target } of others)
-      if ((await onlooker.pingThrough(via, target, UDP_TIMEOUT_MS)) === false) lost.push(target.name)
+    for (const { target } of others) {
+      const isReached = await onlooker.pingThrough(via, target, UDP_TIMEOUT_MS)
+      if (isReached === undefined) break // it has gone meanwhile
+      if (!isReached) lost.push(target.name)
+    }
     return [address, lost]
   }
   return new Map(await Promise.all(nodes.map(pingFrom)))

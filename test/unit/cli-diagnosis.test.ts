@@ -172,3 +172,8 @@ it('a check shows its failures first, and eight at most', () => {
   expect(lines).toHaveLength(18)
   expect(lines[8]).toMatchObject({ ok: false, text: 'and 292 more like these' })
 })
+
+it('a node that leaves during the look is no disagreement', () => {
+  expect(wrong({ a: { members: [members[0]!, members[1]!, { ...members[2]!, state: 'left' }] } })).toEqual([])
+  expect(wrong({ a: { members: members.slice(0, 2) } })).toEqual([expect.stringMatching("views: 'a' does not see 'c'")])
+})

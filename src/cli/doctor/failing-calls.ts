@@ -1,7 +1,7 @@
 /** Calls that fail or are refused. The callee knows best; callers add what it cannot see, such as calls that never arrive. */
 import type { FailingCalls } from '../../node/last-minute.js'
+import { isBuiltIn } from '../../node/services/built-in.js'
 import { groupBy, percent, shorten, span, type Trouble } from './finding.js'
-import { isOwn } from './services.js'
 import type { Scene } from './visit.js'
 
 /** Fewer failures, or a smaller share, are a remark. */
@@ -40,7 +40,7 @@ export function failingTroubles({ reports }: Scene): Trouble[] {
   const tellers = new Set(reports.map(({ name }) => name))
   const made = of('made').filter(({ service, code, node }) => {
     // A gateway passes on the bad arguments of its users. Only a callee knows for sure which errors its contract lists.
-    if (isOwn(service) || code === 'INVALID_ARGUMENT' || (code === 'REMOTE' && tellers.has(node))) return false
+    if (isBuiltIn(service) || code === 'INVALID_ARGUMENT' || (code === 'REMOTE' && tellers.has(node))) return false
     return !served.some((told) => told.service === service && told.code === code && isGrave(told))
   })
   const troubles = (told: readonly Told[], side: 'served' | 'made'): Trouble[] =>

@@ -1,5 +1,6 @@
 /** Services that have failed, run nowhere, or have lost instances. What an operator or a deployment has ended is a remark. */
 import type { LostInstance } from '../../node/losses.js'
+import { isBuiltIn } from '../../node/services/built-in.js'
 import type { Instance } from '../../registry/index.js'
 import { clip } from './answers.js'
 import { conclude, type Finding, groupBy, shorten, span, type Trouble } from './finding.js'
@@ -35,7 +36,7 @@ export function lostInstances({ reports, instances, members }: Scene): Lost[] {
 
 export function serviceFindings(scene: Scene, lostAnywhere: readonly Lost[]): Finding[] {
   const names = new Set([...scene.instances, ...lostAnywhere].map(({ service }) => service))
-  const services = [...names].filter((name) => !isOwn(name)).sort()
+  const services = [...names].filter((name) => !isBuiltIn(name)).sort()
   const troubles = services.flatMap((service) => {
     const listed = scene.instances.filter((instance) => instance.service === service)
     const lost = lostAnywhere.filter((instance) => instance.service === service && !instance.isReplaced)
@@ -46,11 +47,6 @@ export function serviceFindings(scene: Scene, lostAnywhere: readonly Lost[]): Fi
     ]
   })
   return conclude('services', troubles, services.length === 0 ? 'no node provides any' : `all ${services.length} run`)
-}
-
-/** Those of shoal come and go with subscriptions and jobs. */
-export function isOwn(service: string): boolean {
-  return service.startsWith('shoal.')
 }
 
 function runs({ status }: Instance): boolean {

@@ -16,15 +16,15 @@ export function nameFindings({ answered }: Scene): Finding[] {
 
 /** Nodes that list the same members are one group. */
 export function viewFindings({ answered, visits, members, living }: Scene): Finding[] {
-  // News of a death takes a moment to spread, and is no fault of the network.
-  const isSeen = (name: string): boolean => members.get(name)?.state !== 'dead'
+  // News of a death or a leave takes a moment to spread, and is no fault of the network.
+  const isSeen = (name: string): boolean => !['dead', 'left'].includes(members.get(name)?.state ?? '')
   const seenBy = (visit: Visit): Map<string, string> =>
     new Map(
       visit.members
         .filter((member) => isLive(member) && isSeen(member.name))
         .map((member) => [bootKey(member), member.name]),
     )
-  const views = answered.map((visit) => ({ visit, seen: seenBy(visit) }))
+  const views = answered.filter(({ own }) => isSeen(own?.name ?? '')).map((visit) => ({ visit, seen: seenBy(visit) }))
   const [largest, ...others] = groupBy(views, ({ seen }) => [...seen.keys()].sort().join('\n')).sort(
     (a, b) => b.length - a.length,
   )
@@ -46,7 +46,7 @@ function viewTrouble(group: readonly [View, ...View[]], largest: readonly [View,
   const [names, others] = [namesOf(group), namesOf(largest)]
   const lacks = [...known].filter(([key]) => !seen.has(key)).map(([, name]) => name)
   const adds = [...seen].filter(([key]) => !known.has(key)).map(([, name]) => name)
-  const doubt = `view ${[...lacks, ...adds].sort()[0]}`
+  const doubt = `view ${group.map(({ visit }) => visit.address).sort()[0]} ${[...lacks, ...adds].sort()[0]}`
   if (adds.length === seen.size)
     return {
       text: `${names} and ${others} do not know each other: give all nodes the same 'seeds', and allow TCP and UDP between them`,

@@ -113,7 +113,11 @@ function latestMembers(answered: readonly Visit[]): Map<string, Member> {
     const order = member.incarnation - known.incarnation || STATES.indexOf(member.state) - STATES.indexOf(known.state)
     if (order >= 0) latest.set(member.name, member)
   }
-  for (const { own } of answered) if (own !== undefined) latest.set(own.name, own)
+  for (const { own } of answered) {
+    const known = latest.get(own?.name ?? '')
+    // It may have left since it answered. A death that others claim does not count against its own word.
+    if (own !== undefined && !(known?.state === 'left' && bootKey(known) === bootKey(own))) latest.set(own.name, own)
+  }
   return latest
 }
 
