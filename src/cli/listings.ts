@@ -3,10 +3,10 @@ import type { Member } from '../membership/index.js'
 import { TAG_BOOT_ID } from '../membership/wire/tags.js'
 import { type Instance, isBootId } from '../registry/index.js'
 import { Complaint } from './complaint.js'
+import { isLive } from './doctor/visit.js'
 import type { Observer } from './observer.js'
 import type { Screen } from './screen.js'
 import { duration, jsonLine, plain, table } from './text.js'
-import { isLive } from './visit.js'
 
 /** The living come first. */
 const ORDER: readonly Member['state'][] = ['alive', 'suspect', 'left', 'dead']

@@ -13,8 +13,8 @@ import { TAG_BOOT_ID, TAG_ZONE } from '../membership/wire/tags.js'
 import { type Instance, makeBootId, Registry, type RegistryEvent } from '../registry/index.js'
 import type { Directory, Rpc } from '../rpc/index.js'
 import { Complaint } from './complaint.js'
+import { isLive } from './doctor/visit.js'
 import { GOSSIP_PORT, type Settings } from './settings.js'
-import { isLive } from './visit.js'
 
 /** Where the list of members comes from. */
 export interface Witness {

@@ -6,11 +6,11 @@ import type { Control } from '../../node/control.js'
 import { FIGURES_MODULE } from '../../node/figures.js'
 import type { Rpc } from '../../rpc/index.js'
 import { Complaint } from '../complaint.js'
+import { isLive } from '../doctor/visit.js'
 import type { Observer } from '../observer.js'
 import type { Screen } from '../screen.js'
 import type { Settings } from '../settings.js'
 import { table } from '../text.js'
-import { isLive } from '../visit.js'
 
 /** What each command works with. */
 export interface Action {

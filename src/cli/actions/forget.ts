@@ -1,8 +1,8 @@
 /** The command `forget`: takes a dead member off the lists of all nodes, but only when each has said that it does not live. */
 import type { MemberState } from '../../membership/index.js'
 import { Complaint } from '../complaint.js'
+import { isLive } from '../doctor/visit.js'
 import { jsonLine, plain } from '../text.js'
-import { isLive } from '../visit.js'
 import { type Action, type Answer, ask, askEach, counted, inWords, listOf, printTable } from './ask.js'
 
 type Seen = Answer<MemberState | null>
