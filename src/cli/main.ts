@@ -2,7 +2,9 @@
 /** The program `shoal`: gives a command line its terminal, and ends with the exit code that the command asks for. */
 import { setMaxListeners } from 'node:events'
 import { styleText } from 'node:util'
+import { systemClock } from '../base/clock.js'
 import { messageOf } from '../base/names.js'
+import { COPIES_MS } from '../node/process-end.js'
 import { runCommand } from './commands.js'
 import { Complaint, EXIT_CODES } from './complaint.js'
 import type { Screen } from './screen.js'
@@ -24,10 +26,13 @@ const screen: Screen = {
 
 // The reader of a pipe has seen enough, as in `shoal members | head -1`.
 stdout.on('error', () => process.exit(0))
+let signalledAt: number | undefined
 // SIGHUP: the terminal was closed, and the processes of `up` must not stay behind.
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
   process.on(signal, () => {
-    if (ended.signal.aborted) process.exit(130)
+    // Under npx one Ctrl-C may come twice. Only a later one ends at once.
+    signalledAt ??= systemClock.monotonicMs()
+    if (systemClock.monotonicMs() - signalledAt > COPIES_MS) process.exit(130)
     ended.abort()
   })
 }

@@ -121,6 +121,11 @@ async function run(command: string, { label, cwd, env }: Place, screen: Screen):
     send('SIGTERM')
     timer = setTimeout(kill, STOP_MS)
   }
+  const endRest = (signal: NodeJS.Signals): void => {
+    if (hasGroup && !screen.signal.aborted) send(signal)
+  }
+  // The pid that is shown may be that of a shell, which passes no signal on to its program.
+  child.on('exit', (_code, signal) => signal !== null && endRest(signal))
   screen.signal.addEventListener('abort', stop)
   process.on('exit', kill)
   screen.note(plain(`${label} ${command} (pid ${child.pid}, SHOAL_BIND=${env['SHOAL_BIND']}, PORT=${env['PORT']})`))
@@ -128,6 +133,8 @@ async function run(command: string, { label, cwd, env }: Place, screen: Screen):
     createInterface({ input }).on('line', (line) => screen.print(`${label} ${line}`))
   try {
     const [code, signal] = await once(child, 'close')
+    // What the line has started in the background. After a signal it has been told already.
+    if (signal === null) endRest('SIGTERM')
     screen.note(`${label} has ended ${code === null ? `by ${signal}` : `with code ${code}`}`)
     return code !== 0 && !screen.signal.aborted
   } finally {

@@ -6,7 +6,7 @@ import type { Server } from 'node:net'
 import { constants } from 'node:os'
 import { invalidInput } from '../base/errors.js'
 import { checkOptions, patience, type Rules, unchecked } from '../base/options.js'
-import { type ProcessEnd, processEnd } from './process-end.js'
+import { COPIES_MS, type ProcessEnd, processEnd } from './process-end.js'
 import { DEFAULT_DRAIN_MS, type LeaveOptions } from './services/operation-options.js'
 import type { ShoalNode } from './shoal-node.js'
 import { WebServer } from './web-server.js'
@@ -34,9 +34,6 @@ const OPTIONS: Rules<CloseOnSignalOptions> = { drain: patience, exit: unchecked,
 /** Windows never sends SIGTERM, but the other two for Ctrl-Break and for a closed console. */
 const DEFAULT_SIGNALS: readonly NodeJS.Signals[] =
   process.platform === 'win32' ? ['SIGTERM', 'SIGINT', 'SIGBREAK', 'SIGHUP'] : ['SIGTERM', 'SIGINT']
-
-/** A terminal signals all processes of a command, and runners such as npm and tsx pass the signal on as well. */
-const COPIES_MS = 500
 
 /** Longer than Kubernetes usually needs to stop sending requests to a pod that it ends: both begin at the same time. */
 const KUBERNETES_DELAY_MS = 5_000

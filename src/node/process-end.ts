@@ -47,3 +47,6 @@ export async function untilEnd<Result>(node: object, wait: () => Promise<Result>
     return isExpected ? new Promise(() => {}) : Promise.reject(error)
   }
 }
+
+/** A terminal signals all processes of a command, and runners such as npm and tsx pass the signal on as well. */
+export const COPIES_MS = 500

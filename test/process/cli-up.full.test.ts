@@ -1,12 +1,19 @@
 /** The command `up`, with real processes that know nothing but their environment. */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { runCommand } from '../../src/cli/commands.js'
+import { BuiltPackage } from '../support/built-package.js'
 import { type Bundle, bundle } from '../support/bundle.js'
 import { recordingScreen } from '../support/recording-screen.js'
 import { until } from '../support/until.js'
+
+/** Takes a moment to end, and ends by itself if nobody asks. */
+const WAITING = `"${process.execPath}" -e "process.on('SIGTERM', () => setTimeout(() => { console.log('has left'); process.exit() }, 200)); setTimeout(() => {}, 20000); console.log('runs')"`
 
 let program: Bundle
 let folder: string
@@ -49,3 +56,40 @@ it('reads a file as Windows saves it, and says what is wrong with one', async ()
   await expect(up('web: true\nnode web.js')).rejects.toThrow(/line 2 of .* is 'node web.js', but each line is a name/)
   await expect(up('# nothing')).rejects.toThrow(/names no process/)
 })
+
+it('ends the program too when the pid that it showed, that of a shell, is killed', async () => {
+  const screen = recordingScreen()
+  onTestFinished(screen.interrupt)
+  const running = up(`web: ${WAITING}; true`, screen)
+  await until('it runs', () => screen.printed.includes('web | runs'), { within: 15_000 })
+  const pid = Number(/\(pid (\d+),/.exec(screen.notes.join())?.[1])
+  expect(pid).toBeGreaterThan(1)
+  process.kill(pid, 'SIGTERM')
+  await expect(running).rejects.toThrow('failed: web')
+  expect(screen.printed).toEqual(['web | runs', 'web | has left'])
+})
+
+it('leaves nothing behind that a line has started in the background', async () => {
+  const log = join(folder, 'log')
+  await writeFile(log, '')
+  await up(`web: ${WAITING} >>log 2>&1 & until [ -s log ]; do sleep 0.1; done`)
+  await until('it has left', () => readFileSync(log, 'utf8').includes('has left'))
+})
+
+it('lets them leave when one Ctrl-C comes twice, as under npx', async () => {
+  const cli = await BuiltPackage.make()
+  onTestFinished(() => cli.remove())
+  await writeFile(join(folder, 'Procfile'), `web: ${WAITING}`)
+  const command = spawn(process.execPath, [join(cli.home, 'dist/cli.js'), 'up'], {
+    cwd: folder,
+    stdio: ['ignore', 'pipe', 'ignore'],
+  })
+  onTestFinished(() => void command.kill())
+  let printed = ''
+  command.stdout.on('data', (bytes) => (printed += bytes))
+  await until('it runs', () => printed.includes('runs'), { within: 15_000 })
+  // Two of one kind may arrive as one.
+  command.kill('SIGINT')
+  command.kill('SIGTERM')
+  expect([await once(command, 'close'), printed]).toEqual([[0, null], 'web | runs\nweb | has left\n'])
+}, 60_000)
