@@ -47,6 +47,16 @@ it('a healthy cluster has nothing wrong', () => {
   expect(wrong()).toEqual([])
 })
 
+it('says nothing of descriptors where no node counts them', () => {
+  const report = { served: [], made: [], deaths: [], lost: [], loopBusy: 0, stalls: [], expiring: [] }
+  const checks = (of: string): string[] =>
+    diagnose(visits({ a: { report: { ...report, limits: [{ of, used: 1, limit: 10 }] } } }), 'shop').map(
+      ({ check }) => check,
+    )
+  expect(checks('descriptors')).toContain('descriptors')
+  expect(checks('heap')).not.toContain('descriptors')
+})
+
 it('UDP that is blocked one way is told with the way, also between here and a node', () => {
   const [atA, atB, here] = ['10.0.0.1:7946', '10.0.0.2:7946', '10.0.0.9:40123']
   const pair = (a: string[], b: string[]) => wrong({ a: { withoutUdp: ['b'], heard: a }, b: { heard: b } })

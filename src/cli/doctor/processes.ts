@@ -27,7 +27,10 @@ export function processFindings(scene: Scene): Finding[] {
       : [{ name: own.name, figures, figuresAt, report }],
   )
   const ifTold = (well: string): string | undefined => (told.length === 0 ? undefined : well)
-  const ifReported = (well: string): string | undefined => (scene.reports.length === 0 ? undefined : well)
+  const ifCounted = (kind: string): string | undefined =>
+    scene.reports.some(({ report }) => report.limits.some(({ of }) => of === kind))
+      ? 'no node is near its limit'
+      : undefined
   return [
     ...conclude(
       'versions',
@@ -40,8 +43,8 @@ export function processFindings(scene: Scene): Finding[] {
       told.flatMap((each) => loopTrouble(each) ?? []),
       ifTold('no event loop is busy or stands still'),
     ),
-    ...conclude('memory', memoryTroubles(scene), ifReported('no node is near its limit')),
-    ...conclude('descriptors', descriptorTroubles(scene), ifReported('no node is near its limit')),
+    ...conclude('memory', memoryTroubles(scene), ifCounted('heap')),
+    ...conclude('descriptors', descriptorTroubles(scene), ifCounted('descriptors')),
   ]
 }
 
