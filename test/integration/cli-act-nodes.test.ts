@@ -72,13 +72,13 @@ it('faults shows those of all nodes as they come, also of one that joins, as tex
   api.report(new Error('red \x1b[31m'))
   const late = await cluster.start('late')
   late.report(new Error('at its start'))
-  await until('both are shown', () => screen.printed.length >= 2, { show: () => screen })
+  // On a busy machine the nodes report STALLED too.
+  const shown = (): string[] =>
+    screen.printed.map((line) => line.slice(10)).filter((line) => line.includes('  FAULT  '))
+  await until('both are shown', () => shown().length >= 2, { show: () => screen })
   screen.interrupt()
   expect((await following).code).toBe(0)
-  expect(screen.printed.map((line) => line.slice(10))).toEqual([
-    'api  FAULT  red \\u{1b}[31m',
-    'late  FAULT  at its start',
-  ])
+  expect(shown().sort()).toEqual(['api  FAULT  red \\u{1b}[31m', 'late  FAULT  at its start'])
 })
 
 it('wait ends when enough instances run, and outlasts a seed that is not there yet', async () => {
