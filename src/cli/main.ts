@@ -24,8 +24,9 @@ const screen: Screen = {
   signal: ended.signal,
 }
 
-// The reader of a pipe has seen enough, as in `shoal members | head -1`.
-stdout.on('error', () => process.exit(0))
+// The reader of a pipe has seen enough, as in `shoal members | head -1`. A change of nodes goes on to its end.
+const isChange = process.argv.some((word) => ['drain', 'resume', 'forget', 'rotate'].includes(word))
+stdout.on('error', () => isChange || process.exit(0))
 let signalledAt: number | undefined
 // SIGHUP: the terminal was closed, and the processes of `up` must not stay behind.
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {

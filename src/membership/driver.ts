@@ -190,6 +190,10 @@ export class Driver {
 
   #judge(stalledMs: number): void {
     this.#cancelJudging = undefined
+    // A stall in the very turn in which the timer fired.
+    const sinceMs = Math.round(stalledMs - this.#lagMs)
+    if (sinceMs >= STALLED_MS && this.#lagMs < STALLED_MS)
+      this.#parts.onReport({ type: 'notice', notice: { kind: 'stalled', ms: sinceMs } })
     this.input((swim, now) => {
       if (stalledMs > 0) swim.handleStall(stalledMs)
       swim.handleTimeout(now)

@@ -66,8 +66,9 @@ export class JobLog {
   }
 }
 
-/** The runs of `report:monday` and `report:tuesday` are of the job `report`. */
+/** The runs of `report:monday` and `report:tuesday` are of the job `report`. Ids without a colon could use up all names. */
 function jobOf(id: string): string {
   if (id.startsWith(KEPT_PREFIX)) return id.slice(KEPT_PREFIX.length)
-  return PLANNED_TIME.test(id) ? id.replace(PLANNED_TIME, '') : id.replace(/(?<=.):.*/s, '')
+  if (PLANNED_TIME.test(id)) return id.replace(PLANNED_TIME, '')
+  return /^([^:]+):/.exec(id)?.[1] ?? OTHER
 }

@@ -3,7 +3,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, expect, it, onTestFinished } from 'vitest'
-import { currentCall } from '../../src/index.js'
+import { createNode, currentCall } from '../../src/index.js'
 import { Authority } from '../support/certificates.js'
 import { OperatedCluster } from '../support/operated-cluster.js'
 import { recordingScreen } from '../support/recording-screen.js'
@@ -61,6 +61,17 @@ it('forget takes a dead member off all lists, and neither a living nor an unknow
   expect(cluster.nodes.map((node) => node.members().length)).toEqual([2, 2])
   expect(await cluster.shoal('forget gone')).toMatchObject(failed(1, "no node lists 'gone'"))
   await cluster.start('gone')
+})
+
+it('forget leaves a member that runs, though all others hold it for dead', async () => {
+  let isCut = false
+  await cluster.start('a', { admitMember: () => !isCut })
+  const gone = await cluster.start('gone')
+  await cluster.crash(gone)
+  await cluster.seen('gone', 'dead')
+  isCut = true
+  await using _apart = await createNode({ cluster: gone.cluster, name: 'gone', bind: gone.address })
+  expect(await cluster.shoal('forget gone')).toMatchObject(failed(1, `'gone' still runs at ${gone.address}`))
 })
 
 it('faults shows those of all nodes as they come, also of one that joins, as text', async () => {

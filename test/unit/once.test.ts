@@ -438,10 +438,11 @@ describe('the metrics', () => {
 
   it('name a bounded number of jobs', () => {
     const log = new JobLog()
-    for (const id of ['db:backup:2026-12-21T23:41:52.000Z', 'keepOne mail:out', 'report:a:b']) log.miss(id)
-    expect(log.all().map(({ job }) => job)).toEqual(['db:backup', 'mail:out', 'report'])
-    for (let id = 0; id < 2 * JOBS_MAX; id++) log.miss(`${id}`)
-    expect(log.all()).toHaveLength(JOBS_MAX + 1)
+    for (const id of ['db:backup:2026-12-21T23:41:52.000Z', 'keepOne mail:out', 'report:a:b', 'order-1', 'order-2'])
+      log.miss(id)
+    expect(log.all().map(({ job }) => job)).toEqual(['db:backup', 'mail:out', 'report', '_OTHER'])
+    for (let id = 0; id < 2 * JOBS_MAX; id++) log.miss(`${id}:1`)
+    expect(log.all()).toHaveLength(JOBS_MAX)
   })
 })
 

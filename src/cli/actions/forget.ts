@@ -1,4 +1,5 @@
 /** The command `forget`: takes a dead member off the lists of all nodes, but only when each has said that it does not live. */
+import { tryParseHostPort } from '../../base/address.js'
 import type { MemberState } from '../../membership/index.js'
 import { Complaint } from '../complaint.js'
 import { isLive } from '../doctor/visit.js'
@@ -15,7 +16,8 @@ export async function forget(action: Action, member: string): Promise<void> {
   screen.note(plain(`asking ${counted(nodes.length, 'node')} to forget '${member}', if none of them sees it alive`))
   const before = await askEach(nodes, (node) => ask(via, node, ['memberState', member]))
   const isListedLive = observer.members.some((each) => each.name === member && isLive(each))
-  const refusal = screen.signal.aborted ? 'interrupted' : refusalOf(member, before, isListedLive)
+  const objection = refusalOf(member, before, isListedLive) ?? (await ownAnswer(action, member))
+  const refusal = screen.signal.aborted ? 'interrupted' : objection
   if (refusal !== undefined) {
     show(action, member, before, undefined)
     throw new Complaint('bad', `nothing was changed: ${refusal}`)
@@ -33,6 +35,16 @@ function refusalOf(member: string, seen: readonly Seen[], isListedLive: boolean)
   const silent = seen.filter(({ error }) => error !== undefined).map(({ node }) => node)
   if (silent.length > 0) return `${listOf(silent)} did not tell whether '${member}' lives`
   return seen.every(({ value }) => value === null) ? `no node lists '${member}'; see shoal members` : undefined
+}
+
+/** A member that is only cut off from the others may still answer this machine. */
+async function ownAnswer({ observer, settings }: Action, member: string): Promise<string | undefined> {
+  const address = observer.members.find(({ name }) => name === member)?.address ?? ''
+  const at = tryParseHostPort(address)
+  const look = at && (await observer.onlooker.look(at, settings.timeoutMs).catch(() => undefined))
+  const own = look?.members.find((each) => each.name === member && each.address === address)
+  if (own === undefined || !isLive(own)) return undefined
+  return `'${member}' still runs at ${address}, cut off from the others; stop its process, or see shoal doctor`
 }
 
 function show(
