@@ -58,6 +58,23 @@ it('a process hears that it stood still, for how long, and which call it had beg
   expect(faults).toMatchObject([{ code: 'STALLED', message }])
 })
 
+it('it also hears of a stall that began right after the timer of gossip had fired', async () => {
+  let [ownLostMs, nextMs] = [0, 0]
+  const setImmediate: Clock['setImmediate'] = (callback) => {
+    ownLostMs += nextMs
+    nextMs = 0
+    return pace.clock.setImmediate(callback)
+  }
+  await node.close()
+  const monotonicMs = (): number => pace.clock.monotonicMs() + ownLostMs
+  node = await start('a', '10.0.0.1', { ...pace.clock, monotonicMs, setImmediate })
+  node.on('fault', (error) => faults.push(error))
+  await pace.advance(5_000)
+  nextMs = 3_005
+  await pace.advance(5_000)
+  expect(faults).toMatchObject([{ code: 'STALLED', message: expect.stringContaining('stood still for 3000 ms') }])
+})
+
 it('a health check whose answer came meanwhile has not failed, and one that hangs has', async () => {
   let ms = 300
   const check = (): Promise<void> => sleep(ms)
