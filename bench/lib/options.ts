@@ -47,7 +47,7 @@ const NODES_MAX = 100
 
 export const OPTIONS_HELP: string = `  --quick            few repeats, small clusters: under 90 s
   --nodes N          processes of a real cluster (default 30, at most ${NODES_MAX})
-  --simulated N      crowd: nodes (default 100; 1,000 take ten minutes for each seed)
+  --simulated N      crowd: nodes (default 100; 1,000 take hours for each seed)
   --profile P        lan, wan or local (default lan)
   --seed N           of simulations (default 1)
   --repeats N        of each scenario, as long as its suite has the time (default 5; --quick 2)

@@ -1,4 +1,4 @@
-/** `npx tsx test/sim/once-seeds.ts 1 10000`: runs these seeds and prints what went wrong, and sums. */
+/** `npx tsx test/sim/once-seeds.ts 1 10000`: runs these seeds and prints what went wrong, and sums. An hour on Node.js 26, two on 20. */
 import { simulateOnce } from './once-scenario.js'
 
 Error.stackTraceLimit = 0 // the errors of time limits take a tenth of the time
