@@ -128,8 +128,14 @@ function watch(watched: ShoalNode, expected: number | undefined): void {
   for (const { name, state } of watched.members()) if (state === 'alive') note('join', name)
   watched.on('member', ({ type, member }) => note(type, member.name))
   if (expected !== undefined) watched.on('fault', (error) => isShoalError(error) && saw(`fault ${error.code}`))
+  const services = new Set<string>()
+  const noteService = (service: string): void => {
+    if (!services.has(service) && services.add(service).size === expected) saw('all services')
+  }
+  for (const service of watched.getServices().running.keys()) noteService(service)
   watched.on('service', ({ type, instance }) => {
     saw(`${type} ${instance.service}`)
+    if (type === 'up') noteService(instance.service)
     if (type === 'up' && instance.service.startsWith('news-')) void callNow(instance.service)
   })
 }

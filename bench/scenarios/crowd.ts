@@ -47,21 +47,26 @@ const LOOK_MS = 20
 
 export function runCrowd({ event, nodes, speed, seed }: CrowdRun): CrowdFigures {
   const cores = Math.max(CORES_MIN, Math.ceil(nodes / NODES_PER_CORE))
-  const bootMs = BOOT_MS / speed
   // A start that is not measured costs nothing.
   const prices = { cores, messageMs: 0, kilobyteMs: 0, bootMs: 0 }
   const cluster = new Cluster({ nodes, seed, prices, statsIntervalMs: Number.POSITIVE_INFINITY })
   for (let i = 0; i < nodes; i++) cluster.provide(i, `service-${i}`)
-  if (event !== 'start') {
+  const startAll = (): void => {
     cluster.startAll(STARTS_MS)
+    cluster.runUntil(() => cluster.running().length === nodes, LIMIT_MS, LOOK_MS)
+  }
+  if (event !== 'start') {
+    startAll()
     cluster.runUntil(() => isWhole(cluster, nodes), LIMIT_MS, LOOK_MS)
   }
   const streamKilobyteMs = (event === 'start' ? KILOBYTE_MS : STREAM_KILOBYTE_MS) / speed
-  Object.assign(prices, { messageMs: MESSAGE_MS / speed, kilobyteMs: KILOBYTE_MS / speed, streamKilobyteMs, bootMs })
-  if (event === 'start') {
-    const bootedMs = STARTS_MS + (nodes * bootMs) / cores
-    return measure(cluster, { act: () => cluster.startAll(STARTS_MS), count: nodes, earlierMs: bootedMs })
-  }
+  Object.assign(prices, {
+    messageMs: MESSAGE_MS / speed,
+    kilobyteMs: KILOBYTE_MS / speed,
+    streamKilobyteMs,
+    bootMs: BOOT_MS / speed,
+  })
+  if (event === 'start') return measure(cluster, { act: startAll, count: nodes })
   cluster.run(REST_MS)
   const half = cluster.running().slice(nodes / 2)
   if (event === 'half leave') {
@@ -84,11 +89,9 @@ interface Event {
   readonly act: () => void
   /** Nodes that run afterwards. */
   readonly count: number
-  /** Time that does not count. */
-  readonly earlierMs?: number
 }
 
-function measure(cluster: Cluster, { act, count, earlierMs = 0 }: Event): CrowdFigures {
+function measure(cluster: Cluster, { act, count }: Event): CrowdFigures {
   const { packets } = cluster.counts
   const usedMs = new Map(cluster.running().map((index) => [index, cluster.node(index).usedMs]))
   let falseDeaths = 0
@@ -96,19 +99,20 @@ function measure(cluster: Cluster, { act, count, earlierMs = 0 }: Event): CrowdF
     if (seen.type === 'member' && seen.event === 'dead') falseDeaths++
   })
   act()
-  const ms = cluster.runUntil(() => isWhole(cluster, count), LIMIT_MS, LOOK_MS)
+  const settledMs = cluster.runUntil(() => isWhole(cluster, count), LIMIT_MS, LOOK_MS)
   cluster.run(AFTERWARDS_MS)
   const processorMs = cluster.running().map((index) => cluster.node(index).usedMs - (usedMs.get(index) ?? 0))
   return {
-    settledMs: ms === undefined ? undefined : ms - earlierMs,
+    settledMs,
     packets: (cluster.counts.packets - packets) / cluster.size,
     processorMs: processorMs.reduce((sum, each) => sum + each, 0) / processorMs.length,
     falseDeaths,
   }
 }
 
-/** So many run, and each sees all of them alive. */
+/** So many run, and each sees all of them alive, and their services. */
 function isWhole(cluster: Cluster, count: number): boolean {
-  const running = cluster.running()
-  return running.length === count && running.every((index) => cluster.node(index).aliveCount === count)
+  const nodes = cluster.running().map((index) => cluster.node(index))
+  if (nodes.length !== count || nodes.some(({ aliveCount }) => aliveCount !== count)) return false
+  return nodes.every(({ listedCount }) => listedCount === count)
 }

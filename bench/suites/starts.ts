@@ -1,12 +1,14 @@
-/** Real processes that all start at once, with much and with little processor time; then they stand still, and half leave. */
+/** Real processes that all start at once, with much and with little processor time; then they stand still, half leave, and a partition ends. */
 import { spawn } from 'node:child_process'
 import { availableParallelism } from 'node:os'
 import { setTimeout as pause } from 'node:timers/promises'
+import { networkMissing } from '../../test/support/switched-hosts.js'
 import { machineMs } from '../lib/clock.js'
 import { type ClusterParts, type Place, ProcessCluster } from '../lib/cluster.js'
 import type { Usage } from '../lib/protocol.js'
 import type { Bench, Suite } from '../lib/suite.js'
 import { falseDeaths, observe, SETTLED_MS } from '../scenarios/convergence.js'
+import { runPartition } from '../scenarios/partition.js'
 
 interface Machine {
   readonly row: string
@@ -27,8 +29,9 @@ const BUSY_LOOP = `for (const end = Date.now() + ${2 * LIMIT_MS}; Date.now() < e
 
 export const startsSuite: Suite = {
   name: 'starts',
-  about: 'real processes: all start at once on one core, beside busy loops and on all cores; stand still; half leave',
-  plan: ({ repeats, nodes }) => ({ steps: MACHINES.length * repeats + 2, seconds: 60 + nodes * repeats }),
+  about:
+    'real processes: all start at once on one core, beside busy loops and on all cores; stand still; half leave; meet',
+  plan: ({ repeats, nodes }) => ({ steps: MACHINES.length * repeats + 3, seconds: 150 + nodes * repeats }),
   run: runStarts,
 }
 
@@ -48,7 +51,11 @@ async function runStarts(bench: Bench): Promise<void> {
       await cluster.stop()
     }
   }
-  bench.note('\nA start counts from the last call of createNode. Packets: sent by each process until all know all.')
+  const missing = networkMissing()
+  if (missing === undefined) await bench.attempt('partition', () => meetAgain(bench, parts))
+  else bench.note(`\nPARTITION NOT MEASURED: ${missing}`)
+  bench.note('\nA start counts from the last call of createNode until all list all members and services.')
+  bench.note('Packets: sent by each process until all know all.')
 }
 
 async function start(bench: Bench, cluster: ProcessCluster, { row, place, busyLoops }: Machine): Promise<void> {
@@ -61,8 +68,9 @@ async function start(bench: Bench, cluster: ProcessCluster, { row, place, busyLo
     await add()
     const starts = await Promise.all(Array.from({ length: nodes - 1 }, add))
     const lastAt = Math.max(...starts.map(({ started }) => started.calledAt))
-    const times = await observe(cluster.workers, 'complete', { since: 0, limitMs: LIMIT_MS })
-    record(bench, row, { ms: latest(times) - lastAt, packets: meanPackets(await cluster.ask('usage')) })
+    const limits = { since: 0, limitMs: LIMIT_MS }
+    const times = await Promise.all(['complete', 'all services'].map((what) => observe(cluster.workers, what, limits)))
+    record(bench, row, { ms: latest(times.flat()) - lastAt, packets: meanPackets(await cluster.ask('usage')) })
   } finally {
     for (const loop of loops) loop.kill('SIGKILL')
   }
@@ -102,6 +110,25 @@ async function halfLeave(bench: Bench, cluster: ProcessCluster): Promise<void> {
   record(bench, row, {
     ms: latest(times.flat()) - at,
     packets: meanPackets(await cluster.ask('usage', staying)) - before,
+  })
+}
+
+async function meetAgain(bench: Bench, parts: ClusterParts): Promise<void> {
+  const row = 'a partition into halves ends'
+  bench.step(row)
+  let [stepAt, ms] = [0, Number.POSITIVE_INFINITY]
+  await runPartition(parts, bench.options.nodes, {
+    step: () => {
+      stepAt = machineMs()
+    },
+    spread: (_what, times) => {
+      ms = latest(times)
+    },
+    cost: (what, { packetsPerSecond }) => {
+      if (what === 'heal') record(bench, row, { ms, packets: (packetsPerSecond * (machineMs() - stepAt)) / 1_000 })
+    },
+    duration: () => {},
+    miss: bench.miss,
   })
 }
 

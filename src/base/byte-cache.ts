@@ -8,18 +8,19 @@
 const SLOTS_MIN = 64
 
 interface Slot<T> {
+  readonly hash: number
   readonly bytes: Uint8Array
   readonly value: T
 }
 
 export class ByteCache<T> {
-  #slots: (Slot<T> | undefined)[]
+  #slots: Slot<T>[]
   readonly #slotsMax: number
   readonly #make: (bytes: Uint8Array) => T
 
   /** `slotsMax` must be a power of two. `make` must depend on the bytes alone; its results are shared, so never change them. */
   constructor(slotsMax: number, make: (bytes: Uint8Array) => T) {
-    this.#slots = emptySlots(Math.min(SLOTS_MIN, slotsMax))
+    this.#slots = new Array(Math.min(SLOTS_MIN, slotsMax))
     this.#slotsMax = slotsMax
     this.#make = make
   }
@@ -33,20 +34,18 @@ export class ByteCache<T> {
     const copy = new Uint8Array(end - start)
     for (let i = start; i < end; i++) copy[i - start] = source[i] as number
     const value = this.#make(copy)
-    this.#slots[hash & (this.#slots.length - 1)] = { bytes: copy, value }
+    this.#slots[hash & (this.#slots.length - 1)] = { hash, bytes: copy, value }
     return value
   }
 
   #grow(): void {
-    const slots = emptySlots<T>(2 * this.#slots.length)
-    for (const slot of this.#slots)
-      if (slot !== undefined) slots[hashOf(slot.bytes, 0, slot.bytes.length) & (slots.length - 1)] = slot
+    const slots = new Array<Slot<T>>(2 * this.#slots.length)
+    // Passes over the holes, which most slots are.
+    this.#slots.forEach((slot) => {
+      slots[slot.hash & (slots.length - 1)] = slot
+    })
     this.#slots = slots
   }
-}
-
-function emptySlots<T>(count: number): (Slot<T> | undefined)[] {
-  return new Array<Slot<T> | undefined>(count).fill(undefined)
 }
 
 function isPartOf(bytes: Uint8Array, source: Uint8Array, start: number, end: number): boolean {

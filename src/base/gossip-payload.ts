@@ -7,6 +7,8 @@
 export interface Broadcast {
   readonly key: string
   readonly bytes: Uint8Array
+  /** It was spread before, and some members may have missed it. Left out while all fetch the state anyway. */
+  readonly isRepeat?: boolean
 }
 
 /** Whether a user message was new. A new one is passed on, under its key; a known or foreign one is not. */

@@ -68,7 +68,7 @@ export function createParts(context: SwimContext, options: SwimOptions, now: num
   const responder = new Responder(context, healer, now)
   const contest = new Contest(context, { own, sync })
   const gossip = new Gossip(context, { states, prober, pressure }, now)
-  const users = new UserMessages(context, { payload, gossip, sync, isGuest })
+  const users = new UserMessages(context, { payload, gossip, states, sync, isGuest })
   const detector = { prober, examiner, watcher, pinger, responder, contest }
   return { verdicts, corrections, states, pressure, own, roster, sync, healer, lookout, ...detector, gossip, users }
 }

@@ -190,8 +190,11 @@ export class Swim {
   }
 
   /** Gossips a payload message of this node. */
-  broadcast({ key, bytes }: Broadcast, now: number): void {
-    this.#parts.gossip.addUserMessage({ key, bytes, own: true, canWait: true }, now)
+  broadcast({ key, bytes, isRepeat = false }: Broadcast, now: number): void {
+    const { states, sync, gossip } = this.#parts
+    const isFetching = states.isFetching(now)
+    if (isFetching) sync.deposit(bytes, isRepeat, now)
+    if (!isFetching || !isRepeat) gossip.addUserMessage({ key, bytes, own: true, canWait: true }, now)
     this.#finish(now)
   }
 
@@ -328,8 +331,11 @@ export class Swim {
 
   /** Ends every input that may have changed something. */
   #finish(now: number): void {
+    const { states, pressure, gossip } = this.#parts
     this.#handleChanges(now)
-    this.#parts.gossip.handleTimeout(now)
+    // There are hardly any rounds of gossip then, so whatever else is late counts.
+    if (states.isFetching(now)) pressure.look(this.nextDeadline(), now)
+    gossip.handleTimeout(now)
   }
 
   #handleChanges(now: number): void {

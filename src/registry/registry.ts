@@ -40,7 +40,8 @@ export class Registry implements PayloadHandler {
   readonly #intake: Intake
   readonly #recheck: Recheck
   #effects: RegistryEffect[] = []
-  #hasOwnNews = false
+  /** What is to be gossiped of our own records: a change, or the last one again. */
+  #ownNews: 'change' | 'repeat' | undefined
   /** `bootsSeen` of the view when we last gossiped our change. */
   #bootsTold = 0
 
@@ -66,7 +67,7 @@ export class Registry implements PayloadHandler {
       view: this.#view,
       drops: this.#drops,
       repeat: () => {
-        this.#hasOwnNews = true
+        this.#ownNews ??= 'repeat'
       },
       tellMissed: (entry) => this.#sendLosable(entry.node, { kind: 'missed', ...entry }),
     })
@@ -102,7 +103,7 @@ export class Registry implements PayloadHandler {
     checkBootId(bootId)
     this.#own.adoptBootId(bootId)
     this.#view.replaceOwn(this.#own.held)
-    this.#hasOwnNews = this.#own.held.rev > 0
+    this.#ownNews = this.#own.held.rev > 0 ? 'change' : undefined
     this.#intake.handleOwnBoot(bootId)
   }
 
@@ -187,11 +188,12 @@ export class Registry implements PayloadHandler {
     this.#metaFetch.ask()
     const effects = this.#effects
     if (effects.length > 0) this.#effects = []
-    if (!this.#hasOwnNews) return effects
-    this.#hasOwnNews = false
+    if (this.#ownNews === undefined) return effects
+    const isRepeat = this.#ownNews === 'repeat'
+    this.#ownNews = undefined
     this.#bootsTold = this.#view.bootsSeen
     const bytes = encodeMessage(this.#own.message())
-    return [{ type: 'broadcast', broadcast: { key: broadcastKey(this.#own.held.node), bytes } }, ...effects]
+    return [{ type: 'broadcast', broadcast: { key: broadcastKey(this.#own.held.node), bytes, isRepeat } }, ...effects]
   }
 
   /** Call it a second after each input, and again while there is something to do: limits on requests are per tick. */
@@ -312,7 +314,7 @@ export class Registry implements PayloadHandler {
       this.#metas.keepOwn(() => this.#own.largeMetas()) // also after a refusal
     }
     if (change === undefined) return
-    this.#hasOwnNews = true
+    this.#ownNews = 'change'
     const touched = [...change.records, ...change.removed].map((each) => each.service)
     this.#view.touch(this.#own.held, touched)
   }
@@ -374,7 +376,7 @@ export class Registry implements PayloadHandler {
    */
   #repeatToNew(): void {
     const newBoots = this.#view.bootsSeen - this.#bootsTold
-    if (this.#own.held.rev > 0 && newBoots >= Math.max(1, this.#view.size * NEW_SHARE)) this.#hasOwnNews = true
+    if (this.#own.held.rev > 0 && newBoots >= Math.max(1, this.#view.size * NEW_SHARE)) this.#ownNews ??= 'repeat'
   }
 
   #digest(): DigestEntry[] {

@@ -160,9 +160,14 @@ export class Cluster {
     return this.#slots.reduce((sum, { node, provided }) => sum + (node === undefined ? 0 : provided.size), 0)
   }
 
-  /** Starts each node at a random instant of the next `withinMs`; the first one, everybody's seed, at once. */
+  /**
+   * Starts each node at a random instant of the next `withinMs`; the first one, everybody's seed, at once. With `prices` its
+   * process must load first.
+   */
   startAll(withinMs: number): void {
-    for (let i = 0; i < this.size; i++) this.clock.after(i === 0 ? 0 : withinMs * this.random(), () => this.start(i))
+    const launch = (index: number): void =>
+      this.#processors === undefined ? this.start(index) : this.#processors.boot(() => this.start(index))
+    for (let i = 0; i < this.size; i++) this.clock.after(i === 0 ? 0 : withinMs * this.random(), () => launch(i))
   }
 
   /** First start or restart. A restarted node runs the services that it ran before. */

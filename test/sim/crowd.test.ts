@@ -13,23 +13,43 @@ function crowd(nodes: number, speed: number): Cluster {
   return cluster
 }
 
-/** Packets for each node until all know all. */
-function packetsOfStart(speed: number): number {
-  const nodes = 40
-  const cluster = crowd(nodes, speed)
-  const seesAll = (index: number): boolean => {
-    const node = cluster.node(index)
-    return node.liveCount === nodes && node.listedCount === nodes
-  }
-  const isWhole = (): boolean => cluster.running().length === nodes && cluster.running().every(seesAll)
-  expect(cluster.runUntil(isWhole, 60_000)).toBeDefined()
-  return cluster.counts.packets / nodes
+/** Each of these lists a service of each of them. */
+function listAll(cluster: Cluster, indices: readonly number[]): boolean {
+  const lists = (node: SimNode): boolean =>
+    indices.every((index) => node.lists(`service-${index}`, cluster.nameOf(index)))
+  return indices.every((index) => cluster.isRunning(index) && lists(cluster.node(index)))
 }
 
-it('a start on a slower machine takes hardly more packets, since its processes tell each other less', () => {
-  const packets = packetsOfStart(1)
-  expect(packetsOfStart(1 / 4)).toBeLessThan(1.5 * packets)
-  expect(packetsOfStart(1 / 10)).toBeLessThan(1.5 * packets)
+function upTo(count: number): number[] {
+  return Array.from({ length: count }, (_, index) => index)
+}
+
+it('a start with a tenth of the processor time takes no more packets, and less than ten times as long', () => {
+  const [fast, slow] = [1, 1 / 10].map((speed) => runCrowd({ event: 'start', nodes: 100, speed, seed: 1 }))
+  expect(fast?.settledMs).toBeLessThan(5_000)
+  expect(slow?.settledMs).toBeLessThan(25_000)
+  expect(slow?.packets).toBeLessThan(fast?.packets ?? 0)
+  expect([fast?.falseDeaths, slow?.falseDeaths]).toEqual([0, 0])
+})
+
+it('when the member that all ask is killed during a start, they soon turn to the next', () => {
+  const cluster = crowd(100, 1)
+  const others = upTo(100).slice(1)
+  const areIn = (): boolean => others.every((index) => cluster.isRunning(index) && cluster.node(index).hasJoined)
+  expect(cluster.runUntil(areIn, 20_000)).toBeDefined()
+  cluster.crash(0, false)
+  expect(cluster.runUntil(() => listAll(cluster, others), 60_000, 200)).toBeLessThan(10_000)
+})
+
+it('services that all provide a moment after their start are soon known to all', () => {
+  const prices = { cores: 2, messageMs: 0.1, kilobyteMs: 0.25, bootMs: 100 }
+  const cluster = new Cluster({ nodes: 100, seed: 1, prices })
+  cluster.startAll(500)
+  cluster.runUntil(() => cluster.running().length === 100, 20_000)
+  cluster.run(3_000)
+  for (const index of upTo(100))
+    cluster.clock.after(1_000 * cluster.random(), () => cluster.provide(index, `service-${index}`))
+  expect(cluster.runUntil(() => listAll(cluster, upTo(100)), 60_000, 200)).toBeLessThan(7_000)
 })
 
 it('on a machine that is far too slow they hardly suspect each other, know all in the end, and come to rest', () => {
@@ -86,7 +106,8 @@ function expectAllLetIn(cluster: Cluster, lateMs: number): void {
 it('100 nodes get in by one seed that is as slow as they are, and ask it no more often for that', () => {
   const cluster = crowd(100, 1 / 10)
   expectAllLetIn(cluster, 40_000)
-  const used = cluster.running().map((index) => cluster.node(index).usedMs)
+  const bootMs = 1_000
+  const used = cluster.running().map((index) => bootMs + cluster.node(index).usedMs)
   const meanMs = used.reduce((sum, ms) => sum + ms, 0) / used.length
   expect(used[0]! / meanMs).toBeLessThan(4)
 })
@@ -97,4 +118,16 @@ it('nodes whose only seed stands still while they start are let in when it goes 
   cluster.run(1)
   cluster.stall(0, 40_000)
   expectAllLetIn(cluster, 39_000)
+})
+
+it('when many start in a cluster that runs, all its members soon know them, also those that heard of few', () => {
+  const prices = { cores: 2, messageMs: 0, kilobyteMs: 0, bootMs: 0 }
+  const cluster = new Cluster({ nodes: 80, seed: 1, prices, seeds: [3, 4] })
+  for (const index of upTo(80)) {
+    cluster.provide(index, `service-${index}`)
+    cluster.clock.after(index < 50 ? 100 * index : 70_000 + 1_000 * cluster.random(), () => cluster.start(index))
+  }
+  cluster.run(70_000)
+  Object.assign(prices, { messageMs: 0.1, kilobyteMs: 0.25, streamKilobyteMs: 0.05 })
+  expect(cluster.runUntil(() => listAll(cluster, upTo(80)), 60_000, 200)).toBeLessThan(7_000)
 })

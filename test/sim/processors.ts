@@ -25,12 +25,16 @@ export class Process {
   isScheduled = false
   /** In all. */
   usedMs = 0
+  /** Its place among those that wait: the time that it has used, but a process that slept has saved up none. */
+  turn = 0
 }
 
 export class Processors {
   readonly #clock: EventQueue
   readonly #prices: Prices
+  /** The next one last. As under Linux each gets the same time, however long or short its tasks are. */
   readonly #ready: Process[] = []
+  #turn = 0
   #free: number
 
   constructor(clock: EventQueue, prices: Prices) {
@@ -45,9 +49,12 @@ export class Processors {
     process.spentMs += messageMs + ((isStream ? streamKilobyteMs : kilobyteMs) * bytes) / 1_000
   }
 
-  boot(process: Process): void {
+  /** A new process loads its program, which then begins. */
+  boot(begin: () => void): void {
+    const process = new Process()
     this.run(process, () => {
-      process.spentMs += this.#prices.bootMs
+      process.spentMs = this.#prices.bootMs
+      this.#clock.after(process.spentMs, begin)
     })
   }
 
@@ -56,25 +63,39 @@ export class Processors {
     process.tasks.push(task)
     if (process.isScheduled) return
     process.isScheduled = true
-    this.#ready.push(process)
+    process.turn = Math.max(process.turn, this.#turn)
+    this.#wait(process)
     this.#next()
+  }
+
+  #wait(process: Process): void {
+    const ready = this.#ready
+    let [low, high] = [0, ready.length]
+    while (low < high) {
+      const middle = (low + high) >> 1
+      if ((ready[middle] as Process).turn > process.turn) low = middle + 1
+      else high = middle
+    }
+    ready.splice(low, 0, process)
   }
 
   #next(): void {
     while (this.#free > 0) {
-      const process = this.#ready.shift()
+      const process = this.#ready.pop()
       if (process === undefined) return
       this.#free--
+      this.#turn = Math.max(this.#turn, process.turn)
       process.spentMs = 0
       process.tasks.shift()?.()
       process.usedMs += process.spentMs
+      process.turn += process.spentMs
       this.#clock.after(process.spentMs, () => this.#done(process))
     }
   }
 
   #done(process: Process): void {
     this.#free++
-    if (process.tasks.length > 0) this.#ready.push(process)
+    if (process.tasks.length > 0) this.#wait(process)
     else process.isScheduled = false
     this.#next()
   }

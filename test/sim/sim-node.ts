@@ -187,7 +187,6 @@ export class SimNode implements Endpoint {
   start(): void {
     const { network, address, observe, clock, name, life } = this.#parts
     network.attach(formatHostPort(address), this)
-    this.#parts.processors?.boot(this.#process)
     observe({ type: 'boot', at: clock.now, node: name, boot: this.#boot, life })
     this.#input((swim, now) => swim.start(now))
     this.#inOrder(() => this.#seeds.start())

@@ -81,20 +81,31 @@ it('gossip ticks go on under constant news, without tokens as well', () => {
 
 it('while many processes start, news of who joined waits for the next tick, and that of a death does not', () => {
   const others = Array.from({ length: 32 }, (_, i) => `n${i}`)
-  const { h } = mixed(['a', ...others], [])
+  const h = new SwimHarness({ config: QUIET, tags: { _b: 'me' }, payload: new TextPayload() })
+  for (const name of ['a', ...others]) h.receive(name, h.alive(name, 1, SHOAL))
+  for (const name of ['a', ...others]) h.answering.add(name)
+  h.prove('a', ...others)
+  const rest = (): void => {
+    h.advance(5_000)
+    for (const exchange of h.exchanges.splice(0)) h.fail(exchange)
+  }
   const tellOf = (message: Alive | Dead): number => {
     h.clear()
     h.receive('a', message)
     return h.sent(message.type).filter(({ at }) => at === h.now).length
   }
-  h.advance(5_000)
+  h.advance(7_000)
+  const fetches = h.exchanges.splice(0)
+  expect(tellOf(h.alive('waiting', 1, SHOAL))).toBe(0) // for the list that it has asked for
+  for (const fetch of fetches) h.fail(fetch)
+  rest()
   expect(tellOf(h.alive('first', 1, SHOAL))).toBeGreaterThan(0)
   h.advance(900)
   tellOf(h.alive('second', 1, SHOAL))
   h.advance(300)
   expect(tellOf(h.alive('third', 1, SHOAL))).toBe(0)
   expect(tellOf(h.dead('third', 1, 'third'))).toBeGreaterThan(0)
-  h.advance(5_000)
+  rest()
   expect(tellOf(h.alive('later', 1, SHOAL))).toBeGreaterThan(0)
 })
 

@@ -391,3 +391,43 @@ it('a newcomer whose referrals all fail, or name nobody, joins the busy member i
   h.answer(h.exchanges[3]!, pushPull([h.pushNode('seed', alive)]))
   expect(h.joined).toEqual([{ id, error: undefined }])
 })
+
+/** A node that has just learned of so many that start, the oldest being `n0`. */
+function amongStarting(count: number): SwimHarness {
+  const { h } = shoalNode()
+  const rows = Array.from({ length: count }, (_, i) => h.pushNode(`n${i}`, alive, i === 0 ? 0 : 1, SHOAL_META))
+  h.request('n0', pushPull(rows))
+  h.clear()
+  return h
+}
+
+function askOf(h: SwimHarness, name: string, join: boolean): PushPull {
+  const request = { ...pushPull([h.pushNode(name, alive, 1, SHOAL_META)], EMPTY_BYTES, join), refer: true }
+  return decodePushPull(h.request(name, request)!)
+}
+
+it('those who catch up are referred to the last that got the list, as long as these are not swamped', () => {
+  const h = amongStarting(999)
+  const replies = Array.from({ length: 999 }, (_, i) => askOf(h, `n${i}`, false))
+  const servedCount = replies.findIndex(({ refer }) => refer === true)
+  const served = Array.from({ length: 8 }, (_, i) => `n${servedCount - 8 + i}`)
+  const toServed = replies.filter(({ nodes }) => nodes.every(({ name }) => served.includes(name)))
+  expect(servedCount).toBe(10)
+  expect(toServed).toHaveLength(8 * 64)
+  expect(replies.at(-1)!.nodes).toHaveLength(8)
+})
+
+it('in a crowd a node that asks to join a second time does not get a second list', () => {
+  const h = amongStarting(50)
+  expect(askOf(h, 'new', true).nodes).toHaveLength(51)
+  expect(askOf(h, 'new', true)).toMatchObject({ refer: true, nodes: { length: 8 } })
+})
+
+it('a node that catches up asks the member that the oldest names, also one that it did not know', () => {
+  const h = amongStarting(50)
+  h.advance(1_000)
+  expect(h.exchanges.map(({ to }) => to)).toEqual([h.address('n0')])
+  h.answer(h.exchanges[0]!, { ...pushPull([h.pushNode('unknown', alive, 1, SHOAL_META)]), refer: true })
+  expect(h.exchanges[1]).toMatchObject({ to: h.address('unknown') })
+  expect(decodePushPull(h.exchanges[1]!.bytes).refer).not.toBe(true)
+})

@@ -1,9 +1,10 @@
 /**
- * The user messages of gossip and push/pull: the payload's own, passed on while they are fresh, and among Serf's agents
+ * The user messages of gossip and push/pull: the payload's own, passed on while they are fresh unless all fetch the state, and among Serf's agents
  * those that agents exchange. Every other one is counted and dropped.
  */
 import { isShoalPayload, type PayloadHandler } from '../../base/gossip-payload.js'
 import { isLive, isShoalNode, type MemberEntry } from '../core/member.js'
+import type { MemberStates } from '../members/member-states.js'
 import type { SwimContext } from '../members/swim-context.js'
 import { SerfGuest } from '../serf/serf-guest.js'
 import type { RelayedAnswer } from '../serf/serf-messages.js'
@@ -13,7 +14,8 @@ import type { Gossip } from './gossip.js'
 export interface UserMessagesParts {
   readonly payload: PayloadHandler | undefined
   readonly gossip: Gossip
-  readonly sync: { syncWith(member: string): void }
+  readonly states: Pick<MemberStates, 'isFetching'>
+  readonly sync: { syncWith(member: string): void; handleNews(now: number): void }
   /** This node is a guest among Serf's agents. */
   readonly isGuest: boolean
 }
@@ -34,14 +36,16 @@ export class UserMessages {
   }
 
   handleMessage(bytes: Uint8Array, now: number): void {
-    const { payload, gossip } = this.#parts
+    const { payload, gossip, states, sync } = this.#parts
     if (payload === undefined || !isShoalPayload(bytes)) {
       const drop = this.guest === undefined ? 'foreign-user-message' : this.guest.handleMessage(bytes, now)
       if (drop !== undefined) this.#context.count(drop)
       return
     }
     const verdict = payload.handleMessage(bytes)
-    if (verdict.fresh) gossip.addUserMessage({ key: verdict.key, bytes, own: false, canWait: true }, now)
+    if (!verdict.fresh) return
+    if (states.isFetching(now)) sync.handleNews(now)
+    else gossip.addUserMessage({ key: verdict.key, bytes, own: false, canWait: true }, now)
   }
 
   /** User state of a push/pull that is not the payload's. */

@@ -15,12 +15,14 @@ const CROWD_GAP_MS = 1_000
 /** Gossip carries the news of so many boots a second, and of so many at once. */
 const STARTS_PER_SECOND = 1
 const STARTS_AT_ONCE = 16
+/** Gossip of starts ends where others have counted so many, so a node may hear of no more than this. */
+const STARTS_HEARD = 12
 /** So long after its last boot a crowd has settled. */
 const SETTLE_MS = 5_000
 /** Nodes that do not know so many of the others yet must fetch the state too, since these are hardly gossiped. */
 const UNKNOWN_MAX = 8
 /** On a machine that is too slow, news of more members than this is too much already. */
-const FEW = 8
+export const FEW = 8
 /** A process that started so lately may still be slowed down by those after it. */
 export const STARTING_MS = 60_000
 
@@ -35,6 +37,8 @@ export class MemberStates {
   lastChangeAt: number = Number.NEGATIVE_INFINITY
   /** This node cannot keep up with its own work until then (`pressure.ts`). */
   slowUntil: number = Number.NEGATIVE_INFINITY
+  /** Fetches begun in a crowd. It lasts while they do, or those that wait would take the time of the member that they wait for. */
+  awaitedLists: number = 0
   /** When we last learned of a new boot, and when it was one of many that were starting. */
   #lastJoinAt = Number.NEGATIVE_INFINITY
   #lastStartAt = Number.NEGATIVE_INFINITY
@@ -78,12 +82,21 @@ export class MemberStates {
 
   /** So many processes start at the moment that what they say of themselves is too much for each. */
   isCrowd(now: number): boolean {
-    return this.isLarge(now) && now - this.#crowdAt < SETTLE_MS
+    return this.isLarge(now) && (this.awaitedLists > 0 || now - this.#crowdAt < SETTLE_MS)
   }
 
-  /** The last processes that started were many at once, not one after the other as in a rolling update. */
-  get startedAtOnce(): boolean {
+  /** The last processes that started may have been many at once, not one after the other as in a rolling update. */
+  get mayHaveStartedAtOnce(): boolean {
+    return this.#startCount >= STARTS_HEARD
+  }
+
+  get #startedAtOnce(): boolean {
     return this.#startCount >= STARTS_AT_ONCE
+  }
+
+  /** Others may have ceased to gossip of starts by now. */
+  isNearCrowd(now: number): boolean {
+    return this.isCrowd(now) || (this.isLarge(now) && this.mayHaveStartedAtOnce && now - this.#lastStartAt < SETTLE_MS)
   }
 
   /**
@@ -93,15 +106,28 @@ export class MemberStates {
   isFetching(now: number): boolean {
     const isLarge = this.#liveCount > SOURCE_FANOUT + UNKNOWN_MAX
     return (
-      (isLarge ? this.startedAtOnce : now < this.slowUntil) && this.#liveCount === this.#shoalCount && this.isCrowd(now)
+      (isLarge ? this.#startedAtOnce : now < this.slowUntil) &&
+      this.#liveCount === this.#shoalCount &&
+      this.isCrowd(now)
     )
+  }
+
+  /** A list of many that start took so long to come. The slower they are, the longer they need quiet. */
+  handleLateList(tookMs: number, now: number): void {
+    this.#crowdAt = now
+    this.slowUntil = Math.max(this.slowUntil, now + tookMs + SETTLE_MS)
+  }
+
+  /** A shoal node begins with the time of its boot as its incarnation. Its clock may be ahead of ours. */
+  bootAtOf(incarnation: number, now: number): number {
+    return Math.min(now, incarnation * 1_000 - this.#context.wallOffsetMs)
   }
 
   #countStart(now: number): void {
     const told = Math.min(this.#startCount, (STARTS_PER_SECOND * (now - this.#lastStartAt)) / 1_000)
     this.#startCount = Math.min(2 * STARTS_AT_ONCE, this.#startCount - told + 1)
     this.#lastStartAt = now
-    if (this.startedAtOnce || now < this.slowUntil) this.#crowdAt = now
+    if (this.#startedAtOnce || now < this.slowUntil) this.#crowdAt = now
   }
 
   /** Counts a new row of the table, which is dead until it enters its first state. */
@@ -123,8 +149,7 @@ export class MemberStates {
     const moved = entry.port !== alive.port || !equalBytes(entry.addr, alive.addr)
     if (!isLive(entry) || bootIdOf(entry.meta) !== bootIdOf(alive.meta)) {
       entry.joinedAt = now
-      // A shoal node begins with the time of its boot as its incarnation. Its clock may be ahead of ours.
-      entry.bootAt = Math.min(now, alive.incarnation * 1_000 - this.#context.wallOffsetMs)
+      entry.bootAt = this.bootAtOf(alive.incarnation, now)
       if (now - this.#lastJoinAt < CROWD_GAP_MS) {
         this.lastCrowdAt = now
         // A node that joins learns of many at once that started long ago. Those that it knows return, as after a partition.

@@ -59,8 +59,9 @@ export class Roster {
     const entry = known ?? this.#tryEnroll(alive, now)
     if (entry === undefined) return
     this.#states.becomeAlive(entry, alive, now)
-    // The others fetch a list too.
-    const isFetched = isListed && this.#states.isFetching(now) && now - entry.bootAt < STARTING_MS
+    // The others fetch it with a list.
+    const isStart = (isListed || known === undefined) && now - entry.bootAt < STARTING_MS
+    const isFetched = isStart && this.#states.isFetching(now)
     if (!isFetched) this.#tell(alive)
   }
 

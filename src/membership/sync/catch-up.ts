@@ -1,44 +1,68 @@
 /**
- * While many processes start, news of them travels in bulk: once no further one has come for a moment, each node exchanges its
- * whole state with the oldest member. All do, so that one knows what all others have told, and gossip need not carry several
- * copies of each piece. If that is too much for it, it refers them to others. Decides when and with which member.
+ * While many processes start, news of them travels in bulk. Each node leaves its own with the oldest member, and fetches the
+ * whole state from it once no further news has come for a moment. So gossip need not carry several copies of each piece. If that
+ * is too much for the oldest, it names others (`referrals.ts`). Decides when and with which member.
  */
-import { randomInt } from '../../base/random.js'
 import { isShoalNode, type MemberEntry } from '../core/member.js'
-import type { MemberStates } from '../members/member-states.js'
+import { FEW, type MemberStates, STARTING_MS } from '../members/member-states.js'
 import type { SwimContext } from '../members/swim-context.js'
+import type { PushNodeState } from '../wire/messages.js'
 
-/** No further process has come for so long. */
+/** No further news has come for so long. */
 const QUIET_MS = 1_000
-/** While they go on coming, each exchange is so much later than the one before it. */
+/** While it goes on coming, each exchange is so much later than the one before it. */
 const PAUSE_MS_MAX = 4_000
-/** When they have come, some more exchanges at doubling pauses find what the first ones missed. */
+/** When it has ended, some more exchanges at doubling pauses find what the first ones missed. */
 const LAST_PAUSE_MS = 16_000
 
-/** Rows of the lists that one member gives at once. In a larger cluster the next oldest are asked too. */
-const ROWS_MAX = 10_000
+type States = Pick<MemberStates, 'mayHaveStartedAtOnce' | 'isFetching' | 'awaitedLists' | 'bootAtOf' | 'handleLateList'>
 
 export class CatchUp {
   readonly #context: SwimContext
-  readonly #states: Pick<MemberStates, 'startedAtOnce'>
+  readonly #states: States
   #pauseMs = QUIET_MS
   #askedAt = Number.NEGATIVE_INFINITY
+  /** The member that has this node's last payload message. */
+  #keeper: string | undefined
+  /** The oldest member, if it did not answer. */
+  #failed: string | undefined
   dueAt: number = Number.POSITIVE_INFINITY
 
-  constructor(context: SwimContext, states: Pick<MemberStates, 'startedAtOnce'>) {
+  constructor(context: SwimContext, states: States) {
     this.#context = context
     this.#states = states
   }
 
-  /** One of many that are starting has become known. */
-  handleStart(now: number): void {
+  /** One of many that are starting has become known, or a payload message of it. */
+  handleNews(now: number): void {
     if (now - this.#askedAt > LAST_PAUSE_MS) {
       this.#askedAt = now
       this.#pauseMs = QUIET_MS
+      this.#failed = undefined
     }
     this.#pauseMs = Math.min(this.#pauseMs, PAUSE_MS_MAX)
     const soonestAt = Math.max(now + QUIET_MS, this.#askedAt + this.#pauseMs)
     this.dueAt = Math.min(soonestAt, this.#askedAt + 2 * this.#pauseMs)
+  }
+
+  /** The answer to a join or a fetch, before it is merged. A late one with many new members shows a crowd that is too slow. */
+  handleList(nodes: readonly PushNodeState[], tookMs: number, now: number): void {
+    if (tookMs < this.#context.config.probeTimeoutMs) return
+    const starting = nodes.filter(({ incarnation }) => now - this.#states.bootAtOf(incarnation, now) < STARTING_MS)
+    if (starting.length >= FEW) this.#states.handleLateList(tookMs, now)
+  }
+
+  /** A fetch from this member has failed. If it is the oldest, all turn to the next one, which then has to hear from all. */
+  handleFailure(member: string | undefined, now: number): void {
+    if (member === this.#oldest()?.name) this.#failed = member
+    this.#pauseMs = QUIET_MS
+    this.handleNews(now)
+  }
+
+  /** Whether it is time for an exchange. While a list is on its way, the next one is put off. */
+  isDue(now: number): boolean {
+    if (this.dueAt <= now && this.#states.awaitedLists > 0) this.dueAt = now + QUIET_MS
+    return this.dueAt <= now
   }
 
   /** The member to exchange the state with now; undefined if this node is the one that the others ask. */
@@ -46,11 +70,33 @@ export class CatchUp {
     this.#askedAt = now
     this.#pauseMs *= 2
     this.dueAt = this.#pauseMs < LAST_PAUSE_MS ? now + 2 * this.#pauseMs : Number.POSITIVE_INFINITY
-    const { members, random, self } = this.#context
-    const nodes = [...members.values()].filter((entry) => entry.state === 'alive' && isShoalNode(entry))
-    nodes.sort((a, b) => a.bootAt - b.bootAt || (a.name < b.name ? -1 : 1))
-    const count = this.#states.startedAtOnce ? Math.ceil(nodes.length ** 2 / ROWS_MAX) : nodes.length
-    const asked = nodes.slice(0, count).filter(({ name }) => name !== self.name)
-    return asked[randomInt(random, asked.length)]
+    if (this.#states.mayHaveStartedAtOnce || this.#states.isFetching(now)) return this.#oldest()
+    const { members, self } = this.#context
+    return members.pick(1, (entry) => mayBeAsked(entry) && entry.name !== self.name)[0]
   }
+
+  /** The member to leave a payload message of this node with; undefined if it has it already, or is this node. */
+  takeKeeper(isRepeat: boolean): MemberEntry | undefined {
+    const oldest = this.#oldest()
+    if (isRepeat && oldest?.name === this.#keeper) return undefined
+    this.#keeper = oldest?.name
+    return oldest
+  }
+
+  /** Undefined if it is this node. */
+  #oldest(): MemberEntry | undefined {
+    const { members, self } = this.#context
+    let oldest: MemberEntry | undefined
+    for (const entry of members.values())
+      if (mayBeAsked(entry) && entry.name !== this.#failed && isOlder(entry, oldest)) oldest = entry
+    return oldest?.name === self.name ? undefined : oldest
+  }
+}
+
+function mayBeAsked(entry: MemberEntry): boolean {
+  return entry.state === 'alive' && isShoalNode(entry)
+}
+
+function isOlder({ bootAt, name }: MemberEntry, than: MemberEntry | undefined): boolean {
+  return than === undefined || (bootAt === than.bootAt ? name < than.name : bootAt < than.bootAt)
 }

@@ -25,6 +25,8 @@ export interface RunningExchange extends Exchange {
   reportId: number | undefined
   /** When a join is late. */
   readonly dueAt: number
+  /** When a join began, or a fetch in a crowd. Undefined for other exchanges. */
+  readonly askedAt: number | undefined
 }
 
 /** Exchanges at once, joins not counted. */

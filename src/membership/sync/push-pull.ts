@@ -7,7 +7,6 @@ import { formatHostPort, type HostPort, ipFromBytes } from '../../base/address.j
 import { EMPTY_BYTES } from '../../base/bytes.js'
 import { isShoalPayload, type PayloadHandler } from '../../base/gossip-payload.js'
 import { shuffle } from '../../base/random.js'
-import { TokenBucket } from '../../base/token-bucket.js'
 import type { Notice, StaysFor } from '../core/effects.js'
 import type { Verdicts } from '../core/hook-verdicts.js'
 import { isLive, isShoalNode, type MemberEntry, prove } from '../core/member.js'
@@ -23,6 +22,7 @@ import { decodeTags, TAG_BOOT_ID } from '../wire/tags.js'
 import { CatchUp } from './catch-up.js'
 import { type Exchange, Exchanges, JOINS_MAX, type RunningExchange } from './exchanges.js'
 import { memberOf, mergeList, toPushNode } from './merge.js'
+import { REFERRED, Referrals } from './referrals.js'
 import { distinctVersions, versionConflict } from './versions.js'
 
 export interface PushPullParts {
@@ -53,10 +53,6 @@ interface RequestKind {
 /** Asks for a list and gives none. */
 const NOTHING: PushPull = { type: 'pushPull', join: false, nodes: [], userState: EMPTY_BYTES }
 
-/** Where more ask, they are referred to others: a hundred lists of a hundred members take it half a second. */
-const ROWS = { perSecond: 10_000, burst: 10_000 }
-/** Members that one who asks can choose from. */
-const REFERRED = 8
 /** Requests held for a hook. Each may be as large as a stream. */
 const JUDGED_MAX = 32
 /**
@@ -77,8 +73,7 @@ export class PushPuller {
   /** Another node has given us its list, or we are about to ask for one. */
   #hasList = false
   readonly #catchUp: CatchUp
-  /** Rows of the lists that others get. */
-  readonly #rows: TokenBucket
+  readonly #referrals: Referrals
   #tickAt: number
   #intervalMs = Number.POSITIVE_INFINITY
   /** Joins of other nodes that wait for a verdict. */
@@ -92,7 +87,7 @@ export class PushPuller {
     this.#context = context
     this.#parts = parts
     this.#catchUp = new CatchUp(context, parts.states)
-    this.#rows = new TokenBucket(ROWS, Number.NEGATIVE_INFINITY)
+    this.#referrals = new Referrals(context, parts.states)
     this.#tickAt = firstTickAt
   }
 
@@ -104,10 +99,10 @@ export class PushPuller {
     const { config, members, self, outbound } = this.#context
     for (const id of this.#exchanges.takeLate(now))
       outbound.emit({ type: 'joined', id, error: lateError(config.streamTimeoutMs) })
-    if (this.#catchUp.dueAt <= now) this.#fetch(now)
+    if (this.#catchUp.isDue(now)) this.#fetch(now)
     if (this.#tickAt > now) return
     const regularMs = pushPullIntervalMs(config.pushPullIntervalMs, this.#parts.states.liveCount)
-    this.#intervalMs = Math.min(2 * this.#intervalMs, regularMs)
+    this.#intervalMs = this.#parts.states.isFetching(now) ? regularMs : Math.min(2 * this.#intervalMs, regularMs)
     this.#tickAt = now + this.#intervalMs
     if (this.#parts.states.isCrowd(now)) return // `CatchUp` says when
     const [peer] = members.pick(1, (entry) => entry.state === 'alive' && entry.name !== self.name)
@@ -119,9 +114,11 @@ export class PushPuller {
     const { members, random, self } = this.#context
     const { liveCount, shoalCount } = this.#parts.states
     const asked = this.#catchUp.takePeer(now)
-    // A node that starts knows little besides itself. The others also tell of those that they have heard of.
+    // Those that start tell of themselves. Where members return, as after a partition, each side must tell of its own.
     const isStarting = now - (members.get(self.name)?.bootAt ?? 0) < STARTING_MS
-    if (asked !== undefined) this.#exchangeWith(asked, isStarting ? 'fetch' : 'sync')
+    if (asked !== undefined && (isStarting || this.#parts.states.mayHaveStartedAtOnce))
+      this.#fetchFrom(asked, true, now)
+    else if (asked !== undefined) this.#exchangeWith(asked)
     // Each of them is asked about twice, by all nodes together.
     if (random() >= (2 * (liveCount - shoalCount)) / shoalCount) return
     const isOther = (entry: MemberEntry): boolean => entry.name !== self.name && !isShoalNode(entry)
@@ -131,8 +128,8 @@ export class PushPuller {
 
   /** Gossip may tell a node of some members before its seeds answer, and those know the others. */
   handleJoin({ name }: MemberEntry, now: number): void {
-    if (this.#parts.states.isCrowd(now)) {
-      this.#catchUp.handleStart(now)
+    if (this.#parts.states.isNearCrowd(now)) {
+      this.#catchUp.handleNews(now)
       return
     }
     if (this.#hasList || name === this.#context.self.name) return
@@ -174,7 +171,19 @@ export class PushPuller {
 
   /** Shows a member that is suspect or dead what is held of it, so that it can refute. */
   heal(entry: MemberEntry): void {
-    this.#exchangeWith(entry, 'heal')
+    this.#exchangeWith(entry, true)
+  }
+
+  /** While all fetch the state: leaves a payload message of this node where they do. */
+  deposit(payload: Uint8Array, isRepeat: boolean, now: number): void {
+    const keeper = this.#catchUp.takeKeeper(isRepeat)
+    if (keeper !== undefined) this.#sendPayload(keeper, payload, now)
+    if (!isRepeat) this.#catchUp.handleNews(now) // processes that start together have news at the same time
+  }
+
+  /** While all fetch the state: a payload message was news, so there is more to fetch. */
+  handleNews(now: number): void {
+    this.#catchUp.handleNews(now)
   }
 
   /** Sends one payload message over a stream of its own. Nothing tells whether it arrives. */
@@ -192,7 +201,7 @@ export class PushPuller {
     const { verdicts, judgesJoins } = this.#parts
     const { wallOffsetMs } = this.#context
     const accept = (at: number): void => {
-      const others = this.#referral(request, at)
+      const others = this.#referrals.take(request, at).map(toPushNode)
       const answer =
         others.length > 0 ? encodePushPull({ ...NOTHING, refer: true, nodes: others }) : this.#answer(request)
       this.#handleRows(request, from, at)
@@ -221,6 +230,10 @@ export class PushPuller {
   #handleExchange(id: number, result: ExchangeResult, now: number): void {
     const exchange = this.#exchanges.take(id)
     if (exchange === undefined) return
+    if (!exchange.isJoin && exchange.askedAt !== undefined) {
+      this.#parts.states.awaitedLists--
+      if (!result.ok) this.#catchUp.handleFailure(exchange.peer, now)
+    }
     if (!result.ok && exchange.next !== undefined && exchange.next.length > 0)
       this.#joinNext(exchange.next, now, exchange.reportId)
     else if (!result.ok) this.#fail(exchange, result.error, result.refused)
@@ -231,6 +244,7 @@ export class PushPuller {
 
   #handleReply(exchange: RunningExchange, reply: PushPull, now: number): void {
     this.#prove(exchange, reply)
+    if (exchange.askedAt !== undefined) this.#catchUp.handleList(reply.nodes, now - exchange.askedAt, now)
     if (exchange.looking) {
       this.#judgeThenJoin(exchange, reply, now)
       return
@@ -244,7 +258,7 @@ export class PushPuller {
     const isNews = isJoin && reply.nodes.some((node) => this.#isNewcomer(node))
     const { rejected, rest } = this.#merge(reply, formatHostPort(to), now)
     this.#prove(exchange, reply) // the peer may have entered the table only now
-    if (rest !== undefined) this.#sendRest(to, rest, now)
+    if (rest !== undefined) this.#sendPayload(to, rest, now)
     if (exchange.healing && exchange.peer !== undefined) this.askAgain(exchange.peer)
     if (isNews) this.#exchangeSoon(now)
     if (!isJoin) return
@@ -252,7 +266,7 @@ export class PushPuller {
     this.#endJoins(reportId === undefined ? others : [reportId, ...others], rejected, now)
   }
 
-  #sendRest(to: HostPort, payload: Uint8Array, now: number): void {
+  #sendPayload(to: HostPort, payload: Uint8Array, now: number): void {
     // In a crowd a connection costs too much, and the next exchange repeats what was lost.
     const mayBeLost = this.#parts.states.isCrowd(now)
     const isSent = mayBeLost && this.#context.outbound.sendIfFits(to, encodeMessage({ type: 'user', payload }))
@@ -276,22 +290,30 @@ export class PushPuller {
     else if (!isJoin && !healing) outbound.notice({ kind: 'peer-error', peer: formatHostPort(to), reason: error })
   }
 
-  /** `fetch` and `ask` tell the other only of ourselves. */
-  #exchangeWith(entry: MemberEntry, why: 'sync' | 'heal' | 'fetch' | 'ask' = 'sync'): void {
+  #exchangeWith(entry: MemberEntry, healing: boolean = false): void {
     if (!this.#exchanges.hasRoomFor(entry.name)) return
     const to = { host: entry.host, port: entry.port }
-    const mayRefer = why === 'fetch'
-    const rows = mayRefer || why === 'ask' ? this.#ownRow() : this.#localNodes()
-    const request = this.#request(rows, { toShoal: isShoalNode(entry), refer: mayRefer })
-    this.#start({ to, peer: entry.name, healing: why === 'heal', mayRefer }, request)
+    const request = this.#request(this.#localNodes(), { toShoal: isShoalNode(entry) })
+    this.#start({ to, peer: entry.name, healing, mayRefer: false }, request)
   }
 
-  #start(exchange: Pick<Exchange, 'to' | 'peer' | 'healing' | 'mayRefer'>, bytes: Uint8Array): void {
+  /** Tells the other only of ourselves. */
+  #fetchFrom(entry: MemberEntry, mayRefer: boolean, now: number): void {
+    if (!this.#exchanges.hasRoomFor(entry.name)) return
+    const { states } = this.#parts
+    const to = { host: entry.host, port: entry.port }
+    const request = this.#request(this.#ownRow(), { toShoal: isShoalNode(entry), refer: mayRefer })
+    const askedAt = states.isCrowd(now) ? now : undefined
+    if (askedAt !== undefined) states.awaitedLists++
+    this.#start({ to, peer: entry.name, healing: false, mayRefer }, request, askedAt)
+  }
+
+  #start(exchange: Pick<Exchange, 'to' | 'peer' | 'healing' | 'mayRefer'>, bytes: Uint8Array, askedAt?: number): void {
     const { config, outbound } = this.#context
     const { streamTimeoutMs: timeoutMs } = config
     const request = { to: exchange.to, bytes, expectReply: true, timeoutMs }
     const id = outbound.startExchange(request, (result, now) => this.#handleExchange(id, result, now))
-    this.#exchanges.add(id, { ...exchange, isJoin: false, looking: false, reportId: undefined, dueAt: 0 })
+    this.#exchanges.add(id, { ...exchange, isJoin: false, looking: false, reportId: undefined, dueAt: 0, askedAt })
   }
 
   #startJoin(join: Pick<Exchange, 'to' | 'looking' | 'mayRefer' | 'next'>, now: number, reportId?: number): number {
@@ -302,8 +324,8 @@ export class PushPuller {
     const timeoutMs = Math.max(connectMs, JOIN_MS)
     const request = { to, bytes, expectReply: true, timeoutMs, connectMs, isJoin: true }
     const id = outbound.startExchange(request, (result, at) => this.#handleExchange(id, result, at))
-    const dueAt = now + connectMs
-    this.#exchanges.add(id, { ...join, isJoin: true, peer: undefined, healing: false, reportId: reportId ?? id, dueAt })
+    const running = { reportId: reportId ?? id, askedAt: now, dueAt: now + connectMs }
+    this.#exchanges.add(id, { ...join, ...running, isJoin: true, peer: undefined, healing: false })
     return id
   }
 
@@ -312,30 +334,21 @@ export class PushPuller {
     this.#tickAt = Math.min(this.#tickAt, now + AFTER_JOIN_MS)
   }
 
-  /** Where too many ask at once: members that the sender can ask instead. */
-  #referral({ refer = false, nodes: [sender] }: PushPull, now: number): PushNodeState[] {
-    const { members, self } = this.#context
-    const isIdle = this.#rows.tryTake(now, members.size)
-    if (isIdle || !refer) return []
-    const isOther = ({ name, state }: MemberEntry): boolean =>
-      state === 'alive' && name !== self.name && name !== sender?.name
-    return members.pick(REFERRED, (entry) => isOther(entry) && isShoalNode(entry)).map(toPushNode)
-  }
-
-  /** A busy member has named others. A newcomer joins one of them, and at last the busy one, which then must answer. */
+  /** A busy member has named others, and one is asked. A newcomer tries each, then the busy one, which must answer. */
   #goOn(exchange: RunningExchange, { nodes }: PushPull, now: number): void {
     const { members, random, self } = this.#context
+    const named = shuffle([...nodes], random).slice(0, REFERRED)
     if (exchange.isJoin) {
-      const named = shuffle([...nodes], random).flatMap(({ addr, port }) => {
+      const addresses = named.flatMap(({ addr, port }) => {
         const host = ipFromBytes(addr)
         return host === undefined || this.#parts.isAllowed?.(host) === false ? [] : [{ host, port }]
       })
-      this.#joinNext([...named.slice(0, REFERRED), exchange.to], now, exchange.reportId)
+      this.#joinNext([...addresses, exchange.to], now, exchange.reportId)
       return
     }
-    const isOther = (entry: MemberEntry): boolean => entry.name !== self.name && entry.name !== exchange.peer
-    const [other] = members.pick(1, (entry) => entry.state === 'alive' && isShoalNode(entry) && isOther(entry))
-    if (other !== undefined) this.#exchangeWith(other, 'ask')
+    mergeList(named, this.#parts.roster, self.name, now)
+    const other = named.map(({ name }) => members.get(name)).find((entry) => entry?.state === 'alive')
+    if (other !== undefined && other.name !== self.name) this.#fetchFrom(other, false, now)
   }
 
   #joinNext([to, ...next]: readonly HostPort[], now: number, reportId: number | undefined): void {
