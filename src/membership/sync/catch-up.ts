@@ -4,6 +4,7 @@
  * is too much for the oldest, it names others (`referrals.ts`). Decides when and with which member.
  */
 import { isShoalNode, type MemberEntry } from '../core/member.js'
+import { JOIN_MS } from '../core/swim-contract.js'
 import { FEW, type MemberStates, STARTING_MS } from '../members/member-states.js'
 import type { SwimContext } from '../members/swim-context.js'
 import type { PushNodeState } from '../wire/messages.js'
@@ -15,6 +16,9 @@ const PAUSE_MS_MAX = 4_000
 /** When it has ended, some more exchanges at doubling pauses find what the first ones missed. */
 const LAST_PAUSE_MS = 16_000
 
+/** The next list may take so many times as long as the last, since more ask by then. */
+const PATIENCE = 6
+
 type States = Pick<MemberStates, 'mayHaveStartedAtOnce' | 'isFetching' | 'awaitedLists' | 'bootAtOf' | 'handleLateList'>
 
 export class CatchUp {
@@ -24,6 +28,8 @@ export class CatchUp {
   #askedAt = Number.NEGATIVE_INFINITY
   /** The member that has this node's last payload message. */
   #keeper: string | undefined
+  /** How long the last list took to come. */
+  #tookMs = 0
   /** The oldest member, if it did not answer. */
   #failed: string | undefined
   dueAt: number = Number.POSITIVE_INFINITY
@@ -47,6 +53,7 @@ export class CatchUp {
 
   /** The answer to a join or a fetch, before it is merged. A late one with many new members shows a crowd that is too slow. */
   handleList(nodes: readonly PushNodeState[], tookMs: number, now: number): void {
+    this.#tookMs = tookMs
     if (tookMs < this.#context.config.probeTimeoutMs) return
     const starting = nodes.filter(({ incarnation }) => now - this.#states.bootAtOf(incarnation, now) < STARTING_MS)
     if (starting.length >= FEW) this.#states.handleLateList(tookMs, now)
@@ -57,6 +64,11 @@ export class CatchUp {
     if (member === this.#oldest()?.name) this.#failed = member
     this.#pauseMs = QUIET_MS
     this.handleNews(now)
+  }
+
+  /** Of a fetch. A member that is only slow must not be given up: its work would be lost, and another would have to repeat it. */
+  get timeoutMs(): number {
+    return Math.max(this.#context.config.streamTimeoutMs, Math.min(JOIN_MS, PATIENCE * this.#tookMs))
   }
 
   /** Whether it is time for an exchange. While a list is on its way, the next one is put off. */

@@ -310,7 +310,7 @@ export class PushPuller {
 
   #start(exchange: Pick<Exchange, 'to' | 'peer' | 'healing' | 'mayRefer'>, bytes: Uint8Array, askedAt?: number): void {
     const { config, outbound } = this.#context
-    const { streamTimeoutMs: timeoutMs } = config
+    const timeoutMs = askedAt === undefined ? config.streamTimeoutMs : this.#catchUp.timeoutMs
     const request = { to: exchange.to, bytes, expectReply: true, timeoutMs }
     const id = outbound.startExchange(request, (result, now) => this.#handleExchange(id, result, now))
     this.#exchanges.add(id, { ...exchange, isJoin: false, looking: false, reportId: undefined, dueAt: 0, askedAt })
