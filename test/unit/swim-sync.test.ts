@@ -392,10 +392,10 @@ it('a newcomer whose referrals all fail, or name nobody, joins the busy member i
   expect(h.joined).toEqual([{ id, error: undefined }])
 })
 
-/** A node that has just learned of so many that start, the oldest being `n0`. */
+/** A node that has just learned of so many that start, the oldest being `n0` and `n1`. */
 function amongStarting(count: number): SwimHarness {
   const { h } = shoalNode()
-  const rows = Array.from({ length: count }, (_, i) => h.pushNode(`n${i}`, alive, i === 0 ? 0 : 1, SHOAL_META))
+  const rows = Array.from({ length: count }, (_, i) => h.pushNode(`n${i}`, alive, i < 2 ? 0 : 1, SHOAL_META))
   h.request('n0', pushPull(rows))
   h.clear()
   return h
@@ -430,4 +430,31 @@ it('a node that catches up asks the member that the oldest names, also one that 
   h.answer(h.exchanges[0]!, { ...pushPull([h.pushNode('unknown', alive, 1, SHOAL_META)]), refer: true })
   expect(h.exchanges[1]).toMatchObject({ to: h.address('unknown') })
   expect(decodePushPull(h.exchanges[1]!.bytes).refer).not.toBe(true)
+})
+
+it.each([
+  [100, 10_000],
+  [5_000, 30_000],
+  [9_000, 54_000],
+])('after a list that took %d ms a node waits %d ms for the next', (tookMs, timeoutMs) => {
+  const h = amongStarting(50)
+  h.advance(1_000)
+  h.advance(tookMs)
+  const newcomers = Array.from({ length: 20 }, (_, i) => h.pushNode(`new${i}`, alive, 1, SHOAL_META))
+  h.answer(h.exchanges[0]!, pushPull(newcomers))
+  h.clear()
+  h.advance(4_000)
+  expect(h.exchanges[0]).toMatchObject({ to: h.address('n0'), timeoutMs })
+})
+
+it.each([
+  ['is alive', [], alive],
+  ['has left', ['n1'], left],
+])('while the member that it waits for %s, a node that catches up asks %j', (_, asked, state) => {
+  const h = amongStarting(50)
+  h.advance(1_000)
+  h.request('n2', pushPull([h.pushNode('n0', state, 0, SHOAL_META)]))
+  h.clear()
+  h.advance(2_000)
+  expect(h.exchanges.map(({ to }) => to)).toEqual(asked.map((name) => h.address(name)))
 })

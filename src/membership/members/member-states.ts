@@ -37,8 +37,8 @@ export class MemberStates {
   lastChangeAt: number = Number.NEGATIVE_INFINITY
   /** This node cannot keep up with its own work until then (`pressure.ts`). */
   slowUntil: number = Number.NEGATIVE_INFINITY
-  /** Fetches begun in a crowd. It lasts while they do, or those that wait would take the time of the member that they wait for. */
-  awaitedLists: number = 0
+  /** The member whose list is being fetched in a crowd (`catch-up.ts`). */
+  awaited: MemberEntry | undefined
   /** When we last learned of a new boot, and when it was one of many that were starting. */
   #lastJoinAt = Number.NEGATIVE_INFINITY
   #lastStartAt = Number.NEGATIVE_INFINITY
@@ -82,7 +82,12 @@ export class MemberStates {
 
   /** So many processes start at the moment that what they say of themselves is too much for each. */
   isCrowd(now: number): boolean {
-    return this.isLarge(now) && (this.awaitedLists > 0 || now - this.#crowdAt < SETTLE_MS)
+    return this.isLarge(now) && (this.isAwaitingList || now - this.#crowdAt < SETTLE_MS)
+  }
+
+  /** A crowd lasts meanwhile, or those that wait would take the time of the member that they wait for. */
+  get isAwaitingList(): boolean {
+    return this.awaited?.state === 'alive'
   }
 
   /** The last processes that started may have been many at once, not one after the other as in a rolling update. */

@@ -19,11 +19,9 @@ const LAST_PAUSE_MS = 16_000
 /** The next list may take so many times as long as the last, since more ask by then. */
 const PATIENCE = 6
 
-type States = Pick<MemberStates, 'mayHaveStartedAtOnce' | 'isFetching' | 'awaitedLists' | 'bootAtOf' | 'handleLateList'>
-
 export class CatchUp {
   readonly #context: SwimContext
-  readonly #states: States
+  readonly #states: MemberStates
   #pauseMs = QUIET_MS
   #askedAt = Number.NEGATIVE_INFINITY
   /** The member that has this node's last payload message. */
@@ -34,7 +32,7 @@ export class CatchUp {
   #failed: string | undefined
   dueAt: number = Number.POSITIVE_INFINITY
 
-  constructor(context: SwimContext, states: States) {
+  constructor(context: SwimContext, states: MemberStates) {
     this.#context = context
     this.#states = states
   }
@@ -59,21 +57,27 @@ export class CatchUp {
     if (starting.length >= FEW) this.#states.handleLateList(tookMs, now)
   }
 
-  /** A fetch from this member has failed. If it is the oldest, all turn to the next one, which then has to hear from all. */
-  handleFailure(member: string | undefined, now: number): void {
+  /**
+   * A fetch from this member begins in a crowd. Returns how long it may take. A member that is only slow must not be given up:
+   * its work would be lost, and another would have to repeat it.
+   */
+  beginFetch(member: MemberEntry): number {
+    this.#states.awaited = member
+    return Math.max(this.#context.config.streamTimeoutMs, Math.min(JOIN_MS, PATIENCE * this.#tookMs))
+  }
+
+  /** If the oldest member has not answered, all turn to the next one, which then has to hear from all. */
+  endFetch(member: string | undefined, isAnswered: boolean, now: number): void {
+    if (member === this.#states.awaited?.name) this.#states.awaited = undefined
+    if (isAnswered) return
     if (member === this.#oldest()?.name) this.#failed = member
     this.#pauseMs = QUIET_MS
     this.handleNews(now)
   }
 
-  /** Of a fetch. A member that is only slow must not be given up: its work would be lost, and another would have to repeat it. */
-  get timeoutMs(): number {
-    return Math.max(this.#context.config.streamTimeoutMs, Math.min(JOIN_MS, PATIENCE * this.#tookMs))
-  }
-
   /** Whether it is time for an exchange. While a list is on its way, the next one is put off. */
   isDue(now: number): boolean {
-    if (this.dueAt <= now && this.#states.awaitedLists > 0) this.dueAt = now + QUIET_MS
+    if (this.dueAt <= now && this.#states.isAwaitingList) this.dueAt = now + QUIET_MS
     return this.dueAt <= now
   }
 

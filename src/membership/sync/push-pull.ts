@@ -50,6 +50,12 @@ interface RequestKind {
   readonly refer?: boolean
 }
 
+/** Of a fetch in a crowd. */
+interface Wait {
+  readonly askedAt?: number
+  readonly timeoutMs?: number
+}
+
 /** Asks for a list and gives none. */
 const NOTHING: PushPull = { type: 'pushPull', join: false, nodes: [], userState: EMPTY_BYTES }
 
@@ -230,10 +236,7 @@ export class PushPuller {
   #handleExchange(id: number, result: ExchangeResult, now: number): void {
     const exchange = this.#exchanges.take(id)
     if (exchange === undefined) return
-    if (!exchange.isJoin && exchange.askedAt !== undefined) {
-      this.#parts.states.awaitedLists--
-      if (!result.ok) this.#catchUp.handleFailure(exchange.peer, now)
-    }
+    if (!exchange.isJoin && exchange.askedAt !== undefined) this.#catchUp.endFetch(exchange.peer, result.ok, now)
     if (!result.ok && exchange.next !== undefined && exchange.next.length > 0)
       this.#joinNext(exchange.next, now, exchange.reportId)
     else if (!result.ok) this.#fail(exchange, result.error, result.refused)
@@ -300,17 +303,15 @@ export class PushPuller {
   /** Tells the other only of ourselves. */
   #fetchFrom(entry: MemberEntry, mayRefer: boolean, now: number): void {
     if (!this.#exchanges.hasRoomFor(entry.name)) return
-    const { states } = this.#parts
     const to = { host: entry.host, port: entry.port }
     const request = this.#request(this.#ownRow(), { toShoal: isShoalNode(entry), refer: mayRefer })
-    const askedAt = states.isCrowd(now) ? now : undefined
-    if (askedAt !== undefined) states.awaitedLists++
-    this.#start({ to, peer: entry.name, healing: false, mayRefer }, request, askedAt)
+    const wait = this.#parts.states.isCrowd(now) ? { askedAt: now, timeoutMs: this.#catchUp.beginFetch(entry) } : {}
+    this.#start({ to, peer: entry.name, healing: false, mayRefer }, request, wait)
   }
 
-  #start(exchange: Pick<Exchange, 'to' | 'peer' | 'healing' | 'mayRefer'>, bytes: Uint8Array, askedAt?: number): void {
+  #start(exchange: Pick<Exchange, 'to' | 'peer' | 'healing' | 'mayRefer'>, bytes: Uint8Array, wait: Wait = {}): void {
     const { config, outbound } = this.#context
-    const timeoutMs = askedAt === undefined ? config.streamTimeoutMs : this.#catchUp.timeoutMs
+    const { askedAt, timeoutMs = config.streamTimeoutMs } = wait
     const request = { to: exchange.to, bytes, expectReply: true, timeoutMs }
     const id = outbound.startExchange(request, (result, now) => this.#handleExchange(id, result, now))
     this.#exchanges.add(id, { ...exchange, isJoin: false, looking: false, reportId: undefined, dueAt: 0, askedAt })
