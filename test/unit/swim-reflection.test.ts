@@ -127,6 +127,18 @@ it('a stale accusation draws a correction larger than itself only to a proven ad
   expect(bytesTo(h, h.at('b'))).toBeGreaterThan(400)
 })
 
+it('a member that has not proven its address gets corrections of its own accusations, up to 4 KiB', () => {
+  const h = new SwimHarness({ config: QUIET })
+  h.receive('a', h.alive('a', 7, { meta: new Uint8Array(400) }), h.alive('x'))
+  const before = bytesTo(h, h.at('x'))
+  h.receive('y', h.suspect('a', 1, 'x'))
+  expect(bytesTo(h, h.at('y'))).toBe(0)
+  h.receive('x', h.suspect('a', 1, 'x'))
+  expect(bytesTo(h, h.at('x')) - before).toBeGreaterThan(400)
+  for (let i = 0; i < 15; i++) h.receive('x', h.suspect('a', 1, 'x'))
+  expect(bytesTo(h, h.at('x'))).toBeLessThanOrEqual(4_096)
+})
+
 it('a forged member is sent 4 KiB of gossip at most, and pings until it is buried', () => {
   const h = new SwimHarness({ config: { ...QUIET, memberMax: 100 } })
   h.settleWith('a', 'b', 'c')

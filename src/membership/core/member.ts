@@ -76,7 +76,7 @@ export interface MemberEntry extends HostPort {
    * the address may belong to a bystander.
    */
   proven: boolean
-  /** Bytes of gossip sent there before it was proven. */
+  /** Bytes of news sent there before it was proven. */
   unprovenBytes: number
   /** On the ring that says who watches whom; undefined until it is needed. */
   place: number | undefined
@@ -154,6 +154,13 @@ const RTT_WEIGHT = 0.125 // as TCP smooths its round trip (RFC 6298)
 function observeRtt(entry: MemberEntry, ms: number): void {
   entry.rtt = entry.rtt === undefined ? ms : entry.rtt + RTT_WEIGHT * (ms - entry.rtt)
   entry.snapshot = undefined
+}
+
+/** News that a member is sent before it has proven its address: a forged record may name any address. */
+const UNPROVEN_BYTES_MAX = 4_096
+
+export function unprovenRoom({ unprovenBytes }: MemberEntry): number {
+  return Math.max(0, UNPROVEN_BYTES_MAX - unprovenBytes)
 }
 
 /** An answer that only the owner of this address can give came from there. Does nothing if the member has moved. */

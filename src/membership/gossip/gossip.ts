@@ -4,7 +4,7 @@
  * and has no deadline.
  */
 import type { SwimConfig } from '../core/config.js'
-import { isLive, isShoalNode, type MemberEntry } from '../core/member.js'
+import { isLive, isShoalNode, type MemberEntry, unprovenRoom } from '../core/member.js'
 import { relayRounds, retransmitLimit, sendLimit } from '../core/scaling.js'
 import type { MemberStates } from '../members/member-states.js'
 import type { Pressure } from '../members/pressure.js'
@@ -31,12 +31,10 @@ const CROWD_BYTES = 400
 const NOTHING: readonly Uint8Array[] = []
 /** Under pressure, in a large cluster, each piece of news that can wait is sent so often. Push/pull closes the gaps. */
 const SENDS_UNDER_PRESSURE: WaitingLimits = { own: 3, relayed: 3 }
-/** While many processes start, when all fetch the state. */
+/** While many processes start, when all fetch the state. What was queued before that is passed on once. */
 const SENDS_WHILE_FETCHING: WaitingLimits = { own: 3, relayed: 1 }
 /** Under pressure rounds come so many times as seldom, unless there is news that cannot wait. */
 const ROUNDS_UNDER_PRESSURE = 3
-/** Gossip that a member is sent before it has proven its address: a forged record may name any address. */
-export const UNPROVEN_BYTES_MAX = 4_096
 
 /** The largest message, type byte included, that gossip can carry. */
 function messageBytesMax({ packetBytesMax }: Pick<SwimConfig, 'packetBytesMax'>): number {
@@ -259,10 +257,6 @@ export class Gossip {
     // Enough to reach each agent once. They pass it on among themselves.
     return Math.max(agents, retransmitLimit(config.retransmitMult, agents + 1))
   }
-}
-
-function unprovenRoom({ unprovenBytes }: MemberEntry): number {
-  return Math.max(0, UNPROVEN_BYTES_MAX - unprovenBytes)
 }
 
 function costOf(parts: readonly Uint8Array[]): number {

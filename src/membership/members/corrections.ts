@@ -3,9 +3,9 @@
  * gossip will not repeat it, so it is told the newer record at once; otherwise it would hold a healthy member for dead
  * until the next push/pull. The answer is an ordinary `alive`, which every memberlist understands.
  */
-import type { HostPort } from '../../base/address.js'
+import { type HostPort, isSameEndpoint } from '../../base/address.js'
 import { TokenBucket } from '../../base/token-bucket.js'
-import { aliveOf } from '../core/member.js'
+import { aliveOf, type MemberEntry, unprovenRoom } from '../core/member.js'
 import { encodeMessage } from '../wire/encode.js'
 import type { Alive, Dead, Suspect } from '../wire/messages.js'
 import type { SwimContext } from './swim-context.js'
@@ -24,20 +24,29 @@ export class Corrections {
 
   /** Corrects the sender of an accusation. Call it after the accusation was judged. */
   handleAccusation(accused: Suspect | Dead, from: HostPort, now: number): void {
-    const entry = this.#context.members.get(accused.node)
+    const { members } = this.#context
+    const entry = members.get(accused.node)
     if (entry?.state !== 'alive' || entry.incarnation <= accused.incarnation) return
-    this.tell(from, aliveOf(entry), now)
+    const accuser = members.get(accused.from)
+    this.tell(from, aliveOf(entry), now, accuser !== undefined && isSameEndpoint(accuser, from) ? accuser : undefined)
   }
 
-  /** Sends one message to one node, unless too many were sent lately. */
-  tell(to: HostPort, message: Alive | Suspect, now: number): void {
+  /** Sends one message to one node, unless too many were sent lately. `member`: the one that is known to be there. */
+  tell(to: HostPort, message: Alive | Suspect, now: number, member?: MemberEntry): void {
     const bytes = encodeMessage(message)
-    if (this.#bucket.tryTake(now) && this.#mayAnswer(to, bytes.length)) this.#context.outbound.sendIfFits(to, bytes)
+    if (this.#bucket.tryTake(now) && this.#mayAnswer(to, bytes.length, member))
+      this.#context.outbound.sendIfFits(to, bytes)
   }
 
-  /** An `alive` with its meta is larger than an accusation: an unproven address gets no more bytes than it sent. */
-  #mayAnswer(to: HostPort, bytes: number): boolean {
+  /**
+   * An `alive` with its meta is larger than an accusation: an unproven address gets no more bytes than it sent. In a large
+   * cluster most members are unproven for long, so they may have it in place of gossip.
+   */
+  #mayAnswer(to: HostPort, bytes: number, member: MemberEntry | undefined): boolean {
     const { allowance, members } = this.#context
-    return members.provenAt(to) === undefined ? allowance.tryAnswerStranger(bytes) : allowance.tryAnswer()
+    if (members.provenAt(to) !== undefined) return allowance.tryAnswer()
+    if (member === undefined || unprovenRoom(member) < bytes) return allowance.tryAnswerStranger(bytes)
+    member.unprovenBytes += bytes
+    return allowance.tryAnswer()
   }
 }
