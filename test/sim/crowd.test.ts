@@ -63,6 +63,14 @@ it('on a machine that is far too slow they hardly suspect each other, know all i
   for (const index of cluster.running()) expect(cluster.node(index).liveCount).toBe(nodes)
 })
 
+it('nodes that started together do not go on exchanging their lists together, which would make them suspect each other', () => {
+  const cluster = crowd(100, 1 / 10)
+  expect(cluster.runUntil(() => listAll(cluster, upTo(100)), 120_000, 500)).toBeDefined()
+  const { suspects } = cluster.counts
+  cluster.run(200_000)
+  expect(cluster.counts.suspects - suspects).toBe(0)
+})
+
 // Within so many seconds, with fast processors and with slow ones.
 it.each([
   ['stopped for 30 s', 1, 2],

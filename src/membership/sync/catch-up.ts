@@ -85,7 +85,9 @@ export class CatchUp {
   takePeer(now: number): MemberEntry | undefined {
     this.#askedAt = now
     this.#pauseMs *= 2
-    this.dueAt = this.#pauseMs < LAST_PAUSE_MS ? now + 2 * this.#pauseMs : Number.POSITIVE_INFINITY
+    // The last ones are in no hurry, and need not all come at the same moment.
+    const spread = this.#pauseMs < PAUSE_MS_MAX ? 1 : 1 - 0.75 * this.#context.random()
+    this.dueAt = this.#pauseMs < LAST_PAUSE_MS ? now + 2 * this.#pauseMs * spread : Number.POSITIVE_INFINITY
     if (this.#states.mayHaveStartedAtOnce || this.#states.isFetching(now)) return this.#oldest()
     const { members, self } = this.#context
     return members.pick(1, (entry) => mayBeAsked(entry) && entry.name !== self.name)[0]

@@ -107,12 +107,21 @@ export class PushPuller {
       outbound.emit({ type: 'joined', id, error: lateError(config.streamTimeoutMs) })
     if (this.#catchUp.isDue(now)) this.#fetch(now)
     if (this.#tickAt > now) return
-    const regularMs = pushPullIntervalMs(config.pushPullIntervalMs, this.#parts.states.liveCount)
-    this.#intervalMs = this.#parts.states.isFetching(now) ? regularMs : Math.min(2 * this.#intervalMs, regularMs)
-    this.#tickAt = now + this.#intervalMs
+    this.#scheduleTick(now)
     if (this.#parts.states.isCrowd(now)) return // `CatchUp` says when
     const [peer] = members.pick(1, (entry) => entry.state === 'alive' && entry.name !== self.name)
     if (peer !== undefined) this.#exchangeWith(peer)
+  }
+
+  #scheduleTick(now: number): void {
+    const { config, random } = this.#context
+    const { states } = this.#parts
+    const regularMs = pushPullIntervalMs(config.pushPullIntervalMs, states.liveCount)
+    const lastMs = this.#intervalMs
+    this.#intervalMs = states.isFetching(now) ? regularMs : Math.min(2 * lastMs, regularMs)
+    // Nodes that started together would for ever exchange their lists at the same moment, and be late for their pings then.
+    const isSpread = this.#intervalMs === regularMs && lastMs < regularMs && states.isLarge(now)
+    this.#tickAt = now + this.#intervalMs * (isSpread ? 0.5 + random() : 1)
   }
 
   /** Many processes start: exchanges the state with the node that all ask, and with members that ask only every 30 s. */
