@@ -5,12 +5,12 @@ import type { BenchOptions } from '../lib/options.js'
 import type { Bench, Suite } from '../lib/suite.js'
 import { CROWD_EVENTS } from '../scenarios/crowd.js'
 
-const SPEEDS = [1 / 4, 1 / 2, 1]
+const SPEEDS = [1 / 10, 1 / 4, 1 / 2, 1]
 
 export const crowdSuite: Suite = {
   name: 'crowd',
   about: 'simulated: many nodes start, go on, meet or leave at once, on slow and fast processors',
-  plan: (options) => ({ steps: jobsFor(options).length, seconds: options.quick ? 30 : 400 }),
+  plan: (options) => ({ steps: jobsFor(options).length, seconds: options.quick ? 40 : 540 }),
   run: runCrowds,
 }
 

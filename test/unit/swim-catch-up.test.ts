@@ -18,6 +18,8 @@ function crowd(): SwimHarness {
 const asked = (h: SwimHarness): unknown[] =>
   h.exchanges.filter(({ bytes }) => decodeStream(bytes).type === 'pushPull').map(({ to }) => to)
 
+const within = (min: number, max: number): unknown => expect.toSatisfy((value) => value >= min && value <= max)
+
 it('while many processes start a node fetches the state a second after the last one, and all from the same one', () => {
   const h = crowd()
   h.advance(900)
@@ -28,7 +30,7 @@ it('while many processes start a node fetches the state a second after the last 
   expect(asked(h)).toEqual([h.address('first')])
 })
 
-it('it fetches the state again at doubling pauses, and then no more', () => {
+it('it fetches the state again a few times, the last ones at random within doubling pauses, and then no more', () => {
   const h = crowd()
   const pauses: number[] = []
   for (let at = h.now; h.now < 60_000; ) {
@@ -40,7 +42,7 @@ it('it fetches the state again at doubling pauses, and then no more', () => {
     h.clear()
     h.answer(fetch, { type: 'pushPull', join: false, nodes: [], userState: EMPTY_BYTES })
   }
-  expect(pauses).toEqual([1, 4, 8, 16])
+  expect(pauses).toEqual([1, 4, within(2, 8), within(4, 16)])
 })
 
 it('no other exchange is begun meanwhile, and nothing is sent that may be lost', () => {

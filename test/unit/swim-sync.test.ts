@@ -455,6 +455,6 @@ it.each([
   h.advance(1_000)
   h.request('n2', pushPull([h.pushNode('n0', state, 0, SHOAL_META)]))
   h.clear()
-  h.advance(2_000)
+  h.advance(4_000)
   expect(h.exchanges.map(({ to }) => to)).toEqual(asked.map((name) => h.address(name)))
 })
