@@ -125,6 +125,27 @@ it('where the connections of both sides end, and ours is refused twice within 50
 })
 
 it.each([
+  ['refused', 'dead'],
+  ['accepted', 'suspect'],
+] as const)(
+  'where another member calls one dead that we watch, and our connections are %s, it is %s',
+  (door, state) => {
+    const h = watching()
+    h.advance(3 * h.config.probeIntervalMs) // it answers a ping
+    h.answering.delete('b')
+    h.clear()
+    h.receive('a', { type: 'dead', node: 'b', incarnation: 1, from: 'a' })
+    expect(h.state('b')).toBe('suspect')
+    h.watch(watchOf(h, 'b'), 'ended')
+    for (let ms = 0, seen = 0; ms <= 50; h.advance(1), ms++) {
+      for (const exchange of h.exchanges.slice(seen)) h.fail(exchange, door)
+      seen = h.exchanges.length
+    }
+    expect(h.state('b')).toBe(state)
+  },
+)
+
+it.each([
   ['a process that ends before it could connect to anybody is dead at the second refusal', 'ended', 'dead'],
   ['a port that has refused from the first may be a wrong address of a process that lives', 'failed', 'alive'],
 ] as const)('%s', (_, news, state) => {

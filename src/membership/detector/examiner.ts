@@ -272,11 +272,12 @@ export class Examiner {
   }
 
   /**
-   * Connections to it and from it have ended. If it is so with several at once, the fault may be a firewall of ours: then
-   * the look goes on until a helper has said something. So it does at an address that never answered: it may be a wrong one.
+   * It refuses us, and its own connection has ended, to us or to a member that says so. If several refuse at once, the fault
+   * may be a firewall of ours: then the look goes on until a helper has said something. So it does at an address that never
+   * answered: it may be a wrong one.
    */
-  #isGone({ entry, isLost }: Check, now: number): boolean {
-    if (!isLost && !(entry.proven && isNew(entry, now))) return false
+  #isGone({ entry, isLost, isToldDead }: Check, now: number): boolean {
+    if (!isLost && !isToldDead && !(entry.proven && isNew(entry, now))) return false
     for (const other of this.#checks.values()) if (other.entry !== entry && other.door === 'refused') return false
     return true
   }
