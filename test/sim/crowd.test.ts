@@ -71,6 +71,32 @@ it('nodes that started together do not go on exchanging their lists together, wh
   expect(cluster.counts.suspects - suspects).toBe(0)
 })
 
+it('a new service or tag soon reaches all, also while they are too slow for much news', () => {
+  const cluster = crowd(100, 1 / 4)
+  expect(cluster.runUntil(() => listAll(cluster, upTo(100)), 60_000, 200)).toBeDefined()
+  cluster.run(10_000)
+  let updates = 0
+  cluster.watch((seen) => seen.type === 'member' && seen.event === 'update' && updates++)
+  for (const index of [1, 2, 3]) {
+    cluster.provide(index, 'late')
+    const isListed = (): boolean => upTo(100).every((each) => cluster.node(each).lists('late', cluster.nameOf(index)))
+    expect(cluster.runUntil(isListed, 10_000, 50)).toBeLessThan(2_000)
+    cluster.setTag(index, 'role', 'late')
+    expect(cluster.runUntil(() => updates === 100 * index, 10_000, 50)).toBeLessThan(2_000)
+  }
+})
+
+it('nodes that have time for it tell each other of the end of a partition at once', () => {
+  const cluster = new Cluster({ nodes: 100, seed: 1 })
+  const see = (count: number): boolean => upTo(100).every((index) => cluster.node(index).liveCount === count)
+  cluster.startAll(2_000)
+  cluster.run(70_000)
+  const heal = cluster.partition(upTo(50))
+  expect(cluster.runUntil(() => see(50), 120_000, 50)).toBeDefined()
+  heal()
+  expect(cluster.runUntil(() => see(100), 10_000, 50)).toBeLessThan(2_000)
+})
+
 // Within so many seconds, with fast processors and with slow ones.
 it.each([
   ['stopped for 30 s', 1, 2],

@@ -81,15 +81,17 @@ export class Gossip {
   /** `bytes` is a whole message. `onSpread` is called when it has been sent as often as it will be. */
   addRumour(rumour: News, now: number, onSpread?: () => void): void {
     if (!this.#fits(rumour.bytes)) return
-    this.#rumours.add(rumour, onSpread)
-    this.#wake(rumour, now)
+    const news = this.#judge(rumour, now)
+    this.#rumours.add(news, onSpread)
+    this.#wake(news, now)
   }
 
   /** `bytes` is the payload without the type byte. */
-  addUserMessage(news: News, now: number): void {
-    const message = userMessage(news.bytes)
+  addUserMessage(payload: News, now: number): void {
+    const message = userMessage(payload.bytes)
     if (!this.#fits(message)) return
-    this.#userMessages.add({ ...news, bytes: message })
+    const news = this.#judge({ ...payload, bytes: message }, now)
+    this.#userMessages.add(news)
     this.#wake(news, now)
   }
 
@@ -150,6 +152,11 @@ export class Gossip {
     return false
   }
 
+  /** The first few pieces that reach a slow node do not wait. */
+  #judge(news: News, now: number): News {
+    return news.canWait === true && this.#pressure.tryExempt(now) ? { ...news, canWait: false } : news
+  }
+
   #wake({ own, canWait = false }: News, now: number): void {
     const { states } = this.#parts
     const rounds = relayRounds(states.liveCount, this.#context.config.gossipNodes)
@@ -176,8 +183,8 @@ export class Gossip {
       return
     }
     const { gossipIntervalMs } = this.#context.config
-    const mayWait =
-      this.#pressure.isSparing && this.#pressure.isSparse && !this.#rumours.isUrgent && !this.#agentMessages.isUrgent
+    const isUrgent = this.#rumours.isUrgent || this.#userMessages.isUrgent || this.#agentMessages.isUrgent
+    const mayWait = this.#pressure.isSparing && this.#pressure.isSparse && !isUrgent
     const intervalMs = mayWait ? ROUNDS_UNDER_PRESSURE * gossipIntervalMs : gossipIntervalMs
     this.#tickAt = Math.min(this.#tickAt ?? Number.POSITIVE_INFINITY, Math.max(this.#lastTickAt, now) + intervalMs)
   }

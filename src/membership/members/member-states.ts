@@ -42,7 +42,7 @@ export class MemberStates {
   /** When we last learned of a new boot, and when it was one of many that were starting. */
   #lastJoinAt = Number.NEGATIVE_INFINITY
   #lastStartAt = Number.NEGATIVE_INFINITY
-  /** When so many had started, or returned, that what they say of themselves is too much for each. */
+  /** When so many had started, or returned to a slow node, that what they say of themselves is too much for each. */
   #crowdAt = Number.NEGATIVE_INFINITY
   /** Members that started lately, less `STARTS_PER_SECOND` for each second. */
   #startCount = 0
@@ -160,7 +160,7 @@ export class MemberStates {
         // A node that joins learns of many at once that started long ago. Those that it knows return, as after a partition.
         if (now - entry.bootAt < STARTING_MS) this.#countStart(now)
         else if (entry.incarnation >= 0) {
-          this.#crowdAt = now
+          if (now < this.slowUntil) this.#crowdAt = now
           this.#startCount = 0
         }
       }

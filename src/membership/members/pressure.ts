@@ -2,6 +2,7 @@
  * Tells when this node must send less: while many processes start, and while it cannot keep up itself. Otherwise the slower
  * the machines are, the more their processes say to each other, and the slower they get. Pure arithmetic on `now`.
  */
+import { TokenBucket } from '../../base/token-bucket.js'
 import type { MemberStates } from './member-states.js'
 
 /** A round of gossip later than this was held up by other work. */
@@ -15,9 +16,12 @@ const AGAIN_MS = 6_000
  * suspicions and their refutations would never come to rest.
  */
 const SLOW_MS = 30_000
+/** A slow node still sends so many pieces of news as usual. Of each that it sends less often, some members never hear. */
+const USUAL_NEWS = { perSecond: 0.2, burst: 8 }
 
 export class Pressure {
   readonly #states: Pick<MemberStates, 'isCrowd' | 'isFetching' | 'isLarge' | 'slowUntil'>
+  readonly #usualNews = new TokenBucket(USUAL_NEWS, Number.NEGATIVE_INFINITY)
   #lateAt = Number.NEGATIVE_INFINITY
   isHigh: boolean = false
   /** All fetch the state, since many processes start. */
@@ -42,6 +46,11 @@ export class Pressure {
     this.isSparse = this.isFetching || this.isSlow(now)
     this.isHigh = this.isSparse || this.#states.isCrowd(now)
     this.isSparing = this.isHigh && this.#states.isLarge(now)
+  }
+
+  /** Whether one piece of news is sent as usual although this node is slow. In a crowd the state is fetched instead. */
+  tryExempt(now: number): boolean {
+    return this.isSlow(now) && !this.#states.isCrowd(now) && this.#usualNews.tryTake(now)
   }
 
   /** This node cannot keep up with its own work. */
