@@ -38,7 +38,7 @@ it('own news goes to all members of a small cluster at once and then out in a sh
   expect(h.sent('user').length).toBe(6 + 12) // ten shoal nodes: three times RetransmitMult, and the rest of the first round
 })
 
-it('a node that is late again and again leaves its news to the gossip ticks for a while', () => {
+it('a node that is late again and again leaves all but a little of its news to the gossip ticks for a while', () => {
   const { h } = mixed(['a', 'b', 'c', 'd'], [])
   const isToldAtOnce = (text: string): boolean => {
     h.swim.broadcast(TextPayload.broadcast(text), h.now)
@@ -55,11 +55,12 @@ it('a node that is late again and again leaves its news to the gossip ticks for 
   expect(isToldAtOnce('k:2')).toBe(true)
   beLate()
   h.advance(1_000)
+  for (let i = 0; i < 8; i++) expect(isToldAtOnce(`few-${i}:1`)).toBe(true)
   expect(isToldAtOnce('k:3')).toBe(false)
   h.advance(1_000)
   expect(receivers(h, 'k:3').size).toBe(4)
   h.advance(40_000)
-  expect(isToldAtOnce('k:4')).toBe(true)
+  for (let i = 0; i < 9; i++) expect(isToldAtOnce(`later-${i}:1`)).toBe(true)
 })
 
 it('gossip ticks go on under constant news, without tokens as well', () => {
