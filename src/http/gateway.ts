@@ -11,9 +11,10 @@ import { type CallCbOptions, type Contract, isContract, tryHeadersBytes } from '
 import { inputOf, readJson, tooLarge, uploadOf } from './input.js'
 import { documentOf, type OpenApiInfo } from './openapi.js'
 import { Problem, problemOfCall } from './problem.js'
-import { type Reply, replyOf, streamReplyOf } from './replies.js'
+import { type Reply, replyOf } from './replies.js'
 import { bodyBytesRule, groupBy, matches, type Route, routesOf, segmentsOf } from './routes.js'
 import { fetchOf, type Inbound, type Listener, listenerOf, ORIGIN, type RequestHandler } from './servers.js'
+import { streamReplyOf } from './stream-replies.js'
 
 type CallHeaders = Readonly<Record<string, string | null | undefined>> | Response | undefined
 

@@ -1,8 +1,9 @@
 /** Generates the OpenAPI 3.1 document for the routes of a gateway. */
 import { branchesOf, definitionOf, type JsonSchema, NATIVE, resolved, typesOf, unionOf } from './json-schema.js'
 import { PROBLEM_TYPE } from './problem.js'
-import { BYTES, EVENTS, LINES } from './replies.js'
+import { BYTES } from './replies.js'
 import { groupBy, type Route } from './routes.js'
+import { EVENTS, LINES } from './stream-replies.js'
 import { toJson } from './values.js'
 
 /** The `info` object of the OpenAPI document. */

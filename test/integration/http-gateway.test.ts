@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, expectTypeOf, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
 import { createEdge, type EdgeOptions } from '../../src/http/index.js'
-import { streamReplyOf } from '../../src/http/replies.js'
+import { streamReplyOf } from '../../src/http/stream-replies.js'
 import {
   type Contract,
   defineService,
