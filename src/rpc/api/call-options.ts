@@ -27,6 +27,7 @@ import {
 } from '../../base/options.js'
 import { POLICIES } from '../../base/service-types.js'
 import { ARGUMENTS_MAX } from '../wire/limits.js'
+import type { ReplyMetadata } from '../wire/reply-metadata.js'
 import type { Selection } from './directory.js'
 
 /** The options that every calling function accepts. */
@@ -95,6 +96,12 @@ export interface CallCbOptions extends CallOptions {
    * Retries the call in the same way as a stub does. Pass `true` for the default retry options. The default is `false`.
    */
   readonly retry?: boolean | RetryOptions | undefined
+  /**
+   * Receives the entries that the handler has attached with `addReplyMetadata`, before the call settles with the
+   * handler's result or error. For a stream, it is called whenever the entries change and once more before the first
+   * item, and each list replaces the previous list. The function must not throw.
+   */
+  readonly onReplyMetadata?: ((entries: ReplyMetadata) => void) | undefined
 }
 
 /** Options of `call`. */
@@ -197,11 +204,11 @@ interface OptionsByEntryPoint {
 export type EntryPoint = keyof OptionsByEntryPoint
 
 const RULES: { readonly [Owner in EntryPoint]: Rules<OptionsByEntryPoint[Owner]> } = {
-  callCb: withoutPrototype({ ...CALL, retry }),
+  callCb: withoutPrototype({ ...CALL, retry, onReplyMetadata: callable }),
   callCbAll: withoutPrototype(CALL),
   call: withoutPrototype({ ...CALL, service: or(null, nameRule) }),
   remote: withoutPrototype({ ...CALL, ...RETRY }),
-  streamCb: withoutPrototype({ ...CALL, itemTimeout: STREAM.itemTimeout, retry }),
+  streamCb: withoutPrototype({ ...CALL, itemTimeout: STREAM.itemTimeout, retry, onReplyMetadata: callable }),
   stub: { ...STREAM, declare: unchecked }, // `makeStub` validates `declare`.
   $with: withoutPrototype(STREAM),
 }

@@ -2,6 +2,7 @@
 import type { InContext } from '../../base/async-context.js'
 import type { RpcError } from '../../base/errors.js'
 import type { CallMetadata } from '../wire/envelope.js'
+import type { ReplyMetadata } from '../wire/reply-metadata.js'
 import type { CallCounter } from './call-counters.js'
 import type { Candidate } from './directory.js'
 
@@ -44,6 +45,20 @@ export interface CallRequest extends CallMetadata {
   readonly parent?: ParentCall | undefined
   /** Records the node of each attempt, if the call is traced. */
   readonly trace?: { tried(node: string): void } | undefined
+  /** The user's callback for reply metadata. Attempts call it through `deliverReplyMetadata`. */
+  readonly onReplyMetadata?: ((entries: ReplyMetadata) => void) | undefined
+}
+
+/**
+ * Passes the reply metadata of an attempt to the caller. An attempt does so just before it settles with the handler's
+ * answer, so the metadata of an attempt that was lost is never mixed with the result of another. A stream also passes
+ * its metadata on arrival, because its first item may take long. A stream without metadata therefore passes an empty
+ * list, which replaces what an earlier attempt has passed.
+ */
+export function deliverReplyMetadata(request: CallRequest, entries: ReplyMetadata | undefined): void {
+  if (request.onReplyMetadata === undefined || (entries === undefined && request.stream !== true)) return
+  // The callback runs in a microtask, so that an error in it cannot interrupt the reading of a connection.
+  void Promise.resolve(entries ?? []).then(request.onReplyMetadata)
 }
 
 /** Returns the name of a method for messages, such as `users.get`. */

@@ -12,6 +12,7 @@ import type { CallCounter } from '../api/call-counters.js'
 import type { FailedCall } from '../api/call-failure.js'
 import {
   CALL_TIMEOUT_MS,
+  type CallCbOptions,
   type CallOptions,
   checkArgs,
   checkCallOptions,
@@ -121,6 +122,7 @@ export function planCall(
     window: settings !== undefined && 'window' in settings ? settings.window : undefined,
     input,
     trace: undefined,
+    onReplyMetadata: (options as CallCbOptions).onReplyMetadata,
     selection,
     idempotent,
     hedgeMs: hedge,

@@ -6,9 +6,10 @@ import { withoutStack } from '../../base/error-values.js'
 import { type CallErrorCode, type Executed, RpcError } from '../../base/errors.js'
 import { TIMER_MS_MAX } from '../../base/options.js'
 import { asTransportFailure, asUnresponsive } from '../api/call-failure.js'
-import type { CallRequest } from '../api/call-request.js'
+import { type CallRequest, deliverReplyMetadata } from '../api/call-request.js'
 import type { CircuitTarget, MeasuredCall } from '../api/directory.js'
 import type { ReceivedItems } from '../streams/received-items.js'
+import type { ReplyMetadata } from '../wire/reply-metadata.js'
 import type { QueuedMessage } from './fragment-queue.js'
 
 /** The current location of an attempt: the queue of a peer, or a connection. It cancels the attempt on request. */
@@ -58,6 +59,7 @@ export class RemoteAttempt implements MeasuredCall {
   headers: CallRequest['headers']
   /** The encoded arguments, while the call waits for its connection. */
   payload: Uint8Array | undefined
+  #replyMetadata: ReplyMetadata | undefined
   readonly #owner: AttemptOwner
   #resolve: (value: unknown) => void = ignore
   #reject: (error: RpcError) => void = ignore
@@ -107,20 +109,30 @@ export class RemoteAttempt implements MeasuredCall {
     return this.epoch === epoch ? 'no' : 'maybe'
   }
 
+  handleReplyMetadata(entries: ReplyMetadata): void {
+    if (this.hasBegun || this.request.onReplyMetadata === undefined) return
+    this.#replyMetadata = entries
+    if (this.request.stream === true) deliverReplyMetadata(this.request, entries)
+  }
+
   succeed(value: unknown): void {
-    if (this.#settle(undefined) && !this.hasBegun) this.#resolve(value)
+    if (!this.#settle(undefined) || this.hasBegun) return
+    deliverReplyMetadata(this.request, this.#replyMetadata)
+    this.#resolve(value)
   }
 
   /** Resolves the promise with the result stream. Called when the first item or the end of the stream arrives. */
   startStream(): void {
     if (this.hasBegun || this.isSettled) return
     this.hasBegun = true
+    deliverReplyMetadata(this.request, this.#replyMetadata)
     this.#resolve(this.items)
     this.#owner.begun(this)
   }
 
   fail(error: RpcError): void {
     if (!this.#settle(error)) return
+    if (!this.hasBegun && error.code === 'REMOTE') deliverReplyMetadata(this.request, this.#replyMetadata)
     if (this.hasBegun) this.items?.end(error)
     else this.#reject(error)
   }

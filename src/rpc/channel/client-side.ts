@@ -16,6 +16,7 @@ import type { Span } from '../wire/bytes.js'
 import { type Credit, decodeErrorHead, decodeGoingAway, voidRequest } from '../wire/envelope.js'
 import { Feature, FrameKind, isLaterId } from '../wire/frame.js'
 import { ByteBudget } from '../wire/memory.js'
+import { decodeReplyMetadata } from '../wire/reply-metadata.js'
 import type { AttemptHolder, RemoteAttempt } from './attempt.js'
 import { Channel, type ChannelContext, type ChannelSide, type ChannelStats } from './channel.js'
 import type { CallStreams } from './channel-streams.js'
@@ -420,6 +421,7 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
     }
     if (kind === FrameKind.error) return this.#handleError(id, body)
     if (kind === FrameKind.goingAway) return this.#handleGoingAway(body)
+    if (kind === FrameKind.replyMetadata) return this.#handleReplyMetadata(id, body)
     return this.#channel.handleShared(kind, id, body)
   }
 
@@ -452,6 +454,13 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
       return
     }
     attempt.succeed(value)
+  }
+
+  #handleReplyMetadata(id: number, body: Span): boolean {
+    const entries = decodeReplyMetadata(body)
+    if (entries === undefined) return this.fail('bad-reply')
+    this.#pending.get(id)?.handleReplyMetadata(entries)
+    return true
   }
 
   #handleError(id: number, body: Span): boolean {

@@ -1,6 +1,7 @@
 /**
- * Encodes the frames that a callee sends: welcome, reply, error and going away. Every call gets an answer. A result
- * that cannot be encoded, or that exceeds the caller's size limit, becomes an error with `executed: 'yes'`.
+ * Encodes the frames that a callee sends: welcome, reply metadata, reply, error and going away. Every call gets an
+ * answer. A result that cannot be encoded, or that exceeds the caller's size limit, becomes an error with
+ * `executed: 'yes'`.
  */
 import type { RemoteFailure, RpcError } from '../../base/errors.js'
 import { messageOf } from '../../base/names.js'
@@ -13,6 +14,7 @@ import { type ErrorHead, encodeErrorHead, encodeGoingAway } from '../wire/envelo
 import { FrameKind, HEAD_BYTES } from '../wire/frame.js'
 import { encodeWelcome, type Welcome } from '../wire/hello.js'
 import { FRAME_BYTES_MAX } from '../wire/limits.js'
+import { encodeReplyMetadata, type ReplyMetadata } from '../wire/reply-metadata.js'
 import type { FrameWriter } from './frame-writer.js'
 
 /** The space reserved in an error frame for everything but the payload. It fits the longest message in UTF-8. */
@@ -25,6 +27,8 @@ export class ReplyWriter {
   readonly #codec: PayloadCodec
   /** The largest message that the caller accepts, as announced in its hello. */
   frameBytesMax: number = FRAME_BYTES_MAX
+  /** Whether the caller's hello has announced support for reply metadata. */
+  sendsMetadata = false
 
   constructor(writer: FrameWriter, codec: PayloadCodec) {
     this.#writer = writer
@@ -41,6 +45,13 @@ export class ReplyWriter {
   goingAway(lastAcceptedId: number): void {
     const mark = this.#writer.openFrame(FrameKind.goingAway, 0, 4)
     encodeGoingAway(this.#writer.body, lastAcceptedId)
+    this.#writer.closeFrame(mark)
+  }
+
+  metadata(id: number, entries: ReplyMetadata): void {
+    if (!this.sendsMetadata) return
+    const mark = this.#writer.openFrame(FrameKind.replyMetadata, id, 0)
+    encodeReplyMetadata(this.#writer.body, entries)
     this.#writer.closeFrame(mark)
   }
 

@@ -17,7 +17,7 @@ import { CallerSlots } from '../serving/capacity.js'
 import { type CallServer, type CallSource, IncomingCall } from '../serving/incoming-call.js'
 import type { Span } from '../wire/bytes.js'
 import { decodeRequestHead, type ReceivedHead } from '../wire/envelope.js'
-import { FrameKind, isLaterId, OWN_FEATURES } from '../wire/frame.js'
+import { Feature, FrameKind, isLaterId, OWN_FEATURES } from '../wire/frame.js'
 import {
   beginsTls,
   type CallerIdentity,
@@ -31,6 +31,7 @@ import { isLate, voidCancelled } from '../wire/late-requests.js'
 import { SWEEP_MS } from '../wire/limits.js'
 import { ByteBudget } from '../wire/memory.js'
 import { IncomingMethods } from '../wire/method-table.js'
+import type { ReplyMetadata } from '../wire/reply-metadata.js'
 import { Channel, type ChannelContext, type ChannelSide, type ChannelStats, UNREAD_BYTES_MAX } from './channel.js'
 import type { CallStreams } from './channel-streams.js'
 import { DeferredInput, type FairShare, type FairShareScheduler } from './fair-share.js'
@@ -438,6 +439,7 @@ export class ServerSide implements ChannelSide<IncomingCall>, LinkHandler, CallS
     if ('reason' in caller) return this.#refuseCaller(caller)
     this.#caller = caller
     this.#replies.frameBytesMax = hello.frameBytesMax
+    this.#replies.sendsMetadata = (hello.features & Feature.replyMetadata) !== 0
     this.#channel.open(hello.frameBytesMax, hello.features)
     this.#replies.welcome({
       protocol: Math.max(PROTOCOL_MIN, Math.min(PROTOCOL_MAX, hello.protocolMax)),
@@ -552,6 +554,12 @@ export class ServerSide implements ChannelSide<IncomingCall>, LinkHandler, CallS
     if (call.isSettled) return
     this.#running.set(call.id, call)
     this.#options.deadlines.add(call)
+  }
+
+  replyMetadataChanged(call: IncomingCall, entries: ReplyMetadata): void {
+    if (!this.#channel.isLive()) return
+    this.#replies.metadata(call.id, entries)
+    this.scheduleFlush()
   }
 
   settled(call: IncomingCall, outcome: Outcome): void {

@@ -125,6 +125,7 @@ export class HandlerRunner {
       },
       ready: () => output.ready(),
       send: (item) => {
+        call.hasSentItem = true
         try {
           output.send(item)
         } catch (error) {

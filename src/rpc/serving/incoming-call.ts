@@ -14,6 +14,7 @@ import { closeStreams } from '../api/user-streams.js'
 import { type CallMetadata, NO_HEADERS } from '../wire/envelope.js'
 import { traceparentOf } from '../wire/headers.js'
 import type { CallerIdentity } from '../wire/hello.js'
+import type { ReplyMetadata } from '../wire/reply-metadata.js'
 import type { CallContext, MiddlewareContext } from './call-context.js'
 import type { CallerSlots, Capacity, MethodLoad } from './capacity.js'
 import { DrainNotifier, type DrainSignal } from './drain-signal.js'
@@ -28,6 +29,8 @@ export interface CallSource {
   settled(call: IncomingCall, outcome: Outcome): void
   /** Ends the call and notifies its caller, because the deadline has passed or the node is closing (`caller-lost`). */
   end(call: IncomingCall, reason: CancelReason): void
+  /** The handler has added reply metadata, and `entries` is all of it. A source without a waiting caller omits this. */
+  replyMetadataChanged?(call: IncomingCall, entries: ReplyMetadata): void
 }
 
 export interface CallServer {
@@ -94,6 +97,9 @@ export class IncomingCall implements MiddlewareContext, ParentCall, Expiring {
   mayWait = false
   /** Receives the items if the result is a stream. It is closed when the call ends. */
   output: ItemSink | undefined
+  /** Once the result stream has sent an item, it is too late for reply metadata. */
+  hasSentItem = false
+  replyMetadata: ReplyMetadata | undefined
   /** The slots that the call's connection uses. Without them, the fair share of the caller is not enforced. */
   places: CallerSlots | undefined
   /** Set for a remote call, together with `timeoutMs`, the time that the call had left when its bytes were read. */

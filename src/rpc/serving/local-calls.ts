@@ -14,6 +14,7 @@ import {
   type CallRequest,
   type Cancellable,
   type CancelReason,
+  deliverReplyMetadata,
   nameOf,
   type Outcome,
 } from '../api/call-request.js'
@@ -21,6 +22,7 @@ import type { Candidate, MeasuredCall } from '../api/directory.js'
 import { closeStreams } from '../api/user-streams.js'
 import { type PayloadCodec, PlainCodec } from '../codec/codec.js'
 import type { CallerIdentity } from '../wire/hello.js'
+import type { ReplyMetadata } from '../wire/reply-metadata.js'
 import { CallerSlots } from './capacity.js'
 import { type CallServer, type CallSource, IncomingCall } from './incoming-call.js'
 import { LocalCopy, LocalStreams } from './local-streams.js'
@@ -253,6 +255,10 @@ class LocalCall implements CallSource, Cancellable, MeasuredCall {
     else if (outcome.ok) closeStreams(outcome.value)
   }
 
+  replyMetadataChanged(_incoming: IncomingCall, entries: ReplyMetadata): void {
+    if (this.request.stream === true) deliverReplyMetadata(this.request, entries)
+  }
+
   end(incoming: IncomingCall, reason: CancelReason): void {
     if (this.request.cast) {
       this.#calls.release(this)
@@ -300,6 +306,7 @@ class LocalCall implements CallSource, Cancellable, MeasuredCall {
   }
 
   #deliver(outcome: Outcome): void {
+    if (outcome.ok || outcome.error.code === 'REMOTE') deliverReplyMetadata(this.request, this.incoming.replyMetadata)
     this.#outcome = outcome
     this.#resolve?.(outcome.ok ? outcome.value : rejectCall(this.request, outcome.error))
   }

@@ -21,6 +21,7 @@ export const FrameKind = {
   ping: 10,
   pong: 11,
   goingAway: 12,
+  replyMetadata: 13,
 } as const
 
 export type FrameKind = (typeof FrameKind)[keyof typeof FrameKind]
@@ -52,9 +53,11 @@ export const Feature = {
   queueing: 8,
   /** Supports Buffers and URLs. Without this bit they are sent as Uint8Arrays and strings. */
   buffers: 16,
+  replyMetadata: 32,
 } as const
 
-export const OWN_FEATURES: number = Feature.fragments | Feature.streams | Feature.queueing | Feature.buffers
+export const OWN_FEATURES: number =
+  Feature.fragments | Feature.streams | Feature.queueing | Feature.buffers | Feature.replyMetadata
 
 /** Whether `id` was assigned after `other`. IDs wrap around, so both must be among the last 2^31 calls. */
 export function isLaterId(id: number, other: number): boolean {

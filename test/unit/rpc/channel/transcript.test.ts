@@ -54,6 +54,8 @@ it('a conversation with every kind of frame matches the golden transcript byte f
 
   const failing = pair.start()
   talk.call('a request by the number of its method')
+  pair.callee.replyMetadataChanged(pair.arrived[1]!.call, [['cache', 'miss']])
+  talk.answer('reply metadata')
   const remote = { name: 'TypeError', message: 'no', code: 'E1', data: { at: 7 } }
   pair.arrived[1]?.settle({ ok: false, error: new RpcError('REMOTE', 'failed', { executed: 'yes', remote }) })
   talk.answer('an error with what the handler threw')

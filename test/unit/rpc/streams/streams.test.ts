@@ -197,7 +197,7 @@ describe('a peer of an earlier version', () => {
 
   it('or a later version may send unknown frame kinds, which both sides skip', () => {
     const pair = connectedPair()
-    for (const kind of [13, 99, 13 | MORE_FLAG]) {
+    for (const kind of [98, 99, 98 | MORE_FLAG]) {
       pair.forge(kind, 5, new Uint8Array(3))
       pair.forgeAnswer(kind, 5, new Uint8Array(3))
     }
