@@ -16,6 +16,7 @@ const codesToWarnAbout = new Set<string>([
   'EVENT_LOST',
   'NOT_SENDABLE',
   'NOT_RUN',
+  'REQUEST_FAILED',
   'FAULT',
 ])
 

@@ -53,6 +53,7 @@ const ERROR_CODES: ReadonlySet<string> = new Set([
   'HOOK_FAILED',
   'EVENT_LOST',
   'NOT_RUN',
+  'REQUEST_FAILED',
   'NAME_CONFLICT',
 ])
 
@@ -82,7 +83,9 @@ export class NodeLog {
     // The stack of an error that shoal created says nothing about the application.
     const stack = code === 'FAULT' ? error.stack : cause?.stack
     const fields = { event: 'fault', code, member, peer, cause: cause?.message, stack }
-    this.#write(code, ERROR_CODES.has(code) ? 'error' : 'warn', messageOf(error, 'no error message'), fields)
+    // Each route of the HTTP gateway has its own rate limit, so that failing routes do not hide each other.
+    const kind = isShoalError(error, 'REQUEST_FAILED') ? `${code} ${error.reason}` : code
+    this.#write(kind, ERROR_CODES.has(code) ? 'error' : 'warn', messageOf(error, 'no error message'), fields)
   }
 
   handleMember({ type, member }: MemberEvent): void {
