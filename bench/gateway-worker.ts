@@ -1,6 +1,6 @@
 /**
  * The worker program of the `gateway` suite. A process is either the provider, or a gateway that makes the same calls
- * behind `edge.listener` and behind a hand-written `node:http` handler.
+ * behind `gateway.listener` and behind a hand-written `node:http` handler.
  */
 
 import { once } from 'node:events'
@@ -8,7 +8,7 @@ import { createServer, type IncomingMessage, type RequestListener } from 'node:h
 import type { AddressInfo } from 'node:net'
 import { z } from 'zod'
 import { serveRequests } from '../harness/serve-requests.js'
-import { createEdge } from '../src/http/index.js'
+import { createGateway } from '../src/http/index.js'
 import { createNode, defineService, method } from '../src/index.js'
 
 const Order = z.object({ id: z.int(), item: z.string(), count: z.int(), tags: z.array(z.string()) })
@@ -70,11 +70,11 @@ const handlers = {
   },
   async startGateway(): Promise<Ports> {
     await node.waitForServices([Orders])
-    const guarded = createEdge(node, [Orders], {
+    const guarded = createGateway(node, [Orders], {
       headers: (request) => ({ user: request.headers.get('authorization') }),
     })
     return {
-      open: [await listen(plainHandler(false)), await listen(createEdge(node, [Orders]).listener)],
+      open: [await listen(plainHandler(false)), await listen(createGateway(node, [Orders]).listener)],
       guarded: [await listen(plainHandler(true)), await listen(guarded.listener)],
     }
   },

@@ -1,5 +1,5 @@
 /**
- * The `gateway` suite, also named `edge`. It compares the CPU time per request of `edge.listener` with that of a plain
+ * The `gateway` suite, also named `edge`. It compares the CPU time per request of `gateway.listener` with that of a plain
  * `node:http` handler that makes the same call. Both run in one process and alternate in short turns, so that other
  * load on the machine affects them equally.
  */
@@ -52,7 +52,7 @@ async function runGateway(bench: Bench): Promise<void> {
           better: 'lower',
         } as const
         bench.record({ ...key, column: 'node:http', unit: 'us', value: byHand })
-        bench.record({ ...key, column: 'edge.listener', unit: 'us', value: edge })
+        bench.record({ ...key, column: 'gateway.listener', unit: 'us', value: edge })
         bench.record({ ...key, column: 'ratio', unit: '', value: edge / byHand })
       }
     }

@@ -27,8 +27,8 @@ export interface RequestTarget {
   readonly incoming: IncomingMessage | undefined
 }
 
-/** Options of {@link createEdge}. */
-export interface EdgeOptions {
+/** Options of {@link createGateway}. */
+export interface GatewayOptions {
   /**
    * Returns the headers to send with the call, typically after authenticating the client. Apart from the trace context,
    * the client's own headers are not forwarded. To reject the request, throw or return a `Response`.
@@ -51,8 +51,8 @@ export interface EdgeOptions {
   readonly retry?: boolean | undefined
 }
 
-/** An HTTP gateway, returned by {@link createEdge}. */
-export interface Edge {
+/** An HTTP gateway, returned by {@link createGateway}. */
+export interface Gateway {
   /** A request listener for `createServer` of `node:http`, Express's `app.use` and Fastify's `app.all`. */
   readonly listener: Listener
   /** A Fetch API handler for Hono, Next.js route handlers and tests. */
@@ -66,7 +66,7 @@ const infoRule = mustBe("an object such as { title: 'Shop', version: '1.2.0' }",
   return typeof title === 'string' && typeof version === 'string'
 })
 const contractsRule = mustBe('an array of contracts', (value) => Array.isArray(value) && value.every(isContract))
-const OPTIONS: Rules<EdgeOptions> = {
+const OPTIONS: Rules<GatewayOptions> = {
   headers: callable,
   openapi: infoRule,
   prefix: mustBe("a path such as '/api'", (value) => typeof value === 'string' && /^(\/[\w.~@-]+)*\/?$/.test(value)),
@@ -97,12 +97,12 @@ const FAULT_INTERVAL_MS = 10_000
  * const Orders = defineService('orders', { version: '1.0.0' }, {
  *   get: method({ http: 'GET /orders/:id', input: z.object({ id: z.int() }), output: z.string() }),
  * })
- * const edge = createEdge(node, [Orders], { openapi: { title: 'Shop', version: '1.0.0' } })
- * createServer(edge.listener).listen(3000)
+ * const gateway = createGateway(node, [Orders], { openapi: { title: 'Shop', version: '1.0.0' } })
+ * createServer(gateway.listener).listen(3000)
  * ```
  */
-export function createEdge(node: ShoalNode, contracts: readonly Contract[], options: EdgeOptions = {}): Edge {
-  checkOptions('createEdge', options, OPTIONS)
+export function createGateway(node: ShoalNode, contracts: readonly Contract[], options: GatewayOptions = {}): Gateway {
+  checkOptions('createGateway', options, OPTIONS)
   const routes = routesOf(checkValue('contracts', contracts, contractsRule))
   const taken = options.openapi && routes.find(({ segments }) => `/${segments}` === OPENAPI_PATH)
   if (taken) throw invalidInput(`'${taken.route}' of ${taken.name} conflicts with the option openapi; change the route`)
@@ -114,14 +114,21 @@ export function createEdge(node: ShoalNode, contracts: readonly Contract[], opti
   if (open !== '') process.emitWarning(`no JSON Schema for ${open}, ${effect}`, { code: 'SHOAL_OPEN_SCHEMA' })
   const prefix = options.prefix?.replace(/\/$/, '') ?? ''
   const handle = createRequestHandler(node, routes, { ...options, prefix })
-  const openapi: Edge['openapi'] = (info) => ({
+  const openapi: Gateway['openapi'] = (info) => ({
     ...documentOf(routes, checkValue('info', info, infoRule)),
     servers: [{ url: prefix || '/' }],
   })
   return { listener: listenerOf(handle), fetch: fetchOf(handle), openapi }
 }
 
-function createRequestHandler(node: ShoalNode, routes: readonly Route[], options: EdgeOptions): RequestHandler {
+/** An alias of {@link createGateway}. */
+export const createEdge: typeof createGateway = createGateway
+/** An alias of {@link Gateway}. */
+export type Edge = Gateway
+/** An alias of {@link GatewayOptions}. */
+export type EdgeOptions = GatewayOptions
+
+function createRequestHandler(node: ShoalNode, routes: readonly Route[], options: GatewayOptions): RequestHandler {
   const { maxBodyBytes = 1_048_576, bodyTimeout: timeoutMs = 10_000, prefix = '', retry } = options
   const byLength = groupBy(routes, ({ segments }) => segments.length)
   const document = options.openapi && documentOf(routes, options.openapi)

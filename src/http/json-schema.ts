@@ -52,7 +52,7 @@ export function jsonSchemaOf(schema: StandardSchemaV1 | undefined, side: 'input'
   try {
     return jsonSchema?.[side]({ target: 'draft-2020-12', libraryOptions: LIBRARY_OPTIONS[vendor] })
   } catch {
-    return undefined // `createEdge` reports it
+    return undefined // `createGateway` reports it
   }
 }
 

@@ -1,7 +1,7 @@
 /** docs/reference/add-ons.md lists exactly the options that the add-ons accept. */
 import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
-import { createEdge } from '../../src/http/index.js'
+import { createGateway } from '../../src/http/index.js'
 import { defineService, method, type ShoalNode } from '../../src/index.js'
 import { ShoalClient, ShoalServer } from '../../src/nestjs/index.js'
 import { cronCoordinator, keepOne, runOnce } from '../../src/once/index.js'
@@ -35,10 +35,11 @@ describe('the reference of the add-ons', () => {
     ['runOnce', () => runOnce(NO_NODE, 'id', () => {}, UNKNOWN)],
     ['cronCoordinator', () => cronCoordinator(NO_NODE, UNKNOWN)],
     ['keepOne', () => keepOne(NO_NODE, 'name', () => {}, UNKNOWN)],
-    ['createEdge', () => createEdge(NO_NODE, [], UNKNOWN)],
+    ['createGateway', () => createGateway(NO_NODE, [], UNKNOWN)],
     [
       'Routes',
-      () => createEdge(NO_NODE, [defineService('a', { version: '1.0.0' }, { b: method({ http: UNKNOWN_IN_ROUTE }) })]),
+      () =>
+        createGateway(NO_NODE, [defineService('a', { version: '1.0.0' }, { b: method({ http: UNKNOWN_IN_ROUTE }) })]),
     ],
     ['createAdapter', () => createAdapter(NO_NODE, UNKNOWN)],
     ['ShoalServer', () => new ShoalServer(UNKNOWN)],

@@ -266,7 +266,7 @@ export interface MethodOptions<Args extends readonly unknown[] = readonly unknow
   readonly http?: string | HttpOptions | undefined
 }
 
-/** An HTTP route with additional settings. `createEdge` validates them. */
+/** An HTTP route with additional settings. `createGateway` validates them. */
 export interface HttpOptions {
   /** The HTTP method and path, such as `'POST /orders'`. */
   readonly route: string
