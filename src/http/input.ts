@@ -1,59 +1,45 @@
-/**
- * Builds the arguments of a call from the path, query and body of a request. All functions throw a `Problem` for
- * invalid input.
- */
-import { assertSafe } from './body.js'
+/** Builds the input of a call from the path, query and body of a request. Throws a `Problem` for invalid input. */
+import { isFields } from './converter.js'
+import { FORM, GET_QUERY, Param, QUERY } from './param-tree.js'
+import { Form, pairsOf, paramsOf, pathParamOf } from './params.js'
 import { badRequest } from './problem.js'
 import type { Route } from './routes.js'
 
-type Fields = Record<string, unknown>
-
-/** Merges the input fields. Path parameters take precedence over the body, and the body over the query. */
+/**
+ * Merges the fields of the input. Path parameters take precedence over the body, and the body over the query. The fields
+ * are converted only after the merge, because a field from one part can select the union branch for the others. `body`
+ * is parsed JSON, a `Form` or `undefined`.
+ */
 export function inputOf(route: Route, segments: readonly string[], query: string, body: unknown): unknown {
-  const { converter, params, isSingleValue } = route
-  const path: Fields = {}
-  for (const param of params) path[param] = decode(segments[route.segments.indexOf(`:${param}`)] as string)
-  if (isSingleValue && params.length > 0) return converter.convert(path[params[0] as string], true)
-  if (isSingleValue || (body !== undefined && !isFields(body))) {
-    if (params.length > 0) throw badRequest('the body must be a JSON object')
-    return converter.convert(body, false)
+  const { converter, params, isSingleValue, verb } = route
+  const path = params.map((name) => pathParamOf(name, segments[route.segments.indexOf(`:${name}`)] as string))
+  if (isSingleValue && path.length > 0) return convert(route, path[0])
+  const form = body instanceof Form ? body.pairs : undefined
+  const json = form === undefined ? body : undefined
+  if (isSingleValue && form !== undefined) throw badRequest('the body must be JSON, because the input is not an object')
+  if (isSingleValue || (json !== undefined && !isFields(json))) {
+    if (path.length > 0) throw badRequest('the body must be a JSON object')
+    return convert(route, json)
   }
-  const texts = converter.convert(query === '' ? path : Object.assign(fieldsOf(query), path), true) as Fields
-  if (body === undefined) return texts
-  const input = converter.convert(body, false) as Fields
-  for (const key of Object.keys(texts))
-    if (Object.hasOwn(path, key) || !Object.hasOwn(input, key)) input[key] = texts[key]
-  return input
-}
+  if (json !== undefined && query === '' && path.length === 0 && !converter.isVoid) return convert(route, json)
 
-/** Parses a query string. It supports values as `a=1`, lists as `a=1&a=2` or `a[]=1`, and objects as `a[b]=1`. */
-function fieldsOf(query: string): Fields {
-  const fields: Fields = Object.create(null)
   // The query ends at `#`, as it does for `URL`, so that the call gets the same query that `headers` has checked.
-  for (const pair of query.replace(/#.*/s, '').replaceAll('+', ' ').split('&')) {
-    if (pair === '') continue
-    const at = pair.includes('=') ? pair.indexOf('=') : pair.length
-    const [name, value] = [decode(pair.slice(0, at)), decode(pair.slice(at + 1))]
-    const [, outer = name, inner] = /^([^[]+)(?:\[([^[\]]+)\])?(?:\[\])?$/.exec(name) ?? []
-    if (inner !== undefined) fields[outer] ??= Object.create(null)
-    const [into, key] = inner === undefined ? [fields, outer] : [fields[outer], inner]
-    if (!isFields(into) || isFields(into[key]))
-      throw badRequest('the query uses the same name for a string and for an object')
-    const before = into[key]
-    if (Array.isArray(before)) before.push(value)
-    else into[key] = before === undefined ? value : [before, value]
-  }
-  return assertSafe(fields, 0)
+  const pairs = query === '' ? [] : pairsOf(query.replace(/#.*/s, ''))
+  const fromQuery = paramsOf(pairs, verb === 'GET' ? GET_QUERY : QUERY, converter.literalNames)
+  const fromBody = form ? [...(paramsOf(form, FORM, converter.literalNames).members ?? [])] : Object.entries(json ?? {})
+  // Many clients post `{}` to a route that takes no input.
+  const hasBody = converter.isVoid ? fromBody.length > 0 : body !== undefined
+  if (!hasBody && path.length === 0 && converter.isAbsent(fromQuery)) return undefined
+
+  const input = form === undefined ? fromQuery : new Param('', FORM)
+  input.members = fromQuery.members ?? new Map()
+  for (const [name, value] of fromBody) input.members.set(name, value)
+  for (const param of path) input.members.set(param.name, param)
+  return convert(route, input)
 }
 
-function decode(text: string): string {
-  try {
-    return text.includes('%') ? decodeURIComponent(text) : text
-  } catch {
-    throw badRequest('the URL contains a percent-encoded sequence that is not valid UTF-8')
-  }
-}
-
-function isFields(value: unknown): value is Fields {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
+function convert({ converter }: Route, given: unknown): unknown {
+  const { value, refusal } = converter.convert(given)
+  if (refusal !== undefined) throw badRequest(refusal)
+  return value
 }

@@ -31,28 +31,74 @@ const NATIVES: Readonly<Record<string, JsonSchema>> = {
 }
 
 type Class = { readonly name: string } | undefined
-type OfZod = { zodSchema: { _zod: { def: { type: string }; bag: { Class?: Class } } }; jsonSchema: object }
-type OfValibot = { valibotSchema: { type: string; class?: Class } }
+type ZodSchema = StandardSchemaV1 & {
+  _zod: { def: { type: string; valueType?: ZodSchema }; bag: { Class?: Class }; parent?: ZodSchema }
+}
+type OfZod = { zodSchema: ZodSchema; jsonSchema: object }
+type OfValibot = { valibotSchema: { type: string; class?: Class }; jsonSchema: object }
 type OfArkType = { base: object; code: string; domain?: string; proto?: Class }
+type Side = 'input' | 'output'
 
 const native = (name: string): JsonSchema | undefined => NATIVES[name.toLowerCase()]
-const ofZod = ({ _zod }: OfZod['zodSchema']) => native(_zod.bag.Class?.name ?? _zod.def.type)
-const ofValibot = ({ valibotSchema: one }: OfValibot) => structuredClone(native(one.class?.name ?? one.type))
 const ofArkType = ({ base, code, domain, proto }: OfArkType) => ({ ...base, ...native(proto?.name ?? domain ?? code) })
-const LIBRARY_OPTIONS: Readonly<Record<string, object>> = {
-  zod: { unrepresentable: 'any', override: (of: OfZod) => Object.assign(of.jsonSchema, ofZod(of.zodSchema)) },
-  valibot: { errorMode: 'ignore', overrideSchema: ofValibot },
-  arktype: { fallback: ofArkType },
+
+function ofValibot({ valibotSchema: { type, class: given }, jsonSchema }: OfValibot): object | undefined {
+  if (type === 'loose_object') return { ...jsonSchema, additionalProperties: {} }
+  return structuredClone(native(given?.name ?? type))
+}
+
+/** `describe` and `refine` return a copy of a schema, and only the original knows the class of `z.instanceof`. */
+function zodClassOf({ _zod }: ZodSchema): Class {
+  return _zod.bag.Class ?? (_zod.parent && zodClassOf(_zod.parent))
+}
+
+/**
+ * zod does not convert the contents of a `Set` or `Map`, so they are converted separately. Contents that need references,
+ * and the contents of contents, stay untyped, because they can be recursive.
+ */
+function ofZod(schema: ZodSchema, side: Side, isContents: boolean): JsonSchema | undefined {
+  const { type, valueType } = schema._zod.def
+  const found = native(zodClassOf(schema)?.name ?? type)
+  if (found === undefined || valueType === undefined || isContents) return found
+  const { $schema, ...contents } = convert(valueType, side, true) ?? {}
+  if (JSON.stringify(contents).includes('"$ref"')) return found
+  return { ...found, [type === 'set' ? 'items' : 'additionalProperties']: contents }
+}
+
+function libraryOptionsOf(vendor: string, side: Side, isContents: boolean): object | undefined {
+  if (vendor === 'valibot') return { errorMode: 'ignore', overrideSchema: ofValibot }
+  if (vendor === 'arktype') return { fallback: ofArkType }
+  const override = (of: OfZod) => Object.assign(of.jsonSchema, ofZod(of.zodSchema, side, isContents))
+  return vendor === 'zod' ? { unrepresentable: 'any', override } : undefined
 }
 
 /** Returns `undefined` if the schema library cannot produce a JSON Schema. */
-export function jsonSchemaOf(schema: StandardSchemaV1 | undefined, side: 'input' | 'output'): JsonSchema | undefined {
+export function jsonSchemaOf(schema: StandardSchemaV1 | undefined, side: Side): JsonSchema | undefined {
+  return convert(schema, side, false)
+}
+
+function convert(schema: StandardSchemaV1 | undefined, side: Side, isContents: boolean): JsonSchema | undefined {
   type Converters = Record<typeof side, (options: object) => JsonSchema>
   const { vendor = '', jsonSchema } = (schema?.['~standard'] ?? {}) as { vendor?: string; jsonSchema?: Converters }
   try {
-    return jsonSchema?.[side]({ target: 'draft-2020-12', libraryOptions: LIBRARY_OPTIONS[vendor] })
+    return jsonSchema?.[side]({ target: 'draft-2020-12', libraryOptions: libraryOptionsOf(vendor, side, isContents) })
   } catch {
     return undefined // `createGateway` reports it
+  }
+}
+
+/**
+ * Returns whether a schema accepts a value. JSON Schema cannot say whether `undefined` is allowed, so the schema itself
+ * is asked. A schema that throws or validates asynchronously counts as rejecting the value.
+ */
+export function accepts(schema: StandardSchemaV1 | undefined, value: unknown): boolean {
+  try {
+    const result = schema?.['~standard'].validate(value) ?? {}
+    if (!('then' in result)) return !('issues' in result && result.issues)
+    Promise.resolve(result).catch(() => {}) // The result is not used, so its failure does not matter.
+    return false
+  } catch {
+    return false
   }
 }
 

@@ -1,5 +1,6 @@
 /** Generates the OpenAPI 3.1 document for the routes of a gateway. */
-import { branchesOf, definitionOf, type JsonSchema, NATIVE, resolved, typesOf, unionOf } from './json-schema.js'
+import { definitionOf, type JsonSchema, NATIVE } from './json-schema.js'
+import { requestOf } from './openapi-request.js'
 import { PROBLEM_TYPE } from './problem.js'
 import { BYTES } from './replies.js'
 import { groupBy, type Route } from './routes.js'
@@ -44,42 +45,8 @@ export function documentOf(routes: readonly Route[], info: OpenApiInfo): Record<
 }
 
 function operationOf(route: Route, id: string, components: Components): object {
-  const { verb, params, isSingleValue, input = OPEN, definition } = route
-  const embed = embedder(input, id, 'Input', components)
-  const isUpload = definition.schemas?.upload === true
-  const hasJson = !isUpload && verb !== 'GET' && (isSingleValue ? params.length === 0 : verb !== 'DELETE')
-  const branches = branchesOf(input)
-  const fields = [...new Set(branches.flatMap(({ properties = {} }) => Object.keys(properties)))]
-  const isIn = ({ required }: JsonSchema, name: string): boolean => required?.includes(name) === true
-  const isRequired = (name: string): boolean => branches['allOf' in input ? 'some' : 'every']((one) => isIn(one, name))
-  const parameters = [...new Set([...params, ...(hasJson ? [] : fields)])].map((name) => {
-    const all = isSingleValue
-      ? [input]
-      : branches.map((one) => one.properties?.[name]).filter((one) => one !== undefined)
-    const schema = all.length > 1 ? { anyOf: all } : (all[0] ?? STRING)
-    const isObject = branchesOf(schema, input).some((one) => typesOf(one).includes('object'))
-    const location = params.includes(name)
-      ? { in: 'path', required: true }
-      : { in: 'query', required: isRequired(name) }
-    return { name, ...location, ...(isObject && { style: 'deepObject', explode: true }), schema: embed(schema) }
-  })
-  const others = fields.filter((name) => !params.includes(name))
-  const required = isSingleValue || branches.some((one) => others.some((name) => isIn(one, name)))
-  const json = { required, content: { 'application/json': { schema: embed(without(params, input, input)) } } }
-  const upload = { required: true, content: { [BYTES]: { schema: BINARY } } }
-  const requestBody = isUpload ? upload : hasJson && (others.length > 0 || fields.length === 0) && json
-  const responses = responsesOf(route, id, components)
-  return { operationId: id, tags: [route.contract.name], parameters, ...(requestBody && { requestBody }), responses }
-}
-
-/** Returns the schema without the fields that are path parameters. */
-function without(params: readonly string[], given: JsonSchema, root: JsonSchema): JsonSchema {
-  if (params.length === 0) return given
-  const { properties, required = [], ...rest } = resolved(given, root)
-  const parts = (rest[unionOf(rest)] as JsonSchema[] | undefined)?.map((one) => without(params, one, root))
-  const kept = properties && Object.fromEntries(Object.entries(properties).filter(([name]) => !params.includes(name)))
-  const fields = kept && { properties: kept, required: required.filter((name) => !params.includes(name)) }
-  return { ...rest, [unionOf(rest)]: parts, ...fields }
+  const request = requestOf(route, embedder(route.input ?? OPEN, id, 'Input', components))
+  return { operationId: id, tags: [route.contract.name], ...request, responses: responsesOf(route, id, components) }
 }
 
 function responsesOf(route: Route, id: string, components: Components): object {

@@ -2,8 +2,8 @@
 import { invalidInput } from '../base/errors.js'
 import { checkOptions, integer, mustBe, or, type Rule, type Rules, text } from '../base/options.js'
 import type { Contract, HttpOptions, Method, Stream } from '../rpc/index.js'
+import { Converter } from './converter.js'
 import { branchesOf, type JsonSchema, jsonSchemaOf, NATIVE, typesOf } from './json-schema.js'
-import { Converter } from './values.js'
 
 export interface Route extends HttpOptions {
   readonly contract: Contract
@@ -86,7 +86,8 @@ function routeOf(contract: Contract, method: string): Route | [] {
     throw fail('its input must be an object, unless it is the only path parameter or the whole JSON body')
   const kinds = branchesOf(output).flatMap((one) => one[NATIVE] ?? typesOf(one))
   const isRaw = options.type !== undefined || (kinds.length === 0 ? undefined : kinds.includes('bytes'))
-  const derived = { verb, segments, params, input, output, isSingleValue, isRaw, converter: new Converter(input ?? {}) }
+  const converter = new Converter(schemas?.input, input)
+  const derived = { verb, segments, params, input, output, isSingleValue, isRaw, converter }
   return { ...options, contract, method, definition, name, ...derived }
 }
 

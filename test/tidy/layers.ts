@@ -68,6 +68,8 @@ export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
   'src/http/body.ts': ['node', 'timers'],
   'src/http/gateway.ts': ['clock', 'node', 'process'],
   'src/http/input.ts': [],
+  'src/http/params.ts': [],
+  'src/http/openapi-request.ts': [],
   'src/http/openapi.ts': [],
   'src/http/problem.ts': ['node'],
   'src/http/replies.ts': [],
