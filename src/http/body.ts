@@ -1,7 +1,7 @@
 /** Reads the body of a request. All functions throw a `Problem` for an invalid body. */
 import { Readable } from 'node:stream'
 import { badRequest, Problem } from './problem.js'
-import type { Inbound } from './servers.js'
+import type { Inbound } from './inbound.js'
 
 export interface BodyLimits {
   readonly bytesMax: number
@@ -42,8 +42,8 @@ function unsupported(detail: string): Problem {
 }
 
 /** Rejects a compressed body, unless a framework has already read and decompressed it. */
-function bodyOf(request: Inbound): ReturnType<Inbound['body']> {
-  const body = request.body()
+function bodyOf(request: Inbound, isUpload = false): ReturnType<Inbound['body']> {
+  const body = request.body(isUpload)
   const isCompressed = (request.header('content-encoding') ?? 'identity') !== 'identity'
   if (isCompressed && body instanceof Readable) throw unsupported('the body must not be compressed')
   return body
@@ -88,7 +88,7 @@ function readAll(body: Readable, limits: BodyLimits): Promise<Uint8Array> {
     }
     const handleClose = (): unknown => body.readableEnded || end(badRequest('the body is incomplete'))
     const timer = setTimeout(() => end(tooSlow(limits)), limits.timeoutMs).unref()
-    body.on('data', add).on('end', end).on('close', handleClose)
+    body.on('data', add).on('end', end).on('close', handleClose).resume()
     if (body.destroyed) handleClose()
   })
 }
@@ -98,7 +98,7 @@ function readAll(body: Readable, limits: BodyLimits): Promise<Uint8Array> {
  * before that.
  */
 export function uploadOf(request: Inbound, limits: BodyLimits): AsyncIterable<Uint8Array> {
-  const body = bodyOf(request) ?? Readable.from([])
+  const body = bodyOf(request, true) ?? Readable.from([])
   if (body instanceof Readable) return chunksOf(body, limits)
   if (body.read instanceof Uint8Array) return chunksOf(Readable.from([body.read]), limits)
   throw new Error(

@@ -14,31 +14,42 @@ import { documentOf, type OpenApiInfo } from './openapi.js'
 import { Problem, problemOfCall } from './problem.js'
 import { type Reply, replyOf } from './replies.js'
 import { bodyBytesRule, groupBy, matches, type Route, routesOf, segmentsOf } from './routes.js'
-import { fetchOf, type Inbound, type Listener, listenerOf, ORIGIN, type RequestHandler } from './servers.js'
+import { type FastifyPlugin, fastifyPluginOf } from './fastify.js'
+import { fetchOf } from './fetch.js'
+import { type HonoHandler, honoHandlerOf } from './hono.js'
+import { type Inbound, ORIGIN, type RequestHandler } from './inbound.js'
+import { type Listener, listenerOf } from './listener.js'
 import { streamReplyOf } from './stream-replies.js'
 
 type CallHeaders = Readonly<Record<string, string | null | undefined>> | Response | undefined
 
 /** The method that a request is about to call. It is the second argument of the option `headers`. */
-export interface RequestTarget {
+export interface RequestTarget<Context = unknown> {
   readonly service: string
   readonly method: string
   /** The Node.js request, with its socket and anything that middleware attached. Undefined with `fetch`. */
   readonly incoming: IncomingMessage | undefined
+  /**
+   * The framework's own object for this request, with everything that plugins and middleware attached: Fastify's
+   * `request`, Express's `req` or Hono's `c`. Undefined with `fetch`.
+   */
+  readonly context: Context
 }
 
 /** Options of {@link createGateway}. */
-export interface GatewayOptions {
+export interface GatewayOptions<Context = unknown> {
   /**
    * Returns the headers to send with the call, typically after authenticating the client. Apart from the trace context,
    * the client's own headers are not forwarded. To reject the request, throw or return a `Response`.
    *
-   * The function runs before the body is read. Do not read the body of `request`; with `listener` it has none.
+   * The function runs before the body is read. Do not read the body of `request`; with `listener` and `fastify` it has none.
    */
-  readonly headers?: ((request: Request, target: RequestTarget) => CallHeaders | PromiseLike<CallHeaders>) | undefined
+  readonly headers?:
+    | ((request: Request, target: RequestTarget<Context>) => CallHeaders | PromiseLike<CallHeaders>)
+    | undefined
   /** Serves the OpenAPI document at `GET /openapi.json`. That route is public: `headers` is not called for it. */
   readonly openapi?: OpenApiInfo | undefined
-  /** A path prefix for all routes, such as `/api`. Not needed with Express, which strips the mount path itself. */
+  /** A path prefix for all routes, such as `/api`. Not needed for the mount path of Express or Fastify. */
   readonly prefix?: string | undefined
   /** The maximum size of a request body, including uploads. Larger bodies get status 413. Default 1 MiB. */
   readonly maxBodyBytes?: number | undefined
@@ -53,9 +64,13 @@ export interface GatewayOptions {
 
 /** An HTTP gateway, returned by {@link createGateway}. */
 export interface Gateway {
-  /** A request listener for `createServer` of `node:http`, Express's `app.use` and Fastify's `app.all`. */
+  /** A request listener for `createServer` of `node:http` and for Express's `app.use`. */
   readonly listener: Listener
-  /** A Fetch API handler for Hono, Next.js route handlers and tests. */
+  /** A Fastify plugin: `app.register(gateway.fastify, { prefix: '/api' })`. */
+  readonly fastify: FastifyPlugin
+  /** A Hono handler: `app.all('/api/*', gateway.hono)`. It also works after middleware that has read the body. */
+  readonly hono: HonoHandler
+  /** A Fetch API handler for Next.js route handlers, other Fetch API servers and tests. */
   readonly fetch: (request: Request) => Promise<Response>
   /** Returns a new copy of the OpenAPI 3.1 document, which you can extend or write to a file. */
   readonly openapi: (info: OpenApiInfo) => Record<string, unknown>
@@ -101,7 +116,11 @@ const FAULT_INTERVAL_MS = 10_000
  * createServer(gateway.listener).listen(3000)
  * ```
  */
-export function createGateway(node: ShoalNode, contracts: readonly Contract[], options: GatewayOptions = {}): Gateway {
+export function createGateway<Context = unknown>(
+  node: ShoalNode,
+  contracts: readonly Contract[],
+  options: GatewayOptions<Context> = {},
+): Gateway {
   checkOptions('createGateway', options, OPTIONS)
   const routes = routesOf(checkValue('contracts', contracts, contractsRule))
   const taken = options.openapi && routes.find(({ segments }) => `/${segments}` === OPENAPI_PATH)
@@ -113,12 +132,14 @@ export function createGateway(node: ShoalNode, contracts: readonly Contract[], o
     'so OpenAPI shows untyped objects and path and query values stay strings; use a schema library that supports Standard JSON Schema'
   if (open !== '') process.emitWarning(`no JSON Schema for ${open}, ${effect}`, { code: 'SHOAL_OPEN_SCHEMA' })
   const prefix = options.prefix?.replace(/\/$/, '') ?? ''
-  const handle = createRequestHandler(node, routes, { ...options, prefix })
+  const handle = createRequestHandler(node, routes, { ...(options as GatewayOptions), prefix })
   const openapi: Gateway['openapi'] = (info) => ({
     ...documentOf(routes, checkValue('info', info, infoRule)),
     servers: [{ url: prefix || '/' }],
   })
-  return { listener: listenerOf(handle), fetch: fetchOf(handle), openapi }
+  const documentRoute = options.openapi ? [{ verb: 'GET', segments: segmentsOf(OPENAPI_PATH) }] : []
+  const fastify = fastifyPluginOf(handle, [...routes, ...documentRoute], prefix)
+  return { listener: listenerOf(handle), fastify, hono: honoHandlerOf(handle), fetch: fetchOf(handle), openapi }
 }
 
 /** An alias of {@link createGateway}. */
@@ -126,7 +147,7 @@ export const createEdge: typeof createGateway = createGateway
 /** An alias of {@link Gateway}. */
 export type Edge = Gateway
 /** An alias of {@link GatewayOptions}. */
-export type EdgeOptions = GatewayOptions
+export type EdgeOptions<Context = unknown> = GatewayOptions<Context>
 
 function createRequestHandler(node: ShoalNode, routes: readonly Route[], options: GatewayOptions): RequestHandler {
   const { maxBodyBytes = 1_048_576, bodyTimeout: timeoutMs = 10_000, prefix = '', retry } = options
@@ -151,7 +172,7 @@ function createRequestHandler(node: ShoalNode, routes: readonly Route[], options
     let isCalled = false
     try {
       if (Number(request.header('content-length')) > limits.bytesMax) throw tooLarge(limits)
-      const target = { service: contract.name, method, incoming: request.incoming }
+      const target = { service: contract.name, method, incoming: request.incoming, context: request.context }
       const own = options.headers && (await options.headers(request.request(), target))
       if (isResponse(own)) return own
       const isUpload = definition.schemas?.upload

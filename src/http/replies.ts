@@ -6,6 +6,8 @@ import { toJson } from './values.js'
 export interface Reply {
   readonly status: number
   readonly headers: Record<string, string>
+  /** The values of `Set-Cookie` headers. They are added to the cookies that middleware has set. */
+  readonly cookies?: readonly string[] | undefined
   readonly body?: string | Uint8Array | undefined
   /**
    * A streamed body, used instead of `body`. If it throws, the connection must be aborted, so that the client sees that
@@ -14,6 +16,8 @@ export interface Reply {
   readonly chunks?: AsyncGenerator<string | Uint8Array, void>
   /** Ends `chunks` and cancels the call immediately, even while the next item is pending. */
   readonly cancel?: () => void
+  /** Aborted when the client has not read `chunks` in time. The connection must then be aborted. */
+  readonly expired?: AbortSignal
 }
 
 export const BYTES = 'application/octet-stream'

@@ -55,6 +55,15 @@ const SERVERS: Record<string, () => Server | Promise<Server>> = {
     await app.ready()
     return app.server
   },
+  async 'the Fastify plugin'() {
+    const app = Fastify()
+    await app.register(edge().fastify, { prefix: '/api' }).ready()
+    return app.server
+  },
+  'the Hono handler'() {
+    const app = new Hono().all('/api/*', edge('/api').hono)
+    return createServer(getRequestListener(app.fetch, { overrideGlobalObjects: false }))
+  },
   Hono() {
     const { fetch } = edge('/api')
     const app = new Hono().all('/api/*', ({ req }) => fetch(req.raw))
@@ -82,7 +91,9 @@ describe.each(Object.keys(SERVERS))('behind %s', (name) => {
     const head = await fetch(`${api}/orders/7`, { method: 'HEAD' })
     expect([head.status, head.headers.get('content-length'), await head.text()]).toEqual([200, '31', ''])
     const options = await fetch(`${api}/orders/7`, { method: 'OPTIONS' })
-    expect([options.status, options.headers.get('allow')]).toEqual([204, 'DELETE, GET, HEAD, OPTIONS, PUT'])
+    // The plugin registers only the declared methods, and leaves the others to Fastify.
+    const expected = name === 'the Fastify plugin' ? [404, null] : [204, 'DELETE, GET, HEAD, OPTIONS, PUT']
+    expect([options.status, options.headers.get('allow')]).toEqual(expected)
     const { cancelled } = counts
     expect((await fetch(`${api}/ticks?count=1&after=wait`, { method: 'HEAD' })).status).toBe(200)
     await until('the stream is cancelled', () => counts.cancelled === cancelled + 1)

@@ -1,0 +1,129 @@
+/**
+ * Adapts the gateway to Fastify. Every reply goes through `reply.send`, so that `onSend` hooks run, such as the hook
+ * that writes a session cookie. The types below list the members that are used, so Fastify is not a dependency.
+ */
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { Readable } from 'node:stream'
+import { type Inbound, ORIGIN, type RequestHandler } from './inbound.js'
+import { discardBodyAfter, inboundOf } from './node-request.js'
+import { abortResponse, mergedHeaders, replyOfResponse } from './node-response.js'
+import type { Reply } from './replies.js'
+import type { Route } from './routes.js'
+
+/** A plugin for Fastify's `app.register`. */
+export type FastifyPlugin = (app: object, options: { readonly prefix?: string }) => Promise<void>
+
+interface FastifyRequest {
+  readonly raw: IncomingMessage
+}
+
+export interface FastifyReply extends Pick<ServerResponse, 'getHeader'> {
+  readonly raw: ServerResponse
+  readonly request: FastifyRequest
+  code(status: number): unknown
+  header(name: string, value: unknown): unknown
+  removeHeader(name: string): unknown
+  serializer(serialize: (payload: unknown) => string): unknown
+  send(payload?: unknown): unknown
+  callNotFound(): unknown
+}
+
+/** The body stream after the `preParsing` hooks. A hook that decompresses the body sets `receivedEncodedLength`. */
+type Payload = Readable & { readonly receivedEncodedLength?: number }
+
+interface FastifyInstance {
+  readonly prefix: string
+  removeAllContentTypeParsers(): unknown
+  addContentTypeParser(
+    type: string,
+    parse: (request: object, body: Payload, done: (error: null) => void) => void,
+  ): unknown
+  route(options: {
+    method: string[]
+    url: string
+    handler(request: FastifyRequest, reply: FastifyReply): void
+  }): unknown
+}
+
+/** `prefix` is the gateway's own option. Fastify puts the prefix of `app.register` before it. */
+export function fastifyPluginOf(
+  handle: RequestHandler,
+  routes: readonly Pick<Route, 'verb' | 'segments'>[],
+  prefix: string,
+): FastifyPlugin {
+  return async function shoalGateway(instance) {
+    const app = instance as FastifyInstance
+    // The mount path is matched by its number of segments, because it can contain parameters.
+    const mountPath = new RegExp(`^(?:/+[^/?]*){${app.prefix.split('/').filter(Boolean).length}}`)
+    const payloads = new WeakMap<object, Payload>()
+    // A plugin has its own scope, so the other routes of the application keep their parsers.
+    app.removeAllContentTypeParsers()
+    app.addContentTypeParser('*', (request, payload, done) => {
+      payloads.set(request, payload)
+      done(null)
+    })
+    const handler = (request: FastifyRequest, reply: FastifyReply): void => {
+      const url = (request.raw.url ?? '/').replace(ORIGIN, '')
+      const [base = ''] = mountPath.exec(url) ?? []
+      const plain = inboundOf(request.raw, request, base, url.slice(base.length))
+      const payload = payloads.get(request) ?? request.raw
+      const inbound = payload === request.raw ? plain : withPayload(plain, payload)
+      const replied = handle(inbound, true)
+      if (replied === undefined) reply.callNotFound()
+      else replyThroughFastify(reply, replied, inbound)
+    }
+    for (const [path, methods] of methodsByPath(routes))
+      app.route({ method: [...methods], url: prefix + path, handler })
+  }
+}
+
+/**
+ * Returns the routes to register. Everything from the first parameter onwards becomes a wildcard, because Fastify
+ * rejects parameters that are longer than 100 characters.
+ */
+function methodsByPath(routes: readonly Pick<Route, 'verb' | 'segments'>[]): Map<string, Set<string>> {
+  const methods = new Map<string, Set<string>>()
+  for (const { verb, segments } of routes) {
+    const path = `/${segments.join('/')}`.replace(/:.*/, '*')
+    const known = methods.get(path) ?? new Set()
+    // Fastify's own HEAD route would read a streamed reply to its end.
+    methods.set(path, verb === 'GET' ? known.add('HEAD').add(verb) : known.add(verb))
+  }
+  return methods
+}
+
+/** Reads the body from the stream that a `preParsing` hook has returned. */
+function withPayload(inbound: Inbound, payload: Payload): Inbound {
+  payload.on('error', () => {}) // An error must not end the process if it comes while the body is not being read.
+  const isDecoded = payload.receivedEncodedLength !== undefined
+  const header: Inbound['header'] = (name) =>
+    isDecoded && name === 'content-encoding' ? undefined : inbound.header(name)
+  return { ...inbound, header, body: () => payload }
+}
+
+export function replyThroughFastify(target: FastifyReply, replied: Promise<Reply | Response>, inbound: Inbound): void {
+  const incoming = target.request.raw
+  const abort = (error: Error): void => abortResponse(incoming, target.raw, error)
+  replied
+    .then(async (given) => {
+      const reply = 'arrayBuffer' in given ? await replyOfResponse(given) : given
+      discardBodyAfter(target.raw, incoming)
+      reply.expired?.addEventListener('abort', () => abort(reply.expired?.reason))
+      target.code(reply.status)
+      for (const [name, value] of Object.entries(mergedHeaders(reply, target))) {
+        target.removeHeader(name) // otherwise Fastify would repeat the cookies that have just been merged
+        target.header(name, value)
+      }
+      // Without a serializer, Fastify changes the media type of JSON. Only an error handler would send an object.
+      target.serializer((payload) => (typeof payload === 'string' ? payload : JSON.stringify(payload)))
+      target.send(reply.chunks === undefined ? reply.body : streamOf(reply, target.raw, inbound)?.on('error', abort))
+    })
+    .catch(abort)
+}
+
+function streamOf({ chunks, cancel }: Reply, response: ServerResponse, inbound: Inbound): Readable | undefined {
+  if (chunks === undefined || inbound.method === 'HEAD' || inbound.signal.aborted) return void cancel?.()
+  // Fastify would send the headers only with the first chunk, and destroying the stream does not wake an idle generator.
+  response.once('pipe', () => response.flushHeaders()).once('close', () => cancel?.())
+  return Readable.from(chunks, { objectMode: false, highWaterMark: 0 })
+}

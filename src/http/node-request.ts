@@ -1,0 +1,80 @@
+/** Turns a request of a Node.js server into an `Inbound`. Express and Fastify add their own fields to such a request. */
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { Socket } from 'node:net'
+import { type Inbound, ORIGIN } from './inbound.js'
+import { type Kept, withKeptBody } from './kept-body.js'
+import { requestOf } from './lazy-request.js'
+
+/**
+ * Closing a connection with unread bytes resets it, and the client may lose the response. The client gets this long to
+ * read the response first.
+ */
+const LINGER_MS = 1_000
+const EXPRESS_FIX = 'mount the gateway before the body parser'
+const FASTIFY_FIX = 'use app.register(gateway.fastify), and do not read the body in a hook'
+
+const SIGNALS = new WeakMap<Socket, AbortSignal>()
+
+/** `context` is the framework's request, and `base` is the mount path that precedes `url`. */
+export function inboundOf(incoming: IncomingMessage, context: object, base: string, url: string): Inbound {
+  const { method = 'GET', headers, socket } = incoming
+  const inbound: Inbound = {
+    method,
+    url,
+    base,
+    signal: SIGNALS.get(socket) ?? newSignal(socket),
+    incoming,
+    context,
+    header: (name) => (headers[name] ?? (name === 'host' ? headers[':authority'] : undefined)) as string | undefined,
+    request: () => requestOf(incoming, base + (url[0] === '/' ? url : url.replace(ORIGIN, ''))),
+    body: () => (hasBody(incoming) ? incoming : undefined),
+  }
+  if (!hasBody(incoming)) return inbound
+  const isRead = incoming.readableEnded || (incoming.readableFlowing === true && incoming.readableDidRead)
+  if (!isRead) return inbound
+  return withKeptBody(inbound, keptBy(context, incoming), context === incoming ? EXPRESS_FIX : FASTIFY_FIX)
+}
+
+function hasBody({ headers, httpVersionMajor }: IncomingMessage): boolean {
+  const length = headers['content-length'] ?? headers['transfer-encoding']
+  return length === undefined ? httpVersionMajor > 1 : length !== '0'
+}
+
+/** The body parsers of Express 4 set `body` to `{}` even if they skip the request, and set `_body` if they parse it. */
+function keptBy(request: Kept & { _body?: unknown; param?: unknown }, { headers }: IncomingMessage): Kept {
+  const isSkipped = typeof request.param === 'function' && request._body !== true && headers['content-length'] !== '2'
+  const isPlaceholder = isSkipped && request.body?.constructor === Object && Object.keys(request.body).length === 0
+  return isPlaceholder ? { rawBody: request.rawBody } : request
+}
+
+/**
+ * Creates a signal that aborts when the connection closes, or in HTTP/2 when the stream closes. The request's own
+ * `close` event is not suitable, because it fires as soon as the body has been read. The signal has only the members
+ * that calls use, because a real `AbortSignal` makes a request about 10% slower.
+ */
+function newSignal(socket: Socket): AbortSignal {
+  const listeners = new Set<() => void>()
+  const signal = {
+    aborted: socket.destroyed === true,
+    addEventListener: (_abort: string, listener: () => void) => listeners.add(listener),
+    removeEventListener: (_abort: string, listener: () => void) => listeners.delete(listener),
+  }
+  socket.once('close', () => {
+    signal.aborted = true
+    for (const listener of listeners) listener()
+  })
+  return SIGNALS.set(socket, signal as never).get(socket) as AbortSignal
+}
+
+/**
+ * Discards the unread part of a request body after the response, and closes the connection if the client keeps sending.
+ */
+export function discardBodyAfter(response: ServerResponse, incoming: IncomingMessage): void {
+  if (incoming.readableEnded || !hasBody(incoming)) return
+  response.once('finish', () => {
+    // `complete` is undefined for a request of Fastify's `inject`, which has no connection.
+    if (incoming.unpipe().resume().complete !== false) return
+    const timer = setTimeout(() => incoming.complete || incoming.socket.destroy(), LINGER_MS).unref()
+    incoming.once('close', () => clearTimeout(timer))
+  })
+}
