@@ -129,6 +129,7 @@ export {
   type StandardSchemaV1,
   type Stream,
   type StreamCbOptions,
+  type StreamEndReason,
   type StreamMethodOptions,
   type StreamOptions,
   type StubOptions,

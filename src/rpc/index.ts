@@ -8,6 +8,7 @@ export type {
   RemoteOptions,
   RetryOptions,
   StreamCbOptions,
+  StreamEndReason,
   StreamOptions,
   StubOptions,
 } from './api/call-options.js'

@@ -142,7 +142,22 @@ export interface StubOptions extends StreamOptions {
 }
 
 /** Options of `streamCb`. */
-export interface StreamCbOptions extends CallCbOptions, Pick<StreamOptions, 'timeout' | 'itemTimeout'> {}
+export interface StreamCbOptions extends CallCbOptions, Pick<StreamOptions, 'timeout' | 'itemTimeout'> {
+  /**
+   * Called after the last item of a stream that ends without an error, before the reader's loop ends. Use it to tell a
+   * complete stream from a stream that its handler ended early because of a drain. If it throws, the loop throws.
+   */
+  readonly onEnd?: ((reason: StreamEndReason) => void) | undefined
+}
+
+/**
+ * Why a stream ended without an error.
+ *
+ * - `complete`: The handler finished while its service was running normally.
+ * - `drain`: The handler finished after its `drainSignal` was aborted, or a stream that the handler read ended that way.
+ * - `unknown`: The service was draining but the handler did not use `drainSignal`, or the provider reports no reason.
+ */
+export type StreamEndReason = 'complete' | 'drain' | 'unknown'
 
 /** The default timeout of `callCb`, `callCbAll`, `call` and streams, and the deadline of a one-way call. */
 export const CALL_TIMEOUT_MS = 30_000
@@ -208,7 +223,13 @@ const RULES: { readonly [Owner in EntryPoint]: Rules<OptionsByEntryPoint[Owner]>
   callCbAll: withoutPrototype(CALL),
   call: withoutPrototype({ ...CALL, service: or(null, nameRule) }),
   remote: withoutPrototype({ ...CALL, ...RETRY }),
-  streamCb: withoutPrototype({ ...CALL, itemTimeout: STREAM.itemTimeout, retry, onReplyMetadata: callable }),
+  streamCb: withoutPrototype({
+    ...CALL,
+    itemTimeout: STREAM.itemTimeout,
+    retry,
+    onReplyMetadata: callable,
+    onEnd: callable,
+  }),
   stub: { ...STREAM, declare: unchecked }, // `makeStub` validates `declare`.
   $with: withoutPrototype(STREAM),
 }

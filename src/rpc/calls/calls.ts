@@ -22,7 +22,6 @@ import {
   type RetryOptions,
   retryPolicy,
   type StreamCbOptions,
-  type StreamOptions,
   type StubOptions,
 } from '../api/call-options.js'
 import type { Attempt, Cancellable } from '../api/call-request.js'
@@ -239,7 +238,7 @@ export class Calls {
     })
   }
 
-  #stream(spec: CallSpec<StreamOptions>, retry: RetryOptions | undefined): AsyncGenerator<unknown, void, undefined> {
+  #stream(spec: CallSpec<StreamCbOptions>, retry: RetryOptions | undefined): AsyncGenerator<unknown, void, undefined> {
     const { service, method, args, options, entryPoint } = spec
     ignoreStreamErrors(args)
     const stream = new ItemStream({
@@ -249,6 +248,7 @@ export class Calls {
         (options === undefined || entryPoint === undefined ? options : checkCallOptions(entryPoint, options))?.signal,
       aborts: this.#aborts,
       itemTimeoutMs: () => options?.itemTimeout ?? this.#itemTimeout(service, method),
+      onEnd: options?.onEnd,
       now: this.#now,
       isClosed: () => this.#isClosed,
       deadlines: this.#deadlines,

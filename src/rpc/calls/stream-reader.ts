@@ -9,7 +9,8 @@ import { captureContext } from '../../base/async-context.js'
 import type { Expiring } from '../../base/deadlines.js'
 import { type CallErrorCode, isRpcError, RpcError } from '../../base/errors.js'
 import { type FailedCall, namedError } from '../api/call-failure.js'
-import type { CallRequest, Cancellable, InputArgument } from '../api/call-request.js'
+import type { StreamEndReason } from '../api/call-options.js'
+import type { Cancellable, InputArgument } from '../api/call-request.js'
 import { openStream, unreadFailure } from '../api/user-streams.js'
 import type { Call, EndCall, MakeCall } from './call.js'
 import { ITEM_TIMED_OUT } from './circuits.js'
@@ -27,15 +28,19 @@ export interface ItemStreamOptions {
   readonly open: (signal: AbortSignal) => Promise<OpenedStream>
   /** Called if the stream is closed before the request was sent. */
   readonly onUnread: () => void
+  readonly onEnd: ((reason: StreamEndReason) => void) | undefined
   readonly now: () => number
   readonly isClosed: () => boolean
   readonly deadlines: { add(item: Expiring): void; remove(item: Expiring): void }
 }
 
+/** The items of a stream. A stream that middleware returned has no `endReason`. */
+type ItemSource = AsyncIterator<unknown> & { readonly endReason?: StreamEndReason }
+
 export interface OpenedStream {
-  readonly source: AsyncIterator<unknown>
+  readonly source: ItemSource
   /** The call that opened the stream. Its stream argument may be read until the returned stream ends. */
-  readonly call: FailedCall & Pick<CallRequest, 'deadlineAt' | 'input'>
+  readonly call: FailedCall & Pick<Call, 'deadlineAt' | 'input' | 'parent'>
   /** Must be called when the reader gets no further items. Only the first call has an effect. */
   readonly end: EndCall
 }
@@ -57,8 +62,9 @@ export class ItemStream {
   #signal: AbortSignal | undefined
   /** The pending or completed request. It is `undefined` until the first item is read. */
   #opening: Promise<OpenedStream> | undefined
-  #source: AsyncIterator<unknown> | undefined
+  #source: ItemSource | undefined
   #input: InputArgument | undefined
+  #parent: Call['parent']
   #notifyEnd: EndCall | undefined
   /** The reader gets no further items. */
   #isDone = false
@@ -115,6 +121,7 @@ export class ItemStream {
       while (isTruncated && step.done !== true) step = await this.#source.next()
       if (step.done !== true) return step
       if (isTruncated) throw this.#truncatedError()
+      if (!this.#isDone) this.#reportEndReason()
       this.#end()
       return DONE
     } catch (error) {
@@ -130,9 +137,10 @@ export class ItemStream {
     }
   }
 
-  #handleOpened({ source, call, end }: OpenedStream): AsyncIterator<unknown> {
+  #handleOpened({ source, call, end }: OpenedStream): ItemSource {
     this.#call = call
     this.#input = call.input
+    this.#parent = call.parent
     this.#notifyEnd = end
     STREAM_OF_SOURCE.set(source, this)
     const { deadlines, isClosed } = this.#options
@@ -163,6 +171,13 @@ export class ItemStream {
     const waiting: Expiring = { deadlineAt: now() + ms, expire, before: undefined, after: undefined }
     deadlines.add(waiting)
     return waiting
+  }
+
+  #reportEndReason(): void {
+    const reason = this.#source?.endReason ?? 'unknown'
+    // An incoming call from another version of this package in the same process may lack the method.
+    this.#parent?.noteNestedStreamEnd?.(`${this.#call.service}.${this.#call.method}`, reason)
+    this.#options.onEnd?.(reason)
   }
 
   /** The error for a call that succeeded, but was cancelled before the reader had read all items. */

@@ -5,6 +5,7 @@
 import type { Counters } from '../../base/counters.js'
 import { RpcError } from '../../base/errors.js'
 import { messageOf } from '../../base/names.js'
+import type { StreamEndReason } from '../api/call-options.js'
 import { decodePart, type PayloadCodec, PayloadError } from '../codec/codec.js'
 import { ItemSender } from '../streams/item-sender.js'
 import { ReceivedItems } from '../streams/received-items.js'
@@ -15,6 +16,9 @@ import { FrameKind } from '../wire/frame.js'
 import type { ByteBudget } from '../wire/memory.js'
 import type { FairShare } from './fair-share.js'
 import type { FrameWriter } from './frame-writer.js'
+
+/** The reasons by their code in the body of a stream end frame. An empty body or any other code means `unknown`. */
+const END_REASONS: readonly StreamEndReason[] = ['unknown', 'complete', 'drain']
 
 export type StreamFault = 'item-beyond-credit' | 'bad-credit' | 'credit-overflow'
 
@@ -114,8 +118,9 @@ export class ChannelStreams<C> {
   }
 
   /** Tells the peer that the stream has no more items. */
-  writeEnd(id: number): void {
-    this.#options.writer.streamFrame(FrameKind.streamEnd, id, new Uint8Array(0))
+  writeEnd(id: number, reason: StreamEndReason = 'unknown'): void {
+    const body = reason === 'unknown' ? new Uint8Array(0) : Uint8Array.of(END_REASONS.indexOf(reason))
+    this.#options.writer.streamFrame(FrameKind.streamEnd, id, body)
     this.#options.onWritten()
   }
 
@@ -135,6 +140,7 @@ export class ChannelStreams<C> {
     } else if (streams?.received === undefined) this.#options.counters.add('late-item')
     else if (kind === FrameKind.streamItem) return this.#handleItem(streams, streams.received, body)
     else {
+      if (body.end > body.start) streams.received.endReason = END_REASONS[body.bytes[body.start] as number] ?? 'unknown'
       streams.received.end()
       this.#owner.itemsEnded?.(streams.call)
     }

@@ -577,7 +577,7 @@ export class ServerSide implements ChannelSide<IncomingCall>, LinkHandler, CallS
       if (outcome.ok) closeStreams(outcome.value)
       return
     }
-    if (streams?.sent !== undefined && outcome.ok) this.#channel.streams.writeEnd(call.id)
+    if (streams?.sent !== undefined && outcome.ok) this.#channel.streams.writeEnd(call.id, call.streamEndReason)
     else {
       this.#replies.settle(call.id, outcome)
       this.scheduleFlush()

@@ -37,6 +37,10 @@ export class DrainNotifier {
     return { signal: controller.signal, release: () => void this.#waiting.delete(abort) }
   }
 
+  get isDraining(): boolean {
+    return this.#reason !== undefined
+  }
+
   begin(): void {
     this.#reason ??= new ShoalError('CLOSED', `'${this.#service}' is draining and accepts no new calls`)
     for (const abort of [...this.#waiting]) abort(this.#reason)

@@ -142,6 +142,7 @@ export class HandlerRunner {
     call.onDrain = () => pump.prefetch()
     if (call.isCancelled()) pump.stop()
     await pump.run()
+    call.noteStreamEnd()
     return undefined
   }
 

@@ -8,7 +8,7 @@ import type { Expiring } from '../../base/deadlines.js'
 import { withoutStack } from '../../base/error-values.js'
 import { RpcError } from '../../base/errors.js'
 import type { LinkedList, ListNode } from '../../base/linked-list.js'
-import { remainingMs } from '../api/call-options.js'
+import { remainingMs, type StreamEndReason } from '../api/call-options.js'
 import type { Cancellable, CancelReason, ItemSink, Outcome, ParentCall } from '../api/call-request.js'
 import { closeStreams } from '../api/user-streams.js'
 import { type CallMetadata, NO_HEADERS } from '../wire/envelope.js'
@@ -150,6 +150,8 @@ export class IncomingCall implements MiddlewareContext, ParentCall, Expiring {
   onCancelled: (() => void) | undefined
   /** Wakes the stream that the handler returned, if the handler reads `drainSignal`. */
   onDrain: (() => void) | undefined
+  /** Why the stream that the handler returned has ended. */
+  streamEndReason: StreamEndReason | undefined
   /** An error that shoal threw for this call, such as a schema violation. Middleware sees it like any other error. */
   verdict: RpcError | undefined
   #cancelledBy: CancelReason | undefined
@@ -161,6 +163,8 @@ export class IncomingCall implements MiddlewareContext, ParentCall, Expiring {
   #inContext: InContext | undefined
   #drainSignal: DrainSignal | undefined
   #nested: Set<Cancellable> | undefined
+  /** The methods whose latest stream, as read by this call's handler, was ended by a drain. */
+  #drainedSources: Set<string> | undefined
 
   constructor(
     source: CallSource,
@@ -234,6 +238,21 @@ export class IncomingCall implements MiddlewareContext, ParentCall, Expiring {
     this.#isSettled = true
     if (this.watcher === undefined) this.source.settled(this, outcome)
     else this.watcher(outcome, () => this.source.settled(this, outcome))
+  }
+
+  /**
+   * Records how a stream that the handler read has ended. A handler that relays a stream is as incomplete as its source,
+   * unless it calls the same method again and reads that stream to its end.
+   */
+  noteNestedStreamEnd(name: string, reason: StreamEndReason): void {
+    if (reason !== 'drain') this.#drainedSources?.delete(name)
+    else this.#drainedSources = (this.#drainedSources ?? new Set<string>()).add(name)
+  }
+
+  /** Records why the stream that the handler returned has ended. */
+  noteStreamEnd(): void {
+    if (this.#drainSignal?.signal.aborted || this.#drainedSources?.size) this.streamEndReason = 'drain'
+    else this.streamEndReason = this.provided?.drain.isDraining ? 'unknown' : 'complete'
   }
 
   /** Marks the handler as returned. */

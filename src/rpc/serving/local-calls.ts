@@ -298,6 +298,7 @@ class LocalCall implements CallSource, Cancellable, MeasuredCall {
       this.#deliver(outcome)
       return
     }
+    if (this.streams.output !== undefined) this.streams.output.endReason = this.incoming.streamEndReason ?? 'unknown'
     // Once an item has arrived, the handler has certainly run, whatever the error is.
     if (outcome.ok || !this.#hasBegun) this.streams.end(outcome.ok ? undefined : outcome.error)
     else this.streams.end(callError(this.request, outcome.error, { executed: 'yes', attempts: undefined }))

@@ -8,6 +8,7 @@
  */
 import { withoutStack } from '../../base/error-values.js'
 import { RpcError } from '../../base/errors.js'
+import type { StreamEndReason } from '../api/call-options.js'
 import { decodePart, type PayloadCodec } from '../codec/codec.js'
 import type { Span } from '../wire/bytes.js'
 import type { Credit } from '../wire/envelope.js'
@@ -57,6 +58,8 @@ interface PendingRead {
 }
 
 export class ReceivedItems implements AsyncIterableIterator<unknown> {
+  /** Why the sender ended the stream, if it ended without an error. */
+  endReason: StreamEndReason = 'unknown'
   readonly #options: ReceivedItemsOptions
   readonly #window: StreamWindow
   readonly #items: Item[] = []
