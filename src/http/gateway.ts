@@ -19,7 +19,8 @@ import { fetchOf } from './fetch.js'
 import { type HonoHandler, honoHandlerOf } from './hono.js'
 import { type Inbound, ORIGIN, type RequestHandler } from './inbound.js'
 import { type Listener, listenerOf } from './listener.js'
-import { streamReplyOf } from './stream-replies.js'
+import { StreamReplies } from './stream-replies.js'
+import { callWithUpload } from './transfer.js'
 
 type CallHeaders = Readonly<Record<string, string | null | undefined>> | Response | undefined
 
@@ -153,6 +154,7 @@ function createRequestHandler(node: ShoalNode, routes: readonly Route[], options
   const { maxBodyBytes = 1_048_576, bodyTimeout: timeoutMs = 10_000, prefix = '', retry } = options
   const byLength = groupBy(routes, ({ segments }) => segments.length)
   const document = options.openapi && documentOf(routes, options.openapi)
+  const streams = new StreamReplies(node)
   let reportedAt = Number.NEGATIVE_INFINITY
 
   const toProblem = (error: unknown, route: Route, isCalled: boolean): Problem => {
@@ -181,9 +183,11 @@ function createRequestHandler(node: ShoalNode, routes: readonly Route[], options
       const args = isUpload ? [input, uploadOf(request, limits)] : [input]
       const callOptions: CallCbOptions = { signal: request.signal, headers: headersOf(request, own), retry }
       isCalled = true
-      if (definition.kind === 'method') return replyOf(route, await node.callCb(contract, method, args, callOptions))
-      const items = node.streamCb(contract, method, args, callOptions)
-      return await streamReplyOf(route, items, request.header('accept') ?? '', (error) => toProblem(error, route, true))
+      if (definition.kind === 'method' && !isUpload)
+        return replyOf(route, await node.callCb(contract, method, args, callOptions))
+      const planned = { route, args, options: callOptions }
+      if (definition.kind === 'method') return replyOf(route, await callWithUpload(node, planned))
+      return await streams.reply(request, planned, (error) => toProblem(error, route, true))
     } catch (error) {
       return isResponse(error) ? error : failure(toProblem(error, route, isCalled))
     }

@@ -18,6 +18,8 @@ export interface Reply {
   readonly cancel?: () => void
   /** Aborted when the client has not read `chunks` in time. The connection must then be aborted. */
   readonly expired?: AbortSignal
+  /** True if `chunks` are the handler's own bytes or text, and not events or JSON lines. */
+  readonly isRaw?: boolean
 }
 
 export const BYTES = 'application/octet-stream'

@@ -38,6 +38,7 @@ const HTTP: Rules<HttpOptions> = {
   status: mustBe('200, 201, 202 or 203', (value) => [200, 201, 202, 203].includes(value as number)),
   errors: mustBe('an object with a status from 400 to 599 for each code', (value) => isStatusTable(Object(value))),
   type: mustBe("a media type such as 'text/csv'", (value) => /^[\w.+-]+\/[\w.+-]+(;[ -~]*)?$/.test(String(value))),
+  eventId: text,
   maxBodyBytes: bodyBytesRule,
 }
 

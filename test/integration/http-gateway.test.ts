@@ -2,7 +2,6 @@
 import { afterEach, describe, expect, expectTypeOf, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
 import { createEdge, type EdgeOptions } from '../../src/http/index.js'
-import { streamReplyOf } from '../../src/http/stream-replies.js'
 import {
   type Contract,
   defineService,
@@ -245,6 +244,11 @@ describe('streams', () => {
   })
 
   it('an idle event stream does not accumulate memory with each keep-alive comment', async () => {
+    const ask = await gatewayFor(stream({ http: 'GET /', timeout: Number.POSITIVE_INFINITY }), async function* () {
+      yield 1
+      await new Promise(() => {})
+    })
+    const reader = (await ask('/', { headers: { accept: 'text/event-stream' } })).body!.getReader()
     // Each `then` on a pending promise holds its callbacks.
     const { then } = Promise.prototype
     const counts = new Map<unknown, number>()
@@ -253,15 +257,12 @@ describe('streams', () => {
       counts.set(this, (counts.get(this) ?? 0) + 1)
       return then.apply(this, callbacks)
     })
-    const items = { next: () => new Promise(() => {}), return() {} }
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
-    const replying = streamReplyOf({} as never, items as never, 'text/event-stream', () => expect.unreachable())
-    await vi.advanceTimersByTimeAsync(1_000)
-    const { chunks } = await replying
+    await reader.read()
     for (let comments = 0; comments < 20; comments++) {
-      const next = chunks!.next()
+      const next = reader.read()
       await vi.advanceTimersByTimeAsync(15_000)
-      expect((await next).value).toBe(':\n\n')
+      expect(String((await next).value)).toBe(':\n\n')
     }
     expect(Math.max(...counts.values())).toBeLessThan(5)
   })

@@ -279,6 +279,8 @@ export interface HttpOptions {
   readonly errors?: Readonly<Record<string, number>> | undefined
   /** The media type of a response that consists of bytes or text, such as `'text/csv'`. */
   readonly type?: string | undefined
+  /** The field of a stream's items that is sent as the ID of each server-sent event. The default is `'id'`. */
+  readonly eventId?: string | undefined
   /** The maximum size of the request body for this route. It overrides the limit of the HTTP gateway. */
   readonly maxBodyBytes?: number | undefined
 }

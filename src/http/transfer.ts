@@ -1,0 +1,115 @@
+/**
+ * The time limit of an upload or a streamed response. If the method has no `timeout`, the limit is an idle timeout, so
+ * that a transfer can take as long as it keeps moving. An explicit `timeout` limits the whole transfer.
+ *
+ * A call's deadline cannot be extended, so a transfer with an idle timeout is sent with the longest possible deadline,
+ * and the gateway cancels the call when the transfer stalls. This needs no support from the provider.
+ */
+import { TIMER_MS_MAX } from '../base/options.js'
+import type { NodeClock, ShoalNode } from '../index.js'
+import type { CallCbOptions, StreamCbOptions } from '../rpc/index.js'
+import { Problem } from './problem.js'
+import type { Route } from './routes.js'
+
+const IDLE_MS = 30_000
+/**
+ * The delay before each step of ending a transfer. The call's own timeouts get to fire before the call is cancelled,
+ * and the error gets to reach the client before the response is aborted.
+ */
+const GRACE_MS = 250
+
+/** The arguments and options of the call that a request makes. The second argument of an upload is its byte stream. */
+export interface PlannedCall {
+  readonly route: Route
+  readonly args: readonly unknown[]
+  readonly options: CallCbOptions
+}
+
+export class Transfer {
+  /** The arguments for the call, in which the upload reports its progress. */
+  readonly args: readonly unknown[]
+  /** The options for the call, with the limits and the signal of this transfer. */
+  readonly options: StreamCbOptions
+  readonly #clock: NodeClock
+  readonly #client: AbortSignal | undefined
+  readonly #call = new AbortController()
+  readonly #response = new AbortController()
+  readonly #closed = new AbortController()
+  readonly #hasIdleTimeout: boolean
+  /** The time from which the limit counts: the latest progress, or the start if the limit is for the whole transfer. */
+  #countedFrom: number
+
+  /** Starts the timer. The owner must call `close`. */
+  constructor(clock: NodeClock, { route: { definition }, args, options }: PlannedCall) {
+    const { timeout, kind } = definition
+    const isUpload = definition.schemas?.upload === true
+    const itemTimeout = kind === 'stream' ? definition.itemTimeout : undefined
+    this.#clock = clock
+    this.#client = options.signal
+    this.#hasIdleTimeout = timeout === undefined
+    this.#countedFrom = clock.now()
+    this.args = isUpload ? [args[0], this.#tracked(args[1] as AsyncIterable<Uint8Array>)] : args
+    this.options = {
+      ...options,
+      signal: this.#call.signal,
+      timeout: timeout ?? TIMER_MS_MAX,
+      // Unlike a cancellation, an item timeout counts against the instance in the circuit breaker. It does not suit an
+      // upload, which can be moving while there is no item.
+      ...(this.#hasIdleTimeout && !isUpload && { itemTimeout: itemTimeout ?? IDLE_MS }),
+    }
+    if (this.#client?.aborted) this.#handleDisconnect()
+    else this.#client?.addEventListener('abort', this.#handleDisconnect)
+    void this.#enforce(timeout ?? Math.max(IDLE_MS, itemTimeout ?? 0))
+  }
+
+  /** Aborted if the response is still open after the limit, because the client does not read it. */
+  get expired(): AbortSignal {
+    return this.#response.signal
+  }
+
+  noteProgress(): void {
+    if (this.#hasIdleTimeout) this.#countedFrom = this.#clock.now()
+  }
+
+  /** Resolves with true after `ms`, or with false as soon as the transfer or the node is closed. */
+  sleep(ms: number): Promise<boolean> {
+    return this.#clock.sleep(Math.min(Math.ceil(ms), TIMER_MS_MAX), { signal: this.#closed.signal })
+  }
+
+  close(): void {
+    this.#client?.removeEventListener('abort', this.#handleDisconnect)
+    this.#closed.abort()
+  }
+
+  readonly #handleDisconnect = (): void => this.#call.abort(this.#client?.reason)
+
+  async #enforce(limitMs: number): Promise<void> {
+    const leftMs = (): number => this.#countedFrom + limitMs + GRACE_MS - this.#clock.now()
+    for (let ms = leftMs(); ms > 0; ms = leftMs()) if (!(await this.sleep(ms))) return
+    const detail = `the transfer ${this.#hasIdleTimeout ? 'made no progress for' : 'took longer than'} ${limitMs} ms`
+    const problem = new Problem(504, 'DEADLINE_EXCEEDED', { detail })
+    this.#call.abort(problem)
+    if (await this.sleep(GRACE_MS)) this.#response.abort(problem)
+  }
+
+  /** Not a generator, whose `return` would not reach the upload before the first read or during a read. */
+  #tracked(upload: AsyncIterable<Uint8Array>): AsyncIterableIterator<Uint8Array> {
+    const chunks = upload[Symbol.asyncIterator]()
+    const tracked: AsyncIterableIterator<Uint8Array> = {
+      next: () => chunks.next().finally(() => this.noteProgress()),
+      return: async () => (await chunks.return?.()) ?? { done: true, value: undefined },
+      [Symbol.asyncIterator]: () => tracked,
+    }
+    return tracked
+  }
+}
+
+/** Calls a method that takes an upload and returns a single result. */
+export async function callWithUpload(node: ShoalNode, call: PlannedCall): Promise<unknown> {
+  const transfer = new Transfer(node.clock, call)
+  try {
+    return await node.callCb(call.route.contract, call.route.method, transfer.args, transfer.options)
+  } finally {
+    transfer.close()
+  }
+}
