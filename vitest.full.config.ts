@@ -1,6 +1,6 @@
 import { defineConfig, type TestProjectInlineConfiguration, type ViteUserConfig } from 'vitest/config'
 import FileOrder from './test/support/file-order.js'
-import { FULL_ONLY, ISOLATED, LONG_VIRTUAL_TIME, REAL_TIME, SMOKE } from './test/support/suites.js'
+import { FULL_ONLY, ISOLATED, LONG_VIRTUAL_TIME, MOSTLY_WAITING, REAL_TIME, SMOKE } from './test/support/suites.js'
 
 /** Defines a group of files. The groups run one after the other, so that none of them disturbs another. */
 function group(groupOrder: number, test: TestProjectInlineConfiguration['test'] = {}): TestProjectInlineConfiguration {
@@ -22,8 +22,14 @@ const config: ViteUserConfig = defineConfig({
       }),
       group(2, { name: 'isolated', include: ISOLATED, maxWorkers: 3 }),
       group(3, { name: 'virtual-time', include: LONG_VIRTUAL_TIME, isolate: false, maxWorkers: 2 }),
+      group(4, { name: 'waiting', include: MOSTLY_WAITING, maxWorkers: 3 }),
       // These files start whole clusters of processes, so each of them gets the machine to itself.
-      group(4, { name: 'clusters', include: [FULL_ONLY], exclude: LONG_VIRTUAL_TIME, maxWorkers: 1 }),
+      group(5, {
+        name: 'clusters',
+        include: [FULL_ONLY],
+        exclude: [...LONG_VIRTUAL_TIME, ...MOSTLY_WAITING],
+        maxWorkers: 1,
+      }),
     ],
     env: { FULL_SUITE: '1' },
     sequence: { sequencer: FileOrder },

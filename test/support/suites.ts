@@ -25,3 +25,13 @@ export const ISOLATED: string[] = ['test/integration/{node-isolated,node-securit
 
 /** CPU-bound files whose results do not depend on the machine's load. See `suite-size.ts` for the files in `test/sim`. */
 export const LONG_VIRTUAL_TIME: string[] = ['test/sim/**/*.test.ts', 'test/{unit,property,fuzz,docs}/**/*.full.test.ts']
+
+/**
+ * Files with small clusters that spend nearly all of their time waiting for protocol timeouts. They need little
+ * processor time, so they can share the machine with each other.
+ */
+export const MOSTLY_WAITING: string[] = [
+  'test/interop/serf*.full.test.ts',
+  'test/integration/{cli-keys,doctor-responses}.full.test.ts',
+  'test/namespaces/{black-hole,doctor,one-way,partition,split-brain}.full.test.ts',
+]
