@@ -3,23 +3,26 @@
  * the method, and builds the reply.
  */
 import type { IncomingMessage } from 'node:http'
-import { invalidInput, isRpcError } from '../base/errors.js'
-import { describe, messageOf } from '../base/names.js'
+import { invalidInput } from '../base/errors.js'
+import { describe } from '../base/names.js'
 import { callable, checkOptions, checkValue, flag, msAboveZero, mustBe, type Rules } from '../base/options.js'
 import type { ShoalNode } from '../index.js'
 import { type CallCbOptions, type Contract, isContract, tryHeadersBytes } from '../rpc/index.js'
 import { readJson, tooLarge, uploadOf } from './body.js'
-import { inputOf } from './input.js'
-import { documentOf, type OpenApiInfo } from './openapi.js'
-import { Problem, problemOfCall } from './problem.js'
-import { type Reply, replyOf } from './replies.js'
-import { bodyBytesRule, groupBy, matches, type Route, routesOf, segmentsOf } from './routes.js'
 import { type FastifyPlugin, fastifyPluginOf } from './fastify.js'
+import { createFaultReporter } from './faults.js'
 import { fetchOf } from './fetch.js'
 import { type HonoHandler, honoHandlerOf } from './hono.js'
 import { type Inbound, ORIGIN, type RequestHandler } from './inbound.js'
+import { inputOf } from './input.js'
 import { type Listener, listenerOf } from './listener.js'
+import { documentOf, type OpenApiInfo } from './openapi.js'
+import { Problem } from './problem.js'
+import { failure, isResponse, type Reply } from './replies.js'
+import { Responder } from './responder.js'
+import { bodyBytesRule, groupBy, matches, type Route, routesOf, segmentsOf } from './routes.js'
 import { StreamReplies } from './stream-replies.js'
+import { truncateTracestate } from './tracestate.js'
 import { callWithUpload } from './transfer.js'
 
 type CallHeaders = Readonly<Record<string, string | null | undefined>> | Response | undefined
@@ -94,12 +97,6 @@ const OPTIONS: Rules<GatewayOptions> = {
 const OPENAPI_PATH = '/openapi.json'
 const URL_LENGTH_MAX = 8_192
 const TRACEPARENT = /^(?!ff)[0-9a-f]{2}-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}$/
-const TRACESTATE = /^[ -~]{1,512}$/
-/**
- * The minimum interval between two faults about internal errors, because clients can make `headers` fail as often as
- * they like.
- */
-const FAULT_INTERVAL_MS = 10_000
 
 /**
  * Creates an HTTP gateway for those methods of the contracts that have the option `http`. The services can run on any
@@ -155,41 +152,35 @@ function createRequestHandler(node: ShoalNode, routes: readonly Route[], options
   const byLength = groupBy(routes, ({ segments }) => segments.length)
   const document = options.openapi && documentOf(routes, options.openapi)
   const streams = new StreamReplies(node)
-  let reportedAt = Number.NEGATIVE_INFINITY
-
-  const toProblem = (error: unknown, route: Route, isCalled: boolean): Problem => {
-    if (error instanceof Problem) return error
-    if (isCalled && isRpcError(error)) return problemOfCall(error, route, node.name)
-    if (performance.now() - reportedAt >= FAULT_INTERVAL_MS) {
-      reportedAt = performance.now()
-      const message = `'${route.route}' was answered with 500: ${messageOf(error, describe(error))}`
-      node.report(new Error(message, { cause: error }))
-    }
-    return new Problem(500, 'INTERNAL', { executed: isCalled ? 'maybe' : 'no' })
-  }
+  const responderContext = { nodeName: node.name, reportFault: createFaultReporter(node) }
 
   const call = async (request: Inbound, route: Route, segments: string[], query: string): Promise<Reply | Response> => {
     const { contract, method, definition, verb } = route
     const limits = { bytesMax: route.maxBodyBytes ?? maxBodyBytes, timeoutMs }
-    let isCalled = false
+    const responder = new Responder(responderContext, route, request)
     try {
       if (Number(request.header('content-length')) > limits.bytesMax) throw tooLarge(limits)
       const target = { service: contract.name, method, incoming: request.incoming, context: request.context }
       const own = options.headers && (await options.headers(request.request(), target))
-      if (isResponse(own)) return own
+      if (isResponse(own)) return responder.ofError(own)
       const isUpload = definition.schemas?.upload
       const body = verb === 'GET' || isUpload ? undefined : await readJson(request, limits)
       const input = inputOf(route, segments, query, body)
       const args = isUpload ? [input, uploadOf(request, limits)] : [input]
-      const callOptions: CallCbOptions = { signal: request.signal, headers: headersOf(request, own), retry }
-      isCalled = true
+      const callOptions: CallCbOptions = {
+        signal: request.signal,
+        headers: headersOf(request, own),
+        retry,
+        onReplyMetadata: responder.handleMetadata,
+      }
+      responder.isCalled = true
       if (definition.kind === 'method' && !isUpload)
-        return replyOf(route, await node.callCb(contract, method, args, callOptions))
+        return responder.ofResult(await node.callCb(contract, method, args, callOptions))
       const planned = { route, args, options: callOptions }
-      if (definition.kind === 'method') return replyOf(route, await callWithUpload(node, planned))
-      return await streams.reply(request, planned, (error) => toProblem(error, route, true))
+      if (definition.kind === 'method') return responder.ofResult(await callWithUpload(node, planned))
+      return responder.ofStream(await streams.reply(request, planned, responder.toProblem))
     } catch (error) {
-      return isResponse(error) ? error : failure(toProblem(error, route, isCalled))
+      return responder.ofError(error)
     }
   }
 
@@ -223,15 +214,6 @@ function createRequestHandler(node: ShoalNode, routes: readonly Route[], options
   }
 }
 
-function failure({ status, headers, json }: Problem, more?: Record<string, string>): Reply {
-  return { status, headers: { ...headers, ...more }, body: json }
-}
-
-/** Avoids `instanceof`, because some servers replace the global `Response` with their own class. */
-function isResponse(value: unknown): value is Response {
-  return typeof (value as Partial<Response> | undefined)?.arrayBuffer === 'function'
-}
-
 function headersOf(request: Inbound, own: Exclude<CallHeaders, Response>): Record<string, string> | undefined {
   const parent = request.header('traceparent')
   if (own === undefined && parent === undefined) return undefined
@@ -239,9 +221,9 @@ function headersOf(request: Inbound, own: Exclude<CallHeaders, Response>): Recor
   if (own !== undefined && Object.prototype.toString.call(own) !== '[object Object]')
     throw new TypeError(`headers must return a plain object of strings, or throw a Response, got ${describe(own)}`)
   const headers: Record<string, string> = {}
-  const state = request.header('tracestate') ?? ''
+  const state = truncateTracestate(request.header('tracestate') ?? '')
   if (parent !== undefined && TRACEPARENT.test(parent) && !own?.['traceparent'])
-    Object.assign(headers, { traceparent: parent }, TRACESTATE.test(state) && { tracestate: state })
+    Object.assign(headers, { traceparent: parent }, state !== '' && { tracestate: state })
   for (const [name, value] of Object.entries(own ?? {})) {
     if (typeof value === 'string') headers[name] = value
     else if (value != null) throw new TypeError(`header '${name}' must be a string, got ${describe(value)}`)

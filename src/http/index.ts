@@ -11,3 +11,4 @@ export {
   type RequestTarget,
 } from './gateway.js'
 export type { OpenApiInfo } from './openapi.js'
+export { type ResponseOptions, setResponse } from './set-response.js'

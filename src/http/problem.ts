@@ -20,6 +20,7 @@ interface Members {
 export class Problem extends Error {
   readonly status: number
   readonly code: string
+  readonly detail: string | undefined
   readonly json: string
   readonly headers: Record<string, string> = { 'content-type': PROBLEM_TYPE }
 
@@ -27,6 +28,7 @@ export class Problem extends Error {
     super(code)
     this.status = status
     this.code = code
+    this.detail = members.detail
     this.json = toJson({ title: STATUS_CODES[status] ?? code, status, code, executed: 'no', ...members })
     if (status === 503) this.headers['retry-after'] = '1'
     if (status === 401) this.headers['www-authenticate'] = 'Bearer'
@@ -38,17 +40,40 @@ export function badRequest(detail: string): Problem {
 }
 
 /** Maps the error of a failed call to a response. `caller` is the name of the gateway's node. */
-export function problemOfCall(error: RpcError, { contract, errors = {} }: Route, caller: string): Problem {
+export function problemOfCall(error: RpcError, route: Route, caller: string): Problem {
   const { code, executed, remote, cause } = error
   // The gateway itself aborted the call, because the upload was too large or too slow.
   if (cause instanceof Problem) return new Problem(cause.status, cause.code, { ...JSON.parse(cause.json), executed })
-  const own = String(remote?.code)
-  if (remote !== undefined && Object.hasOwn(errors, own)) {
-    const listed = Object.hasOwn(contract.errors, own) ? contract.errors[own] : undefined
-    const data = listed !== undefined && isRpcError(error, listed) ? remote.data : undefined
-    return new Problem(errors[own] as number, own, { executed, detail: remote.message, data })
+  if (remote !== undefined && isListed(error, route)) {
+    const { contract, errors = {} } = route
+    const own = String(remote.code)
+    const status = errors[own] as number
+    const declared = Object.hasOwn(contract.errors, own) ? contract.errors[own] : undefined
+    const data = declared !== undefined && isRpcError(error, declared) ? remote.data : undefined
+    return new Problem(status, own, { executed, detail: detailOf(own, remote.message, status), data })
   }
-  return new Problem(statusOf(error, caller), code, { executed, issues: error.data?.issues })
+  const status = statusOf(error, caller)
+  return new Problem(status, code, { executed, issues: status < 500 ? error.data?.issues : undefined })
+}
+
+/** Whether the handler threw an error whose code the route maps to a status. */
+export function isListed(error: unknown, { errors = {} }: Route): boolean {
+  return isRpcError(error) && error.remote !== undefined && Object.hasOwn(errors, String(error.remote.code))
+}
+
+/**
+ * Returns the handler's message. An error without a message of its own has its code or a placeholder instead, so the
+ * code is then written as words: `NO_ORDER` becomes "No order".
+ */
+function detailOf(code: string, message: string, status: number): string {
+  if (message !== code && message !== '' && !message.startsWith('a handler threw ')) return message
+  if (!/\p{L}/u.test(code)) return STATUS_CODES[status] ?? code
+  const words = code
+    .replace(/(\p{Ll})(\p{Lu})/gu, '$1 $2')
+    .replace(/[_.-]+/g, ' ')
+    .trim()
+    .toLowerCase()
+  return words.replace(/^./u, (first) => first.toUpperCase())
 }
 
 function statusOf(error: RpcError, caller: string): number {

@@ -1,5 +1,6 @@
 /** Encodes the result of a call as an HTTP reply, independently of the server that sends it. */
 import { isUint8Array } from 'node:util/types'
+import type { Problem } from './problem.js'
 import type { Route } from './routes.js'
 import { toJson } from './values.js'
 
@@ -18,19 +19,56 @@ export interface Reply {
   readonly cancel?: () => void
   /** Aborted when the client has not read `chunks` in time. The connection must then be aborted. */
   readonly expired?: AbortSignal
-  /** True if `chunks` are the handler's own bytes or text, and not events or JSON lines. */
+  /** The body consists of the handler's own bytes or text, so the handler may name its media type and encoding. */
   readonly isRaw?: boolean
 }
 
 export const BYTES = 'application/octet-stream'
 
-export function replyOf({ status, type }: Route, result: unknown): Reply {
-  if (result === undefined) return { status: status ?? 204, headers: {} }
-  if (isUint8Array(result) || (type !== undefined && typeof result === 'string'))
-    return { status: status ?? 200, headers: rawHeaders(type ?? BYTES), body: result }
-  return { status: status ?? 200, headers: { 'content-type': 'application/json' }, body: toJson(result) }
+const TEXT_TYPE = /^text\//i
+const JSON_TYPE = /^application\/([\w.-]+\+)?json *(;|$)/i
+const CHARSET = /; *charset=("[^"]*"|[^;]*)/i
+
+/** `handlerType` is the media type that the handler has set. Throws if the result cannot be sent. */
+export function replyOf(route: Route, result: unknown, handlerType?: string): Reply {
+  if (result === undefined) return { status: route.status ?? 204, headers: {} }
+  const { status = 200 } = route
+  const type = handlerType ?? route.type
+  if (isUint8Array(result) || (type !== undefined && typeof result === 'string')) {
+    const headers = rawHeaders(type ?? BYTES, typeof result === 'string')
+    return { status, headers, body: result, isRaw: true }
+  }
+  // Such a result could not come from another node, and its JSON form would be `{}`.
+  if (isResponse(result) && 'status' in result)
+    throw new TypeError(`${route.name} returned a Response; call setResponse, and return only the body`)
+  return { status, headers: { 'content-type': handlerType ?? 'application/json' }, body: toJson(result) }
 }
 
-export function rawHeaders(type: string): Record<string, string> {
-  return { 'content-type': type, 'x-content-type-options': 'nosniff' }
+export function failure({ status, headers, json }: Problem, more?: Record<string, string>): Reply {
+  return { status, headers: { ...headers, ...more }, body: json }
+}
+
+/** A range such as `image/*` only says what the handler may choose, so it is not sent. */
+export function rawHeaders(type: string, isString = false): Record<string, string> {
+  const sent = /^[^;]*\*/.test(type) ? BYTES : withCharset(type, isString)
+  return { 'content-type': sent, 'x-content-type-options': 'nosniff' }
+}
+
+/**
+ * Declares the charset of a text. A string is always sent as UTF-8, whatever `type` says. Bytes of a `text/*` type count
+ * as UTF-8 unless `type` names another charset. JSON has no charset parameter.
+ */
+export function withCharset(type: string, isString: boolean): string {
+  if (CHARSET.test(type)) return isString ? type.replace(CHARSET, '; charset=utf-8') : type
+  return TEXT_TYPE.test(type) || (isString && !JSON_TYPE.test(type)) ? `${type}; charset=utf-8` : type
+}
+
+/** HTTP forbids a body with 204, 205 and 304, and clients discard the body of a redirect. */
+export function hasBody(status: number): boolean {
+  return status !== 204 && status !== 205 && (status < 300 || status >= 400)
+}
+
+/** Avoids `instanceof`, because some servers replace the global `Response` with their own class. */
+export function isResponse(value: unknown): value is Response {
+  return typeof (value as Partial<Response> | undefined)?.arrayBuffer === 'function'
 }

@@ -33,11 +33,16 @@ const NOT_A_VALUE = /^(\.|%2e){0,2}$|[\\#]/i
 
 export const bodyBytesRule: Rule = or(Number.POSITIVE_INFINITY, integer(0))
 const isStatusTable = (table: object) => Object.values(table).every((one) => integer(400, 599)(one, '') === undefined)
+/** The statuses that a handler can set. */
+export const statusRule: Rule = integer(200, 599)
+const isStatusList = (list: unknown) => Array.isArray(list) && list.every((one) => statusRule(one, '') === undefined)
+const MEDIA_TYPE = /^([\w.+-]+\/([\w.+-]+|\*)|\*\/\*)(;[ -~]*)?$/
 const HTTP: Rules<HttpOptions> = {
   route: text,
   status: mustBe('200, 201, 202 or 203', (value) => [200, 201, 202, 203].includes(value as number)),
+  statuses: mustBe('an array of statuses from 200 to 599, such as [303]', isStatusList),
   errors: mustBe('an object with a status from 400 to 599 for each code', (value) => isStatusTable(Object(value))),
-  type: mustBe("a media type such as 'text/csv'", (value) => /^[\w.+-]+\/[\w.+-]+(;[ -~]*)?$/.test(String(value))),
+  type: mustBe("a media type such as 'text/csv'", (value) => MEDIA_TYPE.test(String(value))),
   eventId: text,
   maxBodyBytes: bodyBytesRule,
 }

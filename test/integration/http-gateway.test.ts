@@ -180,7 +180,7 @@ describe('input and results', () => {
 
   it.each([
     [undefined, Buffer.from('abc'), 'application/octet-stream'],
-    ['text/csv', 'abc', 'text/csv'],
+    ['text/csv', 'abc', 'text/csv; charset=utf-8'],
   ])('bytes, and strings with a content type, are sent as the raw body: %s', async (type, result, sent) => {
     const response = await (await gatewayFor(method({ http: { route: 'GET /', type } }), () => result))('/')
     expect([response.headers.get('content-type'), await response.text()]).toEqual([sent, 'abc'])
@@ -208,7 +208,7 @@ describe('input and results', () => {
 describe('streams', () => {
   it.each([
     ['*/*', 'application/x-ndjson', '1\n2\n'],
-    ['text/event-stream', 'text/event-stream', 'data: 1\n\ndata: 2\n\nevent: end\ndata:\n\n'],
+    ['text/event-stream', 'text/event-stream; charset=utf-8', 'data: 1\n\ndata: 2\n\nevent: end\ndata:\n\n'],
     ['text/event-stream;q=0.5, application/jsonl', 'application/jsonl', '1\n2\n'],
   ])('Accept: %s is answered with %s', async (accept, type, text) => {
     const response = await (await start()).ask('/ticks?count=2', { headers: { accept } })

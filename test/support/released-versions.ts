@@ -6,6 +6,7 @@ import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import { build } from 'tsup'
+import type * as http from '../../src/http/index.js'
 import type * as current from '../../src/index.js'
 import type * as once from '../../src/once/index.js'
 import type * as socketIo from '../../src/socket-io/index.js'
@@ -42,6 +43,11 @@ export function importRelease(commit: string): Promise<Shoal> {
 /** Like `importRelease`, with `shoal/once` and `shoal/socket.io` in the same bundle. */
 export function importReleaseWithAddOns(commit: string): Promise<ShoalWithAddOns> {
   return importEntryPoints(commit, ['src', 'src/once', 'src/socket-io'])
+}
+
+/** Like `importRelease`, with `shoal/http` in the same bundle. */
+export function importReleaseWithGateway(commit: string): Promise<Shoal & Pick<typeof http, 'createEdge'>> {
+  return importEntryPoints(commit, ['src', 'src/http'])
 }
 
 async function importEntryPoints<Exports>(commit: string, entryPoints: readonly string[]): Promise<Exports> {

@@ -272,12 +272,17 @@ export interface HttpOptions {
   readonly route: string
   /** The status of a successful response. The default is 200, or 204 if there is no result. */
   readonly status?: number | undefined
+  /** The other statuses that the handler sets with `setResponse`, such as `[303]`. The OpenAPI document lists them. */
+  readonly statuses?: readonly number[] | undefined
   /**
    * Maps the error codes that the handler throws to HTTP statuses, such as `{ NO_ORDER: 404 }`. The messages of these
    * errors are sent to the client.
    */
   readonly errors?: Readonly<Record<string, number>> | undefined
-  /** The media type of a response that consists of bytes or text, such as `'text/csv'`. */
+  /**
+   * The media type of a response that consists of bytes or text, such as `'text/csv'`. If the handler chooses the type
+   * with `setResponse`, give a range such as `'image/*'`.
+   */
   readonly type?: string | undefined
   /** The field of a stream's items that is sent as the ID of each server-sent event. The default is `'id'`. */
   readonly eventId?: string | undefined
