@@ -82,12 +82,13 @@ export class Converter {
     const isFinal = !(given instanceof Param) && !this.#hasNatives && memo === undefined
     if (isFinal || shape.length === 0) return fitOf(untyped(given))
     if (shape.length === 1) return this.#fitBranch(shape[0] as Branch, given, memo)
+    if (typeof given !== 'object' || given === null)
+      return bestOf(shape.map((branch) => tryScalar(branch, given, true) ?? fitOf(given, ERRORS.type)))
     const known = memo ?? new Map<Shape, Map<unknown, Fit>>()
     const fits = known.get(shape) ?? new Map<unknown, Fit>()
     known.set(shape, fits)
     const fit = fits.get(given) ?? bestOf(shape.map((branch) => this.#fitBranch(branch, given, known)))
-    if (fit.errors === ERRORS.type) fit.value = untyped(given)
-    if (typeof given === 'object') fits.set(given, fit)
+    fits.set(given, fit)
     return fit
   }
 
@@ -195,8 +196,8 @@ function fitValues(branch: Branch, param: Param): Fit {
   const values = hasCommas && branch.hasCommaFreeItems() ? given.flatMap<ParamValue>(split) : given
   const fit = listOf(values, (value, at) => {
     const shape = branch.item(at)
-    const fits = shape.flatMap((item) => tryValue(item, value, param, shape.length > 1) ?? [])
-    return fits.length > 0 ? bestOf(fits) : fitOf(value, shape.length > 0 ? ERRORS.type : 0)
+    if (shape.length === 0) return fitOf(value)
+    return bestOf(shape.map((item) => tryValue(item, value, param, shape.length > 1) ?? fitOf(value, ERRORS.type)))
   })
   if (param.isList || param.values.length > 1) return fit
   // `a=` is a comma-separated list without items.

@@ -1,5 +1,5 @@
 /** A gateway in virtual time whose handlers record the input that they receive. */
-import { createEdge } from '../../src/http/index.js'
+import { createGateway } from '../../src/http/index.js'
 import { defineService, method, type StandardSchemaV1 } from '../../src/index.js'
 import type { TestNetwork } from '../../src/testing/index.js'
 
@@ -40,7 +40,7 @@ export async function startEcho(
   const record = (input: unknown): void => void received.push(input)
   const node = await net.node({ name: contract.name })
   await net.run(node.provide(contract, Object.fromEntries(methods.map(([name]) => [name, record]))))
-  const gateway = createEdge(node, [contract])
+  const gateway = createGateway(node, [contract])
   const { paths } = gateway.openapi({ title: 'Echo', version: '1.0.0' }) as Pick<Echo, 'paths'>
   return { paths, received, fetch: (request) => net.run(gateway.fetch(request)) }
 }

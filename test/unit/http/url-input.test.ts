@@ -108,6 +108,13 @@ describe('query strings', () => {
       expect(await ask(`/?${query}`), query).toEqual(refusal(cause))
   })
 
+  it('an unknown nested key reaches the handler if the schema keeps it', async () => {
+    const loose = z.object({ filter: z.looseObject({ max: z.int() }) })
+    expect(await (await routeWith('GET /', loose))('/?filter[max]=1&filter[x]=1')).toEqual({
+      filter: { max: 1, x: '1' },
+    })
+  })
+
   it('without a schema, nested keys and lists arrive as strings', async () => {
     const ask = await routeWith('GET /', undefined)
     expect(await ask('/?a[b][c]=1&d[]=1&e[0]=1,2&f[1]=1')).toEqual({
