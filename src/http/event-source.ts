@@ -10,9 +10,9 @@
  * request with that ID gets status 204. The gateway keeps no state for this, so any gateway can handle the reconnect.
  */
 import { isRpcError } from '../base/errors.js'
+import type { Inbound } from './inbound.js'
 import type { Problem } from './problem.js'
 import type { Route } from './routes.js'
-import type { Inbound } from './inbound.js'
 import type { StreamFormat } from './stream-format.js'
 import { toJson } from './values.js'
 

@@ -17,10 +17,10 @@ import {
   isTemporary,
   LAST_EVENT_ID,
 } from './event-source.js'
+import type { Inbound } from './inbound.js'
 import { Problem } from './problem.js'
 import { BYTES, type Reply, rawHeaders } from './replies.js'
 import type { Route } from './routes.js'
-import type { Inbound } from './inbound.js'
 import { type Chunk, JSON_LINES, RAW, type StreamFormat } from './stream-format.js'
 import { type PlannedCall, Transfer } from './transfer.js'
 
