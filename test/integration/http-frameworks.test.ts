@@ -1,0 +1,278 @@
+/** The HTTP gateway together with the plugins, middleware and body parsers of Fastify, Express and Hono. */
+import { createRequire } from 'node:module'
+import { createGunzip, gzipSync } from 'node:zlib'
+import cookie from '@fastify/cookie'
+import cors from '@fastify/cors'
+import session from '@fastify/session'
+import Fastify, { type FastifyInstance, type FastifyRequest } from 'fastify'
+import { type Context, Hono } from 'hono'
+import { setCookie } from 'hono/cookie'
+import { cors as honoCors } from 'hono/cors'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { z } from 'zod'
+import { createEdge, createGateway, type GatewayOptions } from '../../src/http/index.js'
+import { currentCall, defineService, method, type ShoalNode, stream } from '../../src/index.js'
+import { WebServers } from '../support/http-shop.js'
+import { onFault, TestNodes } from '../support/test-nodes.js'
+
+declare module 'fastify' {
+  interface Session {
+    user?: string
+  }
+}
+
+const express = createRequire(import.meta.url)('express') // Express ships without types.
+const order = z.object({ item: z.string(), sizes: z.array(z.int()), to: z.object({ city: z.string() }) })
+const Desk = defineService(
+  'desk',
+  { version: '1.0.0' },
+  {
+    me: method<[], string | null>({ http: 'GET /me' }),
+    feed: stream({ http: 'GET /feed', output: z.int() }),
+    name: method({ http: 'GET /names/:name', input: z.object({ name: z.string() }), output: z.string() }),
+    order: method({ http: 'POST /orders', input: order, output: order }),
+    note: method({ http: 'POST /notes', input: z.string(), output: z.string() }),
+    upload: method({ http: 'POST /files', upload: true, input: z.object({}), output: z.string() }),
+  },
+)
+const ORDER = { item: 'thé & co', sizes: [1, 2], to: { city: 'Bern' } }
+const JSON_TYPE = 'application/json'
+const FILE = '{ "a": "é" }\n'
+
+const nodes = new TestNodes()
+const servers = new WebServers()
+const faults: string[] = []
+let node: ShoalNode
+
+async function startNode(): Promise<ShoalNode> {
+  const started = await nodes.start('desk')
+  onFault(started, (fault) => faults.push(fault.message))
+  await started.provide(Desk, {
+    me: () => currentCall()?.headers['user'] ?? null,
+    async *feed() {
+      yield* [1, 2]
+    },
+    name: ({ name }) => name,
+    order: (input) => input,
+    note: (text) => text,
+    async upload(_input, bytes) {
+      const chunks: Uint8Array[] = []
+      for await (const chunk of bytes) chunks.push(chunk)
+      return Buffer.concat(chunks).toString('hex')
+    },
+  })
+  return started
+}
+
+beforeAll(async () => {
+  node = await startNode()
+})
+afterAll(async () => {
+  await servers.close()
+  await nodes.close()
+})
+
+const gateway = <Framework>(options: GatewayOptions<Framework> = {}) => createGateway(node, [Desk], options)
+const hex = (content: string | Buffer): string => Buffer.from(content).toString('hex')
+const post = (type: string, body: string | Buffer): RequestInit => ({
+  method: 'POST',
+  headers: { 'content-type': type, 'content-length': String(Buffer.byteLength(body)) },
+  body,
+})
+type Send = (path: string, init?: RequestInit) => Promise<Response>
+
+/** Returns the result of a request, or the status and the fault if the request fails. */
+async function outcomeOf(send: Send, path: string, init: RequestInit): Promise<unknown> {
+  faults.length = 0
+  const response = await send(path, init)
+  return response.ok ? response.json() : `${response.status} ${faults}`
+}
+
+it('createEdge is an alias of createGateway', () => {
+  expect(createEdge).toBe(createGateway)
+})
+
+describe('Fastify', () => {
+  function fastify(): FastifyInstance {
+    const app = Fastify()
+    onTestFinished(() => app.close())
+    return app
+  }
+  const headers: GatewayOptions<FastifyRequest>['headers'] = (request, { context }) => {
+    const user = request.headers.get('authorization')
+    if (user !== null) context.session.set('user', user)
+    if (user === 'nobody') throw new Response('log in', { status: 401, headers: { 'set-cookie': 'tried=1' } })
+    return { user: context.session.get('user') }
+  }
+
+  it.each<[string, (app: FastifyInstance) => unknown]>([
+    ['the plugin', (app) => app.register(gateway({ headers }).fastify, { prefix: '/api' })],
+    ['the listener', (app) => app.all('/api/*', gateway({ headers, prefix: '/api' }).listener)],
+  ])('with %s, results, streams and rejections carry the session cookie and CORS headers', async (_how, mount) => {
+    const app = fastify()
+    await app.register(cors, { origin: true })
+    await app.register(cookie)
+    await app.register(session, { secret: 's'.repeat(32), cookie: { secure: false } })
+    await mount(app)
+    const origin = 'http://page.test'
+    const logIn = (url: string, authorization: string) => app.inject({ url, headers: { authorization, origin } })
+
+    const [result, feed, rejection] = [
+      await logIn('/api/me', 'ada'),
+      await logIn('/api/feed', 'bob'),
+      await logIn('/api/me', 'nobody'),
+    ]
+    expect([result.body, feed.body, rejection.body]).toEqual(['"ada"', '1\n2\n', 'log in'])
+    for (const response of [result, feed, rejection])
+      expect(response.headers['access-control-allow-origin']).toBe(origin)
+    expect(feed.headers.vary).toBe('accept, Origin')
+    expect(rejection.cookies.map(({ name }) => name).sort()).toEqual(['sessionId', 'tried'])
+    for (const [{ cookies }, user] of [
+      [result, 'ada'],
+      [feed, 'bob'],
+    ] as const)
+      expect((await app.inject({ url: '/api/me', cookies: { sessionId: cookies[0]!.value } })).json()).toBe(user)
+  })
+
+  it('the plugin accepts uploads of any media type, and other routes keep their parsers', async () => {
+    const app = fastify()
+      .register(gateway().fastify)
+      .post('/own', async ({ body }) => body)
+    const send = (url: string, type?: string) =>
+      app.inject({ method: 'POST', url, body: FILE, headers: type === undefined ? {} : { 'content-type': type } })
+    for (const type of ['image/png', 'text/plain', JSON_TYPE, undefined])
+      expect((await send('/files', type)).json()).toBe(hex(FILE))
+    expect((await send('/own', JSON_TYPE)).json()).toEqual({ a: 'é' })
+  })
+
+  it('the plugin works under a prefix with a parameter, beside other routes, and with long path values', async () => {
+    const app = fastify().register(gateway().fastify, { prefix: '/:tenant/v1' })
+    app.get('/:tenant/v1/orders', async () => 'own').setNotFoundHandler(async () => 'not found')
+    const name = 'n'.repeat(500)
+    const bodies = [`names/${name}`, 'orders', 'names/a/b'].map(
+      async (path) => (await app.inject(`/acme/v1/${path}`)).body,
+    )
+    expect(await Promise.all(bodies)).toEqual([`"${name}"`, 'own', 'not found'])
+  })
+
+  it('the plugin reads the body that a preParsing hook has decompressed', async () => {
+    const app = fastify()
+    app.addHook('preParsing', async (_request, _reply, body) =>
+      Object.assign(body.pipe(createGunzip()), { receivedEncodedLength: 0 }),
+    )
+    app.register(gateway().fastify)
+    const headers = { 'content-type': JSON_TYPE, 'content-encoding': 'gzip' }
+    const send = (body: Buffer) => app.inject({ method: 'POST', url: '/orders', headers, body })
+    expect((await send(gzipSync(JSON.stringify(ORDER)))).json()).toEqual(ORDER)
+    expect((await send(Buffer.from('not gzip'))).statusCode).toBe(400)
+  })
+})
+
+describe('Express', () => {
+  type Middleware = (
+    request: NodeJS.ReadableStream,
+    response: { cookie(name: string, value: string): void },
+    next: () => void,
+  ) => void
+  async function behind(middleware: Middleware, options?: GatewayOptions): Promise<Send> {
+    const url = await servers.listen(express().use(middleware, gateway(options).listener))
+    return (path, init) => fetch(url + path, init)
+  }
+  const ANY = { type: '*/*' }
+  const keepBytes = (request: object, _response: unknown, rawBody: Buffer) => Object.assign(request, { rawBody })
+
+  it.each(['json', 'text', 'raw'])('a JSON object and a JSON string arrive behind express.%s()', async (parser) => {
+    const send = await behind(express[parser]({ ...ANY, strict: false }))
+    expect(await outcomeOf(send, '/orders', post(JSON_TYPE, JSON.stringify(ORDER)))).toEqual(ORDER)
+    expect(await outcomeOf(send, '/notes', post(JSON_TYPE, '"\\"quoted\\""'))).toBe('"quoted"')
+  })
+
+  it.each([
+    ['express.text()', express.text(), 'text/plain'],
+    ['express.raw()', express.raw(ANY), JSON_TYPE],
+    ['express.json() with rawBody', express.json({ verify: keepBytes }), JSON_TYPE],
+  ])('an upload arrives byte for byte behind %s', async (_parser, parser, type) => {
+    expect(await outcomeOf(await behind(parser), '/files', post(type, FILE))).toBe(hex(FILE))
+  })
+
+  it.each([
+    ['parsed JSON', express.json(), JSON_TYPE, FILE],
+    ['text with a byte order mark', express.text(), 'text/plain', `\uFEFF${FILE}`],
+    ['text that is not UTF-8', express.text(), 'text/plain', Buffer.from([0xf0, 0x90, 0x80])],
+  ])('an upload is not rebuilt from %s, and the fault names the cause', async (_what, parser, type, body) => {
+    const outcome = await outcomeOf(await behind(parser), '/files', post(type, body))
+    expect(outcome).toMatch(/^500 .*exact bytes .* are lost; mount the gateway before the body parser/)
+  })
+
+  it.each<[string, Middleware]>([
+    ['has read the whole body', (request, _response, next) => request.resume().once('end', next)],
+    ['has read a part of the body', (request, _response, next) => request.once('data', () => next())],
+    [
+      'has read the body behind a parser of Express 4 that skipped it',
+      (request, _response, next) =>
+        Object.assign(request, { body: {}, param() {} })
+          .resume()
+          .once('end', next),
+    ],
+  ])('if middleware %s without keeping it, the fault names the cause', async (_what, middleware) => {
+    const outcome = await outcomeOf(await behind(middleware), '/orders', post(JSON_TYPE, JSON.stringify(ORDER)))
+    expect(outcome).toMatch(/^500 .*the request body was read before it reached the gateway/)
+  })
+
+  it('no chunk is lost if middleware listens to the body while the option headers runs', async () => {
+    const listen: Middleware = (request, _response, next) => {
+      request.on('data', () => {})
+      next()
+    }
+    const send = await behind(listen, { headers: () => new Promise((resolve) => setImmediate(resolve, undefined)) })
+    expect(await outcomeOf(send, '/files', post('text/plain', FILE))).toBe(hex(FILE))
+    expect(await outcomeOf(send, '/orders', post(JSON_TYPE, JSON.stringify(ORDER)))).toEqual(ORDER)
+  })
+})
+
+describe('Hono', () => {
+  function behind(read: (context: Context) => Promise<unknown>): Send {
+    const app = new Hono().use((context, next) => read(context).then(next)).all('*', gateway().hono)
+    return async (path, init) => app.request(path, init)
+  }
+
+  it.each(['json', 'text', 'arrayBuffer', 'blob'] as const)(
+    'JSON and uploads arrive after c.req.%s()',
+    async (name) => {
+      const send = behind(({ req }) => req[name]())
+      expect(await outcomeOf(send, '/orders', post(JSON_TYPE, JSON.stringify(ORDER)))).toEqual(ORDER)
+      expect(await outcomeOf(send, '/files', post(JSON_TYPE, FILE))).toBe(hex(FILE))
+    },
+  )
+
+  it('a binary upload is not rebuilt from text, even if middleware has also asked for bytes', async () => {
+    const send = behind(({ req }) => req.text().then(() => req.arrayBuffer()))
+    const outcome = await outcomeOf(send, '/files', post('image/png', Buffer.from([0x89, 0x50])))
+    expect(outcome).toMatch(/^500 .*exact bytes .* are lost; call c.req.arrayBuffer\(\)/)
+  })
+
+  it('if middleware has read the raw request, the fault names the cause', async () => {
+    const outcome = await outcomeOf(
+      behind(({ req }) => req.raw.text()),
+      '/notes',
+      post(JSON_TYPE, '"a"'),
+    )
+    expect(outcome).toMatch(/^500 .*was read before it reached the gateway.*gateway.hono/)
+  })
+
+  it('the option headers sees the context, and the cookies and headers of middleware are kept', async () => {
+    const { hono } = gateway<Context>({
+      headers: (_request, { context }) => new Response(context.get('user'), { headers: { 'set-cookie': 'b=2' } }),
+    })
+    const app = new Hono<{ Variables: { user: string } }>().use(honoCors(), (context, next) => {
+      context.set('user', 'ada')
+      setCookie(context, 'a', '1')
+      return next()
+    })
+    app.all('*', hono).get('/own', (context) => context.text('own'))
+    const response = await app.request('/me')
+    expect([await response.text(), response.headers.getSetCookie()]).toEqual(['ada', ['a=1; Path=/', 'b=2']])
+    expect(response.headers.get('access-control-allow-origin')).toBe('*')
+    expect(await (await app.request('/own')).text()).toBe('own')
+  })
+})
