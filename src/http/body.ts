@@ -1,127 +1,119 @@
-/** Reads the body of a request. All functions throw a `Problem` for an invalid body. */
-import { Readable } from 'node:stream'
-import { badRequest, Problem } from './problem.js'
+/**
+ * Chooses how to read a request body, from its media type and its route: as JSON, as a form, or as the stream of an
+ * upload. All functions throw a `Problem` for a body that they cannot understand exactly.
+ */
+import { type ContentType, parse as parseMediaType } from 'content-type'
+import { type BodyLimits, type BodySource, chunksOf, isSource, NO_BYTES, readAll } from './body-bytes.js'
+import { unsupported } from './body-text.js'
+import { checkOrigin } from './form-policy.js'
+import { parseUrlEncoded, readMultipart, readUpload } from './forms.js'
 import type { Inbound } from './inbound.js'
+import { checkParsedJson, parseJson } from './json-body.js'
+import { branchesOf } from './json-schema.js'
+import { partsOf } from './multipart.js'
+import { quote } from './param-tree.js'
+import { Form } from './params.js'
+import { badRequest } from './problem.js'
+import type { Route } from './routes.js'
 
-export interface BodyLimits {
-  readonly bytesMax: number
-  readonly timeoutMs: number
+export interface RequestBody {
+  /** Parsed JSON, a `Form`, or `undefined` if the body adds nothing to the input. */
+  readonly body?: unknown
+  /** The second argument of an upload method. */
+  readonly upload?: AsyncIterable<Uint8Array>
 }
 
-const DEPTH_MAX = 64
-const JSON_TYPE = /^application\/([\w.-]+\+)?json *(;|$)/i
-const NO_BYTES: Buffer = Buffer.alloc(0)
-const UTF8 = new TextDecoder('utf-8', { fatal: true })
+export const URL_ENCODED = 'application/x-www-form-urlencoded'
+export const MULTIPART = 'multipart/form-data'
+const JSON_TYPE = /^application\/([\w.-]+\+)?json$/
+const NO_BODY: RequestBody = {}
 
-/**
- * Rejects input that is nested deeply enough to overflow a stack, or that could cause prototype pollution in a handler.
- */
-export function assertSafe<Value>(value: Value, depth: number): Value {
-  if (typeof value !== 'object' || value === null) return value
-  if (depth >= DEPTH_MAX) throw badRequest(`the input is nested deeper than ${DEPTH_MAX} levels`)
-  if (Object.hasOwn(value, '__proto__') || hasPrototype(value.constructor))
-    throw badRequest('the input must not have the keys __proto__ or constructor.prototype')
-  for (const inner of Array.isArray(value) ? value : Object.values(value)) assertSafe(inner, depth + 1)
-  return value
+export function readBody(request: Inbound, route: Route, limits: BodyLimits): RequestBody | Promise<RequestBody> {
+  if (route.verb === 'GET') {
+    const length = request.header('content-length') ?? request.header('transfer-encoding') ?? '0'
+    return length === '0' ? NO_BODY : checkEmpty(request, limits)
+  }
+  const media = parseMediaType(request.header('content-type') ?? '')
+  if (route.definition.schemas?.upload) return uploadOf(request, route, media, limits)
+  if (route.forms && (media.type === URL_ENCODED || media.type === MULTIPART))
+    return readForm(request, route, media, limits)
+  return readJson(request, route, media, limits)
 }
 
-function hasPrototype(value: unknown): boolean {
-  return typeof value === 'object' && value !== null && 'prototype' in value
-}
-
-export function tooLarge({ bytesMax }: BodyLimits): Problem {
-  return new Problem(413, 'TOO_LARGE', { detail: `the body must not be larger than ${bytesMax} bytes` })
-}
-
-function tooSlow({ timeoutMs }: BodyLimits): Problem {
-  return new Problem(408, 'REQUEST_TIMEOUT', { detail: `the body did not arrive within ${timeoutMs} ms` })
-}
-
-function unsupported(detail: string): Problem {
-  return new Problem(415, 'UNSUPPORTED_MEDIA_TYPE', { detail })
-}
-
-/** Rejects a compressed body, unless a framework has already read and decompressed it. */
-function bodyOf(request: Inbound, isUpload = false): ReturnType<Inbound['body']> {
+/** Returns the unread body, or the bytes or the JSON value that a framework has read. */
+function contentOf(request: Inbound, isUpload = false): unknown {
   const body = request.body(isUpload)
-  const isCompressed = (request.header('content-encoding') ?? 'identity') !== 'identity'
-  if (isCompressed && body instanceof Readable) throw unsupported('the body must not be compressed')
-  return body
+  if (body === undefined) return NO_BYTES
+  if (!isSource(body)) return body.read // a framework that reads a body also decompresses it
+  const encoding = request.header('content-encoding') ?? ''
+  if (/^(identity)?$/i.test(encoding)) return body
+  const problem = unsupported(`the Content-Encoding ${quote(encoding)} is not supported; send the body uncompressed`)
+  problem.headers['accept-encoding'] = 'identity' // RFC 9110, section 12.5.3
+  throw problem
 }
 
-/** Returns the parsed body, or `undefined` if the body is empty. */
-export async function readJson(request: Inbound, limits: BodyLimits): Promise<unknown> {
-  const body = bodyOf(request)
-  const read = body instanceof Readable ? await readAll(body, limits) : body?.read
-  if (read === undefined || (read instanceof Uint8Array && read.length === 0)) return undefined
-  if (!JSON_TYPE.test(request.header('content-type') ?? '')) throw unsupported('the body must be application/json')
-  try {
-    return assertSafe(read instanceof Uint8Array ? JSON.parse(UTF8.decode(read)) : read, 0)
-  } catch (error) {
-    throw error instanceof Problem ? error : badRequest('the body is not valid JSON in UTF-8')
+function sourceOf(request: Inbound, isUpload = false): BodySource {
+  const content = contentOf(request, isUpload)
+  if (isSource(content)) return content
+  throw new Error('the body was parsed before it reached the gateway; mount the gateway before the body parser')
+}
+
+/** A GET route has no body, so input that is sent as one would be lost. Some clients send `{}` with every request. */
+async function checkEmpty(request: Inbound, limits: BodyLimits): Promise<RequestBody> {
+  const content = contentOf(request)
+  const text = isSource(content) ? (await readAll(content, limits)).toString().trim() : JSON.stringify(content)
+  if (['', '{}', 'null'].includes(text)) return NO_BODY
+  throw badRequest('a GET request must not have a body; send the input in the query string')
+}
+
+async function readJson(request: Inbound, route: Route, media: ContentType, limits: BodyLimits): Promise<RequestBody> {
+  const content = contentOf(request)
+  const bytes = isSource(content) ? await readAll(content, limits) : undefined
+  if (bytes?.length === 0) return NO_BODY
+  if (JSON_TYPE.test(media.type))
+    return { body: bytes === undefined ? checkParsedJson(content) : parseJson(bytes, media.parameters['charset']) }
+  const given = media.type === '' ? 'has no Content-Type' : `has the media type ${quote(media.type)}`
+  const accepted = route.forms ? `application/json, ${URL_ENCODED} or ${MULTIPART}` : 'application/json'
+  const isForm = media.type === URL_ENCODED || media.type === MULTIPART
+  const hint = isForm ? '; the server can accept forms with the option forms' : ''
+  throw unsupported(`the body ${given}, but must be ${accepted}${hint}`)
+}
+
+async function readForm(request: Inbound, route: Route, media: ContentType, limits: BodyLimits): Promise<RequestBody> {
+  checkOrigin(request, route)
+  const source = sourceOf(request)
+  const pairs =
+    media.type === MULTIPART && source !== NO_BYTES
+      ? await readMultipart(partsOf(chunksOf(source, limits), media.parameters['boundary']))
+      : parseUrlEncoded(await readAll(source, limits), media.parameters['charset'])
+  return { body: new Form(pairs) }
+}
+
+/**
+ * Returns the body as a stream. The file is not read until the handler reads the stream, so the call can still fail
+ * over before that.
+ */
+async function uploadOf(request: Inbound, route: Route, media: ContentType, limits: BodyLimits): Promise<RequestBody> {
+  if (media.type !== MULTIPART || route.forms === 'raw') {
+    // Only a form makes a browser navigate with a body. Without the right `enctype`, it sends just the file's name.
+    if (route.forms !== 'raw' && request.header('sec-fetch-mode') === 'navigate')
+      throw unsupported(`a form that uploads a file needs enctype="${MULTIPART}"`)
+    return { upload: chunksOf(sourceOf(request, true), limits) }
   }
+  if (!route.forms) throw unsupported('this route does not accept forms; send the file itself as the body')
+  checkOrigin(request, route)
+  const parts = partsOf(chunksOf(sourceOf(request, true), limits), media.parameters['boundary'])
+  const { pairs, field, file, bytes } = await readUpload(parts)
+  const isDeclared = field !== undefined && hasField(route, field)
+  // If the schema declares the field, then validation decides whether the file is optional.
+  if (file === undefined && !isDeclared) throw badRequest('the form contains no file')
+  const isWanted = field !== undefined && file !== undefined && (isDeclared || route.input === undefined)
+  return { body: new Form(isWanted ? [...pairs, [field, file]] : pairs), upload: bytes }
 }
 
-/**
- * Copies the chunks into one growing buffer. A list of a million one-byte chunks would use a hundred times their size
- * in memory.
- */
-function readAll(body: Readable, limits: BodyLimits): Promise<Uint8Array> {
-  return new Promise((resolve, reject) => {
-    let bytes = NO_BYTES
-    let size = 0
-    const end = (problem?: Problem): void => {
-      clearTimeout(timer)
-      if (problem === undefined) resolve(bytes.subarray(0, size))
-      else {
-        body.off('data', add).pause()
-        reject(problem)
-      }
-    }
-    const add = (chunk: Buffer): void => {
-      const at = size
-      size += chunk.length
-      if (size > limits.bytesMax) end(tooLarge(limits))
-      else if (at === 0) bytes = chunk
-      else if (size > bytes.length) bytes = Buffer.concat([bytes.subarray(0, at), chunk], 2 * size)
-      else chunk.copy(bytes, at)
-    }
-    const handleClose = (): unknown => body.readableEnded || end(badRequest('the body is incomplete'))
-    const timer = setTimeout(() => end(tooSlow(limits)), limits.timeoutMs).unref()
-    body.on('data', add).on('end', end).on('close', handleClose).resume()
-    if (body.destroyed) handleClose()
-  })
-}
-
-/**
- * Returns the body as a stream. Nothing is read until the handler reads the stream, so the call can still fail over
- * before that.
- */
-export function uploadOf(request: Inbound, limits: BodyLimits): AsyncIterable<Uint8Array> {
-  const body = bodyOf(request, true) ?? Readable.from([])
-  if (body instanceof Readable) return chunksOf(body, limits)
-  if (body.read instanceof Uint8Array) return chunksOf(Readable.from([body.read]), limits)
-  throw new Error(
-    'the body of an upload was parsed before it reached the gateway; mount the gateway before the body parser',
+function hasField({ input }: Route, name: string): boolean {
+  const [outer = name] = name.split('[', 1)
+  return branchesOf(input).some(
+    ({ properties = {} }) => Object.hasOwn(properties, name) || Object.hasOwn(properties, outer),
   )
-}
-
-async function* chunksOf(body: Readable, limits: BodyLimits): AsyncGenerator<Uint8Array> {
-  // Destroying the request would close its connection before the client has received the response.
-  const chunks: AsyncIterator<Buffer> = body.iterator({ destroyOnReturn: false })
-  let timer: NodeJS.Timeout | undefined
-  try {
-    for (let size = 0; ; ) {
-      const step = await new Promise<IteratorResult<Buffer>>((resolve, reject) => {
-        timer = setTimeout(() => reject(tooSlow(limits)), limits.timeoutMs).unref()
-        chunks.next().then(resolve, () => reject(badRequest('the body is incomplete')))
-      }).finally(() => clearTimeout(timer))
-      if (step.done) return
-      size += step.value.length
-      if (size > limits.bytesMax) throw tooLarge(limits)
-      yield step.value
-    }
-  } finally {
-    void chunks.return?.()
-  }
 }

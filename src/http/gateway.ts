@@ -8,10 +8,13 @@ import { describe } from '../base/names.js'
 import { callable, checkOptions, checkValue, flag, msAboveZero, mustBe, type Rules } from '../base/options.js'
 import type { ShoalNode } from '../index.js'
 import { type CallCbOptions, type Contract, isContract, tryHeadersBytes } from '../rpc/index.js'
-import { readJson, tooLarge, uploadOf } from './body.js'
+import { readBody } from './body.js'
+import { tooLarge } from './body-bytes.js'
 import { type FastifyPlugin, fastifyPluginOf } from './fastify.js'
 import { createFaultReporter } from './faults.js'
 import { fetchOf } from './fetch.js'
+import { withForms } from './form-policy.js'
+import { type FormsOption, formsRule } from './forms-option.js'
 import { type HonoHandler, honoHandlerOf } from './hono.js'
 import { type Inbound, ORIGIN, type RequestHandler } from './inbound.js'
 import { inputOf } from './input.js'
@@ -58,10 +61,15 @@ export interface GatewayOptions<Context = unknown> {
   /** The maximum size of a request body, including uploads. Larger bodies get status 413. Default 1 MiB. */
   readonly maxBodyBytes?: number | undefined
   /**
-   * How long a JSON body, or each chunk of an upload, may take to arrive, in ms. Slower requests get status 408.
-   * Default 10,000.
+   * How long a JSON or URL-encoded body, or each chunk of a multipart form or an upload, may take to arrive, in ms.
+   * Slower requests get status 408. Default 10,000.
    */
   readonly bodyTimeout?: number | undefined
+  /**
+   * Accepts URL-encoded and multipart HTML forms. A form from a page of another origin gets status 403, unless
+   * `origins` lists that origin or `'*'`. By default only upload routes accept forms, and other routes respond with 415.
+   */
+  readonly forms?: FormsOption
   /** Wait and retry while no instance accepts the call, as stubs do. Default false, which responds with 503. */
   readonly retry?: boolean | undefined
 }
@@ -91,6 +99,7 @@ const OPTIONS: Rules<GatewayOptions> = {
   prefix: mustBe("a path such as '/api'", (value) => typeof value === 'string' && /^(\/[\w.~@-]+)*\/?$/.test(value)),
   maxBodyBytes: bodyBytesRule,
   bodyTimeout: msAboveZero(),
+  forms: formsRule,
   retry: flag,
 }
 
@@ -120,7 +129,7 @@ export function createGateway<Context = unknown>(
   options: GatewayOptions<Context> = {},
 ): Gateway {
   checkOptions('createGateway', options, OPTIONS)
-  const routes = routesOf(checkValue('contracts', contracts, contractsRule))
+  const routes = routesOf(checkValue('contracts', contracts, contractsRule)).map((one) => withForms(one, options.forms))
   const taken = options.openapi && routes.find(({ segments }) => `/${segments}` === OPENAPI_PATH)
   if (taken) throw invalidInput(`'${taken.route}' of ${taken.name} conflicts with the option openapi; change the route`)
   const sides = options.openapi ? (['input', 'output'] as const) : (['input'] as const)
@@ -155,7 +164,7 @@ function createRequestHandler(node: ShoalNode, routes: readonly Route[], options
   const responderContext = { nodeName: node.name, reportFault: createFaultReporter(node) }
 
   const call = async (request: Inbound, route: Route, segments: string[], query: string): Promise<Reply | Response> => {
-    const { contract, method, definition, verb } = route
+    const { contract, method, definition } = route
     const limits = { bytesMax: route.maxBodyBytes ?? maxBodyBytes, timeoutMs }
     const responder = new Responder(responderContext, route, request)
     try {
@@ -163,10 +172,9 @@ function createRequestHandler(node: ShoalNode, routes: readonly Route[], options
       const target = { service: contract.name, method, incoming: request.incoming, context: request.context }
       const own = options.headers && (await options.headers(request.request(), target))
       if (isResponse(own)) return responder.ofError(own)
-      const isUpload = definition.schemas?.upload
-      const body = verb === 'GET' || isUpload ? undefined : await readJson(request, limits)
+      const { body, upload } = await readBody(request, route, limits)
       const input = inputOf(route, segments, query, body)
-      const args = isUpload ? [input, uploadOf(request, limits)] : [input]
+      const args = upload === undefined ? [input] : [input, upload]
       const callOptions: CallCbOptions = {
         signal: request.signal,
         headers: headersOf(request, own),
@@ -174,7 +182,7 @@ function createRequestHandler(node: ShoalNode, routes: readonly Route[], options
         onReplyMetadata: responder.handleMetadata,
       }
       responder.isCalled = true
-      if (definition.kind === 'method' && !isUpload)
+      if (definition.kind === 'method' && upload === undefined)
         return responder.ofResult(await node.callCb(contract, method, args, callOptions))
       const planned = { route, args, options: callOptions }
       if (definition.kind === 'method') return responder.ofResult(await callWithUpload(node, planned))

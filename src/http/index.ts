@@ -1,6 +1,7 @@
 /** `shoal/http`: an HTTP gateway that exposes the methods of contracts as routes, with an OpenAPI document. */
 
 export type { HttpOptions } from '../rpc/index.js'
+export type { UploadedFile } from './forms.js'
 export {
   createEdge,
   createGateway,

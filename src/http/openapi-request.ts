@@ -1,5 +1,6 @@
 /** Describes the parameters and the request body of a route in the OpenAPI document. */
 import { branchesOf, type JsonSchema, resolved, unionOf } from './json-schema.js'
+import { formContentOf, uploadContentOf, uploadFieldOf } from './openapi-forms.js'
 import { BYTES } from './replies.js'
 import type { Route } from './routes.js'
 import { isList, isObject, type Shape, shapeOf } from './shape.js'
@@ -25,7 +26,7 @@ export function requestOf(route: Route, embed: Embed): { parameters: object[]; r
       : branches.map((one) => one.properties?.[name]).filter((one) => one !== undefined)
     const schema = all.length > 1 ? { anyOf: all } : (all[0] ?? STRING)
     const shape = shapeOf(schema, input)
-    const required = !isOptional && objects.every((one) => one.required.has(name))
+    const required = !isOptional && name !== uploadFieldOf(route) && objects.every((one) => one.required.has(name))
     const location = params.includes(name)
       ? { in: 'path', required: true, ...(shape.some(isContainer) && { style: 'simple', explode: false }) }
       : { in: 'query', required, ...queryStyleOf(shape) }
@@ -34,8 +35,12 @@ export function requestOf(route: Route, embed: Embed): { parameters: object[]; r
   const others = fields.filter((name) => !params.includes(name))
   const required =
     !isOptional && (isSingleValue || objects.some((one) => others.some((name) => one.required.has(name))))
-  const json = { required, content: { 'application/json': { schema: embed(without(params, input, input)) } } }
-  const upload = { required: true, content: { [BYTES]: { schema: BINARY } } }
+  const body = without(params, input, input)
+  const json = {
+    required,
+    content: { 'application/json': { schema: embed(body) }, ...formContentOf(route, body, embed) },
+  }
+  const upload = { required: true, content: { [BYTES]: { schema: BINARY }, ...uploadContentOf(route) } }
   const hasFields = !converter.isVoid && (others.length > 0 || fields.length === 0)
   const requestBody = isUpload ? upload : hasJson && hasFields && json
   return { parameters, ...(requestBody && { requestBody }) }

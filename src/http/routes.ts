@@ -3,6 +3,7 @@ import { invalidInput } from '../base/errors.js'
 import { checkOptions, integer, mustBe, or, type Rule, type Rules, text } from '../base/options.js'
 import type { Contract, HttpOptions, Method, Stream } from '../rpc/index.js'
 import { Converter } from './converter.js'
+import { routeFormsRule } from './forms-option.js'
 import { branchesOf, type JsonSchema, jsonSchemaOf, NATIVE, typesOf } from './json-schema.js'
 
 export interface Route extends HttpOptions {
@@ -45,6 +46,7 @@ const HTTP: Rules<HttpOptions> = {
   type: mustBe("a media type such as 'text/csv'", (value) => MEDIA_TYPE.test(String(value))),
   eventId: text,
   maxBodyBytes: bodyBytesRule,
+  forms: routeFormsRule,
 }
 
 /**

@@ -65,7 +65,14 @@ export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
   'src/events/subscription-hint.ts': [],
   'src/events/turn-requests.ts': [],
   'src/events/unresponsive-nodes.ts': [],
-  'src/http/body.ts': ['node', 'timers'],
+  'src/http/body-bytes.ts': ['node', 'timers'],
+  'src/http/body-text.ts': [],
+  'src/http/body.ts': [],
+  'src/http/form-policy.ts': [],
+  'src/http/forms.ts': [],
+  'src/http/json-body.ts': [],
+  'src/http/multipart.ts': [],
+  'src/http/openapi-forms.ts': [],
   'src/http/fastify.ts': ['node'],
   'src/http/fetch.ts': ['node'],
   'src/http/gateway.ts': ['node', 'process'],
@@ -290,9 +297,12 @@ export const COMPUTING_IMPORTS: ReadonlySet<string> = new Set(['isIP', 'isIPv4',
 
 /** The capability that each package needs. Node's other built-in modules need 'node' or 'sockets'. */
 export const PACKAGES: Readonly<Record<string, Capability | 'pure'>> = {
+  '@fastify/busboy': 'pure',
   '@msgpack/msgpack': 'pure',
   '@nestjs/microservices': 'pure', // its base classes open nothing by themselves
   cac: 'process',
+  'content-disposition': 'pure',
+  'content-type': 'pure',
   debug: 'log',
   'node:async_hooks': 'pure', // carries context, and reads nothing from outside
   'node:buffer': 'pure', // Buffer is a global anyway

@@ -288,6 +288,11 @@ export interface HttpOptions {
   readonly eventId?: string | undefined
   /** The maximum size of the request body for this route. It overrides the limit of the HTTP gateway. */
   readonly maxBodyBytes?: number | undefined
+  /**
+   * Whether this route accepts HTML forms, and from which other origins. It overrides the option of the HTTP gateway.
+   * With `'raw'`, an upload method receives a multipart body unparsed.
+   */
+  readonly forms?: boolean | { readonly origins: readonly string[] } | 'raw' | undefined
 }
 
 /**
