@@ -1,7 +1,7 @@
 /** docs/reference/add-ons.md lists exactly the options that the add-ons accept. */
 import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
-import { createGateway } from '../../src/http/index.js'
+import { createGateway, setResponse } from '../../src/http/index.js'
 import { defineService, method, type ShoalNode } from '../../src/index.js'
 import { ShoalClient, ShoalServer } from '../../src/nestjs/index.js'
 import { cronCoordinator, keepOne, runOnce } from '../../src/once/index.js'
@@ -41,6 +41,7 @@ describe('the reference of the add-ons', () => {
       () =>
         createGateway(NO_NODE, [defineService('a', { version: '1.0.0' }, { b: method({ http: UNKNOWN_IN_ROUTE }) })]),
     ],
+    ['setResponse', () => setResponse(UNKNOWN)],
     ['createAdapter', () => createAdapter(NO_NODE, UNKNOWN)],
     ['ShoalServer', () => new ShoalServer(UNKNOWN)],
     ['ShoalClient', () => new ShoalClient(UNKNOWN)],

@@ -64,8 +64,9 @@ describe.each([
     expect([...response.headers]).toEqual([['location', '/caf%C3%A9?a=%20%20b%0D%0Aset-cookie:x']])
   })
 
-  it('names a streamed download and chooses its media type', async () => {
+  it('names a streamed download and chooses its media type after slow work', async () => {
     async function* handler() {
+      await net.sleep(1_500)
       setResponse({ filename: 'Übersicht 年.csv', headers: { 'content-type': 'text/csv', vary: 'cookie' } })
       yield 'ä,b\n'
     }
@@ -95,6 +96,20 @@ describe.each([
     ])
   })
 
+  it('sets a cookie on an idle event stream, and causes a fault if it sets another after the response has started', async () => {
+    async function* handler() {
+      setResponse({ headers: { 'set-cookie': 'early=1' } })
+      await net.sleep(1_500)
+      setResponse({ headers: { 'set-cookie': 'late=1' } })
+      yield 1
+    }
+    const { ask, faults } = await serve(stream({ http: 'GET /' }), handler, isRemote)
+    const response = await ask({ headers: { accept: 'text/event-stream' } })
+    expect([response.headers.getSetCookie(), faults]).toEqual([['early=1'], []])
+    expect(await net.run(response.text())).toContain('data: 1')
+    expect(faults).toEqual([expect.stringContaining('had already started its response')])
+  })
+
   it('that returns a Response causes a 500', async () => {
     const { ask, faults } = await serve(GET, () => new Response('a'), isRemote)
     expect([(await ask()).status, faults]).toEqual([500, [expect.stringContaining('Response')]])
@@ -119,6 +134,16 @@ it('a stub, middleware and the output schema see only the plain result, with its
   const request = new Request('http://shop.test/login', { method: 'POST' })
   expect((await net.run(createGateway(node, [Users]).fetch(request))).headers.getSetCookie()).toEqual(['a=1'])
   expect(seen).toEqual(Array(4).fill({ user: 'ada' }))
+})
+
+it('middleware can set a header after the handler has returned', async () => {
+  const Shop = defineService('shop', { version: '1.0.0' }, { it: GET })
+  const node = await net.node({
+    use: [(_call, next) => next().finally(() => setResponse({ headers: { 'server-timing': 'db;dur=5' } }))],
+  })
+  await node.provide(Shop, { it() {} })
+  const response = await net.run(createGateway(node, [Shop]).fetch(new Request('http://shop.test/')))
+  expect([response.status, response.headers.get('server-timing')]).toEqual([204, 'db;dur=5'])
 })
 
 describe('invalid headers', () => {
@@ -182,6 +207,12 @@ describe('conditional requests', () => {
     const response = await ask({ headers: { 'if-none-match': '"v,1"' } })
     expect(Object.fromEntries(response.headers)).toEqual({ ...headers, 'last-modified': same })
     expect([response.body, faults]).toEqual([null, []])
+  })
+
+  it('a handler can set 304 itself on a GET route that does not list it', async () => {
+    const { ask, faults } = await serve(GET, setting({ status: 304 }, 'result'))
+    const { status, body } = await ask()
+    expect([status, body, faults]).toEqual([304, null, []])
   })
 
   it('a POST request gets its result even if the entity tag matches', async () => {
