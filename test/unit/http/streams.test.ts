@@ -182,9 +182,9 @@ describe('event IDs', () => {
   })
 
   it.each([
-    ['50%', undefined],
-    ['own', { headers: () => ({ 'last-event-id': 'own' }) }],
-  ])('reach the handler as %j if the client sends 50%% and the options are %o', async (expected, options) => {
+    ['is passed on unchanged if it is not valid percent-encoding', '50%', undefined],
+    ['is overridden by the option headers', 'own', { headers: () => ({ 'last-event-id': 'own' }) }],
+  ])('Last-Event-ID %s', async (_result, expected, options) => {
     const echo = async function* () {
       yield currentCall()?.headers['last-event-id']
     }
