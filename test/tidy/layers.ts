@@ -73,6 +73,7 @@ export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
   'src/http/json-body.ts': [],
   'src/http/multipart.ts': [],
   'src/http/openapi-forms.ts': [],
+  'src/http/openapi-request.ts': [],
   'src/http/fastify.ts': ['node'],
   'src/http/fetch.ts': ['node'],
   'src/http/gateway.ts': ['node', 'process'],

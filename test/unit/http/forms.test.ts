@@ -27,7 +27,7 @@ const refusal = (status: number, cause: string) => ({
   bytes: undefined,
 })
 const create = (it: Contract['methods'][string], options: object) =>
-  createGateway(undefined as never, [defineService('own', { version: '1.0.0' }, { it })], options)
+  createGateway({ name: 'gateway' } as never, [defineService('own', { version: '1.0.0' }, { it })], options)
 
 function formData(...entries: (readonly [string, string | File])[]): FormData {
   const form = new FormData()
