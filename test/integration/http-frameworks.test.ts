@@ -1,4 +1,6 @@
 /** The HTTP gateway together with the plugins, middleware and body parsers of Fastify, Express and Hono. */
+import { once } from 'node:events'
+import { get } from 'node:http'
 import { createRequire } from 'node:module'
 import { createGunzip, gzipSync } from 'node:zlib'
 import cookie from '@fastify/cookie'
@@ -10,7 +12,7 @@ import { setCookie } from 'hono/cookie'
 import { cors as honoCors } from 'hono/cors'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
-import { createEdge, createGateway, type GatewayOptions } from '../../src/http/index.js'
+import { createEdge, createGateway, type GatewayOptions, setResponse } from '../../src/http/index.js'
 import { currentCall, defineService, method, type ShoalNode, stream } from '../../src/index.js'
 import { WebServers } from '../support/http-shop.js'
 import { onFault, TestNodes } from '../support/test-nodes.js'
@@ -30,12 +32,23 @@ const Desk = defineService(
     me: method<[], string | null>({ http: 'GET /me' }),
     feed: stream({ http: 'GET /feed', output: z.int() }),
     name: method({ http: 'GET /names/:name', input: z.object({ name: z.string() }), output: z.string() }),
-    order: method({ http: 'POST /orders', input: order, output: order }),
+    logIn: method({ http: 'POST /login' }),
+    download: stream({ http: 'GET /download', output: z.instanceof(Uint8Array), timeout: 200 }),
+    order: method({ http: { route: 'POST /orders', forms: true }, input: order, output: order }),
     note: method({ http: 'POST /notes', input: z.string(), output: z.string() }),
     upload: method({ http: 'POST /files', upload: true, input: z.object({}), output: z.string() }),
   },
 )
 const ORDER = { item: 'thé & co', sizes: [1, 2], to: { city: 'Bern' } }
+const FIELDS: [string, string][] = [
+  ['item', ORDER.item],
+  ['sizes', '1'],
+  ['sizes', '2'],
+  ['to[city]', 'Bern'],
+]
+const FORM_TYPE = 'application/x-www-form-urlencoded'
+const FORM = new URLSearchParams(FIELDS).toString()
+const PNG = Buffer.from([0x89, 0x50, 0x0a, 0xff])
 const JSON_TYPE = 'application/json'
 const FILE = '{ "a": "é" }\n'
 
@@ -52,6 +65,10 @@ async function startNode(): Promise<ShoalNode> {
     async *feed() {
       yield* [1, 2]
     },
+    async *download() {
+      for (;;) yield new Uint8Array(1_000_000)
+    },
+    logIn: () => setResponse({ headers: { 'set-cookie': 'b=2' } }),
     name: ({ name }) => name,
     order: (input) => input,
     note: (text) => text,
@@ -79,6 +96,11 @@ const post = (type: string, body: string | Buffer): RequestInit => ({
   headers: { 'content-type': type, 'content-length': String(Buffer.byteLength(body)) },
   body,
 })
+function multipart(fields: [string, string | Blob][]): RequestInit {
+  const body = new FormData()
+  for (const [name, value] of fields) body.append(name, value)
+  return { method: 'POST', body }
+}
 type Send = (path: string, init?: RequestInit) => Promise<Response>
 
 /** Returns the result of a request, or the status and the fault if the request fails. */
@@ -155,6 +177,15 @@ describe('Fastify', () => {
     expect(await Promise.all(bodies)).toEqual([`"${name}"`, 'own', 'not found'])
   })
 
+  it('the plugin closes the connection of a client that does not read a download within its timeout', async () => {
+    const app = fastify().register(gateway().fastify)
+    await app.ready()
+    const client = get(`${await servers.listen(app.server)}/download`, () => {}).on('error', () => {})
+    onTestFinished(() => void client.destroy())
+    const [, response] = await once(app.server, 'request')
+    await expect(once(response, 'close')).resolves.toEqual([])
+  })
+
   it('the plugin reads the body that a preParsing hook has decompressed', async () => {
     const app = fastify()
     app.addHook('preParsing', async (_request, _reply, body) =>
@@ -219,6 +250,31 @@ describe('Express', () => {
     expect(outcome).toMatch(/^500 .*the request body was read before it reached the gateway/)
   })
 
+  it.each([
+    ['express.urlencoded()', express.urlencoded()],
+    ['express.urlencoded({ extended: true })', express.urlencoded({ extended: true })],
+    ['express.text()', express.text(ANY)],
+    ['express.raw()', express.raw(ANY)],
+  ])('a URL-encoded form arrives behind %s', async (_name, parser) => {
+    const send = await behind(parser)
+    expect(await outcomeOf(send, '/orders', post(FORM_TYPE, FORM))).toEqual(ORDER)
+    const listOfOne = post(FORM_TYPE, 'item=tea&sizes[]=1&to[city]=Bern')
+    expect(await outcomeOf(send, '/orders', listOfOne)).toEqual({ ...ORDER, item: 'tea', sizes: [1] })
+  })
+
+  it('a form in Latin-1 is not decoded a second time behind express.urlencoded()', async () => {
+    const latin = post(`${FORM_TYPE}; charset=iso-8859-1`, FORM.replace('%C3%A9', '%E9'))
+    expect(await outcomeOf(await behind(express.urlencoded()), '/orders', latin)).toEqual(ORDER)
+  })
+
+  it('the cookies of middleware and of the handler are both sent', async () => {
+    const send = await behind((_request, response, next) => {
+      response.cookie('a', '1')
+      next()
+    })
+    expect((await send('/login', { method: 'POST' })).headers.getSetCookie()).toEqual(['a=1; Path=/', 'b=2'])
+  })
+
   it('no chunk is lost if middleware listens to the body while the option headers runs', async () => {
     const listen: Middleware = (request, _response, next) => {
       request.on('data', () => {})
@@ -245,9 +301,16 @@ describe('Hono', () => {
     },
   )
 
+  it.each(['parseBody', 'formData'] as const)('forms and their files arrive after c.req.%s()', async (name) => {
+    const send = behind(({ req }) => req[name]())
+    expect(await outcomeOf(send, '/orders', post(FORM_TYPE, FORM))).toEqual(ORDER)
+    expect(await outcomeOf(send, '/orders', multipart(FIELDS))).toEqual(ORDER)
+    expect(await outcomeOf(send, '/files', multipart([['file', new Blob([PNG])]]))).toBe(hex(PNG))
+  })
+
   it('a binary upload is not rebuilt from text, even if middleware has also asked for bytes', async () => {
     const send = behind(({ req }) => req.text().then(() => req.arrayBuffer()))
-    const outcome = await outcomeOf(send, '/files', post('image/png', Buffer.from([0x89, 0x50])))
+    const outcome = await outcomeOf(send, '/files', post('image/png', PNG))
     expect(outcome).toMatch(/^500 .*exact bytes .* are lost; call c.req.arrayBuffer\(\)/)
   })
 
