@@ -1,5 +1,5 @@
 /** Collects the named schemas of an OpenAPI document, and rewrites the references to them. */
-import { definitionOf, type JsonSchema, NATIVE } from './json-schema.js'
+import { definitionOf, type JsonSchema, NATIVE, OPAQUE } from './json-schema.js'
 import { toJson } from './values.js'
 
 /** Copies a part of a schema, and rewrites its references for the document. */
@@ -29,7 +29,7 @@ export class Components {
     const revive = (key: string, value: unknown): unknown => {
       if (typeof value !== 'string') return value
       if (key === '$ref' && value[0] === '#') return PATH + nameOf(definitionOf(value))
-      return key === NATIVE || key === '$schema' ? undefined : value
+      return key === NATIVE || key === OPAQUE || key === '$schema' ? undefined : value
     }
     const embed: Embed = ({ $defs, ...part }) => JSON.parse(toJson(part), revive)
     const all = Object.entries({ ...root.$defs, ...(toJson(root).includes('"$ref":"#"') && { '#': root }) })

@@ -28,6 +28,8 @@ interface Fit {
  * the fields that are really wrong. A wrong literal usually is the discriminator of another branch.
  */
 const ERRORS = { refusal: 1, invalid: 2, literal: 1_000, type: Number.POSITIVE_INFINITY } as const
+/** Bounds the list items that a form can produce, which its limit on fields does not. No URL has this many commas. */
+const COMMAS_MAX = 10_000
 /** Text that is valid as several types becomes the first of them. */
 const TYPE_ORDER = ['string', 'integer', 'number', 'boolean', 'null', 'bigint', 'date', 'bytes']
 const RANKS = { booleanAlias: 9, valueAsList: 10, emptyAsNull: 50, implied: 100, unknownKey: 10_000 } as const
@@ -69,7 +71,7 @@ export class Converter {
     if (!this.#prefersUndefined || this.isVoid) return this.isVoid
     const isUnrelated = (name: string): boolean =>
       this.#shape.length > 0 &&
-      this.#shape.every((branch) => !branch.isStrict && !branch.member(name) && !isMeantForField(branch, name))
+      this.#shape.every((one) => !one.isStrict && !one.isOpaque && !one.member(name) && !isMeantForField(one, name))
     return [...(members?.keys() ?? [])].every(isUnrelated)
   }
 
@@ -81,24 +83,23 @@ export class Converter {
   #fit(shape: Shape, given: unknown, memo: Memo): Fit {
     const isFinal = !(given instanceof Param) && !this.#hasNatives && memo === undefined
     if (isFinal || shape.length === 0) return fitOf(untyped(given))
-    if (shape.length === 1) return this.#fitBranch(shape[0] as Branch, given, memo)
+    if (shape.length === 1) return this.#tryBranch(shape[0] as Branch, given, memo) ?? misfitOf(given)
     if (typeof given !== 'object' || given === null)
       return bestOf(shape.map((branch) => tryScalar(branch, given, true) ?? fitOf(given, ERRORS.type)))
     const known = memo ?? new Map<Shape, Map<unknown, Fit>>()
     const fits = known.get(shape) ?? new Map<unknown, Fit>()
     known.set(shape, fits)
-    const fit = fits.get(given) ?? bestOf(shape.map((branch) => this.#fitBranch(branch, given, known)))
-    fits.set(given, fit)
-    return fit
+    if (!fits.has(given)) {
+      const found = shape.map((branch) => this.#tryBranch(branch, given, known)).filter((fit) => fit !== undefined)
+      fits.set(given, found.length === 0 ? misfitOf(given) : bestOf(found))
+    }
+    return fits.get(given) as Fit
   }
 
-  #fitBranch(branch: Branch, given: unknown, memo: Memo): Fit {
-    const fit = isList(branch)
-      ? this.#tryList(branch, given, memo)
-      : isObject(branch)
-        ? this.#tryObject(branch, given, memo)
-        : tryScalar(branch, given, memo !== undefined)
-    return fit ?? fitOf(untyped(given), ERRORS.type)
+  /** Returns `undefined` if the value does not have the type of the branch. */
+  #tryBranch(branch: Branch, given: unknown, memo: Memo): Fit | undefined {
+    if (isList(branch)) return this.#tryList(branch, given, memo)
+    return isObject(branch) ? this.#tryObject(branch, given, memo) : tryScalar(branch, given, memo !== undefined)
   }
 
   #tryList(branch: Branch, given: unknown, memo: Memo): Fit | undefined {
@@ -109,7 +110,7 @@ export class Converter {
     else {
       const items = tryItemsOf(given.members)
       if (items !== undefined) fit = listOf(items, (item, at) => this.#fit(branch.item(at), item, memo))
-      else if (![...given.members.keys()].every((key) => /^\d+$/.test(key))) return undefined
+      else if (branch.isOpaque || ![...given.members.keys()].every((key) => /^\d+$/.test(key))) return undefined
       else return refused(`the indexes of ${given.label()} must count from 0 without gaps`)
     }
     if (memo !== undefined && !branch.allows(fit.value)) fit.errors += ERRORS.invalid
@@ -125,8 +126,7 @@ export class Converter {
     const fit = fitOf(fields)
     for (const [key, member] of members) {
       const inner = this.#fitMember(branch, key, member, memo)
-      const isOptional = branch.fields.has(key) && !branch.required.has(key)
-      if (inner.errors > 0 && isOptional && isBlank(member)) fit.rank += RANKS.implied
+      if (inner.errors > 0 && canOmit(branch, key) && isBlank(member)) fit.rank += RANKS.implied
       else fields[key] = include(fit, inner)
     }
     for (const key of branch.required) {
@@ -145,7 +145,7 @@ export class Converter {
    */
   #fitMember(branch: Branch, key: string, member: unknown, memo: Memo): Fit {
     const shape = branch.member(key)
-    if (member instanceof Param && !branch.fields.has(key)) {
+    if (member instanceof Param && !branch.fields.has(key) && !branch.isOpaque) {
       const isTopLevel = member.name === key
       const isRemoved = shape === undefined && !this.#keepsUnknownKeys
       if (isTopLevel && (isRemoved || key.includes('[')) && isMeantForField(branch, key))
@@ -164,6 +164,11 @@ export function isFields(value: unknown): value is Record<string, unknown> {
 
 function fitOf(value: unknown, errors = 0, rank = 0): Fit {
   return { value, errors, rank, refusal: undefined }
+}
+
+/** A value whose type fits no branch is passed on as it was sent. */
+function misfitOf(given: unknown): Fit {
+  return fitOf(untyped(given), ERRORS.type)
 }
 
 function refused(refusal: string): Fit {
@@ -192,8 +197,9 @@ function listOf<Item>(items: readonly Item[], fitItem: (item: Item, index: numbe
 function fitValues(branch: Branch, param: Param): Fit {
   const given = param.parts ?? param.values
   const hasCommas = given.some((value) => typeof value === 'string' && value.includes(','))
-  const split = (value: ParamValue) => (typeof value === 'string' ? value.split(',') : value)
-  const values = hasCommas && branch.hasCommaFreeItems() ? given.flatMap<ParamValue>(split) : given
+  const values = hasCommas && branch.hasCommaFreeItems() ? trySplit(given, param) : given
+  if (values === undefined)
+    return refused(`${param.label()} is a comma-separated list in a form with more than ${COMMAS_MAX} commas`)
   const fit = listOf(values, (value, at) => {
     const shape = branch.item(at)
     if (shape.length === 0) return fitOf(value)
@@ -204,6 +210,11 @@ function fitValues(branch: Branch, param: Param): Fit {
   if (fit.errors > 0 && values[0] === '' && values.length === 1) return fitOf([], 0, RANKS.implied)
   fit.rank += RANKS.valueAsList
   return fit
+}
+
+function trySplit(values: readonly ParamValue[], { totals }: Param): ParamValue[] | undefined {
+  if (totals.commas > COMMAS_MAX) return undefined
+  return values.flatMap<ParamValue>((value) => (typeof value === 'string' ? value.split(',') : value))
 }
 
 /** Returns the members in the order of their indexes, if the keys are exactly 0 to n - 1. */
@@ -236,6 +247,8 @@ function tryValue(branch: Branch, given: ParamValue, param: Param, isChoice: boo
     return type === 'object' ? fitOf(given) : undefined
   }
   if (type === 'null' && given === '') return fitOf(null, 0, RANKS.emptyAsNull)
+  // An empty control is not a file without content, although the empty text is valid base64.
+  if (type === 'bytes' && param.source === FORM && given === '') return undefined
   const value = parseText(type, given)
   if (value === undefined) return undefined
   if (typeof value === 'number' && !isExactNumber(given))
@@ -256,11 +269,28 @@ function fitScalar(branch: Branch, value: unknown, checksLimits: boolean): Fit {
   return fitOf(value, checksLimits && !branch.allows(value) ? ERRORS.invalid : 0, rank)
 }
 
-/** A browser sends nothing for an unchecked checkbox, or for a multiple selection in which nothing is selected. */
-function tryUnsentControl(shape: Shape): Fit | undefined {
+/**
+ * A browser sends nothing for an unchecked checkbox, or for a multiple selection in which nothing is selected. An object
+ * that consists of such controls is then missing as a whole.
+ */
+function tryUnsentControl(shape: Shape, ancestors: readonly Branch[] = []): Fit | undefined {
   if (shape.some(({ type }) => type === 'boolean')) return fitOf(false, 0, RANKS.implied)
   const list = shape.find(isList)
-  return list && fitOf(list.type === 'set' ? new Set() : [], 0, RANKS.implied)
+  if (list !== undefined) return fitOf(list.type === 'set' ? new Set() : [], 0, RANKS.implied)
+  const [object] = shape
+  if (shape.length > 1 || object?.type !== 'object' || ancestors.includes(object)) return undefined
+  const fields: Record<string, unknown> = {}
+  for (const key of object.required) {
+    const implied = tryUnsentControl(object.member(key) ?? [], [...ancestors, object])
+    if (implied === undefined) return undefined
+    fields[key] = implied.value
+  }
+  return fitOf(fields, 0, RANKS.implied)
+}
+
+/** Whether a field may be omitted if it is blank. An opaque field may give the empty value a meaning of its own. */
+function canOmit(branch: Branch, key: string): boolean {
+  return branch.fields.has(key) && !branch.required.has(key) && !branch.member(key)?.some((one) => one.isOpaque)
 }
 
 /** Whether a parameter consists only of form controls that were left empty. */

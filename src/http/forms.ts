@@ -35,6 +35,8 @@ export interface FormUpload {
 
 type Parts = AsyncGenerator<PartHead | Buffer>
 
+const PLUS = 0x2b
+const SPACE = 0x20
 const OCTET_STREAM = 'application/octet-stream'
 /** Bounds the text fields of an upload, because they are held in memory and `maxBodyBytes` may be `Infinity`. */
 const UPLOAD_TEXT_BYTES_MAX = 1_048_576
@@ -44,13 +46,15 @@ export function parseUrlEncoded(bytes: Buffer, charset: string | undefined): Pai
   if (/^\s*[[{]/.test(bytes.toString('latin1', 0, 64)))
     throw unsupported('the body looks like JSON but is declared as a form; set Content-Type to application/json')
   const decode = decoderOf('the form', charset)
-  const text = isUtf8(charset) ? decode(bytes) : bytes.toString('latin1')
+  // Replacing the bytes is many times faster than replacing text if there are very many of them.
+  const spaced = Buffer.from(bytes)
+  for (let at = 0; at < spaced.length; at++) if (spaced[at] === PLUS) spaced[at] = SPACE
+  const text = isUtf8(charset) ? decode(spaced) : spaced.toString('latin1')
   if (text.split('&', FIELDS_MAX + 1).length > FIELDS_MAX) throw tooManyFields()
   if (isUtf8(charset)) return pairsOf(text)
-  const byteOf = (_escape: string, hex: string | undefined): string =>
-    hex === undefined ? ' ' : String.fromCharCode(Number.parseInt(hex, 16))
+  const byteOf = (_escape: string, hex: string): string => String.fromCharCode(Number.parseInt(hex, 16))
   const toUtf8 = (part: string): string =>
-    encodeURIComponent(decode(Buffer.from(part.replace(/\+|%([\da-f]{2})/gi, byteOf), 'latin1')))
+    encodeURIComponent(decode(Buffer.from(part.replace(/%([\da-f]{2})/gi, byteOf), 'latin1')))
   return pairsOf(text.replace(/(?<==)[^&]+|[^&=]+/g, toUtf8))
 }
 

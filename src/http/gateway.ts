@@ -161,7 +161,13 @@ function createRequestHandler(node: ShoalNode, routes: readonly Route[], options
   const byLength = groupBy(routes, ({ segments }) => segments.length)
   const document = options.openapi && documentOf(routes, options.openapi)
   const streams = new StreamReplies(node)
-  const responderContext = { nodeName: node.name, reportFault: createFaultReporter(node) }
+  const responderContext = {
+    // A script that only writes the OpenAPI document has no node, so the node is not used before the first request.
+    get nodeName(): string {
+      return node.name
+    },
+    reportFault: createFaultReporter(node),
+  }
 
   const call = async (request: Inbound, route: Route, segments: string[], query: string): Promise<Reply | Response> => {
     const { contract, method, definition } = route

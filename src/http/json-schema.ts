@@ -19,6 +19,13 @@ export interface JsonSchema {
 }
 
 export const NATIVE = 'x-native'
+/**
+ * Marks a position where the schema can use more than its JSON Schema shows, because it accepts any value or runs a
+ * function on the value first.
+ */
+export const OPAQUE = 'x-opaque'
+export const OPAQUE_SCHEMA: JsonSchema = { [OPAQUE]: 'true' }
+const OPAQUE_TYPES: readonly string[] = ['any', 'unknown', 'custom']
 
 const BYTES = { type: 'string', contentEncoding: 'base64', [NATIVE]: 'bytes' }
 const NATIVES: Readonly<Record<string, JsonSchema>> = {
@@ -32,7 +39,7 @@ const NATIVES: Readonly<Record<string, JsonSchema>> = {
 
 type Class = { readonly name: string } | undefined
 type ZodSchema = StandardSchemaV1 & {
-  _zod: { def: { type: string; valueType?: ZodSchema }; bag: { Class?: Class }; parent?: ZodSchema }
+  _zod: { def: { type: string; valueType?: ZodSchema; in?: ZodSchema }; bag: { Class?: Class }; parent?: ZodSchema }
 }
 type OfZod = { zodSchema: ZodSchema; jsonSchema: object }
 type OfValibot = { valibotSchema: { type: string; class?: Class }; jsonSchema: object }
@@ -44,6 +51,7 @@ const ofArkType = ({ base, code, domain, proto }: OfArkType) => ({ ...base, ...n
 
 function ofValibot({ valibotSchema: { type, class: given }, jsonSchema }: OfValibot): object | undefined {
   if (type === 'loose_object') return { ...jsonSchema, additionalProperties: {} }
+  if (OPAQUE_TYPES.includes(type)) return { ...jsonSchema, ...OPAQUE_SCHEMA }
   return structuredClone(native(given?.name ?? type))
 }
 
@@ -57,8 +65,10 @@ function zodClassOf({ _zod }: ZodSchema): Class {
  * and the contents of contents, stay untyped, because they can be recursive.
  */
 function ofZod(schema: ZodSchema, side: Side, isContents: boolean): JsonSchema | undefined {
-  const { type, valueType } = schema._zod.def
+  const { type, valueType, in: firstStep } = schema._zod.def
   const found = native(zodClassOf(schema)?.name ?? type)
+  const isPreprocessed = firstStep?._zod.def.type === 'transform'
+  if (found === undefined && side === 'input' && (isPreprocessed || OPAQUE_TYPES.includes(type))) return OPAQUE_SCHEMA
   if (found === undefined || valueType === undefined || isContents) return found
   const { $schema, ...contents } = convert(valueType, side, true) ?? {}
   if (JSON.stringify(contents).includes('"$ref"')) return found

@@ -35,7 +35,11 @@ export class Param {
   /** For a path parameter, the parts between its commas. A percent-encoded comma is not a separator. */
   parts: string[] | undefined
 
-  constructor(name: string, source: Source) {
+  /** Counts that all parameters of one query string or form share. */
+  readonly totals: { keys: number; commas: number }
+
+  constructor(name: string, source: Source, totals = { keys: 0, commas: 0 }) {
+    this.totals = totals
     this.name = name
     this.source = source
   }

@@ -18,6 +18,8 @@ export class Form {
 }
 
 const DEPTH_MAX = 64
+/** Bounds the size of the tree, because each field of a form can add a key at every level. No URL has this many keys. */
+const KEYS_MAX = 10_000
 
 /** Splits a query string or a URL-encoded form. Unlike `URLSearchParams`, it rejects invalid UTF-8. */
 export function pairsOf(encoded: string): [name: string, value: string | undefined][] {
@@ -70,6 +72,8 @@ function tryKeysOf(name: string, start: number, source: Source): string[] | unde
 }
 
 function add(root: Param, keys: readonly string[], value: Pair[1], isList: boolean): void {
+  root.totals.keys += keys.length
+  if (root.totals.keys > KEYS_MAX) throw badRequest(`the field names must not have more than ${KEYS_MAX} keys in total`)
   let param = root
   for (const [at, key] of keys.entries()) {
     if (key === '__proto__' || (key === 'prototype' && keys[at - 1] === 'constructor'))
@@ -77,13 +81,20 @@ function add(root: Param, keys: readonly string[], value: Pair[1], isList: boole
     if (param.values.length > 0 || param.isList) throw mixedUse(param)
     param.members ??= new Map()
     if (!param.members.has(key))
-      param.members.set(key, new Param(param.name === '' ? key : `${param.name}[${key}]`, root.source))
+      param.members.set(key, new Param(param.name === '' ? key : `${param.name}[${key}]`, root.source, root.totals))
     param = param.members.get(key) as Param
   }
   if (param.members !== undefined) throw mixedUse(param)
   param.isList ||= isList
+  if (typeof value === 'string') root.totals.commas += countCommas(value)
   // `a[]` without `=` is the empty list, as `qs` writes it with the option `allowEmptyArrays`.
   if (value !== undefined || !isList) param.values.push(value ?? '')
+}
+
+function countCommas(text: string): number {
+  let count = 0
+  for (let at = text.indexOf(','); at !== -1; at = text.indexOf(',', at + 1)) count++
+  return count
 }
 
 function mixedUse(param: Param): Error {

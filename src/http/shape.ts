@@ -2,7 +2,7 @@
  * Normalizes a JSON Schema for the converter. At each position of the input, a shape lists the alternatives that the
  * schema allows there. References, unions and intersections are resolved, so each branch has exactly one type.
  */
-import { type JsonSchema, NATIVE, resolved, typesOf, valuesOf } from './json-schema.js'
+import { type JsonSchema, NATIVE, OPAQUE, OPAQUE_SCHEMA, resolved, typesOf, valuesOf } from './json-schema.js'
 
 /** The alternatives at one position. The list is empty if the schema does not restrict the type there. */
 export type Shape = readonly Branch[]
@@ -24,6 +24,8 @@ export class Branch {
   readonly required: ReadonlySet<string>
   /** Whether the schema explicitly forbids keys other than `fields`. */
   readonly isStrict: boolean
+  /** Whether the schema may use input that fits no branch, here or at an outer position. See {@link OPAQUE}. */
+  readonly isOpaque: boolean
   /** The schemas that all apply to a value of this branch. */
   readonly #parts: readonly JsonSchema[]
   readonly #shapeOf: ShapeOf
@@ -33,14 +35,15 @@ export class Branch {
   /** The shapes of the fields and list items. They are built on first use, because a schema can be recursive. */
   readonly #inner = new Map<string | number, Shape>()
 
-  constructor(type: string, parts: readonly JsonSchema[], shapeOf: ShapeOf) {
+  constructor(type: string, parts: readonly JsonSchema[], shapeOf: ShapeOf, isOpaque: boolean) {
     this.type = type
     this.values = parts.map(valuesOf).find((values) => values !== undefined)
     this.fields = new Set(parts.flatMap(({ properties = {} }) => Object.keys(properties)))
     this.required = new Set(parts.flatMap(({ required = [] }) => required))
     this.isStrict = parts.some(({ additionalProperties }) => (additionalProperties as unknown) === false)
     this.#parts = parts
-    this.#shapeOf = shapeOf
+    this.isOpaque = isOpaque
+    this.#shapeOf = isOpaque ? (schemas) => shapeOf([...schemas, OPAQUE_SCHEMA]) : shapeOf
     this.#tupleLength = Math.max(...parts.map(({ prefixItems = [] }) => prefixItems.length))
     this.#patterns = parts.map(({ pattern }) => tryRegExpOf(pattern))
     this.#keyPatterns = parts
@@ -127,11 +130,15 @@ export function shapeOf(schema: JsonSchema, root: JsonSchema = schema): Shape {
     const schemas = [...new Set(given.filter((one) => typeof one === 'object'))]
     for (const one of schemas) if (!ids.has(one)) ids.set(one, ids.size)
     const key = String(schemas.map((one) => ids.get(one)).sort())
-    const branchesOf = (parts: JsonSchema[]) => commonTypesOf(parts).map((type) => new Branch(type, parts, build))
-    if (!shapes.has(key)) shapes.set(key, alternativesOf({ allOf: schemas }, root, []).flatMap(branchesOf))
+    if (!shapes.has(key)) shapes.set(key, toBranches(alternativesOf({ allOf: schemas }, root, []), build))
     return shapes.get(key) as Shape
   }
   return build([schema])
+}
+
+function toBranches(alternatives: readonly JsonSchema[][], shapeOf: ShapeOf): Shape {
+  const isOpaque = alternatives.flat().some((part) => OPAQUE in part)
+  return alternatives.flatMap((parts) => commonTypesOf(parts).map((type) => new Branch(type, parts, shapeOf, isOpaque)))
 }
 
 /** Multiplies out unions and intersections. Each alternative is a list of schemas that all apply. */

@@ -36,9 +36,11 @@ export function parseJsonScalar(type: string, value: unknown): unknown {
 function parseNative(type: string, text: string): unknown {
   if (type === 'bigint') return BIGINT.test(text) ? BigInt(text) : undefined
   if (type === 'bytes') return BASE64.test(text) ? Buffer.from(text, 'base64') : undefined
-  // The round trip rejects dates such as 31 February, which `Date` would move into March.
-  const day = type === 'date' && DATE.test(text) ? text.slice(0, 10) : undefined
-  return day !== undefined && new Date(day).toJSON()?.startsWith(day) ? new Date(text) : undefined
+  const date = type === 'date' && DATE.test(text) ? new Date(text) : undefined
+  if (date === undefined || Number.isNaN(date.getTime())) return undefined
+  // `Date` moves a day such as 31 February into the next month.
+  const day = Number(text.slice(8, 10))
+  return day <= 28 || new Date(text.slice(0, 10)).getUTCDate() === day ? date : undefined
 }
 
 /**
