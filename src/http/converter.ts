@@ -247,8 +247,9 @@ function tryValue(branch: Branch, given: ParamValue, param: Param, isChoice: boo
     return type === 'object' ? fitOf(given) : undefined
   }
   if (type === 'null' && given === '') return fitOf(null, 0, RANKS.emptyAsNull)
-  // An empty control is not a file without content, although the empty text is valid base64.
-  if (type === 'bytes' && param.source === FORM && given === '') return undefined
+  // A form without `enctype` sends the name of a file instead of its content, and that name can be valid base64.
+  if (type === 'bytes' && param.source === FORM)
+    return given === '' ? undefined : refused(`${param.label()} must be a file; send the form as multipart/form-data`)
   const value = parseText(type, given)
   if (value === undefined) return undefined
   if (typeof value === 'number' && !isExactNumber(given))

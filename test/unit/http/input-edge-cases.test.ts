@@ -113,3 +113,8 @@ describe('the OpenAPI document', () => {
     expect(document).not.toContain('x-opaque')
   })
 })
+
+it('refuses the file name that a form without enctype sends for bytes, although it is valid base64', async () => {
+  const send = await senderOf('POST', z.object({ file: z.instanceof(Uint8Array).optional() }))
+  expect(await send('file=README')).toEqual(refusal('multipart/form-data'))
+})
