@@ -10,6 +10,7 @@ import { parseUrlEncoded, readMultipart, readUpload } from './forms.js'
 import type { Inbound } from './inbound.js'
 import { checkParsedJson, parseJson } from './json-body.js'
 import { branchesOf } from './json-schema.js'
+import { resolveKeptString } from './kept-body.js'
 import { partsOf } from './multipart.js'
 import { quote } from './param-tree.js'
 import { Form } from './params.js'
@@ -67,7 +68,7 @@ async function checkEmpty(request: Inbound, limits: BodyLimits): Promise<Request
 }
 
 async function readJson(request: Inbound, route: Route, media: ContentType, limits: BodyLimits): Promise<RequestBody> {
-  const content = contentOf(request)
+  const content = resolveKeptString(contentOf(request), request, route)
   const bytes = isSource(content) ? await readAll(content, limits) : undefined
   if (bytes?.length === 0) return NO_BODY
   if (JSON_TYPE.test(media.type))

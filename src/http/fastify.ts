@@ -4,6 +4,7 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { Readable } from 'node:stream'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { type Inbound, ORIGIN, type RequestHandler } from './inbound.js'
 import { discardBodyAfter, inboundOf } from './node-request.js'
 import { abortResponse, mergedHeaders, replyOfResponse } from './node-response.js'
@@ -20,6 +21,8 @@ interface FastifyRequest {
 export interface FastifyReply extends Pick<ServerResponse, 'getHeader'> {
   readonly raw: ServerResponse
   readonly request: FastifyRequest
+  /** Also true after `reply.hijack()`. */
+  readonly sent: boolean
   code(status: number): unknown
   header(name: string, value: unknown): unknown
   removeHeader(name: string): unknown
@@ -33,6 +36,7 @@ type Payload = Readable & { readonly receivedEncodedLength?: number }
 
 interface FastifyInstance {
   readonly prefix: string
+  hasRoute(route: { method: string; url: string }): boolean
   removeAllContentTypeParsers(): unknown
   addContentTypeParser(
     type: string,
@@ -72,24 +76,18 @@ export function fastifyPluginOf(
       if (replied === undefined) reply.callNotFound()
       else replyThroughFastify(reply, replied, inbound)
     }
-    for (const [path, methods] of methodsByPath(routes))
-      app.route({ method: [...methods], url: prefix + path, handler })
+    for (const { verb, segments } of routes) {
+      // Fastify's own HEAD route would read a streamed reply to its end.
+      const methods = verb === 'GET' ? ['HEAD', verb] : [verb]
+      const url = `${prefix}/${segments.join('/')}`
+      app.route({ method: methods, url, handler })
+      // Fastify matches no parameter that is longer than 100 characters. A wildcard catches those requests, unless the
+      // application or another gateway already has that wildcard.
+      const wildcard = url.replace(/:.*/, '*')
+      const isFree = (method: string) => !app.hasRoute({ method, url: app.prefix.replace(/\/$/, '') + wildcard })
+      if (wildcard !== url && methods.every(isFree)) app.route({ method: methods, url: wildcard, handler })
+    }
   }
-}
-
-/**
- * Returns the routes to register. Everything from the first parameter onwards becomes a wildcard, because Fastify
- * rejects parameters that are longer than 100 characters.
- */
-function methodsByPath(routes: readonly Pick<Route, 'verb' | 'segments'>[]): Map<string, Set<string>> {
-  const methods = new Map<string, Set<string>>()
-  for (const { verb, segments } of routes) {
-    const path = `/${segments.join('/')}`.replace(/:.*/, '*')
-    const known = methods.get(path) ?? new Set()
-    // Fastify's own HEAD route would read a streamed reply to its end.
-    methods.set(path, verb === 'GET' ? known.add('HEAD').add(verb) : known.add(verb))
-  }
-  return methods
 }
 
 /** Reads the body from the stream that a `preParsing` hook has returned. */
@@ -99,6 +97,21 @@ function withPayload(inbound: Inbound, payload: Payload): Inbound {
   const header: Inbound['header'] = (name) =>
     isDecoded && name === 'content-encoding' ? undefined : inbound.header(name)
   return { ...inbound, header, body: () => payload }
+}
+
+/**
+ * When an async route handler returns before its reply is sent, Fastify sends an empty reply. The listener may have been
+ * called from such a handler, so this function ignores empty replies until the gateway's reply is ready.
+ */
+export async function ignoreEmptyRepliesUntil<T>(target: FastifyReply, replied: Promise<T>): Promise<T> {
+  const { send } = target
+  target.send = (payload) => (payload === undefined ? target : send.call(target, payload))
+  try {
+    const [reply] = await Promise.all([replied, nextTurn()])
+    return reply
+  } finally {
+    target.send = send
+  }
 }
 
 export function replyThroughFastify(target: FastifyReply, replied: Promise<Reply | Response>, inbound: Inbound): void {

@@ -192,7 +192,7 @@ function createRequestHandler(node: ShoalNode, routes: readonly Route[], options
         return responder.ofResult(await node.callCb(contract, method, args, callOptions))
       const planned = { route, args, options: callOptions }
       if (definition.kind === 'method') return responder.ofResult(await callWithUpload(node, planned))
-      return responder.ofStream(await streams.reply(request, planned, responder.toProblem))
+      return responder.ofStream(await streams.reply(request, planned, responder))
     } catch (error) {
       return responder.ofError(error)
     }

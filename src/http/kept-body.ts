@@ -3,6 +3,8 @@
  * again, so that the gateway parses and validates them like a body that it has read itself.
  */
 import type { Inbound, InboundBody } from './inbound.js'
+import { branchesOf, typesOf } from './json-schema.js'
+import type { Route } from './routes.js'
 
 /** What a framework has kept of a body. */
 export interface Kept {
@@ -49,6 +51,17 @@ function contentOf(inbound: Inbound, body: unknown): unknown {
   return Buffer.from(form.toString())
 }
 
+/**
+ * The length of a chunked or compressed body is unknown, so a kept string can be either its text or a parsed JSON
+ * string. It is the text if the route's input cannot be a string. Returns that text as bytes, and other content unchanged.
+ */
+export function resolveKeptString(content: unknown, inbound: Inbound, { input }: Route): unknown {
+  if (typeof content !== 'string' || sentLengthOf(inbound) !== undefined) return content
+  const types = branchesOf(input).map((branch) => typesOf(branch))
+  const mayBeString = types.length === 0 || types.some((names) => names.length === 0 || names.includes('string'))
+  return mayBeString ? content : Buffer.from(content)
+}
+
 /** Writes a field of a parsed form as the client did: nested fields with brackets, and repeated fields repeatedly. */
 function appendField(form: URLSearchParams, name: string, value: unknown): void {
   if (value === undefined) return
@@ -73,6 +86,12 @@ function exactBytesOf(inbound: Inbound, { body, rawBody }: Kept): Uint8Array | u
 }
 
 function hasSentLength(inbound: Inbound, text: string): boolean {
+  return Buffer.byteLength(text) === sentLengthOf(inbound)
+}
+
+/** Returns the size of the uncompressed body in bytes, if the headers give it. */
+function sentLengthOf(inbound: Inbound): number | undefined {
+  const length = inbound.header('content-length')
   const isCompressed = (inbound.header('content-encoding') ?? 'identity') !== 'identity'
-  return !isCompressed && Buffer.byteLength(text) === Number(inbound.header('content-length'))
+  return isCompressed || length === undefined ? undefined : Number(length)
 }

@@ -1,6 +1,6 @@
 /** Adapts the gateway to the request listener of `node:http`, which is also the signature of Express middleware. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { type FastifyReply, replyThroughFastify } from './fastify.js'
+import { type FastifyReply, ignoreEmptyRepliesUntil, replyThroughFastify } from './fastify.js'
 import type { RequestHandler } from './inbound.js'
 import { discardBodyAfter, inboundOf } from './node-request.js'
 import { abortResponse, replyOfResponse, send } from './node-response.js'
@@ -13,7 +13,7 @@ export type Listener = (
 ) => void
 
 export function listenerOf(handle: RequestHandler): Listener {
-  return (request, response, next) => {
+  return (request, given, next) => {
     const incoming = 'raw' in request ? request.raw : request
     const { baseUrl = '' } = request as { baseUrl?: string }
     const inbound = inboundOf(incoming, request, baseUrl, incoming.url ?? '/')
@@ -25,7 +25,10 @@ export function listenerOf(handle: RequestHandler): Listener {
       if (isFlowing) incoming.resume()
       return next?.()
     }
-    if ('hijack' in response) return replyThroughFastify(response as unknown as FastifyReply, replied, inbound)
+    const fastifyReply = 'hijack' in given ? (given as unknown as FastifyReply) : undefined
+    if (fastifyReply !== undefined && !fastifyReply.sent)
+      return replyThroughFastify(fastifyReply, ignoreEmptyRepliesUntil(fastifyReply, replied), inbound)
+    const response = 'hijack' in given ? responseOfHijacked(given) : given
     const abort = (error: unknown): void => abortResponse(incoming, response, error as Error)
     const write = (reply: Reply | Response): void => {
       try {
@@ -38,4 +41,11 @@ export function listenerOf(handle: RequestHandler): Listener {
     }
     replied.then(write, abort)
   }
+}
+
+/** Fastify sends nothing after `reply.hijack()`, so the headers that its hooks have set are copied to the response. */
+function responseOfHijacked(reply: { readonly raw: ServerResponse; getHeaders(): object }): ServerResponse {
+  if (!reply.raw.headersSent)
+    for (const [name, value] of Object.entries(reply.getHeaders())) reply.raw.setHeader(name, value)
+  return reply.raw
 }

@@ -21,6 +21,10 @@ export interface Reply {
   readonly expired?: AbortSignal
   /** The body consists of the handler's own bytes or text, so the handler may name its media type and encoding. */
   readonly isRaw?: boolean
+  /** The items of a raw stream are strings, which are sent as UTF-8. */
+  readonly isText?: boolean
+  /** `chunks` only carry an error, so the status and headers that the handler has set do not apply. */
+  readonly isFailure?: boolean
 }
 
 export const BYTES = 'application/octet-stream'

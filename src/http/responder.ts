@@ -12,6 +12,7 @@ import { isListed, Problem, problemOfCall } from './problem.js'
 import { failure, hasBody, isResponse, type Reply, replyOf, withCharset } from './replies.js'
 import type { Route } from './routes.js'
 import { hasHead, headOf, type ResponseHead } from './set-response.js'
+import type { StreamErrors } from './stream-replies.js'
 
 export interface ResponderContext {
   /** The name of the gateway's node. */
@@ -23,7 +24,7 @@ const NO_METADATA: ReplyMetadata = []
 /** Headers that describe the handler's own body, and would be wrong for problem details. */
 const OF_RESULT = /^(content-(type|encoding|disposition|language|location|range|digest)|etag|last-modified)$/
 
-export class Responder {
+export class Responder implements StreamErrors {
   /** Set when the call is made. From then on, the handler may have run. */
   isCalled = false
   readonly #context: ResponderContext
@@ -57,6 +58,7 @@ export class Responder {
   /** Completes the response of a stream. The stream is cancelled if the response has no body, or if this throws. */
   ofStream(given: Reply): Reply {
     this.#hasStreamStarted = true
+    if (given.isFailure) return given
     let reply: Reply | undefined
     try {
       reply = this.#withHead(given, headOf(this.#metadata))
@@ -72,33 +74,42 @@ export class Responder {
       this.#reportStatus(error.status, 'the option headers gave this response', error)
       return error
     }
-    const reply = failure(this.toProblem(error))
+    const reply = this.#failure(error)
     if (!this.isCalled || !isListed(error, this.#route)) return reply
     try {
       const { headers, cookies } = headOf(this.#metadata)
       const kept = Object.fromEntries([...headers].filter(([name]) => !OF_RESULT.test(name)))
       return { ...reply, headers: { ...reply.headers, ...kept }, cookies }
     } catch (invalid) {
-      return failure(this.toProblem(invalid))
+      return this.#failure(invalid)
     }
   }
 
-  /** Returns what the client may know of an error, and reports the whole error if the status is 5xx. Never throws. */
-  readonly toProblem = (error: unknown): Problem => {
-    let problem: Problem
+  /** Returns what the client may know of an error. Never throws. */
+  problemOf(error: unknown): Problem {
+    if (error instanceof Problem) return error
     try {
-      if (error instanceof Problem) problem = error
-      else if (this.isCalled && isRpcError(error)) problem = problemOfCall(error, this.#route, this.#context.nodeName)
-      else problem = new Problem(500, 'INTERNAL', { executed: this.isCalled ? 'maybe' : 'no' })
-    } catch (unencodable) {
-      return this.toProblem(unencodable) // The data of a listed error has no JSON form.
+      if (this.isCalled && isRpcError(error)) return problemOfCall(error, this.#route, this.#context.nodeName)
+    } catch (cause) {
+      // The data of a listed error has no JSON form.
+      return Object.assign(this.problemOf(cause), { cause })
     }
+    return new Problem(500, 'INTERNAL', { executed: this.isCalled ? 'maybe' : 'no' })
+  }
+
+  /** Reports the whole error if the status of its problem is 5xx. */
+  report(error: unknown, problem: Problem): void {
     // A client that has disconnected receives no response, and its cancelled call is not a failure of the server.
-    if (isRpcError(error, 'CANCELLED') && this.#request.signal.aborted) return problem
-    const cause = isRpcError(error) && error.cause instanceof Problem ? error.cause : error
+    if (isRpcError(error, 'CANCELLED') && this.#request.signal.aborted) return
+    const cause = problem.cause ?? (isRpcError(error) && error.cause instanceof Problem ? error.cause : error)
     const why = cause instanceof Problem ? (cause.detail ?? cause.code) : messageOf(cause, describe(cause))
     this.#reportStatus(problem.status, why, error, problem.code)
-    return problem
+  }
+
+  #failure(error: unknown): Reply {
+    const problem = this.problemOf(error)
+    this.report(error, problem)
+    return failure(problem)
   }
 
   #reportStatus(status: number, why: string, cause?: unknown, code = ''): void {
@@ -120,7 +131,7 @@ export class Responder {
     }
     // `replyOf` has already applied the handler's type to a result. The format of a stream is the client's choice.
     const type = reply.chunks !== undefined && reply.isRaw === true ? head.headers.get('content-type') : undefined
-    headers['content-type'] = type === undefined ? ownType : withCharset(type, false)
+    headers['content-type'] = type === undefined ? ownType : withCharset(type, reply.isText === true)
     return { ...reply, status, headers, cookies: head.cookies }
   }
 

@@ -18,6 +18,7 @@ import {
   LAST_EVENT_ID,
 } from './event-source.js'
 import type { Inbound } from './inbound.js'
+import { branchesOf, NATIVE, typesOf } from './json-schema.js'
 import { Problem } from './problem.js'
 import { BYTES, type Reply, rawHeaders } from './replies.js'
 import type { Route } from './routes.js'
@@ -42,7 +43,11 @@ const RESTART_WAIT_MS = 15_000
 const CHUNK_BYTES_MAX = 65_536
 const UNBUFFERED = { 'cache-control': 'no-cache, no-transform', 'x-accel-buffering': 'no' }
 
-type ToProblem = (error: unknown) => Problem
+/** Converts the errors of a stream for the client, and reports them on the server. */
+export interface StreamErrors {
+  problemOf(error: unknown): Problem
+  report(error: unknown, problem: Problem): void
+}
 
 /** Creates the replies of one gateway's streaming routes. */
 export class StreamReplies {
@@ -55,7 +60,7 @@ export class StreamReplies {
   }
 
   /** Rejects if the stream fails before the response headers are due, unless an `EventSource` should reconnect. */
-  async reply(request: Inbound, call: PlannedCall, toProblem: ToProblem): Promise<Reply> {
+  async reply(request: Inbound, call: PlannedCall, errors: StreamErrors): Promise<Reply> {
     const { route } = call
     const preferred = preferredStreamType(request.header('accept') ?? '')
     const isEvents = preferred === EVENTS
@@ -64,15 +69,16 @@ export class StreamReplies {
     if (isEvents && lastEventId === FINAL_ID) return { status: 204, headers: { 'cache-control': 'no-store' } }
     if (isEvents && !isFromEventSource) await this.#waitForRestart(route, request.signal)
 
-    const stream = new OpenStream(this.#node, withLastEventId(call, lastEventId), toProblem)
+    const stream = new OpenStream(this.#node, withLastEventId(call, lastEventId), errors)
     const next = stream.next()
     const first = await (waitsForFirstItem(route, preferred) ? next : stream.within(next, FIRST_ITEM_WAIT_MS))
     if (first?.kind === 'failed' && !(isFromEventSource && isTemporary(route, first.problem, first.error))) {
       stream.cancel()
-      throw first.problem
+      throw first.error ?? first.problem
     }
 
     const isRaw = preferred === undefined && (route.isRaw ?? (first?.kind === 'item' && isUint8Array(first.item)))
+    const isText = isRaw && hasStringItems(route, first)
     const onFailed = ({ status }: Problem): void => {
       const hasLostInstance = (status === 502 || status === 503) && !request.signal.aborted
       if (hasLostInstance) this.#interruptedAt.set(route, this.#node.clock.now())
@@ -81,11 +87,13 @@ export class StreamReplies {
       ? withKeepAlives(stream.chunks(next, eventFormat(route, isFromEventSource), onFailed), first === undefined)
       : stream.chunks(next, isRaw ? RAW : JSON_LINES, abortAfterFlush)
     const headers = {
-      ...rawHeaders(preferred ?? (isRaw ? (route.type ?? BYTES) : LINES)),
+      ...rawHeaders(preferred ?? (isRaw ? (route.type ?? BYTES) : LINES), isText && route.type !== undefined),
       ...UNBUFFERED,
       vary: 'accept',
     }
-    return { status: route.status ?? 200, headers, isRaw, chunks, cancel: stream.cancel, expired: stream.expired }
+    const { cancel, expired } = stream
+    const isFailure = first?.kind === 'failed'
+    return { status: route.status ?? 200, headers, isRaw, isText, isFailure, chunks, cancel, expired }
   }
 
   /**
@@ -104,6 +112,7 @@ export class StreamReplies {
 type Step = { readonly kind: 'item'; readonly item: unknown } | LastStep
 type LastStep =
   | { readonly kind: 'end'; readonly reason: StreamEndReason }
+  // A stream that a drain has ended has no `error`, because a drain is not a fault.
   | { readonly kind: 'failed'; readonly problem: Problem; readonly error?: unknown }
 
 /** The call of a streaming method, with the time limit of its transfer. */
@@ -111,10 +120,10 @@ class OpenStream {
   readonly expired: AbortSignal
   readonly #transfer: Transfer
   readonly #items: AsyncGenerator<unknown, void, undefined>
-  readonly #toProblem: ToProblem
+  readonly #errors: StreamErrors
   #endReason: StreamEndReason = 'unknown'
 
-  constructor(node: ShoalNode, call: PlannedCall, toProblem: ToProblem) {
+  constructor(node: ShoalNode, call: PlannedCall, errors: StreamErrors) {
     const transfer = new Transfer(node.clock, call)
     const onEnd = (reason: StreamEndReason): void => {
       this.#endReason = reason
@@ -122,7 +131,7 @@ class OpenStream {
     this.expired = transfer.expired
     this.#transfer = transfer
     this.#items = node.streamCb(call.route.contract, call.route.method, transfer.args, { ...transfer.options, onEnd })
-    this.#toProblem = toProblem
+    this.#errors = errors
   }
 
   readonly cancel = (): void => {
@@ -157,6 +166,7 @@ class OpenStream {
   ): AsyncGenerator<Chunk, void> {
     try {
       const step = yield* this.#itemChunks(first, format)
+      if (step.kind === 'failed' && step.error !== undefined) this.#errors.report(step.error, step.problem)
       const last = step.kind === 'end' ? format.end(step.reason) : format.error(step.problem)
       if (last !== '') yield last
       if (step.kind === 'failed') await onFailed(step.problem)
@@ -180,7 +190,7 @@ class OpenStream {
   }
 
   #failed(error: unknown): LastStep {
-    return { kind: 'failed', problem: this.#toProblem(error), error }
+    return { kind: 'failed', problem: this.#errors.problemOf(error), error }
   }
 }
 
@@ -198,6 +208,12 @@ function withLastEventId(call: PlannedCall, header: string | undefined): Planned
 function waitsForFirstItem({ isRaw, definition }: Route, preferred: string | undefined): boolean {
   if (preferred !== undefined) return false
   return isRaw === undefined || (isRaw && definition.timeout !== Number.POSITIVE_INFINITY)
+}
+
+/** Decides by the first item, or by the schema if the response starts without an item. */
+function hasStringItems({ output }: Route, first: Step | undefined): boolean {
+  if (first?.kind === 'item') return typeof first.item === 'string'
+  return branchesOf(output).some((branch) => branch[NATIVE] === undefined && typesOf(branch).includes('string'))
 }
 
 function partsOf(chunk: Chunk): Chunk[] {

@@ -57,9 +57,9 @@ export class Transfer {
       // upload, which can be moving while there is no item.
       ...(this.#hasIdleTimeout && !isUpload && { itemTimeout: itemTimeout ?? IDLE_MS }),
     }
+    void this.#enforce(timeout ?? Math.max(IDLE_MS, itemTimeout ?? 0))
     if (this.#client?.aborted) this.#handleDisconnect()
     else this.#client?.addEventListener('abort', this.#handleDisconnect)
-    void this.#enforce(timeout ?? Math.max(IDLE_MS, itemTimeout ?? 0))
   }
 
   /** Aborted if the response is still open after the limit, because the client does not read it. */
@@ -81,7 +81,11 @@ export class Transfer {
     this.#closed.abort()
   }
 
-  readonly #handleDisconnect = (): void => this.#call.abort(this.#client?.reason)
+  /** Also stops the timer, because a Fetch API server may drop the response without reading or cancelling its body. */
+  readonly #handleDisconnect = (): void => {
+    this.#call.abort(this.#client?.reason)
+    this.close()
+  }
 
   async #enforce(limitMs: number): Promise<void> {
     const leftMs = (): number => this.#countedFrom + limitMs + GRACE_MS - this.#clock.now()

@@ -177,6 +177,50 @@ describe('Fastify', () => {
     expect(await Promise.all(bodies)).toEqual([`"${name}"`, 'own', 'not found'])
   })
 
+  it('two gateways and the application can have routes with the same path before the first parameter', async () => {
+    const Lengths = defineService(
+      'lengths',
+      { version: '1.0.0' },
+      { of: method({ http: 'GET /names/:name/length', input: z.object({ name: z.string() }), output: z.int() }) },
+    )
+    await node.provide(Lengths, { of: ({ name }) => name.length })
+    const app = fastify().get('/api/names/*', async () => 'own')
+    app.register(gateway().fastify, { prefix: '/api' })
+    app.register(createGateway(node, [Lengths]).fastify, { prefix: '/api' })
+    const bodies = ['ada', 'ada/length', 'ada/other'].map(async (path) => (await app.inject(`/api/names/${path}`)).body)
+    expect(await Promise.all(bodies)).toEqual(['"ada"', '3', 'own'])
+  })
+
+  it.each([
+    ['an async route handler', false],
+    ['a route handler that has hijacked the reply', true],
+  ])('the listener responds when it is called from %s', async (_caller, hijacks) => {
+    const { listener } = gateway()
+    const app = fastify().addHook('onSend', async () => {})
+    app.all('/*', async (request, reply) => {
+      reply.header('x-hook', 'kept')
+      if (hijacks) reply.hijack()
+      listener(request, reply)
+    })
+    const url = await app.listen({ port: 0, host: '127.0.0.1' })
+    const response = await fetch(`${url}/names/ada`)
+    expect([await response.text(), response.headers.get('x-hook')]).toEqual(['"ada"', 'kept'])
+    const unknown = await fetch(`${url}/unknown`)
+    expect(await unknown.json()).toMatchObject({ status: 404 })
+  })
+
+  it('if Fastify has parsed an uploaded JSON file before the listener, the fault names the plugin', async () => {
+    const app = fastify().all('/*', gateway().listener)
+    faults.length = 0
+    const response = await app.inject({
+      method: 'POST',
+      url: '/files',
+      body: FILE,
+      headers: { 'content-type': JSON_TYPE },
+    })
+    expect(`${response.statusCode} ${faults}`).toMatch(/^500 .*are lost; use app\.register\(gateway\.fastify\)/)
+  })
+
   it('the plugin closes the connection of a client that does not read a download within its timeout', async () => {
     const app = fastify().register(gateway().fastify)
     await app.ready()
@@ -216,6 +260,16 @@ describe('Express', () => {
     const send = await behind(express[parser]({ ...ANY, strict: false }))
     expect(await outcomeOf(send, '/orders', post(JSON_TYPE, JSON.stringify(ORDER)))).toEqual(ORDER)
     expect(await outcomeOf(send, '/notes', post(JSON_TYPE, '"\\"quoted\\""'))).toBe('"quoted"')
+  })
+
+  it.each([
+    ['text', '/orders', ORDER],
+    ['json', '/notes', '{"a":1}'],
+  ])('chunked JSON arrives unchanged behind express.%s()', async (parser, path, value) => {
+    const send = await behind(express[parser]({ ...ANY, strict: false }))
+    const body = new Blob([JSON.stringify(value)]).stream()
+    const init: RequestInit = { method: 'POST', headers: { 'content-type': JSON_TYPE }, body, duplex: 'half' }
+    expect(await outcomeOf(send, path, init)).toEqual(value)
   })
 
   it.each([

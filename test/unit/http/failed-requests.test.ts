@@ -141,8 +141,10 @@ describe('the detail of a listed error', () => {
   })
 
   it('is replaced by a 500 if the data of the error has no JSON form', async () => {
-    const { ask } = await serve(Shop, { it: throwing(Shop.errors.NO_ORDER({ toJSON: () => expect.unreachable() })) })
+    const data = { toJSON: () => expect.unreachable('no JSON') }
+    const { ask, faults } = await serve(Shop, { it: throwing(Shop.errors.NO_ORDER(data)) })
     expect((await ask()).status).toBe(500)
+    expect(faults).toMatchObject([{ message: expect.stringContaining('no JSON') }])
   })
 })
 

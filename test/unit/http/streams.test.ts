@@ -1,6 +1,7 @@
 /** Server-sent events across restarts, streams that a drain ends, and the time limits of transfers. */
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { createGateway, type GatewayOptions } from '../../../src/http/index.js'
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import { z } from 'zod'
+import { createGateway, type GatewayOptions, setResponse } from '../../../src/http/index.js'
 import { currentCall, defineService, type Method, method, RpcError, type Stream, stream } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 
@@ -217,7 +218,81 @@ describe('a stream that its handler ends because of a drain', () => {
   })
 })
 
+describe('a stream that fails before its first item', () => {
+  const failsWith = (fields: object) =>
+    async function* () {
+      setResponse({ headers: { 'set-cookie': 'a=1' } })
+      yield await Promise.reject(Object.assign(new Error('failed'), fields))
+    }
+
+  it('sends the headers of the handler with a listed error', async () => {
+    const { get } = await start(
+      stream({ http: { route: 'GET /', errors: { BUSY: 429 } } }),
+      failsWith({ code: 'BUSY' }),
+    )
+    const response = await get()
+    expect([response.status, response.headers.getSetCookie()]).toEqual([429, ['a=1']])
+  })
+
+  it('does not send the headers of the handler with the error event for an EventSource', async () => {
+    const { get } = await start(stream(FEED), failsWith({ name: 'AbortError' }))
+    const response = await get(EVENT_SOURCE)
+    expect([response.status, response.headers.getSetCookie()]).toEqual([200, []])
+    expect(await textOf(response)).toMatch(/^event: error/)
+  })
+
+  it('is counted once in the faults', async () => {
+    const { node, get } = await start(stream(FEED), failsWith({}))
+    const faults: string[] = []
+    node.on('fault', ({ message }) => faults.push(message))
+    await get()
+    await net.advance(10_000)
+    await get()
+    expect(faults).toEqual([expect.stringMatching(/failed$/), expect.stringMatching(/failed$/)])
+  })
+
+  it('is not a fault if its client has disconnected', async () => {
+    const { node, send } = await start(stream(FEED), async function* () {
+      yield await net.sleep(500)
+    })
+    const faults: string[] = []
+    node.on('fault', ({ message }) => faults.push(message))
+    const client = new AbortController()
+    const response = send({ signal: client.signal })
+    await net.advance(100)
+    client.abort()
+    await net.run(response)
+    expect(faults).toEqual([])
+  })
+})
+
+it('a feed leaves no timer behind if its client disconnects and the server never reads the response', async () => {
+  const { node, send } = await start(stream(FEED), untilDrain)
+  const sleep = vi.spyOn(node.clock, 'sleep')
+  const client = new AbortController()
+  await net.run(send({ signal: client.signal }))
+  client.abort()
+  expect(new Set(sleep.mock.calls.map(([, options]) => options?.signal?.aborted))).toEqual(new Set([true]))
+})
+
 describe('a download', () => {
+  it.each([
+    ['its route names the type', { http: { route: 'GET /', type: 'application/xml' } }, undefined, 0],
+    ['its handler names the type', { http: { route: 'GET /', type: 'application/*' } }, 'application/xml', 0],
+    [
+      'it starts before its first item',
+      { ...FEED, http: { route: 'GET /', type: 'application/xml' }, output: z.string() },
+      undefined,
+      2_000,
+    ],
+  ])('of XML strings declares its charset if %s', async (_condition, options, type, delayMs) => {
+    const { get } = await start(stream(options as { http: string | { route: string } }), async function* () {
+      setResponse({ headers: { 'content-type': type } })
+      yield await net.sleep(delayMs).then(() => '<a>é</a>')
+    })
+    expect((await get()).headers.get('content-type')).toBe('application/xml; charset=utf-8')
+  })
+
   const http = { route: 'GET /', type: 'text/plain' }
   /** Sends an `x` at once and after each pause. */
   const withPauses = (...pausesMs: number[]) =>
