@@ -3,6 +3,7 @@
  * for TLS, so that tests need neither an external program nor fixture files that expire.
  */
 import { createHash, generateKeyPairSync, type KeyObject, randomBytes, sign, X509Certificate } from 'node:crypto'
+import { ipToBytes } from '../src/base/address.js'
 
 export interface Identity {
   readonly cert: string
@@ -12,6 +13,8 @@ export interface Identity {
 export interface CertificateOptions {
   /** DNS names. */
   readonly names?: readonly string[]
+  /** IP addresses. */
+  readonly addresses?: readonly string[]
   /** The validity period in ms, relative to now. Default: from an hour ago to an hour from now. */
   readonly validMs?: readonly [from: number, to: number]
   /** The extended key usage. By default the extension is omitted. */
@@ -77,10 +80,13 @@ export class CertificateAuthority {
   }
 
   issue(options: CertificateOptions = {}): Identity {
-    const { names = [], uses } = options
+    const { names = [], addresses = [], uses } = options
     const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
-    const altNames = tlv(0x30, ...names.map((name) => tlv(0x82, Buffer.from(name, 'latin1'))))
-    const extensions = names.length === 0 ? [] : [extension(OID.subjectAltName, altNames)]
+    const altNames = [
+      ...names.map((name) => tlv(0x82, Buffer.from(name, 'latin1'))),
+      ...addresses.map((address) => tlv(0x87, ipToBytes(address) ?? [])),
+    ]
+    const extensions = altNames.length === 0 ? [] : [extension(OID.subjectAltName, tlv(0x30, ...altNames))]
     if (uses !== undefined) {
       const allowed = uses.map((use) => tlv(0x06, OID[use]))
       extensions.push(extension(OID.extendedKeyUsage, tlv(0x30, ...allowed)))
