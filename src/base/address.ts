@@ -4,6 +4,7 @@
  */
 
 import { ByteCache } from './byte-cache.js'
+import { placeholderProblem } from './placeholders.js'
 
 export interface HostPort {
   readonly host: string
@@ -58,16 +59,37 @@ export function canonicalHost(host: string): string {
 }
 
 /**
- * Explains two common mistakes: a port without a host, and an IPv6 zone ID (`fe80::1%eth0`). Returns undefined for any
- * other text.
+ * Explains common mistakes: a placeholder, a port without a host, and an IPv6 zone ID (`fe80::1%eth0`). Returns
+ * undefined for any other text.
  */
 export function addressProblem(text: string): string | undefined {
+  const placeholder = placeholderProblem(text)
+  if (placeholder !== undefined) return placeholder
   if (/^:?\d{1,5}$/.test(text)) {
     const port = text.replace(':', '')
     return `is only a port: add a host, as in 127.0.0.1:${port}, or 0.0.0.0:${port} to listen on all addresses`
   }
-  if (!text.includes('%')) return undefined
+  if (!/:[\da-f]*:[\da-f:.]*%/i.test(text)) return undefined
   return 'has a zone id, which other hosts cannot use: use a global or unique local (fd00::/8) address'
+}
+
+/** Punctuation and ASCII symbols, except for the characters that occur in host names, including international ones. */
+const NOT_IN_HOST_NAMES = /(?![._\-·・。．｡])[\p{P}\p{Cc}$+<=>^`|~]/u
+
+/**
+ * Explains why a host can be neither an IP address nor a host name, or returns undefined if it can. It accepts whatever
+ * resolvers accept in practice, such as underscores, international names and the short form `127.1`.
+ */
+export function hostProblem(host: string): string | undefined {
+  if (ipToBytes(host) !== undefined) return undefined
+  const placeholder = placeholderProblem(host)
+  if (placeholder !== undefined) return placeholder
+  const character = NOT_IN_HOST_NAMES.exec(host)?.[0]
+  if (character !== undefined) return `contains ${JSON.stringify(character)}, which cannot be part of a host name`
+  if (/^[.-]|\.\./.test(host)) return 'lacks a part of its host name, perhaps because a variable is empty'
+  // Resolvers accept padded numbers such as 0177, which they read as octal.
+  const isNumeric = /^(?:\d+\.){3,}\d*$/.test(host) && !/\b0\d/.test(host)
+  return isNumeric ? 'is not a valid IPv4 address' : undefined
 }
 
 /** The raw bytes of an IP address, 4 or 16. Undefined for host names and anything else. */

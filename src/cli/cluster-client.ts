@@ -8,7 +8,8 @@ import { systemClock } from '../base/clock.js'
 import { messageOf } from '../base/names.js'
 import type { Member } from '../membership/index.js'
 import { GossipClient, type MemberView } from '../membership/net/gossip-client.js'
-import { SeedLookup, type SeedTarget, systemResolver } from '../membership/seeds/seed-lookup.js'
+import { systemResolver } from '../membership/seeds/resolver.js'
+import { SeedLookup, type SeedTarget } from '../membership/seeds/seed-lookup.js'
 import { TAG_BOOT_ID, TAG_ZONE } from '../membership/wire/tags.js'
 import { type Instance, makeBootId, Registry, type RegistryEvent } from '../registry/index.js'
 import type { Directory, Rpc } from '../rpc/index.js'
@@ -175,7 +176,7 @@ export async function findSeeds({ seeds, timeoutMs }: Settings): ReturnType<Seed
     reaches: () => true,
     timeoutMs,
   })
-  return lookup.find(seeds)
+  return lookup.find(seeds).finally(() => lookup.close())
 }
 
 /** Finds the entry of the node that returned this member list. Falls back to the first entry if no address matches. */

@@ -7,7 +7,8 @@ import { readFileSync } from 'node:fs'
 import { parseArgs, parseEnv } from 'node:util'
 import { utf8Encode } from '../base/bytes.js'
 import { messageOf, NAME_BYTES_MAX } from '../base/names.js'
-import { type Environment, itemsOf, listFrom, settingFrom } from '../node/environment.js'
+import { splitSeeds } from '../membership/index.js'
+import { type Environment, listFrom, settingFrom } from '../node/environment.js'
 import { CliError } from './cli-error.js'
 
 export interface Settings {
@@ -59,11 +60,11 @@ export function resolveSettings(parsed: ParsedOptions, argv: readonly string[], 
       'usage',
       `the cluster name must be at most ${NAME_BYTES_MAX} bytes, got ${utf8Encode(cluster).length}`,
     )
-  const seeds = parsed['seed'] === undefined ? [] : rawValues('seed', argv).flatMap(itemsOf)
+  const seeds = parsed['seed'] === undefined ? [] : rawValues('seed', argv).flatMap(splitSeeds)
   return {
     cluster,
     keys: nonEmpty(listFrom(env, 'SHOAL_KEYS')),
-    seeds: nonEmpty(seeds) ?? nonEmpty(listFrom(env, 'SHOAL_SEEDS')) ?? [`127.0.0.1:${GOSSIP_PORT}`],
+    seeds: nonEmpty(seeds) ?? nonEmpty(splitSeeds(env['SHOAL_SEEDS'] ?? '')) ?? [`127.0.0.1:${GOSSIP_PORT}`],
     timeoutMs: parseTimeout(parsed['timeout']),
     name: textOr('name', 'SHOAL_CERT_NAME'),
     tls: parseTls(textOr('cert', 'SHOAL_CERT'), textOr('certKey', 'SHOAL_CERT_KEY'), textOr('ca', 'SHOAL_CA')),

@@ -26,9 +26,11 @@ import type { UdpTransport } from './net/udp-transport.js'
 import { assertName, type LeaveResult, type MembershipOptions, type MembershipStats } from './options.js'
 import { PendingJoins } from './pending-joins.js'
 import { closedError, PendingPings, type PingOptions } from './pending-pings.js'
+import { systemResolver } from './seeds/resolver.js'
 import { absentSeeds, checkSeeds, type Seeds } from './seeds/seed.js'
 import { SeedJoiner, SnapshotMembers } from './seeds/seed-joiner.js'
-import { SeedLookup, systemResolver } from './seeds/seed-lookup.js'
+import { SeedLookup } from './seeds/seed-lookup.js'
+import { SEED_INTERVAL_MS, SeedRefresh } from './seeds/seed-refresh.js'
 import { SnapshotWriter } from './seeds/snapshot-writer.js'
 import { Swim } from './swim.js'
 import { encodeTags } from './wire/tags.js'
@@ -47,6 +49,8 @@ export class Membership {
   readonly #streams: StreamTransport
   readonly #driver: Driver
   readonly #seeds: SeedJoiner
+  readonly #seedLookup: SeedLookup
+  readonly #seedRefresh: SeedRefresh
   readonly #snapshot: SnapshotWriter | undefined
   readonly #advertised: AdvertisedAddress
   readonly #joins = new PendingJoins()
@@ -92,6 +96,8 @@ export class Membership {
       onNotice: (notice) => this.#notice(notice),
       onNetwork: () => this.#seeds.retryNow(),
     })
+    this.#seedLookup = this.#createSeedLookup(options, bound)
+    this.#seedRefresh = new SeedRefresh(options.seedInterval ?? SEED_INTERVAL_MS, runtime.random)
     this.#seeds = this.#createSeedJoiner(options, bound, snapshot?.initialAddresses ?? [])
     this.#snapshot = snapshot
     snapshot?.start({ members: () => this.members(), onNotice: (notice) => this.#notice(notice) })
@@ -300,6 +306,7 @@ export class Membership {
 
   async #closeAll(): Promise<void> {
     this.#seeds.close()
+    this.#seedLookup.close()
     this.#advertised.close()
     this.#driver.close()
     this.#joins.close()
@@ -308,28 +315,44 @@ export class Membership {
     await Promise.all([this.#udp.close(), this.#streams.close(), this.#snapshot?.close()])
   }
 
-  #createSeedJoiner(options: MembershipOptions, bound: Bound, snapshotAddresses: readonly HostPort[]): SeedJoiner {
+  #createSeedLookup(options: MembershipOptions, { bind, advertised }: Bound): SeedLookup {
     const { clock, random } = runtimeOf(options)
-    const isOwn = (address: HostPort): boolean =>
-      isOwnAddress({ bind: bound.bind, advertised: this.#advertised.address }, address)
-    const lookup = new SeedLookup({
+    // A port that the OS has picked says nothing about the ports of other nodes.
+    const ownPorts = [advertised.port, bind.port].filter((port) => port !== bind.port || !options.bind?.endsWith(':0'))
+    return new SeedLookup({
       clock,
       resolver: options.resolver ?? systemResolver,
       random,
       defaultPort: DEFAULT_PORT,
-      isOwn,
-      reaches: (host) => reaches(bound.bind.host, host),
+      ownPorts,
+      isOwn: (address) => this.#isOwn(bind, address),
+      reaches: (host) => reaches(bind.host, host),
+      onPodsListed: (seed, error) => this.#joins.status.handlePodsListed(seed, error, clock.monotonicMs()),
     })
+  }
+
+  #isOwn(bind: HostPort, address: HostPort): boolean {
+    return isOwnAddress({ bind, advertised: this.#advertised.address }, address)
+  }
+
+  #createSeedJoiner(options: MembershipOptions, bound: Bound, snapshotAddresses: readonly HostPort[]): SeedJoiner {
+    const { clock, random } = runtimeOf(options)
+    const lookup = this.#seedLookup
+    const liveAddresses = (): ReadonlySet<string> =>
+      new Set(this.#swim.isUnanswered ? [] : this.#livePeers().map(({ address }) => address))
     return new SeedJoiner({
       clock,
       seeds: checkSeeds(options.seeds ?? [], DEFAULT_PORT),
       snapshotMembers: new SnapshotMembers(snapshotAddresses, random),
-      resolve: (seeds, done) => void lookup.find(seeds).then(done),
+      resolve: (seeds, done, isBackground) => {
+        const mustAsk = this.#seedRefresh.handleRound(isBackground ? liveAddresses().size : 0, clock.monotonicMs())
+        void lookup.find(seeds, !mustAsk).then(done)
+      },
       markTried: (target) => lookup.markTried(target),
       random,
-      isOwn,
+      isOwn: (address) => this.#isOwn(bound.bind, address),
       join: (to, done) => void this.#join(to).then(done),
-      liveAddresses: () => new Set(this.#swim.isUnanswered ? [] : this.#livePeers().map(({ address }) => address)),
+      liveAddresses,
       onRound: (results, isWaiting) => {
         if (log.enabled) log('%s seeds %o', options.name, results)
         if (!isWaiting) this.#joins.status.handleRound(this.#livePeers().length, clock.monotonicMs())
@@ -366,6 +389,7 @@ export class Membership {
   #handleReport(report: Report): void {
     if (report.type === 'event') {
       this.#snapshot?.handleChange()
+      this.#seedRefresh.handleEvent(report.event.type, this.#clock.monotonicMs())
       this.#seeds.handleEvent(report.event, this.#swim.stats().live <= 1)
       this.#notify(report.event, this.#listeners.onEvent)
     } else if (report.type === 'notice') {

@@ -12,8 +12,8 @@ import { GossipCipher } from './net/cipher.js'
 import type { Encryption } from './net/envelope.js'
 import type { GossipKey, Keyring } from './net/keyring.js'
 import type { PacketStats } from './net/udp-transport.js'
+import type { Resolver } from './seeds/resolver.js'
 import type { Seeds } from './seeds/seed.js'
-import type { Resolver } from './seeds/seed-lookup.js'
 
 export interface MembershipOptions extends AdmissionHooks {
   /** Nodes with different cluster names never merge. At most 255 bytes; `''` for none. It is memberlist's label. */
@@ -27,11 +27,10 @@ export interface MembershipOptions extends AdmissionHooks {
    * wildcard is bound.
    */
   readonly advertise?: string | undefined
-  /**
-   * The nodes through which to join: `host:port`, `[v6]:port`, `dns://name:port` or `srv://name`, or a function that
-   * returns such strings. They are resolved again for each attempt.
-   */
+  /** The nodes through which to join. Host names are resolved again for each attempt. */
   readonly seeds?: Seeds
+  /** The ms between two calls of a seed function or the Kubernetes API in a healthy cluster. Default 60,000. */
+  readonly seedInterval?: number
   /** Resolves the host names of seeds. Default: the system's resolver. */
   readonly resolver?: Resolver
   /**

@@ -28,12 +28,19 @@ export interface NodeOptions extends AdmissionHooks {
    */
   readonly advertise?: string
   /**
-   * Existing nodes through which to join the cluster: `host:port`, `[v6]:port`, `dns://name:port`, `srv://name`, or a
-   * function that returns such strings. Seeds are tried until one answers, and again whenever no seed is a live member.
-   * Host names are resolved on every attempt. Without seeds, the node starts a new cluster. Default: the list in
-   * `SHOAL_SEEDS`.
+   * Existing nodes through which to join the cluster: `host:port`, `[v6]:port`, `dns://name:port`, `srv://name`,
+   * `k8s://label=value` for the pods with that label, or a function that returns such strings. The prefixes `dns+`,
+   * `dnssrv+` and `dnssrvnoa+` work too. A seed without a port is tried on this node's gossip port and on 7946.
+   *
+   * Seeds are tried until one answers, and again whenever a seed is not a live member. Host names are resolved on every
+   * attempt. Without seeds, the node starts a new cluster. Default: the list in `SHOAL_SEEDS`.
    */
   readonly seeds?: Seeds
+  /**
+   * The ms between two calls of a seed function, or of the Kubernetes API, while the cluster is healthy. A node that is
+   * alone or has lost members calls sooner. With 0, the node calls about every 5 s. At most one day. Default 60,000.
+   */
+  readonly seedInterval?: number
   /**
    * File in which the addresses of live members are kept, so that a restarted node can rejoin without its seeds. The
    * directory must exist, and each node needs its own file. The file survives `leave`; delete it to forget the members.

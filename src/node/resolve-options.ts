@@ -23,8 +23,9 @@ import {
   text,
   unchecked,
 } from '../base/options.js'
+import { placeholderProblem } from '../base/placeholders.js'
 import { type Random, randomInt } from '../base/random.js'
-import type { GossipKey, Seeds } from '../membership/index.js'
+import { type GossipKey, type Seeds, splitSeeds } from '../membership/index.js'
 import type { Middleware, OutgoingMiddleware } from '../rpc/index.js'
 import { type Environment, listFrom, settingFrom } from './environment.js'
 import { loggerRule } from './logger.js'
@@ -67,6 +68,7 @@ export interface OptionSources {
 }
 
 const GOSSIP_PORT = 7_946
+const SEED_INTERVAL_MS_MAX = 86_400_000
 const RECHECK_MS = { default: 10_000, min: 100, max: 3_600_000 } as const
 
 const clusterName: Rule = (value, name) => {
@@ -88,10 +90,21 @@ const nodeName: Rule = (value, name) => {
 }
 
 const ZONE_LENGTH_MAX = 64
-const zoneName = mustBe(
+const zoneLength = mustBe(
   `text of 1 to ${ZONE_LENGTH_MAX} characters`,
   (value) => typeof value === 'string' && value !== '' && value.length <= ZONE_LENGTH_MAX,
 )
+
+/** A quote at the start or the end of a value, without a matching quote. */
+const STRAY_QUOTE = /^["'][^"']*$|^[^"]*"$/
+
+const zoneName: Rule = (value, name) => {
+  const wrongLength = zoneLength(value, name)
+  if (wrongLength !== undefined || typeof value !== 'string') return wrongLength
+  const problem = placeholderProblem(value) ?? (STRAY_QUOTE.test(value) ? 'has a stray quote' : undefined)
+  if (problem === undefined) return undefined
+  return `${name} ${describe(value)} ${problem}. It must be a name such as eu-west-1a; leave it out for no zone`
+}
 
 /** Tags must be strings, and their names must not begin with the reserved `_`. */
 export const tagsRule: Rule = (value, name) => {
@@ -127,6 +140,7 @@ const OPTIONS: Rules<NodeOptions> = {
         (Array.isArray(value) && value.every((seed) => typeof seed === 'string' || typeof seed === 'function')),
     ),
   ),
+  seedInterval: or(null, ms(0, SEED_INTERVAL_MS_MAX)),
   snapshot: text,
   requireSeed: or(null, flag),
   profile: unchecked,
@@ -171,7 +185,7 @@ export function resolveOptions(options: NodeOptions, { env, hostname, random }: 
     name: options.name ?? makeName(hostname, random),
     bind,
     advertise: options.advertise ?? settingFrom(env, 'SHOAL_ADVERTISE'),
-    seeds: options.seeds ?? listFrom(env, 'SHOAL_SEEDS') ?? [],
+    seeds: options.seeds ?? splitSeeds(env['SHOAL_SEEDS'] ?? ''),
     requireSeed: options.requireSeed ?? false,
     tags: { ...options.tags },
     zone: zoneFrom(options.zone ?? settingFrom(env, 'SHOAL_ZONE')),

@@ -122,7 +122,8 @@ export class TestNetwork implements AsyncDisposable {
     const isAlone = seeds?.length === 0
     const rpc = { ...rest.rpc, advertise: address }
     const own = { name, cluster, bind, advertise: address, rpc, seeds: isAlone ? [] : seedsNow }
-    const starting = startNode({ ...rest, ...own }, runtime).then((node) => {
+    // The seed function only reads the table of nodes, so its result need not be remembered.
+    const starting = startNode({ seedInterval: 0, ...rest, ...own }, runtime).then((node) => {
       this.#nodes.add({ node, host, address, hasOwnSeeds: seeds !== undefined })
       return node
     })

@@ -173,7 +173,7 @@ it('a join through a load balancer that leads back to the node itself reports th
   await balancer.close()
 })
 
-it('the default resolver queries SRV records from the DNS servers and resolves their targets through the OS', async () => {
+it('the default resolver asks the OS for an SRV target that the name server does not know', async () => {
   const cluster = newCluster()
   const a = await cluster.start('a')
   const server = await NameServer.start({ '_gossip._udp.shop.test': [{ port: portOf(a), target: 'localhost' }] })
@@ -189,6 +189,27 @@ it('the default resolver queries SRV records from the DNS servers and resolves t
     await server.close()
   }
 })
+
+it.for(['srv://', 'dnssrv+', 'dnssrvnoa+'])(
+  'after dns.setServers, the targets of a %s seed are resolved by the chosen name server',
+  async (prefix, { onTestFinished }) => {
+    const cluster = newCluster()
+    const a = await cluster.start('a')
+    const server = await NameServer.start({
+      'shop.service.test': [{ port: portOf(a), target: 'a.node.test' }],
+      'a.node.test': ['127.0.0.1'],
+    })
+    const before = getServers()
+    onTestFinished(async () => {
+      setServers(before)
+      await server.close()
+    })
+    setServers([server.address])
+    const seed = `${prefix}shop.service.test.`
+    const b = await cluster.start('b', { seeds: [seed] })
+    expect(await b.membership.joinSeeds()).toEqual([{ seed, address: a.membership.address, error: undefined }])
+  },
+)
 
 it('a node contacts its seeds again when none of them is a live member', async () => {
   const cluster = newCluster()

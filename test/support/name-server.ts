@@ -1,16 +1,20 @@
 /**
- * A DNS server on loopback that answers SRV queries from a table, and all others with NXDOMAIN (RFC 1035, RFC 2782).
+ * A DNS server on loopback that answers SRV, A and AAAA queries from a table, and all others with NXDOMAIN (RFC 1035,
+ * RFC 2782).
  */
 import { createSocket, type Socket } from 'node:dgram'
+import { ipToBytes } from '../../src/base/address.js'
 
 export interface SrvRecord {
   readonly port: number
   readonly target: string
 }
 
-/** The records by name. They may change while the server runs. */
-export type SrvRecords = Readonly<Record<string, readonly SrvRecord[]>>
+/** The records by name. A string is an IP address. They may change while the server runs. */
+export type DnsRecords = Readonly<Record<string, readonly (SrvRecord | string)[]>>
 
+const TYPE_A = 1
+const TYPE_AAAA = 28
 const TYPE_SRV = 33
 const CLASS_IN = 1
 const ANSWER = 0x8180 // The flags of a response with recursion available.
@@ -23,7 +27,7 @@ export class NameServer {
     this.#socket = socket
   }
 
-  static start(records: SrvRecords): Promise<NameServer> {
+  static start(records: DnsRecords): Promise<NameServer> {
     const socket = createSocket('udp4')
     socket.on('message', (query, { address, port }) => socket.send(reply(query, records), port, address))
     return new Promise((resolve) => socket.bind(0, '127.0.0.1', () => resolve(new NameServer(socket))))
@@ -38,7 +42,7 @@ export class NameServer {
   }
 }
 
-function reply(query: Buffer, records: SrvRecords): Buffer {
+function reply(query: Buffer, records: DnsRecords): Buffer {
   const labels: string[] = []
   let at = 12
   for (let length = query[at] ?? 0; length > 0; length = query[at] ?? 0) {
@@ -46,7 +50,7 @@ function reply(query: Buffer, records: SrvRecords): Buffer {
     at += 1 + length
   }
   const question = query.subarray(12, at + 5)
-  const found = query.readUInt16BE(at + 1) === TYPE_SRV ? (records[labels.join('.')] ?? []) : []
+  const found = (records[labels.join('.')] ?? []).filter((record) => typeOf(record) === query.readUInt16BE(at + 1))
   const header = Buffer.alloc(12)
   query.copy(header, 0, 0, 2)
   header.writeUInt16BE(found.length === 0 ? NO_SUCH_NAME : ANSWER, 2)
@@ -55,16 +59,24 @@ function reply(query: Buffer, records: SrvRecords): Buffer {
   return Buffer.concat([header, question, ...found.map(answer)])
 }
 
-function answer({ port, target }: SrvRecord): Buffer {
-  const name = Buffer.concat(
-    target.split('.').map((label) => Buffer.from(`${String.fromCharCode(label.length)}${label}`)),
-  )
-  const fixed = Buffer.alloc(18)
+function typeOf(record: SrvRecord | string): number {
+  if (typeof record !== 'string') return TYPE_SRV
+  return record.includes(':') ? TYPE_AAAA : TYPE_A
+}
+
+function answer(record: SrvRecord | string): Buffer {
+  const data = typeof record === 'string' ? Buffer.from(ipToBytes(record) ?? []) : srvData(record)
+  const fixed = Buffer.alloc(12)
   fixed.writeUInt16BE(0xc00c, 0) // A pointer to the name in the question.
-  fixed.writeUInt16BE(TYPE_SRV, 2)
+  fixed.writeUInt16BE(typeOf(record), 2)
   fixed.writeUInt16BE(CLASS_IN, 4)
-  fixed.writeUInt16BE(CLASS_IN, 4)
-  fixed.writeUInt16BE(6 + name.length + 1, 10) // The record's length follows the TTL.
-  fixed.writeUInt16BE(port, 16) // The port follows the priority and weight.
-  return Buffer.concat([fixed, name, Buffer.of(0)])
+  fixed.writeUInt16BE(data.length, 10) // The record's length follows the TTL.
+  return Buffer.concat([fixed, data])
+}
+
+function srvData({ port, target }: SrvRecord): Buffer {
+  const fixed = Buffer.alloc(6)
+  fixed.writeUInt16BE(port, 4) // The port follows the priority and weight.
+  const labels = target.split('.').map((label) => Buffer.from(`${String.fromCharCode(label.length)}${label}`))
+  return Buffer.concat([fixed, ...labels, Buffer.of(0)])
 }

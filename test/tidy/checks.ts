@@ -184,7 +184,7 @@ function capabilityOf(specifier: string, node: ts.Node): Capability | 'pure' {
   const known = PACKAGES[specifier]
   if (known !== undefined) return known
   if (!specifier.startsWith('node:')) return 'package'
-  const opensSockets = /^node:(net|dgram|http)$/.test(specifier) && !isTypeOnly(node) && !onlyComputes(node)
+  const opensSockets = /^node:(net|dgram|https?)$/.test(specifier) && !isTypeOnly(node) && !onlyComputes(node)
   return opensSockets ? 'sockets' : 'node'
 }
 

@@ -7,7 +7,7 @@
 import { lookup } from 'node:dns/promises'
 import { isIP, isIPv4 } from 'node:net'
 import { uptime } from 'node:os'
-import { addressProblem, canonicalHost, type HostPort, tryParseHostPort } from '../../base/address.js'
+import { addressProblem, canonicalHost, type HostPort, hostProblem, tryParseHostPort } from '../../base/address.js'
 import { type Clock, systemClock } from '../../base/clock.js'
 import { ShoalError } from '../../base/errors.js'
 import { within } from '../../base/promises.js'
@@ -53,11 +53,7 @@ export async function resolveAdvertise(
   option = 'advertise',
 ): Promise<ResolvedAddress> {
   if (advertise === undefined) return ownAddressOf(bound, peers)
-  const problem = addressProblem(advertise)
-  if (problem !== undefined) throw invalid(`${option} '${advertise}' ${problem}`)
-  const requested = tryParseHostPort(advertise, bound.port)
-  if (requested === undefined || requested.port === 0)
-    throw invalid(`${option} '${advertise}' is neither host nor host:port`)
+  const requested = parseAdvertise(option, advertise, bound.port)
   const family = isIPv4(bound.host) ? 4 : 6
   let host = canonicalHost(requested.host)
   if (isIP(requested.host) === 0) {
@@ -76,6 +72,15 @@ export async function resolveAdvertise(
     )
   }
   return { host, port: requested.port }
+}
+
+function parseAdvertise(option: string, text: string, defaultPort: number): HostPort {
+  const parsed = tryParseHostPort(text, defaultPort)
+  const problem = addressProblem(text) ?? (parsed && hostProblem(parsed.host))
+  if (problem === undefined && parsed !== undefined && parsed.port > 0) return parsed
+  throw invalid(
+    `${option} '${text}' ${problem ?? 'is neither host nor host:port'}. It must be host, host:port or [v6]:port, as in 10.0.0.5:7946`,
+  )
 }
 
 async function ownAddressOf(bound: HostPort, peers: () => Promise<readonly string[]>): Promise<ResolvedAddress> {

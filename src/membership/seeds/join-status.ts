@@ -1,6 +1,7 @@
 /**
  * Decides whether this node counts as having joined its cluster. It has not joined while the nodes that refuse it,
- * because of a different `cluster` or `keys`, outnumber the members that it knows. If no seed answers for a few
+ * because of a different `cluster` or `keys`, outnumber the members that it knows. A Kubernetes API that does not
+ * list the pods counts as such a node, because nothing then shows that this node is the first one. If no seed answers for a few
  * seconds, the node counts as the first member of a new cluster. The status never reverts, so that neither a partition
  * nor later nodes with other keys can take a running node out of service.
  */
@@ -26,8 +27,12 @@ export class JoinStatus {
 
   handleRefusal(by: HostPort, error: string, now: number): void {
     const address = formatHostPort(by)
-    if (this.#refusals.size < REFUSALS_MAX || this.#refusals.has(address))
-      this.#refusals.set(address, { seed: address, address, error, at: now })
+    this.#addRefusal({ seed: address, address, error, at: now })
+  }
+
+  handlePodsListed(seed: string, error: string | undefined, now: number): void {
+    if (error === undefined) this.#refusals.delete(seed)
+    else this.#addRefusal({ seed, address: '', error, at: now })
   }
 
   handleAnswer(from: HostPort): void {
@@ -48,5 +53,10 @@ export class JoinStatus {
     for (const [address, { at }] of this.#refusals) if (now - at > REFUSAL_TTL_MS) this.#refusals.delete(address)
     if (this.#refusals.size > others) return explainResults([...this.#refusals.values()])
     return this.#hasTriedSeeds || others > 0 ? undefined : 'no seed has answered yet'
+  }
+
+  #addRefusal(refusal: Refusal): void {
+    if (this.#refusals.size < REFUSALS_MAX || this.#refusals.has(refusal.seed))
+      this.#refusals.set(refusal.seed, refusal)
   }
 }

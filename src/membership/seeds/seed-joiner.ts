@@ -16,7 +16,7 @@ import { formatHostPort, type HostPort } from '../../base/address.js'
 import type { Clock, Timer } from '../../base/clock.js'
 import { backoffMs, type Random, shuffle } from '../../base/random.js'
 import type { JoinFailure, JoinResult, MemberEvent } from '../core/effects.js'
-import { SeedReports, type SeedSource } from './seed.js'
+import { SeedReports, type SeedSource, withoutUnusedPorts } from './seed.js'
 import type { FoundSeeds, SeedTarget } from './seed-lookup.js'
 
 type SeedList = readonly (string | SeedSource)[]
@@ -27,8 +27,11 @@ export interface SeedJoinerOptions {
   readonly clock: Pick<Clock, 'monotonicMs' | 'setTimeout' | 'clearTimer'>
   readonly seeds: SeedList
   readonly snapshotMembers: SnapshotMembers
-  /** Resolves seeds to addresses, with the least recently tried address first. */
-  readonly resolve: (seeds: SeedList, done: (found: FoundSeeds) => void) => void
+  /**
+   * Resolves seeds to addresses, with the least recently tried address first. For a background round, it may reuse
+   * earlier answers of seed functions.
+   */
+  readonly resolve: (seeds: SeedList, done: (found: FoundSeeds) => void, isBackground: boolean) => void
   /** Moves a target to the end of the order in which `resolve` returns targets. */
   readonly markTried: (target: SeedTarget) => void
   readonly random: Random
@@ -121,14 +124,14 @@ export class SeedJoiner {
       if (until === 'first' && result.error === undefined) done([...results])
     }
     const round = { lookups: this.#lookupsFor(this.#options.seeds), isSeedLive: false, known: [] }
-    this.#runRound(round, report, () => done(results))
+    this.#runRound(round, report, () => done(withoutUnusedPorts(results)))
   }
 
   /** Tries these seeds once. They are not retried. */
   joinOnce(seeds: SeedList, done: (results: readonly JoinResult[]) => void): void {
     const results: JoinResult[] = []
     const report: Report = (result) => results.push(result)
-    this.#trySeeds(this.#lookupsFor(seeds), report, () => done(results))
+    this.#trySeeds(this.#lookupsFor(seeds), report, () => done(withoutUnusedPorts(results)))
   }
 
   /** Resets the backoff and starts a round at once, because whatever kept the seeds from answering may be over. */
@@ -160,7 +163,7 @@ export class SeedJoiner {
   /** Runs a background round, which contacts this node's share of the seeds that are not live members. */
   #retry(): void {
     const { seeds, snapshotMembers, resolve, markTried, liveAddresses } = this.#options
-    resolve(seeds, ({ targets, failures, total }) => {
+    const contact = ({ targets, failures, total }: FoundSeeds): void => {
       if (this.#closed) return
       const live = liveAddresses()
       const isLive = (address: HostPort): boolean => live.has(formatHostPort(address))
@@ -173,7 +176,8 @@ export class SeedJoiner {
       const known = [...present.map((target) => resultOf(target, undefined)), ...this.#lastResults(absent.slice(share))]
       const lookup: Lookup = (done) => done({ targets: absent.slice(0, share), failures })
       this.#runRound({ lookups: [lookup], isSeedLive: present.length > 0, known })
-    })
+    }
+    resolve(seeds, contact, true)
   }
 
   #lastResults(targets: readonly SeedTarget[]): readonly JoinResult[] {
@@ -202,7 +206,7 @@ export class SeedJoiner {
       })
     inParallel([trySeeds, (next) => this.#trySnapshotMembers(report, next)], (answered) => {
       if (seedAnswered || isSeedLive) this.#options.snapshotMembers.handleSeedAnswer()
-      this.#endRound(results, answered)
+      this.#endRound(withoutUnusedPorts(results), answered)
       done?.()
       this.#scheduleNext()
     })
@@ -240,9 +244,9 @@ export class SeedJoiner {
   #lookupsFor(seeds: SeedList): readonly Lookup[] {
     const { resolve, random } = this.#options
     return shuffle([...seeds], random).map((seed) => (done) => {
-      resolve([seed], ({ targets, failures }) =>
-        done({ targets: targets.slice(0, ADDRESSES_PER_LOOKUP_MAX), failures }),
-      )
+      const takeFirst = ({ targets, failures }: FoundSeeds): void =>
+        done({ targets: targets.slice(0, ADDRESSES_PER_LOOKUP_MAX), failures })
+      resolve([seed], takeFirst, false)
     })
   }
 

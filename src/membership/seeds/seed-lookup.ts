@@ -1,28 +1,17 @@
 /**
- * Resolves seeds to addresses, by calling seed functions and looking up DNS names. The result omits this node itself
- * and addresses that its socket cannot reach. Errors are reported per seed.
+ * Resolves seeds to addresses, by calling seed functions, looking up DNS names and listing Kubernetes pods. The result
+ * omits this node itself and addresses that its socket cannot reach. Errors are reported per seed.
  */
-import dns from 'node:dns/promises'
-import { readFile } from 'node:fs/promises'
 import { isIP } from 'node:net'
 import { canonicalHost, formatHostPort, type HostPort } from '../../base/address.js'
+import { BoundedMap } from '../../base/bounded-map.js'
 import { type Clock, systemClock } from '../../base/clock.js'
 import type { Random } from '../../base/random.js'
+import { listPodAddresses } from './kubernetes-pods.js'
+import type { PodQuery } from './kubernetes-seed.js'
 import { LeastRecentlyTried } from './least-recently-tried.js'
-import { displayName, parseSeed, type SeedSource, type Seeds } from './seed.js'
-
-/** A target of an SRV record. */
-export interface SrvTarget {
-  readonly name: string
-  readonly port: number
-}
-
-/** Resolves names. Both functions reject if the name does not exist or the lookup failed. */
-export interface Resolver {
-  /** Returns the IPv4 and IPv6 addresses of a host. */
-  readonly lookup: (host: string) => Promise<readonly string[]>
-  readonly lookupSrv: (name: string) => Promise<readonly SrvTarget[]>
-}
+import { type Resolver, type SrvTarget, systemResolver } from './resolver.js'
+import { displayName, parseSeed, type Seed, type SeedSource, type Seeds } from './seed.js'
 
 export interface SeedTarget {
   /** The seed as the user wrote it. */
@@ -49,11 +38,15 @@ export interface SeedLookupOptions {
   readonly resolver: Resolver
   readonly random: Random
   readonly defaultPort: number
+  /** Further ports on which a seed without a port is tried. */
+  readonly ownPorts?: readonly number[]
   readonly isOwn: (address: HostPort) => boolean
   /** Whether our socket can send to this IP literal. */
   readonly reaches: (host: string) => boolean
   /** The timeout for one seed function or DNS lookup. The default is 5 s. */
   readonly timeoutMs?: number
+  /** Called after each lookup of a `k8s://` seed, with the reason if it has failed. */
+  readonly onPodsListed?: (seed: string, error: string | undefined) => void
 }
 
 const TIMEOUT_MS = 5_000
@@ -62,11 +55,14 @@ const PENDING_QUERY_TTL_MS = 60_000
 /** The number of seed strings that one attempt resolves. A function may return thousands. */
 const TEXTS_MAX = 64
 const SRV_TARGETS_MAX = 64
+const LAST_ANSWERS_MAX = 64
 
 interface PendingQuery {
   readonly answer: Promise<unknown>
   readonly at: number
 }
+
+class NoAnswerError extends Error {}
 
 export class SeedLookup {
   readonly #options: SeedLookupOptions
@@ -75,7 +71,10 @@ export class SeedLookup {
    * The pending queries, by name or function. Sharing them keeps queries from piling up behind a resolver that hangs.
    */
   readonly #pending = new Map<unknown, PendingQuery>()
+  /** The last answer or error of each seed function and each `k8s://` seed. */
+  readonly #lastAnswers = new BoundedMap<unknown, Promise<unknown>>(LAST_ANSWERS_MAX)
   readonly #order: LeastRecentlyTried
+  readonly #closed = new AbortController()
 
   constructor(options: SeedLookupOptions) {
     this.#options = options
@@ -83,14 +82,15 @@ export class SeedLookup {
     this.#clock = options.clock ?? systemClock
   }
 
-  async find(seeds: readonly (string | SeedSource)[]): Promise<FoundSeeds> {
+  /** With `mayReuse`, seed functions and the Kubernetes API are asked only if they have not been asked before. */
+  async find(seeds: readonly (string | SeedSource)[], mayReuse: boolean = false): Promise<FoundSeeds> {
     const targets: SeedTarget[] = []
     const failures: SeedFailure[] = []
-    const texts = (await Promise.all(seeds.map((seed) => this.#textsOf(seed, failures)))).flat()
+    const texts = (await Promise.all(seeds.map((seed) => this.#textsOf(seed, failures, mayReuse)))).flat()
     const resolve = async (text: unknown): Promise<void> => {
       const seed = displayName(text)
       try {
-        const addresses = await this.#resolve(text)
+        const addresses = await this.#resolve(text, mayReuse)
         for (const address of addresses) targets.push({ seed, address })
         if (addresses.length === 0) this.#order.markTried(seed)
       } catch (error) {
@@ -109,10 +109,15 @@ export class SeedLookup {
     this.#order.markTried(formatHostPort(address))
   }
 
-  async #textsOf(seed: string | SeedSource, failures: SeedFailure[]): Promise<readonly unknown[]> {
+  /** Aborts the requests to the Kubernetes API. */
+  close(): void {
+    this.#closed.abort()
+  }
+
+  async #textsOf(seed: string | SeedSource, failures: SeedFailure[], mayReuse: boolean): Promise<readonly unknown[]> {
     if (typeof seed === 'string') return [seed]
     try {
-      const texts: unknown = await this.#query(seed, async () => seed())
+      const texts: unknown = await this.#queryApi(seed, async () => seed(), mayReuse)
       if (!Array.isArray(texts))
         throw new Error(`returned ${texts === null ? 'null' : typeof texts}, not an array of strings`)
       return texts
@@ -126,11 +131,11 @@ export class SeedLookup {
    * Returns the addresses of a seed, which are none if the seed is this node. Throws an error with the message to
    * report.
    */
-  async #resolve(text: unknown): Promise<readonly HostPort[]> {
+  async #resolve(text: unknown, mayReuse: boolean): Promise<readonly HostPort[]> {
     if (typeof text !== 'string') throw new Error('is not a string')
     const seed = parseSeed(text, this.#options.defaultPort)
     if (seed.kind === 'none') throw new Error(seed.problem)
-    const found = seed.kind === 'srv' ? await this.#addressesOfSrv(seed.name) : await this.#addressesOf(seed.to)
+    const found = await this.#addressesOfSeed(text, seed, mayReuse)
     const others = found.filter((address) => !this.#options.isOwn(address))
     const reachable = others.filter(({ host }) => this.#options.reaches(host))
     const [unreachable] = others
@@ -140,30 +145,73 @@ export class SeedLookup {
     )
   }
 
-  async #addressesOfSrv(name: string): Promise<readonly HostPort[]> {
+  async #addressesOfSeed(text: string, seed: Seed, mayReuse: boolean): Promise<readonly HostPort[]> {
+    if (seed.kind === 'srv') return this.#addressesOfSrv(seed.name, seed.port)
+    const found =
+      seed.kind === 'address'
+        ? await this.#addressesOf(seed.to)
+        : (await this.#podAddresses(text, seed.query, mayReuse)).map((host) => ({ host, port: seed.port }))
+    if (seed.isPortOmitted === undefined) return found
+    const ports = [...new Set([this.#options.defaultPort, ...(this.#options.ownPorts ?? [])])]
+    return found.flatMap(({ host }) => ports.map((port) => ({ host, port })))
+  }
+
+  async #podAddresses(text: string, query: PodQuery, mayReuse: boolean): Promise<readonly string[]> {
+    const { onPodsListed } = this.#options
+    try {
+      const hosts = await this.#queryApi(text, () => listPodAddresses(query, this.#closed.signal), mayReuse)
+      onPodsListed?.(displayName(text), undefined)
+      return hosts.map(canonicalHost)
+    } catch (error) {
+      const hint =
+        error instanceof NoAnswerError ? ': check that the network policy allows egress to the API server' : ''
+      const reason = `${reasonOf(error)}${hint}`
+      onPodsListed?.(displayName(text), reason)
+      throw new Error(reason)
+    }
+  }
+
+  async #addressesOfSrv(name: string, givenPort: number | undefined): Promise<readonly HostPort[]> {
     const records = await this.#query(`srv ${name}`, () => this.#options.resolver.lookupSrv(name))
     const usable = this.#order
       .inOrder(records, recordKey)
-      .filter(({ port }) => port > 0)
+      .filter((record) => (givenPort ?? record.port) > 0 && record.name !== '') // The target `.` means "no service".
       .slice(0, SRV_TARGETS_MAX)
     for (const record of usable) this.#order.markTried(recordKey(record))
-    const found = await Promise.allSettled(usable.map(({ name: host, port }) => this.#addressesOf({ host, port })))
+    const found = await Promise.allSettled(
+      usable.map(({ name: host, port }) => this.#addressesOf({ host, port: givenPort ?? port }, true)),
+    )
     const addresses = found.flatMap((each) => (each.status === 'fulfilled' ? each.value : []))
     const [failed] = found.filter((each) => each.status === 'rejected')
     if (addresses.length === 0 && failed !== undefined) throw failed.reason
     return addresses
   }
 
-  async #addressesOf({ host, port }: HostPort): Promise<readonly HostPort[]> {
+  async #addressesOf({ host, port }: HostPort, isSrvTarget = false): Promise<readonly HostPort[]> {
     if (isIP(host) !== 0) return [{ host: canonicalHost(host), port }]
-    const found = await this.#query(host, async () => {
+    const { resolver } = this.#options
+    const found = await this.#query(isSrvTarget ? `target ${host}` : host, async () => {
       try {
-        return await this.#options.resolver.lookup(host)
+        return await ((isSrvTarget ? resolver.lookupSrvTarget?.(host) : undefined) ?? resolver.lookup(host))
       } catch (error) {
         throw new Error(`does not resolve: ${reasonOf(error)}`)
       }
     })
     return found.filter((each) => isIP(each) !== 0).map((each) => ({ host: canonicalHost(each), port }))
+  }
+
+  /**
+   * Like `#query`, for an API with a rate limit. An error is reused like an answer, because it may be the API's way of
+   * asking for fewer requests.
+   */
+  #queryApi<T>(key: unknown, start: () => Promise<T>, mayReuse: boolean): Promise<T> {
+    const last = mayReuse ? this.#lastAnswers.get(key) : undefined
+    if (last !== undefined) return this.#withTimeout(last as Promise<T>)
+    return this.#query(key, () => {
+      const answer = start()
+      this.#lastAnswers.set(key, answer)
+      return answer
+    })
   }
 
   /** Starts a query, or joins a pending query with the same key. Rejects after the timeout. */
@@ -185,7 +233,7 @@ export class SeedLookup {
   #withTimeout<T>(work: Promise<T>): Promise<T> {
     const ms = this.#options.timeoutMs ?? TIMEOUT_MS
     return new Promise((resolve, reject) => {
-      const timer = this.#clock.setTimeout(() => reject(new Error(`no answer within ${ms} ms`)), ms)
+      const timer = this.#clock.setTimeout(() => reject(new NoAnswerError(`no answer within ${ms} ms`)), ms)
       timer.unref()
       void work.then(resolve, reject).finally(() => this.#clock.clearTimer(timer))
     })
@@ -200,56 +248,10 @@ function reasonOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error)
 }
 
-/**
- * Resolves host names through the OS, including `/etc/hosts`. SRV records are queried from the DNS servers, with the
- * same search domains. The functions are read from the `dns` module on each call, because `dns.setServers` replaces
- * them.
- */
-export const systemResolver: Resolver = {
-  lookup: async (host) => (await dns.lookup(host, { all: true })).map(({ address }) => address),
-  lookupSrv: async (name) => {
-    const names = searchedNames(name, await readFile('/etc/resolv.conf', 'utf8').catch(() => ''))
-    let failure: unknown
-    for (const each of names) {
-      try {
-        return await dns.resolveSrv(each)
-      } catch (error) {
-        if (failure === undefined || each === name) failure = error
-        if (!MISSING.has((error as NodeJS.ErrnoException).code ?? '')) break
-      }
-    }
-    throw failure
-  },
-}
-
-/** The codes for a name or SRV record that does not exist. Only these errors continue with the next search domain. */
-const MISSING: ReadonlySet<string> = new Set(['ENOTFOUND', 'ENODATA'])
-
-/** The limit of glibc before 2.26. It keeps an unusual resolv.conf from causing many queries. */
-const DOMAINS_MAX = 6
-
-/**
- * Expands a name with the search domains of resolv.conf(5), in lookup order. A name with a trailing dot is not
- * expanded.
- */
-export function searchedNames(name: string, resolvConf: string): readonly string[] {
-  if (name.endsWith('.')) return [name]
-  let domains: readonly string[] = []
-  let dotsOfComplete = 1
-  for (const line of resolvConf.split('\n')) {
-    const [word, ...values] = line.trim().split(/\s+/)
-    if (word === 'search' || word === 'domain') domains = values.slice(0, DOMAINS_MAX)
-    const ndots = word === 'options' ? values.findLast((value) => /^ndots:\d+$/.test(value)) : undefined
-    if (ndots !== undefined) dotsOfComplete = Number(ndots.slice('ndots:'.length))
-  }
-  const searched = domains.filter((domain) => domain !== '.').map((domain) => `${name}.${domain}`)
-  return name.split('.').length > dotsOfComplete ? [name, ...searched] : [...searched, name]
-}
-
 /** A slow DNS lookup must not delay the start of a node for longer than this. */
 const HOSTS_TIMEOUT_MS = 500
 
-/** Returns the IP addresses of the seeds that are given as strings, in a deterministic order. */
+/** Returns the IP addresses of the seeds that need no API, in a deterministic order. */
 export async function hostsOfSeeds({ seeds = [], resolver = systemResolver }: SeedOptions): Promise<readonly string[]> {
   const lookup = new SeedLookup({
     resolver,
@@ -259,7 +261,10 @@ export async function hostsOfSeeds({ seeds = [], resolver = systemResolver }: Se
     reaches: () => true,
     timeoutMs: HOSTS_TIMEOUT_MS,
   })
-  const texts = typeof seeds === 'function' ? [] : seeds.filter((seed) => typeof seed === 'string')
+  const texts =
+    typeof seeds === 'function'
+      ? []
+      : seeds.filter((seed) => typeof seed === 'string' && parseSeed(seed, 1).kind !== 'kubernetes')
   return (await lookup.find(texts)).targets.map(({ address }) => address.host)
 }
 

@@ -1,26 +1,46 @@
 /** Parses and validates seeds, and keeps and explains the results of joins. Name resolution is in `seed-lookup.ts`. */
 
-import { addressProblem, type HostPort, tryParseHostPort } from '../../base/address.js'
+import { addressProblem, type HostPort, hostProblem, tryParseHostPort } from '../../base/address.js'
 import { ShoalError } from '../../base/errors.js'
 import type { JoinResult } from '../core/effects.js'
 import { JOIN_TIMEOUT_MS } from '../core/swim-contract.js'
+import { KUBERNETES_PREFIX, type PodQuery, parseKubernetesSeed } from './kubernetes-seed.js'
 
 /**
- * Returns seed addresses. It is called on every join attempt. If it fails or is slow, only that attempt is affected.
+ * Returns seed addresses. It is called on every join attempt while the node is alone, and once per `seedInterval` while
+ * the cluster is healthy. If it fails or is slow, the other seeds are not affected.
  */
 export type SeedSource = () => readonly string[] | Promise<readonly string[]>
 
-/** `host:port`, `[v6]:port`, `dns://name:port` or `srv://name`, and functions that return such strings. */
+/**
+ * `host:port`, `[v6]:port`, `dns://name:port`, `srv://name` or `k8s://selector`, and functions that return such strings.
+ * The prefixes `dns+`, `dnssrv+` and `dnssrvnoa+` work as in Thanos, Loki and Mimir.
+ */
 export type Seeds = SeedSource | readonly (string | SeedSource)[]
 
 /** A parsed seed. The host of an address is an IP literal or a DNS name. */
-export type Seed = { readonly kind: 'address'; readonly to: HostPort } | { readonly kind: 'srv'; readonly name: string }
+export type Seed =
+  | { readonly kind: 'address'; readonly to: HostPort; readonly isPortOmitted?: true }
+  /** A `port` replaces the ports in the SRV records. */
+  | { readonly kind: 'srv'; readonly name: string; readonly port?: number }
+  | { readonly kind: 'kubernetes'; readonly query: PodQuery; readonly port: number; readonly isPortOmitted?: true }
+
+interface InvalidSeed {
+  readonly kind: 'none'
+  /** The rest of a sentence that begins with the seed. */
+  readonly problem: string
+}
 
 /** The result of a seed that led back to this node only, such as a load balancer's address. */
 export const NO_OTHER_NODE = 'answered, but no other node is alive there'
 
-const DNS = 'dns://'
-const SRV = 'srv://'
+/** Besides shoal's own prefixes, these are the spellings of gRPC (`dns:///`), Docker (`tcp://`) and Thanos (`dns+`). */
+const ADDRESS_PREFIX = /^(?:dns:\/\/\/?|tcp:\/\/|dns\+)/i
+/** `dnssrvnoa+` leaves the lookup of each target to the moment of connecting, which follows at once in a join. */
+const SRV_PREFIX = /^(?:srv:\/\/|dnssrv\+|dnssrvnoa\+)/i
+const FORMS =
+  'must be host:port, [v6]:port, dns://name:port, dns+name:port, srv://name, dnssrv+name, dnssrvnoa+name or k8s://label=value, with a port from 1 to 65535'
+const NO_KNOWN_FORM: InvalidSeed = { kind: 'none', problem: FORMS }
 /** Longer texts cannot be seeds: a full host name has at most 253 characters. */
 const TEXT_MAX = 512
 const SHOWN_MAX = 128
@@ -31,24 +51,36 @@ const KEPT_MAX = 64
 const EXPLAINED_MAX = 8
 
 /** Parses a seed, or returns its problem. Whitespace is trimmed, because it remains when a list is split at commas. */
-export function parseSeed(
-  given: string,
-  defaultPort: number,
-): Seed | { readonly kind: 'none'; readonly problem: string } {
+export function parseSeed(given: string, defaultPort: number): Seed | InvalidSeed {
   const text = given.trim()
+  if (text.length > TEXT_MAX) return NO_KNOWN_FORM
   const problem = addressProblem(text)
-  if (problem !== undefined) return { kind: 'none', problem }
-  if (text.length <= TEXT_MAX) {
-    if (text.startsWith(SRV) && /^[^\s:[\]/]+$/.test(text.slice(SRV.length))) {
-      return { kind: 'srv', name: text.slice(SRV.length) }
-    }
-    const to = tryParseHostPort(text.startsWith(DNS) ? text.slice(DNS.length) : text, defaultPort)
-    if (to !== undefined && to.port > 0) return { kind: 'address', to }
-  }
-  return {
-    kind: 'none',
-    problem: 'must be host:port, [v6]:port, dns://name:port or srv://name, with a port from 1 to 65535',
-  }
+  if (problem !== undefined) return invalidSeed(problem)
+  if (text.toLowerCase().startsWith(KUBERNETES_PREFIX))
+    return parsePods(text.slice(KUBERNETES_PREFIX.length), defaultPort)
+  const prefix = (SRV_PREFIX.exec(text) ?? ADDRESS_PREFIX.exec(text))?.[0] ?? ''
+  const rest = text.slice(prefix.length, prefix.includes('/') && text.endsWith('/') ? -1 : undefined)
+  const to = tryParseHostPort(rest, defaultPort)
+  if (to === undefined || to.port === 0) return NO_KNOWN_FORM
+  const badHost = hostProblem(to.host)
+  if (badHost !== undefined) return invalidSeed(badHost)
+  const hasPort = tryParseHostPort(rest) !== undefined
+  if (!SRV_PREFIX.test(prefix)) return hasPort ? { kind: 'address', to } : { kind: 'address', to, isPortOmitted: true }
+  if (!hasPort) return { kind: 'srv', name: to.host }
+  if (prefix.endsWith('+')) return { kind: 'srv', name: to.host, port: to.port }
+  return invalidSeed('has a port, although srv:// takes the ports from the SRV records')
+}
+
+function parsePods(text: string, defaultPort: number): Seed | InvalidSeed {
+  const parsed = parseKubernetesSeed(text)
+  if (typeof parsed === 'string') return invalidSeed(parsed)
+  const { query, port } = parsed
+  if (port === undefined) return { kind: 'kubernetes', query, port: defaultPort, isPortOmitted: true }
+  return port >= 1 && port <= 65_535 ? { kind: 'kubernetes', query, port } : NO_KNOWN_FORM
+}
+
+function invalidSeed(cause: string): InvalidSeed {
+  return { kind: 'none', problem: `${cause}. A seed ${FORMS}` }
 }
 
 /** Returns the seeds as a list. Throws INVALID_OPTION if one of them can never be valid. */
@@ -141,6 +173,22 @@ function isSlow({ reason }: JoinResult): boolean {
 export function absentSeeds(results: readonly JoinResult[]): readonly HostPort[] {
   const absent = results.filter((each) => each.seed !== 'snapshot' && each.error !== undefined && !isSlow(each))
   return absent.flatMap(({ address }) => tryParseHostPort(address) ?? [])
+}
+
+/**
+ * A seed without a port is tried on several ports. If its host has answered on one of them, the others are no failures,
+ * and their results are left out.
+ */
+export function withoutUnusedPorts(results: readonly JoinResult[]): readonly JoinResult[] {
+  const keyOf = ({ seed, address }: JoinResult): string => `${seed} ${address.slice(0, address.lastIndexOf(':'))}`
+  const answered = new Set(results.filter(({ error }) => error === undefined).map(keyOf))
+  return results.filter(
+    (result) =>
+      result.error === undefined ||
+      result.seed === 'snapshot' ||
+      !answered.has(keyOf(result)) ||
+      !('isPortOmitted' in parseSeed(result.seed, 1)),
+  )
 }
 
 /** Formats the results as one message of limited length. */

@@ -38,9 +38,9 @@ async function find(seeds: Seeds, given?: Given): Promise<{ addresses: string[];
 
 it.each([
   ['10.0.0.5:7946', { kind: 'address', to: { host: '10.0.0.5', port: 7946 } }],
-  ['10.0.0.5', { kind: 'address', to: { host: '10.0.0.5', port: PORT } }],
+  ['10.0.0.5', { kind: 'address', to: { host: '10.0.0.5', port: PORT }, isPortOmitted: true }],
   ['[fd00::5]:80', { kind: 'address', to: { host: 'fd00::5', port: 80 } }],
-  ['[fd00::5]', { kind: 'address', to: { host: 'fd00::5', port: PORT } }],
+  ['[fd00::5]', { kind: 'address', to: { host: 'fd00::5', port: PORT }, isPortOmitted: true }],
   ['node-1.shop:80', { kind: 'address', to: { host: 'node-1.shop', port: 80 } }],
   ['dns://node-1.shop.:80', { kind: 'address', to: { host: 'node-1.shop.', port: 80 } }],
   [' 10.0.0.5:7946\n', { kind: 'address', to: { host: '10.0.0.5', port: 7946 } }],

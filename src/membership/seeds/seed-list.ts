@@ -1,0 +1,42 @@
+/**
+ * Splits the text of `SHOAL_SEEDS` or `--seed` into seeds. It accepts lists as people and templates write them, and
+ * leaves anything else in one piece, so that `parseSeed` can reject it by its full text.
+ */
+import { ipToBytes } from '../../base/address.js'
+import { KUBERNETES_PREFIX, REQUIREMENT } from './kubernetes-seed.js'
+
+/** Characters without width, which come along when text is copied from a web page or a chat. */
+const INVISIBLE = /[\u00ad\u200b\u200e\u200f\u202a-\u202e\u2060\ufeff]/g
+/** Typographic quotes, and the straight quotes of JSON that was escaped once too often. */
+const OTHER_QUOTES = /[“”„‘’]|\\["']/g
+const LINE_CONTINUATION = /\\(?=[\r\n])/g
+/** A `#` that touches a seed in the middle of a line is no comment, because it is unclear how much it should hide. */
+const COMMENT = /^[ \t]*(?:#(?!\{)|\/\/ ).*|[ \t]#(?:[ \t].*)?$/gm
+const YAML_DASH = /(?<=^|\s)(?:-|---)(?=\s)/g
+
+const PLACEHOLDER = String.raw`\{\{.*?\}\}|\$\{.*?\}|\$\(.*?\)|<.*?>|\[object \w+\]`
+const CHARACTER = `(?:${PLACEHOLDER}|[^\\s,;'"，；])`
+/** The start of a seed that cannot be a requirement of a label selector: it has a port or a prefix, or is an IP address. */
+const ADDRESS = String.raw`[\w.-]+[:+]|\d+\.\d+\.\d+\.\d+`
+/** A label selector contains commas and spaces, so it extends to the next item that can only be an address. */
+const SELECTOR = String.raw`${REQUIREMENT}(?:[ \t]*,[ \t]*(?!${ADDRESS})${REQUIREMENT})*`
+const SEED = new RegExp(`${KUBERNETES_PREFIX}${SELECTOR}${CHARACTER}*|${CHARACTER}+`, 'gi')
+
+/**
+ * Splits at commas, semicolons, whitespace and quotes. The list may be in brackets, as JSON and Helm print it, or have
+ * YAML's dashes and comments.
+ */
+export function splitSeeds(given: string): string[] {
+  const text = given.replace(INVISIBLE, '').replace(OTHER_QUOTES, '"').replace(LINE_CONTINUATION, '')
+  const seeds = withoutBrackets(text.replace(COMMENT, '')).replace(YAML_DASH, '').match(SEED) ?? []
+  // If every seed is commented out or blank, the node must not start a cluster of its own unnoticed.
+  return seeds.length === 0 && /[#/-]/.test(text) ? [text.trim()] : seeds
+}
+
+/** Removes the brackets around a whole list, but not those of an IPv6 address. */
+function withoutBrackets(text: string): string {
+  const inside = /^[\s'"]*\[(?!object )(.*)\][\s'",;]*$/s.exec(text)?.[1]
+  if (inside === undefined) return text
+  const [first = ''] = inside.split(']')
+  return first.includes(':') && ipToBytes(first) !== undefined ? text : inside
+}
