@@ -86,7 +86,7 @@ const MOLECULER_NEEDS: PeerRequirements = { npm: { folder: 'moleculer', packages
 
 /** `library` is the path of the bundled build of shoal. */
 export function callPeers(library: string, runId: string): readonly CallPeer[] {
-  const env = { SHOAL_BENCH_ENTRY: library, SHOAL_BENCH_CLUSTER: `bench-${runId}` }
+  const env = { BENCH_SHOAL_ENTRY: library, BENCH_SHOAL_CLUSTER: `bench-${runId}` }
   const erpc = (name: string, flags: readonly string[]): CallPeer => {
     const launch = (role: string): Launch => erlang(role, runId, flags)
     return { name, product: 'erpc', needs: ERPC_NEEDS, measurements: [...MESSAGES, 'bulk'], launch }

@@ -34,7 +34,7 @@ const LINE_PROTOCOL = {
 const SWIM_JS_NEEDS: PeerRequirements = { npm: { folder: 'swim-js', packages: ['swim'] } }
 
 export function memberPeers(library: string, runId: string): readonly MemberPeer[] {
-  const env = { SHOAL_BENCH_ENTRY: library, SHOAL_BENCH_CLUSTER: `bench-${runId}` }
+  const env = { BENCH_SHOAL_ENTRY: library, BENCH_SHOAL_CLUSTER: `bench-${runId}` }
   const network = `127.${100 + Math.floor(Math.random() * 100)}`
   const node = (file: string, argument: string): Launch => {
     return { command: process.execPath, args: [join(PEERS_FOLDER, file), argument], env }

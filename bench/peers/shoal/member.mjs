@@ -1,7 +1,7 @@
 /** One shoal node that reports the members that join and depart. */
 import { machineMs, sendReport, serveCommands } from '../program.mjs'
 
-const { createNode } = await import(process.env.SHOAL_BENCH_ENTRY)
+const { createNode } = await import(process.env.BENCH_SHOAL_ENTRY)
 const profile = process.argv[2]
 let node
 
@@ -10,7 +10,7 @@ serveCommands({
     const calledAt = machineMs()
     node = await createNode({
       name,
-      cluster: process.env.SHOAL_BENCH_CLUSTER,
+      cluster: process.env.BENCH_SHOAL_CLUSTER,
       bind: '127.0.0.1:0',
       seeds: seeds === '' ? [] : seeds.split(','),
       profile,

@@ -2,8 +2,8 @@
 import { runCallPeer } from '../calls.mjs'
 import { newChunk, newObject } from '../streams.mjs'
 
-const { createNode } = await import(process.env.SHOAL_BENCH_ENTRY)
-const cluster = process.env.SHOAL_BENCH_CLUSTER
+const { createNode } = await import(process.env.BENCH_SHOAL_ENTRY)
+const cluster = process.env.BENCH_SHOAL_CLUSTER
 let caller
 let provided = false
 
