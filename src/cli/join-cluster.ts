@@ -1,8 +1,10 @@
 /** Creates a temporary cluster member for `publish` and `listen`, because only members exchange events. */
 
 import { formatHostPort, tryParseHostPort } from '../base/address.js'
+import { systemRuntime } from '../base/runtime.js'
 import { isLoopback } from '../membership/index.js'
-import { createNode } from '../node/create-node.js'
+import { startNode } from '../node/create-node.js'
+import type { NodeOptions } from '../node/options.js'
 import type { ShoalNode } from '../node/shoal-node.js'
 import type { ClusterClient } from './cluster-client.js'
 import { readTls } from './rpc-client.js'
@@ -14,12 +16,14 @@ export async function joinCluster(
   { cluster, keys, name, tls }: Settings,
 ): Promise<ShoalNode> {
   const host = tryParseHostPort(source.address)?.host ?? ''
-  return createNode({
+  const options: NodeOptions = {
     ...{ cluster, seeds: [source.address], requireSeed: true },
     ...(keys === undefined ? {} : { keys }),
     ...(name === undefined ? {} : { name }),
     ...(tls === undefined ? {} : { rpc: { tls: await readTls(tls) } }),
     // A cluster on loopback does not need this node to be reachable from other hosts.
     bind: isLoopback(host) ? formatHostPort({ host, port: 0 }) : host.includes(':') ? '[::]:0' : '0.0.0.0:0',
-  })
+  }
+  // Unlike createNode, this ignores the variables that describe an application's node, such as SHOAL_NAME.
+  return startNode(options, systemRuntime)
 }

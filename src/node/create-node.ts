@@ -25,10 +25,18 @@ import {
 } from '../membership/index.js'
 import type { Rpc } from '../rpc/index.js'
 import { GcMonitor } from './diagnostics/gc-monitor.js'
+import type { Environment } from './environment.js'
 import { HealthEndpoint } from './health-endpoint.js'
 import { NameClaim } from './name-claim.js'
 import { createParts } from './node-parts.js'
 import type { NodeOptions } from './options.js'
+import {
+  explainWithVariables,
+  isNameTaken,
+  sharedVariables,
+  takeName,
+  warnOfUnknownVariables,
+} from './process-environment.js'
 import { type ResolvedOptions, resolveOptions } from './resolve-options.js'
 import { ShoalNode } from './shoal-node.js'
 
@@ -53,25 +61,35 @@ const INITIAL_JOIN_MS = 3_000
  * ```
  */
 export function createNode(options: NodeOptions = {}): Promise<ShoalNode> {
-  return startNode(options, systemRuntime)
+  warnOfUnknownVariables(process.env)
+  return startNode(options, systemRuntime, process.env).catch((error: unknown) => {
+    throw explainWithVariables(error, process.env)
+  })
 }
 
 /**
- * Like `createNode`, but on any runtime. A node that is created inside a handler does not keep that call's async
- * context.
+ * Like `createNode`, but on any runtime and with any environment. A node that is created inside a handler does not keep
+ * that call's async context.
  */
-export function startNode(options: NodeOptions, runtime: Runtime): Promise<ShoalNode> {
-  return outsideCalls(() => start(options, runtime))
+export function startNode(
+  options: NodeOptions,
+  runtime: Runtime,
+  env: Environment = sharedVariables(),
+): Promise<ShoalNode> {
+  return outsideCalls(() => start(options, runtime, env))
 }
 
-async function start(given: NodeOptions, runtime: Runtime): Promise<ShoalNode> {
-  const options = resolveOptions(given, { env: process.env, hostname: hostname(), random: runtime.random })
+async function start(given: NodeOptions, runtime: Runtime, env: Environment): Promise<ShoalNode> {
+  const options = resolveOptions(given, { env, hostname: hostname(), random: runtime.random, isNameTaken })
+  const freeName = takeName(options.cluster, options.name, env)
   const { healthBind } = options
-  if (healthBind !== undefined) await waitForHost('health.bind', healthBind, runtime)
-  const endpoint = healthBind === undefined ? undefined : await HealthEndpoint.bind(healthBind)
+  let endpoint: HealthEndpoint | undefined
   try {
-    return await startComponents(endpoint, options, runtime)
+    if (healthBind !== undefined) await waitForHost('health.bind', healthBind, runtime)
+    endpoint = healthBind === undefined ? undefined : await HealthEndpoint.bind(healthBind)
+    return await startComponents(endpoint, options, runtime, freeName)
   } catch (error) {
+    freeName()
     await endpoint?.close()
     throw error
   }
@@ -82,6 +100,7 @@ async function startComponents(
   endpoint: HealthEndpoint | undefined,
   options: ResolvedOptions,
   runtime: Runtime,
+  freeName: () => void,
 ): Promise<ShoalNode> {
   const bindOption = options.rpc?.bind === undefined ? 'bind' : 'rpc.bind'
   const gossipBind = tryParseHostPort(options.bind, 0)
@@ -124,7 +143,7 @@ async function startComponents(
         else reportFault()
       },
     })
-    const started = new ShoalNode({ ...parts, membership, endpoint, garbage })
+    const started = new ShoalNode({ ...parts, membership, endpoint, garbage, freeName })
     node = started
     link.attach(membership)
     if (advertised.missing !== undefined) {

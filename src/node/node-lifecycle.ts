@@ -30,6 +30,8 @@ export interface NodeLifecycleParts {
   readonly metrics: { close(): void }
   readonly minute: { close(): void }
   readonly garbage: { close(): void } | undefined
+  /** Lets the next node of this process take the name in `SHOAL_NAME`. */
+  readonly freeName: () => void
 }
 
 /** How long a leaving node waits for its leave message to be gossiped. */
@@ -139,6 +141,7 @@ export class NodeLifecycle {
     metrics.close()
     minute.close()
     this.#parts.garbage?.close()
+    this.#parts.freeName()
     emitter.clear()
   }
 }

@@ -16,8 +16,8 @@ export interface NodeOptions extends AdmissionHooks {
    */
   readonly cluster?: string
   /**
-   * The name of this node, 1 to 255 bytes, which must be unique in the cluster. Default: the host name plus six random
-   * characters.
+   * The name of this node, 1 to 255 bytes, which must be unique in the cluster. Default `SHOAL_NAME`, or the host name
+   * plus six random characters.
    */
   readonly name?: string
   /** `host:port` for gossip, UDP and TCP. Port 0 picks a free one. Default `SHOAL_BIND`, or `0.0.0.0:7946`. */
@@ -44,12 +44,12 @@ export interface NodeOptions extends AdmissionHooks {
   /**
    * File in which the addresses of live members are kept, so that a restarted node can rejoin without its seeds. The
    * directory must exist, and each node needs its own file. The file survives `leave`; delete it to forget the members.
-   * Default none.
+   * Default `SHOAL_SNAPSHOT`, or none.
    */
   readonly snapshot?: string
-  /** Reject with JOIN_FAILED if no seed and no member of the snapshot answers within 3 s. Default false. */
+  /** Reject with JOIN_FAILED if no seed and no member of the snapshot answers within 3 s. Default `SHOAL_REQUIRE_SEED`, or false. */
   readonly requireSeed?: boolean
-  /** The gossip timing preset for your kind of network: `lan`, `wan` or `local`. Default `lan`. */
+  /** The gossip timing preset for your kind of network: `lan`, `wan` or `local`. Default `SHOAL_PROFILE`, or `lan`. */
   readonly profile?: Profile
   /**
    * Use `serf` to join a cluster of Serf agents, or `[min, max, current]` for the delegate protocol versions of another
@@ -60,7 +60,7 @@ export interface NodeOptions extends AdmissionHooks {
   readonly tuning?: Partial<Omit<SwimConfig, 'vsn'>>
   /**
    * Key-value labels that every other node can see, and that `serf members` shows. About 400 bytes are available in
-   * total. Names that begin with `_` are reserved.
+   * total. Names that begin with `_` are reserved. The tags in `SHOAL_TAGS` are added to these.
    */
   readonly tags?: Readonly<Record<string, string>>
   /**
@@ -68,7 +68,7 @@ export interface NodeOptions extends AdmissionHooks {
    * failing or slow. 1 to 64 characters. Default `SHOAL_ZONE`, or none.
    */
   readonly zone?: string
-  /** CIDR blocks, such as `10.0.0.0/8`, whose addresses may take part in gossip. Default all. */
+  /** CIDR blocks, such as `10.0.0.0/8`, whose addresses may take part in gossip. Default `SHOAL_ALLOW`, or all. */
   readonly allow?: readonly string[]
   /** Compress gossip where that makes it smaller. Default false. */
   readonly compress?: boolean
@@ -78,7 +78,7 @@ export interface NodeOptions extends AdmissionHooks {
    * `node.keyring` rotates them at run time.
    *
    * A key proves that a node belongs to the cluster. To authenticate individual nodes, use `rpc.tls`. Default: the list
-   * in `SHOAL_KEYS`, or no encryption.
+   * in `SHOAL_KEYS` or in the file `SHOAL_KEYS_FILE`, or no encryption.
    */
   readonly keys?: readonly GossipKey[]
   /** The address, TLS and serialization settings for RPC. */
@@ -140,19 +140,19 @@ export interface NodeOptions extends AdmissionHooks {
 }
 
 export interface HealthNodeOptions {
-  /** `host:port` that serves `/live` and `/ready` over HTTP. Port 0 picks a free one. */
-  readonly bind: string
+  /** `host:port` that serves `/live` and `/ready` over HTTP. Port 0 picks a free one. Required, either here or in `SHOAL_HEALTH_BIND`. */
+  readonly bind?: string
   /**
    * Services, by name or contract, that must be running on this node before it reports ready. By default, the node is
    * ready once it has joined its cluster, unless a service that it provides is starting or has failed.
    */
   readonly services?: readonly ServiceRef[]
-  /** Also serve `/metrics` for Prometheus. Default false. */
+  /** Also serve `/metrics` for Prometheus. Default `SHOAL_HEALTH_METRICS`, or false. */
   readonly metrics?: boolean
 }
 
 export interface RpcNodeOptions {
-  /** `host:port` for incoming calls. Default a free port at the host of the gossip socket. */
+  /** `host:port` for incoming calls. Default `SHOAL_RPC_BIND`, or a free port at the host of the gossip socket. */
   readonly bind?: string
   /**
    * `host` or `host:port` at which other nodes call this one, if that is not where it listens: behind published ports,

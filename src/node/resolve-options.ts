@@ -1,7 +1,7 @@
 /**
  * Validates the options of `createNode` and fills in the missing ones. A missing option is read from the environment
- * (`SHOAL_CLUSTER`, `SHOAL_BIND`, `SHOAL_ADVERTISE`, `SHOAL_RPC_ADVERTISE`, `SHOAL_SEEDS`, `SHOAL_KEYS`, `SHOAL_ZONE`),
- * and otherwise gets its default. Whether an address can be bound is checked later, when the node starts.
+ * (see `environment-options.ts`), and otherwise gets its default. Whether an address can be bound is checked later,
+ * when the node starts.
  */
 import { addressProblem, type HostPort, tryParseHostPort } from '../base/address.js'
 import { utf8Encode } from '../base/bytes.js'
@@ -25,9 +25,10 @@ import {
 } from '../base/options.js'
 import { placeholderProblem } from '../base/placeholders.js'
 import { type Random, randomInt } from '../base/random.js'
-import { type GossipKey, type Seeds, splitSeeds } from '../membership/index.js'
+import type { GossipKey, Seeds } from '../membership/index.js'
 import type { Middleware, OutgoingMiddleware } from '../rpc/index.js'
-import { type Environment, listFrom, settingFrom } from './environment.js'
+import { type Environment, settingFrom } from './environment.js'
+import { withEnvironment } from './environment-options.js'
 import { loggerRule } from './logger.js'
 import type { HealthNodeOptions, NodeOptions, RpcNodeOptions } from './options.js'
 import { nameOf, serviceList } from './service-names.js'
@@ -65,6 +66,8 @@ export interface OptionSources {
   readonly env: Environment
   readonly hostname: string
   readonly random: Random
+  /** Whether another node of this process has taken the name in `SHOAL_NAME`. */
+  readonly isNameTaken?: (cluster: string, name: string) => boolean
 }
 
 const GOSSIP_PORT = 7_946
@@ -174,29 +177,29 @@ const OPTIONS: Rules<NodeOptions> = {
 }
 
 /** Throws INVALID_OPTION. */
-export function resolveOptions(options: NodeOptions, { env, hostname, random }: OptionSources): ResolvedOptions {
-  checkOptions('createNode', options, OPTIONS, invalidOption)
+export function resolveOptions(given: NodeOptions, sources: OptionSources): ResolvedOptions {
+  checkOptions('createNode', given, OPTIONS, invalidOption)
+  const options = checkOptions('createNode', withEnvironment(given, sources.env), OPTIONS, invalidOption)
   const { rpc, health } = options
-  const bind = options.bind ?? settingFrom(env, 'SHOAL_BIND') ?? `0.0.0.0:${GOSSIP_PORT}`
-  const cluster = options.cluster ?? clusterFrom(settingFrom(env, 'SHOAL_CLUSTER'))
+  const bind = options.bind ?? `0.0.0.0:${GOSSIP_PORT}`
+  const cluster = checkValue('cluster', options.cluster, clusterName, invalidOption) as string
   return {
     ...options,
-    cluster: checkValue('cluster', cluster, clusterName, invalidOption) as string,
-    name: options.name ?? makeName(hostname, random),
+    cluster,
+    name: given.name ?? defaultName(given, options, cluster, sources),
     bind,
-    advertise: options.advertise ?? settingFrom(env, 'SHOAL_ADVERTISE'),
-    seeds: options.seeds ?? splitSeeds(env['SHOAL_SEEDS'] ?? ''),
+    advertise: options.advertise ?? undefined,
+    seeds: options.seeds ?? [],
     requireSeed: options.requireSeed ?? false,
     tags: { ...options.tags },
-    zone: zoneFrom(options.zone ?? settingFrom(env, 'SHOAL_ZONE')),
-    // An empty variable gives an empty list, which is rejected later, so that a mistake cannot switch encryption off.
-    keys: options.keys ?? listFrom(env, 'SHOAL_KEYS'),
+    zone: options.zone ?? undefined,
+    keys: options.keys ?? undefined,
     local: options.local ?? 'reference',
     versions: options.versions ?? 'any',
     use: [...(options.use ?? [])],
     useOutgoing: [...(options.useOutgoing ?? [])],
     rpcBind: resolveRpcBind(rpc?.bind, bind),
-    rpcAdvertise: rpc?.advertise ?? settingFrom(env, 'SHOAL_RPC_ADVERTISE'),
+    rpcAdvertise: rpc?.advertise ?? undefined,
     healthBind: health === undefined ? undefined : resolveHealthBind(health.bind),
     compress: options.compress ?? false,
     loadShedding: options.loadShedding ?? true,
@@ -207,25 +210,22 @@ export function resolveOptions(options: NodeOptions, { env, hostname, random }: 
   }
 }
 
-/** An empty variable means that the node has no zone. */
-function zoneFrom(zone: string | undefined): string | undefined {
-  return zone === undefined || zone === '' ? undefined : checkValue('SHOAL_ZONE', zone, zoneName, invalidOption)
-}
-
 /**
- * Rejects an empty variable, which is usually a mistake. Accepting it would let unrelated nodes form one unlabelled
- * cluster.
+ * `SHOAL_NAME` belongs to one node, but the other nodes of a process and its child processes see the variable too.
+ * They get the name with a random suffix. A node is one of the others if the name is taken, or if the node overrides
+ * `SHOAL_BIND`.
  */
-function clusterFrom(text: string | undefined): string | undefined {
-  if (text !== '') return text
-  throw invalidOption(
-    "SHOAL_CLUSTER is empty: set it to the cluster's name, or pass cluster: '' to join an unlabelled cluster",
-  )
+function defaultName(given: NodeOptions, { name }: NodeOptions, cluster: string, sources: OptionSources): string {
+  const { env, hostname, random, isNameTaken } = sources
+  if (name === undefined || name === null) return makeName(hostname, random)
+  const bind = settingFrom(env, 'SHOAL_BIND')
+  const overridesBind = bind !== undefined && bind !== (given.bind ?? bind)
+  return overridesBind || isNameTaken?.(cluster, name) === true ? makeName(name, random) : name
 }
 
-function makeName(hostname: string, random: Random): string {
+function makeName(prefix: string, random: Random): string {
   const suffix = randomInt(random, 36 ** 6).toString(36)
-  return `${hostname}-${suffix.padStart(6, '0')}`
+  return `${prefix}-${suffix.padStart(6, '0')}`
 }
 
 function resolveRpcBind(rpcBind: string | undefined, bind: string): HostPort {
@@ -235,8 +235,9 @@ function resolveRpcBind(rpcBind: string | undefined, bind: string): HostPort {
 }
 
 /** The port is required, because the orchestrator has to know it. */
-function resolveHealthBind(bind: string): HostPort {
-  const parsed = parseBind('health.bind', checkValue('health.bind', bind, text, invalidOption), 0)
+function resolveHealthBind(bind: string | undefined): HostPort {
+  if (bind === undefined) throw invalidOption('health.bind is missing: set it or SHOAL_HEALTH_BIND, as in 0.0.0.0:8080')
+  const parsed = parseBind('health.bind', bind, 0)
   if (tryParseHostPort(bind) !== undefined) return parsed
   throw invalidOption(`health.bind '${bind}' has no port: set one, as in 0.0.0.0:8080; port 0 picks a free one`)
 }

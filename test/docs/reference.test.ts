@@ -6,6 +6,7 @@ import { describe, expect, it } from 'vitest'
 import { errorCodeFromWire, errorCodeToWire } from '../../src/base/error-codes.js'
 import { type Executed, RpcError } from '../../src/base/errors.js'
 import { PROFILES } from '../../src/membership/core/config.js'
+import { NODE_VARIABLES } from '../../src/node/known-variables.js'
 import { mayTryAgain } from '../../src/rpc/calls/retry-rule.js'
 import { FrameKind } from '../../src/rpc/wire/frame.js'
 import { manualPages } from '../support/code-blocks.js'
@@ -139,7 +140,7 @@ describe('the configuration reference', () => {
   })
 
   it('has a row for every environment variable that createNode reads', () => {
-    const variables = matches(read('src/node/resolve-options.ts'), /\(env, '(\w+)'\)/g)
+    const variables = [...NODE_VARIABLES]
     expect(rowNames(section(CONFIGURATION, '## Environment variables')).sort()).toEqual(sorted(variables))
   })
 

@@ -1,0 +1,74 @@
+/** Tests nodes that are configured through the environment of their process. */
+import { afterEach, expect, it, onTestFinished, vi } from 'vitest'
+import { createNode, type NodeOptions, type ShoalNode } from '../../src/index.js'
+import { createTestNetwork } from '../../src/testing/index.js'
+import { recordingScreen } from '../support/recording-screen.js'
+import { runCli } from '../support/run-cli.js'
+import { temporaryFile } from '../support/temporary-file.js'
+import { until } from '../support/until.js'
+
+const KEY = Buffer.alloc(32, 7).toString('base64')
+
+afterEach(() => void vi.unstubAllEnvs())
+
+function setVariables(env: Readonly<Record<string, string>>): void {
+  for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value)
+}
+
+async function start(options: NodeOptions = {}): Promise<ShoalNode> {
+  const node = await createNode({ cluster: 'shop', bind: '127.0.0.1:0', ...options })
+  onTestFinished(() => node.close())
+  return node
+}
+
+it('starts an encrypted node with a health endpoint from variables, which the CLI can share', async () => {
+  const env = { SHOAL_NAME: 'users-0', SHOAL_KEYS_FILE: temporaryFile(`${KEY}\n`), SHOAL_HEALTH_BIND: '127.0.0.1:0' }
+  setVariables(env)
+  const node = await start()
+  expect([node.name, node.keyring.list()]).toEqual(['users-0', [KEY]])
+  expect((await fetch(`http://${node.healthAddress}/live`)).status).toBe(200)
+
+  // `publish` joins the cluster with a node of its own, which must not take the ports of the application's node.
+  setVariables({ SHOAL_HEALTH_BIND: `${node.healthAddress}` })
+  const handler = vi.fn()
+  await node.subscribe('greeting', handler)
+  await runCli(['publish', 'greeting', '--cluster', 'shop', '--seed', node.address], env, recordingScreen())
+  await until('the event has arrived', () => handler.mock.calls.length === 1)
+})
+
+it('gives SHOAL_NAME to one open node of a cluster, and adds a suffix for the other nodes of the process', async () => {
+  setVariables({ SHOAL_NAME: 'users-0' })
+  await expect(start({ seeds: [], requireSeed: true })).rejects.toMatchObject({ code: 'JOIN_FAILED' })
+  const [first, second, elsewhere] = await Promise.all([start(), start(), start({ cluster: 'blog' })])
+  expect([first.name, second.name, elsewhere.name]).toEqual([
+    'users-0',
+    expect.stringMatching(/^users-0-\w{6}$/),
+    'users-0',
+  ])
+  await first.close()
+  expect((await start()).name).toBe('users-0')
+})
+
+it('warns once of an unknown variable', async () => {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => warn.mockRestore())
+  setVariables({ SHOAL_KEYZ: KEY })
+  await Promise.all([start(), start()])
+  expect(warn.mock.calls).toEqual([
+    [expect.stringMatching(/SHOAL_KEYZ .* Did you mean SHOAL_KEYS\?$/), { code: 'SHOAL_UNKNOWN_VARIABLE' }],
+  ])
+
+  setVariables({ SHOAL_RPC_BIND: '7947' })
+  await expect(start()).rejects.toMatchObject({
+    code: 'INVALID_OPTION',
+    message: expect.stringMatching(/^rpc.bind '7947' .*the environment sets SHOAL_RPC_BIND; .*SHOAL_KEYZ is unknown/),
+  })
+})
+
+it("does not apply the variables of the application's node to a test network", async () => {
+  setVariables({ SHOAL_HEALTH_BIND: '127.0.0.1:0', SHOAL_REQUIRE_SEED: 'true', SHOAL_KEYS: KEY })
+  const network = createTestNetwork()
+  onTestFinished(() => network.close())
+  const node = await network.node()
+  expect([node.healthAddress, node.keyring.list()]).toEqual([undefined, [KEY]])
+})
