@@ -1,4 +1,4 @@
-import { readFile, writeFile } from 'node:fs/promises'
+import { readdir, readFile, writeFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import type { Options } from 'tsup'
 
@@ -54,6 +54,23 @@ const cli: Options = {
   minify: true,
   noExternal: ['@msgpack/msgpack', 'p-retry', /^semver\//],
   esbuildPlugins: [rawText],
+  // dotenv is CommonJS and requires modules of Node.js, which an ES module can do only with its own `require`.
+  banner: {
+    js: "import { createRequire as makeRequire } from 'node:module'; const require = makeRequire(import.meta.url);",
+  },
+  plugins: [{ name: 'licenses', buildEnd: writeLicenses }],
+}
+
+/** The packages whose code is copied into `dist`. Their licenses require a copy of their notices. */
+const BUNDLED = ['@msgpack/msgpack', 'cac', 'dotenv', 'is-network-error', 'p-retry', 'semver']
+
+async function writeLicenses(): Promise<void> {
+  const notices = BUNDLED.map(async (name) => {
+    const folder = join('node_modules', name)
+    const file = (await readdir(folder)).find((each) => /^license/i.test(each)) ?? 'LICENSE'
+    return `${name}\n\n${await readFile(join(folder, file), 'utf8')}`
+  })
+  await writeFile('dist/THIRD-PARTY-LICENSES.txt', (await Promise.all(notices)).join('\n---\n\n'))
 }
 
 const commonJs: Options = {

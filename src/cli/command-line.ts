@@ -5,6 +5,7 @@
 import { type CAC, type Command, cac } from 'cac'
 import { systemClock } from '../base/clock.js'
 import { type Environment, listFrom } from '../node/environment.js'
+import { unknownVariables } from '../node/known-variables.js'
 import { VERSION } from '../node/version.js'
 import { CliError } from './cli-error.js'
 import { ClusterClient } from './cluster-client.js'
@@ -13,11 +14,14 @@ import { showMembers } from './commands/members.js'
 import { showServices } from './commands/services.js'
 import { watch } from './commands/watch.js'
 import type { Context } from './control-client.js'
+import { withEnvFiles } from './env-file.js'
 import type { Screen } from './screen.js'
-import { type ParsedOptions, rawOption, rawValues, resolveSettings, type Settings, withEnvFiles } from './settings.js'
+import { type ParsedOptions, parseTimeout, rawOption, rawValues, resolveSettings, type Settings } from './settings.js'
+import { sanitize } from './text.js'
 
 const ENVIRONMENT_HELP = `  SHOAL_SEEDS, SHOAL_CLUSTER  Defaults for --seed and --cluster
   SHOAL_KEYS                  The encryption keys of the cluster, separated by commas
+  SHOAL_KEYS_FILE             A file that holds these keys
   SHOAL_NEW_KEY               The new key for keys rotate
   SHOAL_CERT, SHOAL_CERT_KEY  Defaults for --cert and --cert-key (a file path or PEM text)
   SHOAL_CA, SHOAL_CERT_NAME   Defaults for --ca and --name
@@ -25,7 +29,8 @@ const ENVIRONMENT_HELP = `  SHOAL_SEEDS, SHOAL_CLUSTER  Defaults for --seed and 
 const EXIT_CODE_HELP = '  0 success, 1 the command failed or found a problem, 2 usage error, 3 no seed answered'
 
 /** Runs one command line. Throws a CliError for a usage error or a failed command. */
-export async function runCommand(argv: readonly string[], env: Environment, screen: Screen): Promise<void> {
+export async function runCommand(words: readonly string[], env: Environment, screen: Screen): Promise<void> {
+  const argv = withEnvAlias(words)
   const cli = cac('shoal')
   defineOptions(cli)
   const invocation = createInvocation(argv, env, screen)
@@ -57,6 +62,12 @@ export async function runCommand(argv: readonly string[], env: Environment, scre
       )
     throw error
   }
+}
+
+/** Rewrites `--env-file` to `--env`. The help does not offer `--env-file`, because Node.js itself acts on that option. */
+function withEnvAlias(argv: readonly string[]): string[] {
+  const end = argv.includes('--') ? argv.indexOf('--') : argv.length
+  return argv.map((word, index) => (index < end ? word.replace(/^--env-file(?==|$)/, '--env') : word))
 }
 
 /**
@@ -100,15 +111,18 @@ function defineOptions(cli: CAC): void {
     .option('--cert-key <file>', 'Private key of the client certificate')
     .option('--ca <file>', 'CA certificates of the cluster')
     .option('--header <name=value>', 'Header to send with every call; may be repeated')
-    .option('--env, --env-file <file>', 'Read environment variables from a file such as .env')
+    .option('--env <file>', 'Read environment variables from a file such as .env; may be repeated')
 }
 
 type ClientCommand = (client: ClusterClient, settings: Settings) => unknown
 
 interface Invocation {
   readonly argv: readonly string[]
-  /** The environment, merged with the `--env` files. Each file is read only once, because it may be a pipe. */
-  readonly env: () => Environment
+  /**
+   * The environment, merged with the `--env` files, or else with `defaultFile`. Each file is read only once, because it
+   * may be a pipe.
+   */
+  readonly env: (defaultFile?: string) => Environment
   readonly screen: Screen
   readonly settingsOf: (parsed: ParsedOptions) => Settings
   readonly withClient: (parsed: ParsedOptions, use: ClientCommand) => Promise<void>
@@ -116,8 +130,16 @@ interface Invocation {
 
 function createInvocation(argv: readonly string[], processEnv: Environment, screen: Screen): Invocation {
   let mergedEnv: Environment | undefined
-  const env = (): Environment => {
-    mergedEnv ??= withEnvFiles(processEnv, argv)
+  const env = (defaultFile?: string): Environment => {
+    if (mergedEnv !== undefined) return mergedEnv
+    const warn = (message: string): void => screen.note(sanitize(`warning: ${message}`))
+    const files = rawValues('env', argv)
+    if (files.length === 0 && defaultFile !== undefined) {
+      files.push(defaultFile)
+      screen.note(sanitize(`Reading variables from ${defaultFile}`))
+    }
+    mergedEnv = withEnvFiles(processEnv, files, warn)
+    for (const message of unknownVariables(mergedEnv)) warn(message)
     return mergedEnv
   }
   const settingsOf = (parsed: ParsedOptions): Settings => {
@@ -217,9 +239,12 @@ function defineCommands(cli: CAC, { argv, env, screen, settingsOf, withClient }:
   cli
     .command('up [file]', 'Run the processes of a Procfile as a local cluster')
     .action(async (file: string | undefined, parsed: ParsedOptions) => {
-      const settings = settingsOf(parsed)
-      const { up } = await import('./commands/up.js')
-      return up({ file, cluster: settings.cluster, env: env() }, screen)
+      const { findEnvFile, up } = await import('./commands/up.js')
+      const procfile = String(file ?? 'Procfile')
+      const variables = env(findEnvFile(procfile))
+      // The processes read the key file themselves, relative to their own working directory.
+      const { cluster } = resolveSettings(parsed, argv, { ...variables, SHOAL_KEYS_FILE: undefined })
+      return up({ file: procfile, cluster, env: variables }, screen)
     })
 }
 
@@ -232,7 +257,7 @@ function defineOperationalCommands(cli: CAC, { argv, env, screen, settingsOf, wi
     })
   /** For commands that wait, `--timeout` limits the total wait, and each request uses the default timeout. */
   const splitTimeout = (parsed: ParsedOptions, defaultS: number): { waitMs: number; requestOptions: ParsedOptions } => {
-    const { timeoutMs: waitMs } = settingsOf({ timeout: defaultS, ...parsed })
+    const waitMs = parseTimeout(parsed['timeout'] ?? defaultS)
     return { waitMs, requestOptions: { ...parsed, timeout: undefined } }
   }
   cli

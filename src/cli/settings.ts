@@ -3,12 +3,12 @@
  * the environment variables, which nodes also read. Encryption keys come only from the environment, because other users
  * of a machine can see command-line arguments.
  */
-import { readFileSync } from 'node:fs'
-import { parseArgs, parseEnv } from 'node:util'
+import { parseArgs } from 'node:util'
 import { utf8Encode } from '../base/bytes.js'
-import { messageOf, NAME_BYTES_MAX } from '../base/names.js'
+import { NAME_BYTES_MAX } from '../base/names.js'
 import { splitSeeds } from '../membership/index.js'
-import { type Environment, listFrom, settingFrom } from '../node/environment.js'
+import { type Environment, settingFrom } from '../node/environment.js'
+import { keysFrom } from '../node/environment-options.js'
 import { CliError } from './cli-error.js'
 
 export interface Settings {
@@ -32,23 +32,6 @@ export type ParsedOptions = Readonly<Record<string, unknown>>
 export const GOSSIP_PORT = 7_946
 const TIMEOUT_S_MAX = 600
 
-/**
- * Merges the `--env` files into the environment. As in Node.js, existing variables win, and a later file overrides an
- * earlier one.
- */
-export function withEnvFiles(env: Environment, argv: readonly string[]): Environment {
-  const read = (file: string): object => {
-    try {
-      return parseEnv(readFileSync(file, 'utf8').replace(/^\uFEFF/, ''))
-    } catch (error) {
-      throw new CliError('usage', `cannot read the --env file: ${messageOf(error, 'no reason')}`)
-    }
-  }
-  const files = [...rawValues('env', argv), ...rawValues('envFile', argv)]
-  const set = Object.fromEntries(Object.entries(env).filter(([, value]) => value !== undefined))
-  return Object.assign({}, ...files.map(read), set)
-}
-
 /** `argv` holds the raw command-line arguments. Throws a CliError for an invalid option. */
 export function resolveSettings(parsed: ParsedOptions, argv: readonly string[], env: Environment): Settings {
   const text = (option: string): string | undefined => rawOption(option, parsed, argv)
@@ -63,7 +46,7 @@ export function resolveSettings(parsed: ParsedOptions, argv: readonly string[], 
   const seeds = parsed['seed'] === undefined ? [] : rawValues('seed', argv).flatMap(splitSeeds)
   return {
     cluster,
-    keys: nonEmpty(listFrom(env, 'SHOAL_KEYS')),
+    keys: nonEmpty(keysFrom(env)),
     seeds: nonEmpty(seeds) ?? nonEmpty(splitSeeds(env['SHOAL_SEEDS'] ?? '')) ?? [`127.0.0.1:${GOSSIP_PORT}`],
     timeoutMs: parseTimeout(parsed['timeout']),
     name: textOr('name', 'SHOAL_CERT_NAME'),
@@ -93,7 +76,8 @@ function nonEmpty(items: string[] | undefined): string[] | undefined {
   return items?.length === 0 ? undefined : items
 }
 
-function parseTimeout(value: unknown = 3): number {
+/** Converts `--timeout` to milliseconds. */
+export function parseTimeout(value: unknown = 3): number {
   if (typeof value === 'number' && value > 0 && value <= TIMEOUT_S_MAX) return 1_000 * value
   throw new CliError(
     'usage',

@@ -1,15 +1,17 @@
 /** Tests the `up` command with real processes that are configured only through their environment. */
-import { spawn } from 'node:child_process'
+import { type SpawnSyncReturns, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { type AddressInfo, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { type Bundle, bundle } from '../../harness/bundle.js'
 import { runCommand } from '../../src/cli/command-line.js'
 import { BuiltPackage } from '../support/built-package.js'
 import { recordingScreen } from '../support/recording-screen.js'
+import { temporaryFile } from '../support/temporary-file.js'
 import { until } from '../support/until.js'
 
 /** A command that exits 200 ms after SIGTERM, or by itself if the test fails to stop it. */
@@ -94,4 +96,90 @@ it('stops the processes gracefully when one Ctrl-C is delivered twice, as under 
   command.kill('SIGINT')
   command.kill('SIGTERM')
   expect([await once(command, 'close'), printed]).toEqual([[0, null], 'web | runs\nweb | has left\n'])
+})
+
+/** Runs a Procfile in a folder of its own, and returns the output lines in alphabetical order. */
+async function outputOf(procfile: string, dotenv: string, screen = recordingScreen()): Promise<string[]> {
+  const file = temporaryFile(procfile, 'Procfile')
+  writeFileSync(join(dirname(file), '.env'), dotenv)
+  await runCommand(['up', file], { PATH: process.env['PATH'] }, screen)
+  return [...screen.printed].sort()
+}
+
+it('reads .env, names each process, and keeps the settings of a deployment from the processes', async () => {
+  const print =
+    'echo $SHOAL_CLUSTER $SHOAL_NAME $PS "[$SHOAL_RPC_BIND$SHOAL_SNAPSHOT$SHOAL_REQUIRE_SEED]" $SHOAL_HEALTH_BIND'
+  const dotenv =
+    'SHOAL_CLUSTER=shop\nSHOAL_NAME=x\nSHOAL_RPC_BIND=0.0.0.0:7947\nSHOAL_SNAPSHOT=s\nSHOAL_REQUIRE_SEED=1\nSHOAL_HEALTH_BIND=0.0.0.0:8080'
+  const screen = recordingScreen()
+  const lines = await outputOf(`users: SHOAL_KEYS=c2VjcmV0 true; ${print}\nweb: ${print}`, dotenv, screen)
+  expect(lines).toEqual([
+    expect.stringMatching(/^users \| shop users.1 users.1 \[\] 127.0.0.1:\d+$/),
+    expect.stringMatching(/^web {3}\| shop web.1 web.1 \[\] 127.0.0.1:\d+$/),
+  ])
+  expect(new Set(lines.map((line) => line.split(':')[1])).size).toBe(2)
+  expect(screen.notes).toContainEqual(expect.stringMatching(/^Ignoring SHOAL_RPC_BIND, /))
+  expect(screen.notes.join()).not.toContain('c2VjcmV0')
+})
+
+it('counts ports from PORT as foreman does, and skips a port that is taken on another address', async () => {
+  const server = createServer().listen(0, '127.0.0.2')
+  onTestFinished(() => void server.close())
+  await once(server, 'listening')
+  const base = (server.address() as AddressInfo).port
+  const screen = recordingScreen()
+  const lines = await outputOf("a: echo '$PORT'\nb: echo $PORT\nc: PORT=1; echo $PORT", `PORT=${base}`, screen)
+  const [a, b, c] = lines.map((line) => Number(line.slice('a | '.length)))
+  // Other programs may use the ports that follow, so the exact numbers are unknown.
+  expect(a).toBeGreaterThan(base)
+  expect(b).toBeGreaterThanOrEqual(base + 100)
+  expect(c).toBe(1)
+  expect(screen.notes).toContain(`warning: port ${base} is taken, so a gets ${a}`)
+  await expect(outputOf('a: true', 'PORT=http')).rejects.toThrow("PORT must be a port number up to 65535, got 'http'")
+})
+
+it('keeps the input of a watcher open', async () => {
+  // `timeout` exits with 124 only if `cat` is still waiting for input.
+  expect(await outputOf('css: timeout 0.3 cat; echo $?', '')).toEqual(['css | 124'])
+})
+
+it('gives projects that start together different ports, even if their processes never listen', async () => {
+  const screens = [recordingScreen(), recordingScreen(), recordingScreen()]
+  const line = 'css: echo $SHOAL_BIND $PORT; cat\n'
+  const running = screens.map((screen) => outputOf(line.repeat(2), '', screen))
+  try {
+    await until('all processes run', () => screens.every(({ printed }) => printed.length === 2))
+  } finally {
+    for (const screen of screens) screen.interrupt()
+  }
+  const ports = (await Promise.all(running)).flat().flatMap((text) => text.split(' ').slice(2))
+  expect(new Set(ports).size).toBe(12)
+})
+
+it('avoids the seeds of a node that has outlived its command', async () => {
+  const [first = ''] = await outputOf('a: echo $SHOAL_BIND', '')
+  const port = Number(first.split(':')[1])
+  const orphan = createServer().listen(port + 1, '127.0.0.1')
+  onTestFinished(() => void orphan.close())
+  await once(orphan, 'listening')
+  expect(await outputOf('a: echo $SHOAL_BIND', '')).not.toEqual([first])
+})
+
+it('reads variables from a pipe in the built CLI, and never continues without them', async () => {
+  const cli = await BuiltPackage.make()
+  onTestFinished(() => cli.remove())
+  const procfile = temporaryFile('web: echo $SHOAL_CLUSTER')
+  const run = (script: string): SpawnSyncReturns<string> =>
+    spawnSync('sh', ['-c', script, process.execPath, join(cli.home, 'dist/cli.js'), procfile], {
+      input: 'SHOAL_CLUSTER=piped',
+      encoding: 'utf8',
+    })
+  // The input of a spawned process is a socket, and `cat` turns it into a pipe.
+  expect(run('"$0" "$1" up "$2" --env /dev/stdin').stdout).toBe('web | piped\n')
+  expect(run('cat | "$0" "$1" up "$2" --env /dev/stdin').stdout).toBe('web | piped\n')
+  expect(run('true | "$0" "$1" up "$2" --env-file /dev/stdin')).toMatchObject({
+    status: 2,
+    stderr: expect.stringContaining('the pipe /dev/stdin is empty'),
+  })
+  expect(readFileSync(join(cli.home, 'dist/THIRD-PARTY-LICENSES.txt'), 'utf8')).toMatch(/^dotenv\n\nCopyright/m)
 })

@@ -5,96 +5,114 @@
  */
 import { spawn } from 'node:child_process'
 import { once, setMaxListeners } from 'node:events'
-import { readFile } from 'node:fs/promises'
-import { createServer } from 'node:net'
-import { dirname } from 'node:path'
+import { statSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { messageOf } from '../../base/names.js'
-import type { Environment } from '../../node/environment.js'
+import { describe } from '../../base/names.js'
+import { type Environment, settingFrom } from '../../node/environment.js'
 import { CliError } from '../cli-error.js'
+import { PORT_MAX, PortReservations } from '../port-reservations.js'
+import { type ProcfileEntry, readProcfile, withoutKeys } from '../procfile.js'
 import type { Screen } from '../screen.js'
 import { GOSSIP_PORT } from '../settings.js'
 import { padTo, sanitize } from '../text.js'
 
 export interface UpSettings {
-  readonly file: string | undefined
+  readonly file: string
   /** The empty string if no cluster name was given. */
   readonly cluster: string
   readonly env: Environment
 }
 
-interface ProcfileEntry {
-  readonly name: string
-  readonly command: string
-}
-
 const HOST = '127.0.0.1'
 const WEB_PORT = 3_000
+const HEALTH_PORT = 9_000
 /** The grace period between SIGTERM and SIGKILL. It is longer than a node needs to leave and run its stop hooks. */
 const STOP_GRACE_MS = 20_000
-const EXAMPLE = "each line must have a name and a command, such as 'web: node web.js'"
+/**
+ * These settings of a deployment do not fit a local cluster: the processes would share a port and a file, and the first
+ * process would find no seed. Empty variables count as unset, and a process that loads `.env` itself keeps them empty.
+ */
+const CLEARED = { SHOAL_RPC_BIND: '', SHOAL_SNAPSHOT: '', SHOAL_REQUIRE_SEED: '' }
+const REPLACED = ['SHOAL_NAME', 'SHOAL_BIND', 'SHOAL_SEEDS', 'SHOAL_ADVERTISE', 'SHOAL_RPC_ADVERTISE']
+
+/** Returns `.env` in the current directory, as foreman does, or else `.env` next to the Procfile. */
+export function findEnvFile(procfile: string): string | undefined {
+  // A directory named `.env` is usually a Python environment.
+  const isReadable = (path: string): boolean => statSync(path, { throwIfNoEntry: false })?.isDirectory() === false
+  return ['.env', join(dirname(procfile), '.env')].find(isReadable)
+}
 
 /** Resolves when all processes have exited. Throws a CliError if a process failed before it was asked to stop. */
-export async function up({ file = 'Procfile', cluster, env }: UpSettings, screen: Screen): Promise<void> {
-  const entries = parseProcfile(await readText(file), file)
-  const addresses = (await freePorts(GOSSIP_PORT, entries.length)).map((port) => `${HOST}:${port}`)
-  const webPorts = await freePorts(WEB_PORT, entries.length)
+export async function up(settings: UpSettings, screen: Screen): Promise<void> {
+  const entries = readProcfile(settings.file, (message) => screen.note(sanitize(`warning: ${message}`)))
+  const ports = new PortReservations()
+  try {
+    const environments = await environmentsOf(entries, settings, ports, screen)
+    const { SHOAL_CLUSTER: cluster, SHOAL_SEEDS: seeds } = environments[0] ?? {}
+    screen.note(
+      sanitize(
+        `Press Ctrl-C to stop all processes. To list the nodes, run: npx shoal members --cluster ${cluster} --seed ${seeds}`,
+      ),
+    )
+    const width = Math.max(...entries.map(({ label }) => label.length))
+    setMaxListeners(process.getMaxListeners() + entries.length, screen.signal, process)
+    const failures = await Promise.all(
+      entries.map(({ label, command }, at) => {
+        const options = { label: `${padTo(label, width)} |`, cwd: dirname(settings.file), env: environments[at] ?? {} }
+        return run(command, options, screen)
+      }),
+    )
+    const failed = entries.filter((_, at) => failures[at]).map(({ label }) => label)
+    if (failed.length > 0) throw new CliError('failed', `failed: ${failed.join(', ')}`)
+  } finally {
+    await ports.release()
+  }
+}
+
+/** Reserves the ports, and returns the environment of each process. */
+async function environmentsOf(
+  entries: readonly ProcfileEntry[],
+  { cluster, env }: UpSettings,
+  ports: PortReservations,
+  screen: Screen,
+): Promise<Environment[]> {
+  const base = basePortFrom(env)
+  const addresses = (await ports.block(GOSSIP_PORT, entries.length)).map((port) => `${HOST}:${port}`)
   // Advertised addresses from the environment belong to another deployment, so they are not passed on.
   const { SHOAL_ADVERTISE: _gossip, SHOAL_RPC_ADVERTISE: _calls, ...kept } = env
-  const shared = { ...kept, SHOAL_CLUSTER: cluster || 'dev', SHOAL_SEEDS: addresses.join(',') }
-  const width = Math.max(...entries.map(({ name }) => name.length))
-  screen.note(
-    `Press Ctrl-C to stop all processes. To list the nodes, run: npx shoal members --cluster ${shared.SHOAL_CLUSTER} --seed ${addresses[0]}`,
-  )
-  setMaxListeners(process.getMaxListeners() + entries.length, screen.signal, process)
-  const failures = await Promise.all(
-    entries.map(({ name, command }, at) => {
-      const own = { ...shared, SHOAL_BIND: addresses[at], PORT: String(webPorts[at]) }
-      return run(command, { label: `${padTo(name, width)} |`, cwd: dirname(file), env: own }, screen)
-    }),
-  )
-  const failed = entries.filter((_, at) => failures[at]).map(({ name }) => name)
-  if (failed.length > 0) throw new CliError('failed', `failed: ${failed.join(', ')}`)
-}
-
-async function readText(file: string): Promise<string> {
-  try {
-    const bytes = await readFile(file)
-    return new TextDecoder(bytes[0] === 0xff && bytes[1] === 0xfe ? 'utf-16le' : 'utf-8').decode(bytes)
-  } catch (error) {
-    throw new CliError('usage', `cannot read ${file}: ${messageOf(error, 'no reason')}. In a Procfile, ${EXAMPLE}`)
+  const shared = { ...kept, ...CLEARED, SHOAL_CLUSTER: cluster || 'dev', SHOAL_SEEDS: addresses.join(',') }
+  const ignored = [...Object.keys(CLEARED), ...REPLACED].filter((name) => env[name])
+  if (ignored.length > 0) screen.note(`Ignoring ${ignored.join(', ')}, because shoal up configures the local cluster`)
+  const environments: Record<string, string | undefined>[] = []
+  for (const [at, { label, name, portOffset }] of entries.entries()) {
+    const wanted = base === undefined ? WEB_PORT : base + portOffset
+    const port = await ports.one(wanted)
+    if (base !== undefined && port !== wanted) screen.note(`warning: port ${wanted} is taken, so ${label} gets ${port}`)
+    environments.push({ ...shared, SHOAL_NAME: name, SHOAL_BIND: addresses[at], PS: name, PORT: String(port) })
   }
+  if (settingFrom(env, 'SHOAL_HEALTH_BIND'))
+    for (const own of environments) own['SHOAL_HEALTH_BIND'] = `${HOST}:${await ports.one(HEALTH_PORT)}`
+  return environments
 }
 
-/** Parses the `name: command` lines. Duplicate names get numeric suffixes, as in `web.1` and `web.2`. */
-function parseProcfile(text: string, file: string): ProcfileEntry[] {
-  const entries = text.split(/\r\n?|\n/).flatMap((line, at) => {
-    if (/^\s*(#|$)/.test(line)) return []
-    const [, name, command] = /^\s*([\p{L}\p{N}_.-]+)\s*:\s*(\S.*)$/u.exec(line) ?? []
-    if (name === undefined || command === undefined)
-      throw new CliError('usage', `line ${at + 1} of ${file} is '${line}', but ${EXAMPLE}`)
-    return [{ name, command }]
-  })
-  if (entries.length === 0) throw new CliError('usage', `${file} defines no process: ${EXAMPLE}`)
-  return entries.map((entry) => {
-    const same = entries.filter(({ name }) => name === entry.name)
-    return same.length === 1 ? entry : { ...entry, name: `${entry.name}.${same.indexOf(entry) + 1}` }
-  })
+function basePortFrom(env: Environment): number | undefined {
+  const text = settingFrom(env, 'PORT')
+  if (text === undefined || text === '') return undefined
+  if (/^\d+$/.test(text) && Number(text) <= PORT_MAX) return Number(text) || undefined
+  throw new CliError('usage', `PORT must be a port number up to ${PORT_MAX}, got ${describe(text)}`)
 }
 
-async function freePorts(first: number, count: number): Promise<number[]> {
-  const ports: number[] = []
-  for (let port = first; ports.length < count; port++) {
-    const server = createServer().listen(port, HOST)
-    try {
-      await once(server, 'listening')
-      await once(server.close(), 'close')
-      ports.push(port)
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'EADDRINUSE') throw error
-    }
-  }
-  return ports
+/**
+ * Replaces `$PORT` and `$PS` as foreman does, which also works in single quotes and on Windows. A variable that the
+ * command assigns itself is left to the shell.
+ */
+function expand(command: string, env: Environment): string {
+  return command.replace(/(?<![\\$])\$(PORT|PS)\b/g, (text, name: string) =>
+    new RegExp(`(?<![\\w$])${name}=(?!"?\\$${name}\\b)|\\b(for|read) ${name}\\b`).test(command)
+      ? text
+      : (env[name] ?? text),
+  )
 }
 
 interface ProcessOptions {
@@ -109,7 +127,8 @@ async function run(command: string, { label, cwd, env }: ProcessOptions, screen:
   // In its own process group, the child gets a signal only from this command and not also from the terminal. The signal
   // also reaches the processes that the child's shell has started.
   const hasGroup = process.platform !== 'win32'
-  const child = spawn(command, { shell: true, detached: hasGroup, cwd, env, stdio: ['ignore', 'pipe', 'pipe'] })
+  // The standard input stays open, because watchers such as those of esbuild and Tailwind exit when it ends.
+  const child = spawn(expand(command, env), { shell: true, detached: hasGroup, cwd, env, stdio: 'pipe' })
   const send = (signal: NodeJS.Signals): void => {
     try {
       if (child.pid !== undefined) process.kill(hasGroup ? -child.pid : child.pid, signal)
@@ -130,7 +149,10 @@ async function run(command: string, { label, cwd, env }: ProcessOptions, screen:
   child.on('exit', (_code, signal) => signal !== null && signalGroup(signal))
   screen.signal.addEventListener('abort', stop)
   process.on('exit', kill)
-  screen.note(sanitize(`${label} ${command} (pid ${child.pid}, SHOAL_BIND=${env['SHOAL_BIND']}, PORT=${env['PORT']})`))
+  const addresses = ['SHOAL_BIND', 'SHOAL_HEALTH_BIND', 'PORT']
+    .filter((name) => env[name])
+    .map((name) => `${name}=${env[name]}`)
+  screen.note(sanitize(`${label} ${withoutKeys(command)} (pid ${child.pid}, ${addresses.join(', ')})`))
   for (const input of [child.stdout, child.stderr])
     createInterface({ input }).on('line', (line) => screen.print(`${label} ${line}`))
   try {
