@@ -81,7 +81,10 @@ export function tracerSpans(tracer: TracerLike, hasMethod: (service: string, met
       )
     },
     published: async (event, own, send) => {
-      const carrier = new EventHeaders({ ...currentCall()?.headers, ...own })
+      const inherited = currentCall()?.headers ?? {}
+      // If the event has a `traceparent` of another trace, adding that header removes the inherited `tracestate`.
+      const base = tryAddHeader(inherited, 'traceparent', own?.['traceparent']) ?? inherited
+      const carrier = new EventHeaders({ ...base, ...own })
       const context = contextOfCaller(carrier.headers)
       const attributes = { ...messagingAttributes('publish', 'send'), 'messaging.destination.name': event }
       const span = tracer.startSpan(`publish ${event}`, { kind: KINDS.producer, attributes }, context)

@@ -3,6 +3,7 @@
  * headers. Baggage and any other fields are handled by the propagator that the application has registered.
  */
 import { currentCall } from '../rpc/index.js'
+import { TraceState } from './trace-state.js'
 
 export type Headers = Readonly<Record<string, string>>
 
@@ -68,12 +69,21 @@ export function contextOfCaller(headers: Headers): ContextLike {
 
 /** Extracts the context from the headers of an incoming call. */
 export function extractContext(headers: Headers): ContextLike {
-  const context = contextOf(new Map([[SPAN, remoteSpan(headers)]]))
+  const caller = remoteSpan(headers)
+  const context = contextOf(new Map([[SPAN, caller]]))
   try {
-    return apiGlobals().propagation?.extract(context, headers, GETTER) ?? context
+    return withTraceState(apiGlobals().propagation?.extract(context, headers, GETTER) ?? context, caller?.spanContext())
   } catch {
     return context // Some propagators throw on malformed headers.
   }
+}
+
+/** Restores the caller's `tracestate`, which is lost if a propagator of another format, such as B3, sets the span. */
+function withTraceState(context: ContextLike, caller: SpanContextLike | undefined): ContextLike {
+  if (caller?.traceState === undefined) return context
+  const extracted = spanOf(context)
+  if (extracted?.traceId !== caller.traceId || extracted.traceState !== undefined) return context
+  return context.setValue(SPAN, nonRecordingSpan({ ...extracted, traceState: caller.traceState }))
 }
 
 /**
@@ -85,8 +95,10 @@ export function injectContext(call: HeaderCarrier, context: ContextLike, span: C
   const ids = spanOf(sent)
   if (ids !== undefined && isValid(ids)) {
     call.setHeader('traceparent', `00-${ids.traceId}-${ids.spanId}-${ids.traceFlags.toString(16).padStart(2, '0')}`)
-    const state = ids.traceState?.serialize() ?? ''
-    if (state !== '') call.setHeader('tracestate', state)
+    const state = ids.traceState?.serialize()
+    // If a sampler has removed the last entry, the inherited header is cleared.
+    if (state !== undefined && (state !== '' || headerOf(call.headers, 'tracestate') !== undefined))
+      call.setHeader('tracestate', state)
   }
   try {
     injectPropagatorHeaders(call, sent)
@@ -140,7 +152,12 @@ function apiGlobals(): ApiGlobals {
 function remoteSpan(headers: Headers): ContextSpan | undefined {
   const [, traceId, spanId, flags] = TRACEPARENT.exec(headerOf(headers, 'traceparent') ?? '') ?? []
   if (traceId === undefined || spanId === undefined || flags === undefined) return undefined
-  const context = { traceId, spanId, traceFlags: Number.parseInt(flags, 16), isRemote: true }
+  const ids = { traceId, spanId, traceFlags: Number.parseInt(flags, 16), isRemote: true }
+  const state = headerOf(headers, 'tracestate') ?? ''
+  return nonRecordingSpan(state === '' ? ids : { ...ids, traceState: new TraceState(state) })
+}
+
+function nonRecordingSpan(context: SpanContextLike): ContextSpan {
   return { spanContext: () => context, isRecording: () => false }
 }
 

@@ -1,5 +1,15 @@
 /** Tests the propagation of traces and baggage across several services, using the official OpenTelemetry packages. */
-import { type Context, context, propagation, ROOT_CONTEXT, type Tracer, trace } from '@opentelemetry/api'
+import {
+  type Context,
+  context,
+  createTraceState,
+  propagation,
+  ROOT_CONTEXT,
+  type TextMapPropagator,
+  type Tracer,
+  type TraceState,
+  trace,
+} from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
 import {
   CompositePropagator,
@@ -7,7 +17,7 @@ import {
   W3CBaggagePropagator,
   W3CTraceContextPropagator,
 } from '@opentelemetry/core'
-import { AlwaysOffSampler, BasicTracerProvider } from '@opentelemetry/sdk-trace-base'
+import { AlwaysOffSampler, BasicTracerProvider, SamplingDecision } from '@opentelemetry/sdk-trace-base'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { currentCall, type ShoalNode } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
@@ -117,6 +127,93 @@ describe('a trace', () => {
     for (const headers of [{ Traceparent: PARENT }, { traceparent: `cc${PARENT.slice(2)}-what` }])
       await net.run(first.callCb('s0', 'run', [], { headers }))
     expect(recorded.all.map((span) => span.spanContext().traceId)).toEqual(Array(4).fill(TRACE))
+  })
+})
+
+describe('tracestate', () => {
+  const activeState = (): TraceState | undefined => trace.getActiveSpan()?.spanContext().traceState
+  const state = (): unknown => activeState()?.serialize()
+  const ids = { traceId: TRACE, spanId: 'b7ad6b7169203331', traceFlags: 1, isRemote: true }
+  const callerContext = trace.setSpanContext(ROOT_CONTEXT, { ...ids, traceState: createTraceState('rojo=1,congo=t61') })
+  /** Sets the span without a trace state, as the propagators for B3 and Jaeger do. */
+  const otherFormat: TextMapPropagator = {
+    inject: () => {},
+    extract: (given) => trace.setSpanContext(given, ids),
+    fields: () => [],
+  }
+  const withState = (tracestate: string) => ({ headers: { traceparent: PARENT, TraceState: tracestate } })
+  beforeEach(() => propagation.disable())
+
+  it.each([
+    ['no propagator', undefined],
+    ['the W3C propagator', new W3CTraceContextPropagator()],
+    ['a propagator of another format', otherFormat],
+  ])('reaches the handlers of calls, streams and events with %s', async (_name, propagator) => {
+    if (propagator !== undefined) propagation.setGlobalPropagator(propagator)
+    const [web, api] = [await net.node({ tracer }), await net.node({ tracer })]
+    const seen: unknown[] = []
+    const record = (): void => void seen.push(state())
+    async function* items(): AsyncGenerator<number> {
+      yield 1
+      record()
+    }
+    await net.run(api.provide('orders', { record, items }))
+    await net.run(api.subscribe('placed', record))
+    await net.run(api.subscribe('placed', record, { group: 'mailer', retries: 1 }))
+    await net.settled()
+    const send = async (): Promise<void> => {
+      await web.callCb('orders', 'record', [])
+      await api.callCb('orders', 'record', [])
+      for await (const item of web.streamCb('orders', 'items', [])) expect(item).toBe(1)
+      await web.publish('placed', 1)
+    }
+    await context.with(callerContext, () => net.run(send()))
+    await net.advance(100)
+    expect(seen).toEqual(Array(5).fill('rojo=1,congo=t61'))
+  })
+
+  it('is taken from the headers of a call, without invalid or repeated entries and up to 32 entries', async () => {
+    const first = await chain([tracer, tracer], state)
+    const received = (header: string) => net.run(first.callCb('s0', 'run', [], withState(header)))
+    expect(await received(' a=1 ,,Bad=2,b=x=y,c=,a=3,\tt@v=a b,d=é,e')).toBe('a=1,t@v=a b')
+    const many = Array.from({ length: 40 }, (_, at) => `k${at}=1`)
+    expect(await received(many.join())).toBe(many.slice(0, 32).join())
+  })
+
+  it('can be read and changed like the trace state of the OpenTelemetry API', async () => {
+    const use = (given: TraceState | undefined): unknown[] => [
+      [given?.get('b'), given?.get('none')],
+      [given?.set('b', '3'), given?.set('c', '4'), given?.unset('a'), given].map((each) => each?.serialize()),
+    ]
+    const first = await chain([tracer], () => use(activeState()))
+    expect(await net.run(first.callCb('s0', 'run', [], withState('a=1,b=2')))).toEqual(use(createTraceState('a=1,b=2')))
+  })
+
+  it('is not passed on after a sampler has removed its last entry', async () => {
+    const shouldSample = (parent: Context) => {
+      const traceState = trace.getSpanContext(parent)?.traceState?.unset('a')
+      return { decision: SamplingDecision.RECORD_AND_SAMPLED, ...(traceState && { traceState }) }
+    }
+    const removing = new BasicTracerProvider({ sampler: { shouldSample } }).getTracer('shoal')
+    const first = await chain([tracer, removing, tracer], state)
+    const headers = { traceparent: PARENT, tracestate: 'a=1' }
+    expect(await net.run(first.callCb('s0', 'run', [], { headers: { ...headers, tracestate: 'a=1,b=2' } }))).toBe('b=2')
+    expect(await net.run(first.callCb('s0', 'run', [], { headers }))).toBeUndefined()
+  })
+
+  it('is not inherited by an event that belongs to another trace', async () => {
+    context.disable()
+    const headers = { traceparent: PARENT.replace('0af', '1af') }
+    const first: ShoalNode = await chain([tracer], () => first.publish('placed', 1, { headers }))
+    const seen: unknown[] = []
+    await net.run(
+      first.subscribe('placed', () =>
+        seen.push(Object.keys(currentCall()?.headers ?? {}).filter((name) => /^trace/i.test(name))),
+      ),
+    )
+    await net.run(first.callCb('s0', 'run', [], { headers: { traceparent: PARENT, tracestate: 'a=1' } }))
+    await net.advance(100)
+    expect(seen).toEqual([['traceparent']])
   })
 })
 
