@@ -33,9 +33,10 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.rpc_method }}: {{ $value | humanizePercentage }} of calls failed and may or may not have run"
+      # Errors that a contract lists have the label shoal_listed_error. They are normal answers, and do not count.
       - alert: ShoalCallsFail
         expr: >
-          sum by (instance, rpc_method) (rate(rpc_server_call_duration_seconds_count{rpc_status_code="REMOTE"}[5m]))
+          sum by (instance, rpc_method) (rate(rpc_server_call_duration_seconds_count{rpc_status_code="REMOTE",shoal_listed_error=""}[5m]))
           / sum by (instance, rpc_method) (rate(rpc_server_call_duration_seconds_count[5m])) > 0.1
         for: 5m
         labels: { severity: warning }

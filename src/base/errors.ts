@@ -296,6 +296,12 @@ export function isRpcError(error: unknown, expected?: CallErrorCode | ListedErro
   return expected === undefined || code === expected
 }
 
+/** Returns the code that a handler threw, if the code is one of a contract's `declaredErrors`. */
+export function declaredCode(error: unknown, declaredErrors: object | undefined): string | undefined {
+  const code = isRpcError(error) ? error.remote?.code?.toString() : undefined
+  return code !== undefined && declaredErrors !== undefined && Object.hasOwn(declaredErrors, code) ? code : undefined
+}
+
 /** For the `default` of an exhaustive `switch`. Throws only if there is a bug in shoal. */
 export function unreachable(value: never): never {
   throw new Error(`unreachable: ${String(value)}`)

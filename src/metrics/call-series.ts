@@ -3,13 +3,16 @@
  *
  * Callers can send arbitrary method names, and each new name would create a permanent time series. To bound the
  * cardinality, a method is recorded as `_OTHER` until a call of it has run.
+ *
+ * An error that a contract lists is a normal answer, so its series has the additional attribute `shoal.listed_error`.
  */
-import { Counters } from '../base/counters.js'
-import { isRpcError, type RpcError } from '../base/errors.js'
+import { declaredCode, isRpcError, type RpcError } from '../base/errors.js'
 import type { CallObserver, CallRequest, IncomingCall } from '../rpc/index.js'
 import { type Attributes, DurationHistogram, type DurationSink } from './histogram.js'
 
 const METHODS_MAX = 200
+/** The number of listed error codes that one method reports by name. Further codes are reported as `_OTHER`. */
+const LISTED_CODES_MAX = 20
 export const OTHER = '_OTHER'
 /** The name of this system in OpenTelemetry's attributes. */
 export const SYSTEM = 'shoal'
@@ -46,22 +49,27 @@ export class CallSeries implements CallObserver {
   // When a reader stops a stream early, the attempt counts as cancelled, so the successful call must mark the method as
   // known.
   readonly called = (ms: number, call: CallRequest, error: unknown): void => {
-    this.#seriesOf(call, error === undefined && call.stream === true).called.add(ms, error)
+    const series = this.#seriesOf(call, error === undefined && call.stream === true)
+    if (error === undefined) series.called.addSuccess(ms)
+    else series.called.addFailure(ms, series.failureOf(error, declaredCode(error, call.listed)))
   }
 
   readonly attempted = (call: CallRequest, error: RpcError | undefined): void => {
     // A one-way call succeeds even if the method does not exist, so it does not prove that the method is known.
     const series = this.#seriesOf(call, hasRun(error) && !call.cast)
     if (error === undefined) series.succeeded++
-    else series.failed.add(error.code)
+    else series.addFailedAttempt(series.failureOf(error, declaredCode(error, call.listed)))
   }
 
   /**
    * For an event handler, `method` is the subscription pattern. Patterns are defined locally, so they are always known.
    */
   readonly served = (ms: number, call: IncomingCall, error: RpcError | undefined): void => {
-    if (call.eventHandler === undefined) this.#seriesOf(call, hasRun(error)).served.add(ms, error)
-    else this.#seriesOf(call, true).processed.add(ms, error)
+    const isEvent = call.eventHandler !== undefined
+    const series = this.#seriesOf(call, isEvent || hasRun(error))
+    const durations = isEvent ? series.processed : series.served
+    if (error === undefined) durations.addSuccess(ms)
+    else durations.addFailure(ms, series.failureOf(error, call.listedError))
   }
 
   #seriesOf(name: MethodName, isKnown: boolean): MethodSeries {
@@ -87,6 +95,14 @@ interface MethodName {
   readonly method: string
 }
 
+/** The attributes that distinguish the outcomes of a method. */
+interface Outcome {
+  readonly code: string
+  readonly executed?: string | undefined
+  /** The code of the handler's error, if a contract lists that error. */
+  readonly listed?: string | undefined
+}
+
 export class MethodSeries implements MethodName {
   readonly service: string
   readonly method: string
@@ -97,35 +113,61 @@ export class MethodSeries implements MethodName {
   readonly processed: OutcomeHistograms
   /** The number of successful attempts. */
   succeeded = 0
-  /** The number of failed attempts, by error code. */
-  readonly failed: Counters = new Counters()
+  readonly #failedAttempts = new Map<string, { readonly attributes: Attributes; value: number }>()
+  readonly #listedCodes = new Set<string>()
 
   constructor({ service, method }: MethodName, name: string, { called, served, processed }: CallSinks) {
     this.service = service
     this.method = method
     this.name = name
     const call = { 'rpc.system.name': SYSTEM, 'rpc.method': name }
-    const coded = (code: string): Attributes => ({ 'rpc.status_code': code })
     this.called = new OutcomeHistograms({
       ...{ attributes: call, sink: called },
-      attributesOf: (code, executed) => ({ ...coded(code), ...(executed && { 'shoal.executed': executed }) }),
+      attributesOf: (outcome) => ({
+        ...statusOf(outcome),
+        ...(outcome.executed && { 'shoal.executed': outcome.executed }),
+      }),
     })
-    this.served = new OutcomeHistograms({ attributes: call, sink: served, attributesOf: coded })
+    this.served = new OutcomeHistograms({ attributes: call, sink: served, attributesOf: statusOf })
     const event = { ...messagingAttributes('process', 'process'), 'messaging.destination.template': method || OTHER }
     this.processed = new OutcomeHistograms({ attributes: event, sink: processed, attributesOf: () => ({}) })
   }
 
-  /** Returns the number of attempts by status code. */
-  attempts(): Readonly<Record<string, number>> {
-    return this.succeeded === 0 ? this.failed.snapshot() : { OK: this.succeeded, ...this.failed.snapshot() }
+  /** Middleware may fail a call with an arbitrary error, which is recorded under the code `_OTHER`. */
+  failureOf(error: unknown, listed: string | undefined): Outcome {
+    if (!isRpcError(error)) return { code: OTHER }
+    const { code, executed } = error
+    if (listed === undefined || code !== 'REMOTE') return { code, executed }
+    if (this.#listedCodes.size < LISTED_CODES_MAX) this.#listedCodes.add(listed)
+    return { code, executed, listed: this.#listedCodes.has(listed) ? listed : OTHER }
   }
+
+  addFailedAttempt(outcome: Outcome): void {
+    const key = `${outcome.code} ${outcome.listed ?? ''}`
+    const count = this.#failedAttempts.get(key)
+    if (count === undefined) this.#failedAttempts.set(key, { attributes: statusOf(outcome), value: 1 })
+    else count.value++
+  }
+
+  /** Returns the number of attempts for each outcome. */
+  attempts(): { readonly attributes: Attributes; readonly value: number }[] {
+    const succeeded = this.succeeded === 0 ? [] : [{ attributes: statusOf({ code: 'OK' }), value: this.succeeded }]
+    return [...succeeded, ...this.#failedAttempts.values()].map(({ attributes, value }) => ({
+      attributes: { 'rpc.method': this.name, ...attributes },
+      value,
+    }))
+  }
+}
+
+function statusOf({ code, listed }: Outcome): Attributes {
+  return { 'rpc.status_code': code, ...(listed && { 'shoal.listed_error': listed }) }
 }
 
 interface OutcomeOptions {
   readonly attributes: Attributes
   readonly sink: DurationSink | undefined
   /** Returns the additional attributes for an outcome. */
-  readonly attributesOf: (code: string, executed?: string) => Attributes
+  readonly attributesOf: (outcome: Outcome) => Attributes
 }
 
 /** The duration histograms of one method, one for each outcome. */
@@ -138,27 +180,23 @@ class OutcomeHistograms {
     this.#options = parts
   }
 
-  add(ms: number, error: unknown): void {
-    if (error === undefined) {
-      const { attributes, sink, attributesOf } = this.#options
-      this.#succeeded ??= new DurationHistogram({ ...attributes, ...attributesOf('OK') }, sink)
-      this.#succeeded.add(ms)
-    } else this.#failureHistogram(error).add(ms)
+  addSuccess(ms: number): void {
+    const { attributes, sink, attributesOf } = this.#options
+    this.#succeeded ??= new DurationHistogram({ ...attributes, ...attributesOf({ code: 'OK' }) }, sink)
+    this.#succeeded.add(ms)
+  }
+
+  addFailure(ms: number, outcome: Outcome): void {
+    const { attributes, sink, attributesOf } = this.#options
+    const more = { ...attributesOf(outcome), 'error.type': outcome.code }
+    const key = Object.values(more).join(' ')
+    const times = this.#failed.get(key) ?? new DurationHistogram({ ...attributes, ...more }, sink)
+    this.#failed.set(key, times)
+    times.add(ms)
   }
 
   all(): readonly DurationHistogram[] {
     return this.#succeeded === undefined ? [...this.#failed.values()] : [this.#succeeded, ...this.#failed.values()]
-  }
-
-  /** Middleware may fail a call with an arbitrary error, which is recorded under the code `_OTHER`. */
-  #failureHistogram(error: unknown): DurationHistogram {
-    const { attributes, sink, attributesOf } = this.#options
-    const [code, executed] = isRpcError(error) ? [error.code, error.executed] : [OTHER]
-    const more = { ...attributesOf(code, executed), 'error.type': code }
-    const key = Object.values(more).join(' ')
-    const times = this.#failed.get(key) ?? new DurationHistogram({ ...attributes, ...more }, sink)
-    this.#failed.set(key, times)
-    return times
   }
 }
 

@@ -10,7 +10,7 @@ import { type Instrument, prometheusName, type Reading } from './instruments.js'
 export interface Metric {
   /**
    * A name in OpenTelemetry style, such as `shop.orders.open`. For Prometheus, dots become underscores, the unit is
-   * appended, and a counter gets `_total`.
+   * appended, and a counter gets `_total`. A suffix that the name already has is not repeated.
    */
   readonly name: string
   readonly kind: 'counter' | 'gauge'
@@ -45,8 +45,11 @@ export function instrumentOf(
 ): Instrument {
   checkOptions('measure', metric, RULES)
   for (const name of ['name', 'kind', 'about', 'read'] as const) checkValue(name, metric[name], RULES[name])
-  if (others.some((other) => prometheusName(other) === prometheusName(metric)))
-    throw invalidArgument(`this node already has a metric named '${metric.name}'; choose another name`)
+  const exported = prometheusName(metric)
+  if (others.some((other) => prometheusName(other) === exported)) {
+    const alias = exported === metric.name ? '' : `, which is the Prometheus name of '${metric.name}'`
+    throw invalidArgument(`this node already has a metric named '${exported}'${alias}; choose another name`)
+  }
   const read = (): readonly Reading[] => {
     try {
       return metric.read().map((reading) => checkValue(`a value of '${metric.name}'`, reading, readingRule))

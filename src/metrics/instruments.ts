@@ -103,7 +103,7 @@ export const INSTRUMENTS: readonly Instrument[] = [
     calls.methods.flatMap(({ processed }) => processed.all()),
   ),
   counter('shoal.rpc.client.attempts', 'Attempts of outgoing calls, including retries.', ({ calls }) =>
-    calls.methods.flatMap((method) => byLabel('rpc.status_code', method.attempts(), { 'rpc.method': method.name })),
+    calls.methods.flatMap((method) => method.attempts()),
   ),
   counter('shoal.rpc.client.retries_denied', 'Retries skipped because the retry budget was used up.', ({ rpc }) =>
     single(rpc.retriesDenied),
@@ -202,10 +202,19 @@ export const INSTRUMENTS: readonly Instrument[] = [
   ),
 ]
 
-/** Translates the name as the OpenTelemetry Collector does, so that one dashboard works with both export paths. */
+const UNIT_SUFFIXES = { s: 'seconds', By: 'bytes' } as const
+
+/**
+ * Appends the unit and `_total` as the OpenTelemetry Collector does, so that one dashboard works with both export
+ * paths. A suffix that the name already has is not repeated.
+ */
 export function prometheusName({ name, kind, unit }: Instrument): string {
-  const units = unit === undefined ? '' : unit === 's' ? '_seconds' : '_bytes'
-  return `${name.replaceAll('.', '_')}${units}${kind === 'counter' ? '_total' : ''}`
+  const words = name.split(/[._]/)
+  if (kind === 'counter') while (words.at(-1) === 'total') words.pop()
+  const suffix = unit === undefined ? undefined : UNIT_SUFFIXES[unit]
+  if (suffix !== undefined && words.findLast((word) => word !== 'total') !== suffix) words.push(suffix)
+  if (kind === 'counter') words.push('total')
+  return words.join('_')
 }
 
 type Read<Value> = (state: NodeState) => readonly Value[]
@@ -226,8 +235,8 @@ function single(value: number): readonly Reading[] {
   return [{ value, attributes: {} }]
 }
 
-function byLabel(label: string, values: Readonly<Record<string, number>>, more: Attributes = {}): readonly Reading[] {
-  return Object.entries(values).map(([name, value]) => ({ value, attributes: { ...more, [label]: name } }))
+function byLabel(label: string, values: Readonly<Record<string, number>>): readonly Reading[] {
+  return Object.entries(values).map(([name, value]) => ({ value, attributes: { [label]: name } }))
 }
 
 function sum(some: Readonly<Record<string, number>>, more: Readonly<Record<string, number>>): Record<string, number> {

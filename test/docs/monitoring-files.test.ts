@@ -3,6 +3,8 @@ import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { beforeAll, describe, expect, it } from 'vitest'
 import { parse } from 'yaml'
+import { z } from 'zod'
+import { defineService, method } from '../../src/index.js'
 import { INSTRUMENTS, prometheusName } from '../../src/metrics/instruments.js'
 import { runOnce } from '../../src/once/index.js'
 import { createTestNetwork } from '../../src/testing/index.js'
@@ -33,9 +35,10 @@ const labels = new Set(['instance'])
 beforeAll(async () => {
   await using net = createTestNetwork()
   const node = await net.node()
-  await net.run(node.provide('users', { get: () => 1 }))
+  const Users = defineService('users', { version: '1.0.0', errors: { NO_USER: z.string() } }, { get: method() })
+  await net.run(node.provide(Users, { get: () => Promise.reject(Users.errors.NO_USER('7')) }))
   node.metrics()
-  for (const method of ['get', 'none']) await net.run(node.callCb('users', method, []).catch(() => {}))
+  for (const name of ['get', 'none']) await net.run(node.callCb('users', name, []).catch(() => {}))
   await net.run(runOnce(node, 'report:1', () => {}))
   await net.run(runOnce(node, 'report:2', () => Promise.reject(new Error('no database'))).catch(() => {}))
   for (const [name, samples] of parseMetrics(node.metrics())) {
@@ -68,6 +71,10 @@ describe('monitoring', () => {
     const measured = metrics.filter((name) => !functions.includes(name))
     expect(measured).not.toEqual([])
     expect(measured.filter((name) => !names.has(name))).toEqual([])
+  })
+
+  it.each(['ShoalCallsFail', 'Failed calls (client side)'])('%s excludes the errors that a contract lists', (title) => {
+    expect(new Map(queries).get(title)).toContain('shoal_listed_error=""')
   })
 
   it('each alert is explained in the guide', () => {

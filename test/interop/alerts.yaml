@@ -99,6 +99,9 @@ tests:
     input_series:
       - { series: 'rpc_server_call_duration_seconds_count{instance="a", rpc_method="users/get", rpc_status_code="OK"}', values: 0+60x30 }
       - { series: 'rpc_server_call_duration_seconds_count{instance="a", rpc_method="users/get", rpc_status_code="REMOTE"}', values: 0+1x9 10+20x20 }
+      # Most bids are refused with an error that the contract lists, which raises no alert either.
+      - { series: 'rpc_server_call_duration_seconds_count{instance="a", rpc_method="lots/bid", rpc_status_code="REMOTE", shoal_listed_error="TOO_LOW"}', values: 0+95x30 }
+      - { series: 'rpc_server_call_duration_seconds_count{instance="a", rpc_method="lots/bid", rpc_status_code="REMOTE"}', values: 0+5x30 }
       - { series: 'shoal_memory_utilization{instance="a"}', values: 0.5 0.9 0.9 0.5 0.9 0.9 0.5 0.9x20 }
       - { series: 'shoal_faults_total{instance="a", shoal_fault_code="NOT_RUN"}', values: 0x20 1x10 }
     alert_rule_test:

@@ -1,5 +1,6 @@
 /** Checks the metrics of a node and the alert rules with Prometheus' `promtool`. */
 import { spawnSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { afterAll, describe, expect, it } from 'vitest'
 import { TestNodes } from '../support/test-nodes.js'
@@ -20,11 +21,25 @@ describe.skipIf(isMissing)('promtool', () => {
     const node = await nodes.start('a', { health: { bind: '127.0.0.1:0', metrics: true } })
     await node.provide('users', { get: () => 1 })
     for (const method of ['get', 'none']) await node.callCb('users', method, []).catch(() => {})
+    node.measure({ name: 'shop_cpu_seconds_total', kind: 'counter', unit: 's', about: 'CPU.', read: () => [] })
     const answer = await fetch(`http://${node.healthAddress}/metrics`)
     expect(answer.headers.get('content-type')).toContain('version=0.0.4')
     const text = await answer.text()
     expect(text).toContain('rpc_method="users/get"')
     expect(promtool(['check', 'metrics'], text)).toEqual({ output: '', status: 0 })
+  })
+
+  it('accepts the queries of the dashboard', () => {
+    const { panels } = JSON.parse(
+      readFileSync(new URL('../../examples/monitoring/dashboard.json', import.meta.url), 'utf8'),
+    )
+    const queries: { expr: string }[] = panels.flatMap(({ targets }: { targets: unknown[] }) => targets)
+    const rules = queries.map(({ expr }, at) => ({
+      record: `panel_${at}`,
+      expr: expr.replaceAll('$__rate_interval', '5m'),
+    }))
+    const { output, status } = promtool(['check', 'rules'], JSON.stringify({ groups: [{ name: 'dashboard', rules }] }))
+    expect([output, status]).toEqual([expect.stringContaining(`${rules.length} rules found`), 0])
   })
 
   it('sees each alert fire under its condition, and not earlier', () => {

@@ -178,6 +178,7 @@ export class ProvidedServices {
       only,
       streams: contract === undefined ? undefined : contractStreams(contract),
       schemas: contract === undefined ? undefined : contractSchemas(contract),
+      errors: contract?.errors,
     })
     try {
       const { status } = registration

@@ -2,7 +2,7 @@
  * Counts calls and failures by service, for both outgoing and incoming calls. A successful call costs one increment.
  * Cancellations, and errors that the contract declares, do not count as failures.
  */
-import { type CallErrorCode, isRpcError, type RpcError } from '../../base/errors.js'
+import { type CallErrorCode, declaredCode, isRpcError, type RpcError } from '../../base/errors.js'
 
 /** Bounds the table, because service names may come from HTTP clients. Further services share the counter named ''. */
 const SERVICES_MAX = 500
@@ -60,9 +60,7 @@ export class CallCounter implements CallCounts {
   /** Counts the error of an outgoing call, unless it is a cancellation or one of the contract's `declaredErrors`. */
   addRejection(error: unknown, declaredErrors: object | undefined): void {
     if (!isRpcError(error) || error.code === 'CANCELLED' || error.code === 'CLOSED') return
-    const { remote } = error
-    if (remote?.code !== undefined && declaredErrors !== undefined && Object.hasOwn(declaredErrors, remote.code))
-      markDeclared(remote)
+    if (error.remote !== undefined && declaredCode(error, declaredErrors) !== undefined) markDeclared(error.remote)
     else this.addFailure(error)
   }
 

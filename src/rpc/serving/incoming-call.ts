@@ -154,6 +154,8 @@ export class IncomingCall implements MiddlewareContext, ParentCall, Expiring {
   streamEndReason: StreamEndReason | undefined
   /** An error that shoal threw for this call, such as a schema violation. Middleware sees it like any other error. */
   verdict: RpcError | undefined
+  /** The code of the error that the handler threw, if a contract lists that error. */
+  listedError: string | undefined
   #cancelledBy: CancelReason | undefined
   #isSettled = false
   /** Intercepts the outcome for metrics and tracing. It must call `pass` to deliver the outcome to the source. */

@@ -42,6 +42,8 @@ export interface Provided {
   readonly streams?: readonly string[] | undefined
   /** The schemas for the arguments and results of each method. For a stream, the output schema applies to each item. */
   readonly schemas?: ReadonlyMap<string, MethodSchemas> | undefined
+  /** The errors that the contract declares, by code. They do not count as failures. */
+  readonly errors?: object | undefined
 }
 
 /** A service or module that can be called. */
@@ -53,6 +55,7 @@ export interface CallableService {
   readonly reason: () => string | undefined
   readonly use: readonly Middleware[]
   readonly schemas: ReadonlyMap<string, MethodSchemas> | undefined
+  readonly errors: object | undefined
   readonly maxInFlight: number
   readonly load: Load
   readonly methodLoads: MethodLoads
@@ -118,6 +121,7 @@ export function callableService(
     reason,
     use: [...outerUse, ...use],
     schemas,
+    errors: provided.errors,
     maxInFlight,
     load: new Load(),
     methodLoads: new MethodLoads(provided.methodLimits),

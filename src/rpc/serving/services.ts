@@ -6,7 +6,7 @@
 import type { Clock } from '../../base/clock.js'
 import type { Deadlines } from '../../base/deadlines.js'
 import { withoutStack } from '../../base/error-values.js'
-import { invalidInput, type OverloadLimit, RpcError, ShoalError } from '../../base/errors.js'
+import { declaredCode, invalidInput, type OverloadLimit, RpcError, ShoalError } from '../../base/errors.js'
 import { describe, nameProblem } from '../../base/names.js'
 import { isThenable } from '../../base/promises.js'
 import { CallCounters, isDeclared, sumOf } from '../api/call-counters.js'
@@ -398,8 +398,14 @@ export class Services implements CallServer, CallOwner {
     this.#measure(call)
     this.#finish(call, false)
     const outcome = this.#runner.failure(call, thrown)
-    // A timeout was already counted at the deadline, because the handler might never have returned.
-    if (!outcome.ok && !call.isCancelled() && !isDeclared(thrown)) call.provided?.counter.addFailure(outcome.error)
+    if (!outcome.ok) {
+      const { error } = outcome
+      call.listedError = isDeclared(thrown)
+        ? error.remote?.code?.toString()
+        : declaredCode(error, call.provided?.errors)
+      // A timeout was already counted at the deadline, because the handler might never have returned.
+      if (!call.isCancelled() && call.listedError === undefined) call.provided?.counter.addFailure(error)
+    }
     call.settle(outcome)
   }
 

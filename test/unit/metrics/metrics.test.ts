@@ -208,6 +208,43 @@ it('measure() rejects an invalid metric, and reports invalid samples as a fault 
   expect(faults).toEqual([expect.stringMatching(/^a value of 'shop.open' must be/)])
 })
 
+it.each([
+  ['shop.sold.total', 'counter', undefined, 'shop_sold_total'],
+  ['shop_sold_total', 'counter', undefined, 'shop_sold_total'],
+  ['shop.subtotal', 'counter', undefined, 'shop_subtotal_total'],
+  ['shop.total.sold', 'counter', undefined, 'shop_total_sold_total'],
+  ['shop.cpu.seconds', 'counter', 's', 'shop_cpu_seconds_total'],
+  ['shop_cpu_seconds_total', 'counter', 's', 'shop_cpu_seconds_total'],
+  ['shop.sent.total', 'counter', 'By', 'shop_sent_bytes_total'],
+  ['shop.age_seconds', 'gauge', 's', 'shop_age_seconds'],
+  ['shop.cache.bytes', 'gauge', 'By', 'shop_cache_bytes'],
+  ['shop.cart.total', 'gauge', undefined, 'shop_cart_total'],
+] as const)(
+  'measure() exports %s (%s, unit %s) as %s, with no doubled suffix in either exporter',
+  async (name, kind, unit, expected) => {
+    const reader = new ManualReader()
+    const provider = new MeterProvider({ readers: [reader] })
+    net = createTestNetwork()
+    const node = await net.node({ meter: provider.getMeter('shoal') })
+    node.measure({ name, kind, ...(unit && { unit }), about: 'Any.', read: () => [{ value: 3, attributes: {} }] })
+    const custom = (families: Families): string[] => [...families.keys()].filter((each) => each.startsWith('shop'))
+    expect(custom(read(node))).toEqual([expected])
+    const theirs = parseMetrics(new PrometheusSerializer().serialize((await reader.collect()).resourceMetrics))
+    expect(custom(theirs)).toEqual([expect.not.stringMatching(/_(total|seconds|bytes)_\1/)])
+    await provider.shutdown()
+  },
+)
+
+it('measure() rejects a second metric with the same Prometheus name, and gives that name', async () => {
+  net = createTestNetwork()
+  const node = await net.node()
+  const metric = { name: 'shop.sold', kind: 'counter', about: 'Sold.', read: () => [] } as const
+  node.measure(metric)
+  expect(() => node.measure({ ...metric, name: 'shop.sold.total' })).toThrow(
+    /'shop_sold_total', .* of 'shop.sold.total'/,
+  )
+})
+
 describe('an OpenTelemetry meter', () => {
   it('receives the same names and values as Prometheus', async () => {
     const reader = new ManualReader()
