@@ -4,9 +4,11 @@ import { once } from 'node:events'
 import { join } from 'node:path'
 import type { Readable } from 'node:stream'
 import { isDeepStrictEqual } from 'node:util'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { PageServer } from '../../src/cli/ui/page-server.js'
 import { Browser } from '../support/browser.js'
 import { BuiltPackage } from '../support/built-package.js'
+import { instanceAt, pageOf } from '../support/cli-fixtures.js'
 import { NodeProcesses } from '../support/node-process.js'
 import { until } from '../support/until.js'
 
@@ -32,6 +34,43 @@ describe.skipIf(Browser.isMissing())('the page of shoal ui, in Chromium', () => 
     await processes.stop()
     await shoal.remove()
   })
+
+  it("folds shoal's own services below the application's, and truncates no label", async () => {
+    const instances = [
+      instanceAt('a', 'shoal.events'),
+      instanceAt('a', 'shoal.once', 'failed'),
+      instanceAt('a', 'users'),
+    ]
+    const server = await PageServer.open()
+    onTestFinished(() => server.close())
+    server.show(JSON.stringify(pageOf({ instances })))
+    const browser = await Browser.open(server.url)
+    onTestFinished(() => browser.close())
+    const services = () =>
+      browser.read(`[...document.querySelectorAll('#services .name')].map((name) => name.textContent)`)
+    const fold = `document.querySelector('#services-fold')`
+    await until('the services are shown', async () => isDeepStrictEqual(await services(), ['users']), {
+      within: 30_000,
+    })
+    expect(await browser.read(`${fold}.textContent`)).toBe('Built into shoal: 2 · 1 with problems')
+    await browser.read(`${fold}.click()`)
+    expect(await services()).toEqual(['users', 'shoal.once', 'shoal.events'])
+    await browser.read(`${fold}.click()`)
+    expect(await services()).toEqual(['users'])
+    for (const key of '/once') await browser.press(key)
+    expect(await services()).toEqual(['shoal.once'])
+
+    const truncated = `[...document.querySelectorAll('dt')].filter((label) => label.scrollWidth > label.clientWidth).length`
+    for (const width of [360, 1_200]) {
+      await browser.send('Emulation.setDeviceMetricsOverride', {
+        width,
+        height: 600,
+        deviceScaleFactor: 1,
+        mobile: false,
+      })
+      expect(await browser.read(truncated)).toBe(0)
+    }
+  }, 60_000)
 
   it('shows a killed process as dead, renders names as text, and can be used by keyboard', async () => {
     const first = await processes.start('api-1', { tags: { zone: MARKUP } })

@@ -4,6 +4,7 @@
  */
 import { systemClock } from '../../base/clock.js'
 import type { Member } from '../../membership/index.js'
+import { isBuiltIn } from '../../node/services/built-in.js'
 import type { Instance } from '../../registry/index.js'
 import type { ClusterClient } from '../cluster-client.js'
 import { ClusterPoller } from '../cluster-poller.js'
@@ -178,7 +179,7 @@ function servicesOf({ instances, rows, losses }: ClusterState): ServiceView[] {
     ].sort(byMark)
     const hasProblems = others.some(({ mark }) => mark !== 'off')
     return {
-      ...{ name, others, running: running.sort(byName) },
+      ...{ name, isBuiltIn: isBuiltIn(name), others, running: running.sort(byName) },
       versions: [...new Set((own.length > 0 ? own : lost).flatMap(({ version }) => version ?? []))],
       mark: running.length === 0 ? (hasProblems ? 'bad' : 'odd') : hasProblems ? 'odd' : 'good',
     }
@@ -188,7 +189,10 @@ function servicesOf({ instances, rows, losses }: ClusterState): ServiceView[] {
     const count = (sought: Mark): number => others.filter(({ mark }) => mark === sought).length
     return (count('bad') + count('odd') / 2) / Math.max(1, count('bad') + running.length)
   }
-  return services.sort((a, b) => byMark(a, b) || missing(b) - missing(a) || byName(a.name, b.name))
+  return services.sort(
+    (a, b) =>
+      Number(a.isBuiltIn) - Number(b.isBuiltIn) || byMark(a, b) || missing(b) - missing(a) || byName(a.name, b.name),
+  )
 }
 
 function byMark(a: { readonly mark: Mark }, b: { readonly mark: Mark }): number {

@@ -11,7 +11,7 @@ export interface PageView {
   readonly lost: string | null
   /** Live nodes come first, sorted by severity. Former members follow, with the most recent first. */
   readonly nodes: readonly NodeView[]
-  /** Sorted with the most severe first. */
+  /** The application's services come before shoal's own. Each group is sorted with the most severe first. */
   readonly services: readonly ServiceView[]
   /** The incoming calls of all nodes. */
   readonly trend: Trend
@@ -70,6 +70,8 @@ export interface Trend {
 export interface ServiceView {
   readonly name: string
   readonly mark: Mark
+  /** Whether this is one of shoal's own services, such as `shoal.events`. */
+  readonly isBuiltIn: boolean
   readonly versions: readonly string[]
   /** The nodes on which the service is running. */
   readonly running: readonly string[]

@@ -36,7 +36,8 @@ let sorting = { column: 'state', isReversed: false }
  * @type {{ positions: Map<string, number>, at: number }}
  */
 let order = { positions: new Map(), at: 0 }
-let isExpanded = false
+/** Whether the user has unfolded the former members, and shoal's own services. */
+const expanded = { nodes: false, services: false }
 /** Tracked with pointer events, because `:hover` sticks after a tap on a touch screen. */
 let isMouseOnRows = false
 
@@ -288,7 +289,7 @@ function drawNodes(nodes) {
   const isFiltered = filter.value.trim() !== ''
   // While the user points at the table, a row stays visible even if its node leaves.
   const held = new Set(isPointedAt() ? [...byId('nodes').children].map((row) => row.getAttribute('data-key')) : [])
-  const isOpen = isExpanded || (isFiltered && nodes.every(({ life }) => life === 'gone'))
+  const isOpen = expanded.nodes || (isFiltered && nodes.every(({ life }) => life === 'gone'))
   drawList('nodes', nodes.filter(({ name, life }) => life !== 'gone' || isOpen || held.has(name)).map(nodeItem))
   const unhealthy = count(({ life, mark }) => life === 'lives' && (mark === 'bad' || mark === 'odd'))
   const problems = unhealthy === 0 ? '' : ` · ${unhealthy} with problems`
@@ -310,6 +311,27 @@ function drawNodes(nodes) {
   }
 }
 
+/**
+ * Folds shoal's own services below those of the application. The fold shows whether any of them has a problem.
+ * @param {readonly ServiceView[]} services The services that match the filter.
+ */
+function drawServices(services) {
+  const own = services.filter(({ isBuiltIn }) => !isBuiltIn)
+  const builtIn = services.filter(({ isBuiltIn }) => isBuiltIn)
+  const isOpen = expanded.services || (filter.value.trim() !== '' && own.length === 0)
+  drawList('services', (isOpen ? services : own).map(serviceItem))
+  setText(byId('services-count'), `${own.length}`)
+  const unhealthy = builtIn.filter(({ mark }) => mark === 'bad' || mark === 'odd')
+  const fold = byId('services-fold')
+  fold.hidden = builtIn.length === 0
+  setAttribute(fold, 'aria-expanded', String(isOpen))
+  setAttribute(fold, 'data-mark', unhealthy[0]?.mark)
+  setText(
+    fold,
+    `Built into shoal: ${builtIn.length}${unhealthy.length === 0 ? '' : ` · ${unhealthy.length} with problems`}`,
+  )
+}
+
 function draw() {
   if (view === undefined) return
   const matches = matcher(view)
@@ -323,9 +345,8 @@ function draw() {
       ({ name, state, address, tags }) => providers.has(name) || matches([name, state, address, ...tags]),
     ),
   )
-  drawList('services', shownServices.map(serviceItem))
+  drawServices(shownServices)
   drawList('events', events.filter(({ name, node, what }) => matches([name, node, what])).map(eventItem))
-  setText(byId('services-count'), `${shownServices.length}`)
 }
 
 /** @param {Mark} mark @param {string} text */
@@ -348,6 +369,16 @@ function resetWatchdog() {
   const since = new Date().toTimeString().slice(0, 8)
   clearTimeout(watchdog)
   watchdog = setTimeout(() => setStatus('bad', `no updates from shoal ui since ${since}`), STALE_MS)
+}
+
+/**
+ * Scrolls a list to the first of these items, unless they are folded.
+ * @param {string} id @param {readonly { name: string }[]} [items]
+ */
+function scrollToFirst(id, items = []) {
+  const names = new Set(items.map(({ name }) => name))
+  const rows = [...byId(id).children]
+  rows.find((row) => names.has(row.getAttribute('data-key') ?? ''))?.scrollIntoView({ block: 'center' })
 }
 
 const source = new EventSource('events')
@@ -379,13 +410,20 @@ document.addEventListener('click', ({ target }) => {
     sorting = { column, isReversed: column === sorting.column && !sorting.isReversed }
     order.positions.clear()
     byId('table').scrollTop = 0
-  } else if (target.id === 'fold') isExpanded = !isExpanded
+  } else if (target.id === 'fold') expanded.nodes = !expanded.nodes
+  else if (target.id === 'services-fold') expanded.services = !expanded.services
   else filter.value = filter.value === target.textContent ? '' : (target.textContent ?? '')
   draw()
-  if (target.id !== 'fold' || !isExpanded) return
-  const gone = new Set(view?.nodes.filter(({ life }) => life === 'gone').map(({ name }) => name))
-  const rows = [...byId('nodes').children]
-  rows.find((row) => gone.has(row.getAttribute('data-key') ?? ''))?.scrollIntoView({ block: 'center' })
+  if (target.id === 'fold')
+    scrollToFirst(
+      'nodes',
+      view?.nodes.filter(({ life }) => life === 'gone'),
+    )
+  if (target.id === 'services-fold')
+    scrollToFirst(
+      'services',
+      view?.services.filter(({ isBuiltIn }) => isBuiltIn),
+    )
 })
 document.addEventListener('keydown', (event) => {
   const { key, target } = event

@@ -39,14 +39,25 @@ it('highlights a death for ten minutes, and a service without instances for long
   expect(nodes[1]).toMatchObject({ name: 'mail-1', life: 'died', mark: 'bad', troubles: ['30s ago'] })
   const others = [{ node: 'mail-1', status: 'lost', mark: 'bad' }]
   expect(services).toEqual([
-    { name: 'mail', mark: 'bad', versions: ['1.0.0'], running: [], others },
-    { name: 'users', mark: 'odd', versions: ['1.0.0'], running: ['api-1'], others },
-    { name: 'auth', mark: 'good', versions: ['1.0.0'], running: ['api-1'], others: [] },
+    { name: 'mail', isBuiltIn: false, mark: 'bad', versions: ['1.0.0'], running: [], others },
+    { name: 'users', isBuiltIn: false, mark: 'odd', versions: ['1.0.0'], running: ['api-1'], others },
+    { name: 'auth', isBuiltIn: false, mark: 'good', versions: ['1.0.0'], running: ['api-1'], others: [] },
   ])
   known.losses.handleSnapshot(known.members, known.instances, RECENT_DEATH_MS)
   const later = pageOf({ ...known, now: RECENT_DEATH_MS })
   expect(later.nodes[1]).toMatchObject({ name: 'mail-1', life: 'gone' })
   expect(later.services.map(({ name, mark }) => `${name} ${mark}`)).toEqual(['mail bad', 'auth good', 'users good'])
+})
+
+it("sorts shoal's own services below the application's, even if they have failed", () => {
+  const instances = [instanceAt('a', 'shoal.events'), instanceAt('a', 'shoal.once', 'failed')]
+  instances.push(instanceAt('a', 'users'), instanceAt('a', 'shoals'))
+  expect(pageOf({ instances }).services.map(({ name, isBuiltIn }) => [name, isBuiltIn])).toEqual([
+    ['shoals', false],
+    ['users', false],
+    ['shoal.once', true],
+    ['shoal.events', true],
+  ])
 })
 
 it('counts no lost instances for a node that leaves, returns with its services, or is forgotten', () => {
