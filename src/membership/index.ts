@@ -3,7 +3,7 @@
 export type { Broadcast, PayloadHandler, Verdict } from '../base/gossip-payload.js'
 export type { AdmissionHooks, HookVerdict } from './admission/hooks.js'
 export { type MaybeFound, untilFound } from './advertise/follow.js'
-export { isLoopback, isWildcard } from './advertise/interfaces.js'
+export { isLocalAddress, isLoopback, isWildcard } from './advertise/interfaces.js'
 export {
   type ResolvedAddress as ToldAddress,
   resolveAdvertise,

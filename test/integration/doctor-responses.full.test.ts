@@ -61,9 +61,13 @@ it('prints a note about a node with malformed responses, and still checks the ot
   })
   await eventually(async () => {
     const found = await doctorFindings(address)
-    expect(found.filter(({ ok, remark }) => !ok || remark)).toEqual([
+    expect(found.filter(({ check, ok, remark }) => (!ok || remark) && check !== 'access')).toEqual([
       { check: 'calls', ok: true, remark: true, text: "no stats from 'odd': the response is malformed" },
     ])
-    expect(found).toContainEqual({ check: 'memory', ok: true, text: 'no node is near its limit' })
+    expect(found).toContainEqual({
+      check: 'memory',
+      ok: true,
+      text: "not checked: 'odd'; no other node is near its limit",
+    })
   })
 })

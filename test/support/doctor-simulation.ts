@@ -9,7 +9,7 @@ import type { TestNetwork } from '../../src/testing/index.js'
 
 export const USERS: { get: () => number } = { get: () => 1 }
 
-/** Runs the checks on the reports of these nodes, and returns the failures and notes. */
+/** Runs the checks on the reports of these nodes, and returns the failures and notes, except those on `access`. */
 export async function runChecks(net: TestNetwork, ...nodes: ShoalNode[]): Promise<string[]> {
   const probes: Probe[] = []
   for (const node of nodes) {
@@ -31,7 +31,8 @@ export async function runChecks(net: TestNetwork, ...nodes: ShoalNode[]): Promis
     })),
   )
   return diagnose(probes, 'test', instances as unknown as Parameters<typeof diagnose>[2]).flatMap(
-    ({ check, ok, remark, text }) => (ok && !remark ? [] : [`${ok ? 'note' : 'FAIL'} ${check}: ${text}`]),
+    ({ check, ok, remark, text }) =>
+      (ok && !remark) || check === 'access' ? [] : [`${ok ? 'note' : 'FAIL'} ${check}: ${text}`],
   )
 }
 

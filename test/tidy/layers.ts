@@ -317,6 +317,7 @@ export const PACKAGES: Readonly<Record<string, Capability | 'pure'>> = {
   'node:async_hooks': 'pure', // carries context, and reads nothing from outside
   'node:buffer': 'pure', // Buffer is a global anyway
   'node:util/types': 'pure', // identifies values from any realm
+  'semver/functions/compare.js': 'pure',
   'semver/functions/satisfies.js': 'pure',
   'semver/functions/valid.js': 'pure',
   'semver/ranges/valid.js': 'pure',

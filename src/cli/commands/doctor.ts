@@ -15,8 +15,8 @@ const RECHECK_DELAY_MS = 1_000
 
 /** Throws a CliError if a check fails. Notes do not count as failures. */
 export async function runDoctor(settings: Settings, screen: Screen): Promise<void> {
-  const findings = limitFindings(await findConfirmed(settings, screen.signal))
-  for (const { check, ok, remark, text } of findings) {
+  const findings = await findConfirmed(settings, screen.signal)
+  for (const { check, ok, remark, text } of limitFindings(findings)) {
     const mark =
       remark === true ? screen.paint('yellow', 'note') : screen.paint(ok ? 'green' : 'red', ok ? 'ok  ' : 'FAIL')
     screen.print(

@@ -1,8 +1,9 @@
 /** The `seeds` and `addresses` checks of `doctor`: whether each seed and member answers over TCP, and if not, why. */
 import { tryParseHostPort } from '../../base/address.js'
+import { passed } from './coverage.js'
 import { type Finding, type Problem, toFindings } from './finding.js'
 import { noDescriptorsMessage } from './processes.js'
-import { isClosedEarly, isLive, lacksDescriptors, type Probe, type Snapshot } from './snapshot.js'
+import { answerOf, isClosedEarly, isLive, lacksDescriptors, type Probe, type Snapshot } from './snapshot.js'
 
 /** Maps the reason of a failed state exchange to its likely cause and fix. */
 const CAUSES: readonly (readonly [readonly Probe['reason'][], (at: string, cluster: string) => string])[] = [
@@ -54,37 +55,49 @@ export function seedFindings({ probes }: Snapshot, cluster: string): Finding[] {
     const text = address === '' ? `${seed}: ${error}` : `${seed === address ? '' : `${seed}: `}${cause}`
     return [{ text, recheckKey: `seed ${seed}` }]
   })
-  return toFindings('seeds', problems, 'every seed responds')
+  return toFindings('seeds', problems, { text: 'every seed responds' })
 }
 
-export function addressFindings({ probes, members, justCrashed }: Snapshot, cluster: string): Finding[] {
-  const isMultiHost = probes.some(({ address, error }) => error === undefined && !isLoopback(address))
+export function addressFindings(snapshot: Snapshot, cluster: string): Finding[] {
+  const { probes, members, justCrashed } = snapshot
+  const onNetwork = probes.filter(({ address, error }) => error === undefined && !isLoopback(address))
+  const isMultiHost = onNetwork.some(({ isOnThisMachine }) => isOnThisMachine !== true)
   const unreachable = probes
     .filter((probe) => !(isMultiHost && isLoopback(probe.address)) && !lacksDescriptors(probe))
     .filter(({ address }) => !justCrashed.some((member) => member.address === address))
-    .flatMap((probe) => unreachableProblem(probe, members, cluster) ?? [])
+    .flatMap((probe) => unreachableProblem(probe, snapshot, cluster) ?? [])
   const onLoopback = [...members.values(), ...probes.flatMap(({ listed }) => listed ?? [])].filter(
-    (member) => isMultiHost && isLive(member) && isLoopback(member.address),
+    (member) => onNetwork.length > 0 && isLive(member) && isLoopback(member.address),
   )
   const texts = onLoopback.map(
     ({ name, address }) =>
       `'${name}' advertises the loopback address ${address}, which other hosts cannot reach: set its 'advertise' option, or set 'bind' to 0.0.0.0`,
   )
-  return toFindings(
-    'addresses',
-    [...unreachable, ...[...new Set(texts)].map((text) => ({ text }))],
-    'every node responds at its advertised address',
-  )
+  // A loopback address does no harm as long as all nodes run on this machine.
+  const loopbackProblems = [...new Set(texts)].map((text) => ({ text, ...(!isMultiHost && { remark: true }) }))
+  const ok = passed(snapshot, {
+    covers: ({ address, own }) => address === own?.address,
+    text: (node) => `every ${node} responds over TCP at its advertised address`,
+    needsAnswer: true,
+  })
+  return toFindings('addresses', [...unreachable, ...loopbackProblems], ok)
 }
 
-function unreachableProblem(probe: Probe, members: Snapshot['members'], cluster: string): Problem | undefined {
+function unreachableProblem(probe: Probe, { members, answered }: Snapshot, cluster: string): Problem | undefined {
   const { listed, error, reason, address } = probe
   if (listed === undefined || error === undefined) return undefined
   const member = members.get(listed.name) ?? listed
   const { name, state } = member
   const cause = causeOf(probe, cluster)
-  if (reason === 'no-reply') return { text: `'${name}' is ${state}: ${cause}`, recheckKey: name }
+  const answeredAt = answerOf(listed, answered)?.address
+  if (reason === 'no-reply' && answeredAt === undefined)
+    return { text: `'${name}' is listed as ${state}, and ${cause}`, recheckKey: name }
   if (!isLive(member) || member.address !== address) return undefined
+  if (answeredAt !== undefined)
+    return {
+      text: `'${name}' advertises ${address}, but responds only at ${answeredAt}: set its 'advertise' option to an address that other nodes can reach, and allow TCP and UDP to that address`,
+      recheckKey: name,
+    }
   // The other members accepted this node, so a different cluster name cannot be the cause.
   const text = isClosedEarly(reason)
     ? `'${name}' closes every connection from this machine immediately: it has no file descriptors left, or its 'allow' option excludes this machine`

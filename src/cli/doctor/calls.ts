@@ -2,9 +2,10 @@
  * The `calls` and `certificates` checks of `doctor`: whether each node accepts calls, and whether certificates are
  * about to expire.
  */
+import { type Claim, passed } from './coverage.js'
 import { failingCallProblems } from './failing-calls.js'
 import { type Finding, formatSpan, groupBy, type Problem, quoteNames, toFindings } from './finding.js'
-import { type CallFailure, isCallFailure, isTlsFailure, type Snapshot } from './snapshot.js'
+import { type CallFailure, isCallFailure, isTlsFailure, type Probe, reportOf, type Snapshot } from './snapshot.js'
 
 /** These error codes come from the node itself, so they prove that it is reachable. */
 const REACHABLE_CODES = new Set([
@@ -42,33 +43,54 @@ export function callFindings(snapshot: Snapshot): Finding[] {
   const unreachable = failures.filter(({ code }) => !REACHABLE_CODES.has(code))
   const called = snapshot.answered.filter(({ stats }) => stats !== undefined).length
   // If the TLS handshake fails with every node, this command lacks a client certificate, and the nodes are not at
-  // fault.
-  const lacksCertificate = unreachable.length > 0 && unreachable.length === called && unreachable.every(isTlsFailure)
+  // fault. An expired certificate of a node is another cause, which the `certificates` check reports.
+  const lacksCertificate =
+    unreachable.length > 0 &&
+    unreachable.length === called &&
+    unreachable.every(isTlsFailure) &&
+    unreachable.some((failure) => !hasInvalidCertificate(failure, snapshot))
   if (lacksCertificate) {
     const uncheckedNote = {
       text: 'failed calls, deaths and resource limits cannot be checked without a certificate that the nodes accept',
       remark: true,
     }
     return [
-      ...toFindings('calls', [], 'not checked: the nodes require a client certificate (see --cert)'),
+      ...toFindings('calls', [], { text: 'not checked: the nodes require a client certificate (see --cert)' }),
       ...toFindings('certificates', [...certificateProblems(snapshot, unreachable), uncheckedNote], undefined),
     ]
   }
   const problems = unreachable.flatMap((each) => unreachableProblem(each, snapshot) ?? [])
-  const okText =
-    snapshot.reports.length === 0 ? 'every node accepts calls' : 'every node accepts calls, and no calls are failing'
+  const ok = passed(snapshot, claimOf(snapshot))
   return [
-    ...toFindings('calls', [...problems, ...failingCallProblems(snapshot), ...missingStatsNotes(failures)], okText),
+    ...toFindings('calls', [...problems, ...failingCallProblems(snapshot), ...missingStatsNotes(failures)], ok),
     ...toFindings('certificates', certificateProblems(snapshot, unreachable), undefined),
   ]
 }
 
+/** Only the report of a node shows whether its calls are failing. */
+function claimOf({ reports }: Snapshot): Claim {
+  const isReachable = ({ stats, report }: Probe): boolean =>
+    (stats ?? report) !== undefined &&
+    [stats, report].filter(isCallFailure).every(({ code }) => REACHABLE_CODES.has(code))
+  if (reports.length === 0)
+    return { covers: isReachable, text: (node) => `every ${node} responds over RPC`, needsAnswer: true }
+  return {
+    covers: (probe) => isReachable(probe) && reportOf(probe) !== undefined,
+    text: (node) => `every ${node} responds over RPC and reports no failing calls`,
+    needsAnswer: true,
+  }
+}
+
+function hasInvalidCertificate({ name, reason }: NodeFailure, snapshot: Snapshot): boolean {
+  return (
+    reason === SERVER_CERT_EXPIRED ||
+    expiringOf(snapshot).some((each) => each.name === name && each.part !== 'crl' && each.endsAt <= snapshot.at)
+  )
+}
+
 function unreachableProblem(unreachable: NodeFailure, snapshot: Snapshot): Problem | undefined {
   const { name, address, code, message, reason } = unreachable
-  const hasExpired = expiringOf(snapshot).some(
-    (each) => each.name === name && each.part !== 'crl' && each.endsAt <= snapshot.at,
-  )
-  if (hasExpired || reason === SERVER_CERT_EXPIRED || reason === CLIENT_CERT_REJECTED) return undefined
+  if (hasInvalidCertificate(unreachable, snapshot) || reason === CLIENT_CERT_REJECTED) return undefined
   if (code === 'DEADLINE_EXCEEDED')
     return {
       text: `'${name}' did not answer a call at ${address} in time: check whether its event loop is blocked, and whether this TCP port is reachable`,

@@ -7,7 +7,7 @@ import { formatHostPort, tryParseHostPort } from '../../base/address.js'
 import { systemClock } from '../../base/clock.js'
 import { isRpcError } from '../../base/errors.js'
 import { messageOf } from '../../base/names.js'
-import { type Member, TAG_BOOT_ID } from '../../membership/index.js'
+import { isLocalAddress, type Member, TAG_BOOT_ID } from '../../membership/index.js'
 import { GossipClient } from '../../membership/net/gossip-client.js'
 import { NODE_MODULE } from '../../node/diagnostics/stats-service.js'
 import { type Instance, makeBootId } from '../../registry/index.js'
@@ -118,7 +118,8 @@ class Crawler {
 
   async #probe(where: Pick<Probe, 'address'> & Partial<Probe>, timeoutMs = this.#settings.timeoutMs): Promise<void> {
     const found = await this.#query(where.address, timeoutMs)
-    this.#probes.set(where.address, { ...EMPTY_PROBE, ...where, ...found })
+    const isOnThisMachine = isLocalAddress(tryParseHostPort(where.address)?.host ?? '')
+    this.#probes.set(where.address, { ...EMPTY_PROBE, ...where, ...found, isOnThisMachine })
   }
 
   async #query(address: string, timeoutMs: number): Promise<Partial<Probe>> {

@@ -5,6 +5,7 @@
 import type { Member } from '../../membership/index.js'
 import { TAG_BOOT_ID } from '../../membership/wire/tags.js'
 import type { Death } from '../../node/diagnostics/death-log.js'
+import { passed } from './coverage.js'
 import { type Finding, formatSpan, groupBy, type Problem, quoteNames, toFindings } from './finding.js'
 import type { InstanceLoss } from './services.js'
 import { isLive, RECENT_MS, type Snapshot } from './snapshot.js'
@@ -28,7 +29,12 @@ export function deathFindings(snapshot: Snapshot, lost: readonly InstanceLoss[])
     ...snapshot.justCrashed.map(crashProblem),
     ...recent.flatMap((death) => deathProblem(death, snapshot, lost) ?? []),
   ]
-  return toFindings('deaths', [...problems, ...earlierDeathsNote(earlier, snapshot)], 'no process has died')
+  // Any node reports the deaths of all nodes. Without a report, a node that has died and restarted goes unnoticed.
+  const ok = passed(snapshot, {
+    covers: () => snapshot.reports.length > 0,
+    text: (node) => `no ${node} has died in the last ${formatSpan(RECENT_MS)}`,
+  })
+  return toFindings('deaths', [...problems, ...earlierDeathsNote(earlier, snapshot)], ok)
 }
 
 /** Merges the reports of several nodes about one death, which they all learn of at almost the same time. */

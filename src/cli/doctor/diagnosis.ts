@@ -3,14 +3,15 @@
  * fix. The checks are pure functions, so that every problem can be unit tested.
  */
 import type { Instance } from '../../registry/index.js'
+import { accessFindings } from './access.js'
 import { addressFindings, seedFindings } from './addresses.js'
 import { callFindings } from './calls.js'
 import { deathFindings } from './deaths.js'
-import { type Finding, toFindings } from './finding.js'
+import type { Finding } from './finding.js'
 import { processFindings } from './processes.js'
 import { lostInstances, serviceFindings } from './services.js'
 import { type Probe, snapshotOf } from './snapshot.js'
-import { udpProblems } from './udp.js'
+import { udpFindings } from './udp.js'
 import { nameFindings, viewFindings, zoneFindings } from './views.js'
 
 export function diagnose(probes: readonly Probe[], cluster: string, instances: readonly Instance[] = []): Finding[] {
@@ -20,12 +21,13 @@ export function diagnose(probes: readonly Probe[], cluster: string, instances: r
   return [
     ...seedFindings(snapshot, cluster),
     ...addressFindings(snapshot, cluster),
-    ...toFindings('udp', udpProblems(snapshot.answered), 'every node responds over UDP'),
+    ...udpFindings(snapshot),
     ...nameFindings(snapshot),
     ...viewFindings(snapshot),
     ...deathFindings(snapshot, lost),
     ...serviceFindings(snapshot, lost),
     ...callFindings(snapshot),
+    ...accessFindings(snapshot),
     ...processFindings(snapshot),
     ...zoneFindings(snapshot),
   ]

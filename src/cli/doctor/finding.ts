@@ -11,6 +11,7 @@ export type Check =
   | 'services'
   | 'calls'
   | 'certificates'
+  | 'access'
   | 'versions'
   | 'clocks'
   | 'loops'
@@ -39,9 +40,9 @@ export interface Finding extends Problem {
 /** The output limit for the failures of one check, and separately for its notes. */
 const SHOWN_MAX = 8
 
-/** Converts the problems of a check to findings. Without problems, the check reports `okText` if that is given. */
-export function toFindings(check: Check, problems: readonly Problem[], okText: string | undefined): Finding[] {
-  if (problems.length === 0) return okText === undefined ? [] : [{ check, ok: true, text: okText }]
+/** Converts the problems of a check to findings. Without problems, the check reports `passed` if that is given. */
+export function toFindings(check: Check, problems: readonly Problem[], passed: Problem | undefined): Finding[] {
+  if (problems.length === 0) return passed === undefined ? [] : [{ ...passed, check, ok: true }]
   return problems.map((problem) => ({ ...problem, check, ok: problem.remark === true }))
 }
 

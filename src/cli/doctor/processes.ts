@@ -1,7 +1,10 @@
 /** The process checks of `doctor`: versions, clock skew, event loop load, memory and file descriptors. */
+import compare from 'semver/functions/compare.js'
+import valid from 'semver/functions/valid.js'
 import type { NodeStats } from '../../node/diagnostics/stats-service.js'
+import { type Claim, passed } from './coverage.js'
 import { type Finding, groupBy, type Problem, percent, quoteNames, toFindings } from './finding.js'
-import { isCallFailure, lacksDescriptors, type Probe, type Snapshot } from './snapshot.js'
+import { isCallFailure, lacksDescriptors, type Probe, reportOf, type Snapshot, statsOf } from './snapshot.js'
 
 const CLOCK_SKEW_MS = 5_000
 const LOOP_LAG_MS = 1_000
@@ -28,29 +31,36 @@ export function processFindings(snapshot: Snapshot): Finding[] {
       ? []
       : [{ name: own.name, stats, statsAt, report }],
   )
-  const ifReported = (okText: string): string | undefined => (nodes.length === 0 ? undefined : okText)
-  const ifCounted = (kind: string): string | undefined =>
-    snapshot.reports.some(({ report }) => report.limits.some(({ of }) => of === kind))
-      ? 'no node is near its limit'
-      : undefined
-  const sameVersion = ifReported(`all nodes run ${nodes[0]?.stats.version}`) ?? 'no node reported its version'
-  const clocksAgree = ifReported(`all clocks are less than ${CLOCK_SKEW_MS / 1_000} s apart`)
+  const byStats = (claim: Claim): Problem | undefined =>
+    passed(snapshot, { ...claim, covers: (probe) => statsOf(probe) !== undefined })
+  const belowLimit = (kind: string): Problem | undefined =>
+    passed(snapshot, {
+      covers: (probe) => reportOf(probe)?.limits.some(({ of }) => of === kind) === true,
+      text: (node) => `no ${node} is near its limit`,
+    })
+  const sameVersion =
+    nodes[0] === undefined
+      ? { text: 'no node reported its version' }
+      : byStats({ text: (node) => `all ${node}s run ${nodes[0]?.stats.version}` })
+  const clocksAgree = byStats({
+    text: (node) => `the clock of every ${node} is within ${CLOCK_SKEW_MS / 1_000} s of the median`,
+  })
+  const loopsRun = byStats({ text: (node) => `no ${node} has an overloaded or blocked event loop`, needsAnswer: true })
   const loopProblems = nodes.flatMap((node) => loopProblem(node) ?? [])
   return [
     ...toFindings('versions', versionNotes(snapshot, nodes), sameVersion),
     ...toFindings('clocks', clockProblems(nodes), clocksAgree),
-    ...toFindings('loops', loopProblems, ifReported('no event loop is overloaded or blocked')),
-    ...toFindings('memory', memoryProblems(snapshot), ifCounted('heap')),
-    ...toFindings('descriptors', descriptorProblems(snapshot), ifCounted('descriptors')),
+    ...toFindings('loops', loopProblems, loopsRun),
+    ...toFindings('memory', memoryProblems(snapshot), belowLimit('heap')),
+    ...toFindings('descriptors', descriptorProblems(snapshot), belowLimit('descriptors')),
   ]
 }
 
 /** Mixed versions produce only a note, because they are normal during an upgrade. */
 function versionNotes({ answered }: Snapshot, nodes: readonly NodeData[]): Problem[] {
-  const byVersion = (a: string, b: string): number => a.localeCompare(b, 'en', { numeric: true })
   const newest = nodes
     .map(({ stats }) => stats.version)
-    .sort(byVersion)
+    .sort(compareVersions)
     .at(-1)
   const older = answered.flatMap(({ own, stats, report }) => {
     // A node that lacks one of the diagnostic methods runs an earlier version, whatever version it reports.
@@ -60,13 +70,20 @@ function versionNotes({ answered }: Snapshot, nodes: readonly NodeData[]): Probl
     const version = stats === undefined || isCallFailure(stats) ? newest : stats.version
     if (own === undefined || (version === newest && !isEarlier)) return []
     const limitation = isEarlier ? ', which does not report failed calls, deaths or resource limits' : ''
-    const runs = version === newest ? 'an earlier version' : `${version}, older than ${newest}`
+    const isOlder = valid(version) !== null && compareVersions(version ?? '', newest ?? '') < 0
+    const runs = version === newest ? 'an earlier version' : `${version}, ${isOlder ? 'older than' : 'not'} ${newest}`
     return [{ name: own.name, runs: `${runs}${limitation}` }]
   })
   return groupBy(older, ({ runs }) => runs).map((group) => ({
     text: `${quoteNames(group.map(({ name }) => name))} ${group.length === 1 ? 'runs' : 'run'} ${group[0].runs}`,
     remark: true,
   }))
+}
+
+/** Orders by Semantic Versioning, in which a pre-release precedes its release. Other texts come before all versions. */
+function compareVersions(a: string, b: string): number {
+  const [isFirstValid, isSecondValid] = [valid(a) !== null, valid(b) !== null]
+  return isFirstValid && isSecondValid ? compare(a, b) : Number(isFirstValid) - Number(isSecondValid)
 }
 
 function clockProblems(nodes: readonly NodeData[]): Problem[] {

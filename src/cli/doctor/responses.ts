@@ -30,9 +30,11 @@ export function tryParseStats(response: unknown): NodeStats | undefined {
   return parse({ ...STATS_SHAPE, loopBusy: 0 }, response) ?? parse(STATS_SHAPE, response)
 }
 
-/** Returns undefined if the response is malformed. Earlier versions report only pauses, and do not send `lags`. */
+/** Returns undefined if the response is malformed. Earlier versions do not send `lags` and `control`. */
 export function tryParseReport(response: unknown): NodeReport | undefined {
-  return parse({ ...REPORT_SHAPE, lags: 0 }, response) ?? parse(REPORT_SHAPE, response)
+  const report = parse(REPORT_SHAPE, response)
+  const control = parse<Pick<NodeReport, 'control'>>({ control: 'anyone' }, response)
+  return report === undefined ? undefined : { ...report, ...parse({ lags: 0 }, response), ...control }
 }
 
 export function tryParseAddresses(response: unknown): readonly string[] | undefined {

@@ -51,11 +51,18 @@ export function serviceFindings(snapshot: Snapshot, lostAnywhere: readonly Insta
     // Notes (`remark`) are omitted if the service has failed instances, which are already reported.
     return [...failed, ...missing.filter(({ remark }) => !remark || failed.length === 0)]
   })
-  return toFindings(
-    'services',
-    problems,
-    services.length === 0 ? 'no node provides a service' : `all services are running (${services.length})`,
-  )
+  const text =
+    services.length === 0 ? 'no node provides a service' : `all registered services are running (${services.length})`
+  return toFindings('services', [...problems, ...unresponsiveNotes(snapshot)], { text })
+}
+
+/** The registry lists the instances of a frozen or crashed node as running until that node is declared dead. */
+function unresponsiveNotes({ unresponsive }: Snapshot): Problem[] {
+  return unresponsive.flatMap(({ name, services }) => {
+    const affected = services.filter((service) => !isBuiltIn(service))
+    const text = `'${name}' is listed as running ${quoteNames(affected)}, but did not answer`
+    return affected.length === 0 ? [] : [{ text, remark: true }]
+  })
 }
 
 function isRunning({ status }: Instance): boolean {
@@ -94,8 +101,9 @@ function missingInstanceProblems({ service, listed, lost }: Service, { members, 
   const [latest] = dead
   // If the last instance was stopped deliberately, earlier crashes of the service do not count as a failure.
   if (latest !== undefined && (running > 0 || latest === lost[0])) {
-    // A node in `present` was declared dead although its process is still running.
-    const verb = present.has(latest.node) ? 'was lost' : 'died'
+    // A node can be declared dead although its process is still running, and it can return afterwards.
+    const haveDied = dead.every(({ node }) => members.get(node)?.state === 'dead' && !present.has(node))
+    const verb = haveDied ? 'died' : dead.length === 1 ? 'was lost' : 'were lost'
     const died = `${quoteNames(dead.map(({ node }) => node))} ${verb} ${formatSpan(latest.agoMs)} ago`
     return [{ text: `${summary}: ${died}. Start ${running === 0 ? 'an instance' : 'another instance'}` }]
   }

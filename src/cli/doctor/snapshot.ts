@@ -18,6 +18,8 @@ export interface Probe {
   readonly seed: string | undefined
   /** The member that other nodes list at this address. */
   readonly listed: Member | undefined
+  /** Whether the address belongs to the machine on which this command runs. */
+  readonly isOnThisMachine?: boolean | undefined
   /** Why there was no answer over TCP. */
   readonly error: string | undefined
   /** The cause of `error`, if it is known: an `ExchangeFailureReason` such as `no-reply` or `ECONNREFUSED`. */
@@ -63,6 +65,11 @@ export interface Snapshot {
   readonly present: ReadonlySet<string>
   /** Members that crashed so recently that they are still only suspected. */
   readonly justCrashed: readonly Member[]
+  /**
+   * The nodes that should be running but gave no answer, with the services that they are listed as running. A process
+   * that is in no member list is named by its address.
+   */
+  readonly unresponsive: readonly { readonly name: string; readonly services: readonly string[] }[]
   readonly liveCount: number
   /** The instances of live members, in any status. */
   readonly instances: readonly Instance[]
@@ -71,14 +78,16 @@ export interface Snapshot {
 export function snapshotOf(probes: readonly Probe[], instances: readonly Instance[], at: number): Snapshot {
   const answered = distinct(probes.filter(({ error }) => error === undefined))
   const members = latestMembers(answered)
-  const present = probes.flatMap(
-    ({ own, listed, reason }) => (own ?? (reason === 'no-reply' ? listed : undefined))?.name ?? [],
-  )
+  const failed = probes
+    .filter(({ error }) => error !== undefined)
+    .map((probe) => ({ ...probe, listed: probe.listed ?? memberAt(probe.address, members) }))
+  const present = [
+    ...answered.map(({ own }) => own),
+    ...failed.filter((probe) => isStuck(probe) || statsOf(probe) !== undefined).map(({ listed }) => listed),
+  ].flatMap((member) => member?.name ?? [])
   const refusing = new Set(probes.filter(({ reason }) => reason === 'ECONNREFUSED').map(({ address }) => address))
   // A node that answers calls is running, so a refused gossip connection means that it advertises a wrong address.
-  const called = new Set(
-    probes.filter(({ stats }) => stats !== undefined && !isCallFailure(stats)).map(({ address }) => address),
-  )
+  const called = new Set(probes.filter((probe) => statsOf(probe) !== undefined).map(({ address }) => address))
   const justCrashed = [...members.values()].filter(
     ({ name, state, address }) =>
       state === 'suspect' && refusing.has(address) && !called.has(address) && !present.includes(name),
@@ -86,13 +95,60 @@ export function snapshotOf(probes: readonly Probe[], instances: readonly Instanc
   const living = new Set(
     [...members.values()].filter((member) => isLive(member) && !justCrashed.includes(member)).map(({ name }) => name),
   )
-  const reports = answered.flatMap(({ own, report }) =>
-    own === undefined || report === undefined || isCallFailure(report) ? [] : [{ name: own.name, report }],
-  )
+  const reports = answered.flatMap((probe) => {
+    const report = reportOf(probe)
+    return probe.own === undefined || report === undefined ? [] : [{ name: probe.own.name, report }]
+  })
+  const unresponsive = unresponsiveNames(failed, answered, members).map((name) => ({
+    name,
+    services: instances
+      .filter(({ node, status }) => node === name && status === 'running')
+      .map(({ service }) => service),
+  }))
   return {
-    ...{ at, probes, answered, reports, members, justCrashed, present: new Set(present), liveCount: living.size },
+    ...{ at, probes, answered, reports, members, justCrashed, unresponsive },
+    ...{ present: new Set(present), liveCount: living.size },
     instances: instances.filter(({ node }) => living.has(node)),
   }
+}
+
+/** Finds the member behind a seed. Seeds are probed first, so their probes do not name a member. */
+function memberAt(address: string, members: Snapshot['members']): Member | undefined {
+  const candidates = [...members.values()].filter((member) => member.address === address)
+  return candidates.find(isLive) ?? candidates.find(({ state }) => state === 'dead')
+}
+
+/** Whether the process is evidently running, although it cannot answer. */
+function isStuck(probe: Probe): boolean {
+  return probe.reason === 'no-reply' || lacksDescriptors(probe)
+}
+
+function unresponsiveNames(
+  failed: readonly Probe[],
+  answered: readonly Probe[],
+  members: Snapshot['members'],
+): string[] {
+  const names = failed.flatMap((probe) => {
+    const { listed, address } = probe
+    if (listed === undefined) return isStuck(probe) ? [address] : []
+    if (statsOf(probe) !== undefined || answerOf(listed, answered) !== undefined) return []
+    const member = members.get(listed.name) ?? listed
+    return isStuck(probe) || (isLive(member) && member.address === address) ? [listed.name] : []
+  })
+  return [...new Set(names)]
+}
+
+/** Returns the probe that this member answered, at any of its addresses. */
+export function answerOf(member: Member, answered: readonly Probe[]): Probe | undefined {
+  return answered.find(({ own }) => own !== undefined && bootKey(own) === bootKey(member))
+}
+
+export function statsOf({ stats }: Probe): NodeStats | undefined {
+  return isCallFailure(stats) ? undefined : stats
+}
+
+export function reportOf({ report }: Probe): NodeReport | undefined {
+  return isCallFailure(report) ? undefined : report
 }
 
 /** Keeps one probe per node, because a seed may be a second address of a listed member. */

@@ -1,8 +1,14 @@
 /** The `udp` check of `doctor` reports where UDP is blocked, and in which direction. */
-import type { Problem } from './finding.js'
-import type { Probe } from './snapshot.js'
+import { passed } from './coverage.js'
+import { type Finding, type Problem, toFindings } from './finding.js'
+import type { Probe, Snapshot } from './snapshot.js'
 
-export function udpProblems(answered: readonly Probe[]): Problem[] {
+export function udpFindings(snapshot: Snapshot): Finding[] {
+  const ok = passed(snapshot, { covers: ({ udp }) => udp === true, text: (node) => `every ${node} responds over UDP` })
+  return toFindings('udp', udpProblems(snapshot.answered), ok)
+}
+
+function udpProblems(answered: readonly Probe[]): Problem[] {
   const nodes = new Map(
     answered.flatMap((probe) => (probe.own === undefined ? [] : [[probe.own.name, probe] as const])),
   )

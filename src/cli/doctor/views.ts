@@ -3,22 +3,26 @@
  * one node.
  */
 import { TAG_ZONE } from '../../membership/wire/tags.js'
+import { passed } from './coverage.js'
 import { type Finding, groupBy, type Problem, quoteNames, toFindings } from './finding.js'
 import { bootKey, isLive, type Probe, type Snapshot } from './snapshot.js'
 
-export function nameFindings({ answered }: Snapshot): Finding[] {
-  const named = answered.flatMap(({ own, address }) => (own === undefined ? [] : [{ name: own.name, address }]))
+export function nameFindings(snapshot: Snapshot): Finding[] {
+  const named = snapshot.answered.flatMap(({ own, address }) =>
+    own === undefined ? [] : [{ name: own.name, address }],
+  )
   const problems = groupBy(named, ({ name }) => name)
     .filter(({ length }) => length > 1)
     .map((duplicates) => ({
       text: `${duplicates.length} nodes are called '${duplicates[0].name}', at ${duplicates.map(({ address }) => address).join(' and ')}: give each node a unique 'name'`,
       recheckKey: `name ${duplicates[0].name}`,
     }))
-  return toFindings('names', problems, 'every node has a unique name')
+  return toFindings('names', problems, passed(snapshot, { text: (node) => `every ${node} has a unique name` }))
 }
 
 /** Groups the nodes by the live members that they see, and reports each group that differs from the largest group. */
-export function viewFindings({ answered, probes, members, liveCount }: Snapshot): Finding[] {
+export function viewFindings(snapshot: Snapshot): Finding[] {
+  const { answered, members } = snapshot
   // A death or a leave takes a moment to spread, so disagreement about such members is not a network problem.
   const isSeen = (name: string): boolean => !['dead', 'left'].includes(members.get(name)?.state ?? '')
   const seenBy = (probe: Probe): Map<string, string> =>
@@ -32,14 +36,12 @@ export function viewFindings({ answered, probes, members, liveCount }: Snapshot)
     (a, b) => b.length - a.length,
   )
   const problems = others.flatMap((group) => (largest === undefined ? [] : [viewProblem(group, largest)]))
-  const asked = new Set(probes.map(({ address }) => address))
-  const unasked = [...members.values()].filter((member) => isLive(member) && !asked.has(member.address)).length
-  const rest = unasked === 0 ? '' : `; ${unasked} of them were not queried`
-  return toFindings(
-    'views',
-    problems,
-    `all nodes see the same ${liveCount} live ${liveCount === 1 ? 'member' : 'members'}${rest}`,
-  )
+  const count = largest?.[0].seen.size ?? 0
+  const ok = passed(snapshot, {
+    covers: ({ own }) => isSeen(own?.name ?? ''),
+    text: (node) => `all ${node}s see the same ${count} live ${count === 1 ? 'member' : 'members'}`,
+  })
+  return toFindings('views', problems, ok)
 }
 
 interface View {
@@ -72,8 +74,8 @@ function namesOf(views: readonly View[]): string {
 }
 
 /**
- * A node that is alone in its zone usually has a typo in the zone name, unless every node is alone or the zone's other
- * nodes are gone.
+ * A node that is alone in its zone may have a typo in the zone name, unless every node is alone or the zone's other
+ * nodes are gone. That is only a guess, so it produces a note.
  */
 export function zoneFindings({ members }: Snapshot): Finding[] {
   const zoned = [...members.values()].filter(({ tags }) => tags[TAG_ZONE] !== undefined)
@@ -85,11 +87,14 @@ export function zoneFindings({ members }: Snapshot): Finding[] {
       const alone = `'${name}' is the only node in zone '${tags[TAG_ZONE]}'`
       const gone = zoned.filter((other) => !isLive(other) && other.tags[TAG_ZONE] === tags[TAG_ZONE])
       if (gone.length === 0)
-        return { text: `${alone}: check its 'zone' option (SHOAL_ZONE) for a typo, or start a second node there` }
+        return {
+          text: `${alone}: check its 'zone' option (SHOAL_ZONE) for a typo, or start a second node there`,
+          remark: true,
+        }
       return {
         text: `${alone}, which has lost ${quoteNames(gone.map((other) => other.name))}: start a second node there`,
         remark: true,
       }
     })
-  return toFindings('zones', problems, zones.length === 0 ? undefined : `${zones.length} in use`)
+  return toFindings('zones', problems, zones.length === 0 ? undefined : { text: `${zones.length} in use` })
 }

@@ -24,6 +24,7 @@ export interface NodeReport {
   readonly stalls: readonly string[]
   /** How many of `stalls` are about sustained lag instead of a single pause. Released versions do not report this. */
   readonly lags?: number
+  readonly control?: 'anyone' | 'authorize' | 'operators'
   /** The usage and limit of each resource: `heap` and `container` in bytes, and `descriptors` as a count. */
   readonly limits: readonly { readonly of: string; readonly used: number; readonly limit: number }[]
   /** The parts of `rpc.tls` that expire soon (`cert`, `ca` or `crl`), with the expiry time in ms since 1970. */

@@ -2,9 +2,11 @@
 import { expect, it } from 'vitest'
 import { diagnose } from '../../../../src/cli/doctor/diagnosis.js'
 import { confirmFindings, limitFindings } from '../../../../src/cli/doctor/finding.js'
+import { tryParseReport } from '../../../../src/cli/doctor/responses.js'
 import type { Probe } from '../../../../src/cli/doctor/snapshot.js'
 import type { Member } from '../../../../src/index.js'
 import { faultOf } from '../../../../src/membership/fault.js'
+import { TAG_ZONE } from '../../../../src/membership/wire/tags.js'
 import type { NodeStats } from '../../../../src/node/diagnostics/stats-service.js'
 
 const STATS: NodeStats = {
@@ -98,6 +100,68 @@ it('compares versions numerically', () => {
   expect(failures({ a })).toEqual([])
 })
 
+it.each([
+  ['1.0.0-rc.1', '1.0.0', 'older than'],
+  ['1.0.0-rc.2', '1.0.0-rc.10', 'older than'],
+  ['1.0.0-beta', '1.0.0-beta.1', 'older than'],
+  ['0.9.0', '1.0.0-alpha', 'older than'],
+  ['nightly', '1.0.0', 'not'],
+])('describes version %s beside version %s as "%s" that version', (one, other, relation) => {
+  const running = (version: string) => ({ stats: { ...STATS, version } })
+  const expected = (name: string) => [`versions: '${name}' runs ${one}, ${relation} ${other}`]
+  expect(notes({ a: running(one), b: running(other), c: running(other) })).toEqual(expected('a'))
+  expect(notes({ a: running(other), b: running(other), c: running(one) })).toEqual(expected('c'))
+})
+
+it('prints a note, and no failure, for a zone with one node', () => {
+  const inZone = (at: number, zone: string) => ({
+    own: { ...members[at]!, tags: { ...members[at]!.tags, [TAG_ZONE]: zone } },
+  })
+  const zoned = { a: inZone(0, 'eu-1'), b: inZone(1, 'eu-1'), c: inZone(2, 'eu1') }
+  expect(notes(zoned)).toEqual([expect.stringMatching("^zones: 'c' is the only node in zone 'eu1'")])
+  expect(failures(zoned)).toEqual([])
+})
+
+it('notes the nodes that any caller may drain, and says nothing about nodes that do not report it', () => {
+  const empty = { served: [], made: [], deaths: [], lost: [], loopBusy: 0, stalls: [], limits: [], expiring: [] }
+  const having = (control?: string) => ({ report: tryParseReport({ ...empty, control }) })
+  const access = (...given: Parameters<typeof probes>) =>
+    diagnose(probes(...given), 'shop').filter(({ check }) => check === 'access')
+  expect(access({ a: having('anyone'), b: having('authorize'), c: having('operators') })).toMatchObject([
+    {
+      ok: true,
+      remark: true,
+      text: expect.stringMatching("^any caller may drain 'a' or change its keys: .*'operators'"),
+    },
+    { ok: true, remark: true, text: expect.stringMatching("^only the 'authorize' hook decides who may drain 'b' ") },
+  ])
+  expect(access({ a: having('operators'), b: having(), c: having('operators') })).toEqual([
+    {
+      check: 'access',
+      ok: true,
+      text: expect.stringMatching("^not checked: 'b'; on every other node, only operators"),
+    },
+  ])
+  expect(access({ a: having(), b: having('a later value') })).toEqual([])
+})
+
+it('prints only a note for a loopback address if all nodes run on this machine', () => {
+  const local = member('c', '127.0.0.1')
+  const here = { isOnThisMachine: true, members: [members[0]!, members[1]!, local] }
+  const cluster = { a: here, b: here, c: { ...here, own: local, listed: local, address: local.address } }
+  expect(notes(cluster)).toEqual([expect.stringMatching("^addresses: 'c' advertises the loopback address")])
+  expect(failures(cluster)).toEqual([])
+  expect(failures({ ...cluster, a: { ...here, isOnThisMachine: false } })).toEqual(notes(cluster))
+})
+
+it('does not call a node frozen if it responds at another address than the one it advertises', () => {
+  const [a, b, c] = probes() as [Probe, Probe, Probe]
+  const atProxy = { ...c, own: undefined, members: [], stats: undefined, error: 'any text', reason: 'no-reply' }
+  expect(diagnose([a, b, atProxy, { ...c, address: '10.0.0.9:7946' }], 'shop').filter(({ ok }) => !ok)).toMatchObject([
+    { text: expect.stringMatching("^'c' advertises 10.0.0.3:7946, but responds only at 10.0.0.9:7946") },
+  ])
+})
+
 it('reports an advertised loopback address in a cluster that spans several hosts', () => {
   const local = member('c', '127.0.0.1')
   const c = { own: local, address: '10.0.0.3:7946', members: [members[0]!, members[1]!, local] }
@@ -126,7 +190,7 @@ it('reports a dead member as a failure only if its process still accepts connect
   const seen = { a: { members: left }, b: { members: left } }
   expect(failures({ ...seen, c: { ...gone, error: 'any text', reason: 'ECONNREFUSED' } })).toEqual([])
   expect(failures({ ...seen, c: { ...gone, error: 'any text', reason: 'no-reply' } })).toEqual([
-    expect.stringMatching("addresses: 'c' is dead: .*10.0.0.3:7946 accepts connections but does not respond"),
+    expect.stringMatching("addresses: 'c' is listed as dead, .*10.0.0.3:7946 accepts connections but does not respond"),
   ])
 })
 
