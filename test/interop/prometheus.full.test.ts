@@ -1,8 +1,10 @@
 /** Checks the metrics of a node and the alert rules with Prometheus' `promtool`. */
 import { spawnSync } from 'node:child_process'
-import { readFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { afterAll, describe, expect, it } from 'vitest'
+import { afterAll, describe, expect, it, onTestFinished } from 'vitest'
 import { TestNodes } from '../support/test-nodes.js'
 
 const nodes = new TestNodes()
@@ -38,7 +40,10 @@ describe.skipIf(isMissing)('promtool', () => {
       record: `panel_${at}`,
       expr: expr.replaceAll('$__rate_interval', '5m'),
     }))
-    const { output, status } = promtool(['check', 'rules'], JSON.stringify({ groups: [{ name: 'dashboard', rules }] }))
+    const folder = mkdtempSync(join(tmpdir(), 'shoal-dashboard-'))
+    onTestFinished(() => rmSync(folder, { recursive: true }))
+    writeFileSync(join(folder, 'rules.json'), JSON.stringify({ groups: [{ name: 'dashboard', rules }] }))
+    const { output, status } = promtool(['check', 'rules', join(folder, 'rules.json')])
     expect([output, status]).toEqual([expect.stringContaining(`${rules.length} rules found`), 0])
   })
 
