@@ -6,10 +6,12 @@ import type { Server } from 'node:net'
 import { constants } from 'node:os'
 import { invalidInput } from '../base/errors.js'
 import { checkOptions, type Rules, unchecked, waitLimit } from '../base/options.js'
-import { DUPLICATE_SIGNAL_MS, type ProcessShutdown, processShutdown } from './process-shutdown.js'
+import { runsUnderFileWatcher } from './file-watcher.js'
+import { deferNestShutdownHooks } from './nest-shutdown-hooks.js'
+import { ignoreDuplicateSignals, processShutdown, runStep } from './process-shutdown.js'
 import { DEFAULT_DRAIN_MS, type LeaveOptions } from './services/operation-options.js'
 import type { ShoalNode } from './shoal-node.js'
-import { WebServer } from './web-server.js'
+import { type StopTimes, WebServer } from './web-server.js'
 
 export interface CloseOnSignalOptions extends LeaveOptions {
   /**
@@ -27,9 +29,20 @@ export interface CloseOnSignalOptions extends LeaveOptions {
    * that the node is not ready. Default 5,000 in Kubernetes, otherwise 0.
    */
   readonly delay?: number
+  /**
+   * Replaces `drain` when `tsx watch` or `node --watch` restarts the process with SIGTERM, so that a saved file is
+   * served soon. `delay` does not apply to such a restart. Default 250, or `drain` if that is shorter.
+   */
+  readonly watchDrain?: number
 }
 
-const OPTIONS: Rules<CloseOnSignalOptions> = { drain: waitLimit, exit: unchecked, server: unchecked, delay: waitLimit }
+const OPTIONS: Rules<CloseOnSignalOptions> = {
+  drain: waitLimit,
+  exit: unchecked,
+  server: unchecked,
+  delay: waitLimit,
+  watchDrain: waitLimit,
+}
 
 /** Windows never sends SIGTERM. It sends SIGBREAK for Ctrl-Break, and SIGHUP when the console is closed. */
 const DEFAULT_SIGNALS: readonly NodeJS.Signals[] =
@@ -41,10 +54,13 @@ const DEFAULT_SIGNALS: readonly NodeJS.Signals[] =
  */
 const KUBERNETES_DELAY_MS = 5_000
 
+const WATCH_DRAIN_MS = 250
+
 /**
  * Shuts a node down gracefully when the process receives a termination signal. First `server`, if given, finishes its
  * requests. Then the node drains its services, leaves the cluster and closes. Finally the process exits by the same
- * signal, unless `exit` is false.
+ * signal, unless `exit` is false. The hooks of NestJS's `enableShutdownHooks()` run after the node has left, and
+ * before it closes.
  *
  * The default signals are SIGTERM and SIGINT, and on Windows also SIGBREAK and SIGHUP. Further signals within half a
  * second count as duplicates. A later signal terminates the process immediately.
@@ -71,18 +87,18 @@ export function closeOnSignal(
 ): () => void {
   const [signals, options] = isOptions(given) ? [DEFAULT_SIGNALS, given] : [given, others]
   checkSignals(signals)
-  const { exit = true, server, delay, ...leave } = checkOptions('closeOnSignal', options, OPTIONS)
+  const { exit = true, server, ...limits } = checkOptions('closeOnSignal', options, OPTIONS)
   const webServer = server === undefined ? undefined : new WebServer(server)
-  const stopWebServer = async (): Promise<void> => {
-    const { KUBERNETES_SERVICE_HOST: kubernetes } = process.env
-    const delayMs = delay ?? (kubernetes === undefined ? 0 : KUBERNETES_DELAY_MS)
+  const stopWebServer = async (times: StopTimes): Promise<void> => {
     const onDelayEnd = (): void => node.emitShutdown?.() // a node from an older copy of this package lacks the method
     if (webServer === undefined) onDelayEnd()
-    else await webServer.stop({ delayMs, drainMs: leave.drain ?? DEFAULT_DRAIN_MS, onDelayEnd })
+    else await webServer.stop({ ...times, onDelayEnd })
   }
+  const stopDeferringNest = deferNestShutdownHooks()
   const off = (): void => {
     for (const signal of signals) process.removeListener(signal, onSignal)
     webServer?.release()
+    stopDeferringNest()
   }
   const end = (signal: NodeJS.Signals): void => {
     off()
@@ -98,8 +114,10 @@ export function closeOnSignal(
     processShutdown.mustExit ||= exit
     processShutdown.nodes.add(node)
     ignoreDuplicateSignals(signal)
-    const answered = runStep('answer', Promise.resolve(), stopWebServer)
-    const left = runStep('leave', answered, () => node.leave(leave).catch(() => {})) // fails only if the node is already closed
+    const times = stopTimes(signal, limits)
+    const answered = runStep('answer', Promise.resolve(), () => stopWebServer(times))
+    // `leave` fails only if the node is already closed.
+    const left = runStep('leave', answered, () => node.leave({ drain: times.drainMs }).catch(() => {}))
     void runStep('close', left, () => node.close()).then(() => {
       if (processShutdown.mustExit) return end(signal)
       off()
@@ -118,27 +136,12 @@ function isOptions(given: readonly NodeJS.Signals[] | CloseOnSignalOptions): giv
   return typeof given === 'object' && given !== null && !Array.isArray(given)
 }
 
-function ignoreDuplicateSignals(signal: NodeJS.Signals): void {
-  processShutdown.signal = signal
-  processShutdown.hasCopies = true
-  // After a stall, Node.js runs timers before it polls for signals, and runs immediates afterwards. The immediate
-  // therefore lets a delayed duplicate arrive first.
-  const settle = (): unknown => setImmediate(() => (processShutdown.hasCopies = false))
-  setTimeout(settle, DUPLICATE_SIGNAL_MS).unref()
-}
-
-/** Starts `work` when the previous step is done. Resolves when this step is done for all nodes of the process. */
-async function runStep(
-  name: keyof ProcessShutdown['steps'],
-  before: Promise<unknown>,
-  work: () => Promise<unknown>,
-): Promise<void> {
-  const running = processShutdown.steps[name]
-  const done = before.then(work)
-  running.add(done)
-  await done
-  running.delete(done)
-  while (running.size > 0) await Promise.all(running)
+/** A file watcher restarts the process with SIGTERM. Ctrl-C stops it for good, so SIGINT keeps the full times. */
+function stopTimes(signal: NodeJS.Signals, options: CloseOnSignalOptions): StopTimes {
+  const { drain = DEFAULT_DRAIN_MS, delay, watchDrain = Math.min(drain, WATCH_DRAIN_MS) } = options
+  if (signal === 'SIGTERM' && runsUnderFileWatcher()) return { delayMs: 0, reuseMs: 0, drainMs: watchDrain }
+  const { KUBERNETES_SERVICE_HOST: kubernetes } = process.env
+  return { delayMs: delay ?? (kubernetes === undefined ? 0 : KUBERNETES_DELAY_MS), drainMs: drain }
 }
 
 /** Node.js accepts a listener for any name, so a misspelt signal would otherwise go unnoticed. */

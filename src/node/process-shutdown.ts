@@ -42,6 +42,13 @@ export function isShuttingDown(node: object): boolean {
   return processShutdown.nodes.has(node)
 }
 
+let abandonStart = (): void => {}
+
+/** Resolves when `suppressClosedOnExit` has left an operation pending, so that the program never finishes its start. */
+export const startAbandoned: Promise<void> = new Promise((resolve) => {
+  abandonStart = resolve
+})
+
 /**
  * Runs an operation of a node. If the operation rejects with CLOSED because a signal is about to terminate the process,
  * the returned promise stays pending instead. In a program that is still starting, the rejection would be uncaught, and
@@ -52,7 +59,9 @@ export async function suppressClosedOnExit<Result>(node: object, wait: () => Pro
     return await wait()
   } catch (error) {
     const isExpected = processShutdown.mustExit && isShuttingDown(node) && isShoalError(error, 'CLOSED')
-    return isExpected ? new Promise(() => {}) : Promise.reject(error)
+    if (!isExpected) throw error
+    abandonStart()
+    return new Promise(() => {})
   }
 }
 
@@ -61,3 +70,30 @@ export async function suppressClosedOnExit<Result>(node: object, wait: () => Pro
  * tsx also forward the signal.
  */
 export const DUPLICATE_SIGNAL_MS = 500
+
+let latestDuplicateWindow = 0
+
+/** Treats further signals as duplicates for a short time from now. */
+export function ignoreDuplicateSignals(signal: NodeJS.Signals): void {
+  processShutdown.signal = signal
+  processShutdown.hasCopies = true
+  const current = ++latestDuplicateWindow
+  // After a stall, Node.js runs timers before it polls for signals, and runs immediates afterwards. The immediate
+  // therefore lets a delayed duplicate arrive first.
+  const settle = (): unknown => setImmediate(() => (processShutdown.hasCopies &&= current !== latestDuplicateWindow))
+  setTimeout(settle, DUPLICATE_SIGNAL_MS).unref()
+}
+
+/** Starts `work` when the previous step is done. Resolves when this step is done for all nodes of the process. */
+export async function runStep(
+  name: keyof ProcessShutdown['steps'],
+  before: Promise<unknown>,
+  work: () => Promise<unknown>,
+): Promise<void> {
+  const running = processShutdown.steps[name]
+  const done = before.then(work)
+  running.add(done)
+  await done
+  running.delete(done)
+  while (running.size > 0) await Promise.all(running)
+}

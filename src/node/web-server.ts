@@ -9,6 +9,7 @@ import type { IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from 
 import type { Server, Socket } from 'node:net'
 import { invalidInput } from '../base/errors.js'
 import { TIMER_MS_MAX } from '../base/options.js'
+import { watchSiblingServers } from './sibling-servers.js'
 
 /** A client that has sent a request within this time is likely to send another on the same connection. */
 const REUSE_MS = 1_000
@@ -18,17 +19,24 @@ const GRACE_MS = 100
 type Connection = Socket | ServerHttp2Session
 type ServerReply = ServerResponse | ServerHttp2Stream
 
-export interface StopOptions {
+export interface StopTimes {
   /** How long the server keeps accepting new connections. */
   readonly delayMs: number
-  /** How long in-flight responses may take after that delay. */
+  /** How long after the latest request its connection stays open for another request. Default 1,000. */
+  readonly reuseMs?: number
+  /** How long in-flight responses may take after the server has stopped accepting connections. */
   readonly drainMs: number
+}
+
+export interface StopOptions extends StopTimes {
   /** Called after the delay. Long-lived requests that end here, such as long polls, do not hold up the shutdown. */
   readonly onDelayEnd?: () => void
 }
 
 export class WebServer {
-  readonly #server: Server
+  /** The given server, and its siblings on other addresses. */
+  readonly #servers: Server[] = []
+  readonly #stopWatchingSiblings: () => void
   /** The in-flight responses of each connection. The set is empty for an idle or upgraded connection. */
   readonly #connections = new Map<Connection, Set<ServerReply>>()
   #lastRequestAt = Number.NEGATIVE_INFINITY
@@ -42,10 +50,18 @@ export class WebServer {
         'such as the result of app.listen() in Express, app.server in Fastify, or app.getHttpServer() in NestJS'
       throw invalidInput(`server must be a server of node:http, https or http2, ${examples}`)
     }
-    this.#server = server
-    const isHttp2 = 'updateSettings' in server
-    if (isHttp2) server.on('session', this.#handleConnection).on('stream', this.#handleStream)
-    else server.on('setSecureContext' in server ? 'secureConnection' : 'connection', this.#handleConnection)
+    this.#watch(server)
+    this.#stopWatchingSiblings = watchSiblingServers(server, (sibling, socket) => {
+      this.#watch(sibling)
+      if (connectionEventOf(sibling) === 'connection') this.#handleConnection(socket) // that event is already over
+    })
+  }
+
+  #watch(server: Server): void {
+    this.#servers.push(server)
+    const isHttp2 = connectionEventOf(server) === 'session'
+    server.on(connectionEventOf(server), this.#handleConnection)
+    if (isHttp2) server.on('stream', this.#handleStream)
     // On an HTTP/2 server that handles only streams, a `request` listener would switch on the compatibility API and
     // change its behaviour.
     if (!isHttp2 || server.listenerCount('request') > 0) server.prependListener('request', this.#handleRequest)
@@ -53,24 +69,26 @@ export class WebServer {
 
   /** Stops watching the server. */
   release(): void {
-    this.#server.off('session', this.#handleConnection).off('stream', this.#handleStream)
-    this.#server.off('secureConnection', this.#handleConnection).off('connection', this.#handleConnection)
-    this.#server.off('request', this.#handleRequest)
+    this.#stopWatchingSiblings()
+    for (const server of this.#servers) {
+      server.off(connectionEventOf(server), this.#handleConnection)
+      server.off('stream', this.#handleStream).off('request', this.#handleRequest)
+    }
   }
 
   /**
    * Resolves when all connections are closed. It does not wait for event streams or for upgraded connections such as
    * WebSockets.
    */
-  async stop({ delayMs, drainMs, onDelayEnd }: StopOptions): Promise<void> {
+  async stop({ delayMs, reuseMs = REUSE_MS, drainMs, onDelayEnd }: StopOptions): Promise<void> {
     this.#isStopping = true
     for (const response of this.#responses()) askToReconnect(response)
-    const reuseEndsAt = this.#lastRequestAt + REUSE_MS
-    if (this.#server.listening && delayMs > 0) await sleepAndPoll(delayMs)
+    const reuseEndsAt = this.#lastRequestAt + reuseMs
+    if (this.#isListening() && delayMs > 0) await sleepAndPoll(delayMs)
     onDelayEnd?.()
-    if (this.#server.listening) await sleepAndPoll(Math.max(0, reuseEndsAt - performance.now()))
+    if (this.#isListening()) await sleepAndPoll(Math.max(0, reuseEndsAt - performance.now()))
     await this.#acceptBacklog()
-    this.#server.close() // this also closes the idle connections
+    for (const server of this.#servers) server.close() // this also closes the idle connections
     for (const connection of this.#connections.keys()) if ('goaway' in connection) connection.close()
     await sleepAndPoll(0) // lets their `close` events fire
     const endAt = performance.now() + drainMs
@@ -93,13 +111,13 @@ export class WebServer {
     const handleConnection = (): void => {
       isQuiet = false
     }
-    this.#server.on('connection', handleConnection)
+    for (const server of this.#servers) server.on('connection', handleConnection)
     const endAt = performance.now() + REUSE_MS
     while (!isQuiet && performance.now() < endAt) {
       isQuiet = true
       await sleepAndPoll(0)
     }
-    this.#server.off('connection', handleConnection)
+    for (const server of this.#servers) server.off('connection', handleConnection)
   }
 
   readonly #handleConnection = (connection: Connection): void => {
@@ -142,6 +160,10 @@ export class WebServer {
     for (const responses of this.#connections.values()) yield* responses
   }
 
+  #isListening(): boolean {
+    return this.#servers.some((server) => server.listening)
+  }
+
   #isBusy(): boolean {
     for (const response of this.#responses()) if (!isEventStream(response)) return true
     return false
@@ -159,6 +181,11 @@ export class WebServer {
       }
     })
   }
+}
+
+function connectionEventOf(server: Server): 'session' | 'secureConnection' | 'connection' {
+  if ('updateSettings' in server) return 'session'
+  return 'setSecureContext' in server ? 'secureConnection' : 'connection'
 }
 
 /** Makes an HTTP/1.1 client send its next request on a new connection. HTTP/2 uses GOAWAY instead. */
