@@ -149,7 +149,9 @@ function compressZeroes(groups: readonly string[]): string {
 }
 
 const ADVICE: Readonly<Record<string, string>> = {
-  EADDRINUSE: 'the port is in use: stop the process that listens there, or set another port; port 0 picks a free one',
+  EADDRINUSE:
+    'the port is in use: stop the process that listens there, or set another port; port 0 picks a free one, ' +
+    'and several workers can share a range such as 7946-7961',
   EADDRNOTAVAIL: 'this machine does not have that address: use one of its own addresses, or 0.0.0.0 for all interfaces',
   ENOTFOUND: 'the name does not resolve: check the host name and the DNS server, or use an IP address',
   EAI_AGAIN: 'the name server did not answer: check the DNS configuration, or use an IP address',

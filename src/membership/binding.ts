@@ -1,8 +1,8 @@
 /**
  * Binds the UDP and TCP gossip sockets to one port, finds the address to advertise, and resolves the related options.
  */
-import { addressProblem, explainBindError, type HostPort, tryParseHostPort } from '../base/address.js'
-import { ShoalError } from '../base/errors.js'
+import type { HostPort } from '../base/address.js'
+import { bindFirstFree, checkAdvertisedPort, type HostPortRange, parseBind } from '../base/port-range.js'
 import type { Runtime } from '../base/runtime.js'
 import { type ResolvedAddress, resolveAdvertise, resolveBind } from './advertise/resolve.js'
 import { resolveSwimConfig, type SwimConfig, versionsFor } from './core/config.js'
@@ -28,6 +28,8 @@ export interface Bound {
   readonly config: SwimConfig
   /** The bound IP literal and port. */
   readonly bind: HostPort
+  /** The bound IP literal with the configured port or range of ports. */
+  readonly requested: HostPortRange
   readonly advertised: ResolvedAddress
   /** Resolves the advertised address again. This is needed if the network or DNS was not ready at the start. */
   readonly findAdvertised: () => Promise<ResolvedAddress>
@@ -49,28 +51,20 @@ export async function bindAll(options: MembershipOptions, { clock, sockets }: Ru
   const profile = resolveSwimConfig(options.profile ?? 'lan', options.tuning)
   const vsn = versionsFor(options.delegateProtocol ?? 'plain')
   const config = { ...profile, packetBytesMax: profile.packetBytesMax - envelope.overhead, vsn }
-  const requested = await resolveBind(parseBind(options.bind ?? DEFAULT_BIND))
+  const requested = await resolveBind(parseBind('bind', options.bind ?? DEFAULT_BIND, DEFAULT_PORT))
+  checkAdvertisedPort('advertise', options.advertise, requested)
   const streamOptions = { envelope, timeoutMs: config.streamTimeoutMs, clock, sockets }
-  const { udp, streams } = await bindBoth(requested, streamOptions).catch((error: unknown) => {
-    throw explainBindError('bind', requested, error)
-  })
+  const { udp, streams } = await bindFirstFree('bind', requested, (address) => bindBoth(address, streamOptions))
   try {
     const bind = { host: requested.host, port: udp.port }
     const findAdvertised = (): Promise<ResolvedAddress> =>
       resolveAdvertise(options.advertise, bind, () => hostsOfSeeds(options))
     const advertised = await findAdvertised()
-    return { udp, streams, envelope, keyring, config, bind, advertised, findAdvertised, isAllowed }
+    return { udp, streams, envelope, keyring, config, bind, requested, advertised, findAdvertised, isAllowed }
   } catch (error) {
     await Promise.all([udp.close(), streams.close()])
     throw error
   }
-}
-
-function parseBind(text: string): HostPort {
-  const problem = addressProblem(text) ?? 'is neither host:port nor [v6]:port'
-  const parsed = tryParseHostPort(text, DEFAULT_PORT)
-  if (parsed === undefined) throw new ShoalError('INVALID_OPTION', `bind '${text}' ${problem}`)
-  return parsed
 }
 
 /** UDP and TCP share a port. With port 0, tries free TCP ports until one is free for UDP too. */

@@ -30,6 +30,7 @@ import { systemResolver } from './seeds/resolver.js'
 import { absentSeeds, checkSeeds, type Seeds } from './seeds/seed.js'
 import { SeedJoiner, SnapshotMembers } from './seeds/seed-joiner.js'
 import { SeedLookup } from './seeds/seed-lookup.js'
+import { isWorkerPort, seedsOrOtherWorkers } from './seeds/seed-ports.js'
 import { SEED_INTERVAL_MS, SeedRefresh } from './seeds/seed-refresh.js'
 import { SnapshotWriter } from './seeds/snapshot-writer.js'
 import { Swim } from './swim.js'
@@ -315,7 +316,7 @@ export class Membership {
     await Promise.all([this.#udp.close(), this.#streams.close(), this.#snapshot?.close()])
   }
 
-  #createSeedLookup(options: MembershipOptions, { bind, advertised }: Bound): SeedLookup {
+  #createSeedLookup(options: MembershipOptions, { bind, requested, advertised }: Bound): SeedLookup {
     const { clock, random } = runtimeOf(options)
     // A port that the OS has picked says nothing about the ports of other nodes.
     const ownPorts = [advertised.port, bind.port].filter((port) => port !== bind.port || !options.bind?.endsWith(':0'))
@@ -324,6 +325,7 @@ export class Membership {
       resolver: options.resolver ?? systemResolver,
       random,
       defaultPort: DEFAULT_PORT,
+      ownRange: requested,
       ownPorts,
       isOwn: (address) => this.#isOwn(bind, address),
       reaches: (host) => reaches(bind.host, host),
@@ -342,7 +344,7 @@ export class Membership {
       new Set(this.#swim.isUnanswered ? [] : this.#livePeers().map(({ address }) => address))
     return new SeedJoiner({
       clock,
-      seeds: checkSeeds(options.seeds ?? [], DEFAULT_PORT),
+      seeds: checkSeeds(seedsOrOtherWorkers(options.seeds ?? [], bound.requested, bound.advertised), DEFAULT_PORT),
       snapshotMembers: new SnapshotMembers(snapshotAddresses, random),
       resolve: (seeds, done, isBackground) => {
         const mustAsk = this.#seedRefresh.handleRound(isBackground ? liveAddresses().size : 0, clock.monotonicMs())
@@ -351,7 +353,7 @@ export class Membership {
       markTried: (target) => lookup.markTried(target),
       random,
       isOwn: (address) => this.#isOwn(bound.bind, address),
-      join: (to, done) => void this.#join(to).then(done),
+      join: (to, done) => void this.#join(to, this.#isOwnRange(bound, to)).then(done),
       liveAddresses,
       onRound: (results, isWaiting) => {
         if (log.enabled) log('%s seeds %o', options.name, results)
@@ -379,11 +381,17 @@ export class Membership {
     return false
   }
 
+  /** Whether another worker of this host could have the address. No worker needs to be there. */
+  #isOwnRange({ bind, requested }: Bound, { host, port }: HostPort): boolean {
+    const own = { bind, advertised: this.#advertised.address }
+    return isWorkerPort(port, requested) && isOwnAddress(own, { host, port: bind.port })
+  }
+
   /** Joins through one address. Resolves with the failure, or with undefined on success. */
-  #join(to: HostPort): Promise<JoinFailure | undefined> {
+  #join(to: HostPort, mayBeVacant: boolean): Promise<JoinFailure | undefined> {
     if (this.#closed !== undefined) return Promise.resolve({ error: 'closed' })
     if (this.#leaving !== undefined) return Promise.resolve({ error: 'left' })
-    return new Promise((resolve) => this.#joins.start(this.#driver, to, resolve))
+    return new Promise((resolve) => this.#joins.start(this.#driver, to, resolve, mayBeVacant))
   }
 
   #handleReport(report: Report): void {

@@ -20,7 +20,10 @@ export interface MembershipOptions extends AdmissionHooks {
   readonly cluster: string
   /** Unique in the cluster, 1 to 255 bytes. */
   readonly name: string
-  /** `host:port` for UDP and TCP. Port 0 takes a free one. Default `0.0.0.0:7946`. */
+  /**
+   * `host:port` for UDP and TCP. Port 0 takes a free one, and a range such as `0.0.0.0:7946-7961` takes its lowest free
+   * port. Default `0.0.0.0:7946`.
+   */
   readonly bind?: string
   /**
    * The `host` or `host:port` that other nodes connect to. Default: the bound address, or this machine's own if a

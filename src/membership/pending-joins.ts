@@ -9,15 +9,19 @@ import type { JoinCallback } from './seeds/seed-joiner.js'
 interface PendingJoin {
   readonly to: HostPort
   readonly settle: JoinCallback
+  readonly mayBeVacant: boolean
 }
 
 export class PendingJoins {
   readonly status: JoinStatus = new JoinStatus()
   readonly #waiting = new Map<number, PendingJoin>()
 
-  /** Starts one push/pull. The SWIM core reports the end of every join, so `settle` is always called. */
-  start(driver: Pick<Driver, 'input'>, to: HostPort, settle: JoinCallback): void {
-    driver.input((swim, now) => this.#waiting.set(swim.join(to, now), { to, settle }))
+  /**
+   * Starts one push/pull. The SWIM core reports the end of every join, so `settle` is always called. With `mayBeVacant`,
+   * a failed connection shows that there is no node at the address, and not that a node is unreachable.
+   */
+  start(driver: Pick<Driver, 'input'>, to: HostPort, settle: JoinCallback, mayBeVacant = false): void {
+    driver.input((swim, now) => this.#waiting.set(swim.join(to, now), { to, settle, mayBeVacant }))
   }
 
   /** Completes a join that the SWIM core has reported. `others` is the number of other live members. */
@@ -27,7 +31,9 @@ export class PendingJoins {
     this.#waiting.delete(id)
     if (error === undefined) this.status.handleAnswer(pending.to)
     else if (refused) this.status.handleRefusal(pending.to, error, now)
-    if (error !== undefined) pending.settle(isLate ? { error, reason: 'no-reply' } : { error })
+    const isVacant = pending.mayBeVacant && !refused && !isLate
+    if (error !== undefined && isVacant) pending.settle({ error, reason: 'no-other-node' })
+    else if (error !== undefined) pending.settle(isLate ? { error, reason: 'no-reply' } : { error })
     // A load balancer may lead back to this node, which joins nothing.
     else pending.settle(others === 0 ? { error: NO_OTHER_NODE, reason: 'no-other-node' } : undefined)
   }

@@ -3,10 +3,11 @@
  * fails, everything that was opened before it is closed again.
  */
 import { hostname } from 'node:os'
-import { explainBindError, formatHostPort, type HostPort, tryParseHostPort } from '../base/address.js'
+import { formatHostPort, type HostPort, tryParseHostPort } from '../base/address.js'
 import { outsideCalls } from '../base/async-context.js'
 import type { Clock } from '../base/clock.js'
 import { ShoalError } from '../base/errors.js'
+import { bindFirstFree, checkAdvertisedPort, parseBind } from '../base/port-range.js'
 import { within } from '../base/promises.js'
 import { type Runtime, systemRuntime } from '../base/runtime.js'
 import {
@@ -23,7 +24,6 @@ import {
   type ToldAddress,
   untilBindable,
 } from '../membership/index.js'
-import type { Rpc } from '../rpc/index.js'
 import { GcMonitor } from './diagnostics/gc-monitor.js'
 import type { Environment } from './environment.js'
 import { HealthEndpoint } from './health-endpoint.js'
@@ -103,10 +103,12 @@ async function startComponents(
   freeName: () => void,
 ): Promise<ShoalNode> {
   const bindOption = options.rpc?.bind === undefined ? 'bind' : 'rpc.bind'
-  const gossipBind = tryParseHostPort(options.bind, 0)
-  if (gossipBind !== undefined) await waitForHost('bind', gossipBind, runtime, options.advertise === undefined)
-  if (options.rpcBind.host !== gossipBind?.host) await waitForHost('rpc.bind', options.rpcBind, runtime)
+  const gossipBind = parseBind('bind', options.bind, 0)
+  checkAdvertisedPort('advertise', options.advertise, gossipBind)
+  await waitForHost('bind', gossipBind, runtime, options.advertise === undefined)
+  if (options.rpcBind.host !== gossipBind.host) await waitForHost('rpc.bind', options.rpcBind, runtime)
   const rpcBind = await resolveBind(options.rpcBind, bindOption)
+  checkAdvertisedPort('rpc.advertise', options.rpcAdvertise, rpcBind)
   const advertised = await resolveRpcAddress(options, rpcBind)
   const parts = createParts(options, rpcBind, runtime)
   const { clock, emitter, faults, link, rpc } = parts
@@ -115,9 +117,9 @@ async function startComponents(
   const garbage = runtime.sockets === undefined ? new GcMonitor() : undefined
   let node: ShoalNode | undefined
   try {
-    const bound = await listen(rpc, rpcBind, bindOption)
+    const { port: bound } = await bindFirstFree(bindOption, rpcBind, (address) => rpc.listen(address))
     const rpcAddressOn = (host: string): string => formatHostPort({ host, port: advertised.port ?? bound })
-    const claim = new NameClaim(options.name)
+    const claim = new NameClaim(options.name, gossipBind.lastPort !== undefined)
     const membership = await Membership.start({
       ...options,
       runtime,
@@ -195,15 +197,6 @@ async function resolveRpcAddress(options: ResolvedOptions, { host }: HostPort): 
   if (rpcAdvertise === undefined) return { ...(await resolveAdvertise(advertise, own, peers)), port: undefined }
   const resolved = await resolveAdvertise(rpcAdvertise, own, peers, 'rpc.advertise')
   return { ...resolved, port: tryParseHostPort(rpcAdvertise) === undefined ? undefined : resolved.port }
-}
-
-/** Returns the bound port. */
-async function listen(rpc: Rpc, bind: HostPort, option: string): Promise<number> {
-  try {
-    return (await rpc.listen()).port
-  } catch (error) {
-    throw explainBindError(option, bind, error)
-  }
 }
 
 /**

@@ -4,7 +4,8 @@
  * size are limited. `node:http` is loaded only if the endpoint is used.
  */
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
-import { explainBindError, formatHostPort, type HostPort } from '../base/address.js'
+import { formatHostPort, type HostPort } from '../base/address.js'
+import { bindFirstFree, type HostPortRange } from '../base/port-range.js'
 import { PROMETHEUS_CONTENT_TYPE } from '../metrics/prometheus-text.js'
 import type { NodeHealth } from './health.js'
 
@@ -32,7 +33,11 @@ export class HealthEndpoint {
   }
 
   /** Starts the endpoint, which reports "not ready" until `serve` is called. Rejects with the socket's error. */
-  static bind(address: HostPort): Promise<HealthEndpoint> {
+  static bind(range: HostPortRange): Promise<HealthEndpoint> {
+    return bindFirstFree('health.bind', range, (address) => HealthEndpoint.#listen(address))
+  }
+
+  static #listen(address: HostPort): Promise<HealthEndpoint> {
     const { createServer } = process.getBuiltinModule('node:http')
     return new Promise((resolve, reject) => {
       const server = createServer({
@@ -43,10 +48,9 @@ export class HealthEndpoint {
         connectionsCheckingInterval: TIMEOUT_CHECK_INTERVAL_MS,
       })
       server.maxConnections = CONNECTIONS_MAX
-      const fail = (error: Error): void => reject(explainBindError('health.bind', address, error))
-      server.once('error', fail)
+      server.once('error', reject)
       server.listen({ ...address, exclusive: true }, () => {
-        server.removeListener('error', fail)
+        server.removeListener('error', reject)
         resolve(new HealthEndpoint(server, address))
       })
     })

@@ -9,6 +9,7 @@ import { LEAVE_TIMEOUT_MS } from './node-lifecycle.js'
 
 export class NameClaim {
   readonly #name: string
+  readonly #fix: string
   #lost: ShoalError | undefined
   /**
    * Whether other members have accepted this node under the name. If so, the node must announce its leave when it loses
@@ -18,7 +19,10 @@ export class NameClaim {
   #wake = (): void => {}
   #onLost = (_error: ShoalError): void => {}
 
-  constructor(name: string) {
+  constructor(name: string, hasPortRange: boolean) {
+    this.#fix = hasPortRange
+      ? "workers that share a port range need different names, so leave out 'name' to have one generated"
+      : 'stop that node, or set another name'
     this.#name = name
   }
 
@@ -28,7 +32,7 @@ export class NameClaim {
     if (notice.outcome === 'lost') {
       this.#lost = new ShoalError(
         'NAME_CONFLICT',
-        `the name '${this.#name}' is taken by a running node at ${notice.address}: stop that node, or set another name`,
+        `the name '${this.#name}' is taken by a running node at ${notice.address}: ${this.#fix}`,
       )
       this.#onLost(this.#lost)
     }

@@ -20,7 +20,10 @@ export interface NodeOptions extends AdmissionHooks {
    * plus six random characters.
    */
   readonly name?: string
-  /** `host:port` for gossip, UDP and TCP. Port 0 picks a free one. Default `SHOAL_BIND`, or `0.0.0.0:7946`. */
+  /**
+   * `host:port` for gossip, UDP and TCP. Port 0 picks a free one. A range such as `0.0.0.0:7946-7961` picks its lowest
+   * free port, so that several workers can share the setting. Default `SHOAL_BIND`, or `0.0.0.0:7946`.
+   */
   readonly bind?: string
   /**
    * `host` or `host:port` at which other nodes reach this one. Default `SHOAL_ADVERTISE`, or the bound address; for
@@ -43,8 +46,8 @@ export interface NodeOptions extends AdmissionHooks {
   readonly seedInterval?: number
   /**
    * File in which the addresses of live members are kept, so that a restarted node can rejoin without its seeds. The
-   * directory must exist, and each node needs its own file. The file survives `leave`; delete it to forget the members.
-   * Default `SHOAL_SNAPSHOT`, or none.
+   * directory must exist. Each node needs its own file, but workers that share a port range can share one. The file
+   * survives `leave`; delete it to forget the members. Default `SHOAL_SNAPSHOT`, or none.
    */
   readonly snapshot?: string
   /** Reject with JOIN_FAILED if no seed and no member of the snapshot answers within 3 s. Default `SHOAL_REQUIRE_SEED`, or false. */

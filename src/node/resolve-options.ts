@@ -3,7 +3,7 @@
  * (see `environment-options.ts`), and otherwise gets its default. Whether an address can be bound is checked later,
  * when the node starts.
  */
-import { addressProblem, type HostPort, tryParseHostPort } from '../base/address.js'
+import { tryParseHostPort } from '../base/address.js'
 import { utf8Encode } from '../base/bytes.js'
 import { invalidOption } from '../base/errors.js'
 import { describe, NAME_BYTES_MAX } from '../base/names.js'
@@ -24,6 +24,7 @@ import {
   unchecked,
 } from '../base/options.js'
 import { placeholderProblem } from '../base/placeholders.js'
+import { type HostPortRange, parseBind, splitPortRange } from '../base/port-range.js'
 import { type Random, randomInt } from '../base/random.js'
 import type { GossipKey, Seeds } from '../membership/index.js'
 import type { Middleware, OutgoingMiddleware } from '../rpc/index.js'
@@ -50,11 +51,11 @@ export interface ResolvedOptions extends Omit<NodeOptions, 'advertise' | 'keys' 
   readonly useOutgoing: readonly OutgoingMiddleware[]
   readonly keys: readonly GossipKey[] | undefined
   /** Where to listen for calls. */
-  readonly rpcBind: HostPort
+  readonly rpcBind: HostPortRange
   /** The advertised RPC address. If undefined, the node advertises the host of `advertise` with the bound port. */
   readonly rpcAdvertise: string | undefined
   readonly exposeStacks: boolean
-  readonly healthBind: HostPort | undefined
+  readonly healthBind: HostPortRange | undefined
   /** The service names in the option `health.services`. */
   readonly healthServices: readonly string[]
   /** The option `health.metrics`. */
@@ -213,14 +214,15 @@ export function resolveOptions(given: NodeOptions, sources: OptionSources): Reso
 /**
  * `SHOAL_NAME` belongs to one node, but the other nodes of a process and its child processes see the variable too.
  * They get the name with a random suffix. A node is one of the others if the name is taken, or if the node overrides
- * `SHOAL_BIND`.
+ * `SHOAL_BIND`. Workers that share a port range also share the variable, so each of them gets a suffix.
  */
 function defaultName(given: NodeOptions, { name }: NodeOptions, cluster: string, sources: OptionSources): string {
   const { env, hostname, random, isNameTaken } = sources
   if (name === undefined || name === null) return makeName(hostname, random)
   const bind = settingFrom(env, 'SHOAL_BIND')
   const overridesBind = bind !== undefined && bind !== (given.bind ?? bind)
-  return overridesBind || isNameTaken?.(cluster, name) === true ? makeName(name, random) : name
+  const isWorker = splitPortRange(given.bind ?? bind ?? '').range.lastPort !== undefined
+  return overridesBind || isWorker || isNameTaken?.(cluster, name) === true ? makeName(name, random) : name
 }
 
 function makeName(prefix: string, random: Random): string {
@@ -228,22 +230,16 @@ function makeName(prefix: string, random: Random): string {
   return `${prefix}-${suffix.padStart(6, '0')}`
 }
 
-function resolveRpcBind(rpcBind: string | undefined, bind: string): HostPort {
+function resolveRpcBind(rpcBind: string | undefined, bind: string): HostPortRange {
   const gossip = parseBind('bind', bind, GOSSIP_PORT)
   if (rpcBind === undefined) return { host: gossip.host, port: 0 }
   return parseBind('rpc.bind', rpcBind, 0)
 }
 
 /** The port is required, because the orchestrator has to know it. */
-function resolveHealthBind(bind: string | undefined): HostPort {
+function resolveHealthBind(bind: string | undefined): HostPortRange {
   if (bind === undefined) throw invalidOption('health.bind is missing: set it or SHOAL_HEALTH_BIND, as in 0.0.0.0:8080')
   const parsed = parseBind('health.bind', bind, 0)
-  if (tryParseHostPort(bind) !== undefined) return parsed
+  if (tryParseHostPort(splitPortRange(bind).first) !== undefined) return parsed
   throw invalidOption(`health.bind '${bind}' has no port: set one, as in 0.0.0.0:8080; port 0 picks a free one`)
-}
-
-function parseBind(option: string, text: string, defaultPort: number): HostPort {
-  const parsed = tryParseHostPort(text, defaultPort)
-  if (parsed !== undefined) return parsed
-  throw invalidOption(`${option} '${text}' ${addressProblem(text) ?? 'is neither host:port nor [v6]:port'}`)
 }

@@ -69,9 +69,9 @@ export class Rpc {
   }
 
   /** Binds the listener. If that fails, rejects with the socket's error and leaves nothing open. */
-  async listen(): Promise<HostPort> {
+  async listen(address: HostPort = this.#bind): Promise<HostPort> {
     const { server, self } = this.#parts
-    const bound = await server.listen(this.#bind)
+    const bound = await server.listen(address)
     self.address = formatHostPort(bound)
     this.#parts.expiry?.start()
     return bound

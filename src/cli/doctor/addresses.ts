@@ -1,5 +1,6 @@
 /** The `seeds` and `addresses` checks of `doctor`: whether each seed and member answers over TCP, and if not, why. */
 import { tryParseHostPort } from '../../base/address.js'
+import { splitPortRange } from '../../base/port-range.js'
 import { passed } from './coverage.js'
 import { type Finding, type Problem, toFindings } from './finding.js'
 import { noDescriptorsMessage } from './processes.js'
@@ -47,10 +48,16 @@ function causeOf({ error, reason, address: at }: Probe, cluster: string): string
   return CAUSES.find(([reasons]) => reasons.includes(reason))?.[1](at, cluster) ?? `${at}: ${error}`
 }
 
+/** A range has spare ports, so it is enough that a node listens on one of its ports. */
+function isSparePort({ seed, reason }: Probe, probes: readonly Probe[]): boolean {
+  if (reason !== 'ECONNREFUSED' || splitPortRange(seed?.trim() ?? '').range.lastPort === undefined) return false
+  return probes.some((other) => other.seed === seed && other.reason !== 'ECONNREFUSED')
+}
+
 export function seedFindings({ probes }: Snapshot, cluster: string): Finding[] {
   const problems = probes.flatMap((probe) => {
     const { seed, address, error } = probe
-    if (seed === undefined || error === undefined) return []
+    if (seed === undefined || error === undefined || isSparePort(probe, probes)) return []
     const cause = lacksDescriptors(probe) ? noDescriptorsMessage(`the node at ${address}`) : causeOf(probe, cluster)
     const text = address === '' ? `${seed}: ${error}` : `${seed === address ? '' : `${seed}: `}${cause}`
     return [{ text, recheckKey: `seed ${seed}` }]

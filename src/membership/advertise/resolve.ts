@@ -10,6 +10,7 @@ import { uptime } from 'node:os'
 import { addressProblem, canonicalHost, type HostPort, hostProblem, tryParseHostPort } from '../../base/address.js'
 import { type Clock, systemClock } from '../../base/clock.js'
 import { ShoalError } from '../../base/errors.js'
+import type { HostPortRange } from '../../base/port-range.js'
 import { within } from '../../base/promises.js'
 import { codeOf, UdpTransport } from '../net/udp-transport.js'
 import { hasNetwork, isLocalAddress, isWildcard, lacksIPv4, ownAddress } from './interfaces.js'
@@ -34,8 +35,9 @@ export function reaches(bound: string, host: string): boolean {
  * The IP literal to bind, in canonical form. Host names are resolved once, to IPv4 if possible. Rejects with
  * INVALID_OPTION.
  */
-export async function resolveBind({ host, port }: HostPort, option = 'bind'): Promise<HostPort> {
-  return { host: isIP(host) === 0 ? await resolveName(option, host, 4) : canonicalHost(host), port }
+export async function resolveBind(bind: HostPortRange, option = 'bind'): Promise<HostPortRange> {
+  const { host } = bind
+  return { ...bind, host: isIP(host) === 0 ? await resolveName(option, host, 4) : canonicalHost(host) }
 }
 
 /**

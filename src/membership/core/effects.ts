@@ -165,7 +165,8 @@ export interface JoinResult {
   readonly error: string | undefined
   /**
    * Identifies two failures that are often harmless, and is absent otherwise. `no-reply`: the seed accepted the
-   * connection but has not replied yet. `no-other-node`: the seed led back to this node only, as a load balancer can.
+   * connection but has not replied yet. `no-other-node`: the seed led back to this node only, as a load balancer can,
+   * or is a vacant port of this node's own port range.
    */
   readonly reason?: 'no-reply' | 'no-other-node'
 }

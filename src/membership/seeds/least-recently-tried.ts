@@ -15,10 +15,15 @@ export class LeastRecentlyTried {
     this.#random = random
   }
 
-  /** Returns the untried items in random order, followed by the others from least to most recently tried. */
-  inOrder<T>(items: readonly T[], keyOf: (item: T) => string): T[] {
+  /**
+   * Returns the untried items, followed by the others from least to most recently tried. The untried items are ordered
+   * by `rankOf`, and randomly within a rank.
+   */
+  inOrder<T>(items: readonly T[], keyOf: (item: T) => string, rankOf: (item: T) => number = () => 0): T[] {
     const lastOf = new Map(items.map((item) => [item, this.#last.get(keyOf(item)) ?? 0]))
-    return shuffle([...items], this.#random).sort((a, b) => (lastOf.get(a) ?? 0) - (lastOf.get(b) ?? 0))
+    return shuffle([...items], this.#random).sort(
+      (a, b) => (lastOf.get(a) ?? 0) - (lastOf.get(b) ?? 0) || rankOf(a) - rankOf(b),
+    )
   }
 
   markTried(key: string): void {

@@ -18,6 +18,7 @@ import { backoffMs, type Random, shuffle } from '../../base/random.js'
 import type { JoinFailure, JoinResult, MemberEvent } from '../core/effects.js'
 import { SeedReports, type SeedSource, withoutUnusedPorts } from './seed.js'
 import type { FoundSeeds, SeedTarget } from './seed-lookup.js'
+import { PORTS_PER_GROUP } from './seed-ports.js'
 
 type SeedList = readonly (string | SeedSource)[]
 /** Receives the reason why a join failed, or undefined if the join succeeded. */
@@ -243,9 +244,11 @@ export class SeedJoiner {
   /** Resolves each seed separately, so that a slow name does not delay the others. */
   #lookupsFor(seeds: SeedList): readonly Lookup[] {
     const { resolve, random } = this.#options
+    // The seeds share the round, so that the ports of two unreachable hosts cannot use it up.
+    const share = Math.max(PORTS_PER_GROUP, Math.floor(ADDRESSES_PER_ROUND_MAX / seeds.length))
     return shuffle([...seeds], random).map((seed) => (done) => {
       const takeFirst = ({ targets, failures }: FoundSeeds): void =>
-        done({ targets: targets.slice(0, ADDRESSES_PER_LOOKUP_MAX), failures })
+        done({ targets: targets.slice(0, Math.min(share, ADDRESSES_PER_LOOKUP_MAX)), failures })
       resolve([seed], takeFirst, false)
     })
   }

@@ -6,12 +6,14 @@ import { isIP } from 'node:net'
 import { canonicalHost, formatHostPort, type HostPort } from '../../base/address.js'
 import { BoundedMap } from '../../base/bounded-map.js'
 import { type Clock, systemClock } from '../../base/clock.js'
+import { type HostPortRange, splitPortRange } from '../../base/port-range.js'
 import type { Random } from '../../base/random.js'
 import { listPodAddresses } from './kubernetes-pods.js'
 import type { PodQuery } from './kubernetes-seed.js'
 import { LeastRecentlyTried } from './least-recently-tried.js'
 import { type Resolver, type SrvTarget, systemResolver } from './resolver.js'
 import { displayName, parseSeed, type Seed, type SeedSource, type Seeds } from './seed.js'
+import { SeedPorts } from './seed-ports.js'
 
 export interface SeedTarget {
   /** The seed as the user wrote it. */
@@ -40,6 +42,8 @@ export interface SeedLookupOptions {
   readonly defaultPort: number
   /** Further ports on which a seed without a port is tried. */
   readonly ownPorts?: readonly number[]
+  /** The `bind` option of this node, which may have a range of ports. */
+  readonly ownRange?: HostPortRange
   readonly isOwn: (address: HostPort) => boolean
   /** Whether our socket can send to this IP literal. */
   readonly reaches: (host: string) => boolean
@@ -86,11 +90,12 @@ export class SeedLookup {
   async find(seeds: readonly (string | SeedSource)[], mayReuse: boolean = false): Promise<FoundSeeds> {
     const targets: SeedTarget[] = []
     const failures: SeedFailure[] = []
+    const ports = new SeedPorts(this.#options.ownRange)
     const texts = (await Promise.all(seeds.map((seed) => this.#textsOf(seed, failures, mayReuse)))).flat()
     const resolve = async (text: unknown): Promise<void> => {
       const seed = displayName(text)
       try {
-        const addresses = await this.#resolve(text, mayReuse)
+        const addresses = await this.#resolve(text, ports, mayReuse)
         for (const address of addresses) targets.push({ seed, address })
         if (addresses.length === 0) this.#order.markTried(seed)
       } catch (error) {
@@ -99,7 +104,11 @@ export class SeedLookup {
       }
     }
     await Promise.all(this.#order.inOrder(texts, displayName).slice(0, TEXTS_MAX).map(resolve))
-    const inOrder = this.#order.inOrder(targets, ({ address }) => formatHostPort(address))
+    const inOrder = this.#order.inOrder(
+      targets,
+      ({ address }) => formatHostPort(address),
+      ({ address }) => ports.groupOf(address),
+    )
     return { targets: inOrder, failures, total: Math.max(texts.length, targets.length) }
   }
 
@@ -131,11 +140,14 @@ export class SeedLookup {
    * Returns the addresses of a seed, which are none if the seed is this node. Throws an error with the message to
    * report.
    */
-  async #resolve(text: unknown, mayReuse: boolean): Promise<readonly HostPort[]> {
+  async #resolve(text: unknown, ports: SeedPorts, mayReuse: boolean): Promise<readonly HostPort[]> {
     if (typeof text !== 'string') throw new Error('is not a string')
-    const seed = parseSeed(text, this.#options.defaultPort)
+    const { first, range, problem } = splitPortRange(text.trim())
+    if (problem !== undefined) throw new Error(problem)
+    const seed = parseSeed(first, this.#options.defaultPort)
     if (seed.kind === 'none') throw new Error(seed.problem)
-    const found = await this.#addressesOfSeed(text, seed, mayReuse)
+    const resolved = await this.#addressesOfSeed(text, seed, mayReuse)
+    const found = resolved.flatMap((address) => ports.expand({ ...address, ...range }))
     const others = found.filter((address) => !this.#options.isOwn(address))
     const reachable = others.filter(({ host }) => this.#options.reaches(host))
     const [unreachable] = others

@@ -2,6 +2,7 @@
 
 import { addressProblem, type HostPort, hostProblem, tryParseHostPort } from '../../base/address.js'
 import { ShoalError } from '../../base/errors.js'
+import { splitPortRange } from '../../base/port-range.js'
 import type { JoinResult } from '../core/effects.js'
 import { JOIN_TIMEOUT_MS } from '../core/swim-contract.js'
 import { KUBERNETES_PREFIX, type PodQuery, parseKubernetesSeed } from './kubernetes-seed.js'
@@ -91,7 +92,9 @@ export function checkSeeds(seeds: Seeds, defaultPort: number): readonly (string 
   for (const seed of list as readonly unknown[]) {
     if (typeof seed === 'function') continue
     if (typeof seed !== 'string') throw invalid(`a seed must be a string or a function, got ${typeof seed}`)
-    const parsed = parseSeed(seed, defaultPort)
+    const { first, problem } = splitPortRange(seed.trim())
+    if (problem !== undefined) throw invalid(`seed '${displayName(seed)}' ${problem}`)
+    const parsed = parseSeed(first, defaultPort)
     if (parsed.kind === 'none') throw invalid(`seed '${displayName(seed)}' ${parsed.problem}`)
   }
   return list
@@ -176,8 +179,8 @@ export function absentSeeds(results: readonly JoinResult[]): readonly HostPort[]
 }
 
 /**
- * A seed without a port is tried on several ports. If its host has answered on one of them, the others are no failures,
- * and their results are left out.
+ * A seed with a port range or without a port is tried on several ports. If its host has answered on one of them, the
+ * others are no failures, and their results are left out.
  */
 export function withoutUnusedPorts(results: readonly JoinResult[]): readonly JoinResult[] {
   const keyOf = ({ seed, address }: JoinResult): string => `${seed} ${address.slice(0, address.lastIndexOf(':'))}`
@@ -187,8 +190,12 @@ export function withoutUnusedPorts(results: readonly JoinResult[]): readonly Joi
       result.error === undefined ||
       result.seed === 'snapshot' ||
       !answered.has(keyOf(result)) ||
-      !('isPortOmitted' in parseSeed(result.seed, 1)),
+      !hasSeveralPorts(result.seed),
   )
+}
+
+function hasSeveralPorts(seed: string): boolean {
+  return splitPortRange(seed.trim()).range.lastPort !== undefined || 'isPortOmitted' in parseSeed(seed, 1)
 }
 
 /** Formats the results as one message of limited length. */

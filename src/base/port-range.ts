@@ -1,0 +1,97 @@
+/**
+ * Addresses with a range of ports, such as `0.0.0.0:7946-7961`. A range lets several processes on one host share a
+ * configuration: each process listens on the lowest port that is free.
+ */
+import { addressProblem, explainBindError, formatHostPort, type HostPort, tryParseHostPort } from './address.js'
+import { invalidOption } from './errors.js'
+
+export interface HostPortRange extends HostPort {
+  /** The last port of a range that begins at `port`. Absent for a single port. */
+  readonly lastPort?: number
+}
+
+/** Every port of a seed's range is contacted, so the size of a range is limited. */
+const RANGE_PORTS_MAX = 1_024
+
+export interface SplitAddress {
+  /** The address with only the first port of its range. */
+  readonly first: string
+  /** Holds `lastPort` if the address has a range of more than one port. */
+  readonly range: Pick<HostPortRange, 'lastPort'>
+  /** Why the range is invalid, as the rest of a sentence about the address. */
+  readonly problem?: string
+}
+
+/** Separates a trailing range from an address, so that the rest can be parsed as an address with one port. */
+export function splitPortRange(text: string): SplitAddress {
+  const [, prefix = '', from, to] = /^(.*:)?(\d+) ?[-–] ?(\d+)$/.exec(text) ?? []
+  if (from === undefined) return { first: text, range: {} }
+  const [port, lastPort] = [Number(from), Number(to)]
+  const problem = rangeProblem(prefix, port, lastPort)
+  if (problem !== undefined) return { first: text, range: {}, problem }
+  return { first: `${prefix}${port}`, range: lastPort > port ? { lastPort } : {} }
+}
+
+function rangeProblem(prefix: string, port: number, lastPort: number): string | undefined {
+  if (prefix === '' || prefix === ':') return `is only a port range: add a host, as in 127.0.0.1:${port}-${lastPort}`
+  if (port < 1 || lastPort < port || lastPort > 65_535)
+    return 'has an invalid port range: write the lower port first, and use ports from 1 to 65535, as in 7946-7961'
+  const count = lastPort - port + 1
+  if (count <= RANGE_PORTS_MAX) return undefined
+  return `has a range of ${count} ports, but the limit is ${RANGE_PORTS_MAX}: use a smaller range`
+}
+
+/** Parses the value of a `bind` option. Throws INVALID_OPTION. */
+export function parseBind(option: string, text: string, defaultPort: number): HostPortRange {
+  const { first, range, problem } = splitPortRange(text)
+  const parsed = problem === undefined ? tryParseHostPort(first, defaultPort) : undefined
+  if (parsed !== undefined) return { ...parsed, ...range }
+  const forms = 'is neither host:port nor [v6]:port, nor a range such as host:7946-7961'
+  throw invalidOption(`${option} '${text}' ${problem ?? addressProblem(text) ?? forms}`)
+}
+
+/** Throws INVALID_OPTION if `advertise` has a port although `bind` has a range. */
+export function checkAdvertisedPort(option: string, advertise: string | undefined, bind: HostPortRange): void {
+  if (bind.lastPort === undefined || advertise === undefined) return
+  const advertised = tryParseHostPort(splitPortRange(advertise).first)
+  if (advertised === undefined) return
+  throw invalidOption(
+    `${option} '${advertise}' has a port, but each process picks its own port from ${formatRange(bind)}: ` +
+      `set only the host, '${advertised.host}'`,
+  )
+}
+
+export function formatRange(address: HostPortRange): string {
+  return address.lastPort === undefined ? formatHostPort(address) : `${formatHostPort(address)}-${address.lastPort}`
+}
+
+/** Returns one address for each port, from the lowest port to the highest. */
+export function addressesIn({ host, port, lastPort = port }: HostPortRange): HostPort[] {
+  return Array.from({ length: lastPort - port + 1 }, (_, offset) => ({ host, port: port + offset }))
+}
+
+/**
+ * Calls `bind` with each port in turn until one is not in use. Rejects with the code of the socket's error, and with a
+ * message that names `option` and the fix.
+ */
+export async function bindFirstFree<Bound>(
+  option: string,
+  range: HostPortRange,
+  bind: (address: HostPort) => Promise<Bound>,
+): Promise<Bound> {
+  const addresses = addressesIn(range)
+  let cause: unknown
+  for (const address of addresses) {
+    try {
+      return await bind(address)
+    } catch (error) {
+      const isInUse = (error as { readonly code?: unknown } | undefined)?.code === 'EADDRINUSE'
+      if (!isInUse || addresses.length === 1) throw explainBindError(option, address, error)
+      cause = error
+    }
+  }
+  const message =
+    `${option} '${formatRange(range)}' cannot be used (EADDRINUSE): all ${addresses.length} ports are in use: ` +
+    'widen the range; it needs a port for each process, including the old and the new processes during a reload'
+  throw Object.assign(new Error(message, { cause }), { code: 'EADDRINUSE' })
+}
