@@ -36,11 +36,11 @@ const STOP_GRACE_MS = 20_000
 const CLEARED = { SHOAL_RPC_BIND: '', SHOAL_SNAPSHOT: '', SHOAL_REQUIRE_SEED: '' }
 const REPLACED = ['SHOAL_NAME', 'SHOAL_BIND', 'SHOAL_SEEDS', 'SHOAL_ADVERTISE', 'SHOAL_RPC_ADVERTISE']
 
-/** Returns `.env` in the current directory, as foreman does, or else `.env` next to the Procfile. */
+/** Returns `.env` next to the Procfile, or else `.env` in the current directory, which is where foreman looks. */
 export function findEnvFile(procfile: string): string | undefined {
   // A directory named `.env` is usually a Python environment.
   const isReadable = (path: string): boolean => statSync(path, { throwIfNoEntry: false })?.isDirectory() === false
-  return ['.env', join(dirname(procfile), '.env')].find(isReadable)
+  return [join(dirname(procfile), '.env'), '.env'].find(isReadable)
 }
 
 /** Resolves when all processes have exited. Throws a CliError if a process failed before it was asked to stop. */
