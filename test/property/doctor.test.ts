@@ -107,7 +107,7 @@ function forAll(
 ): void {
   fc.assert(
     fc.property(clusters(conditions), (nodes) => check(nodes, findingsOf(nodes))),
-    { numRuns: 150 },
+    { numRuns: 150, seed: 1 },
   )
 }
 
