@@ -2,6 +2,7 @@
  * Detects a development tool that restarts this process whenever a file is saved. Such a tool starts the new version
  * only after the old process has exited.
  */
+import { builtinModule } from '../base/platform.js'
 const PS_TIMEOUT_MS = 1_000
 
 /** Whether this process was started by `tsx watch` or `node --watch`. A plain `tsx` does not count. */
@@ -20,10 +21,10 @@ export function isTsxWatchCommand(commandLine: string): boolean {
 function parentCommandLine(): string {
   try {
     if (process.platform === 'linux') {
-      const { readFileSync } = process.getBuiltinModule('node:fs')
+      const { readFileSync } = builtinModule('node:fs')
       return readFileSync(`/proc/${process.ppid}/cmdline`, 'utf8').replaceAll('\0', ' ')
     }
-    const { execFileSync } = process.getBuiltinModule('node:child_process')
+    const { execFileSync } = builtinModule('node:child_process')
     const options = { encoding: 'utf8', timeout: PS_TIMEOUT_MS, stdio: 'pipe' } as const
     return execFileSync('ps', ['-ww', '-o', 'args=', '-p', String(process.ppid)], options)
   } catch {

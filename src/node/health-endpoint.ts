@@ -8,6 +8,7 @@ import { formatHostPort, type HostPort } from '../base/address.js'
 import { bindFirstFree, type HostPortRange } from '../base/port-range.js'
 import { PROMETHEUS_CONTENT_TYPE } from '../metrics/prometheus-text.js'
 import type { NodeHealth } from './health.js'
+import { builtinModule } from '../base/platform.js'
 
 const CONNECTIONS_MAX = 64
 const REQUEST_TIMEOUT_MS = 5_000
@@ -38,7 +39,7 @@ export class HealthEndpoint {
   }
 
   static #listen(address: HostPort): Promise<HealthEndpoint> {
-    const { createServer } = process.getBuiltinModule('node:http')
+    const { createServer } = builtinModule('node:http')
     return new Promise((resolve, reject) => {
       const server = createServer({
         maxHeaderSize: HEADER_BYTES_MAX,

@@ -6,6 +6,7 @@ import type { HostPort } from '../base/address.js'
 import type { Clock } from '../base/clock.js'
 import { Emitter } from '../base/emitter.js'
 import { invalidArgument, ShoalError } from '../base/errors.js'
+import { builtinModule } from '../base/platform.js'
 import type { Random } from '../base/random.js'
 import type { Runtime } from '../base/runtime.js'
 import { authorizeEvents } from '../events/index.js'
@@ -77,7 +78,7 @@ export function createParts(options: ResolvedOptions, rpcBind: HostPort, runtime
     random,
     zone: options.zone,
     packetBytesMax: Math.min(REGISTRY_BYTES_MAX, broadcastRoom(options)),
-    sha256: (bytes) => process.getBuiltinModule('node:crypto').createHash('sha256').update(bytes).digest('hex'),
+    sha256: (bytes) => builtinModule('node:crypto').createHash('sha256').update(bytes).digest('hex'),
     pending: (node) => attached.rpc?.pending(node) ?? 0,
     rttMs: (node) => attached.link?.rttMs(node),
   })

@@ -432,7 +432,8 @@ export class ShoalNode implements AsyncDisposable {
 
   /**
    * Replaces the certificates of a node that was started with `rpc.tls`. New calls use new connections, and in-flight
-   * calls finish on the existing ones. Throws INVALID_OPTION, and the previous certificates then stay in effect.
+   * calls finish on the existing ones. Throws INVALID_OPTION, and the previous certificates then stay in effect. Bun
+   * cannot replace certificates, so the method always throws there.
    */
   setTls(tls: RpcTlsOptions): void {
     this.#parts.lifecycle.assertOpen()

@@ -57,6 +57,11 @@ export class BuiltPackage {
     return this.#spawn([process.execPath, join(this.home, 'dist/cli.js'), ...args], { env })
   }
 
+  /** The folder of the user's project. */
+  get folder(): string {
+    return this.#folder
+  }
+
   /** The folder in which the package is installed. */
   get home(): string {
     return join(this.#folder, 'node_modules/shoal')

@@ -206,6 +206,8 @@ export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
  * them.
  */
 export const EFFECTIVELY_PURE: Readonly<Record<string, readonly Capability[]>> = {
+  // A file that loads a module through this one needs the capability 'node' itself.
+  'src/base/platform.ts': ['node', 'process'],
   'src/rpc/codec/shapes.ts': ['code'],
   'src/rpc/serving/methods.ts': ['node', 'process', 'global'],
 }

@@ -27,5 +27,9 @@ function addBlock(blocks: BlockList, block: unknown): void {
       `allow contains '${String(block)}', which is not a CIDR block such as 10.0.0.0/8 or fd00::/8`,
     )
   }
-  blocks.addSubnet(address, prefix, family === 6 ? 'ipv6' : 'ipv4')
+  const type = family === 6 ? 'ipv6' : 'ipv4'
+  blocks.addSubnet(address, prefix, type)
+  // The BlockList of Bun 1.1 matches nothing, so all gossip would be dropped.
+  if (!blocks.check(address, type))
+    throw new ShoalError('INVALID_OPTION', 'allow needs net.BlockList, which this runtime lacks: upgrade the runtime')
 }

@@ -2,6 +2,8 @@
  * Encrypts and decrypts memberlist's envelope, `version | nonce | ciphertext | tag`, with AES-GCM. Nonces always come
  * from the system's randomness, even if a node has its own `random`.
  */
+
+import { builtinModule } from '../../base/platform.js'
 import { ENCRYPTION_OVERHEAD_BYTES } from '../wire/encryption.js'
 import type { Decryptor, EncryptRequest } from './envelope.js'
 import type { Keyring } from './keyring.js'
@@ -22,7 +24,7 @@ const GCM = { authTagLength: TAG_BYTES }
 export class GossipCipher implements Decryptor {
   readonly #keyring: Keyring
   /** Loaded only here, because nodes without keys do not need it. */
-  readonly #crypto = process.getBuiltinModule('node:crypto')
+  readonly #crypto = builtinModule('node:crypto')
 
   constructor(keyring: Keyring) {
     this.#keyring = keyring

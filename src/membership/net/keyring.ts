@@ -4,6 +4,7 @@
  */
 import { equalBytes } from '../../base/bytes.js'
 import { ShoalError } from '../../base/errors.js'
+import { runtimeName } from '../../base/platform.js'
 
 /**
  * An encryption key of 16, 24 or 32 bytes, for AES-128, AES-192 or AES-256. Pass raw bytes, base64 (as `serf keygen`
@@ -79,6 +80,8 @@ export class Keyring implements KeyringControl {
 
   #append(key: Uint8Array): void {
     if (this.#indexOf(key) !== -1) return
+    if (key.length === 24 && runtimeName() === 'Deno')
+      fail(`a key of 24 bytes needs AES-192, which Deno does not support. Use a key of 16 or 32 bytes: ${ADVICE}`)
     if (this.#keys.length >= KEYS_MAX)
       fail(`the keyring holds ${KEYS_MAX} keys, which is the limit: remove an old one first`)
     this.#keys = [...this.#keys, key]

@@ -5,6 +5,7 @@
 import { open, readdir, realpath, rename, stat, unlink } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 import { ShoalError } from '../../base/errors.js'
+import { builtinModule } from '../../base/platform.js'
 
 export type FileText =
   | { readonly kind: 'none' }
@@ -133,7 +134,7 @@ export class SnapshotFile {
   }
 
   #temporaryPath(): string {
-    const { randomBytes } = process.getBuiltinModule('node:crypto')
+    const { randomBytes } = builtinModule('node:crypto')
     return `${this.path}.${randomBytes(6).toString('hex')}.tmp`
   }
 }

@@ -1,5 +1,6 @@
 /**
  * Records recent garbage collection pauses, so that a node can report whether they caused a stall of its event loop.
+ * On a runtime that does not report pauses, such as Deno or Bun, the GC time is always 0.
  */
 import { type PerformanceEntry, PerformanceObserver, performance } from 'node:perf_hooks'
 
@@ -8,11 +9,17 @@ const PAUSE_MIN_MS = 5
 const PAUSES_MAX = 256
 
 export class GcMonitor {
-  readonly #observer = new PerformanceObserver((list) => this.#record(list.getEntries()))
+  readonly #observer: PerformanceObserver | undefined
   #collections: readonly PerformanceEntry[] = []
 
   constructor() {
-    this.#observer.observe({ type: 'gc' })
+    try {
+      const observer = new PerformanceObserver((list) => this.#record(list.getEntries()))
+      observer.observe({ type: 'gc' })
+      this.#observer = observer
+    } catch {
+      // The runtime cannot observe garbage collection, so stalls are reported without GC time.
+    }
   }
 
   /**
@@ -22,14 +29,14 @@ export class GcMonitor {
   async gcTimeWithin(ms: number): Promise<number> {
     const to = performance.now()
     await new Promise((resolve) => setImmediate(resolve))
-    this.#record(this.#observer.takeRecords())
+    this.#record(this.#observer?.takeRecords?.() ?? [])
     const overlap = ({ startTime, duration }: PerformanceEntry): number =>
       Math.max(0, Math.min(to, startTime + duration) - Math.max(to - ms, startTime))
     return Math.round(this.#collections.reduce((sum, each) => sum + overlap(each), 0))
   }
 
   close(): void {
-    this.#observer.disconnect()
+    this.#observer?.disconnect()
   }
 
   #record(entries: readonly PerformanceEntry[]): void {

@@ -1,8 +1,11 @@
 /**
- * Measures the memory, event loop utilization and file descriptors of this process. No function in this file throws.
+ * Measures the memory, event loop utilization and file descriptors of this process. No function in this file throws:
+ * a value that the runtime cannot measure, or may not read, is 0.
  */
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { totalmem } from 'node:os'
+import { builtinModule, runtimeName } from '../../base/platform.js'
+import { oldGenerationLimit } from './heap-limit.js'
 
 export interface MemoryUsage {
   readonly residentBytes: number
@@ -10,9 +13,10 @@ export interface MemoryUsage {
   readonly limitBytes: number | undefined
   /**
    * The size of the heap's old generation, including uncollected garbage. The process crashes when the old generation
-   * is full.
+   * is full. On Bun, this is the size of the whole heap.
    */
   readonly heapBytes: number
+  /** The limit of `heapBytes`. On Bun, whose heap has no limit, this is the memory of the container or machine. */
   readonly heapLimitBytes: number
   /** The usage as a fraction of the heap limit or the container limit, whichever is higher (0 to 1). */
   readonly used: number
@@ -29,44 +33,42 @@ export interface DescriptorUsage {
   readonly limit: number
 }
 
-const MIB = 2 ** 20
-/** V8 reserves two semi-spaces for young objects, and the size of a third for large young objects. */
-const SEMI_SPACES = 3
+type HeapUsage = Pick<MemoryUsage, 'heapBytes' | 'heapLimitBytes'>
 
 export function memoryUsage(): MemoryUsage {
-  const { getHeapStatistics, getHeapSpaceStatistics } = process.getBuiltinModule('node:v8')
-  const old = getHeapSpaceStatistics().filter(({ space_name }) => !space_name.startsWith('new_'))
-  const heapBytes = old.reduce((sum, { space_used_size }) => sum + space_used_size, 0)
-  const heapLimitBytes = oldGenerationLimit(getHeapStatistics().heap_size_limit)
   // Reading the current RSS needs a file descriptor. If none is available, the peak RSS is used.
-  const residentBytes = tryRead(() => process.memoryUsage.rss()) ?? 1_024 * process.resourceUsage().maxRSS
+  const residentBytes =
+    tryRead(() => process.memoryUsage.rss()) ?? tryRead(() => 1_024 * process.resourceUsage().maxRSS) ?? 0
+  const machineBytes = tryRead(totalmem) ?? Number.MAX_SAFE_INTEGER
   // Without a limit, Node.js returns undefined, 0 or a huge number, depending on its version.
-  const constrained = process.constrainedMemory()
-  const limitBytes = constrained > 0 && constrained < totalmem() ? constrained : undefined
+  const constrained = tryRead(() => process.constrainedMemory()) ?? 0
+  const limitBytes = constrained > 0 && constrained < machineBytes ? constrained : undefined
+  const memoryBytes = limitBytes ?? machineBytes
+  const { heapBytes, heapLimitBytes } = tryRead(() => v8HeapUsage(memoryBytes)) ?? {
+    heapBytes: tryRead(() => process.memoryUsage().heapUsed) ?? 0,
+    heapLimitBytes: memoryBytes,
+  }
   const used = Math.max(heapBytes / heapLimitBytes, residentBytes / (limitBytes ?? Number.POSITIVE_INFINITY))
   return { residentBytes, limitBytes, heapBytes, heapLimitBytes, used: Math.min(1, used) }
 }
 
-/**
- * Estimates the limit of the old generation, because V8 reports only the limit of both generations together. The young
- * generation is negligible unless an option sets the size of either.
- */
-function oldGenerationLimit(heapLimitBytes: number): number {
-  const given = optionBytes('max-old-space-size')
-  if (given !== undefined && given < heapLimitBytes) return given
-  const youngBytes = SEMI_SPACES * (optionBytes('max-semi-space-size') ?? 0)
-  return youngBytes < heapLimitBytes ? heapLimitBytes - youngBytes : heapLimitBytes
-}
-
-/** Reads a V8 size option. The last value wins, and the command line overrides NODE_OPTIONS. */
-function optionBytes(name: string): number | undefined {
-  const options = [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv].join(' ').replaceAll('_', '-')
-  const mib = Number([...options.matchAll(new RegExp(`--${name}=(\\d+)`, 'g'))].at(-1)?.[1])
-  return mib > 0 ? mib * MIB : undefined
+function v8HeapUsage(memoryBytes: number): HeapUsage | undefined {
+  // Bun does not run on V8. The heap limit that it reports is made up from the memory in use.
+  if (runtimeName() === 'Bun') return undefined
+  const { getHeapStatistics, getHeapSpaceStatistics } = builtinModule('node:v8')
+  const old = getHeapSpaceStatistics().filter(({ space_name }) => !space_name.startsWith('new_'))
+  const heapLimitBytes = oldGenerationLimit({
+    heapLimitBytes: getHeapStatistics().heap_size_limit,
+    memoryBytes,
+    options: [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv].join(' '),
+    workerYoungMib: builtinModule('node:worker_threads').resourceLimits?.maxYoungGenerationSizeMb,
+    v8Major: Number.parseInt(process.versions.v8, 10),
+  })
+  return { heapBytes: old.reduce((sum, { space_used_size }) => sum + space_used_size, 0), heapLimitBytes }
 }
 
 export function loopTimes(): LoopTimes {
-  // Fake timers in an application's tests replace `performance` with an object that lacks this measurement.
+  // Bun lacks this measurement, and so does the `performance` object that fake timers install in an application's tests.
   return tryRead(() => performance.eventLoopUtilization()) ?? { active: 0, idle: 0 }
 }
 

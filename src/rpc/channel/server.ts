@@ -75,6 +75,7 @@ export class RpcServer {
     const accept = (socket: Socket): void => this.#accept(socket)
     this.#server =
       options.sockets?.createServer(accept) ??
+      this.#acceptor?.listener?.on('connection', accept) ??
       createServer({ noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS }, accept)
     // Once the server listens, an error means that one accept failed, for example for lack of file descriptors.
     this.#server.on('error', () => counters.add('accept-failed'))

@@ -6,6 +6,7 @@ import { connect, type OnReadOpts, Socket, type SocketConstructorOpts } from 'no
 import { formatHostPort, type HostPort } from '../../base/address.js'
 import { outsideCalls } from '../../base/async-context.js'
 import type { Clock } from '../../base/clock.js'
+import { builtinModule } from '../../base/platform.js'
 import type { Sockets } from '../../base/runtime.js'
 import { type ChannelSecurity, callerHandshakeFault } from '../tls/channel-security.js'
 import type { Refusal } from '../wire/hello.js'
@@ -220,7 +221,7 @@ export const dialTcp: Dial = dialOver(connect)
 /** Creates a `Dial` that uses TLS and explains failed handshakes. */
 export function dialSecured(security: ChannelSecurity): Dial {
   // Loaded on first use: most nodes need no TLS, and the module takes hundreds of kilobytes.
-  const tls = process.getBuiltinModule('node:tls')
+  const tls = builtinModule('node:tls')
   return (address, handler, node) => {
     const { host, port } = address
     // The type definitions have `onread` only for plaintext sockets, but TLS sockets support it too.

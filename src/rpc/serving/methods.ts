@@ -3,7 +3,8 @@
  * classes. Functions that it inherits from Node.js or from an installed package are excluded, because the author did
  * not mean to expose them. Getters are not methods.
  */
-import { builtinModules, createRequire } from 'node:module'
+import { builtinModules } from 'node:module'
+import { builtinModule, runtimeRequire } from '../../base/platform.js'
 
 /** Limits the cache, since a proxy may have a method of any name. Further methods are looked up for each call. */
 const CACHED_MAX = 1_024
@@ -125,8 +126,6 @@ function isObjectPrototype(holder: object): boolean {
   return Object.getPrototypeOf(holder) === null && Object.hasOwn(holder, '__defineGetter__')
 }
 
-/** All CommonJS modules of this process. */
-const { cache } = createRequire(process.execPath)
 const known = new WeakMap<object, Origin>()
 
 export type Origin = 'application' | 'package' | 'platform'
@@ -141,18 +140,27 @@ export function originOf(prototype: object): Origin {
 }
 
 function isOfPlatform(prototype: object): boolean {
-  // Built-in globals are not enumerable, unlike the globals that an application adds.
+  // Built-in globals are not enumerable, unlike the globals that an application adds. Bun makes an exception for some.
+  if (prototype === EventTarget.prototype) return true
   const global = Object.getOwnPropertyDescriptor(globalThis, nameOf(prototype))
   if (global?.enumerable === false && hasPrototype(global.value, prototype)) return true
+  return builtinsInUse().some((id) => exportsClass(builtinModule(id), prototype))
+}
+
+/** The built-in modules whose classes applications extend. */
+const BASE_CLASS_MODULES = ['events', 'stream', 'async_hooks', 'net', 'http', 'dgram', 'worker_threads'] as const
+
+/** Loading all built-in modules would be slow and print warnings. Only Node.js reports which ones are loaded. */
+function builtinsInUse(): readonly string[] {
   const loaded = new Set((process as unknown as { readonly moduleLoadList?: readonly string[] }).moduleLoadList)
-  return builtinModules.some(
-    (id) => loaded.has(`NativeModule ${id}`) && exportsClass(process.getBuiltinModule(id), prototype),
-  )
+  if (loaded.size === 0) return BASE_CLASS_MODULES
+  return builtinModules.filter((id) => loaded.has(`NativeModule ${id}`))
 }
 
 function isOfPackage(prototype: object): boolean {
   const own = packageOf(process.argv[1] ?? '')
-  return Object.values(cache).some((module) => {
+  // The cache holds all CommonJS modules of this process.
+  return Object.values(runtimeRequire().cache ?? {}).some((module) => {
     const name = packageOf(module?.filename ?? '')
     return name !== undefined && name !== own && exportsClass(module?.exports, prototype)
   })

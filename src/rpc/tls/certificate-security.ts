@@ -6,6 +6,7 @@
 import type { X509Certificate } from 'node:crypto'
 import type { ConnectionOptions, TLSSocket, TlsOptions } from 'node:tls'
 import { type Clock, systemClock } from '../../base/clock.js'
+import { runtimeName, runtimeVersion } from '../../base/platform.js'
 import { type ConnectionProof, NOTHING_PROVEN, type PeerCertificate, type Refusal } from '../wire/hello.js'
 import { Certificates, type RpcTlsOptions, type TlsValidity, unusableTls } from './certificates.js'
 import { type ChannelSecurity, TLS_VERSION } from './channel-security.js'
@@ -26,6 +27,8 @@ export class CertificateSecurity implements ChannelSecurity {
 
   /** Throws INVALID_OPTION if the options cannot work. */
   constructor(options: RpcTlsOptions, owner: CertificateOwner = {}) {
+    if (runtimeName() === 'Bun' && /^1\.[01]\./.test(runtimeVersion()))
+      throw unusableTls(`Bun ${runtimeVersion()} cannot check certificates: upgrade Bun`)
     this.#owner = owner
     this.#now = (owner.clock ?? systemClock).wallMs
     this.#certificates = this.#read(options)
@@ -33,6 +36,8 @@ export class CertificateSecurity implements ChannelSecurity {
 
   /** Sets the certificates for new connections. If it throws INVALID_OPTION, nothing has changed. */
   setOptions(options: RpcTlsOptions): void {
+    // Bun accepts `setSecureContext` on a listening server, but keeps using the old certificates.
+    if (runtimeName() === 'Bun') throw unusableTls('Bun cannot replace the certificates of a running node: restart it')
     this.#certificates = this.#read(options)
   }
 
@@ -70,6 +75,7 @@ export class CertificateSecurity implements ChannelSecurity {
     const certificate = socket.getPeerX509Certificate()
     if (certificate === undefined) return 'the peer presented no certificate'
     if (this.#certificates.isRevoked(certificate)) return 'its certificate is revoked'
+    if (!this.#canCheckRevocation(certificate)) return `its ${UNCHECKABLE}`
     const nameCheck = checkName(certificate, node, this.#certificates)
     if (typeof nameCheck === 'string') return nameCheck
     this.#track(socket, certificate)
@@ -81,6 +87,8 @@ export class CertificateSecurity implements ChannelSecurity {
     const refusal = refusalOf(socket, certificate)
     if (certificate === undefined || refusal !== undefined) return { ...NOTHING_PROVEN, refusal }
     if (this.#certificates.isRevoked(certificate)) return { ...NOTHING_PROVEN, refusal: REVOKED }
+    if (!this.#canCheckRevocation(certificate))
+      return { ...NOTHING_PROVEN, refusal: { reason: 'tls-untrusted', message: `your ${UNCHECKABLE}` } }
     this.#track(socket, certificate)
     return {
       certificate: describeCertificate(certificate),
@@ -88,6 +96,11 @@ export class CertificateSecurity implements ChannelSecurity {
       checkName: (node) => checkName(certificate, node, this.#certificates),
       isTrusted: () => this.#certificates.trusts(certificate, this.#now()),
     }
+  }
+
+  /** Deno and Bun do not reveal the intermediate certificates of a peer, without which a revocation could be missed. */
+  #canCheckRevocation(certificate: X509Certificate): boolean {
+    return runtimeName() === 'Node.js' || this.#certificates.canCheckRevocation(certificate)
   }
 
   #read(options: RpcTlsOptions): Certificates {
@@ -110,6 +123,8 @@ export class CertificateSecurity implements ChannelSecurity {
 // These refusals cross the wire as text. Released versions of `shoal doctor` search them for the phrases "your
 // certificate", "certificate" and "TLS", and so does `reasonOfRefusalText`. Keep those phrases.
 const REVOKED = { reason: 'tls-untrusted', message: 'your certificate is revoked' }
+const UNCHECKABLE =
+  'certificate cannot be checked against crl: on Deno and Bun, ca must also contain the intermediate CA certificates'
 
 function refusalOf(socket: TLSSocket, certificate: X509Certificate | undefined): Refusal | undefined {
   if (certificate === undefined)

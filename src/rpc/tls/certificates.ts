@@ -12,6 +12,7 @@ import type { SecureContext, SecureContextOptions } from 'node:tls'
 import { invalidOption, type ShoalError } from '../../base/errors.js'
 import { messageOf } from '../../base/names.js'
 import { checkOptions, flag, type Rules, unchecked } from '../../base/options.js'
+import { builtinModule } from '../../base/platform.js'
 import { TLS_VERSION } from './channel-security.js'
 import { isIssuedBy, Revocations, type Validity } from './revocations.js'
 
@@ -99,7 +100,7 @@ export class Certificates {
       throw invalidOption('rpc.tls needs cert, key and ca')
     this.verifyName = given.verifyName ?? true
     try {
-      const { X509Certificate } = process.getBuiltinModule('node:crypto')
+      const { X509Certificate } = builtinModule('node:crypto')
       const cert = pemBlocks('cert', given.cert, 'CERTIFICATE')
       const ca = pemBlocks('ca', given.ca, 'CERTIFICATE')
       const lists = given.crl === undefined ? [] : pemBlocks('crl', given.crl, 'X509 CRL')
@@ -114,7 +115,7 @@ export class Certificates {
       this.#revocations = parsePart('crl', () => new Revocations(lists))
       const anchors = this.#configuredCas.map((each, at) => toTrustAnchor(each, ca[at] ?? ''))
       this.options = { ...TLS_VERSION, cert: cert.join(''), ca: anchors, ...key }
-      this.context = process.getBuiltinModule('node:tls').createSecureContext(this.options)
+      this.context = builtinModule('node:tls').createSecureContext(this.options)
       this.validity = this.#validity()
     } catch (error) {
       throw unusableTls(messageOf(error, 'it is not valid PEM'))
@@ -163,6 +164,11 @@ export class Certificates {
     const chain = this.#buildChain(certificate, presented) ?? []
     const issuers = [...this.#cas, ...presented]
     return [certificate, ...presented, ...chain].some((each) => this.#revocations.isListed(each, issuers))
+  }
+
+  /** False if there is a revocation list, but a part of the certificate's chain is unknown. */
+  canCheckRevocation(certificate: X509Certificate): boolean {
+    return this.#revocations.isEmpty || this.#buildChain(certificate, presentedIntermediates(certificate)) !== undefined
   }
 
   #validity(): TlsValidity {
@@ -216,14 +222,18 @@ export function unusableTls(problem: string): ShoalError {
 const INTERMEDIATES_MAX = 10
 
 /** Returns the intermediate certificates that the peer presented in the handshake. */
-function presentedIntermediates({ issuerCertificate }: X509Certificate): X509Certificate[] {
+function presentedIntermediates(certificate: X509Certificate): X509Certificate[] {
   const presented: X509Certificate[] = []
-  for (
-    let next = issuerCertificate;
-    next !== undefined && presented.length < INTERMEDIATES_MAX;
-    next = next.issuerCertificate
-  )
-    presented.push(next)
+  try {
+    for (
+      let next = certificate.issuerCertificate;
+      next !== undefined && presented.length < INTERMEDIATES_MAX;
+      next = next.issuerCertificate
+    )
+      presented.push(next)
+  } catch {
+    // In Bun 1.2, reading `issuerCertificate` throws. A chain can then be built only from the certificates in `ca`.
+  }
   return presented
 }
 
@@ -234,7 +244,7 @@ function leafForKey(
 ): X509Certificate {
   const isEncrypted = given.key.includes('ENCRYPTED')
   if (isEncrypted && given.passphrase === undefined) throw new Error('key is encrypted: set passphrase')
-  const { createPrivateKey } = process.getBuiltinModule('node:crypto')
+  const { createPrivateKey } = builtinModule('node:crypto')
   const key = parsePart(isEncrypted ? 'key, with this passphrase,' : 'key', () => createPrivateKey(given))
   const [first] = certificates
   if (first?.checkPrivateKey(key) === true) return first

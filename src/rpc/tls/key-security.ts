@@ -4,6 +4,8 @@
  * proves that the peer belongs to the cluster, but not which node it is.
  */
 import type { ConnectionOptions, TLSSocket, TlsOptions } from 'node:tls'
+import { invalidOption } from '../../base/errors.js'
+import { builtinModule, runtimeName } from '../../base/platform.js'
 import { type ConnectionProof, NOTHING_PROVEN } from '../wire/hello.js'
 import { type ChannelSecurity, TLS_VERSION } from './channel-security.js'
 
@@ -25,7 +27,14 @@ export class KeySecurity implements ChannelSecurity {
   /** The ID of the key that each handshake used. Handshakes without a key, such as resumed sessions, have no entry. */
   readonly #usedIds = new WeakMap<TLSSocket, string>()
 
+  /** Throws INVALID_OPTION on Deno and Bun, which ignore `pskCallback`, so that every handshake would fail. */
   constructor(keys: readonly Uint8Array[], cluster: string) {
+    if (runtimeName() !== 'Node.js') {
+      throw invalidOption(
+        `keys alone cannot encrypt calls on ${runtimeName()}, which does not support TLS with pre-shared keys. ` +
+          "Keep 'keys' for gossip and also set 'rpc.tls' (certificates) on every node of the cluster, or use Node.js",
+      )
+    }
     this.#cluster = cluster
     this.setKeys(keys)
   }
@@ -81,7 +90,7 @@ export class KeySecurity implements ChannelSecurity {
 }
 
 function derive(key: Uint8Array, cluster: string): SharedKey {
-  const { hkdfSync } = process.getBuiltinModule('node:crypto')
+  const { hkdfSync } = builtinModule('node:crypto')
   const part = (what: string, bytes: number): Uint8Array =>
     new Uint8Array(hkdfSync('sha256', key, 'shoal rpc 1', `${what}\0${cluster}`, bytes))
   return { id: Buffer.from(part('id', ID_BYTES)).toString('hex'), secret: part('psk', SECRET_BYTES) }

@@ -7,6 +7,7 @@ import type { Socket } from 'node:net'
 import type { Server, TLSSocket } from 'node:tls'
 import { formatHostPort } from '../../base/address.js'
 import type { LinkedList, ListNode } from '../../base/linked-list.js'
+import { builtinModule, runtimeName } from '../../base/platform.js'
 import type { ConnectionProof, Refusal } from '../wire/hello.js'
 import type { RpcLimits } from '../wire/limits.js'
 import { type ChannelSecurity, calleeHandshakeFault } from './channel-security.js'
@@ -43,14 +44,20 @@ interface Handshake {
 export class SecureAcceptor {
   readonly #options: SecureAcceptorOptions
   readonly #server: Server
+  /**
+   * Set on Bun, which cannot start a TLS handshake on a socket that a TCP server has accepted. There, this TLS server
+   * must listen on the port itself, and its connections must be passed to `accept`.
+   */
+  readonly listener: Server | undefined
   /** The handshakes in progress, by the caller's address and port, which are unique per connection. */
   readonly #handshakes = new Map<string, Handshake>()
   #stalledAt = Number.NEGATIVE_INFINITY
 
   constructor(options: SecureAcceptorOptions) {
     this.#options = options
-    const { createServer } = process.getBuiltinModule('node:tls')
+    const { createServer } = builtinModule('node:tls')
     this.#server = createServer(options.security.serverOptions(), (socket) => this.#secured(socket))
+    this.listener = runtimeName() === 'Bun' ? this.#server : undefined
     this.#server.on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
       const address = addressOf(socket)
       // A connection that has closed is reported in `accept`, because its address is not available here any more.
@@ -76,7 +83,8 @@ export class SecureAcceptor {
         steadyNow() - startedAt > limits.connectMs * SLOW_HANDSHAKE_FRACTION
       if (this.#take(address)) onRefused(abortedHandshake(socket.bytesRead, hasTimedOut), address)
     })
-    this.#server.emit('connection', socket)
+    if (this.listener === undefined) this.#server.emit('connection', socket)
+    else socket.on('error', () => {}).setNoDelay(true) // Errors are reported as `tlsClientError`.
   }
 
   /** Records that this process was stalled until now. The callers that it accepts next may have timed out long ago. */
