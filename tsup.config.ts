@@ -16,7 +16,15 @@ const entry = {
 }
 /** A door with nothing but a default export is that export for `require`, and in the types: `shoal/swim`. */
 const cjsInterop = true
-const shared: Options = { entry, target: 'node20', platform: 'node', sourcemap: true, splitting: true }
+const shared: Options = {
+  entry,
+  target: 'node20',
+  platform: 'node',
+  sourcemap: true,
+  splitting: true,
+  // Outside of node_modules, Deno finds a built-in module only by its `node:` prefix.
+  removeNodeProtocol: false,
+}
 
 /** `import text from './file?raw'`, as Vite has it, puts the text of a file into the build. */
 const rawText: NonNullable<Options['esbuildPlugins']>[number] = {
@@ -34,9 +42,25 @@ const rawText: NonNullable<Options['esbuildPlugins']>[number] = {
   },
 }
 
+/** Turns each `require('node:…')` of a bundled CommonJS package into an import, because ES modules have no `require`. */
+const importBuiltins: NonNullable<Options['esbuildPlugins']>[number] = {
+  name: 'import-builtins',
+  setup: (build) => {
+    build.onResolve({ filter: /^node:/ }, ({ path, kind }) =>
+      kind === 'require-call' ? { path, namespace: 'builtin' } : undefined,
+    )
+    build.onLoad({ filter: /^/, namespace: 'builtin' }, ({ path }) => ({
+      contents: `import builtin from '${path}'; module.exports = builtin`,
+    }))
+  },
+}
+
 const esm: Options = {
   ...shared,
   format: 'esm',
+  // This CommonJS package requires built-in modules, which would crash an application that esbuild bundles as ESM.
+  noExternal: ['@fastify/busboy'],
+  esbuildPlugins: [importBuiltins],
   // V8 keeps the source of a module as long as the module: without its spaces it takes two thirds. Not for CommonJS, of
   // which tsup makes the chunks with a tool that needs them.
   esbuildOptions: (options) => {
