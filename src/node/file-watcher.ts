@@ -3,6 +3,7 @@
  * only after the old process has exited.
  */
 import { builtinModule } from '../base/platform.js'
+
 const PS_TIMEOUT_MS = 1_000
 
 /** Whether this process was started by `tsx watch` or `node --watch`. A plain `tsx` does not count. */

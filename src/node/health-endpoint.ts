@@ -5,10 +5,10 @@
  */
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import { formatHostPort, type HostPort } from '../base/address.js'
+import { builtinModule } from '../base/platform.js'
 import { bindFirstFree, type HostPortRange } from '../base/port-range.js'
 import { PROMETHEUS_CONTENT_TYPE } from '../metrics/prometheus-text.js'
 import type { NodeHealth } from './health.js'
-import { builtinModule } from '../base/platform.js'
 
 const CONNECTIONS_MAX = 64
 const REQUEST_TIMEOUT_MS = 5_000
