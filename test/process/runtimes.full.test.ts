@@ -124,8 +124,8 @@ describe.for(RUNTIMES)('on $name', ({ name, command, args }) => {
 
   testWithTls.for([
     { hasIntermediate: true, refusal: 'your certificate is revoked' },
-    { hasIntermediate: false, refusal: 'ca must also contain the intermediate' },
-  ])('a node refuses a caller that an intermediate CA has revoked: $refusal', async ({ hasIntermediate, refusal }) => {
+    { hasIntermediate: false, refusal: name === 'Bun' ? 'ca must also contain' : 'your certificate is revoked' },
+  ])('a node refuses a revoked caller (intermediate CA in ca: $hasIntermediate)', async ({ hasIntermediate, refusal }) => {
     const intermediate = new CertificateAuthority('intermediate', root)
     const revoked = intermediate.issue({ names: ['host'] })
     const host = await startHost({ rpc: { tls: { ...revoked, cert: revoked.cert + intermediate.ca, ca: root.ca } } })

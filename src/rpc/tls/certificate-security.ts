@@ -98,7 +98,7 @@ export class CertificateSecurity implements ChannelSecurity {
     }
   }
 
-  /** Deno and Bun do not reveal the intermediate certificates of a peer, without which a revocation could be missed. */
+  /** Bun does not reveal the intermediate certificates of a peer, without which a revocation could be missed. */
   #canCheckRevocation(certificate: X509Certificate): boolean {
     return runtimeName() === 'Node.js' || this.#certificates.canCheckRevocation(certificate)
   }
@@ -124,7 +124,7 @@ export class CertificateSecurity implements ChannelSecurity {
 // certificate", "certificate" and "TLS", and so does `reasonOfRefusalText`. Keep those phrases.
 const REVOKED = { reason: 'tls-untrusted', message: 'your certificate is revoked' }
 const UNCHECKABLE =
-  'certificate cannot be checked against crl: on Deno and Bun, ca must also contain the intermediate CA certificates'
+  'certificate cannot be checked against crl: on this runtime, ca must also contain the intermediate CA certificates'
 
 function refusalOf(socket: TLSSocket, certificate: X509Certificate | undefined): Refusal | undefined {
   if (certificate === undefined)

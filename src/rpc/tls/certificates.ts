@@ -12,7 +12,7 @@ import type { SecureContext, SecureContextOptions } from 'node:tls'
 import { invalidOption, type ShoalError } from '../../base/errors.js'
 import { messageOf } from '../../base/names.js'
 import { checkOptions, flag, type Rules, unchecked } from '../../base/options.js'
-import { builtinModule } from '../../base/platform.js'
+import { builtinModule, runtimeName } from '../../base/platform.js'
 import { TLS_VERSION } from './channel-security.js'
 import { isIssuedBy, Revocations, type Validity } from './revocations.js'
 
@@ -280,10 +280,10 @@ const TRUST = Buffer.from('3016301406082b0601050507030106082b06010505070302', 'h
 /**
  * Converts a certificate of `ca` into a trust anchor for OpenSSL. An intermediate CA counts as one only if its PEM text
  * marks it as trusted. The Node.js option `allowPartialTrustChain` has no effect on servers, and would also trust node
- * certificates.
+ * certificates. Deno and Bun do not use OpenSSL, and cannot read the marked form.
  */
 function toTrustAnchor(certificate: X509Certificate, pem: string): string {
-  if (!certificate.ca || isIssuedBy(certificate, certificate)) return pem
+  if (runtimeName() !== 'Node.js' || !certificate.ca || isIssuedBy(certificate, certificate)) return pem
   const lines = Buffer.concat([certificate.raw, TRUST]).toString('base64').replace(/.{64}/g, '$&\n')
   return `-----BEGIN TRUSTED CERTIFICATE-----\n${lines}\n-----END TRUSTED CERTIFICATE-----\n`
 }
