@@ -86,7 +86,7 @@ const cli: Options = {
 }
 
 /** The packages whose code is copied into `dist`. Their licenses require a copy of their notices. */
-const BUNDLED = ['@msgpack/msgpack', 'cac', 'dotenv', 'is-network-error', 'p-retry', 'semver']
+const BUNDLED = ['@fastify/busboy', '@msgpack/msgpack', 'cac', 'dotenv', 'is-network-error', 'p-retry', 'semver']
 
 async function writeLicenses(): Promise<void> {
   const notices = BUNDLED.map(async (name) => {
