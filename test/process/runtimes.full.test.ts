@@ -51,8 +51,8 @@ async function startHost(options: NodeOptions): Promise<ShoalNode> {
 }
 
 describe.for(RUNTIMES)('on $name', ({ name, command, args }) => {
-  const version = /\d+\.\d+/.exec(spawnSync(command, ['--version'], { encoding: 'utf8' }).stdout ?? '')?.[0]
-  const isOldBun = name === 'Bun' && version === '1.1'
+  const version = /\d+\.\d+\.\d+/.exec(spawnSync(command, ['--version'], { encoding: 'utf8' }).stdout ?? '')?.[0]
+  const isOldBun = name === 'Bun' && version?.localeCompare('1.2.23', 'en', { numeric: true }) === -1
   const test = it.skipIf(version === undefined)
   const testWithTls = it.skipIf(version === undefined || isOldBun)
 
@@ -125,14 +125,17 @@ describe.for(RUNTIMES)('on $name', ({ name, command, args }) => {
   testWithTls.for([
     { hasIntermediate: true, refusal: 'your certificate is revoked' },
     { hasIntermediate: false, refusal: name === 'Bun' ? 'ca must also contain' : 'your certificate is revoked' },
-  ])('a node refuses a revoked caller (intermediate CA in ca: $hasIntermediate)', async ({ hasIntermediate, refusal }) => {
-    const intermediate = new CertificateAuthority('intermediate', root)
-    const revoked = intermediate.issue({ names: ['host'] })
-    const host = await startHost({ rpc: { tls: { ...revoked, cert: revoked.cert + intermediate.ca, ca: root.ca } } })
-    const ca = hasIntermediate ? [root.ca, intermediate.ca] : root.ca
-    await joinGuest(host, { rpc: { tls: tlsOf('guest', { ca, crl: intermediate.crl([revoked]) }) } })
-    await expect(host.callCb('guest', 'echo', [1], PATIENT)).rejects.toThrow(refusal)
-  })
+  ])(
+    'a node refuses a revoked caller (intermediate CA in ca: $hasIntermediate)',
+    async ({ hasIntermediate, refusal }) => {
+      const intermediate = new CertificateAuthority('intermediate', root)
+      const revoked = intermediate.issue({ names: ['host'] })
+      const host = await startHost({ rpc: { tls: { ...revoked, cert: revoked.cert + intermediate.ca, ca: root.ca } } })
+      const ca = hasIntermediate ? [root.ca, intermediate.ca] : root.ca
+      await joinGuest(host, { rpc: { tls: tlsOf('guest', { ca, crl: intermediate.crl([revoked]) }) } })
+      await expect(host.callCb('guest', 'echo', [1], PATIENT)).rejects.toThrow(refusal)
+    },
+  )
 
   testWithTls('setTls replaces the certificates, or throws where the runtime would ignore them', async () => {
     const host = await startHost({ rpc: { tls: tlsOf('host') } })
@@ -153,7 +156,7 @@ describe.for(RUNTIMES)('on $name', ({ name, command, args }) => {
     })
   }
 
-  if (isOldBun) {
+  if (name === 'Bun' && version?.startsWith('1.1.')) {
     test.for([{ rpc: { tls: tlsOf('guest') } }, { allow: ['127.0.0.0/8'] }])(
       'createNode rejects an option that needs a newer Bun',
       async (options) => {

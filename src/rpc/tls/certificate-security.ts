@@ -17,6 +17,9 @@ export interface CertificateOwner {
   readonly clock?: Clock
 }
 
+/** The oldest version of Bun on which certificates are known to work. Bun 1.2.0 rejects every private key. */
+const BUN_MIN = '1.2.23'
+
 export class CertificateSecurity implements ChannelSecurity {
   readonly kind = 'certificates'
   readonly #owner: CertificateOwner
@@ -27,8 +30,8 @@ export class CertificateSecurity implements ChannelSecurity {
 
   /** Throws INVALID_OPTION if the options cannot work. */
   constructor(options: RpcTlsOptions, owner: CertificateOwner = {}) {
-    if (runtimeName() === 'Bun' && /^1\.[01]\./.test(runtimeVersion()))
-      throw unusableTls(`Bun ${runtimeVersion()} cannot check certificates: upgrade Bun`)
+    if (runtimeName() === 'Bun' && runtimeVersion().localeCompare(BUN_MIN, 'en', { numeric: true }) < 0)
+      throw unusableTls(`Bun ${runtimeVersion()} cannot check certificates: upgrade to Bun ${BUN_MIN} or newer`)
     this.#owner = owner
     this.#now = (owner.clock ?? systemClock).wallMs
     this.#certificates = this.#read(options)
