@@ -66,7 +66,7 @@ export type { LeaveContext, LeaveHook } from './node/leave-hooks.js'
 export type { LogFields, Logger } from './node/logger.js'
 export type { NodeClock } from './node/node-clock.js'
 export type { NodeEvents } from './node/node-parts.js'
-export type { HealthNodeOptions, NodeOptions, RpcNodeOptions } from './node/options.js'
+export type { HealthNodeOptions, NodeOptions, OperatorOptions, RpcNodeOptions } from './node/options.js'
 export type {
   LeaveOptions,
   WaitForServicesOptions,

@@ -23,6 +23,7 @@ const ENVIRONMENT_HELP = `  SHOAL_SEEDS, SHOAL_CLUSTER  Defaults for --seed and 
   SHOAL_KEYS                  The encryption keys of the cluster, separated by commas
   SHOAL_KEYS_FILE             A file that holds these keys
   SHOAL_NEW_KEY               The new key for keys rotate
+  SHOAL_OPERATOR_TOKENS       The first token is sent by drain, resume, forget and keys rotate
   SHOAL_CERT, SHOAL_CERT_KEY  Defaults for --cert and --cert-key (a file path or PEM text)
   SHOAL_CA, SHOAL_CERT_NAME   Defaults for --ca and --name
   SHOAL_HEADERS               Headers as for --header, one per line (use this for tokens)`

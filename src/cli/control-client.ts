@@ -4,6 +4,7 @@ import { isRpcError } from '../base/errors.js'
 import { messageOf } from '../base/names.js'
 import type { Control } from '../node/diagnostics/control.js'
 import { NODE_MODULE } from '../node/diagnostics/stats-service.js'
+import { needsOperator, OPERATOR_TOKEN_HEADER } from '../node/operators.js'
 import type { Rpc } from '../rpc/index.js'
 import { CliError } from './cli-error.js'
 import type { ClusterClient } from './cluster-client.js'
@@ -32,20 +33,25 @@ export type NodeResult<Value> =
 /** The name of a control method, followed by its arguments. */
 export type ControlRequest<Name extends keyof Control> = readonly [Name, ...Parameters<Control[Name]>]
 
+interface ControlConnection extends Pick<Settings, 'timeoutMs' | 'operatorToken'> {
+  readonly rpc: Rpc
+}
+
 /** The maximum number of nodes that are called concurrently. */
 const CONCURRENCY = 64
 
 /**
  * Calls a control method on one node, and never rejects. Ctrl-C does not cancel the call, so that the command can
- * report its outcome.
+ * report its outcome. The operator token is sent only with the methods that need it.
  */
 export async function callControl<Name extends keyof Control>(
-  { rpc, timeoutMs }: { readonly rpc: Rpc; readonly timeoutMs: number },
+  { rpc, timeoutMs, operatorToken }: ControlConnection,
   node: string,
   [method, ...args]: ControlRequest<Name>,
 ): Promise<NodeResult<ReturnType<Control[Name]>>> {
+  const headers = operatorToken !== undefined && needsOperator(method) ? { [OPERATOR_TOKEN_HEADER]: operatorToken } : {}
   try {
-    const value = await rpc.callCb(NODE_MODULE, method, args, { nodes: [node], timeout: timeoutMs })
+    const value = await rpc.callCb(NODE_MODULE, method, args, { nodes: [node], timeout: timeoutMs, headers })
     return { node, value: value as ReturnType<Control[Name]> }
   } catch (error) {
     return { node, error: failureOf(error) }

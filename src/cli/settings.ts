@@ -7,7 +7,7 @@ import { parseArgs } from 'node:util'
 import { utf8Encode } from '../base/bytes.js'
 import { NAME_BYTES_MAX } from '../base/names.js'
 import { splitSeeds } from '../membership/index.js'
-import { type Environment, settingFrom } from '../node/environment.js'
+import { type Environment, listFrom, settingFrom } from '../node/environment.js'
 import { keysFrom } from '../node/environment-options.js'
 import { CliError } from './cli-error.js'
 
@@ -23,6 +23,8 @@ export interface Settings {
   readonly tls: { readonly cert: string; readonly key: string; readonly ca: string } | undefined
   /** Sent with each call, for `authorize` and the handlers. */
   readonly headers?: Readonly<Record<string, string>> | undefined
+  /** Proves to nodes with the option `operators` that this caller may change them. */
+  readonly operatorToken?: string | undefined
   readonly json: boolean
 }
 
@@ -52,6 +54,7 @@ export function resolveSettings(parsed: ParsedOptions, argv: readonly string[], 
     name: textOr('name', 'SHOAL_CERT_NAME'),
     tls: parseTls(textOr('cert', 'SHOAL_CERT'), textOr('certKey', 'SHOAL_CERT_KEY'), textOr('ca', 'SHOAL_CA')),
     headers: parseHeaders([...(settingFrom(env, 'SHOAL_HEADERS')?.split('\n') ?? []), ...rawValues('header', argv)]),
+    operatorToken: listFrom(env, 'SHOAL_OPERATOR_TOKENS')?.[0],
     json: parsed['json'] === true,
   }
 }

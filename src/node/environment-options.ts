@@ -25,6 +25,11 @@ export function withEnvironment(given: NodeOptions, env: Environment): NodeOptio
     advertise: () => settingFrom(env, 'SHOAL_RPC_ADVERTISE'),
     tls: () => tlsFrom(env),
   })
+  const operatorList = (name: string) => () => required(name, listFrom(env, name), 'if you do not use it')
+  const operators = withDefaults(given.operators ?? {}, {
+    tokens: operatorList('SHOAL_OPERATOR_TOKENS'),
+    names: operatorList('SHOAL_OPERATOR_NAMES'),
+  })
   const options = withDefaults(given, {
     cluster: () => clusterFrom(env),
     name: () => nameFrom(env),
@@ -42,6 +47,7 @@ export function withEnvironment(given: NodeOptions, env: Environment): NodeOptio
   return withFields(options, {
     rpc,
     health: Object.keys(health).length === 0 ? given.health : health,
+    operators: Object.keys(operators).length === 0 ? given.operators : operators,
     tags: { ...tagsFrom(env), ...given.tags },
   })
 }

@@ -93,6 +93,12 @@ export interface NodeOptions extends AdmissionHooks {
    */
   readonly authorize?: Authorize
   /**
+   * Who may drain or resume this node, change its keys, or make it forget a member. Other callers are refused with
+   * UNAUTHORIZED, and `{}` refuses every other process. The `authorize` hook must allow the call too. Default: any
+   * caller may, unless `SHOAL_OPERATOR_TOKENS` or `SHOAL_OPERATOR_NAMES` is set.
+   */
+  readonly operators?: OperatorOptions
+  /**
    * Adaptive load shedding: when a service of this node is overloaded, it refuses the calls that it could not answer in
    * time with OVERLOADED and `executed: 'no'`. With `false`, only `maxInFlight` limits calls. Default true.
    */
@@ -176,4 +182,19 @@ export interface RpcNodeOptions {
   readonly codec?: CodecChoice
   /** Send the stack traces of handler errors to the callers. Default false. */
   readonly exposeStacks?: boolean
+}
+
+/** The option `operators` of `createNode`. A caller that matches either list is an operator. */
+export interface OperatorOptions {
+  /**
+   * Secret tokens of 16 to 256 letters, digits or the characters `._~+/=-`. The CLI sends the first token in its own
+   * `SHOAL_OPERATOR_TOKENS`. Without `keys` or `rpc.tls`, a token travels in plaintext. Default: the list in
+   * `SHOAL_OPERATOR_TOKENS`, or none.
+   */
+  readonly tokens?: readonly string[]
+  /**
+   * Caller names that a certificate must prove, so this list needs `rpc.tls`. A wildcard certificate proves no name.
+   * Default: the list in `SHOAL_OPERATOR_NAMES`, or none.
+   */
+  readonly names?: readonly string[]
 }

@@ -31,6 +31,7 @@ import type { Middleware, OutgoingMiddleware } from '../rpc/index.js'
 import { type Environment, settingFrom } from './environment.js'
 import { withEnvironment } from './environment-options.js'
 import { loggerRule } from './logger.js'
+import { checkOperatorNames, operatorsRule } from './operators.js'
 import type { HealthNodeOptions, NodeOptions, RpcNodeOptions } from './options.js'
 import { nameOf, serviceList } from './service-names.js'
 
@@ -165,6 +166,7 @@ const OPTIONS: Rules<NodeOptions> = {
     exposeStacks: or(null, flag),
   }),
   authorize: callable,
+  operators: operatorsRule,
   loadShedding: or(null, flag),
   use: middlewareList,
   useOutgoing: middlewareList,
@@ -181,6 +183,7 @@ const OPTIONS: Rules<NodeOptions> = {
 export function resolveOptions(given: NodeOptions, sources: OptionSources): ResolvedOptions {
   checkOptions('createNode', given, OPTIONS, invalidOption)
   const options = checkOptions('createNode', withEnvironment(given, sources.env), OPTIONS, invalidOption)
+  checkOperatorNames(options)
   const { rpc, health } = options
   const bind = options.bind ?? `0.0.0.0:${GOSSIP_PORT}`
   const cluster = checkValue('cluster', options.cluster, clusterName, invalidOption) as string

@@ -9,6 +9,7 @@ import { NodeMetrics } from '../metrics/node-metrics.js'
 import type { ServiceSource } from '../registry/index.js'
 import { memoryUsage } from './diagnostics/process-usage.js'
 import { Reporter } from './diagnostics/report.js'
+import { controlAccess } from './operators.js'
 import { StatsHistory } from './diagnostics/stats-history.js'
 import { statsModule } from './diagnostics/stats-service.js'
 import { DrainHooks } from './drain-hooks.js'
@@ -80,7 +81,7 @@ export function createRunningParts(parts: StartedParts): RunningParts {
   })
   emitter.on('member', metrics.handleMember)
   const minute = new StatsHistory(parts)
-  const report = new Reporter({ clock, rpc, registry, membership, minute })
+  const report = new Reporter({ clock, rpc, registry, membership, minute, control: controlAccess(options) })
   emitter.on('member', report.losses.handleMember)
   emitter.on('service', report.losses.handleService)
   emitter.onFault = (error) => {

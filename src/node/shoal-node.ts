@@ -40,6 +40,7 @@ import type {
   StubOptions,
 } from '../rpc/index.js'
 import { controlModule } from './diagnostics/control.js'
+import { operatorGuard } from './operators.js'
 import { inspectNode, type NodeInspection } from './diagnostics/inspection.js'
 import { NODE_MODULE } from './diagnostics/stats-service.js'
 import type { DrainHook } from './drain-hooks.js'
@@ -93,7 +94,9 @@ export class ShoalNode implements AsyncDisposable {
     this.clock = nodeClock
     this.#rpc = rpc
     const control = controlModule({ ...this.#parts, keyring: this.keyring, inspect: () => this.inspect() })
-    rpc.services.expose(NODE_MODULE, { ...statsFunctions, ...control, ...handover.methods }, { loadShedding: false })
+    const guard = options.operators === undefined ? undefined : operatorGuard(options.operators)
+    const methods = { ...statsFunctions, ...control, ...handover.methods }
+    rpc.services.expose(NODE_MODULE, methods, { loadShedding: false, guard })
   }
 
   /** The `host:port` that this node advertises for gossip. It can change when the machine's address changes. */

@@ -142,6 +142,7 @@ export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
   'src/node/nest-shutdown-hooks.ts': ['process', 'timers'],
   'src/node/node-lifecycle.ts': [],
   'src/node/node-parts.ts': ['node'],
+  'src/node/operators.ts': ['node'],
   'src/node/process-environment.ts': ['env', 'process'],
   'src/node/process-shutdown.ts': ['global', 'timers'],
   'src/node/resolve-options.ts': [],

@@ -26,7 +26,7 @@ export async function drain(action: Context, target: DrainTarget, waitMs: number
   const { client, screen, settings } = action
   const { node, service, all = false } = target
   assertLive(client, node)
-  const connection = { rpc: await client.rpc(), timeoutMs: settings.timeoutMs }
+  const connection = { ...settings, rpc: await client.rpc() }
   if (all) assertCanDrainAll(action, await callControl(connection, node, ['drainState']))
   screen.note(sanitize(`draining ${nameOf(target)}: new calls are refused, and running calls can finish`))
   for (const last of lastInstances(action, target))

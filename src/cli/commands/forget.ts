@@ -14,7 +14,7 @@ type StateResult = NodeResult<MemberState | null>
 /** Throws a CliError if the member is alive or unknown, or if a node may still list it afterwards. */
 export async function forget(action: Context, member: string): Promise<void> {
   const { client, screen, settings } = action
-  const connection = { rpc: await client.rpc(), timeoutMs: settings.timeoutMs }
+  const connection = { ...settings, rpc: await client.rpc() }
   const nodes = client.live.map(({ name }) => name).filter((name) => name !== member)
   const asking = `asking ${pluralize(nodes.length, 'node')} to forget '${member}', if none of them sees it alive`
   screen.note(sanitize(asking))

@@ -10,7 +10,7 @@ export async function resume(action: Context, target: DrainTarget): Promise<void
   const { node, service } = target
   assertLive(client, node)
   screen.note(sanitize(`resuming ${nameOf(target)}`))
-  const connection = { rpc: await client.rpc(), timeoutMs: settings.timeoutMs }
+  const connection = { ...settings, rpc: await client.rpc() }
   const state = printState(action, target, await callControl(connection, node, ['resume', service ?? null]))
   const reason = 'its application controls that status, so resume does not change it'
   for (const each of servicesOf(state, service))

@@ -43,13 +43,13 @@ export class RotationClient {
     node: string,
     request: ControlRequest<Name>,
   ): Promise<NodeResult<ReturnType<Control[Name]>>> {
-    const { timeoutMs, tls } = this.#settings
+    const { timeoutMs, operatorToken, tls } = this.#settings
     const connect = (key: string): Promise<Rpc> => (this.#client as ClusterClient).rpc(startingWith(key, this.#keys))
     const [first = '', ...others] = this.#keys
-    let result = await callControl({ rpc: await connect(first), timeoutMs }, node, request)
+    let result = await callControl({ rpc: await connect(first), timeoutMs, operatorToken }, node, request)
     for (const key of tls === undefined ? others : []) {
       if (result.error?.code !== 'UNREACHABLE') break
-      result = await callControl({ rpc: await connect(key), timeoutMs }, node, request)
+      result = await callControl({ rpc: await connect(key), timeoutMs, operatorToken }, node, request)
     }
     return result
   }

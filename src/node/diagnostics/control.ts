@@ -1,7 +1,8 @@
 /**
  * The control methods that the CLI calls on a node: drain, key rotation, forget, faults and inspect. They belong to the
- * same built-in module as the stats, so the `authorize` hook guards them and can refuse each by name. Every method
- * affects only this node and is idempotent, and none returns a key.
+ * same built-in module as the stats, so the `authorize` hook guards them and can refuse each by name. The option
+ * `operators` also guards those that change the node. Every method affects only this node and is idempotent, and none
+ * returns a key.
  *
  * Method names and result fields are part of the wire protocol.
  */

@@ -4,6 +4,7 @@
  */
 import { isShoalError } from '../../base/errors.js'
 import type { Rpc } from '../../rpc/index.js'
+import type { ControlAccess } from '../operators.js'
 import { type Death, DeathLog, type DeathLogSources, type LostInstance } from './death-log.js'
 import { type DescriptorUsage, descriptorUsage, memoryUsage } from './process-usage.js'
 import type { FailingCalls, StatsHistory } from './stats-history.js'
@@ -24,16 +25,18 @@ export interface NodeReport {
   readonly stalls: readonly string[]
   /** How many of `stalls` are about sustained lag instead of a single pause. Released versions do not report this. */
   readonly lags?: number
-  readonly control?: 'anyone' | 'authorize' | 'operators'
   /** The usage and limit of each resource: `heap` and `container` in bytes, and `descriptors` as a count. */
   readonly limits: readonly { readonly of: string; readonly used: number; readonly limit: number }[]
   /** The parts of `rpc.tls` that expire soon (`cert`, `ca` or `crl`), with the expiry time in ms since 1970. */
   readonly expiring: readonly { readonly part: string; readonly endsAt: number }[]
+  /** What decides who may drain the node or change its keys. Released versions do not report this. */
+  readonly control?: ControlAccess
 }
 
 export interface ReportSources extends DeathLogSources {
   readonly rpc: Rpc
   readonly minute: StatsHistory
+  readonly control: ControlAccess
 }
 
 export class Reporter {
@@ -66,6 +69,7 @@ export class Reporter {
       lags: stalls.filter(({ isLag }) => isLag).length,
       limits: limitsOf(descriptorUsage()),
       expiring: rpc.expiring(),
+      control: this.#sources.control,
     }
   }
 }

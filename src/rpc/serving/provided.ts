@@ -6,6 +6,7 @@ import { invalidInput } from '../../base/errors.js'
 import { checkValue, integer, middlewareList } from '../../base/options.js'
 import type { CallCounter } from '../api/call-counters.js'
 import type { MethodSchemas } from '../api/schemas.js'
+import type { CallContext } from './call-context.js'
 import { Load, MethodLoads } from './capacity.js'
 import { DrainNotifier } from './drain-signal.js'
 import { CallableMethods, tryMethod } from './methods.js'
@@ -27,6 +28,11 @@ export interface Provided {
   /** Returns why the service accepts no calls, for the caller's error message. */
   readonly reason?: (() => string | undefined) | undefined
   readonly use?: readonly Middleware[] | undefined
+  /**
+   * Returns a reason to refuse a call with UNAUTHORIZED. It runs before the `authorize` hook and must not throw. Unlike
+   * that hook, it adds no cost to the calls of other services.
+   */
+  readonly guard?: ((call: CallContext) => string | undefined) | undefined
   /**
    * The most calls that may run at once. Further calls are refused with OVERLOADED. The last eighth is reserved for
    * connections that use less than their fair share. The default is 10,000.
@@ -54,6 +60,7 @@ export interface CallableService {
   readonly admission: () => Admission
   readonly reason: () => string | undefined
   readonly use: readonly Middleware[]
+  readonly guard: Provided['guard']
   readonly schemas: ReadonlyMap<string, MethodSchemas> | undefined
   readonly errors: object | undefined
   readonly maxInFlight: number
@@ -86,7 +93,7 @@ export interface HandlersStats {
   /** The number of served calls that failed or timed out. Errors that a contract declares do not count. */
   readonly failed: number
   readonly refused: number
-  /** Refused by `authorize`. */
+  /** Refused by `authorize` or `operators`. */
   readonly unauthorized: number
   /** Refused because `authorize` threw, rejected, or returned an invalid value. */
   readonly authorizeFailed: number
@@ -120,6 +127,7 @@ export function callableService(
     admission,
     reason,
     use: [...outerUse, ...use],
+    guard: provided.guard,
     schemas,
     errors: provided.errors,
     maxInFlight,

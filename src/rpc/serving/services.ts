@@ -65,6 +65,7 @@ export class Services implements CallServer, CallOwner {
   readonly #overdue = new Map<string, Overdue>()
   #cancelledRunning = 0
   #ignoredCancel = 0
+  #refusedByGuards = 0
   /** Only the names of the latest call are kept, because the call itself would keep its arguments in memory. */
   #latestService = ''
   #latestMethod = ''
@@ -109,9 +110,9 @@ export class Services implements CallServer, CallOwner {
   }
 
   /** Makes the functions of a module callable on this node, without announcing the module. Throws like `provide`. */
-  expose(module: string, functions: object, { loadShedding }: Pick<Provided, 'loadShedding'> = {}): void {
+  expose(module: string, functions: object, settings: Pick<Provided, 'loadShedding' | 'guard'> = {}): void {
     this.#checkNew('module', module, functions)
-    this.provide(module, { methods: functions, admission: () => 'running', loadShedding })
+    this.provide(module, { methods: functions, admission: () => 'running', ...settings })
   }
 
   /**
@@ -204,7 +205,7 @@ export class Services implements CallServer, CallOwner {
       served,
       failed,
       refused: this.refused,
-      unauthorized: this.#authorization?.denied ?? 0,
+      unauthorized: (this.#authorization?.denied ?? 0) + this.#refusedByGuards,
       authorizeFailed: this.#authorization?.failed ?? 0,
     }
   }
@@ -307,7 +308,10 @@ export class Services implements CallServer, CallOwner {
     const { handler, isStream } = method
     if (isStream !== (call.output !== undefined) && (isStream || callable.declaresStreams))
       return this.#refusal('NO_METHOD', kindProblem(call, isStream))
-    return this.#deadlineError(call, now) ?? handler
+    const reason = service.guard?.(call)
+    if (reason === undefined) return this.#deadlineError(call, now) ?? handler
+    this.#refusedByGuards++
+    return this.#unauthorized(call, { reason })
   }
 
   #admissionError(service: CallableService, { cannotReportRefusal }: IncomingCall): RpcError | undefined {
