@@ -282,23 +282,49 @@ function defineOperationalCommands(cli: CAC, { argv, env, screen, settingsOf, wi
       const { wait } = await import('./commands/wait.js')
       return wait(settingsOf(requestOptions), screen, { service, instances, waitMs })
     })
-  cli
-    .command('drain <node> [service]', 'Stop new calls to a node and wait for running calls; --timeout defaults to 30')
+  const commandWithTarget = (name: string, description: string): Command =>
+    cli
+      .command(`${name} [node] [service]`, description)
+      .option('--local', 'Instead of naming the node, use the node on this machine; see also SHOAL_BIND and SHOAL_NAME')
+      .option('--pid <pid>', 'With --local, use the node of this process')
+      .example(`  $ shoal ${name} api-1`)
+      .example(`  $ shoal ${name} --local`)
+  /** Like `withAction`, for a command whose node is either named or found with `--local`. */
+  const withTarget = async (
+    parsed: ParsedOptions,
+    { node, pid }: Target,
+    use: (action: Context, node: string) => Promise<void>,
+  ): Promise<void> => {
+    if (node !== undefined) return withAction(parsed, (action) => use(action, node))
+    const settings = settingsOf(parsed)
+    const { findLocalNode } = await import('./local-node.js')
+    const { client, node: found } = await findLocalNode(settings, env(), pid)
+    try {
+      if (screen.signal.aborted) throw new CliError('failed', 'interrupted')
+      await use({ client, screen, settings }, found)
+    } finally {
+      await client.close()
+    }
+  }
+  commandWithTarget('drain', 'Stop new calls to a node and wait for running calls; --timeout defaults to 30')
     .option('--all', 'Also stop the group events and shoal/once work of the node')
-    .action(async (node: string, service: string | undefined, parsed: ParsedOptions) => {
+    .action(async (first: string | undefined, second: string | undefined, parsed: ParsedOptions) => {
+      const target = parseTarget(first, second, parsed)
+      const { service } = target
       const all = String(parsed['all']) === 'true'
       if (all && service !== undefined)
         throw new CliError('usage', `--all drains the whole node; remove either --all or the service '${service}'`)
       const { waitMs, requestOptions } = splitTimeout(parsed, 30)
       const { drain } = await import('./commands/drain.js')
-      return withAction(requestOptions, (action) => drain(action, { node, service, all }, waitMs))
+      return withTarget(requestOptions, target, (action, node) => drain(action, { node, service, all }, waitMs))
     })
-  cli
-    .command('resume <node> [service]', 'Let a drained node accept calls and work again')
-    .action(async (node: string, service: string | undefined, parsed: ParsedOptions) => {
+  commandWithTarget('resume', 'Let a drained node accept calls and work again').action(
+    async (first: string | undefined, second: string | undefined, parsed: ParsedOptions) => {
+      const target = parseTarget(first, second, parsed)
       const { resume } = await import('./commands/resume.js')
-      return withAction(parsed, (action) => resume(action, { node, service }))
-    })
+      return withTarget(parsed, target, (action, node) => resume(action, { node, service: target.service }))
+    },
+  )
   cli
     .command('forget <node>', 'Remove a dead member from the member list of every node')
     .action(async (node: string, parsed: ParsedOptions) => {
@@ -325,6 +351,26 @@ function defineOperationalCommands(cli: CAC, { argv, env, screen, settingsOf, wi
       const { completionScript } = await import('./commands/completion.js')
       screen.print(completionScript(shell))
     })
+}
+
+/** The arguments of `drain` and `resume`. With `--local`, `node` is undefined. */
+interface Target {
+  readonly node: string | undefined
+  readonly service: string | undefined
+  readonly pid: number | undefined
+}
+
+function parseTarget(first: string | undefined, second: string | undefined, { local, pid }: ParsedOptions): Target {
+  if (String(local) !== 'true') {
+    if (pid !== undefined) throw new CliError('usage', '--pid chooses among the nodes on this machine: add --local')
+    if (first === undefined) throw new CliError('usage', 'name a node, or pass --local for the node on this machine')
+    return { node: first, service: second, pid }
+  }
+  if (second !== undefined)
+    throw new CliError('usage', `--local replaces the name of the node: remove either --local or '${first}'`)
+  if (pid === undefined || (typeof pid === 'number' && Number.isInteger(pid) && pid >= 1))
+    return { node: undefined, service: first, pid }
+  throw new CliError('usage', `--pid must be a process ID, which is a whole number from 1, got '${String(pid)}'`)
 }
 
 function parseCount(option: string, value: unknown): number {

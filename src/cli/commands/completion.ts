@@ -76,7 +76,8 @@ async function candidates(
   if (last.startsWith('-'))
     return [...cli.globalCommand.options, ...(command?.options ?? [])].flatMap(({ rawName }) => flagsOf(rawName))
   if (name === undefined) return cli.commands.map((each) => each.name)
-  const placeholder = command?.args[args.length]?.value ?? ''
+  // `--local` replaces the first argument of `drain` and `resume`.
+  const placeholder = command?.args[args.length + (before.includes('--local') ? 1 : 0)]?.value ?? ''
   if (name === 'forget' && placeholder === 'node') return valuesOf('gone', args, connect)
   return valuesOf(name === 'services' && placeholder === 'name' ? 'service' : placeholder, args, connect)
 }

@@ -39,6 +39,8 @@ export interface DrainState {
    * some is still running. Absent on nodes of earlier versions, which cannot drain background work.
    */
   readonly background?: 'active' | 'draining' | 'drained'
+  /** The process ID, by which `--local --pid` finds the node. Absent on nodes of earlier versions. */
+  readonly pid?: number
   /** The node's services, except built-in services. `running` is the number of calls in flight. */
   readonly services: readonly {
     readonly service: string
@@ -135,6 +137,7 @@ function drainState({ services, rpc, drainHooks }: ControlSources): DrainState {
   return {
     drained: services.isDrained(),
     background: drainHooks.state,
+    pid: process.pid,
     services: own.map(([service, { status, reason = null }]) => {
       const running = rpc.services.isBusy(service) ? rpc.services.running(service) : 0
       return { service, status, reason, drained: services.isDrained(service), running }
