@@ -6,6 +6,7 @@ COPY package.json package-lock.json tsconfig.json tsup.config.ts ./
 COPY src src
 RUN npm ci
 COPY examples examples
-USER node
+# This is the image's user `node`. Kubernetes can verify `runAsNonRoot` only for a numeric user.
+USER 1000:1000
 # Use the exec form. With the shell form or npm, a shell could keep SIGTERM from reaching Node.js.
 CMD ["node", "--import", "tsx", "examples/deploy/server.ts"]

@@ -1,29 +1,44 @@
-# Three containers of one service. The service name is the seed: Docker's DNS resolves it to all of the containers.
+# Three containers of one service, and an HTTP gateway. The service name is the seed: Docker's DNS resolves it to all of
+# the service's containers. Compose takes the two secrets from your shell, or from a .env file next to this file.
+x-environment: &environment
+  SHOAL_CLUSTER: shop
+  SHOAL_SEEDS: dns://greeter:7946
+  SHOAL_BIND: 0.0.0.0:7946
+  SHOAL_RPC_BIND: 0.0.0.0:7947
+  SHOAL_HEALTH_BIND: 0.0.0.0:8080
+  SHOAL_KEYS: ${SHOAL_KEYS:?generate a key with openssl rand -base64 32}
+  SHOAL_OPERATOR_TOKENS: ${SHOAL_OPERATOR_TOKENS:?generate a token with openssl rand -hex 32}
+  DRAIN_MS: "10000"
+
+x-container: &container
+  build:
+    context: ../..
+    dockerfile: examples/deploy/Dockerfile
+  environment: *environment
+  # These ports are not published on the host. Gossip uses the same port number for UDP and TCP.
+  expose:
+    - "7946/udp"
+    - "7946/tcp"
+    - "7947/tcp"
+  # Graceful shutdown: 10 s for HTTP requests in the gateway, 10 s to drain calls, 2 s to announce the leave, 10 s for
+  # stop hooks, plus a margin.
+  stop_grace_period: 45s
+  healthcheck:
+    test: ["CMD", "node", "-e", "fetch('http://127.0.0.1:8080/ready').then((r) => process.exit(r.ok ? 0 : 1), () => process.exit(1))"]
+    interval: 5s
+    timeout: 2s
+    start_period: 10s
+    retries: 3
+  cap_drop: [ALL]
+  restart: unless-stopped
+
 services:
   greeter:
-    build:
-      context: ../..
-      dockerfile: examples/deploy/Dockerfile
+    <<: *container
     deploy:
       replicas: 3
-    environment:
-      SHOAL_CLUSTER: shop
-      SHOAL_BIND: 0.0.0.0:7946
-      SHOAL_SEEDS: dns://greeter:7946
-      RPC_BIND: 0.0.0.0:7947
-      HEALTH_BIND: 0.0.0.0:8080
-      DRAIN_MS: "10000"
-    # These ports are not published on the host. Gossip uses the same port number for UDP and TCP.
-    expose:
-      - "7946/udp"
-      - "7946/tcp"
-      - "7947/tcp"
-    # Graceful shutdown: 10 s to drain calls, 2 s to announce the leave, 10 s for stop hooks, plus a margin.
-    stop_grace_period: 45s
-    healthcheck:
-      test: ["CMD", "node", "-e", "fetch('http://127.0.0.1:8080/ready').then((r) => process.exit(r.ok ? 0 : 1), () => process.exit(1))"]
-      interval: 5s
-      timeout: 2s
-      start_period: 10s
-      retries: 3
-    restart: unless-stopped
+  gateway:
+    <<: *container
+    command: ["node", "--import", "tsx", "examples/deploy/gateway.ts"]
+    ports:
+      - "127.0.0.1:3000:3000"

@@ -8,14 +8,17 @@ import type { AddressInfo } from 'node:net'
 import { createGateway } from '../../src/http/index.js'
 import { closeOnSignal, createNode } from '../../src/index.js'
 import { Greeter } from './contract.js'
+import { secureOptions } from './security.js'
 
-const { PORT = '3000', HEALTH_BIND = '0.0.0.0:8080', DELAY_MS } = process.env
+const { PORT = '3000', DRAIN_MS = '10000', DELAY_MS } = process.env
 
-const node = await createNode({ health: { bind: HEALTH_BIND } })
+// The gateway provides no service, so it allows no methods. The server's own list decides what the gateway may call.
+const node = await createNode(secureOptions([]))
 const gateway = createGateway(node, [Greeter], { openapi: { title: 'Greeter', version: Greeter.version }, retry: true })
 const http = createServer(gateway.listener)
 // On SIGTERM, finish the HTTP requests and then leave the cluster. In Kubernetes, `delay` defaults to 5 s.
-closeOnSignal(node, { server: http, ...(DELAY_MS === undefined ? {} : { delay: Number(DELAY_MS) }) })
+const delay = DELAY_MS === undefined ? {} : { delay: Number(DELAY_MS) }
+closeOnSignal(node, { server: http, drain: Number(DRAIN_MS), ...delay })
 node.on('fault', (error) => console.error(error.message))
 
 http.listen(Number(PORT), () => {

@@ -1,47 +1,63 @@
-/** Checks the files in `examples/deploy` against what a node needs, because users copy them. */
+/** Checks the files in `examples/deploy` and the recipes of the guide against what a node needs, because users copy them. */
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { describe, expect, it } from 'vitest'
-import { parseAllDocuments } from 'yaml'
-import { parseSeed } from '../../src/membership/seeds/seed.js'
 import { LEAVE_TIMEOUT_MS } from '../../src/node/node-lifecycle.js'
 import { resolveOptions } from '../../src/node/resolve-options.js'
 import { STOP_HOOK_MS } from '../../src/node/services/service-runner.js'
+import { DEPLOY_FOLDER, parseDeployFile as parse, type Yaml } from '../support/deployment-files.js'
 
-const FOLDER = fileURLToPath(new URL('../../examples/deploy/', import.meta.url))
 const GOSSIP_PORT = 7_946
 const CALLS_PORT = 7_947
+const NODE_PORTS = [`${GOSSIP_PORT}/UDP`, `${GOSSIP_PORT}/TCP`, `${CALLS_PORT}/TCP`]
+const SECRETS = { SHOAL_KEYS: Buffer.alloc(32, 1).toString('base64'), SHOAL_OPERATOR_TOKENS: 'a1'.repeat(32) }
+const SECURE_OPTIONS = { keys: [SECRETS.SHOAL_KEYS], operators: { tokens: [SECRETS.SHOAL_OPERATOR_TOKENS] } }
+/** The delay of `closeOnSignal` for a web server in Kubernetes. */
+const DELAY_MS = 5_000
+const MARGIN_MS = 5_000
 
-// biome-ignore lint/suspicious/noExplicitAny: parsed YAML; a missing field fails the test that reads it
-type Yaml = any
+type Variables = Readonly<Record<string, string>>
 
-function parse(name: string): Yaml[] {
-  return parseAllDocuments(readFileSync(`${FOLDER}${name}`, 'utf8')).map((document) => {
-    expect(document.errors).toEqual([])
-    expect(document.warnings).toEqual([])
-    return document.toJS()
-  })
-}
-
-function environment(container: Yaml): Record<string, string> {
+/** Returns the variables of a container, with the values that the kubelet would fill in. */
+function environment(container: Yaml): Variables {
+  const fields: Variables = { 'status.podIP': '10.1.2.3', 'metadata.name': 'pod-0' }
+  const secret: Variables = { keys: SECRETS.SHOAL_KEYS, 'operator-tokens': SECRETS.SHOAL_OPERATOR_TOKENS }
+  const referencedValue = ({ fieldRef, secretKeyRef }: Yaml): string | undefined => {
+    if (fieldRef !== undefined) return fields[fieldRef.fieldPath]
+    return secretKeyRef.name === 'shoal' && !secretKeyRef.optional ? secret[secretKeyRef.key] : undefined
+  }
   return Object.fromEntries(
-    container.env.map(({ name, value, valueFrom }: Yaml) => [name, value ?? valueFrom.fieldRef.fieldPath]),
+    container.env.map(({ name, value, valueFrom }: Yaml) => [name, value ?? referencedValue(valueFrom)]),
   )
 }
 
 /** Resolves the options as `createNode` does, and throws if `createNode` would reject them. */
-function optionsOf(env: Readonly<Record<string, string | undefined>>, name: string | undefined) {
-  const { RPC_BIND = '', HEALTH_BIND = '' } = env
-  const given = { rpc: { bind: RPC_BIND }, health: { bind: HEALTH_BIND }, ...(name === undefined ? {} : { name }) }
-  return resolveOptions(given, { env, hostname: 'pod', random: () => 0.5 })
+function optionsOf(env: Variables) {
+  return resolveOptions({}, { env, hostname: 'pod', random: () => 0.5 })
 }
 
-function expectPorts(ports: readonly Yaml[], key: 'port' | 'containerPort'): void {
-  const open = ports.map((each) => `${each[key]}/${each.protocol}`)
-  expect(open).toEqual(expect.arrayContaining([`${GOSSIP_PORT}/UDP`, `${GOSSIP_PORT}/TCP`, `${CALLS_PORT}/TCP`]))
+function longestShutdownMs(env: Variables, hasWebServer: boolean): number {
+  const drainMs = Number(env['DRAIN_MS'])
+  return (hasWebServer ? DELAY_MS + 2 * drainMs : drainMs) + LEAVE_TIMEOUT_MS + STOP_HOOK_MS
+}
+
+function portsOf(ports: readonly Yaml[]): string[] {
+  return ports.map(({ port, containerPort, protocol }) => `${port ?? containerPort}/${protocol}`)
+}
+
+function selects(selector: Variables, labels: Variables): boolean {
+  return Object.entries(selector).every(([name, value]) => labels[name] === value)
+}
+
+/** Returns the ports of a pod that the network policies open to a client pod. */
+function openPorts(pod: Variables, client: Variables): string[] {
+  const rules = parse('kubernetes/network-policy.yaml')
+    .filter(({ spec }) => selects(spec.podSelector.matchLabels, pod))
+    .flatMap(({ spec }) => spec.ingress)
+    .filter(({ from }) => from?.some(({ podSelector }: Yaml) => selects(podSelector.matchLabels, client)) ?? true)
+  return rules.flatMap(({ ports }) => portsOf(ports)).sort()
 }
 
 describe('the headless service', () => {
@@ -53,40 +69,47 @@ describe('the headless service', () => {
     expect(service.spec.publishNotReadyAddresses).toBe(true)
   })
 
-  it('exposes the gossip port for UDP and TCP, and the RPC port', () => expectPorts(service.spec.ports, 'port'))
+  it('exposes the gossip port for UDP and TCP, and the RPC port', () => {
+    expect(portsOf(service.spec.ports)).toEqual(NODE_PORTS)
+  })
 })
 
-describe.each(['deployment', 'statefulset'])('the %s', (kind) => {
-  const [workload, budget] = parse(`kubernetes/${kind}.yaml`)
+describe.each(['deployment', 'statefulset', 'gateway'])('the workload in %s.yaml', (file) => {
+  const [workload, budget, ownService] = parse(`kubernetes/${file}.yaml`)
+  const [seedService] = parse('kubernetes/service.yaml')
   const pod = workload.spec.template
+  const { labels } = pod.metadata
   const [container] = pod.spec.containers
   const env = environment(container)
+  const isGateway = file === 'gateway'
 
-  it('has the right kind, and its pods match the selectors of the service and the network policy', () => {
-    const [service] = parse('kubernetes/service.yaml')
-    const [policy] = parse('kubernetes/network-policy.yaml')
-    expect(workload.kind.toLowerCase()).toBe(kind)
-    expect(workload.spec.selector.matchLabels).toEqual(service.spec.selector)
-    expect(pod.metadata.labels).toMatchObject(service.spec.selector)
-    expect(pod.metadata.labels).toMatchObject(policy.spec.podSelector.matchLabels)
-    if (kind === 'statefulset') expect(workload.spec.serviceName).toBe(service.metadata.name)
+  it('has pods that its Service and its disruption budget select', () => {
+    expect(labels).toMatchObject((isGateway ? ownService : seedService).spec.selector)
+    if (file === 'statefulset') expect(workload.spec.serviceName).toBe(seedService.metadata.name)
     else expect(budget.spec.selector.matchLabels).toEqual(workload.spec.selector.matchLabels)
   })
 
-  it('sets valid options, with the DNS name of the headless service as the seed', () => {
-    const [service] = parse('kubernetes/service.yaml')
-    const options = optionsOf({ ...env, SHOAL_ADVERTISE: '10.1.2.3' }, 'greeter-0')
-    expect(options).toMatchObject({ cluster: 'shop', bind: `0.0.0.0:${GOSSIP_PORT}`, advertise: '10.1.2.3' })
-    expect(options.rpcBind.port).toBe(CALLS_PORT)
-    expect(options.seeds).toEqual([`dns://${service.metadata.name}:${GOSSIP_PORT}`])
-    for (const seed of options.seeds as string[]) expect(parseSeed(seed, 1).kind).toBe('address')
-    expect(env).toMatchObject({ SHOAL_ADVERTISE: 'status.podIP', NODE_NAME: 'metadata.name' })
+  it('sets valid options, with secrets from a required Secret and the headless service as the seed', () => {
+    expect(optionsOf(env)).toMatchObject({
+      ...{ cluster: 'shop', name: 'pod-0', advertise: '10.1.2.3' },
+      ...SECURE_OPTIONS,
+      seeds: [`dns://${seedService.metadata.name}:${GOSSIP_PORT}`],
+    })
   })
 
-  it('opens the ports that it binds', () => {
-    expectPorts(container.ports, 'containerPort')
-    const health = container.ports.find(({ name }: Yaml) => name === 'health')
-    expect(optionsOf(env, undefined).healthBind?.port).toBe(health.containerPort)
+  it('declares the ports that it binds', () => {
+    const { bind, rpcBind, healthBind } = optionsOf(env)
+    const portNamed = (name: string): number => container.ports.find((each: Yaml) => each.name === name).containerPort
+    expect(portsOf(container.ports)).toEqual(expect.arrayContaining(NODE_PORTS))
+    expect([bind, rpcBind.port, healthBind?.port]).toEqual([`0.0.0.0:${GOSSIP_PORT}`, CALLS_PORT, portNamed('health')])
+    if (isGateway) expect(portNamed(ownService.spec.ports[0].targetPort)).toBe(Number(env['PORT']))
+  })
+
+  it('is open to the pods of the cluster on all its ports, and to other pods only for HTTP', () => {
+    expect(openPorts(labels, labels)).toEqual(portsOf(container.ports).sort())
+    for (const app of ['greeter', 'gateway'])
+      expect(openPorts(labels, { ...labels, app })).toEqual(expect.arrayContaining(NODE_PORTS))
+    expect(openPorts(labels, { app: 'ingress' })).toEqual(isGateway ? ['3000/TCP', '8080/TCP'] : ['8080/TCP'])
   })
 
   it('has probes for /ready and /live', () => {
@@ -94,66 +117,112 @@ describe.each(['deployment', 'statefulset'])('the %s', (kind) => {
     expect(container.livenessProbe.httpGet).toEqual({ path: '/live', port: 'health' })
   })
 
-  it('has a grace period that is longer than the slowest leave', () => {
-    const neededMs = Number(env['DRAIN_MS']) + LEAVE_TIMEOUT_MS + STOP_HOOK_MS
-    expect(pod.spec.terminationGracePeriodSeconds * 1_000).toBeGreaterThan(neededMs + 5_000)
+  it('has a grace period that is longer than the slowest shutdown', () => {
+    const graceMs = pod.spec.terminationGracePeriodSeconds * 1_000
+    expect(graceMs).toBeGreaterThan(longestShutdownMs(env, isGateway) + MARGIN_MS)
   })
 
   it('stores the snapshot, if there is one, on a volume of the pod', () => {
     const [mount] = container.volumeMounts ?? []
-    expect(env['SNAPSHOT'] === undefined).toBe(kind === 'deployment')
+    const { snapshot } = optionsOf(env)
+    expect(snapshot !== undefined).toBe(file === 'statefulset')
     if (mount === undefined) return
-    expect(env['SNAPSHOT']).toMatch(new RegExp(`^${mount.mountPath}/`))
+    expect(snapshot).toMatch(new RegExp(`^${mount.mountPath}/`))
     expect(workload.spec.volumeClaimTemplates[0].metadata.name).toBe(mount.name)
   })
 })
 
-describe('the network policy', () => {
-  const [policy] = parse('kubernetes/network-policy.yaml')
-
-  it('admits gossip and RPC from the same cluster, and health probes from anywhere', () => {
-    const [members, probes] = policy.spec.ingress
-    expectPorts(members.ports, 'port')
-    expect(members.from).toEqual([{ podSelector: policy.spec.podSelector }])
-    expect(probes).toEqual({ ports: [{ port: 8080, protocol: 'TCP' }] })
-  })
-})
-
-it.skipIf(spawnSync('systemd-analyze', ['--version']).status !== 0)('the systemd unit of the guide is valid', () => {
-  const guide = readFileSync(`${FOLDER}../../docs/guide/docker-systemd.md`, 'utf8')
-  const unit = guide.match(/```ini\n(.+?)```/s)?.[1] ?? ''
-  const folder = mkdtempSync(join(tmpdir(), 'shoal-unit-'))
-  const file = join(folder, 'shop.service')
-  writeFileSync(file, unit.replace('/usr/bin/node', process.execPath))
-  const { stderr } = spawnSync('systemd-analyze', ['verify', '--man=no', file], { encoding: 'utf8' })
-  rmSync(folder, { recursive: true })
-  expect(unit).toContain('[Service]')
-  expect(stderr.split('\n').filter((line) => line.includes('shop.service'))).toEqual([])
-})
-
 describe('the compose file', () => {
-  const [compose] = parse('compose.yaml')
-  const { greeter } = compose.services
+  const [{ services }] = parse('compose.yaml')
 
-  it('sets valid options, with the DNS name of the service as the seed', () => {
-    const options = optionsOf(greeter.environment, undefined)
-    expect(options).toMatchObject({ cluster: 'shop', seeds: [`dns://greeter:${GOSSIP_PORT}`] })
-    expect(greeter.deploy.replicas).toBeGreaterThan(1)
+  it.each(['greeter', 'gateway'])('gives the %s valid options, and requires both secrets', (name) => {
+    const { environment: env } = services[name]
+    for (const secret of Object.keys(SECRETS)) expect(env[secret]).toMatch(new RegExp(`^\\$\\{${secret}:\\?`))
+    expect(optionsOf({ ...env, ...SECRETS })).toMatchObject({
+      cluster: 'shop',
+      seeds: [`dns://greeter:${GOSSIP_PORT}`],
+      rpcBind: { port: CALLS_PORT },
+      healthBind: { port: 8080 },
+    })
   })
 
-  it('exposes the gossip port for UDP and TCP, and the RPC port', () => {
-    expect(greeter.expose).toEqual(['7946/udp', '7946/tcp', '7947/tcp'])
-    expect(greeter.ports).toBeUndefined()
+  it('publishes only the HTTP port of the gateway', () => {
+    expect(services.greeter.expose).toEqual(NODE_PORTS.map((port) => port.toLowerCase()))
+    expect([services.greeter.ports, services.gateway.ports]).toEqual([undefined, ['127.0.0.1:3000:3000']])
   })
 
-  it('has a grace period that is longer than the slowest leave, and a health check for /ready', () => {
-    const neededMs = Number(greeter.environment.DRAIN_MS) + LEAVE_TIMEOUT_MS + STOP_HOOK_MS
-    expect(Number.parseInt(greeter.stop_grace_period, 10) * 1_000).toBeGreaterThan(neededMs + 5_000)
-    expect(greeter.healthcheck.test.join(' ')).toContain(':8080/ready')
+  it.each(['greeter', 'gateway'])('gives the %s time for the slowest shutdown, and a health check', (name) => {
+    const { environment: env, stop_grace_period: grace, healthcheck } = services[name]
+    expect(Number.parseInt(grace, 10) * 1_000).toBeGreaterThan(longestShutdownMs(env, name === 'gateway') + MARGIN_MS)
+    expect(healthcheck.test.join(' ')).toContain(':8080/ready')
   })
 
   it('runs the program without a shell in between, so that signals reach it', () => {
-    const dockerfile = readFileSync(`${FOLDER}Dockerfile`, 'utf8')
+    const dockerfile = readFileSync(`${DEPLOY_FOLDER}Dockerfile`, 'utf8')
     expect(dockerfile).toMatch(/^CMD \["node", .*"examples\/deploy\/server\.ts"\]$/m)
+  })
+
+  // `config` only reads the file, so it needs no Docker engine.
+  const [compose, ...prefix] =
+    [['docker-compose'], ['docker', 'compose']].find(
+      ([command = '', ...args]) => spawnSync(command, [...args, 'version']).status === 0,
+    ) ?? []
+  it.skipIf(compose === undefined)('is accepted by Docker Compose, but only with the secrets', () => {
+    const args = [
+      ...prefix,
+      '--env-file',
+      '/dev/null',
+      '-f',
+      `${DEPLOY_FOLDER}compose.yaml`,
+      'config',
+      '--format',
+      'json',
+    ]
+    const config = (secrets: Variables) =>
+      spawnSync(compose ?? '', args, { env: { ...process.env, ...secrets }, encoding: 'utf8' })
+    expect(optionsOf(JSON.parse(config(SECRETS).stdout).services.gateway.environment)).toMatchObject(SECURE_OPTIONS)
+    expect(config({ ...SECRETS, SHOAL_KEYS: '' }).stderr).toContain('generate a key')
+  })
+})
+
+describe('the deployment guide', () => {
+  const guide = readFileSync(`${DEPLOY_FOLDER}../../docs/guide/deployment.md`, 'utf8')
+  const block = (language: string): string => guide.split(`\`\`\`${language}\n`)[1]?.split('```')[0] ?? ''
+  const assignments = (text: string): Variables =>
+    Object.fromEntries(
+      [...text.matchAll(/(SHOAL_\w+) ?[=:] ?["']?([^\s"']+)/g)].map(([, name, value]) => [name, value]),
+    )
+
+  it.skipIf(spawnSync('systemd-analyze', ['--version']).status !== 0)('has a unit that systemd accepts', () => {
+    const folder = mkdtempSync(join(tmpdir(), 'shoal-unit-'))
+    const file = join(folder, 'shop.service')
+    writeFileSync(file, block('ini').replaceAll('/usr/bin/node', process.execPath))
+    const { stderr } = spawnSync('systemd-analyze', ['verify', '--man=no', file], { encoding: 'utf8' })
+    rmSync(folder, { recursive: true })
+    expect(block('ini')).toContain('[Service]')
+    expect(stderr.split('\n').filter((line) => line.includes('shop.service'))).toEqual([])
+  })
+
+  it.each([
+    ['systemd', 'ini', { seeds: ['10.0.0.5:7946', '10.0.0.6:7946'], rpcBind: { port: CALLS_PORT } }],
+    ['PM2', 'js', { seeds: ['127.0.0.1:7946-7961'], bind: '127.0.0.1:7946-7961' }],
+    ['Fly.io', 'toml', { seeds: ['dns://greeter.internal:7946'], rpcBind: { host: 'fly-local-6pn' } }],
+  ])('sets valid options in the recipe for %s', (_, language, expected) => {
+    expect(optionsOf(assignments(block(language)))).toMatchObject({ cluster: 'shop', ...expected })
+  })
+
+  it('sets valid options and both secrets in the task definition for ECS', () => {
+    const [container] = JSON.parse(block('json')).containerDefinitions
+    const env = Object.fromEntries(container.environment.map(({ name, value }: Yaml) => [name, value]))
+    expect(optionsOf(env)).toMatchObject({ cluster: 'shop', rpcBind: { port: CALLS_PORT }, healthBind: { port: 8080 } })
+    expect(container.secrets.map(({ name }: Yaml) => name)).toEqual(Object.keys(SECRETS))
+  })
+
+  it('says for each recipe what was tested', () => {
+    const recipes = ['Kubernetes', 'Docker Compose', 'systemd', 'PM2', 'Amazon ECS', 'Fly.io']
+    const [text = '', tested = ''] = guide.split('\n## What was tested\n')
+    expect(recipes.filter((name) => text.includes(`\n## ${name}\n`) && tested.includes(`\n| ${name} |`))).toEqual(
+      recipes,
+    )
   })
 })

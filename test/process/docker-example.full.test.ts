@@ -61,8 +61,9 @@ it('can be built: each step finds the files that it needs', async () => {
 })
 
 it.skipIf(!isPossible)('leaves the cluster on SIGTERM when it runs as PID 1', async () => {
-  const binds = { SHOAL_BIND: '127.0.0.1:0', RPC_BIND: '127.0.0.1:0', HEALTH_BIND: '127.0.0.1:0' }
-  const env = { ...process.env, ...binds, NODE_NAME: 'greeter-0', SHOAL_CLUSTER: 'shop', SHOAL_SEEDS: '' }
+  const binds = { SHOAL_BIND: '127.0.0.1:0', SHOAL_HEALTH_BIND: '127.0.0.1:0' }
+  const keys = { SHOAL_KEYS: Buffer.alloc(32, 1).toString('base64') }
+  const env = { ...process.env, ...binds, ...keys, SHOAL_NAME: 'greeter-0', SHOAL_CLUSTER: 'shop', SHOAL_SEEDS: '' }
   container = spawn('unshare', [...AS_FIRST, ...command], { cwd: image, env, stdio: ['ignore', 'pipe', 'inherit'] })
   let text = ''
   container.stdout?.on('data', (chunk) => {

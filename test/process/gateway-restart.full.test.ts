@@ -14,6 +14,7 @@ import { NameServer, type SrvRecord } from '../support/name-server.js'
 import { until } from '../support/until.js'
 
 const NAME = '_gossip._udp.greeter.test'
+const KEY = Buffer.alloc(32, 1).toString('base64')
 /** How long a simulated DNS cache keeps returning the same records. */
 const CACHED_MS = 1_000
 const DEPLOYMENTS = 10
@@ -51,8 +52,15 @@ afterAll(async () => {
 /** Starts one of the programs, and resolves when its output matches `words`. */
 async function start(program: keyof typeof programs, words: RegExp): Promise<Started> {
   const any = '127.0.0.1:0'
-  const own = { SHOAL_CLUSTER: 'shop', SHOAL_BIND: any, SHOAL_SEEDS: `srv://${NAME}`, RPC_BIND: any, HEALTH_BIND: any }
-  const env = { ...process.env, ...own, PORT: '0', DELAY_MS: '1000', NODE_NAME: `${program}-${++count}` }
+  const own = { SHOAL_CLUSTER: 'shop', SHOAL_BIND: any, SHOAL_SEEDS: `srv://${NAME}`, SHOAL_HEALTH_BIND: any }
+  const env = {
+    ...process.env,
+    ...own,
+    SHOAL_KEYS: KEY,
+    PORT: '0',
+    DELAY_MS: '1000',
+    SHOAL_NAME: `${program}-${++count}`,
+  }
   const resolver = `data:text/javascript,import { setServers } from 'node:dns'; setServers(['${names.address}'])`
   const args = ['--import', resolver, programs[program].file]
   const child = spawn(process.execPath, args, { env, stdio: ['ignore', 'pipe', 'inherit'] })

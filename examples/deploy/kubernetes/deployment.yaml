@@ -20,9 +20,21 @@ spec:
     spec:
       # Graceful shutdown: 10 s to drain calls, 2 s to announce the leave, 10 s for stop hooks, plus a margin.
       terminationGracePeriodSeconds: 45
+      automountServiceAccountToken: false
+      # With the container's settings below, this meets the Pod Security level `restricted`.
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1000
+        runAsGroup: 1000
+        seccompProfile:
+          type: RuntimeDefault
       containers:
         - name: greeter
           image: greeter:1.0.0
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop: [ALL]
           env:
             - name: SHOAL_CLUSTER
               value: shop
@@ -34,14 +46,25 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: status.podIP
-            - name: NODE_NAME
+            - name: SHOAL_NAME
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
-            - name: RPC_BIND
+            - name: SHOAL_RPC_BIND
               value: 0.0.0.0:7947
-            - name: HEALTH_BIND
+            - name: SHOAL_HEALTH_BIND
               value: 0.0.0.0:8080
+            # The pod does not start without this Secret. docs/guide/kubernetes.md shows how to create it.
+            - name: SHOAL_KEYS
+              valueFrom:
+                secretKeyRef:
+                  name: shoal
+                  key: keys
+            - name: SHOAL_OPERATOR_TOKENS
+              valueFrom:
+                secretKeyRef:
+                  name: shoal
+                  key: operator-tokens
             - name: DRAIN_MS
               value: "10000"
           ports:

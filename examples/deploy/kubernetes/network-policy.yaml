@@ -23,3 +23,19 @@ spec:
     - ports:
         - port: 8080
           protocol: TCP
+---
+# The policy above also selects the gateway's pods, so their HTTP port needs a rule of its own. To admit only your
+# ingress controller, add `from` with a namespaceSelector for its namespace.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: gateway-http
+spec:
+  podSelector:
+    matchLabels:
+      app: gateway
+  policyTypes: [Ingress]
+  ingress:
+    - ports:
+        - port: 3000
+          protocol: TCP

@@ -1,0 +1,124 @@
+# The HTTP gateway. It is a node of the cluster too, and the greeter pods are its seeds.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: gateway
+spec:
+  replicas: 2
+  selector:
+    matchLabels:
+      app: gateway
+  strategy:
+    rollingUpdate:
+      maxUnavailable: 0
+      maxSurge: 1
+  template:
+    metadata:
+      labels:
+        app: gateway
+        shoal-cluster: shop
+    spec:
+      # Graceful shutdown: 5 s until the load balancer has noticed, 10 s for HTTP requests, 10 s to drain calls, 2 s to
+      # announce the leave, 10 s for stop hooks, plus a margin.
+      terminationGracePeriodSeconds: 45
+      automountServiceAccountToken: false
+      # With the container's settings below, this meets the Pod Security level `restricted`.
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1000
+        runAsGroup: 1000
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+        - name: gateway
+          image: greeter:1.0.0
+          command: [node, --import, tsx, examples/deploy/gateway.ts]
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop: [ALL]
+          env:
+            - name: SHOAL_CLUSTER
+              value: shop
+            - name: SHOAL_BIND
+              value: 0.0.0.0:7946
+            - name: SHOAL_SEEDS
+              value: dns://greeter-gossip:7946
+            - name: SHOAL_ADVERTISE
+              valueFrom:
+                fieldRef:
+                  fieldPath: status.podIP
+            - name: SHOAL_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: SHOAL_RPC_BIND
+              value: 0.0.0.0:7947
+            - name: SHOAL_HEALTH_BIND
+              value: 0.0.0.0:8080
+            # The pod does not start without this Secret. docs/guide/kubernetes.md shows how to create it.
+            - name: SHOAL_KEYS
+              valueFrom:
+                secretKeyRef:
+                  name: shoal
+                  key: keys
+            - name: SHOAL_OPERATOR_TOKENS
+              valueFrom:
+                secretKeyRef:
+                  name: shoal
+                  key: operator-tokens
+            - name: PORT
+              value: "3000"
+            - name: DRAIN_MS
+              value: "10000"
+          ports:
+            - name: http
+              containerPort: 3000
+              protocol: TCP
+            - name: gossip-udp
+              containerPort: 7946
+              protocol: UDP
+            - name: gossip-tcp
+              containerPort: 7946
+              protocol: TCP
+            - name: calls
+              containerPort: 7947
+              protocol: TCP
+            - name: health
+              containerPort: 8080
+              protocol: TCP
+          readinessProbe:
+            httpGet:
+              path: /ready
+              port: health
+            periodSeconds: 5
+          # Restart only an unresponsive process, because a restart rarely repairs a failed service.
+          livenessProbe:
+            httpGet:
+              path: /live
+              port: health
+            periodSeconds: 10
+            failureThreshold: 6
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: gateway
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app: gateway
+---
+# Point your Ingress or load balancer at this Service.
+apiVersion: v1
+kind: Service
+metadata:
+  name: gateway
+spec:
+  selector:
+    app: gateway
+  ports:
+    - name: http
+      port: 80
+      targetPort: http
