@@ -44,7 +44,10 @@ export function readProcfile(file: string, warn: (message: string) => void): Pro
 
 /** Hides the keys and tokens that a command sets, so that the command can be printed. */
 export function withoutKeys(command: string): string {
-  return command.replace(/(SHOAL_(?:KEYS?|NEW_KEY|CERT_KEY|OPERATOR_TOKENS?)\s*=\s*)("[^"]*"|'[^']*'|\S+)/g, '$1***')
+  return command.replace(
+    /(SHOAL_(?:KEYS?|NEW_KEY|CERT_KEY|HEADERS|OPERATOR_TOKENS?)\s*=\s*)("[^"]*"|'[^']*'|\S+)/g,
+    '$1***',
+  )
 }
 
 function readText(file: string): string {

@@ -31,7 +31,8 @@ export interface CloseOnSignalOptions extends LeaveOptions {
   readonly delay?: number
   /**
    * Replaces `drain` when `tsx watch` or `node --watch` restarts the process with SIGTERM, so that a saved file is
-   * served soon. `delay` does not apply to such a restart. Default 250, or `drain` if that is shorter.
+   * served soon. `delay` does not apply to such a restart. Default 250, or `drain` if that is shorter. It has no
+   * effect with `NODE_ENV=production`.
    */
   readonly watchDrain?: number
 }

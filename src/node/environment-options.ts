@@ -7,6 +7,7 @@ import { describe } from '../base/names.js'
 import { placeholderProblem } from '../base/placeholders.js'
 import { splitSeeds } from '../membership/index.js'
 import { type Environment, itemsOf, listFrom, settingFrom } from './environment.js'
+import { checkSeparateVariables } from './known-variables.js'
 import type { NodeOptions, RpcNodeOptions } from './options.js'
 import { readSettingFile } from './setting-file.js'
 
@@ -15,6 +16,7 @@ const TLS_VARIABLES = ['SHOAL_TLS_CERT_FILE', 'SHOAL_TLS_KEY_FILE', 'SHOAL_TLS_C
 
 /** Throws INVALID_OPTION. */
 export function withEnvironment(given: NodeOptions, env: Environment): NodeOptions {
+  checkSeparateVariables(env)
   const health = withDefaults(given.health ?? {}, {
     bind: () => optionalText(env, 'SHOAL_HEALTH_BIND'),
     services: () => nonEmpty(listFrom(env, 'SHOAL_HEALTH_SERVICES')),
@@ -41,6 +43,7 @@ export function withEnvironment(given: NodeOptions, env: Environment): NodeOptio
     snapshot: () => optionalText(env, 'SHOAL_SNAPSHOT'),
     profile: () => optionalText(env, 'SHOAL_PROFILE')?.toLowerCase(),
     zone: () => optionalText(env, 'SHOAL_ZONE'),
+    tags: () => tagsFrom(env),
     allow: () => required('SHOAL_ALLOW', listFrom(env, 'SHOAL_ALLOW'), 'to accept gossip from all addresses'),
     keys: () => required(keysVariable(env), keysFrom(env), 'to run without encryption'),
   })
@@ -48,7 +51,6 @@ export function withEnvironment(given: NodeOptions, env: Environment): NodeOptio
     rpc,
     health: Object.keys(health).length === 0 ? given.health : health,
     operators: Object.keys(operators).length === 0 ? given.operators : operators,
-    tags: { ...tagsFrom(env), ...given.tags },
   })
 }
 

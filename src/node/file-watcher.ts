@@ -6,9 +6,15 @@ import { builtinModule } from '../base/platform.js'
 
 const PS_TIMEOUT_MS = 1_000
 
-/** Whether this process was started by `tsx watch` or `node --watch`. A plain `tsx` does not count. */
+/**
+ * Whether this process was started by `tsx watch` or `node --watch`. A plain `tsx` does not count. Neither does a
+ * watcher in production, because it forwards the signal of a deploy, which looks the same as a restart.
+ */
 export function runsUnderFileWatcher(): boolean {
-  if (process.env['WATCH_REPORT_DEPENDENCIES'] !== undefined) return true // set by `node --watch`
+  if (process.env['NODE_ENV'] === 'production') return false
+  // `node --watch` sets this variable, but the processes that the watched program starts inherit it too.
+  if (process.env['WATCH_REPORT_DEPENDENCIES'] !== undefined && / --watch(?:-path)?[ =]/.test(parentCommandLine()))
+    return true
   // tsx starts a program with the same arguments and environment in both modes. Only its own command line differs.
   const isTsx = process.execArgv.some((argument) => /[\\/]tsx[\\/]dist[\\/]preflight\.cjs$/.test(argument))
   return isTsx && isTsxWatchCommand(parentCommandLine())

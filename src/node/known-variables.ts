@@ -2,6 +2,7 @@
  * Lists the `SHOAL_*` variables, and finds the variables in an environment that shoal would ignore. Messages contain
  * only names, because any value may be a secret.
  */
+import { invalidOption } from '../base/errors.js'
 import type { Environment } from './environment.js'
 
 /** The variables that `createNode` reads. */
@@ -36,6 +37,9 @@ export const NODE_VARIABLES: readonly string[] = [
 const CLI_VARIABLES = ['SHOAL_NEW_KEY', 'SHOAL_CERT', 'SHOAL_CERT_KEY', 'SHOAL_CERT_NAME', 'SHOAL_CA', 'SHOAL_HEADERS']
 const VARIABLES = [...NODE_VARIABLES, ...CLI_VARIABLES]
 
+/** `shoal up` sets this variable to `name@address`, which shows the address that its `SHOAL_NAME` is meant for. */
+export const UP_NODE_VARIABLE = 'SHOAL_UP_NODE'
+
 /** The words that other systems use for a setting. Similar spelling would not find these settings. */
 const SYNONYMS: readonly (readonly [RegExp, string])[] = [
   [/(?:PORT|HOST|LISTEN|ADDR|ADDRESS)$/, 'BIND'],
@@ -48,6 +52,7 @@ export function unknownVariables(env: Environment): string[] {
   return entriesOf(env).flatMap(([key, value]) => {
     const name = /(?<!\w)SHOAL_[\w.-]*/i.exec(key)?.[0]
     if (name === undefined || value === undefined || VARIABLES.includes(key) || isServiceLink(key, value)) return []
+    if (key === UP_NODE_VARIABLE) return []
     // On Node.js 20, `node --env-file` adds a preceding line without `=` to the name. That line may be a secret.
     if (VARIABLES.includes(name))
       return [
@@ -57,6 +62,21 @@ export function unknownVariables(env: Environment): string[] {
     if (VARIABLES.includes(name.toUpperCase()) && env[name.toUpperCase()] === value) return []
     return [`the environment variable ${name} is unknown and ignored. Did you mean ${nearestVariable(name)}?`]
   })
+}
+
+/**
+ * Throws INVALID_OPTION if a variable has swallowed the next one, as in `SHOAL_CLUSTER=shopSHOAL_KEYS=…`. That happens
+ * when a line is appended to a file without a final line break. The node would run without the second setting, and
+ * would show its value in messages or gossip.
+ */
+export function checkSeparateVariables(env: Environment): void {
+  for (const name of NODE_VARIABLES) {
+    const swallowed = VARIABLES.find((other) => env[name]?.includes(`${other}=`))
+    if (swallowed === undefined) continue
+    throw invalidOption(
+      `the value of ${name} contains '${swallowed}=': set each variable on a line of its own, and check the quotes`,
+    )
+  }
 }
 
 function entriesOf(env: Environment): [string, string | undefined][] {

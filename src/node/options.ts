@@ -63,7 +63,7 @@ export interface NodeOptions extends AdmissionHooks {
   readonly tuning?: Partial<Omit<SwimConfig, 'vsn'>>
   /**
    * Key-value labels that every other node can see, and that `serf members` shows. About 400 bytes are available in
-   * total. Names that begin with `_` are reserved. The tags in `SHOAL_TAGS` are added to these.
+   * total. Names that begin with `_` are reserved. Default: the tags in `SHOAL_TAGS`, or none.
    */
   readonly tags?: Readonly<Record<string, string>>
   /**

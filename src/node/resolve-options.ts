@@ -30,6 +30,7 @@ import type { GossipKey, Seeds } from '../membership/index.js'
 import type { Middleware, OutgoingMiddleware } from '../rpc/index.js'
 import { type Environment, settingFrom } from './environment.js'
 import { withEnvironment } from './environment-options.js'
+import { UP_NODE_VARIABLE } from './known-variables.js'
 import { loggerRule } from './logger.js'
 import { checkOperatorNames, operatorsRule } from './operators.js'
 import type { HealthNodeOptions, NodeOptions, RpcNodeOptions } from './options.js'
@@ -217,15 +218,19 @@ export function resolveOptions(given: NodeOptions, sources: OptionSources): Reso
 /**
  * `SHOAL_NAME` belongs to one node, but the other nodes of a process and its child processes see the variable too.
  * They get the name with a random suffix. A node is one of the others if the name is taken, or if the node overrides
- * `SHOAL_BIND`. Workers that share a port range also share the variable, so each of them gets a suffix.
+ * `SHOAL_BIND`, in code or by changing the value from `shoal up`. Workers that share a port range also share the
+ * variable, so each of them gets a suffix.
  */
 function defaultName(given: NodeOptions, { name }: NodeOptions, cluster: string, sources: OptionSources): string {
   const { env, hostname, random, isNameTaken } = sources
   if (name === undefined || name === null) return makeName(hostname, random)
   const bind = settingFrom(env, 'SHOAL_BIND')
   const overridesBind = bind !== undefined && bind !== (given.bind ?? bind)
+  const [upName, upBind] = env[UP_NODE_VARIABLE]?.split('@') ?? []
+  const overridesUp = name === upName && bind !== upBind
   const isWorker = splitPortRange(given.bind ?? bind ?? '').range.lastPort !== undefined
-  return overridesBind || isWorker || isNameTaken?.(cluster, name) === true ? makeName(name, random) : name
+  const isShared = overridesBind || overridesUp || isWorker || isNameTaken?.(cluster, name) === true
+  return isShared ? makeName(name, random) : name
 }
 
 function makeName(prefix: string, random: Random): string {

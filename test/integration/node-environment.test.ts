@@ -1,5 +1,6 @@
 /** Tests nodes that are configured through the environment of their process. */
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest'
+import { CertificateAuthority } from '../../harness/certificates.js'
 import { createNode, type NodeOptions, type ShoalNode } from '../../src/index.js'
 import { createTestNetwork } from '../../src/testing/index.js'
 import { recordingScreen } from '../support/recording-screen.js'
@@ -47,6 +48,25 @@ it('gives SHOAL_NAME to one open node of a cluster, and adds a suffix for the ot
   ])
   await first.close()
   expect((await start()).name).toBe('users-0')
+})
+
+it('serves calls over mutual TLS with the files in the SHOAL_TLS variables', async () => {
+  const authority = new CertificateAuthority()
+  const withoutTls = await start({ name: 'plain' })
+  const startWithFiles = (name: string): Promise<ShoalNode> => {
+    const { cert, key } = authority.issue({ names: [name] })
+    setVariables({
+      SHOAL_TLS_CERT_FILE: temporaryFile(cert),
+      SHOAL_TLS_KEY_FILE: temporaryFile(key),
+      SHOAL_TLS_CA_FILE: temporaryFile(authority.ca),
+    })
+    return start({ name, seeds: [withoutTls.address] })
+  }
+  const [server, client] = [await startWithFiles('server'), await startWithFiles('client')]
+  await server.provide('greeter', { hello: () => 'hello' })
+  await Promise.all([client, withoutTls].map((node) => node.waitForServices(['greeter'])))
+  expect(await client.callCb('greeter', 'hello', [])).toBe('hello')
+  await expect(withoutTls.callCb('greeter', 'hello', [])).rejects.toThrow(/tls/i)
 })
 
 it('warns once of an unknown variable', async () => {

@@ -76,9 +76,13 @@ it.each([
   expect(output()).not.toContain('Force killing')
 })
 
-it('under tsx without watch, the shutdown waits for the stream', async () => {
+it.each([
+  ['under tsx without watch', [TSX]],
+  ['under node --watch in production', ['env', 'NODE_ENV=production', process.execPath, '--watch']],
+  ['with the variable of node --watch only inherited', ['env', 'WATCH_REPORT_DEPENDENCIES=1', process.execPath]],
+])('%s, the shutdown waits for the stream', async (_name, command) => {
   const endLater = `await sleep(1_000); say('stream ends'); isEndless = false`
-  const { child, printed, output } = await start([TSX], program(1, endLater))
+  const { child, printed, output } = await start(command, program(1, endLater))
   child.kill('SIGTERM')
   await printed('stop hook')
   expect(output()).toContain('stream ends\nstop hook')

@@ -10,6 +10,7 @@ import { dirname, join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { describe } from '../../base/names.js'
 import { type Environment, settingFrom } from '../../node/environment.js'
+import { UP_NODE_VARIABLE } from '../../node/known-variables.js'
 import { CliError } from '../cli-error.js'
 import { PORT_MAX, PortReservations } from '../port-reservations.js'
 import { type ProcfileEntry, readProcfile, withoutKeys } from '../procfile.js'
@@ -33,7 +34,7 @@ const STOP_GRACE_MS = 20_000
  * These settings of a deployment do not fit a local cluster: the processes would share a port and a file, and the first
  * process would find no seed. Empty variables count as unset, and a process that loads `.env` itself keeps them empty.
  */
-const CLEARED = { SHOAL_RPC_BIND: '', SHOAL_SNAPSHOT: '', SHOAL_REQUIRE_SEED: '' }
+const CLEARED = ['SHOAL_RPC_BIND', 'SHOAL_SNAPSHOT', 'SHOAL_REQUIRE_SEED']
 const REPLACED = ['SHOAL_NAME', 'SHOAL_BIND', 'SHOAL_SEEDS', 'SHOAL_ADVERTISE', 'SHOAL_RPC_ADVERTISE']
 
 /** Returns `.env` next to the Procfile, or else `.env` in the current directory, which is where foreman looks. */
@@ -79,21 +80,31 @@ async function environmentsOf(
 ): Promise<Environment[]> {
   const base = basePortFrom(env)
   const addresses = (await ports.block(GOSSIP_PORT, entries.length)).map((port) => `${HOST}:${port}`)
-  // Advertised addresses from the environment belong to another deployment, so they are not passed on.
-  const { SHOAL_ADVERTISE: _gossip, SHOAL_RPC_ADVERTISE: _calls, ...kept } = env
-  const shared = { ...kept, ...CLEARED, SHOAL_CLUSTER: cluster || 'dev', SHOAL_SEEDS: addresses.join(',') }
-  const ignored = [...Object.keys(CLEARED), ...REPLACED].filter((name) => env[name])
+  const shared = { ...withLocalSettings(env), SHOAL_CLUSTER: cluster || 'dev', SHOAL_SEEDS: addresses.join(',') }
+  const ignored = [...CLEARED, ...REPLACED].filter((name) => env[name])
   if (ignored.length > 0) screen.note(`Ignoring ${ignored.join(', ')}, because shoal up configures the local cluster`)
   const environments: Record<string, string | undefined>[] = []
   for (const [at, { label, name, portOffset }] of entries.entries()) {
     const wanted = base === undefined ? WEB_PORT : base + portOffset
     const port = await ports.one(wanted)
     if (base !== undefined && port !== wanted) screen.note(`warning: port ${wanted} is taken, so ${label} gets ${port}`)
-    environments.push({ ...shared, SHOAL_NAME: name, SHOAL_BIND: addresses[at], PS: name, PORT: String(port) })
+    const node = { SHOAL_NAME: name, SHOAL_BIND: addresses[at], [UP_NODE_VARIABLE]: `${name}@${addresses[at]}` }
+    environments.push({ ...shared, ...node, PS: name, PORT: String(port) })
   }
   if (settingFrom(env, 'SHOAL_HEALTH_BIND'))
     for (const own of environments) own['SHOAL_HEALTH_BIND'] = `${HOST}:${await ports.one(HEALTH_PORT)}`
   return environments
+}
+
+/** Adapts the settings of a deployment to a cluster on loopback. A variable that is not set stays unset. */
+function withLocalSettings(env: Environment): Environment {
+  const { SHOAL_ADVERTISE: _gossip, SHOAL_RPC_ADVERTISE: _calls, ...kept } = env
+  const local: Record<string, string | undefined> = kept
+  for (const name of CLEARED) if (env[name] !== undefined) local[name] = ''
+  // The nodes would otherwise drop each other's gossip.
+  const allowed = settingFrom(env, 'SHOAL_ALLOW')
+  if (allowed) local['SHOAL_ALLOW'] = `${allowed},${HOST}`
+  return local
 }
 
 function basePortFrom(env: Environment): number | undefined {

@@ -9,7 +9,7 @@ import { type Clock, systemClock } from '../../base/clock.js'
 import { type HostPortRange, splitPortRange } from '../../base/port-range.js'
 import type { Random } from '../../base/random.js'
 import { listPodAddresses } from './kubernetes-pods.js'
-import type { PodQuery } from './kubernetes-seed.js'
+import { KUBERNETES_PREFIX, type PodQuery } from './kubernetes-seed.js'
 import { LeastRecentlyTried } from './least-recently-tried.js'
 import { type Resolver, type SrvTarget, systemResolver } from './resolver.js'
 import { displayName, parseSeed, type Seed, type SeedSource, type Seeds } from './seed.js'
@@ -276,7 +276,7 @@ export async function hostsOfSeeds({ seeds = [], resolver = systemResolver }: Se
   const texts =
     typeof seeds === 'function'
       ? []
-      : seeds.filter((seed) => typeof seed === 'string' && parseSeed(seed, 1).kind !== 'kubernetes')
+      : seeds.filter((seed) => typeof seed === 'string' && !seed.trim().toLowerCase().startsWith(KUBERNETES_PREFIX))
   return (await lookup.find(texts)).targets.map(({ address }) => address.host)
 }
 

@@ -37,5 +37,6 @@ it('rejects a line that is not a process, without printing a key', () => {
   expect(() => read(`${CLEAN}SHOAL_KEYS=c2VjcmV0 node web.js`)).toThrow(
     /^line 4 of .* is 'SHOAL_KEYS=\*\*\* node web.js'/,
   )
+  expect(() => read('SHOAL_HEADERS="authorization: Bearer abc" shoal top')).toThrow("'SHOAL_HEADERS=*** shoal top'")
   expect(() => read(Buffer.from('web: node café.js', 'latin1'))).toThrow('save the file as UTF-8')
 })

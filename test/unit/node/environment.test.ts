@@ -98,10 +98,23 @@ describe('the variables of a container', () => {
     const options = { name: 'own', requireSeed: false, tags: { role: 'db' }, health: { metrics: false }, keys: [KEY] }
     expect(resolved({ ...env, SHOAL_KEYS_FILE: '/missing' }, options)).toMatchObject({
       ...options,
-      tags: { role: 'db', team: 'red team' },
       healthBind: { port: 8080 },
       servesMetrics: false,
     })
+  })
+
+  it('leave SHOAL_TAGS to a program that sets its own tags', () => {
+    expect(resolved({ SHOAL_TAGS: '{"role":"db"}' }, { tags: { role: 'db' } }).tags).toEqual({ role: 'db' })
+  })
+
+  it.each([
+    ['SHOAL_CLUSTER', 'shop'],
+    ['SHOAL_ZONE', 'a '],
+    ['SHOAL_SEEDS', '10.0.0.1:7946'],
+  ])('reject a %s that has swallowed SHOAL_KEYS, without printing the key', (name, value) => {
+    const message = errorOf({ [name]: `${value}SHOAL_KEYS=${KEY}` })
+    expect(message).toContain(`the value of ${name} contains 'SHOAL_KEYS='`)
+    expect(message).not.toContain(KEY)
   })
 
   it('count as unset if they are empty', () => {
@@ -147,6 +160,14 @@ it('adds a suffix to SHOAL_NAME for a node that overrides SHOAL_BIND', () => {
   const env = { SHOAL_NAME: 'users.1', SHOAL_BIND: '127.0.0.1:7946' }
   expect(resolved(env, { bind: '127.0.0.1:7946' }).name).toBe('users.1')
   expect(resolved(env, { bind: '127.0.0.1:0' }).name).toBe('users.1-000000')
+})
+
+it('adds a suffix to the name from shoal up in a child process that has another SHOAL_BIND', () => {
+  const env = { SHOAL_NAME: 'users.1', SHOAL_BIND: '127.0.0.1:7946', SHOAL_UP_NODE: 'users.1@127.0.0.1:7946' }
+  expect(resolved(env).name).toBe('users.1')
+  expect(resolved({ ...env, SHOAL_BIND: '127.0.0.1:0' }).name).toBe('users.1-000000')
+  expect(resolved({ ...env, SHOAL_BIND: '127.0.0.1:0', SHOAL_NAME: 'own' }).name).toBe('own')
+  expect(unknownVariables(env)).toEqual([])
 })
 
 describe('SHOAL_KEYS_FILE', () => {

@@ -1,10 +1,10 @@
 /** The forms in which people write seeds, seed lists, advertised addresses and zones, and the mistakes that they make. */
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { formatHostPort } from '../../../../src/base/address.js'
 import { resolveSettings } from '../../../../src/cli/settings.js'
 import { resolveAdvertise } from '../../../../src/membership/index.js'
 import { checkSeeds, parseSeed } from '../../../../src/membership/seeds/seed.js'
-import { SeedLookup } from '../../../../src/membership/seeds/seed-lookup.js'
+import { hostsOfSeeds, SeedLookup } from '../../../../src/membership/seeds/seed-lookup.js'
 import type { NodeOptions } from '../../../../src/node/options.js'
 import { type ResolvedOptions, resolveOptions } from '../../../../src/node/resolve-options.js'
 import { TestResolver } from '../../../support/test-resolver.js'
@@ -184,3 +184,10 @@ it.each(['eu-west-1a', 'Rack 4 (north)', "O'Hare", 'projects/1/zones/b', 'Züric
     expect(resolved({}, { zone }).zone).toBe(zone)
   },
 )
+
+it('does not list pods to find the address of this node, even for a seed with a port range', async () => {
+  const find = vi.spyOn(SeedLookup.prototype, 'find')
+  onTestFinished(() => find.mockRestore())
+  expect(await hostsOfSeeds({ seeds: ['k8s://app=shop:7946-7949', '10.0.0.1:7946'] })).toEqual(['10.0.0.1'])
+  expect(find).toHaveBeenCalledWith(['10.0.0.1:7946'])
+})
