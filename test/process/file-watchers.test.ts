@@ -15,6 +15,7 @@ const program = (version: number, afterSignal = ''): string => `
 import { setTimeout as sleep } from 'node:timers/promises'
 import { closeOnSignal, createNode } from 'shoal'
 const say = (line) => process.stdout.write(line + '\\n')
+say('pid ' + process.pid)
 const options = { cluster: 'watch', bind: '127.0.0.1:0' }
 const node = await createNode(options)
 closeOnSignal(node, { drain: Infinity })
@@ -55,7 +56,7 @@ async function start([command = '', ...args]: readonly string[], source: string)
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk: Buffer) => (output += String(chunk)))
   const printed = (text: string) => until(`'${text}' is printed`, () => output.includes(text), { show: () => output })
   await printed('version 1 streams')
-  return { file, child, printed, output: () => output }
+  return { file, printed, output: () => output }
 }
 
 it.each([
@@ -82,8 +83,11 @@ it.each([
   ['with the variable of node --watch only inherited', ['env', 'WATCH_REPORT_DEPENDENCIES=1', process.execPath]],
 ])('%s, the shutdown waits for the stream', async (_name, command) => {
   const endLater = `await sleep(1_000); say('stream ends'); isEndless = false`
-  const { child, printed, output } = await start(command, program(1, endLater))
-  child.kill('SIGTERM')
+  const { printed, output } = await start(command, program(1, endLater))
+  // The signal goes straight to the program, because tsx kills a program that is slow to confirm a forwarded signal.
+  const pid = Number(/pid (\d+)/.exec(output())?.[1])
+  expect(pid).toBeGreaterThan(1)
+  process.kill(pid, 'SIGTERM')
   await printed('stop hook')
   expect(output()).toContain('stream ends\nstop hook')
 })
