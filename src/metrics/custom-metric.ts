@@ -4,7 +4,7 @@
  */
 import { invalidArgument } from '../base/errors.js'
 import { callable, checkOptions, checkValue, mustBe, oneOf, type Rules } from '../base/options.js'
-import { type Instrument, prometheusName, type Reading } from './instruments.js'
+import { fullPrometheusName, type Instrument, type Reading } from './instruments.js'
 
 /** A custom counter or gauge, for `node.measure`. */
 export interface Metric {
@@ -45,11 +45,8 @@ export function instrumentOf(
 ): Instrument {
   checkOptions('measure', metric, RULES)
   for (const name of ['name', 'kind', 'about', 'read'] as const) checkValue(name, metric[name], RULES[name])
-  const exported = prometheusName(metric)
-  if (others.some((other) => prometheusName(other) === exported)) {
-    const alias = exported === metric.name ? '' : `, which is the Prometheus name of '${metric.name}'`
-    throw invalidArgument(`this node already has a metric named '${exported}'${alias}; choose another name`)
-  }
+  if (others.some((other) => fullPrometheusName(other) === fullPrometheusName(metric)))
+    throw invalidArgument(`this node already has a metric named '${metric.name}'; choose another name`)
   const read = (): readonly Reading[] => {
     try {
       return metric.read().map((reading) => checkValue(`a value of '${metric.name}'`, reading, readingRule))

@@ -235,14 +235,19 @@ it.each([
   },
 )
 
-it('measure() rejects a second metric with the same Prometheus name, and gives that name', async () => {
+it.each([
+  ['shop.orders', 'shop.orders.total'],
+  ['shop.orders.total', 'shop.orders'],
+])('measure() exports the counters %s and %s separately, although they differ only in a suffix', async (...names) => {
   net = createTestNetwork()
   const node = await net.node()
-  const metric = { name: 'shop.sold', kind: 'counter', about: 'Sold.', read: () => [] } as const
-  node.measure(metric)
-  expect(() => node.measure({ ...metric, name: 'shop.sold.total' })).toThrow(
-    /'shop_sold_total', .* of 'shop.sold.total'/,
-  )
+  const measure = (name: string, value: number): unknown =>
+    node.measure({ name, kind: 'counter', about: 'Any.', read: () => [{ value, attributes: {} }] })
+  for (const name of names) measure(name, name === 'shop.orders' ? 2 : 250)
+  const families = read(node)
+  expect(sampleValue(families, 'shop_orders_total')).toBe(2)
+  expect(sampleValue(families, 'shop_orders_total_total')).toBe(250)
+  expect(() => measure('shop_orders', 1)).toThrow("already has a metric named 'shop_orders'")
 })
 
 describe('an OpenTelemetry meter', () => {
