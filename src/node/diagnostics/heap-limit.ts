@@ -28,7 +28,9 @@ export function oldGenerationLimit(settings: HeapSettings): number {
   const young = configuredYoungBytes(settings)
   const old = configuredOldBytes(settings)
   // An option that does not fit V8's limit is not in effect. For example, dotenv sets NODE_OPTIONS too late.
-  const youngMax = young ?? DEFAULT_YOUNG_BYTES_MAX
+  // With --max-heap-size, the young generation gets the rest of the heap, however large that is.
+  const hasHeapSize = optionValue(settings.options, 'max-heap-size') !== undefined
+  const youngMax = young ?? (hasHeapSize ? heapLimitBytes : DEFAULT_YOUNG_BYTES_MAX)
   if (old !== undefined && old < heapLimitBytes && heapLimitBytes - old <= youngMax) return old
   const rest = heapLimitBytes - (young ?? defaultYoungBytes(settings))
   return rest > 0 ? rest : heapLimitBytes

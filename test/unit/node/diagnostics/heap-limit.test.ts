@@ -17,6 +17,7 @@ it.for([
   },
   { v8: 13, memory: 24_000, options: '--max-semi-space-size=20', heap: 4_192, old: 4_096 },
   { v8: 11, memory: 24_000, options: '--max-heap-size=256', heap: 256, old: 256 },
+  { v8: 11, memory: 24_000, options: '--max-old-space-size=100 --max-heap-size=1000', heap: 1_636, old: 100 },
   // The default limit in a container.
   { v8: 13, memory: 600, options: '', heap: 348, old: 300 },
   { v8: 12, memory: 2_048, options: '', heap: 1_048, old: 1_024 },
