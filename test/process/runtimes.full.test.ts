@@ -22,6 +22,8 @@ const RUNTIMES = [
 const PATIENT = { timeout: 60_000 }
 const keys = [randomBytes(32).toString('base64')]
 const root = new CertificateAuthority('root')
+/** A CA that the runtime trusts by default, as it trusts the public CAs. No node on that runtime has it in `ca`. */
+const systemCa = new CertificateAuthority('system')
 const nodes = new TestNodes()
 const children: ChildProcess[] = []
 let built: BuiltPackage
@@ -30,6 +32,7 @@ beforeAll(async () => {
   built = await BuiltPackage.make()
   // Deno uses node_modules only in a project that has a package.json.
   await writeFile(join(built.folder, 'package.json'), JSON.stringify({ dependencies: { shoal: '*' } }))
+  await writeFile(join(built.folder, 'system-ca.pem'), systemCa.ca)
   await copyFile(join(import.meta.dirname, '../support/runtime-program.mjs'), join(built.folder, 'guest.mjs'))
 })
 
@@ -58,9 +61,11 @@ describe.for(RUNTIMES)('on $name', ({ name, command, args }) => {
 
   async function launch(options: NodeOptions): Promise<{ child: ChildProcess; printed: Record<string, string> }> {
     const all = { cluster: nodes.cluster, name: 'guest', bind: '127.0.0.1:0', ...options }
+    const file = join(built.folder, 'system-ca.pem')
+    const trustStore = { NODE_EXTRA_CA_CERTS: file, DENO_CERT: file, SSL_CERT_FILE: file, DENO_TLS_CA_STORE: 'system' }
     const child = spawn(command, [...args, 'guest.mjs', JSON.stringify(all)], {
       cwd: built.folder,
-      env: { ...process.env, DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1' },
+      env: { ...process.env, ...trustStore, DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1' },
       stdio: ['ignore', 'pipe', 'inherit'],
     })
     children.push(child)
@@ -120,6 +125,33 @@ describe.for(RUNTIMES)('on $name', ({ name, command, args }) => {
     const host = await startHost({ rpc: { tls: { ...other.issue({ names: ['host'] }), ca: [other.ca, root.ca] } } })
     await joinGuest(host, { rpc: { tls: tlsOf('guest') } })
     await expect(host.callCb('guest', 'echo', [1], PATIENT)).rejects.toThrow('your certificate is not accepted')
+  })
+
+  testWithTls('a node refuses a caller whose CA is trusted by the runtime but is not in ca', async () => {
+    const tls = { ...systemCa.issue({ names: ['host'] }), ca: [systemCa.ca, root.ca] }
+    const host = await startHost({ rpc: { tls } })
+    await joinGuest(host, { rpc: { tls: tlsOf('guest') } })
+    await expect(host.callCb('guest', 'echo', [1], PATIENT)).rejects.toThrow('your certificate is not accepted')
+  })
+
+  testWithTls('a node does not call a node whose CA is trusted by the runtime but is not in ca', async () => {
+    const host = await startHost({ rpc: { tls: tlsOf('host') } })
+    await joinGuest(host, { rpc: { tls: tlsOf('guest') } })
+    const tls = { ...systemCa.issue({ names: ['other'] }), ca: [systemCa.ca, root.ca] }
+    const other = await nodes.start('other', { seeds: [host.address], rpc: { tls } })
+    await other.provide('other', { echo: (value: unknown) => value })
+    expect(await host.callCb('guest', 'callHost', [1, 'other'], PATIENT)).toMatch('its certificate is not accepted')
+  })
+
+  testWithTls('a node accepts a peer with the same intermediate CA, although ca has only the root', async () => {
+    const intermediate = new CertificateAuthority('intermediate', root)
+    const chainOf = (node: string): RpcTlsOptions => {
+      const issued = intermediate.issue({ names: [node] })
+      return { ...issued, cert: issued.cert + intermediate.ca, ca: root.ca }
+    }
+    const host = await startHost({ rpc: { tls: chainOf('host') } })
+    await joinGuest(host, { rpc: { tls: chainOf('guest') } })
+    expect(await host.callCb('guest', 'callHost', [1], PATIENT)).toBe(1)
   })
 
   testWithTls.for([

@@ -26,9 +26,9 @@ class Guest extends EventEmitter {
     for (let n = 0; n < to; n++) yield n
   }
 
-  async callHost(value) {
-    await node.waitForServices(['host'])
-    return node.callCb('host', 'echo', [value], { timeout: 60_000 }).catch(({ message }) => message)
+  async callHost(value, service = 'host') {
+    await node.waitForServices([service])
+    return node.callCb(service, 'echo', [value], { timeout: 60_000 }).catch(({ message }) => message)
   }
 
   publish(name, data) {

@@ -78,7 +78,7 @@ export class CertificateSecurity implements ChannelSecurity {
     const certificate = socket.getPeerX509Certificate()
     if (certificate === undefined) return 'the peer presented no certificate'
     if (this.#certificates.isRevoked(certificate)) return 'its certificate is revoked'
-    if (!this.#canCheckRevocation(certificate)) return `its ${UNCHECKABLE}`
+    if (!this.#isSignedByCa(certificate)) return `its ${NOT_SIGNED_BY_CA}`
     const nameCheck = checkName(certificate, node, this.#certificates)
     if (typeof nameCheck === 'string') return nameCheck
     this.#track(socket, certificate)
@@ -90,8 +90,8 @@ export class CertificateSecurity implements ChannelSecurity {
     const refusal = refusalOf(socket, certificate)
     if (certificate === undefined || refusal !== undefined) return { ...NOTHING_PROVEN, refusal }
     if (this.#certificates.isRevoked(certificate)) return { ...NOTHING_PROVEN, refusal: REVOKED }
-    if (!this.#canCheckRevocation(certificate))
-      return { ...NOTHING_PROVEN, refusal: { reason: 'tls-untrusted', message: `your ${UNCHECKABLE}` } }
+    if (!this.#isSignedByCa(certificate))
+      return { ...NOTHING_PROVEN, refusal: { reason: 'tls-untrusted', message: `your ${NOT_SIGNED_BY_CA}` } }
     this.#track(socket, certificate)
     return {
       certificate: describeCertificate(certificate),
@@ -101,9 +101,12 @@ export class CertificateSecurity implements ChannelSecurity {
     }
   }
 
-  /** Bun does not reveal the intermediate certificates of a peer, without which a revocation could be missed. */
-  #canCheckRevocation(certificate: X509Certificate): boolean {
-    return runtimeName() === 'Node.js' || this.#certificates.canCheckRevocation(certificate)
+  /**
+   * Node.js has verified the chain against `ca` alone. Other runtimes may also accept the CAs of their own trust store,
+   * as Bun does, so the chain is verified again. A revocation can be missed unless the whole chain is known.
+   */
+  #isSignedByCa(certificate: X509Certificate): boolean {
+    return runtimeName() === 'Node.js' || this.#certificates.hasChain(certificate)
   }
 
   #read(options: RpcTlsOptions): Certificates {
@@ -126,8 +129,8 @@ export class CertificateSecurity implements ChannelSecurity {
 // These refusals cross the wire as text. Released versions of `shoal doctor` search them for the phrases "your
 // certificate", "certificate" and "TLS", and so does `reasonOfRefusalText`. Keep those phrases.
 const REVOKED = { reason: 'tls-untrusted', message: 'your certificate is revoked' }
-const UNCHECKABLE =
-  'certificate cannot be checked against crl: on this runtime, ca must also contain the intermediate CA certificates'
+const NOT_SIGNED_BY_CA =
+  'certificate is not accepted, because no CA in ca signed it; on Bun, ca must also contain the intermediate CAs'
 
 function refusalOf(socket: TLSSocket, certificate: X509Certificate | undefined): Refusal | undefined {
   if (certificate === undefined)

@@ -152,7 +152,7 @@ export class Certificates {
   /** Whether a handshake with this certificate of another node would succeed at `now`. */
   trusts(certificate: X509Certificate, now: number): boolean {
     return (
-      this.#buildChain(certificate, presentedIntermediates(certificate), now) !== undefined &&
+      this.#buildChain(certificate, this.#intermediatesFor(certificate), now) !== undefined &&
       !this.isRevoked(certificate)
     )
   }
@@ -160,15 +160,21 @@ export class Certificates {
   /** Whether this certificate of another node, or any certificate of its chain, is revoked. */
   isRevoked(certificate: X509Certificate): boolean {
     if (this.#revocations.isEmpty) return false
-    const presented = presentedIntermediates(certificate)
+    const presented = this.#intermediatesFor(certificate)
     const chain = this.#buildChain(certificate, presented) ?? []
     const issuers = [...this.#cas, ...presented]
     return [certificate, ...presented, ...chain].some((each) => this.#revocations.isListed(each, issuers))
   }
 
-  /** False if there is a revocation list, but a part of the certificate's chain is unknown. */
-  canCheckRevocation(certificate: X509Certificate): boolean {
-    return this.#revocations.isEmpty || this.#buildChain(certificate, presentedIntermediates(certificate)) !== undefined
+  /** Whether a chain of signatures leads from this certificate of another node to a certificate in `ca`. */
+  hasChain(certificate: X509Certificate): boolean {
+    return this.#buildChain(certificate, this.#intermediatesFor(certificate)) !== undefined
+  }
+
+  /** Bun does not reveal the intermediate certificates of a peer, which usually has the same ones as this node. */
+  #intermediatesFor(certificate: X509Certificate): readonly X509Certificate[] {
+    const presented = presentedIntermediates(certificate)
+    return runtimeName() === 'Bun' ? [...presented, ...this.#intermediates] : presented
   }
 
   #validity(): TlsValidity {
