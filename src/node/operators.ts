@@ -2,10 +2,10 @@
  * The option `operators`, which says who may drain a node, change its keys or make it forget a member. A caller proves
  * that it is an operator with a token in a header, or with the name in its certificate.
  */
-import { createHash, timingSafeEqual } from 'node:crypto'
 import { invalidOption } from '../base/errors.js'
 import { describe, nameProblem } from '../base/names.js'
 import { fields, type Rule } from '../base/options.js'
+import { builtinModule } from '../base/platform.js'
 import type { CallContext } from '../rpc/index.js'
 import type { Control } from './diagnostics/control.js'
 import type { NodeOptions, OperatorOptions } from './options.js'
@@ -100,6 +100,7 @@ export function operatorGuard({ tokens = [], names = [] }: OperatorOptions): (ca
     const token = headers[OPERATOR_TOKEN_HEADER]
     if (token === undefined) return `only operators may change this node; ${remedy}`
     const digest = digestOf(token)
+    const { timingSafeEqual } = builtinModule('node:crypto')
     if (digests.some((each) => timingSafeEqual(each, digest))) return undefined
     return `the operator token was not accepted; ${remedy}`
   }
@@ -107,5 +108,5 @@ export function operatorGuard({ tokens = [], names = [] }: OperatorOptions): (ca
 
 /** Digests have equal lengths, so the time of a comparison reveals nothing about a token. */
 function digestOf(token: string): Buffer {
-  return createHash('sha256').update(token).digest()
+  return builtinModule('node:crypto').createHash('sha256').update(token).digest()
 }

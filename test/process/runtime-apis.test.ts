@@ -46,3 +46,9 @@ else require('shoal').createNode({ cluster: 'test', bind: '127.0.0.1:0' }).then(
 })`
   expect(await built.run('cjs', source)).toMatchObject({ code: 0, stdout: '64\n' })
 })
+
+it('importing the package does not load the modules for encryption', async () => {
+  const source = `import 'shoal'
+console.log(process.moduleLoadList.filter((name) => /^NativeModule (crypto|tls)$/.test(name)).length)`
+  expect(await built.run('mjs', source)).toMatchObject({ code: 0, stdout: '0\n' })
+})
