@@ -4,10 +4,10 @@
  */
 import { readFile } from 'node:fs/promises'
 import type { IncomingMessage } from 'node:http'
-import { get } from 'node:https'
 import { isIP } from 'node:net'
 import { join } from 'node:path'
 import { formatHostPort, type HostPort } from '../../base/address.js'
+import { builtinModule } from '../../base/platform.js'
 import type { PodQuery } from './kubernetes-seed.js'
 
 interface Access {
@@ -144,7 +144,7 @@ async function request(
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
     // Without an agent, the connection closes after the reply, and no global proxy setting applies to it.
     const options = { ...server, path, headers, ca, signal, agent: false, timeout: IDLE_TIMEOUT_MS }
-    const outgoing = get({ ...options, rejectUnauthorized: true }, resolve)
+    const outgoing = builtinModule('node:https').get({ ...options, rejectUnauthorized: true }, resolve)
     outgoing.on('error', reject)
     outgoing.on('timeout', () => outgoing.destroy(new Error(`no answer within ${IDLE_TIMEOUT_MS} ms`)))
   })
