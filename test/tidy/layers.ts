@@ -109,7 +109,7 @@ export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
   'src/membership/net/stream-transport.ts': ['sockets'],
   'src/membership/net/udp-transport.ts': ['node', 'sockets'],
   'src/membership/options.ts': [],
-  'src/membership/seeds/kubernetes-pods.ts': ['env', 'node', 'sockets'],
+  'src/membership/seeds/kubernetes-pods.ts': ['env', 'node'],
   'src/membership/seeds/resolver.ts': ['node'],
   'src/membership/seeds/seed-lookup.ts': ['node'],
   'src/membership/seeds/snapshot-file.ts': ['clock', 'node'],
