@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { createNode, type NodeOptions, type ShoalNode } from '../../src/index.js'
 import { freePortRange } from '../support/free-ports.js'
-import { doctorFailures } from '../support/run-doctor.js'
+import { doctorFailures, doctorFindings } from '../support/run-doctor.js'
 import { stateOf } from '../support/test-nodes.js'
 import { until } from '../support/until.js'
 
@@ -136,5 +136,14 @@ describe('seeds', () => {
     await start({ bind: range.text })
     expect((await doctorFailures(range.text)).join()).not.toContain('nothing is listening')
     expect((await doctorFailures((await freePortRange(2)).text)).join()).toContain('nothing is listening')
+  })
+
+  it('doctor checks members outside the seed list, however many ports of the seed ranges are vacant', async () => {
+    const range = await freePortRange(110)
+    const seed = await start({ bind: range.at(0) })
+    const member = await start({ bind: '127.0.0.1:0', seeds: [seed.address] })
+    await until('the seed lists the member', () => stateOf(seed, member.name) === 'alive')
+    const findings = await doctorFindings(range.text)
+    expect(findings.find(({ check }) => check === 'access')?.text).toContain(member.name)
   })
 })

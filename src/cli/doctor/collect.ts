@@ -92,7 +92,9 @@ class Crawler {
 
   async probeLive(): Promise<void> {
     for (;;) {
-      const next = this.#unprobed(isLive).slice(0, Math.max(0, PROBES_MAX - this.#probes.size))
+      // A seed that did not answer, such as a vacant port of a range, is not a node.
+      const nodes = this.probes().filter(({ seed, error }) => seed === undefined || error === undefined)
+      const next = this.#unprobed(isLive).slice(0, Math.max(0, PROBES_MAX - nodes.length))
       if (next.length === 0) return
       await Promise.all(next.map((listed) => this.#probe({ address: listed.address, listed })))
     }
