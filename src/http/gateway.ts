@@ -46,8 +46,9 @@ export interface RequestTarget<Context = unknown> {
 /** Options of {@link createGateway}. */
 export interface GatewayOptions<Context = unknown> {
   /**
-   * Returns the headers to send with the call, typically after authenticating the client. Apart from the trace context,
-   * the client's own headers are not forwarded. To reject the request, throw or return a `Response`.
+   * Returns the headers to send with the call, typically after authenticating the client. Apart from the trace context
+   * and the `Last-Event-ID` of a stream, the client's own headers are not forwarded. To reject the request, throw or
+   * return a `Response`.
    *
    * The function runs before the body is read. Do not read the body of `request`; with `listener` and `fastify` it has none.
    */

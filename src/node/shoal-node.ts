@@ -550,8 +550,7 @@ export class ShoalNode implements AsyncDisposable {
    *
    * The node runs its `onLeave` hooks, deregisters its services, and waits for incoming and outgoing calls, all within
    * `drain` ms. It then notifies the other nodes, hands over the events that it still holds, and runs the stop hooks.
-   * Running handlers and stop hooks can still
-   * call local services that have not stopped yet.
+   * Running handlers and stop hooks can still call local services that have not stopped yet.
    *
    * Afterwards the node can call other nodes until `close`, and can rejoin with `join`. Until it rejoins, further calls
    * of `leave` return the same promise. Rejects with INVALID_ARGUMENT for an invalid `drain`, or with CLOSED.
