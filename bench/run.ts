@@ -36,6 +36,7 @@ const STANDARD: readonly Suite[] = [convergenceSuite, callsSuite, growthSuite, l
 const QUICK: readonly Suite[] = [convergenceSuite, callsSuite, growthSuite]
 const SUITES: readonly Suite[] = [
   ...STANDARD,
+  peersSuite,
   balanceSuite,
   overloadSuite,
   massStartSuite,
@@ -62,10 +63,6 @@ function help(): string {
 }
 
 async function main(args: readonly string[]): Promise<number> {
-  if (args[0] === 'peers' || args[0] === '--peers') {
-    const suite = peersSuite(args.slice(1))
-    return suite === undefined ? 0 : run([suite], optionsFor([]), false)
-  }
   const command = parse(args)
   switch (command.do) {
     case 'help':

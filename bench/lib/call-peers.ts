@@ -1,159 +1,139 @@
 /**
- * Lists the RPC systems that the `peers` suite compares: how each is started, what it requires, and which measurements
- * it supports.
+ * Lists the RPC systems that the `peers` suite compares: how each is started, what it requires, which measurements it
+ * takes part in, and what it does in the production profile.
  */
 import { join } from 'node:path'
 import type { Launch } from './line-process.js'
+import type { CallPartName } from './peer-measurements.js'
 import { PEERS_FOLDER, type PeerRequirements } from './peer-requirements.js'
-
-export type CallMeasurement =
-  | 'sequential'
-  | 'parallel'
-  | 'string'
-  | 'binary'
-  | 'bulk'
-  | 'besideBulk'
-  | StreamMeasurement
-  | 'sixteen'
-  | 'local'
-  | 'localRate'
-
-export type StreamMeasurement = `${'download' | 'upload' | 'objects'}${'' | 'Beside'}`
 
 export interface CallPeer {
   readonly name: string
-  /** Variants of one product share this name. A target is checked against the product's best variant. */
-  readonly product: string
   readonly needs: PeerRequirements
-  readonly measurements: readonly CallMeasurement[]
+  /** The parts that the peer takes part in, each with `all` its measurements or with the listed payloads. */
+  readonly parts: Readonly<Partial<Record<CallPartName, 'all' | readonly string[]>>>
+  readonly features?: Features
   readonly launch: (role: 'callee' | 'caller') => Launch
 }
 
-export interface CallRunSpec {
-  readonly what: string
-  /** The number of concurrent calls. 0 means that a stream is measured, with `perSecond` calls alongside. */
-  readonly inFlight: number
-  readonly perSecond?: number
-  /** The number of servers in the serving process. */
-  readonly callees: number
+/** The work that a peer does for each call in the production profile. All peers carry the two headers. */
+export interface Features {
+  readonly format: string
+  readonly validation: string
+  readonly encryption: string
+  readonly metrics: string
+  readonly timeout: string
+  readonly discovery: string
 }
 
-/** The measurements in the order in which they run. The first one warms up the program for the others. */
-export const CALL_MEASUREMENTS: Readonly<Record<CallMeasurement, CallRunSpec>> = {
-  parallel: { what: 'small', inFlight: 64, callees: 1 },
-  sequential: { what: 'small', inFlight: 1, callees: 1 },
-  string: { what: 'string', inFlight: 1, callees: 1 },
-  binary: { what: 'binary', inFlight: 1, callees: 1 },
-  local: { what: 'local', inFlight: 1, callees: 1 },
-  localRate: { what: 'localRate', inFlight: 1, callees: 1 },
-  bulk: { what: 'bulk', inFlight: 1, callees: 1 },
-  besideBulk: { what: 'besideBulk', inFlight: 1, callees: 1 },
-  download: { what: 'download', inFlight: 0, callees: 1 },
-  downloadBeside: { what: 'download', inFlight: 0, callees: 1, perSecond: 200 },
-  upload: { what: 'upload', inFlight: 0, callees: 1 },
-  uploadBeside: { what: 'upload', inFlight: 0, callees: 1, perSecond: 200 },
-  objects: { what: 'objects', inFlight: 0, callees: 1 },
-  objectsBeside: { what: 'objects', inFlight: 0, callees: 1, perSecond: 200 },
-  sixteen: { what: 'small', inFlight: 64, callees: 16 },
+const ECHO = { production: 'all', minimal: 'all' } as const
+
+/**
+ * A process idles while the other peers take their turns. V8 would then shrink its heap and discard optimized code,
+ * which it does not do to a process under steady load.
+ */
+function node(file: string): Launch {
+  return { command: process.execPath, args: ['--no-memory-reducer', join(PEERS_FOLDER, file)] }
 }
 
-const MESSAGES = ['sequential', 'parallel', 'string', 'binary'] as const
-const CHUNKS = ['download', 'downloadBeside', 'upload', 'uploadBeside'] as const
-
-function node(file: string, ...args: readonly string[]): Launch {
-  return { command: process.execPath, args: [join(PEERS_FOLDER, file), ...args] }
-}
-
-function erlang(role: string, cookie: string, flags: readonly string[]): Launch {
+/** `+sbwt none` turns off busy waiting, which would take the shared core from the other Erlang node. */
+function erlang(role: string, cookie: string): Launch {
   const loopback = ['-kernel', 'inet_dist_use_interface', '{127,0,0,1}']
   const noEpmd = ['-start_epmd', 'false', '-epmd_module', 'erpc_bench']
   const name = ['-name', `${role}@127.0.0.1`, '-setcookie', cookie]
   const program = ['-pa', join(PEERS_FOLDER, 'erpc/build'), '-s', 'erpc_bench', 'main']
-  return { command: 'erl', args: [...flags, '+Bi', '-noshell', ...noEpmd, ...name, ...loopback, ...program] }
+  return { command: 'erl', args: ['+sbwt', 'none', '+Bi', '-noshell', ...noEpmd, ...name, ...loopback, ...program] }
 }
 
-const ERPC_NEEDS: PeerRequirements = {
-  debian: ['erlang-base'],
-  build: {
-    source: 'erpc/erpc_bench.erl',
-    product: 'erpc/build/erpc_bench.beam',
-    command: 'erlc',
-    args: ['-o', 'erpc/build', 'erpc/erpc_bench.erl'],
-  },
-}
-
-const MOLECULER_NEEDS: PeerRequirements = { npm: { folder: 'moleculer', packages: ['moleculer', 'cbor-x'] } }
+const ERLANG_VERSION = 'io:format("Erlang/OTP ~s", [erlang:system_info(otp_release)]), halt().'
 
 /** `library` is the path of the bundled build of shoal. */
 export function callPeers(library: string, runId: string): readonly CallPeer[] {
   const env = { BENCH_SHOAL_ENTRY: library, BENCH_SHOAL_CLUSTER: `bench-${runId}` }
-  const erpc = (name: string, flags: readonly string[]): CallPeer => {
-    const launch = (role: string): Launch => erlang(role, runId, flags)
-    return { name, product: 'erpc', needs: ERPC_NEEDS, measurements: [...MESSAGES, 'bulk'], launch }
-  }
+  const jsonOverTls = { format: 'JSON', validation: 'zod', encryption: 'TLS 1.3', timeout: 'client' }
   return [
     {
       name: 'shoal',
-      product: 'shoal',
       needs: {},
-      measurements: [
-        ...MESSAGES,
-        ...(['local', 'localRate', 'bulk', 'besideBulk', 'sixteen'] as const),
-        ...CHUNKS,
-        ...(['objects', 'objectsBeside'] as const),
-      ],
+      parts: { ...ECHO, large: 'all', streams: 'all', 'fan-out': 'all', local: 'all' },
+      features: {
+        format: 'MessagePack',
+        validation: 'zod',
+        encryption: 'TLS 1.3',
+        metrics: 'counters, histograms',
+        timeout: 'both sides',
+        discovery: 'gossip',
+      },
       launch: () => ({ ...node('shoal/shoal.mjs'), env }),
     },
     {
-      name: 'raw',
-      product: 'raw',
-      needs: {},
-      measurements: ['sequential', 'parallel', 'binary', 'bulk', 'sixteen'],
-      launch: () => node('raw/raw.mjs'),
+      name: 'Moleculer',
+      needs: { nodeMajor: 22, npm: { folder: 'moleculer', packages: ['moleculer'] } },
+      parts: ECHO,
+      features: {
+        format: 'JSON',
+        validation: 'fastest-validator',
+        encryption: 'AES-CBC, no TLS',
+        metrics: 'counters, histograms',
+        timeout: 'both sides',
+        discovery: 'gossip',
+      },
+      launch: () => node('moleculer/moleculer.mjs'),
     },
     {
-      name: 'raw + msgpack',
-      product: 'raw + msgpack',
-      needs: {},
-      measurements: [...MESSAGES, 'bulk', 'sixteen'],
-      launch: () => node('raw/raw.mjs', 'msgpack'),
-    },
-    {
-      name: 'HTTP',
-      product: 'HTTP',
-      needs: {},
-      measurements: ['sequential', 'parallel', ...CHUNKS],
-      launch: () => node('http/http.mjs'),
-    },
-    {
-      name: 'Moleculer TCP, JSON',
-      product: 'Moleculer',
-      needs: MOLECULER_NEEDS,
-      measurements: ['sequential', 'parallel', 'string'],
-      launch: () => node('moleculer/moleculer.mjs', 'JSON'),
-    },
-    {
-      name: 'Moleculer TCP, CBOR',
-      product: 'Moleculer',
-      needs: MOLECULER_NEEDS,
-      measurements: MESSAGES,
-      launch: () => node('moleculer/moleculer.mjs', 'CBOR'),
+      name: 'NATS',
+      needs: {
+        nodeMajor: 22,
+        npm: { folder: 'nats', packages: ['@nats-io/transport-node'] },
+        program: { command: 'nats-server', versionArgs: ['--version'], debian: 'nats-server' },
+      },
+      parts: ECHO,
+      features: { ...jsonOverTls, metrics: 'counters', discovery: 'broker' },
+      launch: () => node('nats/nats.mjs'),
     },
     {
       name: 'grpc-js',
-      product: 'grpc-js',
       needs: { npm: { folder: 'grpc-js', packages: ['@grpc/grpc-js', '@grpc/proto-loader'] } },
-      measurements: MESSAGES,
+      parts: ECHO,
+      features: {
+        format: 'Protocol Buffers',
+        validation: 'zod',
+        encryption: 'TLS 1.3',
+        metrics: 'counters',
+        timeout: 'both sides',
+        discovery: 'none',
+      },
       launch: () => node('grpc-js/grpc-js.mjs'),
     },
     {
-      name: 'NATS micro',
-      product: 'NATS micro',
-      needs: { npm: { folder: 'nats', packages: ['nats'] }, debian: ['nats-server'] },
-      measurements: MESSAGES,
-      launch: () => node('nats/nats.mjs'),
+      name: 'HTTP',
+      needs: { nodeMajor: 22, npm: { folder: 'http', packages: ['undici'] } },
+      parts: { ...ECHO, streams: ['download', 'upload'] },
+      features: { ...jsonOverTls, metrics: 'none', discovery: 'none' },
+      launch: () => node('http/http.mjs'),
     },
-    erpc('Erlang erpc', []),
-    erpc('Erlang erpc, +sbwt none', ['+sbwt', 'none']),
+    {
+      name: 'erpc',
+      needs: {
+        program: { command: 'erl', versionArgs: ['-noshell', '-eval', ERLANG_VERSION], debian: 'erlang-base' },
+        build: { folder: 'erpc/build', command: 'erlc', args: ['-o', 'erpc/build', 'erpc/erpc_bench.erl'] },
+      },
+      parts: { minimal: 'all', large: ['string', 'bulk'] },
+      launch: (role) => erlang(role, runId),
+    },
+    {
+      name: 'raw TCP',
+      needs: {},
+      parts: { ...ECHO, large: ['string', 'bulk'], 'fan-out': 'all' },
+      features: {
+        format: 'fixed bytes',
+        validation: 'none',
+        encryption: 'TLS 1.3',
+        metrics: 'none',
+        timeout: 'none',
+        discovery: 'none',
+      },
+      launch: () => node('raw/raw.mjs'),
+    },
   ]
 }

@@ -55,8 +55,7 @@ export function memberPeers(library: string, runId: string): readonly MemberPeer
       needs: {
         debian: ['golang-go', 'golang-github-hashicorp-memberlist-dev'],
         build: {
-          source: 'memberlist/main.go',
-          product: 'memberlist/build/member',
+          folder: 'memberlist/build',
           command: 'go',
           args: ['build', '-o', 'memberlist/build/member', 'memberlist/main.go'],
           env: { GO111MODULE: 'off', GOPATH: '/usr/share/gocode', GOFLAGS: '' },

@@ -2,6 +2,7 @@
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
 import { type OverloadOptions, parseOverloadOptions } from '../overload/grid.js'
+import { PEER_HELP, type PeerOptions, parsePeerOptions } from './peer-options.js'
 
 export type Profile = 'lan' | 'wan' | 'local'
 
@@ -27,6 +28,7 @@ export interface BenchOptions {
   readonly grid: GridName
   readonly jobs: number
   readonly overload: OverloadOptions
+  readonly peers: PeerOptions
 }
 
 export type Command =
@@ -68,13 +70,12 @@ export const OPTIONS_HELP: string = `  --quick            use few repeats and sm
   --instances N,N    overload: numbers of instances (default 1,3; --quick 1)
   --callers-from D   overload: the callers use the built checkout in directory D, to measure mixed versions
   --instances-from D overload: the instances use the built checkout in directory D
+${PEER_HELP}
 
 npm run bench -- --compare a.json b.json [--margin 10]
                      compare two results, with confidence intervals; exits with 1 if a metric regressed
 npm run bench -- --seeds host:port,... [--cluster NAME] [--repeats N]
                      measure a running cluster (NAME defaults to SHOAL_CLUSTER; keys come from SHOAL_KEYS)
-npm run bench -- peers [options]
-                     compare shoal with other systems in one run; see 'peers --help'
 `
 
 /** Throws a usage error that explains the fix if the arguments are invalid. */
@@ -102,6 +103,11 @@ export function parseCommandLine(
       instances: { type: 'string' },
       'callers-from': { type: 'string' },
       'instances-from': { type: 'string' },
+      only: { type: 'string' },
+      with: { type: 'string' },
+      seconds: { type: 'string' },
+      install: { type: 'boolean' },
+      unpinned: { type: 'boolean' },
       margin: { type: 'string' },
       seeds: { type: 'string' },
       cluster: { type: 'string' },
@@ -142,6 +148,7 @@ export function parseCommandLine(
     grid: checkGrid(values.full ? 'full' : values.sub, positionals.includes('lifeguard') ? '24' : 'small'),
     jobs: integer('jobs', values.jobs, availableParallelism()),
     overload: parseOverloadOptions(values, quick),
+    peers: parsePeerOptions(values),
   }
   return { do: 'run', suites: positionals.length === 0 ? standard(quick) : [...new Set(positionals)], options, json }
 }

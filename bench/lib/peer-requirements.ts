@@ -4,7 +4,7 @@
  * reported with the reason.
  */
 import { execFile } from 'node:child_process'
-import { existsSync, mkdirSync, readFileSync, statSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 
@@ -13,12 +13,16 @@ export const PEERS_FOLDER: string = resolve(import.meta.dirname, '../peers')
 const INSTALL_TIMEOUT_MS = 600_000
 
 export interface PeerRequirements {
+  /** The oldest major version of Node.js that the peer's packages support. */
+  readonly nodeMajor?: number
   /** The folder that holds the peer's package.json, and the packages whose versions are printed. */
   readonly npm?: { readonly folder: string; readonly packages: readonly string[] }
+  /** A program on the PATH, the arguments that print its version, and the Debian package that `--install` uses. */
+  readonly program?: { readonly command: string; readonly versionArgs: readonly string[]; readonly debian: string }
   readonly debian?: readonly string[]
   readonly build?: {
-    readonly source: string
-    readonly product: string
+    /** The folder that the compiler writes to. */
+    readonly folder: string
     readonly command: string
     readonly args: readonly string[]
     readonly env?: Readonly<Record<string, string>>
@@ -35,13 +39,18 @@ export interface InstallOptions {
   readonly log: (line: string) => void
 }
 
-export async function prepare({ npm, debian, build }: PeerRequirements, options: InstallOptions): Promise<Readiness> {
+export async function prepare(needs: PeerRequirements, options: InstallOptions): Promise<Readiness> {
+  const { nodeMajor = 0, npm, program, debian, build } = needs
+  if (Number.parseInt(process.versions.node, 10) < nodeMajor) {
+    return { ready: false, reason: `it needs Node.js ${nodeMajor} or newer, but this is ${process.versions.node}` }
+  }
   try {
     const versions: string[] = []
     if (npm !== undefined) versions.push(...(await prepareNpm(npm, options)))
+    if (program !== undefined) versions.push(await prepareProgram(program, options))
     if (debian !== undefined) versions.push(...(await prepareDebian(debian, options)))
     if (build !== undefined) await prepareBuild(build, options)
-    return { ready: true, versions: versions.join(', ') || `Node ${process.version}` }
+    return { ready: true, versions: versions.join(', ') }
   } catch (error) {
     return { ready: false, reason: reasonOf(error) }
   }
@@ -49,15 +58,36 @@ export async function prepare({ npm, debian, build }: PeerRequirements, options:
 
 async function prepareNpm({ folder, packages }: NonNullable<PeerRequirements['npm']>, { log }: InstallOptions) {
   const cwd = join(PEERS_FOLDER, folder)
+  const { dependencies } = readJson(join(cwd, 'package.json')) as { dependencies: Record<string, string> }
+  const versionOf = (name: string): unknown => readJson(join(cwd, 'node_modules', name, 'package.json'))['version']
   // npm writes this file when an installation is complete.
-  if (!existsSync(join(cwd, 'node_modules/.package-lock.json'))) {
+  const isComplete = existsSync(join(cwd, 'node_modules/.package-lock.json'))
+  if (!isComplete || packages.some((name) => versionOf(name) !== dependencies[name])) {
     log(`npm ci in bench/peers/${folder} (${packages.join(', ')})`)
     await run('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund'], { cwd, timeout: INSTALL_TIMEOUT_MS })
   }
-  return packages.map((name) => {
-    const { version } = JSON.parse(readFileSync(join(cwd, 'node_modules', name, 'package.json'), 'utf8'))
-    return `${name} ${version}`
-  })
+  return packages.map((name) => `${name} ${versionOf(name)}`)
+}
+
+/** Returns an empty object if the file does not exist. */
+function readJson(path: string): Record<string, unknown> {
+  return existsSync(path) ? JSON.parse(readFileSync(path, 'utf8')) : {}
+}
+
+/** Returns the version that the program prints. */
+async function prepareProgram(
+  { command, versionArgs, debian }: NonNullable<PeerRequirements['program']>,
+  options: InstallOptions,
+): Promise<string> {
+  const version = async (): Promise<string> => (await run(command, versionArgs)).stdout.trim()
+  try {
+    return await version()
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
+    if (!options.install) throw new Error(`${command} is not on the PATH; install it, or run as root with --install`)
+    await prepareDebian([debian], options)
+    return version()
+  }
 }
 
 async function prepareDebian(packages: readonly string[], { install, log }: InstallOptions): Promise<string[]> {
@@ -86,12 +116,10 @@ async function debianVersion(name: string): Promise<string | undefined> {
   }
 }
 
-/** Compiles the program, unless the binary is at least as new as its source. */
+/** Compiles the program for every run, because the compiler or the runtime on the PATH may have changed. */
 async function prepareBuild(build: NonNullable<PeerRequirements['build']>, { log }: InstallOptions): Promise<void> {
-  const [source, product] = [join(PEERS_FOLDER, build.source), join(PEERS_FOLDER, build.product)]
-  if (existsSync(product) && statSync(product).mtimeMs >= statSync(source).mtimeMs) return
-  log(`building bench/peers/${build.product}`)
-  mkdirSync(resolve(product, '..'), { recursive: true })
+  log(`building bench/peers/${build.folder}`)
+  mkdirSync(join(PEERS_FOLDER, build.folder), { recursive: true })
   const env = { ...process.env, ...build.env }
   await run(build.command, build.args, { cwd: PEERS_FOLDER, env, timeout: INSTALL_TIMEOUT_MS })
 }

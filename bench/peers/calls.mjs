@@ -4,6 +4,7 @@
  * failed)`. The loops use callbacks, so that a peer without promises does not pay for them.
  */
 import { isDeepStrictEqual } from 'node:util'
+import { newHeaders, newOrder } from './production.mjs'
 import { serveCommands } from './program.mjs'
 import { runStream } from './streams.mjs'
 
@@ -16,9 +17,9 @@ const ERRORS_MAX = 100
 const LOCAL_BURST = 1_024
 
 const PAYLOADS = {
+  order: newOrder,
   small: () => ({ id: 1, name: 'alice', tags: ['a', 'b'], n: 3.14 }),
   string: () => ({ text: 'x'.repeat(65_536) }),
-  binary: () => Buffer.alloc(65_536, 7),
   /** 16 MiB minus room for an envelope. */
   bulk: () => Buffer.alloc(16_777_216 - 4_096, 7),
 }
@@ -26,10 +27,22 @@ const PAYLOADS = {
 /**
  * The optional `connectLocal` resolves to a function that calls the program's own service. The `local` measurement
  * times each such call, and `localRate` only counts them. `besideBulk` times small calls while the same connection
- * carries large values. `streams.mjs` describes `streams`.
+ * carries large values. `streams.mjs` describes `streams`. A peer that only moves bytes sets `isRaw`.
  */
-export function runCallPeer({ serve, connect, connectLocal, streams }) {
+export function runCallPeer({ serve, connect, connectLocal, streams, isRaw = false }) {
   let call
+  const payloads = new Map()
+  /** Creates and verifies each payload once, so that the turns of a measurement spend their time on calls. */
+  const payloadOf = async (name) => {
+    if (!payloads.has(name)) {
+      const value = PAYLOADS[name]()
+      const payload = isRaw ? bytesOf(name, value) : value
+      await checkEcho(call, payload)
+      if (name === 'order' && !isRaw) await checkValidation(call)
+      payloads.set(name, payload)
+    }
+    return payloads.get(name)
+  }
   serveCommands({
     serve: async ({ count }) => ({ event: 'ready', addresses: (await serve(count)).join(',') }),
     connect: async ({ addresses }) => {
@@ -38,13 +51,13 @@ export function runCallPeer({ serve, connect, connectLocal, streams }) {
     },
     calls: async ({ what, inFlight, ms, warmupMs }) => {
       const local = what.startsWith('local')
-      const payload = PAYLOADS[local || what === 'besideBulk' ? 'small' : what]()
+      const payload = await payloadOf(local || what === 'besideBulk' ? 'small' : what)
       const loop = { call: local ? await connectLocal() : call, payload, burst: local ? LOCAL_BURST : Infinity }
-      await check(loop)
       const isTimed = inFlight === 1 && what !== 'localRate'
       const run = isTimed ? runSequential : (counted) => runParallel(counted, inFlight)
-      const stop = what === 'besideBulk' ? repeat(bulkCalls(call)) : () => {}
-      await run({ ...loop, ms: warmupMs })
+      const bulk = what === 'besideBulk' ? await payloadOf('bulk') : undefined
+      const stop = bulk === undefined ? () => {} : repeat(() => callOnce(call, bulk))
+      if (warmupMs > 0) await run({ ...loop, ms: warmupMs })
       const figures = await run({ ...loop, ms })
       await stop()
       return { event: 'figures', ...figures }
@@ -54,6 +67,12 @@ export function runCallPeer({ serve, connect, connectLocal, streams }) {
       ...(await runStream({ what, move: streams[what], call, perSecond, ms, warmupMs })),
     }),
   })
+}
+
+/** Returns as many bytes as the value has in JSON, including the headers of the production profile. */
+function bytesOf(name, value) {
+  if (Buffer.isBuffer(value)) return value
+  return Buffer.from(JSON.stringify(name === 'order' ? [newHeaders(), value] : value))
 }
 
 /** Repeats `work` until the returned function is called. */
@@ -68,21 +87,28 @@ function repeat(work) {
   }
 }
 
-function bulkCalls(call) {
-  let payload
-  return () => {
-    payload ??= PAYLOADS.bulk()
-    return new Promise((resolve, reject) => call(payload, resolve, reject))
-  }
+function callOnce(call, payload) {
+  return new Promise((resolve, reject) => call(payload, resolve, reject))
 }
 
 /** Verifies one echo, because measurements of a peer that returns wrong data would be meaningless. */
-async function check({ call, payload }) {
-  const value = await new Promise((resolve, reject) => call(payload, resolve, reject))
-  const same = Buffer.isBuffer(payload)
+async function checkEcho(call, payload) {
+  const value = await callOnce(call, payload)
+  const isSame = Buffer.isBuffer(payload)
     ? Buffer.compare(payload, value) === 0
-    : value instanceof Uint8Array || isDeepStrictEqual(JSON.parse(JSON.stringify(value)), payload)
-  if (!same) throw new Error('the echo differs from what was sent')
+    : isDeepStrictEqual(JSON.parse(JSON.stringify(value)), payload)
+  if (!isSame) throw new Error('the echo differs from what was sent')
+}
+
+/** Verifies that the server validates orders, down to the last item. */
+async function checkValidation(call) {
+  const order = newOrder()
+  order.items.at(-1).quantity = -1
+  const isAccepted = await callOnce(call, order).then(
+    () => true,
+    () => false,
+  )
+  if (isAccepted) throw new Error('the server accepted an order with a negative quantity')
 }
 
 /** Makes one call at a time, and times each call. */

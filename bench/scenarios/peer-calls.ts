@@ -1,136 +1,143 @@
 /**
- * Measures calls between two processes of each peer. Every round runs all peers with fresh processes in a rotating
- * order, so that the values in a ratio are measured within seconds of each other.
+ * Measures one part of the comparison of calls. Each peer starts a caller and a callee, and warms them up. The peers
+ * then take short turns in a rotating order, so that the values in a ratio are measured within seconds of each other.
  */
-import { CALL_MEASUREMENTS, type CallMeasurement, type CallPeer } from '../lib/call-peers.js'
-import type { Launch, PeerProcesses, Report } from '../lib/line-process.js'
-
-/**
- * With `one core`, the caller, the callee and any broker share a core, so that the result shows the cost of the code
- * path and not the latency of waking another core.
- */
-export type Placement = 'one core' | 'as the system places them'
+import type { CallPeer } from '../lib/call-peers.js'
+import type { Launch, LineProcess, PeerProcesses, Report } from '../lib/line-process.js'
+import { CALL_PARTS, type CallMeasurement, type CallPartName, type Column } from '../lib/peer-measurements.js'
 
 export interface PeerCallSample {
-  readonly round: number
-  readonly placement: Placement
   readonly peer: string
-  readonly measurement: CallMeasurement
-  readonly calls: number
-  readonly seconds: number
-  /** Latencies in microseconds. Absent if calls were only counted. */
-  readonly p50?: number
-  readonly p99?: number
+  readonly column: Column
+  readonly value: number
 }
 
 export interface PeerCallsOptions {
-  readonly rounds: number
+  readonly part: CallPartName
   readonly windowMs: number
-  /** The core that all processes share, or `undefined` if this machine cannot pin processes. */
+  /** The fraction of each measurement's warm-up that is run. Only the value 1 gives results that are fair to all. */
+  readonly warmupShare: number
+  /**
+   * The core that caller, callee and any broker share, so that a result shows the cost of the code path and not the
+   * time to wake another core. With `undefined`, the operating system places the processes.
+   */
   readonly core: number | undefined
+  /** Environment variables for all processes. */
+  readonly env: Readonly<Record<string, string>>
 }
 
 export interface PeerCallsSink {
-  readonly step: (what: string) => void
-  readonly record: (measurements: PeerCallSample) => void
+  readonly record: (sample: PeerCallSample) => void
   readonly miss: (what: string) => void
 }
 
-const STREAMS = (Object.keys(CALL_MEASUREMENTS) as CallMeasurement[]).filter(
-  (measurement) => CALL_MEASUREMENTS[measurement].inFlight === 0,
-)
-const UNPINNED: readonly CallMeasurement[] = ['sequential', 'parallel', 'bulk', ...STREAMS]
-/** The JIT compiler shares the core with the calls, and needs this long to settle for each new payload. */
-const NEW_WARMUP_MS = 1_500
-const WARMUP_MS = 400
-/** A stream is measured for several windows, so that enough calls run alongside for a p99. */
-const STREAM_WINDOWS = 3
-
-export async function runPeerCalls(
-  peers: readonly CallPeer[],
-  processes: PeerProcesses,
-  options: PeerCallsOptions,
-  sink: PeerCallsSink,
-): Promise<void> {
-  const placements: readonly Placement[] =
-    options.core === undefined ? ['as the system places them'] : ['one core', 'as the system places them']
-  for (let round = 0; round < options.rounds; round++) {
-    for (const placement of placements) {
-      for (let i = 0; i < peers.length; i++) {
-        const peer = peers[(i + round) % peers.length] as CallPeer
-        sink.step(`round ${round + 1}, ${placement}: ${peer.name}`)
-        await runPeer({ peer, processes, options, sink, placement, round })
-      }
-    }
-  }
-}
-
-interface Turn {
+interface Contestant {
   readonly peer: CallPeer
-  readonly processes: PeerProcesses
-  readonly options: PeerCallsOptions
-  readonly sink: PeerCallsSink
-  readonly placement: Placement
-  readonly round: number
+  readonly caller: LineProcess
+  readonly callee: LineProcess
 }
 
-async function runPeer(turn: Turn): Promise<void> {
-  const { peer, placement } = turn
-  const measurements = peer.measurements.filter(
-    (measurement) => placement === 'one core' || UNPINNED.includes(measurement),
-  )
-  const inOrder = (Object.keys(CALL_MEASUREMENTS) as CallMeasurement[]).filter((measurement) =>
-    measurements.includes(measurement),
-  )
-  for (const callees of [1, 16]) {
-    const some = inOrder.filter((measurement) => CALL_MEASUREMENTS[measurement].callees === callees)
-    if (some.length > 0) await runPair(turn, callees, some)
+/** The warm-up proceeds in steps of one second. */
+const WARMUP_STEPS_MAX = 40
+/** Each turn begins with calls that are not measured, which refill the CPU caches and the socket buffers. */
+const SETTLE_MS = 100
+
+export class PeerCalls {
+  readonly #processes: PeerProcesses
+  readonly #options: PeerCallsOptions
+  readonly #sink: PeerCallsSink
+  #contestants: Contestant[] = []
+
+  constructor(processes: PeerProcesses, options: PeerCallsOptions, sink: PeerCallsSink) {
+    this.#processes = processes
+    this.#options = options
+    this.#sink = sink
   }
-}
 
-async function runPair(turn: Turn, callees: number, measurements: readonly CallMeasurement[]): Promise<void> {
-  const { peer, processes, options, sink, placement, round } = turn
-  const miss = (what: string, error: unknown): void => sink.miss(`${peer.name}, ${placement}, ${what}: ${error}`)
-  const core = placement === 'one core' ? options.core : undefined
-  const [callee, caller] = [
-    processes.start(pin(peer.launch('callee'), core)),
-    processes.start(pin(peer.launch('caller'), core)),
-  ]
-  try {
-    const { addresses } = await callee.request({ do: 'serve', count: callees }, 'ready')
-    await caller.request({ do: 'connect', addresses: String(addresses) }, 'connected')
-    let warm: string | undefined
-    for (const measurement of measurements) {
-      const { what, inFlight, perSecond = 0 } = CALL_MEASUREMENTS[measurement]
-      const ms = options.windowMs
-      try {
-        const warmupMs = what === warm ? WARMUP_MS : NEW_WARMUP_MS
-        warm = what
-        const command =
-          inFlight > 0
-            ? { do: 'calls', what, inFlight, ms, warmupMs }
-            : { do: 'stream', what, perSecond, ms: ms * STREAM_WINDOWS, warmupMs }
-        const report = await caller.request(command, 'figures')
-        if (Number(report['errors']) > 0) miss(measurement, `${report['errors']} calls failed`)
-        sink.record({ round, placement, peer: peer.name, measurement, ...numbersOf(report) })
-      } catch (error) {
-        miss(measurement, error)
+  /** Starts the peer's programs and warms them up. A peer that fails is reported, and takes no further turns. */
+  async add(peer: CallPeer): Promise<void> {
+    const start = (role: 'callee' | 'caller'): LineProcess => this.#processes.start(this.#placed(peer.launch(role)))
+    const contestant = { peer, callee: start('callee'), caller: start('caller') }
+    this.#contestants.push(contestant)
+    await this.#attempt(contestant, async () => {
+      const { callees, measurements } = CALL_PARTS[this.#options.part]
+      const { addresses } = await contestant.callee.request({ do: 'serve', count: callees }, 'ready')
+      await contestant.caller.request({ do: 'connect', addresses: String(addresses) }, 'connected')
+      for (const measurement of measurements) {
+        if (this.#takesPart(peer, measurement)) await this.#warmUp(contestant, measurement)
+      }
+    })
+  }
+
+  /** Gives every peer one turn of each measurement, and returns the samples of the round. */
+  async runRound(round: number): Promise<PeerCallSample[]> {
+    const samples: PeerCallSample[] = []
+    for (const measurement of CALL_PARTS[this.#options.part].measurements) {
+      const contestants = this.#contestants.filter(({ peer }) => this.#takesPart(peer, measurement))
+      const first = round % contestants.length
+      for (const contestant of [...contestants.slice(first), ...contestants.slice(0, first)]) {
+        await this.#attempt(contestant, async () => {
+          const ms = this.#options.windowMs * (measurement.windows ?? 1)
+          const report = await measure(contestant.caller, measurement, ms, SETTLE_MS)
+          for (const column of measurement.columns) {
+            const sample = { peer: contestant.peer.name, column, value: readColumn(column, report) }
+            samples.push(sample)
+            this.#sink.record(sample)
+          }
+        })
       }
     }
-  } catch (error) {
-    miss('start', error)
-  } finally {
-    await processes.endAll()
+    return samples
+  }
+
+  async #warmUp({ peer, caller }: Contestant, measurement: CallMeasurement): Promise<void> {
+    const { warmupShare } = this.#options
+    const { warmupCalls, warmupSeconds = 1 } = measurement
+    const wanted = warmupCalls * warmupShare
+    let calls = 0
+    for (let step = 1; step <= WARMUP_STEPS_MAX; step++) {
+      calls += Number((await measure(caller, measurement, Math.ceil(1_000 * warmupShare), 0))['calls'])
+      if (calls >= wanted && step >= warmupSeconds) return
+    }
+    this.#sink.miss(`${peer.name} made only ${calls} of ${wanted} warm-up calls, so its results may be too low`)
+  }
+
+  async #attempt(contestant: Contestant, work: () => Promise<void>): Promise<void> {
+    try {
+      await work()
+    } catch (error) {
+      this.#sink.miss(`${contestant.peer.name} failed: ${error instanceof Error ? error.message : String(error)}`)
+      this.#contestants = this.#contestants.filter((other) => other !== contestant)
+      await Promise.all([contestant.caller.end(), contestant.callee.end()])
+    }
+  }
+
+  #takesPart({ parts }: CallPeer, { what }: CallMeasurement): boolean {
+    const payloads = parts[this.#options.part]
+    return payloads === 'all' || payloads?.includes(what) === true
+  }
+
+  #placed(launch: Launch): Launch {
+    const { core } = this.#options
+    const env = { ...launch.env, ...this.#options.env }
+    if (core === undefined) return { ...launch, env }
+    return { command: 'taskset', args: ['-c', `${core}`, launch.command, ...launch.args], env }
   }
 }
 
-function numbersOf(report: Report): Pick<PeerCallSample, 'calls' | 'seconds' | 'p50' | 'p99'> {
-  const { calls, seconds, p50, p99 } = report
-  const counted = { calls: Number(calls), seconds: Number(seconds) }
-  return p50 === undefined ? counted : { ...counted, p50: Number(p50), p99: Number(p99) }
+/** Throws if a call failed, because failures are often faster than successes and would distort the result. */
+async function measure(
+  caller: LineProcess,
+  { what, inFlight, perSecond = 0 }: CallMeasurement,
+  ms: number,
+  warmupMs: number,
+): Promise<Report> {
+  const command = { do: inFlight > 0 ? 'calls' : 'stream', what, inFlight, perSecond, ms, warmupMs }
+  const report = await caller.request(command, 'figures')
+  if (Number(report['errors']) > 0) throw new Error(`${report['errors']} calls failed in the measurement '${what}'`)
+  return report
 }
 
-function pin(launch: Launch, core: number | undefined): Launch {
-  if (core === undefined) return launch
-  return { ...launch, command: 'taskset', args: ['-c', `${core}`, launch.command, ...launch.args] }
+function readColumn({ measure, scale = 1 }: Column, report: Report): number {
+  return scale * (measure === 'rate' ? Number(report['calls']) / Number(report['seconds']) : Number(report[measure]))
 }

@@ -1,216 +1,198 @@
 /**
- * The `peers` suite. It compares calls and membership of shoal with every peer that is available on this machine, and
- * prints Markdown. The suite fails on an error or a missed target. A peer that is not installed is only reported.
+ * The `peers` suite. It compares shoal with every peer that is available on this machine. A missed target fails the
+ * run. A peer that is not installed is only reported.
  */
 import { spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import { readFileSync } from 'node:fs'
-import { loadavg } from 'node:os'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { parseArgs } from 'node:util'
-import { CALL_MEASUREMENTS, type CallPeer, callPeers } from '../lib/call-peers.js'
+import { CertificateAuthority } from '../../harness/certificates.js'
+import { type CallPeer, callPeers } from '../lib/call-peers.js'
 import { PeerProcesses } from '../lib/line-process.js'
 import { type MemberPeer, memberPeers } from '../lib/member-peers.js'
-import { type PeerRequirements, prepare, type Readiness } from '../lib/peer-requirements.js'
-import { CallResults } from '../lib/peer-targets.js'
+import type { BenchOptions } from '../lib/options.js'
+import { CALL_PARTS, type CallPartName } from '../lib/peer-measurements.js'
+import type { PartName } from '../lib/peer-options.js'
+import { prepare } from '../lib/peer-requirements.js'
+import { describeRatio, meetsTarget, RATIOS, ratioOf } from '../lib/peer-targets.js'
+import { summarize } from '../lib/statistics.js'
 import type { Bench, Suite } from '../lib/suite.js'
-import { type PeerCallSample, runPeerCalls } from '../scenarios/peer-calls.js'
+import { formatNumber } from '../lib/table.js'
+import { type PeerCallSample, PeerCalls } from '../scenarios/peer-calls.js'
 import { type MembershipMeasurement, runPeerMembership } from '../scenarios/peer-membership.js'
-import * as report from './peers-report.js'
+import { MINIMAL_NOTE, placementNote, productionCharts, productionNotes } from './peers-report.js'
 
-const USAGE = `npm run bench -- peers [options]
-  --install     install missing Debian packages (needs root); npm packages are always installed from lock files
-  --only PART   calls or membership (default both)
-  --with LIST   measure only peers whose name contains one of these comma-separated texts; shoal and raw are always measured
-  --rounds N    default 3 (membership: 2)
-  --seconds S   length of each measurement of calls (default 1)
-  --nodes N     number of processes in each cluster (default 20)
-  --quick       one round, half a second, 10 nodes
-`
+type Peer = CallPeer | MemberPeer
 
-interface PeersOptions {
-  readonly install: boolean
-  readonly only: string | undefined
-  readonly wanted: readonly string[] | undefined
-  readonly rounds: { readonly calls: number; readonly membership: number }
-  readonly windowMs: number
-  readonly nodes: number
-  readonly kills: number
-  readonly quick: boolean
+const ALWAYS_MEASURED = ['shoal', 'raw TCP']
+/** A part runs this many rounds even if it has used up its time budget, so that its median means something. */
+const ROUNDS_MIN = 3
+const QUICK_WARMUP_SHARE = 0.1
+/** Each cluster is measured for this many joins and leaves before a new cluster is started. */
+const REPEATS_PER_CLUSTER = 3
+const MEMBERSHIP_SECONDS = 360
+
+const MEMBERSHIP_COLUMNS: Readonly<Record<MembershipMeasurement, string>> = {
+  boot: 'cold start',
+  join: 'join',
+  leave: 'leave',
+  kill: 'kill',
 }
 
-/** Returns the suite for these arguments. With `--help`, it prints the usage and returns `undefined`. */
-export function peersSuite(args: readonly string[]): Suite | undefined {
-  const options = parseOptions(args)
-  if (options === undefined) return undefined
-  const { quick, only } = options
-  const share = only === undefined ? 1 : 0.5
-  return {
-    name: 'peers',
-    description: 'compares shoal with other systems',
-    plan: () => ({ steps: stepsOf(options), seconds: share * (quick ? 180 : 720) }),
-    run: (bench) => runPeers(options, bench),
-    options: { peers: options },
-    ownTables: true,
-  }
+export const peersSuite: Suite = {
+  name: 'peers',
+  description: 'compares calls with Moleculer, NATS, grpc-js, HTTP and erpc, or membership with memberlist and Serf',
+  plan: (options) => {
+    const plans = options.peers.parts.map((part) => planOf(part, options))
+    const sum = (key: 'steps' | 'seconds'): number => plans.reduce((total, plan) => total + plan[key], 0)
+    return { steps: sum('steps'), seconds: sum('seconds') * (options.quick ? 0.4 : 1) }
+  },
+  run: runPeers,
 }
 
-/** Counts the progress steps, assuming that every peer is available. */
-function stepsOf({ rounds, only }: PeersOptions): number {
-  const calls = only === 'membership' ? 0 : 2 * rounds.calls * callPeers('', '').length
-  return calls + (only === 'calls' ? 0 : rounds.membership * memberPeers('', '').length)
+/** Assumes that every peer is available. */
+function planOf(part: PartName, { repeats }: BenchOptions): { steps: number; seconds: number } {
+  if (part === 'membership') {
+    return { steps: clustersFor(repeats) * memberPeers('', '').length, seconds: MEMBERSHIP_SECONDS }
+  }
+  const warmups = callPeers('', '').filter(({ parts }) => part in parts).length
+  return { steps: warmups + repeats, seconds: CALL_PARTS[part].seconds }
 }
 
-function parseOptions(args: readonly string[]): PeersOptions | undefined {
-  const { values } = parseArgs({
-    args: [...args],
-    options: {
-      install: { type: 'boolean', default: false },
-      only: { type: 'string' },
-      with: { type: 'string' },
-      rounds: { type: 'string' },
-      seconds: { type: 'string' },
-      nodes: { type: 'string' },
-      quick: { type: 'boolean', default: false },
-      help: { type: 'boolean', default: false },
-    },
-  })
-  if (values.help) {
-    process.stdout.write(USAGE)
-    return undefined
-  }
-  const { only, quick } = values
-  if (only !== undefined && only !== 'calls' && only !== 'membership') {
-    throw new Error(`--only ${only} must be calls or membership`)
-  }
-  const positive = (name: string, text: string | undefined, fallback: number): number => {
-    const value = text === undefined ? fallback : Number(text)
-    if (!(value > 0) || (name !== 'seconds' && !Number.isInteger(value)))
-      throw new Error(`--${name} ${text} must be a positive ${name === 'seconds' ? 'number' : 'integer'}`)
-    return value
-  }
-  const nodes = positive('nodes', values.nodes, quick ? 10 : 20)
-  if (nodes < 3) throw new Error(`--nodes ${nodes}: a cluster that loses nodes needs at least 3`)
-  return {
-    install: values.install,
-    only,
-    wanted: values.with?.split(',').map((name) => name.trim().toLowerCase()),
-    rounds: {
-      calls: positive('rounds', values.rounds, quick ? 1 : 3),
-      membership: positive('rounds', values.rounds, quick ? 1 : 2),
-    },
-    windowMs: Math.round(positive('seconds', values.seconds, quick ? 0.5 : 1) * 1_000),
-    nodes,
-    kills: quick ? 1 : 2,
-    quick,
-  }
+function clustersFor(repeats: number): number {
+  return Math.ceil(repeats / REPEATS_PER_CLUSTER)
 }
 
-async function runPeers(options: PeersOptions, bench: Bench): Promise<void> {
-  const processes = new PeerProcesses(bench.owner)
-  const library = await bench.program('library')
-  try {
-    const runId = randomBytes(6).toString('hex')
-    const run: Run = { options, processes, bench, readiness: new Map() }
-    const calls = await measureCalls(callPeers(library, runId), run)
-    const membership = await measureMembership(memberPeers(library, runId), run)
-    const lines = [...report.readinessLines(run.readiness), ...calls, ...membership]
-    for (const line of lines) bench.note(line)
-    bench.note(`\nLoad after the run: ${(loadavg()[0] ?? 0).toFixed(2)}`)
-  } finally {
-    await processes.endAll(false)
+async function runPeers(bench: Bench): Promise<void> {
+  const { parts, isPinned } = bench.options.peers
+  const [library, runId] = [await bench.program('library'), randomBytes(6).toString('hex')]
+  const callParts = parts.filter((part) => part !== 'membership')
+  const candidates = callPeers(library, runId).filter((peer) => callParts.some((part) => part in peer.parts))
+  bench.note(`\nVersions, on Node.js ${process.versions.node}:`)
+  const peers = await readyPeers(candidates, bench)
+  const members = parts.includes('membership') ? await readyPeers(memberPeers(library, runId), bench) : []
+  const core = isPinned ? pinnableCore() : undefined
+  if (callParts.length > 0) bench.note(placementNote(core))
+  if (callParts.length > 0 && bench.options.quick) {
+    bench.note('With --quick, the warm-up is too short for the slower peers, so the targets are not checked.')
   }
+  for (const part of callParts) {
+    const participants = peers.filter((peer) => part in peer.parts)
+    await measureCalls(part, participants, core, bench)
+  }
+  if (members.length > 0) await measureMembership(members, bench)
 }
 
-interface Run {
-  readonly options: PeersOptions
-  readonly processes: PeerProcesses
-  readonly bench: Bench
-  readonly readiness: Map<string, Readiness>
-}
-
-async function measureCalls(all: readonly CallPeer[], run: Run): Promise<string[]> {
-  const { options, processes, bench } = run
-  if (options.only === 'membership') return []
-  const peers = await readyPeers(all, run)
-  const core = pinnableCore()
-  const isPinned = core !== undefined
-  const samples: PeerCallSample[] = []
-  const record = (one: PeerCallSample): void => {
-    samples.push(one)
-    recordCalls(bench, one)
-  }
-  const { step, miss } = bench
-  await runPeerCalls(
-    peers,
-    processes,
-    { rounds: options.rounds.calls, windowMs: options.windowMs, core },
-    { step, miss, record },
+/** Prepares the selected peers, notes the version of each product, and returns the peers that can be measured. */
+async function readyPeers<P extends Peer>(all: readonly P[], { options, note }: Bench): Promise<P[]> {
+  const { wanted, install } = options.peers
+  const selected = all.filter(
+    (peer) =>
+      wanted === undefined ||
+      ALWAYS_MEASURED.includes(productOf(peer)) ||
+      wanted.some((text) => peer.name.toLowerCase().includes(text)),
   )
-  const results = new CallResults(samples, peers)
-  const verdicts = isPinned ? report.checkTargets(results) : []
-  for (const { target: aim, holds } of verdicts) if (holds === false) bench.miss(`target not met: ${aim.title}`)
-  for (const chart of report.callCharts(results, peers)) bench.chart(chart)
-  return [...report.callLines(results, peers, isPinned), ...report.targetLines(verdicts), `\n${report.CALLS_NOTE}`]
+  const ready = new Set<string>()
+  for (const [product, needs] of new Map(selected.map((peer) => [productOf(peer), peer.needs]))) {
+    const state = await prepare(needs, { install, log: (line) => process.stderr.write(`${product}: ${line}\n`) })
+    if (state.ready) ready.add(product)
+    if (!state.ready) note(`* ${product} is NOT MEASURED: ${state.reason}`)
+    else if (state.versions !== '') note(`* ${product}: ${state.versions}`)
+  }
+  return selected.filter((peer) => ready.has(productOf(peer)))
 }
 
-function recordCalls(
-  { record }: Bench,
-  { placement, peer, measurement: figure, calls, seconds, p50, p99 }: PeerCallSample,
-): void {
-  const cell = { table: `Calls, ${placement}`, row: peer }
-  const isStream = CALL_MEASUREMENTS[figure].inFlight === 0
-  const unit = isStream && !figure.startsWith('objects') ? 'MiB/s' : '1/s'
-  if (isStream || p50 === undefined) record({ ...cell, column: figure, unit, better: 'higher', value: calls / seconds })
-  if (p50 !== undefined) record({ ...cell, column: `${figure} p50`, unit: 'us', better: 'lower', value: p50 })
-  if (p99 !== undefined) record({ ...cell, column: `${figure} p99`, unit: 'us', better: 'lower', value: p99 })
+/** A membership system can take part in several configurations, which share their requirements. */
+function productOf(peer: Peer): string {
+  return 'product' in peer ? peer.product : peer.name
 }
 
-async function measureMembership(all: readonly MemberPeer[], run: Run): Promise<string[]> {
-  const { options, processes, bench } = run
-  if (options.only === 'calls') return []
-  const peers = await readyPeers(all, run)
-  const { nodes, kills, rounds } = options
-  const samples = new Map(peers.map(({ name }) => [name, new Map<MembershipMeasurement, number[]>()]))
-  const falseDeaths = new Map<string, number>()
+async function measureCalls(
+  part: CallPartName,
+  peers: readonly CallPeer[],
+  core: number | undefined,
+  bench: Bench,
+): Promise<void> {
+  const { quick, repeats, patient } = bench.options
+  const { table, seconds } = CALL_PARTS[part]
+  const lateAt = patient ? Number.POSITIVE_INFINITY : performance.now() + seconds * 1_000
+  if (part === 'production') for (const line of productionNotes(peers)) bench.note(line)
+  if (part === 'minimal') bench.note(MINIMAL_NOTE)
+  const processes = new PeerProcesses(bench.owner)
+  const env = part === 'production' ? { BENCH_CERTIFICATES: writeCertificates(bench.owner.createFolder()) } : {}
+  const calls = new PeerCalls(
+    processes,
+    { part, core, env, windowMs: bench.options.peers.windowMs, warmupShare: quick ? QUICK_WARMUP_SHARE : 1 },
+    {
+      miss: (what) => bench.miss(`${table}: ${what}`),
+      record: ({ peer, column: { title, unit, measure }, value }) => {
+        const better = measure === 'rate' ? 'higher' : 'lower'
+        bench.record({ table, row: peer, column: title, unit, better, value })
+      },
+    },
+  )
+  const rounds: PeerCallSample[][] = []
+  try {
+    for (const peer of peers) {
+      bench.step(`${part}: warming up ${peer.name}`)
+      await calls.add(peer)
+    }
+    while (rounds.length < repeats && (rounds.length < ROUNDS_MIN || performance.now() < lateAt)) {
+      bench.step(`${part}: round ${rounds.length + 1}`)
+      const samples = await calls.runRound(rounds.length)
+      rounds.push(samples)
+      recordRatios(part, samples, bench)
+    }
+  } finally {
+    await processes.endAll()
+  }
+  if (part === 'production') for (const chart of productionCharts(rounds.flat())) bench.chart(chart)
+  if (core !== undefined && !quick) checkTargets(part, rounds, bench)
+}
+
+function recordRatios(part: CallPartName, round: readonly PeerCallSample[], { record }: Bench): void {
+  for (const ratio of RATIOS.filter((candidate) => candidate.part === part)) {
+    const value = ratioOf(ratio, round)
+    if (value === undefined) continue
+    const better = ratio.column.measure === 'rate' ? 'higher' : 'lower'
+    record({ table: 'Ratios', row: describeRatio(ratio), column: 'ratio', unit: '', better, value })
+  }
+}
+
+function checkTargets(part: CallPartName, rounds: readonly PeerCallSample[][], { miss }: Bench): void {
+  for (const ratio of RATIOS.filter((candidate) => candidate.part === part)) {
+    const values = rounds.flatMap((round) => ratioOf(ratio, round) ?? [])
+    const { median } = summarize(values)
+    if (values.length > 0 && !meetsTarget(ratio, median)) miss(`${describeRatio(ratio)} is ${formatNumber(median)}`)
+  }
+}
+
+/** Writes the files that `bench/peers/production.mjs` reads, and returns their folder. */
+function writeCertificates(folder: string): string {
+  const authority = new CertificateAuthority()
+  const files = { ca: authority.ca, ...authority.issue({ names: ['localhost'] }) }
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, `${name}.pem`), text)
+  return folder
+}
+
+async function measureMembership(peers: readonly MemberPeer[], bench: Bench): Promise<void> {
+  const { nodes, quick, repeats } = bench.options
+  const table = `Time until all ${nodes} processes have seen a change`
   await runPeerMembership(
     peers,
-    processes,
-    { nodes, kills, repeats: 3, rounds: rounds.membership },
+    new PeerProcesses(bench.owner),
+    { nodes, kills: quick ? 1 : 2, repeats: REPEATS_PER_CLUSTER, rounds: clustersFor(repeats) },
     {
       step: bench.step,
       miss: bench.miss,
-      record: (peer, figure, value) => {
-        const values = samples.get(peer)
-        values?.set(figure, [...(values.get(figure) ?? []), value])
-        bench.record({ table: 'Membership', row: peer, column: figure, unit: 'ms', better: 'lower', value })
-      },
-      falseDeaths: (peer, count) => {
-        falseDeaths.set(peer, (falseDeaths.get(peer) ?? 0) + count)
-        if (count > 0 && peer.startsWith('shoal')) bench.miss(`${peer}: ${count} dead events for live processes`)
+      record: (peer, measurement, value) =>
+        bench.record({ table, row: peer, column: MEMBERSHIP_COLUMNS[measurement], unit: 'ms', better: 'lower', value }),
+      falseDeaths: (peer, value) => {
+        bench.record({ table: 'False deaths', row: peer, column: 'per cluster', unit: '', better: 'lower', value })
+        if (value > 0 && peer.startsWith('shoal')) bench.miss(`${peer}: ${value} dead events for live processes`)
       },
     },
   )
-  return report.membershipLines(samples, falseDeaths, nodes)
-}
-
-async function readyPeers<
-  P extends { readonly name: string; readonly product: string; readonly needs: PeerRequirements },
->(all: readonly P[], { options: { wanted, install }, readiness }: Run): Promise<P[]> {
-  const isWanted = ({ product, name }: P): boolean =>
-    wanted === undefined || ['shoal', 'raw'].includes(product) || wanted.some((w) => name.toLowerCase().includes(w))
-  const ready: P[] = []
-  for (const peer of all) {
-    if (!isWanted(peer)) {
-      if (!readiness.has(peer.product)) readiness.set(peer.product, { ready: false, reason: 'not selected' })
-      continue
-    }
-    const say = (line: string): void => void process.stderr.write(`${peer.name}: ${line}\n`)
-    const state = await prepare(peer.needs, { install, log: say })
-    readiness.set(peer.product, state)
-    if (state.ready) ready.push(peer)
-  }
-  return ready
 }
 
 /** Returns the last core that this process may use, or `undefined` if `taskset` is unavailable. */

@@ -15,7 +15,7 @@ it('a peer serves and makes calls on command, and exits when its stdin closes', 
   const [callee, caller] = [owner.start(RAW), owner.start(RAW)]
   const { addresses } = await callee.request({ do: 'serve', count: 2 }, 'ready')
   await caller.request({ do: 'connect', addresses: String(addresses) }, 'connected')
-  for (const what of ['small', 'binary']) {
+  for (const what of ['small', 'string', 'bulk']) {
     const figures = await caller.request({ do: 'calls', what, inFlight: 1, ms: 50, warmupMs: 1 }, 'figures')
     expect(figures).toMatchObject({ errors: 0, calls: expect.any(Number), p50: expect.any(Number) })
     expect(figures['calls']).toBeGreaterThan(0)

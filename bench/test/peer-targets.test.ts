@@ -1,54 +1,60 @@
 /** Tests how shoal is compared with its peers, using made-up measurements. */
 import { describe, expect, it } from 'vitest'
-import { CallResults, TARGETS } from '../lib/peer-targets.js'
+import { callPeers } from '../lib/call-peers.js'
+import { CALL_PARTS, COLUMNS, type Column } from '../lib/peer-measurements.js'
+import { parsePeerOptions } from '../lib/peer-options.js'
+import { describeRatio, meetsTarget, RATIOS, type Ratio, ratioOf } from '../lib/peer-targets.js'
 import type { PeerCallSample } from '../scenarios/peer-calls.js'
 
-const PEERS = [
-  { name: 'shoal', product: 'shoal' },
-  { name: 'raw', product: 'raw' },
-  { name: 'Moleculer, JSON', product: 'Moleculer' },
-  { name: 'Moleculer, CBOR', product: 'Moleculer' },
-]
-const LONE = { figure: 'sequential', measure: 'p50' } as const
-const RATE = { figure: 'parallel', measure: 'rate' } as const
-
-function lone(round: number, peer: string, p50: number): PeerCallSample {
-  return { round, placement: 'one core', peer, measurement: 'sequential', calls: 100, seconds: 1, p50, p99: p50 * 2 }
+function sample(peer: string, column: Column, value: number): PeerCallSample {
+  return { peer, column, value }
 }
 
-function rate(round: number, peer: string, calls: number): PeerCallSample {
-  return { round, placement: 'one core', peer, measurement: 'parallel', calls, seconds: 2 }
+function against(peer: string, column: Column): Ratio {
+  return { title: '', part: 'production', column, against: { peer, column } }
 }
 
-describe('a comparison with peers', () => {
-  it('computes ratios within a round, so a slowdown of the machine between rounds has no effect', () => {
-    const slow = 10
-    const figures = [lone(0, 'shoal', 22), lone(0, 'raw', 20), lone(1, 'shoal', 22 * slow), lone(1, 'raw', 20 * slow)]
-    const ratio = new CallResults(figures, PEERS).ratio('one core', LONE, { ...LONE, product: 'raw' })
-    expect(ratio).toMatchObject({ count: 2, min: 1.1, max: 1.1 })
-  })
-
-  it('uses the best variant of a product: the lowest latency and the highest rate', () => {
-    const figures = [
-      ...[lone(0, 'shoal', 20), lone(0, 'Moleculer, JSON', 40), lone(0, 'Moleculer, CBOR', 80)],
-      ...[rate(0, 'shoal', 800), rate(0, 'Moleculer, JSON', 100), rate(0, 'Moleculer, CBOR', 50)],
+describe('a ratio between shoal and a peer', () => {
+  it("divides shoal's value by the named peer's value in the same column", () => {
+    const { median, throughput } = COLUMNS
+    const round = [
+      ...[sample('shoal', median, 20), sample('NATS', median, 80), sample('Moleculer', median, 40)],
+      ...[sample('shoal', throughput, 800), sample('NATS', throughput, 50), sample('Moleculer', throughput, 100)],
     ]
-    const results = new CallResults(figures, PEERS)
-    expect(results.ratio('one core', LONE, { ...LONE, product: 'Moleculer' })?.median).toBe(0.5)
-    expect(results.ratio('one core', RATE, { ...RATE, product: 'Moleculer' })?.median).toBe(8)
+    expect(ratioOf(against('Moleculer', median), round)).toBe(0.5)
+    expect(ratioOf(against('Moleculer', throughput), round)).toBe(8)
   })
 
-  it('gives no verdict on a target if the peer was not measured', () => {
-    const results = new CallResults([rate(0, 'shoal', 800)], PEERS)
-    const verdicts = TARGETS.filter(({ than }) => than?.product === 'erpc').map((aim) => results.judge(aim))
-    expect(verdicts.length).toBeGreaterThan(0)
-    expect(verdicts.filter(({ holds }) => holds !== undefined)).toEqual([])
+  it('has no value if the peer was not measured', () => {
+    expect(ratioOf(against('erpc', COLUMNS.bulk), [sample('shoal', COLUMNS.bulk, 800)])).toBeUndefined()
   })
 
-  it('accepts a value at the limit and rejects a value beyond the limit', () => {
-    const aim = { title: 'lone', of: LONE, than: { ...LONE, product: 'raw' }, atMost: 1.15 }
-    const judge = (p50: number): boolean | undefined =>
-      new CallResults([lone(0, 'shoal', p50), lone(0, 'raw', 100)], PEERS).judge(aim).holds
-    expect([judge(115), judge(116)]).toEqual([true, false])
+  it('meets its target at the limit, and misses it beyond the limit', () => {
+    const atMost = { ...against('erpc', COLUMNS.stringP99), atMost: 1.25 }
+    const atLeast = { ...against('erpc', COLUMNS.bulk), atLeast: 0.9 }
+    expect([meetsTarget(atMost, 1.25), meetsTarget(atMost, 1.26)]).toEqual([true, false])
+    expect([meetsTarget(atLeast, 0.9), meetsTarget(atLeast, 0.89)]).toEqual([true, false])
+  })
+
+  it.each(RATIOS.map((ratio) => [describeRatio(ratio), ratio] as const))('is measured: %s', (_, ratio) => {
+    const round = callPeers('', '').flatMap((peer) => {
+      const payloads = peer.parts[ratio.part] ?? []
+      return CALL_PARTS[ratio.part].measurements
+        .filter(({ what }) => payloads === 'all' || payloads.includes(what))
+        .flatMap(({ columns }) => columns.map((column) => sample(peer.name, column, 1)))
+    })
+    expect(ratioOf(ratio, round)).toBe(1)
+  })
+})
+
+describe('the options of the peers suite', () => {
+  it('select the parts behind the README by default, and leave out membership', () => {
+    expect(parsePeerOptions({}).parts).toEqual(['production', 'minimal', 'large'])
+    expect(parsePeerOptions({ only: 'Membership, large' }).parts).toEqual(['large', 'membership'])
+  })
+
+  it('reject an unknown part and an invalid duration', () => {
+    expect(() => parsePeerOptions({ only: 'calls,big' })).toThrow(/--only 'big' must be one of production, /)
+    expect(() => parsePeerOptions({ seconds: 'long' })).toThrow('--seconds long must be 0.001 to 10')
   })
 })

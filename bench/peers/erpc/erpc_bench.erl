@@ -37,12 +37,11 @@ obey("calls", Line) ->
 
 quantiles({}) -> "";
 quantiles(Sorted) ->
-    Micros = fun(Q) -> element(max(1, ceil(Q * size(Sorted))), Sorted) / 1000 end,
+    Micros = fun(Q) -> element(max(1, ceil(Q * tuple_size(Sorted))), Sorted) / 1000 end,
     io_lib:format(",\"p50\":~f,\"p99\":~f", [Micros(0.5), Micros(0.99)]).
 
 payload("small") -> #{id => 1, name => <<"alice">>, tags => [<<"a">>, <<"b">>], n => 3.14};
 payload("string") -> #{text => binary:copy(<<"x">>, 65536)};
-payload("binary") -> binary:copy(<<7>>, 65536);
 payload("bulk") -> binary:copy(<<7>>, 16777216 - 4096).
 
 echo(Value) -> Value.

@@ -1,35 +1,61 @@
-/** Unary calls with grpc-js, without TLS, over one channel. */
+/**
+ * Unary calls with grpc-js over one reused channel.
+ *
+ * In the production profile, the channel uses TLS, and the headers travel as metadata. Protocol Buffers check types but
+ * not rules such as ranges, so the handler applies the zod schema. The only built-in metrics are the call counters of
+ * channelz, which are on by default.
+ */
 import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
 import grpc from '@grpc/grpc-js'
 import { loadSync } from '@grpc/proto-loader'
 import { runCallPeer } from '../calls.mjs'
+import { isProduction, newHeaders, Order, readPem, requireHeaders, TIMEOUT_MS } from '../production.mjs'
 
-const { Echo } = grpc.loadPackageDefinition(loadSync(fileURLToPath(new URL('echo.proto', import.meta.url)))).bench
-const echo = ({ request }, reply) => reply(null, request)
+const { Bench } = grpc.loadPackageDefinition(loadSync(fileURLToPath(new URL('echo.proto', import.meta.url)))).bench
+
+/**
+ * These options turn off work that the measurement does not need. grpc-js sets TCP_NODELAY itself, and a larger HTTP/2
+ * flow control window makes no measurable difference for messages of this size.
+ */
+const OPTIONS = { 'grpc.enable_retries': 0, 'grpc.enable_channelz': isProduction ? 1 : 0 }
+
+function echo({ request }, reply) {
+  reply(null, request)
+}
+
+function place({ request, metadata }, reply) {
+  requireHeaders(metadata.get('x-request-id')[0], metadata.get('traceparent')[0])
+  const { success, data, error } = Order.safeParse(request)
+  if (success) reply(null, data)
+  else reply({ code: grpc.status.INVALID_ARGUMENT, details: error.message })
+}
+
+function newMetadata() {
+  const values = newHeaders()
+  const metadata = new grpc.Metadata()
+  for (const name in values) metadata.set(name, values[name])
+  return metadata
+}
 
 runCallPeer({
   serve: async () => {
-    const server = new grpc.Server()
-    server.addService(Echo.service, { small: echo, string: echo, binary: echo })
-    const port = await new Promise((resolve, reject) => {
-      const credentials = grpc.ServerCredentials.createInsecure()
-      server.bindAsync('127.0.0.1:0', credentials, (error, bound) => (error ? reject(error) : resolve(bound)))
-    })
+    const server = new grpc.Server(OPTIONS)
+    server.addService(Bench.service, { echo, place })
+    const credentials = isProduction
+      ? grpc.ServerCredentials.createSsl(null, [{ cert_chain: readPem('cert'), private_key: readPem('key') }])
+      : grpc.ServerCredentials.createInsecure()
+    const port = await promisify(server.bindAsync).call(server, '127.0.0.1:0', credentials)
     return [`127.0.0.1:${port}`]
   },
   connect: async ([address]) => {
-    const client = new Echo(address, grpc.credentials.createInsecure())
-    await new Promise((resolve, reject) => {
-      client.waitForReady(Date.now() + 10_000, (error) => (error ? reject(error) : resolve()))
-    })
+    const credentials = isProduction ? grpc.credentials.createSsl(readPem('ca')) : grpc.credentials.createInsecure()
+    const client = new Bench(address, credentials, { ...OPTIONS, 'grpc.ssl_target_name_override': 'localhost' })
+    await promisify(client.waitForReady).call(client, Date.now() + 10_000)
     return (payload, resolved, failed) => {
-      if (Buffer.isBuffer(payload)) {
-        client.binary({ bytes: payload }, (error, value) => (error ? failed(error) : resolved(value.bytes)))
-        return
-      }
       const answered = (error, value) => (error ? failed(error) : resolved(value))
-      if (payload.text === undefined) client.small(payload, answered)
-      else client.string(payload, answered)
+      if (isProduction) client.place(payload, newMetadata(), { deadline: Date.now() + TIMEOUT_MS }, answered)
+      else client.echo(payload, answered)
     }
   },
 })

@@ -1,22 +1,25 @@
 /**
- * The NATS micro peer, with JSON bodies. The serving program starts the broker, and the broker dies even if that
- * program is killed.
+ * The NATS peer: request and reply on a queue group, with JSON bodies. The serving program starts the broker, and the
+ * broker dies even if that program is killed.
+ *
+ * In the production profile, both clients use TLS to the broker. The client has no request metrics besides its message
+ * counters, and none are added.
  */
 import { spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
-import { connect, JSONCodec } from 'nats'
+import { connect, headers } from '@nats-io/transport-node'
 import { runCallPeer } from '../calls.mjs'
-
-const json = JSONCodec()
+import { isProduction, newHeaders, Order, pemPath, requireHeaders, TIMEOUT_MS } from '../production.mjs'
 
 /** Starts the broker on a free port, and reads the port from the broker's log. */
 function startBroker() {
-  const flags = ['--pdeathsig', 'KILL', 'nats-server', '-a', '127.0.0.1', '-p', '-1']
+  const tls = isProduction ? ['--tls', '--tlscert', pemPath('cert'), '--tlskey', pemPath('key')] : []
+  const flags = ['--pdeathsig', 'KILL', 'nats-server', '-a', '127.0.0.1', '-p', '-1', ...tls]
   const broker = spawn('setpriv', flags, { stdio: ['ignore', 'ignore', 'pipe'] })
   process.on('exit', () => broker.kill('SIGKILL'))
   return new Promise((resolve, reject) => {
     broker.on('error', reject)
-    broker.on('exit', (code) => reject(new Error(`nats-server ended with ${code}`)))
+    broker.on('exit', (code) => reject(new Error(`nats-server exited with code ${code}`)))
     createInterface({ input: broker.stderr }).on('line', (line) => {
       const found = /Listening for client connections on (\S+)/.exec(line)
       if (found !== null) resolve(found[1])
@@ -24,27 +27,49 @@ function startBroker() {
   })
 }
 
+/** The client's README recommends `noAsyncTraces` for fast requests. Without it, each request captures a stack trace. */
+function connectTo(servers) {
+  const tls = isProduction ? { caFile: pemPath('ca'), servername: 'localhost' } : undefined
+  return connect({ servers, noAsyncTraces: true, tls })
+}
+
+function echo(_error, message) {
+  message.respond(JSON.stringify(message.json()))
+}
+
+function place(_error, message) {
+  try {
+    requireHeaders(message.headers?.get('x-request-id'), message.headers?.get('traceparent'))
+    message.respond(JSON.stringify(Order.parse(message.json())))
+  } catch (error) {
+    message.respond(JSON.stringify({ error: error.message }))
+  }
+}
+
+function requestOptions() {
+  if (!isProduction) return { timeout: TIMEOUT_MS }
+  const values = newHeaders()
+  const sent = headers()
+  for (const name in values) sent.set(name, values[name])
+  return { timeout: TIMEOUT_MS, headers: sent }
+}
+
 runCallPeer({
   serve: async () => {
     const servers = await startBroker()
-    const connection = await connect({ servers })
-    const service = await connection.services.add({ name: 'echo', version: '1.0.0' })
-    service.addEndpoint('echo', (_error, message) => message.respond(json.encode(json.decode(message.data))))
-    service.addEndpoint('bytes', (_error, message) => message.respond(message.data))
+    const connection = await connectTo(servers)
+    connection.subscribe('bench', { queue: 'bench', callback: isProduction ? place : echo })
     await connection.flush()
     return [servers]
   },
   connect: async (servers) => {
-    const connection = await connect({ servers })
-    const options = { timeout: 10_000 }
+    const connection = await connectTo(servers)
     return (payload, resolved, failed) => {
-      if (Buffer.isBuffer(payload)) {
-        connection.request('bytes', payload, options).then(({ data }) => resolved(data), failed)
-      } else {
-        connection
-          .request('echo', json.encode(payload), options)
-          .then(({ data }) => resolved(json.decode(data)), failed)
-      }
+      connection.request('bench', JSON.stringify(payload), requestOptions()).then((reply) => {
+        const value = reply.json()
+        if (value.error === undefined) resolved(value)
+        else failed(new Error(value.error))
+      }, failed)
     }
   },
 })

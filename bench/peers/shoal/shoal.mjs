@@ -1,18 +1,35 @@
 /** The shoal peer. It uses only the public API: the nodes discover each other, and calls are routed by service name. */
 import { runCallPeer } from '../calls.mjs'
+import { isProduction, newHeaders, Order, requireHeaders, sharedKey } from '../production.mjs'
 import { newChunk, newObject } from '../streams.mjs'
 
-const { createNode } = await import(process.env.BENCH_SHOAL_ENTRY)
+const { createNode, currentCall, defineService, method } = await import(process.env.BENCH_SHOAL_ENTRY)
 const cluster = process.env.BENCH_SHOAL_CLUSTER
 let caller
 let provided = false
+
+const Orders = defineService('orders', { version: '1.0.0' }, { place: method({ input: Order }) })
+
+function place(order) {
+  const { headers } = currentCall()
+  requireHeaders(headers['x-request-id'], headers.traceparent)
+  return order
+}
+
+async function startNode(name, seeds) {
+  const encryption = isProduction ? { keys: [sharedKey().toString('base64')] } : {}
+  const node = await createNode({ name, cluster, bind: '127.0.0.1:0', seeds, ...encryption })
+  // A node times its calls from the first use of `metrics()`.
+  if (isProduction) node.metrics()
+  return node
+}
 
 async function* endless(newItem) {
   for (;;) yield newItem()
 }
 
-async function read(method, isOver, moved) {
-  for await (const _ of caller.streamCb('echo', method, [], { timeout: Infinity })) {
+async function read(name, isOver, moved) {
+  for await (const _ of caller.streamCb('echo', name, [], { timeout: Infinity })) {
     moved()
     if (isOver()) break
   }
@@ -28,7 +45,8 @@ runCallPeer({
   serve: async (count) => {
     const addresses = []
     for (let i = 0; i < count; i++) {
-      const node = await createNode({ name: `callee-${i}`, cluster, bind: '127.0.0.1:0', seeds: addresses.slice(0, 1) })
+      const node = await startNode(`callee-${i}`, addresses.slice(0, 1))
+      if (isProduction) await node.provide(Orders, { place })
       await node.provide('echo', {
         echo: (value) => value,
         chunks: () => endless(newChunk),
@@ -40,9 +58,15 @@ runCallPeer({
     return addresses
   },
   connect: async (addresses) => {
-    const node = await createNode({ name: 'caller', cluster, bind: '127.0.0.1:0', seeds: addresses })
-    await node.waitForServices(['echo'], { min: addresses.length, timeout: 10_000 })
+    const node = await startNode('caller', addresses)
+    await node.waitForServices(['echo'], { min: addresses.length, timeout: 30_000 })
     caller = node
+    if (isProduction) {
+      const orders = node.stub(Orders)
+      return (order, resolved, failed) => {
+        orders.$with({ headers: newHeaders() }).place(order).then(resolved, failed)
+      }
+    }
     return (payload, resolved, failed) => {
       node.callCb('echo', 'echo', [payload]).then(resolved, failed)
     }

@@ -1,0 +1,50 @@
+/** Tests the warm-up and the turns of a comparison of calls, with programs that answer at once. */
+import { expect, it } from 'vitest'
+import type { CallPeer } from '../lib/call-peers.js'
+import type { Launch, PeerProcesses, Report } from '../lib/line-process.js'
+import { PeerCalls } from '../scenarios/peer-calls.js'
+
+/** `answers` gives each peer's reply to every measurement. */
+async function compare(answers: Readonly<Record<string, Report>>) {
+  const warmupCalls: Record<string, number> = {}
+  const misses: string[] = []
+  const start = ({ command: name }: Launch) => ({
+    end: async () => {},
+    request: async (command: Report) => {
+      if (command['warmupMs'] === 0) warmupCalls[name] = (warmupCalls[name] ?? 0) + Number(answers[name]!['calls'])
+      return { seconds: 1, ...answers[name] }
+    },
+  })
+  const calls = new PeerCalls(
+    { start } as unknown as PeerProcesses,
+    { part: 'fan-out', windowMs: 500, warmupShare: 1, core: undefined, env: {} },
+    { record: () => {}, miss: (what) => misses.push(what) },
+  )
+  for (const name of Object.keys(answers)) {
+    const peer: CallPeer = { name, needs: {}, parts: { 'fan-out': 'all' }, launch: () => ({ command: name, args: [] }) }
+    await calls.add(peer)
+  }
+  const order = async (round: number) => (await calls.runRound(round)).map(({ peer }) => peer)
+  return { warmupCalls, misses, order }
+}
+
+it('a slow peer warms up for 20,000 calls, and a fast peer for three seconds', async () => {
+  const { warmupCalls, misses } = await compare({ slow: { calls: 1_000 }, fast: { calls: 100_000 } })
+  expect(warmupCalls).toEqual({ slow: 20_000, fast: 300_000 })
+  expect(misses).toEqual([])
+})
+
+it('a peer that is too slow to finish its warm-up is reported', async () => {
+  const { misses } = await compare({ slow: { calls: 10 } })
+  expect(misses).toEqual([expect.stringContaining('slow made only 400 of 20000 warm-up calls')])
+})
+
+it('the peers take turns in a rotating order, without a peer whose calls fail', async () => {
+  const good = { calls: 10_000 }
+  const { misses, order } = await compare({ a: good, broken: { ...good, errors: 3 }, b: good })
+  expect(misses).toEqual([expect.stringContaining('broken failed: 3 calls failed')])
+  expect([await order(0), await order(1)]).toEqual([
+    ['a', 'b'],
+    ['b', 'a'],
+  ])
+})

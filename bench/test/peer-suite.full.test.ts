@@ -1,0 +1,57 @@
+/** Runs the `peers` suite with the programs that need no installed package, and checks the files of the others. */
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, it } from 'vitest'
+import { ProcessOwner } from '../../harness/process.js'
+import { parseCommandLine } from '../lib/options.js'
+import { PEERS_FOLDER, prepare } from '../lib/peer-requirements.js'
+import { runSuites } from '../lib/run-suites.js'
+import { tablesOf } from '../report/result.js'
+import { peersSuite } from '../suites/peers.js'
+
+const SILENT = { install: false, log: () => {} }
+
+it('measures the production profile and large values, and prints what each peer does', async () => {
+  const args = ['--only', 'production,large', '--with', 'shoal', '--quick', '--repeats', '1', '--seconds', '0.02']
+  const command = parseCommandLine(['peers', '--unpinned', ...args], ['peers'], () => [])
+  if (command.do !== 'run') throw new Error('no run')
+  const owner = new ProcessOwner()
+  const result = await runSuites([peersSuite], command.options, owner, new AbortController().signal)
+  await owner.stop()
+
+  // A slow machine may not finish the warm-up.
+  expect(result.misses.filter((miss) => !miss.includes('warm-up calls'))).toEqual([])
+  expect(Object.fromEntries(tablesOf(result.figures, 'peers').map(({ title, rows }) => [title, rows]))).toEqual({
+    'Production profile': ['shoal', 'raw TCP'],
+    'Large values': ['shoal', 'raw TCP'],
+    Ratios: [expect.stringMatching(/16 MiB.*raw TCP/), expect.stringMatching(/beside 16 MiB.*at most 5/)],
+  })
+  expect(result.figures.filter(({ values }) => !values.every((value) => value > 0))).toEqual([])
+  expect(result.suites[0]?.notes.join('\n')).toMatch(/^shoal +MessagePack +zod +TLS 1.3 +counters/m)
+})
+
+it('reports the version that a program on the PATH prints, or that the program is missing', async () => {
+  const needs = (command: string) => ({ program: { command, versionArgs: ['--version'], debian: 'unused' } })
+  expect(await prepare(needs(process.execPath), SILENT)).toEqual({ ready: true, versions: process.version })
+  expect(await prepare(needs('no-such-peer'), SILENT)).toEqual({
+    ready: false,
+    reason: expect.stringContaining('no-such-peer is not on the PATH'),
+  })
+})
+
+it('does not measure a peer that needs a newer Node.js', async () => {
+  expect(await prepare({ nodeMajor: 999 }, SILENT)).toMatchObject({
+    ready: false,
+    reason: expect.stringContaining('Node.js 999'),
+  })
+})
+
+it('the lock files of the peers name no registry, so that they install from any mirror', () => {
+  const folders = readdirSync(PEERS_FOLDER, { withFileTypes: true }).filter((entry) => entry.isDirectory())
+  const locks = folders
+    .map(({ name }) => join(PEERS_FOLDER, name))
+    .filter((folder) => readdirSync(folder).includes('package.json'))
+    .map((folder) => readFileSync(join(folder, 'package-lock.json'), 'utf8'))
+  expect(locks.length).toBeGreaterThan(0)
+  for (const lock of locks) expect(lock).not.toMatch(/"resolved":\s*"https?:/)
+})
