@@ -6,9 +6,9 @@
 import { parseArgs } from 'node:util'
 import { utf8Encode } from '../base/bytes.js'
 import { NAME_BYTES_MAX } from '../base/names.js'
-import { splitSeeds } from '../membership/index.js'
+import { splitSeeds } from '../membership/seeds/seed-list.js'
 import { type Environment, listFrom, settingFrom } from '../node/environment.js'
-import { keysFrom } from '../node/environment-options.js'
+import { keysFrom } from '../node/environment-keys.js'
 import { CliError } from './cli-error.js'
 
 export interface Settings {

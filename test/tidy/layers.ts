@@ -133,6 +133,7 @@ export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
   'src/node/diagnostics/stats-history.ts': [],
   'src/node/diagnostics/stats-service.ts': [],
   'src/node/drain-hooks.ts': [],
+  'src/node/environment-keys.ts': [],
   'src/node/environment-options.ts': [],
   'src/node/fault-warnings.ts': ['process'],
   'src/node/file-watcher.ts': ['env', 'node', 'process'],
