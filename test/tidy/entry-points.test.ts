@@ -11,3 +11,12 @@ it('package.json lists the types of each entry point for older module resolution
   expect(types.length).toBeGreaterThan(3)
   expect(typesVersions).toEqual({ '*': Object.fromEntries(types) })
 })
+
+it('the report of the public API covers each entry point', () => {
+  const { exports } = JSON.parse(readFileSync('package.json', 'utf8'))
+  const files = Object.values<{ readonly import?: { readonly default: string } }>(exports).flatMap((entry) =>
+    entry.import === undefined ? [] : [entry.import.default],
+  )
+  const covered = [...readFileSync('test/api/entry-points.d.ts', 'utf8').matchAll(/from '\.\.\/\.(.+)'/g)]
+  expect(covered.map(([, file]) => file).sort()).toEqual(files.sort())
+})
