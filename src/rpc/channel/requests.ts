@@ -11,7 +11,7 @@ import type { IncomingCall } from '../serving/incoming-call.js'
 import type { Span } from '../wire/bytes.js'
 import { type Credit, decodeErrorHead, encodeRequestHead, NO_HEADERS, type ReceivedHead } from '../wire/envelope.js'
 import { Feature, FrameKind, HEAD_BYTES, OWN_FEATURES } from '../wire/frame.js'
-import { HEADERS_LIMIT, tryHeadersBytes } from '../wire/headers.js'
+import { HEADERS_LIMIT, headersFit, tryHeadersBytes } from '../wire/headers.js'
 import {
   type CallerIdentity,
   type ConnectionProof,
@@ -44,9 +44,9 @@ export function requestRefusal(
   payloadBytes: number,
   frameBytesMax: number,
 ): RequestRefusal | undefined {
-  const headersBytes = headers === undefined ? 0 : tryHeadersBytes(headers)
-  if (headersBytes === undefined) return { code: 'INVALID_ARGUMENT', message: HEADERS_LIMIT }
-  if (HEAD_BYTES + HEAD_BYTES_MAX + headersBytes + payloadBytes <= frameBytesMax) return undefined
+  const bytesLeft = frameBytesMax - HEAD_BYTES - HEAD_BYTES_MAX - payloadBytes
+  if (headers === undefined ? bytesLeft >= 0 : headersFit(headers, bytesLeft)) return undefined
+  if (tryHeadersBytes(headers ?? NO_HEADERS) === undefined) return { code: 'INVALID_ARGUMENT', message: HEADERS_LIMIT }
   const { service, method } = request
   const message = `the arguments of ${service}.${method} take ${payloadBytes} bytes, but the limit is ${frameBytesMax} including headers: send less data, or use a stream`
   return { code: 'TOO_LARGE', message }

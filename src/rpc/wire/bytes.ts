@@ -1,4 +1,6 @@
 /** Writes and reads the primitives of the RPC protocol: little-endian integers, and length-prefixed UTF-8 strings. */
+import { Buffer } from 'node:buffer'
+import { ByteCache } from '../../base/byte-cache.js'
 import { EMPTY_BYTES, tryUtf8Decode } from '../../base/bytes.js'
 
 /** A range of a buffer, which is cheaper than a view. `FrameReader` reuses one such object for all its frames. */
@@ -9,6 +11,10 @@ export interface Span {
 }
 
 const encoder = new TextEncoder()
+/** Up to this length, a JavaScript loop over a string is faster than a native call. */
+const SHORT_TEXT_MAX = 64
+/** Holds the short names that `ByteReader.name` has read. Peers choose the names, so the cache is bounded. */
+const names = new ByteCache(256, tryUtf8Decode)
 
 /** The longest text, in UTF-8 bytes, that `text` can write. */
 export const TEXT_BYTES_MAX = 65_535
@@ -71,10 +77,26 @@ export class ByteWriter {
   /** Writes a u16 length followed by UTF-8. Text beyond `TEXT_BYTES_MAX` is truncated. */
   text(text: string): void {
     this.reserve(2 + 3 * text.length)
+    if (text.length <= SHORT_TEXT_MAX && this.#tryAscii(text)) return
     const room = this.bytes.subarray(this.length + 2, this.length + 2 + TEXT_BYTES_MAX)
     const { written } = encoder.encodeInto(text, room)
     this.u16(written)
     this.length += written
+  }
+
+  /** Writes a short text for which room is reserved. Returns `false` and appends nothing if it is not ASCII. */
+  #tryAscii(text: string): boolean {
+    const { bytes, length: at } = this
+    const { length } = text
+    for (let i = 0; i < length; i++) {
+      const unit = text.charCodeAt(i)
+      if (unit >= 0x80) return false
+      bytes[at + 2 + i] = unit
+    }
+    bytes[at] = length
+    bytes[at + 1] = 0
+    this.length = at + 2 + length
+    return true
   }
 
   raw(bytes: Uint8Array): void {
@@ -115,10 +137,28 @@ export class ByteReader {
 
   /** A text of at most `bytesMax` UTF-8 bytes. */
   text(bytesMax: number): string {
+    const start = this.#takeText(bytesMax)
+    return this.failed ? '' : this.#valid(tryDecodeRange(this.#bytes, start, this.at))
+  }
+
+  /** Like `text`, but faster for a text that recurs in many messages, such as the name of a header. */
+  name(bytesMax: number): string {
+    const start = this.#takeText(bytesMax)
+    if (this.failed) return ''
+    const end = this.at
+    const isShort = end - start <= SHORT_TEXT_MAX
+    return this.#valid(isShort ? names.get(this.#bytes, start, end) : tryDecodeRange(this.#bytes, start, end))
+  }
+
+  /** Skips a text and its length, and returns where the text starts. */
+  #takeText(bytesMax: number): number {
     const length = this.u16()
     if (length > bytesMax) this.failed = true
-    if (this.failed || !this.#take(length)) return ''
-    const text = tryUtf8Decode(this.#bytes.subarray(this.at - length, this.at))
+    this.#take(length)
+    return this.at - length
+  }
+
+  #valid(text: string | undefined): string {
     if (text === undefined) this.failed = true
     return text ?? ''
   }
@@ -131,4 +171,11 @@ export class ByteReader {
     this.at += count
     return true
   }
+}
+
+/** Decodes UTF-8 strictly. Returns `undefined` if the bytes are invalid. */
+function tryDecodeRange(bytes: Uint8Array, start: number, end: number): string | undefined {
+  // A Buffer decodes a range much faster, but it replaces invalid bytes with U+FFFD instead of failing.
+  const text = bytes instanceof Buffer ? bytes.toString('utf8', start, end) : undefined
+  return text === undefined || text.includes('\ufffd') ? tryUtf8Decode(bytes.subarray(start, end)) : text
 }

@@ -26,10 +26,17 @@ export const HEADER_COUNT_MAX = 64
 export const HEADERS_BYTES_MAX = 16_384
 const MESSAGE_LENGTH_MAX = 8_192
 
+const NO_PROPERTIES = {}
+
+/** Creates an object for headers. It has no prototype, so that no name is special, not even `__proto__`. */
+export function emptyHeaders(): Record<string, string> {
+  // Without the spread, or with `Object.create(null)`, V8 creates a hash table, which takes several times as long to
+  // freeze and to enumerate.
+  return { ...NO_PROPERTIES, __proto__: null } as object as Record<string, string>
+}
+
 /** Headers of every request that was sent without any. */
-export const NO_HEADERS: Readonly<Record<string, string>> = Object.freeze(Object.create(null) as object) as Readonly<
-  Record<string, string>
->
+export const NO_HEADERS: Readonly<Record<string, string>> = Object.freeze(emptyHeaders())
 
 /** What a remote or local call carries besides its method, arguments and deadline. */
 export interface CallMetadata {
@@ -162,23 +169,22 @@ export function decodeGoingAway(body: Span): number | undefined {
 }
 
 function encodeHeaders(writer: ByteWriter, headers: Readonly<Record<string, string>>): void {
-  const entries = Object.entries(headers)
-  writer.u8(entries.length)
-  for (const [key, value] of entries) {
-    writer.text(key)
-    writer.text(value)
+  const names = Object.keys(headers)
+  writer.u8(names.length)
+  for (const name of names) {
+    writer.text(name)
+    writer.text(headers[name] as string)
   }
 }
 
 function decodeHeaders(reader: ByteReader): Readonly<Record<string, string>> {
-  // Without a prototype `__proto__` is a key like any other.
-  const headers = Object.create(null) as Record<string, string>
+  const headers = emptyHeaders()
   const count = reader.u8()
   const startAt = reader.at
   if (count > HEADER_COUNT_MAX) reader.failed = true
   for (let i = 0; i < count && !reader.failed; i++) {
-    const key = reader.text(HEADERS_BYTES_MAX)
-    headers[key] = reader.text(HEADERS_BYTES_MAX)
+    const name = reader.name(HEADERS_BYTES_MAX)
+    headers[name] = reader.text(HEADERS_BYTES_MAX)
     if (reader.at - startAt > HEADERS_BYTES_MAX) reader.failed = true
   }
   return Object.freeze(headers)

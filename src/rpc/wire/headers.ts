@@ -5,7 +5,7 @@
  */
 import { invalidArgument } from '../../base/errors.js'
 import { describe, nameProblem } from '../../base/names.js'
-import { HEADER_COUNT_MAX, HEADERS_BYTES_MAX } from './envelope.js'
+import { emptyHeaders, HEADER_COUNT_MAX, HEADERS_BYTES_MAX, NO_HEADERS } from './envelope.js'
 
 export type Headers = Readonly<Record<string, string>>
 
@@ -13,16 +13,17 @@ export const HEADERS_LIMIT: string = `a call can have at most ${HEADER_COUNT_MAX
 
 /** The inherited headers overridden by the call's own; `undefined` if there are none. Throws INVALID_ARGUMENT. */
 export function mergeHeaders(inherited: Headers | undefined, own: unknown): Headers | undefined {
-  const base = inherited !== undefined && Object.keys(inherited).length > 0 ? inherited : undefined
+  const base = inherited === undefined || isEmpty(inherited) ? undefined : inherited
   if (own === undefined) return base
   if (typeof own !== 'object' || own === null || Array.isArray(own)) {
     throw invalidArgument(`headers must be an object of strings, got ${describe(own)}`)
   }
-  const entries = Object.entries(own)
-  for (const [name, value] of entries) checkHeader(name, value)
-  if (entries.length === 0) return base
-  const merged = overlay(base, own as Headers)
-  if (tryHeadersBytes(merged) !== undefined) return Object.freeze(merged)
+  const copy: Headers = Object.assign(emptyHeaders(), own)
+  const names = Object.keys(copy)
+  for (const name of names) checkHeader(name, copy[name])
+  if (names.length === 0) return base
+  const merged = base === undefined ? copy : overlay(base, copy)
+  if (headersFit(merged, HEADERS_BYTES_MAX)) return Object.freeze(merged)
   throw invalidArgument(
     `${HEADERS_LIMIT}, including those inherited from the surrounding call; send larger data as an argument`,
   )
@@ -48,14 +49,32 @@ export function tryHeadersBytes(headers: Headers): number | undefined {
   return bytes
 }
 
-/** The result has no prototype, so that no header name is special. */
-function overlay(base: Headers | undefined, own: Headers): Record<string, string> {
-  const merged = Object.assign(Object.create(null) as Record<string, string>, base, own)
+/** Whether the headers are within the limits of the protocol, and take at most `bytesMax` bytes when encoded. */
+export function headersFit(headers: Headers, bytesMax: number): boolean {
+  // A UTF-16 unit takes at most three bytes of UTF-8, so short headers need not be measured exactly.
+  const names = Object.keys(headers)
+  let worstCase = 0
+  for (const name of names) {
+    const value: unknown = headers[name]
+    if (typeof value !== 'string') return false
+    worstCase += 4 + 3 * (name.length + value.length)
+  }
+  if (names.length <= HEADER_COUNT_MAX && worstCase <= Math.min(bytesMax, HEADERS_BYTES_MAX)) return true
+  const bytes = tryHeadersBytes(headers)
+  return bytes !== undefined && bytes <= bytesMax
+}
+
+function isEmpty(headers: Headers): boolean {
+  return headers === NO_HEADERS || Object.keys(headers).length === 0
+}
+
+function overlay(base: Headers, own: Headers): Record<string, string> {
+  const merged = Object.assign(emptyHeaders(), base, own)
   const trace = traceIdOf(own)
   if (trace === undefined) return merged
   // The call's own `traceparent` replaces the inherited one in any spelling. An inherited `tracestate` belongs to its
   // trace, so it is dropped if the trace ID changes.
-  for (const name of Object.keys(base ?? {})) {
+  for (const name of Object.keys(base)) {
     const lowerCaseName = Object.hasOwn(own, name) ? undefined : name.toLowerCase()
     if (lowerCaseName === 'traceparent' || (lowerCaseName === 'tracestate' && trace !== traceIdOf(base)))
       delete merged[name]

@@ -112,6 +112,22 @@ describe('the envelope', () => {
     expect(decodeRequestHead(span(invalid))).toBeUndefined()
   })
 
+  it.each(['', 'x'.repeat(64), 'x'.repeat(65), 'café', '\ufeffmark', 'a\ufffdb', '😀'.repeat(40)])(
+    'decodes the header name and value %j unchanged, from a Buffer and from a Uint8Array',
+    (text) => {
+      const bytes = written((w) => encodeRequestHead(w, { ...request, headers: { [text]: text } }))
+      for (const input of [Buffer.from(bytes), Uint8Array.from(bytes)])
+        expect(Object.entries(decodeRequestHead(span(input))!.headers)).toEqual([[text, text]])
+    },
+  )
+
+  it.each(['the-name', 'the-value'])('refuses a header with invalid UTF-8 in %s, even if it is repeated', (part) => {
+    const headers = { 'the-name': 'the-value' }
+    const bytes = Buffer.from(written((w) => encodeRequestHead(w, { ...request, headers })))
+    bytes[bytes.indexOf(part)] = 0xff
+    expect([decodeRequestHead(span(bytes)), decodeRequestHead(span(bytes))]).toEqual([undefined, undefined])
+  })
+
   it('decodes headers into an object without a prototype', () => {
     const headers = JSON.parse('{"__proto__":"x","a":"b"}') as Record<string, string>
     const decoded = decodeRequestHead(span(written((w) => encodeRequestHead(w, { ...request, headers }))))?.headers

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { mergeHeaders, traceparentOf } from '../../../../src/rpc/wire/headers.js'
+import { headersFit, mergeHeaders, traceparentOf } from '../../../../src/rpc/wire/headers.js'
 
 const filled = (count: number, value = 'x'): Record<string, string> =>
   Object.fromEntries(Array.from({ length: count }, (_, i) => [`h${i}`, value]))
@@ -34,6 +34,13 @@ describe('the headers of a call', () => {
     const merge = () => mergeHeaders(undefined, own)
     expect(merge).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT', executed: 'no' }))
     expect(merge).toThrow(message)
+  })
+
+  it('are measured in bytes of UTF-8, exactly up to the limit', () => {
+    const full = { a: `${'€'.repeat(5_459)}xx` }
+    expect({ ...mergeHeaders(undefined, full) }).toEqual(full)
+    expect(() => mergeHeaders(undefined, { a: `${full.a}x` })).toThrow(/total size of 16384 bytes/)
+    expect([8, 7].map((bytesMax) => headersFit({ a: '€' }, bytesMax))).toEqual([true, false])
   })
 
   it('count the inherited ones against the limit', () => {
