@@ -8,7 +8,6 @@ import { describe, nameProblem } from '../../base/names.js'
 import {
   abortSignal,
   callable,
-  checkNames,
   checkOptions,
   checkValue,
   fields,
@@ -239,9 +238,15 @@ export function checkCallOptions(of: EntryPoint, given: CallOptions): CallOption
   return checkOptions<CallOptions>(of, given, RULES[of], invalidArgument)
 }
 
+const NAME_RULES = { stub: namesOnly(RULES.stub), $with: namesOnly(RULES.$with) }
+
 /** Validates only the option names. The values of a stub's options are validated by each call, which then rejects. */
-export function checkOptionNames(of: EntryPoint, given: object): void {
-  checkNames(of, given, Object.keys(RULES[of]), invalidArgument)
+export function checkOptionNames(of: 'stub' | '$with', given: object): void {
+  checkOptions(of, given, NAME_RULES[of], invalidArgument)
+}
+
+function namesOnly(rules: object): Rules<object> {
+  return withoutPrototype<object>(Object.fromEntries(Object.keys(rules).map((name) => [name, unchecked])))
 }
 
 /**

@@ -2,7 +2,7 @@
  * Creates stubs, which present a service as an object: `await users.get('42')`. With a contract or the option
  * `declare`, the stub has a fixed set of methods. Otherwise it is a Proxy on which any name is a method, except for
  * names that JavaScript and frameworks probe for on every object. Tests can mock each method. The calls themselves are
- * made by `StubInvoke`.
+ * made by `StubInvoke`. A copy from `$with` is always a Proxy, which defines its properties only when they are needed.
  */
 import { invalidArgument } from '../../base/errors.js'
 import { describe } from '../../base/names.js'
@@ -16,7 +16,7 @@ import { serviceName } from './call.js'
  * use.
  */
 const CACHED_METHODS_MAX = 1_000
-const INSPECT = Symbol.for('nodejs.util.inspect.custom')
+const INSPECT: unique symbol = Symbol.for('nodejs.util.inspect.custom')
 
 /**
  * The lifecycle hooks that Nest calls on every provider. They are never methods of a proxy stub. A remote service that
@@ -76,7 +76,7 @@ export interface StubInvoke {
 }
 
 type StubMethod = (...args: unknown[]) => unknown
-type AnyStub = Readonly<Record<string | symbol, unknown>>
+type StubTarget = Record<string | symbol, unknown>
 
 /** Creates a stub. Throws INVALID_ARGUMENT for an invalid name or option. */
 export function makeStub(service: ServiceRef, options: StubOptions, invoke: StubInvoke): object {
@@ -91,65 +91,156 @@ export function makeStub(service: ServiceRef, options: StubOptions, invoke: Stub
   const known = declared ?? (isContract(service) ? Object.keys(service.methods) : undefined)
   // As documented for `declare`, calls then fail immediately while no instance is available.
   const defaults: StreamOptions = declare === undefined ? given : { retries: { unavailable: 0 }, ...given }
-  if (known === undefined) return proxyStub(name, defaults, invoke)
   const streams: ReadonlySet<string> = new Set(isContract(service) ? contractStreams(service) : [])
-  return fixedStub({ name, known, streams, defaults, invoke })
+  const shape: StubShape = { name, known: known && new Set(known), streams, invoke, printable: printable(name) }
+  const handler = new StubHandler(shape, defaults)
+  return known === undefined ? handler.proxy() : handler.complete({})
 }
 
-interface FixedStubParts {
+/** What a stub shares with all copies that `$with` makes of it. */
+interface StubShape {
   readonly name: string
-  readonly known: readonly string[]
+  /** The fixed set of methods, or `undefined` if any name is a method. */
+  readonly known: ReadonlySet<string> | undefined
   readonly streams: ReadonlySet<string>
-  readonly defaults: StreamOptions
   readonly invoke: StubInvoke
+  readonly printable: Printable
 }
 
-function fixedStub(parts: FixedStubParts): AnyStub {
-  const { name, known, streams, defaults, invoke } = parts
-  const stub = bareStub(name, (options) => fixedStub({ ...parts, defaults: withOptions(defaults, options) }))
-  for (const method of known) {
-    const call: StubMethod = streams.has(method)
-      ? (...args) => invoke.stream(method, args, defaults)
-      : (...args) => invoke.call(method, args, defaults)
-    Object.defineProperty(stub, method, { value: call, enumerable: true, writable: true, configurable: true })
+interface Printable {
+  readonly toString: () => string
+  readonly [INSPECT]: () => string
+}
+
+function printable(name: string): Printable {
+  const toText = (): string => `[stub ${name}]`
+  return { toString: toText, [INSPECT]: toText }
+}
+
+/**
+ * Defines the properties of one stub on demand. Defining them takes longer than a remote call, and most copies from
+ * `$with` are dropped after a single call. The first method that is read is therefore returned without defining
+ * anything. Any other use of the proxy completes its target first, so that the proxy behaves like the complete object.
+ */
+class StubHandler implements ProxyHandler<StubTarget> {
+  readonly #shape: StubShape
+  readonly #options: StreamOptions
+  #firstName: string | undefined
+  #first: StubMethod | undefined
+  #isComplete = false
+  #cachedCount = 0
+
+  constructor(shape: StubShape, options: StreamOptions) {
+    this.#shape = shape
+    this.#options = options
   }
-  return Object.preventExtensions(stub)
-}
 
-function proxyStub(name: string, defaults: StreamOptions, invoke: StubInvoke): AnyStub {
-  const stub = bareStub(name, (options) => proxyStub(name, withOptions(defaults, options), invoke))
-  let cached = 0
-  const find = (key: string | symbol): unknown => {
-    if (typeof key === 'symbol' || key in stub) return stub[key]
-    if (methodNameProblem(key) !== undefined || NEST_HOOKS.has(key)) return undefined
-    if (isProbedByFrameworks(key) && !invoke.hasMethod(name, key)) return undefined
-    const value: StubMethod = (...args) => invoke.call(key, args, defaults)
-    if (cached++ < CACHED_METHODS_MAX) Object.defineProperty(stub, key, { value, writable: true, configurable: true })
+  /** `util.inspect` bypasses the traps of a proxy, so an incomplete target inherits a way to print itself. */
+  proxy(): StubTarget {
+    return new Proxy(Object.create(this.#shape.printable) as StubTarget, this)
+  }
+
+  /** Defines the properties of a stub. Only fixed methods are enumerable, so JSON and comparisons see nothing else. */
+  complete(target: StubTarget): StubTarget {
+    if (this.#isComplete) return target
+    this.#isComplete = true
+    const { known, printable } = this.#shape
+    Object.setPrototypeOf(target, null)
+    Object.defineProperties(target, {
+      $with: { value: this.#functionFor('$with') },
+      toString: { value: printable.toString },
+      [INSPECT]: { value: printable[INSPECT] },
+    })
+    if (known === undefined) {
+      if (this.#firstName !== undefined) this.#find(target, this.#firstName)
+      return target
+    }
+    for (const method of known) target[method] = this.#functionFor(method)
+    return Object.preventExtensions(target)
+  }
+
+  get(target: StubTarget, key: string | symbol): unknown {
+    if (this.#isComplete) return this.#find(target, key)
+    if (this.#firstName === undefined && typeof key === 'string' && (key === '$with' || this.#isMethod(key))) {
+      this.#first = this.#functionFor(key)
+      this.#firstName = key
+    }
+    return key === this.#firstName ? this.#first : this.#find(this.complete(target), key)
+  }
+
+  has(target: StubTarget, key: string | symbol): boolean {
+    return this.#find(this.complete(target), key) !== undefined || (this.#shape.known !== undefined && key in target)
+  }
+
+  /** Mocking libraries read the property descriptor before they replace a method. */
+  getOwnPropertyDescriptor(target: StubTarget, key: string | symbol): PropertyDescriptor | undefined {
+    this.#find(this.complete(target), key)
+    return Reflect.getOwnPropertyDescriptor(target, key)
+  }
+
+  set(target: StubTarget, key: string | symbol, value: unknown, receiver: unknown): boolean {
+    return Reflect.set(this.complete(target), key, value, receiver)
+  }
+
+  defineProperty(target: StubTarget, key: string | symbol, descriptor: PropertyDescriptor): boolean {
+    return Reflect.defineProperty(this.complete(target), key, descriptor)
+  }
+
+  deleteProperty(target: StubTarget, key: string | symbol): boolean {
+    return Reflect.deleteProperty(this.complete(target), key)
+  }
+
+  ownKeys(target: StubTarget): (string | symbol)[] {
+    return Reflect.ownKeys(this.complete(target))
+  }
+
+  getPrototypeOf(target: StubTarget): object | null {
+    return Reflect.getPrototypeOf(this.complete(target))
+  }
+
+  setPrototypeOf(target: StubTarget, prototype: object | null): boolean {
+    return Reflect.setPrototypeOf(this.complete(target), prototype)
+  }
+
+  isExtensible(target: StubTarget): boolean {
+    return Reflect.isExtensible(this.complete(target))
+  }
+
+  preventExtensions(target: StubTarget): boolean {
+    return Reflect.preventExtensions(this.complete(target))
+  }
+
+  /** Reads a property of a complete target. Without a fixed set of methods, it first defines a missing method. */
+  #find(target: StubTarget, key: string | symbol): unknown {
+    if (this.#shape.known !== undefined || typeof key === 'symbol' || key in target) return target[key]
+    if (!this.#isMethod(key)) return undefined
+    const value = this.#functionFor(key)
+    if (this.#cachedCount++ < CACHED_METHODS_MAX)
+      Object.defineProperty(target, key, { value, writable: true, configurable: true })
     return value
   }
-  return new Proxy(stub, {
-    get: (_stub, key) => find(key),
-    has: (_stub, key) => find(key) !== undefined,
-    // Mocking libraries read the property descriptor before they replace a method.
-    getOwnPropertyDescriptor(_stub, key) {
-      find(key)
-      return Reflect.getOwnPropertyDescriptor(stub, key)
-    },
-  })
+
+  #isMethod(key: string): boolean {
+    const { name, known, invoke } = this.#shape
+    if (known !== undefined) return known.has(key)
+    if (methodNameProblem(key) !== undefined || NEST_HOOKS.has(key)) return false
+    return !isProbedByFrameworks(key) || invoke.hasMethod(name, key)
+  }
+
+  /** Returns the function of a method or of `$with`. */
+  #functionFor(key: string): StubMethod {
+    if (key === this.#firstName) return this.#first as StubMethod
+    const shape = this.#shape
+    const options = this.#options
+    if (key === '$with') return (more) => new StubHandler(shape, withOptions(options, more as StreamOptions)).proxy()
+    return shape.streams.has(key)
+      ? (...args) => shape.invoke.stream(key, args, options)
+      : (...args) => shape.invoke.call(key, args, options)
+  }
 }
 
 function isProbedByFrameworks(name: string): boolean {
   return PROBED_BY_FRAMEWORKS.has(name) || name.startsWith('@@') || name.startsWith('__')
-}
-
-/** The properties that every stub has. They are not enumerable, so JSON and comparisons see only methods. */
-function bareStub(name: string, $with: (options: StreamOptions) => AnyStub): Record<string | symbol, unknown> {
-  const text = `[stub ${name}]`
-  return Object.create(null, {
-    $with: { value: $with },
-    toString: { value: () => text },
-    [INSPECT]: { value: () => text },
-  })
 }
 
 function withOptions(defaults: StreamOptions, options: StreamOptions): StreamOptions {

@@ -87,6 +87,58 @@ describe.each(['byName', 'byContract'] as const)('a stub %s', (kind) => {
   })
 })
 
+describe.each(['byName', 'byContract'] as const)('a copy from $with of a stub %s', (kind) => {
+  const attributes = (stub: object) =>
+    Reflect.ownKeys(stub).map((key) => [key, { ...Object.getOwnPropertyDescriptor(stub, key), value: undefined }])
+  const mocked = async () => 'mocked'
+
+  it.each<[string, (stub: AnyStub) => unknown]>([
+    ['inspect', (stub) => inspect({ stub })],
+    ['conversion to text', (stub) => `${stub}`],
+    ['a spread', (stub) => Object.keys({ ...stub })],
+    ['the in operator', (stub) => ['get' in stub, 'other' in stub, 'then' in stub]],
+    ['Object.hasOwn', (stub) => Object.hasOwn(stub, 'save')],
+    ['reading what is not a method', (stub) => [stub['then'], stub['hasOwnProperty'], stub[Symbol.iterator]]],
+    ['Object.getPrototypeOf', (stub) => Object.getPrototypeOf(stub)],
+    ['Object.setPrototypeOf', (stub) => [Reflect.setPrototypeOf(stub, {}), Object.getPrototypeOf(stub)]],
+    ['Object.isExtensible', (stub) => Object.isExtensible(stub)],
+    ['Object.preventExtensions', (stub) => Reflect.preventExtensions(stub)],
+    ['assigning a method', (stub) => [Reflect.set(stub, 'get', mocked), stub['get']]],
+    ['assigning $with', (stub) => Reflect.set(stub, '$with', mocked)],
+    ['defining a method', (stub) => [Reflect.defineProperty(stub, 'get', { value: mocked }), stub['get']]],
+    ['deleting a method', (stub) => [Reflect.deleteProperty(stub, 'get'), Object.hasOwn(stub, 'get')]],
+  ])('behaves like the original in %s, before and after a method was read', (_what, use) => {
+    for (const readsMethod of [false, true]) {
+      const { [kind]: make } = setup()
+      const original = make()
+      const copy = make({}).$with({ timeout: 9 }) as AnyStub
+      Reflect.ownKeys(original) // defines the properties of the original, so that it can serve as the reference
+      if (readsMethod) for (const stub of [original, copy]) expect(stub['get']).toBeTypeOf('function')
+      expect(use(copy)).toEqual(use(original))
+      expect(attributes(copy)).toEqual(attributes(original))
+    }
+  })
+
+  it('keeps the identity of a method, which works without its stub', async () => {
+    const { scripted, [kind]: make } = setup()
+    const copy = make().$with({ timeout: 9 }) as AnyStub
+    const { get } = copy
+    expect([copy['get'] === get, copy['save'] === get, copy['get'] === get]).toEqual([true, false, true])
+    await get?.('1')
+    expect(scripted.requests).toMatchObject([{ method: 'get', deadlineAt: 9 }])
+  })
+
+  it('takes a snapshot of the headers for each call', async () => {
+    const { scripted, [kind]: make } = setup()
+    const headers = { id: '1' }
+    const copy = make().$with({ headers }) as AnyStub
+    const first = copy['get']?.('1')
+    headers.id = '2'
+    await Promise.all([first, copy['get']?.('1')])
+    expect(scripted.requests.map((request) => request.headers?.['id'])).toEqual(['1', '2'])
+  })
+})
+
 describe('the methods of a stub', () => {
   it.each([
     ...['then', 'toJSON', 'inspect', 'asymmetricMatch', 'constructor', '__proto__', 'prototype', 'valueOf'],
