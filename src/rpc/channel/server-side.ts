@@ -38,6 +38,7 @@ import { DeferredInput, type FairShare, type FairShareScheduler } from './fair-s
 import { FRAGMENT_BYTES } from './fragment-queue.js'
 import { ReplyWriter } from './replies.js'
 import { checkHello, readArguments } from './requests.js'
+import { RunningCalls } from './running-calls.js'
 import type { Link, LinkError, LinkHandler } from './socket.js'
 
 export interface ServerOptions extends ChannelContext {
@@ -100,7 +101,7 @@ export class ServerSide implements ChannelSide<IncomingCall>, LinkHandler, CallS
   readonly #replies: ReplyWriter
   readonly #methods: IncomingMethods
   /** Calls whose handlers have not answered yet. */
-  readonly #running = new Map<number, IncomingCall>()
+  readonly #running = new RunningCalls()
   readonly #callerSlots = new CallerSlots()
   /** A placeholder until the hello has arrived. */
   #caller: CallerIdentity

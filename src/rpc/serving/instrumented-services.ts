@@ -65,14 +65,14 @@ export class InstrumentedServices implements CallServer {
     const { services, inSpan } = this.#options
     const isTraced = serves.hasSubscribers
     if (inSpan === undefined && !isTraced) {
-      if (this.#listeners.length > 0) this.#intercept(call)
+      if (this.#listeners.length > 0) call.watcher = this.#newWatcher(call)
       services.serve(call)
       return
     }
     const { service, method, cast, caller, headers, output } = call
     const trace = isTraced ? { service, method, cast, stream: output !== undefined, caller, headers } : undefined
     const serve = (endSpan?: (error: unknown) => void): void => {
-      this.#intercept(call, trace, endSpan)
+      call.watcher = this.#newWatcher(call, trace, endSpan)
       if (trace === undefined) services.serve(call)
       else {
         serves.start.runStores(trace, () => services.serve(call))
@@ -83,11 +83,17 @@ export class InstrumentedServices implements CallServer {
     else inSpan(call, serve)
   }
 
-  /** Intercepts the outcome of a call. Listeners are notified before the reply is sent, and the span ends after it. */
-  #intercept(call: IncomingCall, trace?: Trace, endSpan?: (error: unknown) => void): void {
+  /**
+   * Returns the function that intercepts the outcome of a call. Listeners are notified before the reply is sent, and the
+   * span ends after it.
+   *
+   * The function is returned instead of assigned here, because V8 allocates a function literal that is assigned to a
+   * property in the old generation. It would keep the call and its arguments alive until the next full collection.
+   */
+  #newWatcher(call: IncomingCall, trace?: Trace, endSpan?: (error: unknown) => void): IncomingCall['watcher'] {
     const { now } = this.#options
     const startedAt = call.lookedAt ?? now()
-    call.watcher = (outcome, pass) => {
+    return (outcome, pass) => {
       const error = outcome.ok ? undefined : outcome.error
       try {
         for (const listener of this.#listeners) listener(now() - startedAt, call, error)

@@ -1,0 +1,53 @@
+/**
+ * The arguments of a finished call must be freed by a minor garbage collection. If they reach the old generation
+ * instead, garbage collection takes a quarter of a busy provider's time.
+ */
+import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
+import { expect, it, onTestFinished } from 'vitest'
+import { createTestNetwork } from '../../../../src/testing/index.js'
+
+setFlagsFromString('--expose-gc')
+// V8 may otherwise decide from earlier statistics to allocate some objects in the old generation.
+setFlagsFromString('--no-allocation-site-pretenuring')
+const gc = runInNewContext('gc') as (options?: { type: 'minor' }) => void
+
+const CALLS = 600
+const IN_FLIGHT = 12
+const NUMBERS = Array.from({ length: 3_000 }, () => 1)
+/** A decoded array takes 8 bytes for each item. */
+const ARGUMENT_BYTES = 8 * NUMBERS.length
+
+function oldGenerationBytes(): number {
+  // An object moves to the old generation when it survives its second minor collection.
+  gc({ type: 'minor' })
+  gc({ type: 'minor' })
+  return getHeapSpaceStatistics().find((space) => space.space_name === 'old_space')?.space_used_size ?? Number.NaN
+}
+
+it.each([
+  { condition: 'metrics are enabled', hasMetrics: true, isAsync: false },
+  { condition: 'the handler is async', hasMetrics: false, isAsync: true },
+])('the arguments of finished calls stay out of the old generation if $condition', async ({ hasMetrics, isAsync }) => {
+  const net = createTestNetwork({ seed: 1 })
+  onTestFinished(() => net.close())
+  const provider = await net.node()
+  const caller = await net.node()
+  if (hasMetrics) provider.metrics()
+  const waiting: (() => void)[] = []
+  const untilAllArrived = (): Promise<void> =>
+    new Promise((resolve) => {
+      if (waiting.push(resolve) === IN_FLIGHT) for (const release of waiting.splice(0)) release()
+    })
+  await provider.provide('lists', { store: () => (isAsync ? untilAllArrived() : undefined) })
+  await net.settled()
+  const callMany = async (calls: number): Promise<void> => {
+    for (let made = 0; made < calls; made += IN_FLIGHT)
+      await Promise.all(Array.from({ length: IN_FLIGHT }, () => caller.callCb('lists', 'store', [NUMBERS])))
+  }
+  await callMany(IN_FLIGHT)
+  gc()
+  const before = oldGenerationBytes()
+  await callMany(CALLS)
+  expect((oldGenerationBytes() - before) / (CALLS * ARGUMENT_BYTES)).toBeLessThan(0.2)
+})
