@@ -6,6 +6,7 @@ import { sendEvent, serveRequests } from '../harness/serve-requests.js'
 import { createNode, isShoalError, type Middleware, type Registration, type ShoalNode } from '../src/index.js'
 import { machineMs } from './lib/clock.js'
 import { publishAll, Subscribers, waitForSubscribers } from './lib/event-load.js'
+import { runHeaderLoad } from './lib/header-load.js'
 import { runClosed, runOpen } from './lib/load.js'
 import type { Observation, Started, WorkerOptions, WorkerRequests } from './lib/protocol.js'
 
@@ -48,6 +49,11 @@ const handlers: WorkerRequests = {
       bytesReceived: packetBytesReceived,
     }
   },
+  async cpuUs() {
+    const { user, system } = process.cpuUsage()
+    return user + system
+  },
+  headerLoad: (load) => runHeaderLoad(started(), load),
   closedLoad: (load) => runClosed(started(), load),
   openLoad: (load) => runOpen(started(), load),
   async callOnce(service, nodes) {

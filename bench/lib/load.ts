@@ -11,7 +11,7 @@ import type { ClosedLoad, Latencies, OpenLoad } from './protocol.js'
 /** The size of the large background arguments. With its envelope, such a value still fits the message limit. */
 const LARGEST_VALUE = 16 * 1_048_576
 const MIB = 1_048_576
-const SMALL = { id: 1, name: 'alice', tags: ['a', 'b'], n: 3.14 }
+export const SMALL: object = { id: 1, name: 'alice', tags: ['a', 'b'], n: 3.14 }
 const PERCENTILES = [0, 10, 25, 50, 75, 90, 95, 99, 99.5, 99.9, 99.99, 100]
 
 type Target = { readonly nodes?: readonly string[] }
