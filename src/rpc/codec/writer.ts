@@ -15,6 +15,8 @@ const BYTES_KEPT_MAX = 1_048_576
 const VIEWS_MAX = 512
 /** The maximum size of a short string with its header. Numbers, dates and container headers are smaller. */
 const SHORT_BYTES_MAX = 2 + 3 * PLAIN_TEXT_LENGTH_MAX
+/** The maximum size of one character in UTF-8. */
+const CHARACTER_BYTES_MAX = 4
 const BYTE_ORDER_MARK = 0xfeff
 /** From here on, and before 1970, a timestamp needs its longest form, which is left to the reference codec. */
 const TIMESTAMP64_SECONDS = 0x4_0000_0000
@@ -161,12 +163,22 @@ export class PlainWriter {
     return at + 3
   }
 
+  /**
+   * Writes the text first and corrects its header afterwards, because on Node.js 24 counting the UTF-8 bytes of ASCII
+   * text takes five times as long as writing them. The bytes are counted only if the text does not fit into the buffer.
+   */
   #longText(text: string, at: number): number {
     if (!text.isWellFormed() || text.charCodeAt(0) === BYTE_ORDER_MARK) return -1
-    const size = Buffer.byteLength(text)
-    const start = this.#sizedHead(0xd9, at, size)
-    // A string with as many bytes as characters is ASCII, which needs no conversion.
-    return start + this.bytes.write(text, start, size, size === text.length ? 'latin1' : 'utf8')
+    const start = this.#sizedHead(0xd9, at, text.length)
+    const size = this.bytes.write(text, start)
+    // `write` stops before a character that does not fit, so the text is complete if any character would still fit.
+    if (start + size + CHARACTER_BYTES_MAX > this.bytes.length) {
+      const countedStart = this.#sizedHead(0xd9, at, Buffer.byteLength(text))
+      return countedStart + this.bytes.write(text, countedStart)
+    }
+    const headerEnd = at + 1 + lengthFieldBytes(size)
+    if (headerEnd > start) this.bytes.copyWithin(headerEnd, start, start + size)
+    return putSized(this.view, at, 0xd9, size) + size
   }
 
   #binary(value: Uint8Array, at: number): number {
@@ -185,10 +197,10 @@ export class PlainWriter {
     return next + 1
   }
 
-  /** Writes a type and a length, and reserves room for an extension type byte and `size` bytes of content. */
+  /** Writes a type and a length. Reserves `size` bytes, plus room for an extension type byte or one more character. */
   #sizedHead(type: number, at: number, size: number): number {
     this.#checkLength(at + size)
-    this.reserve(at, 6 + size)
+    this.reserve(at, 5 + size + CHARACTER_BYTES_MAX)
     return putSized(this.view, at, type, size)
   }
 
@@ -309,6 +321,11 @@ function putSized(view: DataView, at: number, type: number, value: number): numb
   view.setInt32(at + 1, high)
   view.setUint32(at + 5, value - high * 0x1_0000_0000)
   return at + 9
+}
+
+/** The size of the length field in the header of a string of `size` bytes. */
+function lengthFieldBytes(size: number): number {
+  return size < 0x100 ? 1 : size < 0x1_0000 ? 2 : 4
 }
 
 function putConstant(view: DataView, at: number, which: number): number {
