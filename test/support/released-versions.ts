@@ -53,22 +53,27 @@ export function importReleaseWithGateway(commit: string): Promise<Shoal & Pick<t
 async function importEntryPoints<Exports>(commit: string, entryPoints: readonly string[]): Promise<Exports> {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-release-'))
   try {
-    await run('git', ['archive', '--output', join(folder, 'src.tar'), commit, 'src'], { cwd: ROOT })
-    await run('tar', ['-xf', 'src.tar'], { cwd: folder })
-    await symlink(join(ROOT, 'node_modules'), join(folder, 'node_modules'))
-    await writeFile(join(folder, 'all.ts'), entryPoints.map((path) => `export * from './${path}/index.js'\n`).join(''))
-    await build({
-      config: false,
-      entry: { shoal: join(folder, 'all.ts') },
-      outDir: folder,
-      format: ['esm'],
-      outExtension: () => ({ js: '.mjs' }),
-      target: 'node20',
-      splitting: false,
-      silent: true,
-    })
-    return await import(pathToFileURL(join(folder, 'shoal.mjs')).href)
+    return await import(pathToFileURL(await bundleRelease(commit, entryPoints, folder)).href)
   } finally {
     await rm(folder, { recursive: true, force: true })
   }
+}
+
+/** Bundles entry points of a commit, such as `src/http`, in an empty folder, and returns the path of the bundle. */
+export async function bundleRelease(commit: string, entryPoints: readonly string[], folder: string): Promise<string> {
+  await run('git', ['archive', '--output', join(folder, 'src.tar'), commit, 'src'], { cwd: ROOT })
+  await run('tar', ['-xf', 'src.tar'], { cwd: folder })
+  await symlink(join(ROOT, 'node_modules'), join(folder, 'node_modules'))
+  await writeFile(join(folder, 'all.ts'), entryPoints.map((path) => `export * from './${path}/index.js'\n`).join(''))
+  await build({
+    config: false,
+    entry: { shoal: join(folder, 'all.ts') },
+    outDir: folder,
+    format: ['esm'],
+    outExtension: () => ({ js: '.mjs' }),
+    target: 'node20',
+    splitting: false,
+    silent: true,
+  })
+  return join(folder, 'shoal.mjs')
 }

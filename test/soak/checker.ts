@@ -1,0 +1,158 @@
+/** Judges a soak from the journals of its processes, its faults and its heap samples. */
+import { type Answer, type Entry, KINDS, type Kind, MAY_REPEAT } from './journal.js'
+
+export const FAULTS = [
+  'kill',
+  'short freeze',
+  'long freeze',
+  'partition',
+  'one-way partition',
+  'overload',
+  'rolling upgrade',
+] as const
+export type Fault = (typeof FAULTS)[number]
+export type Version = 'previous' | 'current'
+
+export const MIB: number = 2 ** 20
+/** The limit for the growth from the middle third of the samples to the last third. The first third is the warm-up. */
+export const HEAP_GROWTH_MAX: number = 2 * MIB
+
+export interface Journal {
+  readonly process: string
+  readonly version: Version
+  readonly entries: readonly Entry[]
+}
+
+export interface Evidence {
+  readonly journals: readonly Journal[]
+  /** The faults that were injected, and from which the cluster recovered. */
+  readonly faults: readonly Fault[]
+  /** The retained bytes of each long-lived process after each fault. */
+  readonly heaps: Readonly<Record<string, readonly number[]>>
+  /** False for a short run, in which the heap still grows because V8 is compiling code. */
+  readonly isHeapJudged: boolean
+}
+
+export interface Operation {
+  readonly id: string
+  readonly kind: Kind
+  readonly caller: Journal
+  /** The process of each execution. */
+  readonly executors: Journal[]
+  answer?: Answer
+}
+
+export interface Check {
+  readonly rule: string
+  /** Empty if the rule holds. */
+  readonly violations: readonly string[]
+}
+
+/** Joins the entries of all journals by the ID of their operation. */
+export function operationsOf(journals: readonly Journal[]): Operation[] {
+  const byId = new Map<string, Operation>()
+  for (const caller of journals) {
+    for (const entry of caller.entries) {
+      if (entry.type === 'started') byId.set(entry.id, { id: entry.id, kind: entry.kind, caller, executors: [] })
+    }
+  }
+  for (const journal of journals) {
+    for (const entry of journal.entries) {
+      if (entry.type !== 'executed' && entry.type !== 'answered') continue
+      const operation = byId.get(entry.id)
+      if (operation === undefined) throw new Error(`${journal.process} recorded ${entry.id}, which no process started`)
+      if (entry.type === 'executed') operation.executors.push(journal)
+      else operation.answer = entry
+    }
+  }
+  return [...byId.values()]
+}
+
+export function check({ journals, faults, heaps, isHeapJudged }: Evidence): Check[] {
+  const operations = operationsOf(journals)
+  const finished = new Set(journals.filter(({ entries }) => entries.some(({ type }) => type === 'finished')))
+  const forbid = (rule: string, isViolation: (operation: Operation) => boolean): Check => ({
+    rule,
+    violations: operations.filter(isViolation).map(describe),
+  })
+  const heapCheck: Check = {
+    rule: `No long-lived heap grew by more than ${HEAP_GROWTH_MAX / MIB} MiB`,
+    violations: Object.entries(heaps).flatMap(([name, samples]) => heapViolations(name, samples)),
+  }
+  return [
+    forbid('Nothing non-idempotent ran twice', ({ kind, executors }) => !MAY_REPEAT[kind] && executors.length > 1),
+    forbid(
+      "Nothing ran that was reported as executed: 'no'",
+      ({ answer, executors }) => answer?.outcome === 'no' && executors.length > 0,
+    ),
+    forbid(
+      "Everything ran that succeeded or was reported as executed: 'yes'",
+      ({ kind, caller, answer, executors }) => {
+        // A retried event runs after its answer, so it is due only when its publisher has finished.
+        const isDue = kind !== 'retried event' || finished.has(caller)
+        return isDue && (answer?.outcome === 'ok' || answer?.outcome === 'yes') && executors.length === 0
+      },
+    ),
+    forbid(
+      'Every operation answered, unless its caller was killed',
+      ({ answer, caller }) => answer === undefined && finished.has(caller),
+    ),
+    forbid(
+      'Every result was correct, and every error said whether it ran',
+      ({ answer }) => answer?.outcome === 'wrong',
+    ),
+    ...(isHeapJudged ? [heapCheck] : []),
+    { rule: 'Every kind of traffic and fault occurred', violations: missingCoverage(operations, faults) },
+  ]
+}
+
+function describe({ id, kind, caller, answer, executors }: Operation): string {
+  const nameOf = ({ process, version }: Journal): string => `${process} (${version} version)`
+  const answered = answer === undefined ? 'no answer' : `answered ${answer.outcome} ${answer.code ?? ''}`.trim()
+  return `${kind} ${id} from ${nameOf(caller)}: ${answered}, ran on ${executors.map(nameOf).join(' and ') || 'no process'}`
+}
+
+/** Returns the median of the middle third and of the last third. Medians ignore the backlog that a single fault leaves. */
+export function heapMedians(samples: readonly number[]): { middle: number; last: number } | undefined {
+  const third = Math.floor(samples.length / 3)
+  if (third === 0) return undefined
+  const median = (part: number[]): number => part.sort((a, b) => a - b)[Math.floor(part.length / 2)]!
+  return { middle: median(samples.slice(-2 * third, -third)), last: median(samples.slice(-third)) }
+}
+
+function heapViolations(name: string, samples: readonly number[]): string[] {
+  const medians = heapMedians(samples)
+  if (medians === undefined) return [`${name} has too few heap samples`]
+  const growth = medians.last - medians.middle
+  return growth > HEAP_GROWTH_MAX ? [`the heap of ${name} grew by ${(growth / MIB).toFixed(2)} MiB`] : []
+}
+
+/** Lists what must have happened for the other rules to mean anything, but did not happen. */
+function missingCoverage(operations: readonly Operation[], faults: readonly Fault[]): string[] {
+  const missing = FAULTS.filter((fault) => !faults.includes(fault)).map((fault) => `no ${fault} was completed`)
+  const need = (message: string, matches: (operation: Operation) => boolean): void => {
+    if (!operations.some(matches)) missing.push(message)
+  }
+  for (const kind of KINDS) {
+    need(`no ${kind} succeeded`, ({ answer, executors, ...operation }) => {
+      return operation.kind === kind && executors.length > 0 && ['ok', 'accepted'].includes(answer?.outcome ?? '')
+    })
+  }
+  for (const kind of ['call', 'HTTP request'] as const) {
+    need(`no ${kind} was refused because of overload`, ({ answer, ...operation }) => {
+      return operation.kind === kind && answer?.outcome === 'no' && answer.code === 'OVERLOADED'
+    })
+  }
+  need('no call lost its connection after it had run', ({ kind, answer, executors }) => {
+    return kind === 'call' && answer?.code === 'CONNECTION_LOST' && executors.length > 0
+  })
+  for (const [from, to] of [
+    ['previous', 'current'],
+    ['current', 'previous'],
+  ]) {
+    need(`no call went from the ${from} version to the ${to} version`, ({ kind, caller, executors }) => {
+      return kind === 'call' && caller.version === from && executors[0]?.version === to
+    })
+  }
+  return missing
+}

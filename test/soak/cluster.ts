@@ -1,0 +1,120 @@
+/** The processes of the soak, one on each host of a network of namespaces. */
+import { randomBytes } from 'node:crypto'
+import { join } from 'node:path'
+import type { ManagedProcess, ProcessOwner } from '../../harness/process.js'
+import type { SwitchedHosts } from '../../harness/switched-hosts.js'
+import { type Random, randomInt } from '../../src/base/random.js'
+import { until } from '../support/until.js'
+import type { Version } from './checker.js'
+import type { Requests, Settings } from './program.js'
+
+/** The processes on these hosts run the current version and are never killed, so that a leak can build up in them. */
+export const LONG_LIVED: readonly number[] = [1, 2]
+/** The processes on these hosts are killed, upgraded and rolled back. */
+export const REPLACEABLE: readonly number[] = [3, 4, 5]
+export const HOSTS: readonly number[] = [...LONG_LIVED, ...REPLACEABLE]
+
+/** Only guards against a hang. A busy machine must never reach this timeout. */
+const PATIENCE_MS = 300_000
+
+export interface SoakProcess {
+  readonly id: string
+  readonly name: string
+  readonly version: Version
+  readonly journal: string
+  readonly child: ManagedProcess<Requests>
+}
+
+interface ClusterParts {
+  readonly owner: ProcessOwner
+  readonly network: SwitchedHosts
+  readonly program: string
+  readonly libraries: Record<Version, string>
+  /** The folder for the journals. */
+  readonly folder: string
+  readonly random: Random
+}
+
+export class Cluster {
+  /** Every process that was started, including those that have exited. */
+  readonly processes: SoakProcess[] = []
+  readonly network: SwitchedHosts
+  readonly #parts: ClusterParts
+  readonly #byHost = new Map<number, SoakProcess>()
+  readonly #killed = new Set<SoakProcess>()
+  readonly #key = randomBytes(32).toString('base64')
+
+  constructor(parts: ClusterParts) {
+    this.#parts = parts
+    this.network = parts.network
+  }
+
+  /** Returns the latest process on a host. */
+  at(host: number): SoakProcess {
+    return this.#byHost.get(host)!
+  }
+
+  /** Starts a process, and waits until it sends traffic. The node gets a new name unless `name` is given. */
+  async start(host: number, version: Version, name?: string): Promise<void> {
+    const { owner, network, program, libraries, folder, random } = this.#parts
+    const id = `p${this.processes.length + 1}`
+    const settings: Settings = {
+      id,
+      name: name ?? id,
+      library: libraries[version],
+      journal: join(folder, `${id}.ndjson`),
+      host: network.address(host),
+      hosts: HOSTS.map((each) => network.address(each)),
+      key: this.#key,
+      seed: randomInt(random, 2 ** 31),
+      isLongLived: LONG_LIVED.includes(host),
+    }
+    const child = owner.fork<Requests>(program, {
+      name: `${id} (${version} version)`,
+      args: [JSON.stringify(settings)],
+      execArgv: ['--expose-gc'],
+      // A frozen process cannot notice that the soak itself was killed, so the kernel has to end it. Its own session
+      // keeps the job control of the shell from sending it SIGHUP or SIGCONT.
+      wrapper: ['setsid', 'setpriv', '--pdeathsig', 'KILL', ...network.enter(host)],
+    })
+    const started = { id, name: settings.name, version, journal: settings.journal, child }
+    this.processes.push(started)
+    this.#byHost.set(host, started)
+    await this.request(host, 'members')
+  }
+
+  async kill(host: number): Promise<void> {
+    await this.#throwIfCrashed()
+    this.#killed.add(this.at(host))
+    await this.at(host).child.kill()
+  }
+
+  /** Rejects if any process has crashed. */
+  async request<Name extends keyof Requests>(
+    host: number,
+    name: Name,
+    ...args: Parameters<Requests[Name]>
+  ): Promise<Awaited<ReturnType<Requests[Name]>>> {
+    await this.#throwIfCrashed()
+    return this.at(host).child.requestWithin(2 * PATIENCE_MS, name, ...(args as never)) as never
+  }
+
+  /** Waits until the node on the host `observer` sees the node on the host `subject` in one of these states. */
+  async untilSeen(observer: number, subject: number, ...states: readonly string[]): Promise<void> {
+    const { name } = this.at(subject)
+    await until(
+      `${this.at(observer).name} sees ${name} as ${states.join(' or ')}`,
+      async () => states.includes((await this.request(observer, 'members'))[name] ?? 'unknown'),
+      { within: PATIENCE_MS, every: 250 },
+    )
+  }
+
+  async untilAllAlive(): Promise<void> {
+    for (const observer of HOSTS) for (const subject of HOSTS) await this.untilSeen(observer, subject, 'alive')
+  }
+
+  async #throwIfCrashed(): Promise<void> {
+    const child = this.processes.find((each) => !each.child.isRunning && !this.#killed.has(each))?.child
+    if (child !== undefined) throw new Error(`${child.name} ${(await child.exited).description}\n${child.stderr}`)
+  }
+}

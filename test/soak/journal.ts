@@ -1,0 +1,57 @@
+/**
+ * The journal in which each process records the operations that it starts and the handlers that it runs.
+ *
+ * An entry is written with one synchronous system call before the process continues. The kernel has the entry from
+ * then on, so SIGKILL cannot lose the record of a handler that has begun.
+ */
+import { appendFileSync, openSync, readFileSync } from 'node:fs'
+
+/** The kinds of traffic, and whether one operation of that kind is allowed to run more than once. */
+export const MAY_REPEAT = {
+  call: false,
+  'nested call': false,
+  'pooled call': false,
+  'idempotent call': true,
+  'server stream': false,
+  'client stream': false,
+  event: false,
+  'retried event': true,
+  job: false,
+  'HTTP request': false,
+} as const
+
+export type Kind = keyof typeof MAY_REPEAT
+export const KINDS = Object.keys(MAY_REPEAT) as readonly Kind[]
+
+export interface Answer {
+  /**
+   * `ok` is a success that implies that the handler ran, and `accepted` is a success that does not. `no`, `maybe` and
+   * `yes` are the `executed` field of an error. `wrong` is a wrong result, or an error without that field.
+   */
+  readonly outcome: 'ok' | 'accepted' | 'no' | 'maybe' | 'yes' | 'wrong'
+  /** The error code, or a description of the wrong result. */
+  readonly code?: string
+}
+
+export type Entry =
+  | { readonly type: 'started'; readonly id: string; readonly kind: Kind }
+  /** For a job, `id` identifies one call of `runOnce`, and `job` is the job ID that all processes compete for. */
+  | { readonly type: 'executed'; readonly id: string; readonly job?: string }
+  | ({ readonly type: 'answered'; readonly id: string } & Answer)
+  /** A `fault` event of the node. */
+  | { readonly type: 'warning'; readonly code: string; readonly message: string }
+  /** The process has stopped its traffic and has waited for all answers. A killed process has no such entry. */
+  | { readonly type: 'finished' }
+
+export type Write = (entry: Entry) => void
+
+export function openJournal(path: string): Write {
+  const file = openSync(path, 'ax')
+  return (entry) => appendFileSync(file, `${JSON.stringify({ at: Date.now(), ...entry })}\n`)
+}
+
+/** Ignores an incomplete last line. The process was killed during that write, before it could act on the entry. */
+export function readJournal(path: string): Entry[] {
+  const lines = readFileSync(path, 'utf8').split('\n').slice(0, -1)
+  return lines.map((line) => JSON.parse(line))
+}

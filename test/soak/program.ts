@@ -1,0 +1,126 @@
+/** One process of the soak. It is a provider, a subscriber and an HTTP gateway, and it sends every kind of traffic. */
+import { createServer } from 'node:http'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { pathToFileURL } from 'node:url'
+import { serveRequests } from '../../harness/serve-requests.js'
+import { seededRandom } from '../../src/base/random.js'
+import { type Answer, type Kind, openJournal } from './journal.js'
+import type * as Library from './library.js'
+import { HTTP_PORT, startWorkload } from './workload.js'
+
+export interface Settings {
+  /** Unique to this process, and the prefix of the IDs of its operations. */
+  readonly id: string
+  /** The name of the node. A process that is restarted after a kill has the name of its predecessor. */
+  readonly name: string
+  /** The path of the bundle of shoal that this process runs. */
+  readonly library: string
+  readonly journal: string
+  readonly host: string
+  readonly hosts: readonly string[]
+  readonly key: string
+  readonly seed: number
+  readonly isLongLived: boolean
+}
+
+export interface Requests {
+  /** Returns the state of each member, by name. */
+  members(): Record<string, string>
+  setOverload(isOn: boolean): void
+  /** Returns the bytes of heap and buffers that remain after garbage collection. */
+  retainedBytes(): number
+  /** Shuts the node down in the middle of its traffic, and waits for all answers. */
+  leave(): Promise<void>
+  /** Stops the traffic, and waits for all answers and for the delivery of all held events. */
+  finish(): Promise<void>
+}
+
+const TICK_MS = 250
+/** The average number of operations that start in each tick. */
+const TRAFFIC: Record<Kind, number> = {
+  call: 2,
+  'nested call': 0.3,
+  'pooled call': 0.5,
+  'idempotent call': 0.7,
+  'server stream': 0.2,
+  'client stream': 0.2,
+  event: 0.7,
+  'retried event': 0.7,
+  job: 0.15,
+  'HTTP request': 0.7,
+}
+/** Under overload, this many slow operations are added in each tick. That is about twice the capacity of the services. */
+const OVERLOAD: Partial<Record<Kind, number>> = { call: 5, 'pooled call': 5, 'HTTP request': 1 }
+const OVERLOAD_WAIT_MS = 2_000
+/** The time to wait for answers. It is counted in ticks of a timer, so it stretches when the process gets no CPU. */
+const PATIENCE_TICKS = 180_000 / TICK_MS
+
+const settings: Settings = JSON.parse(process.argv[2]!)
+const { name, host, hosts, isLongLived } = settings
+const write = openJournal(settings.journal)
+const random = seededRandom(settings.seed)
+const shoal: typeof Library = await import(pathToFileURL(settings.library).href)
+let started = 0
+let unanswered = 0
+let isOverloaded = false
+
+const node = await shoal.createNode({ cluster: 'soak', name, bind: `${host}:7946`, seeds: hosts, keys: [settings.key] })
+node.on('fault', (fault: Error & { code?: string }) => {
+  write({ type: 'warning', code: fault.code ?? fault.name, message: fault.message })
+})
+node.metrics()
+const workload = startWorkload({ shoal, node, write, random, hosts, perform, isLongLived })
+createServer((await workload).gateway).listen(HTTP_PORT, host)
+
+const traffic = setInterval(() => {
+  // One handler in ten is slow, so that every fault interrupts some calls.
+  startOperations(TRAFFIC, () => Math.floor(random() * (random() < 0.1 ? 2_000 : 50)))
+  if (isOverloaded) startOperations(OVERLOAD, () => OVERLOAD_WAIT_MS)
+}, TICK_MS)
+
+function startOperations(rates: Partial<Record<Kind, number>>, waitMs: () => number): void {
+  for (const [kind, rate] of Object.entries(rates)) {
+    for (let count = Math.floor(rate + random()); count > 0; count--) void perform(kind as Kind, waitMs())
+  }
+}
+
+async function perform(kind: Kind, waitMs: number): Promise<void> {
+  const id = `${settings.id}:${++started}`
+  write({ type: 'started', id, kind })
+  unanswered++
+  const { operations } = await workload
+  write({ type: 'answered', id, ...(await operations[kind]({ id, waitMs }).catch(answerOf)) })
+  unanswered--
+}
+
+function answerOf(error: unknown): Answer {
+  if (shoal.isRpcError(error)) return { outcome: error.executed, code: error.code }
+  return { outcome: 'wrong', code: String(error) }
+}
+
+async function finish(): Promise<void> {
+  clearInterval(traffic)
+  const isIdle = (): boolean => unanswered === 0 && (!isLongLived || node.inspect().events.held === 0)
+  for (let tick = 0; tick < PATIENCE_TICKS && !isIdle(); tick++) await sleep(TICK_MS)
+  write({ type: 'finished' })
+}
+
+serveRequests({
+  members: () => Object.fromEntries(node.members().map((member) => [member.name, member.state])),
+  setOverload(isOn) {
+    isOverloaded = isOn
+  },
+  retainedBytes() {
+    // The second collection frees what the weak callbacks of the first one have released.
+    gc!()
+    gc!()
+    const { heapUsed, arrayBuffers } = process.memoryUsage()
+    return heapUsed + arrayBuffers
+  },
+  async leave() {
+    await node.leave()
+    await node.close()
+    await finish()
+  },
+  finish,
+} satisfies Requests)

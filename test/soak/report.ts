@@ -1,0 +1,56 @@
+/** Formats the counts and the verdict of a soak. */
+import { type Check, type Evidence, heapMedians, MIB, operationsOf } from './checker.js'
+import { KINDS } from './journal.js'
+
+const EXAMPLES_MAX = 5
+const COLUMNS = ['started', 'executions', 'succeeded', "'no'", "'maybe'", "'yes'", 'unanswered']
+
+export function report({ journals, faults, heaps, isHeapJudged }: Evidence, checks: readonly Check[]): string {
+  const operations = operationsOf(journals)
+  const entries = journals.flatMap((journal) => journal.entries)
+  const rows = KINDS.map((kind) => {
+    const ofKind = operations.filter((operation) => operation.kind === kind)
+    const count = (...outcomes: unknown[]): number =>
+      ofKind.filter((it) => outcomes.includes(it.answer?.outcome)).length
+    const executions = ofKind.reduce((sum, { executors }) => sum + executors.length, 0)
+    const failures = [count('no'), count('maybe'), count('yes'), count(undefined)]
+    return row(kind, [ofKind.length, executions, count('ok', 'accepted'), ...failures])
+  })
+  const jobs = entries.flatMap((entry) => (entry.type === 'executed' && entry.job !== undefined ? [entry.job] : []))
+  return [
+    row('', COLUMNS),
+    ...rows,
+    '',
+    `Processes: ${tally(journals.map(({ version }) => `${version} version`))}`,
+    `Faults: ${tally(faults)}`,
+    `Error codes: ${tally(operations.flatMap(({ answer }) => answer?.code ?? []))}`,
+    `Warnings of the nodes: ${tally(entries.flatMap((entry) => (entry.type === 'warning' ? [entry.code] : [])))}`,
+    `Job IDs that ran on a second node (not judged, because jobs are best effort): ${jobs.length - new Set(jobs).size}`,
+    ...Object.entries(heaps).flatMap(([name, samples]) => heapLine(name, samples)),
+    ...(isHeapJudged ? [] : ['The heap is not judged, because the run was too short to get past the warm-up.']),
+    '',
+    ...checks.flatMap(({ rule, violations }) => [
+      violations.length === 0 ? `ok      ${rule}` : `FAILED  ${rule} (violations: ${violations.length})`,
+      ...violations.slice(0, EXAMPLES_MAX).map((violation) => `          ${violation}`),
+    ]),
+  ].join('\n')
+}
+
+function row(label: string, cells: readonly (string | number)[]): string {
+  return label.padEnd(16) + cells.map((cell) => String(cell).padStart(11)).join('')
+}
+
+/** Counts equal values, as in "kill 3, overload 2". */
+function tally(values: readonly string[]): string {
+  const counts = new Map<string, number>()
+  for (const value of values) counts.set(value, (counts.get(value) ?? 0) + 1)
+  const cells = [...counts].map(([value, count]) => `${value} ${count}`)
+  return cells.sort().join(', ') || 'none'
+}
+
+function heapLine(name: string, samples: readonly number[]): string[] {
+  const medians = heapMedians(samples)
+  if (medians === undefined) return []
+  const [middle, last] = [medians.middle, medians.last].map((bytes) => `${(bytes / MIB).toFixed(2)} MiB`)
+  return [`Heap of ${name}: ${middle} in the middle third of ${samples.length} samples, ${last} in the last third`]
+}

@@ -1,0 +1,128 @@
+/** `npm run soak`: runs a cluster of real processes under traffic and faults, and then checks their journals. */
+import { existsSync, mkdtempSync, rmSync } from 'node:fs'
+import { constants, tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { parseArgs } from 'node:util'
+import { ProcessOwner } from '../../harness/process.js'
+import { networkMissing, SwitchedHosts } from '../../harness/switched-hosts.js'
+import { randomInt, seededRandom, shuffle } from '../../src/base/random.js'
+import { bundleRelease, isInHistory } from '../support/released-versions.js'
+import { pause } from '../support/until.js'
+import { check, type Evidence, FAULTS, type Fault, MIB } from './checker.js'
+import { Cluster, HOSTS, LONG_LIVED, REPLACEABLE } from './cluster.js'
+import { deploy, INJECT } from './faults.js'
+import { readJournal } from './journal.js'
+import { report } from './report.js'
+
+const PREVIOUS_RELEASE = '229a40d'
+const USAGE = 'Usage: npm run soak -- [--minutes 30] [--seed N]'
+/** The time between faults. It is longer than the timeout of the calls that a fault has delayed. */
+const CALM_MS = 6_000
+const HEAP_MINUTES_MIN = 20
+
+const { minutes, seed } = readOptions()
+if (networkMissing('setsid', 'setpriv', 'nsenter') !== undefined) {
+  refuse('The soak needs Linux network namespaces. Run it as root, with iproute2, nftables and util-linux installed.')
+}
+if (!isInHistory(PREVIOUS_RELEASE)) {
+  refuse(`The soak builds commit ${PREVIOUS_RELEASE}, which is not in the git history. Run it in a full clone.`)
+}
+
+const owner = new ProcessOwner()
+const folder = mkdtempSync(join(tmpdir(), 'shoal-soak-'))
+// The namespaces disappear by themselves when this process exits.
+process.on('exit', () => owner.release())
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
+  process.on(signal, () => {
+    owner.release()
+    rmSync(folder, { recursive: true, force: true, maxRetries: 5 })
+    process.exit(128 + constants.signals[signal])
+  })
+}
+
+console.log(`Soak of ${minutes} min with seed ${seed} on Node.js ${process.version}. The journals are in ${folder}.`)
+const random = seededRandom(seed)
+const program = await owner.bundle('test/soak/program.ts')
+const libraries = {
+  current: await owner.bundle('test/soak/library.ts'),
+  previous: await bundleRelease(PREVIOUS_RELEASE, ['src', 'src/http', 'src/once'], owner.createFolder()),
+}
+const network = await SwitchedHosts.make(HOSTS.length)
+const cluster = new Cluster({ owner, network, program, libraries, folder, random })
+const faults: Fault[] = []
+const heaps: Record<string, number[]> = {}
+
+const interruptions: string[] = []
+await soak().catch((error: Error) => interruptions.push(error.message))
+await owner.stop()
+await network.remove()
+
+const journals = cluster.processes
+  .filter(({ journal }) => existsSync(journal))
+  .map(({ id, version, journal }) => ({ process: id, version, entries: readJournal(journal) }))
+const evidence: Evidence = { journals, faults, heaps, isHeapJudged: minutes >= HEAP_MINUTES_MIN }
+const checks = [
+  ...check(evidence),
+  { rule: 'No process crashed, and the cluster recovered from every fault', violations: interruptions },
+]
+console.log(`\n${report(evidence, checks)}\n`)
+if (checks.every(({ violations }) => violations.length === 0)) {
+  rmSync(folder, { recursive: true })
+  console.log('The soak passed.')
+} else {
+  console.log(`The soak failed with seed ${seed}. The journals remain in ${folder}.`)
+  process.exitCode = 1
+}
+
+/** Injects rounds of all faults in random order. The first round is always completed, however long it takes. */
+async function soak(): Promise<void> {
+  const endAt = performance.now() + minutes * 60_000
+  const isOver = (): boolean => faults.length >= FAULTS.length && performance.now() >= endAt
+  for (const host of HOSTS) await cluster.start(host, REPLACEABLE.includes(host) ? 'previous' : 'current')
+  await cluster.untilAllAlive()
+  while (!isOver()) {
+    // The rollback lets each round upgrade again, and exposes both versions to the faults.
+    await deploy(cluster, 'previous')
+    await pause(CALM_MS)
+    for (const fault of shuffle([...FAULTS], random)) if (!isOver()) await injectAndRecover(fault)
+  }
+  await Promise.all(HOSTS.map((host) => cluster.request(host, 'finish')))
+}
+
+async function injectAndRecover(fault: Fault): Promise<void> {
+  process.stdout.write(`${new Date().toISOString().slice(11, 19)}  ${fault.padEnd(18)}`)
+  await INJECT[fault](cluster, random)
+  await cluster.untilAllAlive()
+  faults.push(fault)
+  await pause(CALM_MS)
+  for (const host of LONG_LIVED) {
+    const { name } = cluster.at(host)
+    const bytes = await cluster.request(host, 'retainedBytes')
+    heaps[name] = [...(heaps[name] ?? []), bytes]
+    process.stdout.write(`  heap of ${name}: ${(bytes / MIB).toFixed(2)} MiB`)
+  }
+  process.stdout.write('\n')
+}
+
+function readOptions(): { minutes: number; seed: number } {
+  try {
+    const { values } = parseArgs({
+      options: {
+        minutes: { type: 'string', default: '30' },
+        seed: { type: 'string', default: String(randomInt(Math.random, 1_000_000)) },
+      },
+    })
+    const [minutes, seed] = [Number(values.minutes), Number(values.seed)]
+    if (!(Number.isFinite(minutes) && minutes > 0))
+      throw new Error(`--minutes must be above 0, not '${values.minutes}'.`)
+    if (!Number.isInteger(seed)) throw new Error(`--seed must be an integer, not '${values.seed}'.`)
+    return { minutes, seed }
+  } catch (error) {
+    return refuse(`${(error as Error).message}\n${USAGE}`)
+  }
+}
+
+function refuse(message: string): never {
+  console.error(message)
+  process.exit(2)
+}

@@ -1,0 +1,134 @@
+/** The checker of `npm run soak`, with journals that break each of its rules. The soak itself does not run in any suite. */
+import { appendFileSync, mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { check, type Evidence, FAULTS, type Journal, MIB } from '../soak/checker.js'
+import { type Answer, type Entry, KINDS, type Kind, readJournal } from '../soak/journal.js'
+import { report } from '../soak/report.js'
+
+type Name = 'old' | 'new' | 'killed'
+
+interface Story {
+  readonly kind: Kind
+  /** Default `new`. */
+  readonly from?: Name
+  readonly ranOn: readonly Name[]
+  readonly answer?: Answer
+}
+
+const OK: Answer = { outcome: 'ok' }
+const REFUSED: Answer = { outcome: 'no', code: 'OVERLOADED' }
+const LOST: Answer = { outcome: 'maybe', code: 'CONNECTION_LOST' }
+
+/** The least that a soak needs to pass. */
+const HEALTHY: readonly Story[] = [
+  ...KINDS.map((kind): Story => ({ kind, ranOn: ['old'], answer: OK })),
+  { kind: 'call', from: 'old', ranOn: ['new'], answer: OK },
+  { kind: 'call', ranOn: [], answer: REFUSED },
+  { kind: 'HTTP request', ranOn: [], answer: REFUSED },
+  { kind: 'call', ranOn: ['killed'], answer: LOST },
+]
+
+/** Writes the journals of three processes. The ID of an operation is its index. */
+function evidenceOf(stories: readonly Story[]): Evidence {
+  const entries: Record<Name, Entry[]> = { old: [], new: [], killed: [] }
+  for (const [index, { kind, from = 'new', ranOn, answer }] of stories.entries()) {
+    const id = `#${index}`
+    entries[from].push({ type: 'started', id, kind })
+    for (const name of ranOn) entries[name].push({ type: 'executed', id })
+    if (answer !== undefined) entries[from].push({ type: 'answered', id, ...answer })
+  }
+  const journals: Journal[] = [
+    { process: 'old', version: 'previous', entries: [...entries.old, { type: 'finished' }] },
+    { process: 'new', version: 'current', entries: [...entries.new, { type: 'finished' }] },
+    { process: 'killed', version: 'current', entries: entries.killed },
+  ]
+  return { journals, faults: FAULTS, heaps: { new: [MIB, MIB, MIB] }, isHeapJudged: true }
+}
+
+function failuresOf(evidence: Evidence): string[] {
+  return check(evidence).flatMap(({ rule, violations }) => violations.map((violation) => `${rule}: ${violation}`))
+}
+
+describe('the soak checker', () => {
+  it.each<[string, Story, RegExp]>([
+    ['a call that ran on two processes', { kind: 'call', ranOn: ['killed', 'old'], answer: OK }, /ran twice/],
+    ['a call that ran twice on one process', { kind: 'call', ranOn: ['old', 'old'], answer: LOST }, /ran twice/],
+    ['a repeated call of a killed caller', { kind: 'call', from: 'killed', ranOn: ['old', 'new'] }, /ran twice/],
+    ['a repeated stream', { kind: 'server stream', ranOn: ['old', 'new'], answer: OK }, /ran twice/],
+    ['a repeated HTTP request', { kind: 'HTTP request', ranOn: ['old', 'new'], answer: OK }, /ran twice/],
+    ['a repeated event without retries', { kind: 'event', ranOn: ['old', 'new'], answer: OK }, /ran twice/],
+    ['a refused call that ran', { kind: 'call', ranOn: ['killed'], answer: REFUSED }, /'no'/],
+    ['a refused idempotent call that ran', { kind: 'idempotent call', ranOn: ['old'], answer: REFUSED }, /'no'/],
+    ['a refused HTTP request that ran', { kind: 'HTTP request', ranOn: ['old'], answer: REFUSED }, /'no'/],
+    ['a success without an execution', { kind: 'call', ranOn: [], answer: OK }, /Everything ran/],
+    ["a 'yes' without an execution", { kind: 'call', ranOn: [], answer: { outcome: 'yes' } }, /Everything ran/],
+    ['a lost event with retries', { kind: 'retried event', ranOn: [], answer: OK }, /Everything ran/],
+    ['a call without an answer', { kind: 'call', ranOn: ['old'] }, /Every operation answered/],
+    ['a wrong result', { kind: 'call', ranOn: ['old'], answer: { outcome: 'wrong' } }, /result was correct/],
+  ])('reports %s', (_, story, rule) => {
+    const failures = failuresOf(evidenceOf([story, ...HEALTHY]))
+    expect(failures).toEqual([expect.stringMatching(rule)])
+    expect(failures[0]).toContain(`${story.kind} #0 from`)
+  })
+
+  it.each<[string, Story]>([
+    ['a repeated idempotent call', { kind: 'idempotent call', ranOn: ['old', 'new'], answer: OK }],
+    ['a repeated event with retries', { kind: 'retried event', ranOn: ['old', 'new'], answer: OK }],
+    ["a 'maybe' without an execution", { kind: 'call', ranOn: [], answer: LOST }],
+    ['an unanswered call of a killed caller', { kind: 'call', from: 'killed', ranOn: ['old'] }],
+    ['an event that a killed publisher still held', { kind: 'retried event', from: 'killed', ranOn: [], answer: OK }],
+  ])('accepts %s', (_, story) => {
+    expect(failuresOf(evidenceOf([story, ...HEALTHY]))).toEqual([])
+  })
+
+  it.each([
+    ['steady growth', [20, 21, 22, 23, 24, 25, 26, 27, 28], [expect.stringContaining('new grew by 3.00 MiB')]],
+    ['too few samples', [20, 20], [expect.stringContaining('too few heap samples')]],
+    ['growth during the warm-up', [10, 15, 19, 20, 20, 20, 20, 20.5, 20.5], []],
+    ['one spike', [20, 20, 20, 20, 20, 20, 20, 40, 20], []],
+  ])('judges a heap with %s', (_, samples, expected) => {
+    const heaps = { new: samples.map((mebibytes) => mebibytes * MIB) }
+    expect(failuresOf({ ...evidenceOf(HEALTHY), heaps })).toEqual(expected)
+  })
+
+  it('gives no verdict on the heap of a short run, and says so', () => {
+    const evidence = { ...evidenceOf(HEALTHY), heaps: { new: [MIB, 5 * MIB, 9 * MIB] }, isHeapJudged: false }
+    expect(check(evidence).filter(({ rule }) => rule.includes('heap'))).toEqual([])
+    expect(report(evidence, check(evidence))).toContain('The heap is not judged')
+  })
+
+  it('fails a soak that lacks any one kind of fault', () => {
+    for (const missing of FAULTS) {
+      const faults = FAULTS.filter((fault) => fault !== missing)
+      expect(failuresOf({ ...evidenceOf(HEALTHY), faults })).toEqual([expect.stringContaining(`no ${missing} was`)])
+    }
+  })
+
+  it('fails a soak that lacks any one kind of traffic, or any one effect of the faults', () => {
+    for (const missing of HEALTHY) {
+      const failures = failuresOf(evidenceOf(HEALTHY.filter((story) => story !== missing)))
+      expect(failures).toEqual([expect.stringContaining(`occurred: no ${missing.kind} `)])
+    }
+  })
+
+  it('rejects an execution that no process started', () => {
+    const journals: Journal[] = [{ process: 'new', version: 'current', entries: [{ type: 'executed', id: '#7' }] }]
+    expect(() => check({ ...evidenceOf([]), journals })).toThrow('#7, which no process started')
+  })
+})
+
+it('the soak report shows the counts and the violations', () => {
+  const evidence = evidenceOf([{ kind: 'call', ranOn: ['killed', 'old'], answer: OK }, ...HEALTHY])
+  const text = report(evidence, check(evidence))
+  expect(text).toMatch(/^call +5 +5 +3 +1 +1 +0 +0$/m)
+  expect(text).toMatch(/^FAILED +Nothing non-idempotent ran twice \(violations: 1\)\n +call #0 from new/m)
+})
+
+it('a journal whose last write was cut off by a kill yields its complete entries', () => {
+  const folder = mkdtempSync(join(tmpdir(), 'shoal-journal-'))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  appendFileSync(join(folder, 'journal'), '{"type":"executed","id":"#1"}\n{"type":"exec')
+  expect(readJournal(join(folder, 'journal'))).toEqual([{ type: 'executed', id: '#1' }])
+})
