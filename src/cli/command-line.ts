@@ -225,8 +225,8 @@ function defineCommands(cli: CAC, { argv, env, screen, settingsOf, withClient }:
     return withClient(parsed, (client, { cluster }) => ui(client, screen, cluster))
   })
   cli
-    .command('bench', 'Measure the RPC latency to each node, without running any handler')
-    .option('--calls <count>', 'Number of calls to each node; default 200')
+    .command('bench', 'Measure RPC latency and throughput, without running any handler')
+    .option('--calls <count>', 'Number of calls in each measurement; default 200')
     .action(async (parsed: ParsedOptions) => {
       const calls = parseCount('calls', parsed['calls'] ?? 200)
       const { bench } = await import('./commands/bench.js')

@@ -71,6 +71,18 @@ it('bench measures the latency of each node without running a handler', async ()
   expect(api.inspect().rpc.handlers.served).toBe(0)
 })
 
+it('bench ends with a summary of latency and throughput', async () => {
+  const api = await start('api-1')
+  const [text, json] = [recordingScreen(), recordingScreen()]
+  await runCli(['bench', '--calls', '64'], envOf(api), text)
+  expect(text.notes.join('\n')).toMatch(/Summary: 1 of 1 nodes answered.*p99 +[\d.]+ ms.*in flight +\d+ calls\/s/s)
+  await runCli(['bench', '--calls', '64', '--json'], envOf(api), json)
+  const { nodes, summary } = JSON.parse(json.printed[0] ?? '')
+  const [{ p50Ms, p99Ms, callsPerSecond }] = nodes
+  expect(summary).toEqual({ answered: 1, p50Ms, p99Ms, callsPerSecond })
+  expect(callsPerSecond).toBeGreaterThan(0)
+})
+
 it('services distinguishes metadata that is too large for gossip from empty metadata', async () => {
   const api = await start('api-1')
   await api.provide('large', { get: () => 1 }, { meta: { text: 'x'.repeat(5_000) } })

@@ -1,6 +1,6 @@
 /**
- * The `bench` command measures the round-trip time of calls to each node. It calls a method that does not exist, so the
- * request makes a full round trip without running application code. Calls are sequential and put no load on the node.
+ * The `bench` command measures the latency and throughput of calls to each node. It calls a method that does not exist,
+ * so the request makes a full round trip without running application code. The number of calls is bounded.
  */
 import { systemClock } from '../../base/clock.js'
 import { isRpcError } from '../../base/errors.js'
@@ -10,25 +10,28 @@ import type { Rpc } from '../../rpc/index.js'
 import { CliError } from '../cli-error.js'
 import type { ClusterClient } from '../cluster-client.js'
 import type { Screen } from '../screen.js'
-import { jsonLine, printTable } from '../text.js'
+import { formatTable, jsonLine, printTable } from '../text.js'
 
 export interface BenchSettings {
   readonly json: boolean
   readonly timeoutMs: number
-  /** The number of calls to each node. */
+  /** The number of sequential calls to each node. As many concurrent calls follow. */
   readonly calls: number
 }
 
-interface Measurement {
+export interface Measurement {
   readonly node: string
   /** The latency of the first call, which includes opening the connection. */
   readonly firstMs?: number | undefined
   readonly p50Ms?: number | undefined
   readonly p99Ms?: number | undefined
+  /** The throughput with `IN_FLIGHT` concurrent calls. It is absent if there are fewer calls, or if one fails. */
+  readonly callsPerSecond?: number | undefined
   /** The code of the first failure. A failure ends the measurement for this node. */
   readonly error?: string
 }
 
+export const IN_FLIGHT = 64
 const NO_METHOD = 'bench:no-such-method'
 const EXPECTED_CODES: ReadonlySet<string> = new Set(['NO_METHOD', 'NOT_PROVIDED'])
 
@@ -38,9 +41,10 @@ export async function bench(client: ClusterClient, screen: Screen, settings: Ben
   const measured: Measurement[] = []
   for (const { name } of client.live) {
     if (screen.signal.aborted) break
-    measured.push(await measure(rpc, name, settings))
+    measured.push(await measureCalls(rpc, name, { ...settings, signal: screen.signal }))
   }
-  if (settings.json) screen.print(jsonLine({ calls: settings.calls, nodes: measured }))
+  const summary = summarize(measured)
+  if (settings.json) screen.print(jsonLine({ calls: settings.calls, nodes: measured, summary }))
   else {
     const rows = measured.map(({ node, firstMs, p50Ms, p99Ms, error }) => [
       ...[node, ...[firstMs, p50Ms, p99Ms].map((ms) => ms?.toFixed(3) ?? '')],
@@ -48,6 +52,7 @@ export async function bench(client: ClusterClient, screen: Screen, settings: Ben
     ])
     printTable(screen, [['NODE', 'FIRSTms', 'P50ms', 'P99ms', 'RESULT'], ...rows], screen.columns())
     screen.note(`${settings.calls} calls to each node, one at a time; the first call includes the time to connect`)
+    for (const line of describe(summary, client.live.length)) screen.note(line)
   }
   const failed = measured.filter(({ error }) => error !== undefined)
   if (failed.length > 0)
@@ -57,18 +62,70 @@ export async function bench(client: ClusterClient, screen: Screen, settings: Ben
     )
 }
 
-async function measure(rpc: Rpc, node: string, { calls, timeoutMs }: BenchSettings): Promise<Measurement> {
+/** The medians over the nodes that answered. */
+interface Summary extends Pick<Measurement, 'p50Ms' | 'p99Ms' | 'callsPerSecond'> {
+  readonly answered: number
+}
+
+function summarize(measured: readonly Measurement[]): Summary {
+  const medianOf = (field: Exclude<keyof Summary, 'answered'>): number | undefined => {
+    const values = measured.flatMap((measurement) => measurement[field] ?? []).sort((a, b) => a - b)
+    return values[Math.floor(values.length / 2)]
+  }
+  const answered = measured.filter(({ firstMs }) => firstMs !== undefined).length
+  return { answered, p50Ms: medianOf('p50Ms'), p99Ms: medianOf('p99Ms'), callsPerSecond: medianOf('callsPerSecond') }
+}
+
+function describe({ answered, p50Ms, p99Ms, callsPerSecond }: Summary, nodes: number): string[] {
+  const show = (value: number | undefined, digits: number, unit: string): string =>
+    value === undefined ? 'not measured' : `${value.toFixed(digits)} ${unit}`
+  const lines = formatTable([
+    ['Latency, median', show(p50Ms, 3, 'ms')],
+    ['Latency, p99', show(p99Ms, 3, 'ms')],
+    [`Throughput, ${IN_FLIGHT} calls in flight`, show(callsPerSecond, 0, 'calls/s')],
+    ['Convergence and failover', 'not measured, because no node joins or stops'],
+  ])
+  return ['', `Summary: ${answered} of ${nodes} nodes answered. Each value is the median over those nodes.`, ...lines]
+}
+
+/** Measures sequential calls to one node, and then concurrent calls. An aborted signal ends the measurement early. */
+export async function measureCalls(
+  caller: Pick<Rpc, 'callCb'>,
+  node: string,
+  { calls, timeoutMs, signal }: Omit<BenchSettings, 'json'> & { readonly signal: AbortSignal },
+): Promise<Measurement> {
+  const call = (): Promise<string> =>
+    errorCodeOf(caller.callCb(NODE_MODULE, NO_METHOD, [], { nodes: [node], timeout: timeoutMs }))
   const times = new Percentiles()
   let firstMs: number | undefined
-  for (let call = 0; call < calls; call++) {
+  for (let made = 0; made < calls && !signal.aborted; made++) {
     const startedAt = systemClock.monotonicMs()
-    const code = await errorCodeOf(rpc.callCb(NODE_MODULE, NO_METHOD, [], { nodes: [node], timeout: timeoutMs }))
+    const code = await call()
     if (!EXPECTED_CODES.has(code)) return { node, error: code }
     const ms = systemClock.monotonicMs() - startedAt
     if (firstMs === undefined) firstMs = ms
     else times.add(ms)
   }
-  return { node, firstMs, p50Ms: times.quantile(0.5), p99Ms: times.quantile(0.99) }
+  const callsPerSecond = await measureThroughput(call, calls, signal)
+  return { node, firstMs, p50Ms: times.quantile(0.5), p99Ms: times.quantile(0.99), callsPerSecond }
+}
+
+async function measureThroughput(
+  call: () => Promise<string>,
+  calls: number,
+  signal: AbortSignal,
+): Promise<number | undefined> {
+  if (calls < IN_FLIGHT) return undefined
+  let left = calls
+  let isValid = true
+  const loop = async (): Promise<void> => {
+    while (isValid && left-- > 0) {
+      if (signal.aborted || !EXPECTED_CODES.has(await call())) isValid = false
+    }
+  }
+  const startedAt = systemClock.monotonicMs()
+  await Promise.all(Array.from({ length: IN_FLIGHT }, loop))
+  return isValid ? (1_000 * calls) / (systemClock.monotonicMs() - startedAt) : undefined
 }
 
 async function errorCodeOf(call: Promise<unknown>): Promise<string> {
