@@ -17,8 +17,8 @@ async function answer(job: Job): Promise<JobResult> {
       return { kind: 'quiet', metrics: runIdle(job) }
     case 'growth':
       return { kind: 'growth', metrics: runGrowth(job.run) }
-    case 'crowd':
-      return { kind: 'crowd', metrics: runMassEvent(job.run) }
+    case 'mass-start':
+      return { kind: 'mass-start', metrics: runMassEvent(job.run) }
     case 'balance':
       return { kind: 'balance', metrics: await runBalance(job.run) }
     case 'interval':

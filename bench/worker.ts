@@ -139,7 +139,7 @@ function watch(watched: ShoalNode, expected: number | undefined): void {
   watched.on('service', ({ type, instance }) => {
     observe(`${type} ${instance.service}`)
     if (type === 'up') noteService(instance.service)
-    if (type === 'up' && instance.service.startsWith('news-')) void callNow(instance.service)
+    if (type === 'up' && instance.service.startsWith('late-')) void callNow(instance.service)
   })
 }
 

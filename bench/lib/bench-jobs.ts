@@ -3,19 +3,27 @@ import { describeJob, type Job, type JobResult } from './job.js'
 import { runJobs } from './pool.js'
 import type { Bench } from './suite.js'
 
+/** The results in job order. A job that failed, was skipped or did not finish has `undefined`. */
+export type JobResults = readonly (JobResult | undefined)[]
+
 export interface JobOptions {
-  readonly processes: number
+  /** Records the results. It is called once when the suite ends, even if the run is interrupted. */
+  readonly report: (results: JobResults) => void
+  /** Default: the value of `--jobs`. */
+  readonly processes?: number
   /** Selects the jobs that are skipped or aborted once the suite has used up its time budget. Default: none. */
   readonly isOptional?: (job: Job) => boolean
 }
 
-/** Returns the results in job order. A failed job is reported as a miss, and its result is `undefined`. */
+/** Resolves when all jobs have finished. A failed job is reported as a miss. */
 export async function runBenchJobs(
   bench: Bench,
   jobs: readonly Job[],
-  { processes, isOptional = () => false }: JobOptions,
-): Promise<readonly (JobResult | undefined)[]> {
-  return runJobs(jobs, {
+  { report, processes = bench.options.jobs, isOptional = () => false }: JobOptions,
+): Promise<void> {
+  const results: (JobResult | undefined)[] = jobs.map(() => undefined)
+  bench.atEnd(() => report(results))
+  await runJobs(jobs, {
     file: await bench.program('sim-worker'),
     processes,
     owner: bench.owner,
@@ -23,6 +31,9 @@ export async function runBenchJobs(
       if (isOptional(job) && bench.isOverBudget()) return false
       bench.step(describeJob(job))
       return true
+    },
+    onResult: (index, result) => {
+      results[index] = result
     },
     isOverdue: (job) => isOptional(job) && bench.isOverBudget(),
     onFailure: (job, reason) => bench.miss(`${describeJob(job)}: ${reason}`),
@@ -32,7 +43,7 @@ export async function runBenchJobs(
 /** Pairs the jobs of one kind with their results, omitting jobs that have no result. */
 export function resultsOf<K extends JobResult['kind']>(
   jobs: readonly Job[],
-  answers: readonly (JobResult | undefined)[],
+  answers: JobResults,
   kind: K,
 ): { readonly job: Job & { readonly kind: K }; readonly answer: JobResult & { readonly kind: K } }[] {
   return jobs.flatMap((job, i) => {

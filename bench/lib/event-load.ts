@@ -38,25 +38,25 @@ export class Subscribers {
 }
 
 /** Waits until every topic has the expected number of subscribers. Each check publishes one event. */
-export async function waitForSubscribers(node: ShoalNode, { topics, receivers: heardBy }: EventLoad): Promise<void> {
+export async function waitForSubscribers(node: ShoalNode, { topics, receivers }: EventLoad): Promise<void> {
   const limitAt = machineMs() + SUBSCRIBE_LIMIT_MS
   for (let topic = 0; topic < topics; ) {
     const taken = await node.publish(`topic.${topic}`, machineMs())
-    if (taken === heardBy) topic++
-    else if (machineMs() > limitAt) throw new Error(`topic ${topic} has ${taken} subscribers instead of ${heardBy}`)
+    if (taken === receivers) topic++
+    else if (machineMs() > limitAt) throw new Error(`topic ${topic} has ${taken} subscribers instead of ${receivers}`)
     else await new Promise((resolve) => setTimeout(resolve, 5))
   }
 }
 
 /** Publishes at a fixed rate or, without a rate, in 64 closed loops. */
 export async function publishAll(node: ShoalNode, load: EventLoad): Promise<PublishResult> {
-  const { topics, receivers: heardBy, perSecond, durationMs } = load
+  const { topics, receivers, perSecond, durationMs } = load
   const startedAt = machineMs()
   let published = 0
   let missed = 0
   const publish = async (dueAt: number): Promise<void> => {
     const taken = await node.publish(`topic.${published++ % topics}`, dueAt)
-    missed += heardBy - taken
+    missed += receivers - taken
   }
   if (perSecond !== undefined) await runAtFixedRate(perSecond, durationMs, (dueMs) => publish(startedAt + dueMs))
   else {

@@ -10,7 +10,7 @@ export type Job =
   | { readonly kind: 'boot'; readonly nodes: number; readonly lossRate: number; readonly seed: number }
   | { readonly kind: 'quiet'; readonly nodes: number; readonly slices: number; readonly seed: number }
   | { readonly kind: 'growth'; readonly run: GrowthRun }
-  | { readonly kind: 'crowd'; readonly run: MassEventRun }
+  | { readonly kind: 'mass-start'; readonly run: MassEventRun }
   | { readonly kind: 'balance'; readonly run: BalanceRun }
   | { readonly kind: 'interval'; readonly run: LifeguardRun }
   | { readonly kind: 'threshold'; readonly run: LifeguardRun }
@@ -19,7 +19,7 @@ export type JobResult =
   | { readonly kind: 'boot'; readonly metrics: BootMetrics }
   | { readonly kind: 'quiet'; readonly metrics: IdleMetrics }
   | { readonly kind: 'growth'; readonly metrics: GrowthMetrics }
-  | { readonly kind: 'crowd'; readonly metrics: MassEventResult }
+  | { readonly kind: 'mass-start'; readonly metrics: MassEventResult }
   | { readonly kind: 'balance'; readonly metrics: BalanceMetrics }
   | { readonly kind: 'interval'; readonly metrics: IntervalMetrics }
   | { readonly kind: 'threshold'; readonly metrics: ThresholdMetrics }
@@ -39,7 +39,7 @@ export function describeJob(job: Job): string {
       const { nodes, lossRate, seed } = job.run
       return `${nodes} nodes, ${lossRate * 100} % loss, seed ${seed}`
     }
-    case 'crowd': {
+    case 'mass-start': {
       const { event, nodes, speed, seed } = job.run
       return `${nodes} nodes, ${event}, speed ${speed}, seed ${seed}`
     }

@@ -13,13 +13,15 @@ export interface BenchOptions {
   readonly quick: boolean
   /** The number of processes in a real cluster. */
   readonly nodes: number
-  /** The number of nodes in the `mass-start` simulation. */
+  /** The number of nodes in a simulation of one size. */
   readonly simulated: number
   readonly profile: Profile
   /** Seeds the simulations, and the random choice of victims among real processes. */
   readonly seed: number
-  /** How often each scenario is repeated, if the suite's time budget allows. */
+  /** How often each measurement is repeated. See `repeatsOr()` for measurements that are too slow for the default. */
   readonly repeats: number
+  /** The values that the command line gave. They take precedence over the defaults of every suite. */
+  readonly explicit: { readonly repeats?: number; readonly simulated?: number }
   /** Microseconds of CPU time added to every handler, to check that a comparison detects a slower build. */
   readonly handicapUs: number
   /** Ignores the time budgets, so that nothing is skipped. */
@@ -33,36 +35,40 @@ export interface BenchOptions {
 
 export type Command =
   | { readonly do: 'help' }
-  | { readonly do: 'run'; readonly suites: readonly string[]; readonly options: BenchOptions; readonly json: boolean }
+  | ({ readonly do: 'run'; readonly suites: readonly string[] } & Measuring)
+  | ({ readonly do: 'probe'; readonly seeds: readonly string[]; readonly cluster: string } & Measuring)
+  | { readonly do: 'charts'; readonly files: readonly string[] }
   | {
       readonly do: 'compare'
       readonly files: readonly [string, string]
       readonly margin: number
       readonly json: boolean
     }
-  | {
-      readonly do: 'probe'
-      readonly seeds: readonly string[]
-      readonly cluster: string
-      readonly json: boolean
-      readonly repeats: number
-      readonly profile: Profile
-    }
+
+interface Measuring {
+  readonly options: BenchOptions
+  readonly json: boolean
+  /** The names of the options on the command line, without their dashes. */
+  readonly flags: readonly string[]
+}
 
 const NODES_MAX = 100
 
-export const OPTIONS_HELP: string = `  --quick            use few repeats and small clusters (under 90 s)
-  --nodes N          number of processes in a real cluster (default 30, at most ${NODES_MAX})
-  --simulated N      mass-start: number of nodes (default 100; 1,000 take hours per seed)
-  --profile P        lan, wan or local (default lan)
-  --seed N           random seed of the simulations (default 1)
-  --repeats N        repeats of each scenario, within the suite's time budget (default 5; --quick 2)
-  --patient          ignore the time budgets and run all repeats and simulations
+export const OPTIONS_HELP: string = `Options:
+  --quick            use smaller clusters, shorter measurements and fewer repeats
+  --repeats N        repeat each measurement N times, however long that takes (default up to 5; --quick up to 2)
+  --patient          skip nothing when a suite takes longer than planned
+  --nodes N          number of processes in a real cluster (default 30; --quick 10; at most ${NODES_MAX})
+  --simulated N      number of nodes in a simulated cluster (a mass start of 1,000 takes hours)
+  --profile P        failure detection profile of real processes: lan, wan or local (default lan)
+  --seed N           random seed of simulations and of the choice of victims (default 1)
+  --jobs N           number of simulations or overload cells that may run side by side (default one per core)
   --json             print only the result or the comparison, as JSON
   --handicap-us N    add N us of CPU time to every handler, to check that --compare detects it
-  --sub 24|96        lifeguard: runs per detector (default 24 if the suite is named, otherwise 1)
+
+Options of one suite:
+  --sub 24|96        lifeguard: runs per detector (default 24; --quick 1)
   --full             lifeguard: run the paper's whole grid
-  --jobs N           number of simulation processes (default one per core); overload: 1 runs one cell at a time
   --system A,B       overload: shoal, http (default both)
   --handler A,B      overload: cpu, await-cpu, pool (default all)
   --load N,N         overload: multiples of the capacity (default 1.3,3,10; --quick 3)
@@ -74,6 +80,8 @@ ${PEER_HELP}
 
 npm run bench -- --compare a.json b.json [--margin 10]
                      compare two results, with confidence intervals; exits with 1 if a metric regressed
+npm run bench -- --charts a.json [b.json ...]
+                     redraw the charts in docs/images from results of the peers suite
 npm run bench -- --seeds host:port,... [--cluster NAME] [--repeats N]
                      measure a running cluster (NAME defaults to SHOAL_CLUSTER; keys come from SHOAL_KEYS)
 `
@@ -84,15 +92,17 @@ export function parseCommandLine(
   known: readonly string[],
   standard: (quick: boolean) => readonly string[],
 ): Command {
-  const { values, positionals } = parseArgs({
+  const { values, positionals, tokens } = parseArgs({
     args: [...args],
     allowPositionals: true,
+    tokens: true,
     options: {
       nodes: { type: 'string' },
       simulated: { type: 'string' },
       profile: { type: 'string' },
       seed: { type: 'string' },
       repeats: { type: 'string' },
+      rounds: { type: 'string' }, // Another name for --repeats.
       'handicap-us': { type: 'string' },
       sub: { type: 'string' },
       jobs: { type: 'string' },
@@ -116,41 +126,71 @@ export function parseCommandLine(
       json: { type: 'boolean', default: false },
       patient: { type: 'boolean', default: false },
       compare: { type: 'boolean', default: false },
+      charts: { type: 'boolean', default: false },
+      peers: { type: 'boolean', default: false }, // Another way to name the suite.
       help: { type: 'boolean', default: false },
     },
   })
   const { quick, json } = values
-  const profile = checkProfile(values.profile ?? 'lan')
   if (values.help) return { do: 'help' }
   if (values.compare) {
     const [before, after, ...more] = positionals
     if (before === undefined || after === undefined || more.length > 0) throw new Error('--compare takes two files')
     return { do: 'compare', files: [before, after], margin: integer('margin', values.margin, 10, 0) / 100, json }
   }
-  const repeats = integer('repeats', values.repeats, quick ? 2 : 5)
-  if (values.seeds !== undefined) {
-    const cluster = values.cluster ?? process.env['SHOAL_CLUSTER'] ?? ''
-    return { do: 'probe', seeds: values.seeds.split(',').map((seed) => seed.trim()), cluster, json, repeats, profile }
+  if (values.charts) {
+    if (positionals.length === 0) throw new Error('--charts takes one or more result files')
+    return { do: 'charts', files: positionals }
   }
-  const unknown = positionals.find((name) => !known.includes(name))
-  if (unknown !== undefined) throw new Error(`unknown suite '${unknown}'; the suites are ${known.join(', ')}`)
+  const givenRepeats = values.repeats ?? values.rounds
+  const repeats = integer('repeats', givenRepeats, quick ? 2 : 5)
+  const simulated = integer('simulated', values.simulated, quick ? 40 : 100, 3)
   const nodes = integer('nodes', values.nodes, quick ? 10 : 30)
   if (nodes < 3 || nodes > NODES_MAX) throw new Error(`--nodes ${nodes} must be 3 to ${NODES_MAX}`)
   const options: BenchOptions = {
     quick,
     nodes,
-    simulated: integer('simulated', values.simulated, quick ? 40 : 100, 3),
-    profile,
+    simulated,
+    profile: checkProfile(values.profile ?? 'lan'),
     seed: integer('seed', values.seed, 1, 0),
     repeats,
+    explicit: { ...(givenRepeats !== undefined && { repeats }), ...(values.simulated !== undefined && { simulated }) },
     handicapUs: integer('handicap-us', values['handicap-us'], 0, 0),
     patient: values.patient,
-    grid: checkGrid(values.full ? 'full' : values.sub, positionals.includes('lifeguard') ? '24' : 'small'),
+    grid: checkGrid(values.full ? 'full' : values.sub, quick ? 'small' : '24'),
     jobs: integer('jobs', values.jobs, availableParallelism()),
     overload: parseOverloadOptions(values, quick),
     peers: parsePeerOptions(values),
   }
-  return { do: 'run', suites: positionals.length === 0 ? standard(quick) : [...new Set(positionals)], options, json }
+  const measuring = { options, json, flags: tokens.flatMap((token) => (token.kind === 'option' ? [token.name] : [])) }
+  if (values.seeds !== undefined) {
+    const cluster = values.cluster ?? process.env['SHOAL_CLUSTER'] ?? ''
+    return { do: 'probe', seeds: values.seeds.split(',').map((seed) => seed.trim()), cluster, ...measuring }
+  }
+  const named = values.peers ? ['peers', ...positionals] : positionals
+  const defaults = [...standard(quick), ...(values.full || values.sub !== undefined ? ['lifeguard'] : [])]
+  return { do: 'run', suites: named.length === 0 ? defaults : checkSuites(named, known), ...measuring }
+}
+
+/** Returns the value of `--repeats` if the command line gave one, and otherwise the measurement's own default. */
+export function repeatsOr({ explicit }: BenchOptions, fallback: number): number {
+  return explicit.repeats ?? fallback
+}
+
+/** Returns one random seed for each repeat of a simulation, counting up from `--seed`. */
+export function seedsOr(options: BenchOptions, fallback: number): number[] {
+  return Array.from({ length: repeatsOr(options, fallback) }, (_, i) => options.seed + i)
+}
+
+/** Whether a suite that takes longer than planned skips the rest of its repeats. */
+export function hasTimeBudget({ patient, explicit }: BenchOptions): boolean {
+  return !patient && explicit.repeats === undefined
+}
+
+function checkSuites(names: readonly string[], known: readonly string[]): string[] {
+  const unknown = names.find((name) => !known.includes(name))
+  if (unknown !== undefined) throw new Error(`unknown suite '${unknown}'; --help lists the suites`)
+  return [...new Set(names)]
 }
 
 function integer(name: string, text: string | undefined, fallback: number, min = 1): number {
@@ -165,7 +205,6 @@ function checkProfile(text: string): Profile {
   throw new Error(`--profile ${text} must be lan, wan or local`)
 }
 
-/** The caller passes a larger default grid when the `lifeguard` suite is requested by name. */
 function checkGrid(text: string | undefined, fallback: GridName): GridName {
   if (text === undefined) return fallback
   if (text === '24' || text === '96' || text === 'full') return text

@@ -1,21 +1,31 @@
-/** Saves a result as JSON, HTML and Markdown files, and reads saved results. */
+/** Saves a result as JSON, HTML and Markdown files, reads saved results, and saves the charts of the docs. */
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join, relative, resolve } from 'node:path'
+import { docsCharts } from '../report/docs-charts.js'
 import { renderHtml } from '../report/html.js'
 import { renderMarkdown } from '../report/markdown.js'
 import { parseResult, type Result } from '../report/result.js'
 
 const FOLDER = resolve(import.meta.dirname, '../results')
+const IMAGES = resolve(import.meta.dirname, '../../docs/images')
 
 /** Returns the paths of the written files, relative to the working directory. */
 export async function writeResult(result: Result): Promise<string[]> {
   await mkdir(FOLDER, { recursive: true })
   const stem = join(FOLDER, result.environment.at.replaceAll(':', '-').slice(0, 19))
-  const files: [string, string][] = [
+  return writeFiles([
     [`${stem}.json`, `${JSON.stringify(result)}\n`],
     [`${stem}.html`, renderHtml(result)],
     [`${stem}.md`, renderMarkdown(result)],
-  ]
+  ])
+}
+
+/** Writes each chart for which the results contain data, and returns the paths like `writeResult()`. */
+export function writeDocsCharts(results: readonly Result[]): Promise<string[]> {
+  return writeFiles(docsCharts(results).map(({ file, svg }) => [join(IMAGES, file), svg]))
+}
+
+async function writeFiles(files: readonly (readonly [path: string, text: string])[]): Promise<string[]> {
   for (const [file, text] of files) await writeFile(file, text)
   return files.map(([file]) => relative(process.cwd(), file))
 }

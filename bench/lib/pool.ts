@@ -13,6 +13,7 @@ export interface PoolOptions {
   readonly owner: ProcessOwner
   /** Called before each job. Returning false skips the job. */
   readonly onStart: (job: Job) => boolean
+  readonly onResult: (index: number, result: JobResult) => void
   readonly onFailure: (job: Job, reason: string) => void
   /** Polled while a job runs. Returning true aborts the job without reporting a failure. */
   readonly isOverdue: (job: Job) => boolean
@@ -26,9 +27,7 @@ const HEAP_MIB = Math.floor((0.9 * totalmem()) / 2 ** 20)
 
 const OVERDUE_POLL_MS = 1_000
 
-/** Returns the results in job order, with `undefined` for jobs that failed or were skipped. */
-export async function runJobs(jobs: readonly Job[], options: PoolOptions): Promise<(JobResult | undefined)[]> {
-  const answers: (JobResult | undefined)[] = jobs.map(() => undefined)
+export async function runJobs(jobs: readonly Job[], options: PoolOptions): Promise<void> {
   const queue = [...jobs.entries()]
   const lane = async (): Promise<void> => {
     let worker: ManagedProcess<SimRequests> | undefined
@@ -37,14 +36,14 @@ export async function runJobs(jobs: readonly Job[], options: PoolOptions): Promi
         const [index, job] = next
         if (!options.onStart(job)) continue
         if (worker?.isRunning !== true) worker = startWorker(options)
-        answers[index] = await runJob(worker, job, options)
+        const result = await runJob(worker, job, options)
+        if (result !== undefined) options.onResult(index, result)
       }
     } finally {
       await worker?.kill()
     }
   }
   await Promise.all(Array.from({ length: Math.min(options.processes, jobs.length) }, lane))
-  return answers
 }
 
 async function runJob(

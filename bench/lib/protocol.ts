@@ -126,7 +126,7 @@ export interface Usage {
 
 /** An event that a worker observed, with its time on the machine's monotonic clock. */
 export interface Observation {
-  /** For example `join n7`, `dead n7`, `up news-3` or `complete`. */
+  /** For example `join n7`, `dead n7`, `up late-3` or `complete`. */
   readonly what: string
   readonly at: number
 }

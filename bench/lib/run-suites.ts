@@ -14,7 +14,7 @@ import {
   type SuiteReport,
 } from '../report/result.js'
 import { readEnvironment } from './environment.js'
-import type { BenchOptions } from './options.js'
+import { type BenchOptions, hasTimeBudget } from './options.js'
 import { type ProgramName, sourceOf } from './program.js'
 import { Progress } from './progress.js'
 import type { Bench, Sample, Suite } from './suite.js'
@@ -45,22 +45,37 @@ export async function runSuites(
     const begunAt = performance.now()
     const lateAt = begunAt + (plan[index]?.seconds ?? 0) * 1_000
     const notes: string[] = []
+    const finishers: (() => void | Promise<void>)[] = []
     const collected = collection.for(suite.name)
+    // An interrupt kills the suite's processes and leaves its samples incomplete, so later failures are not findings.
+    const miss = (what: string): void => (interrupted.aborted ? undefined : collected.miss(what))
     const bench: Bench = {
       ...collected,
+      miss,
       options,
       owner,
       program,
-      isOverBudget: () => !options.patient && performance.now() >= lateAt,
-      step: (what) => progress.step(what),
+      isOverBudget: () => hasTimeBudget(options) && performance.now() >= lateAt,
+      step: (what) => {
+        interrupted.throwIfAborted()
+        progress.step(what)
+      },
+      atEnd: (finish) => void finishers.push(finish),
       note: (line) => void notes.push(line),
       attempt: (what, part) =>
         part().catch((error: unknown) => {
           if (interrupted.aborted) throw error
-          collected.miss(`${what} failed: ${messageOf(error)}`)
+          miss(`${what} failed: ${messageOf(error)}`)
         }),
     }
     const complete = await runOne(suite, bench, interrupted)
+    for (const finish of finishers) {
+      try {
+        await finish()
+      } catch (error) {
+        collected.miss(`could not finish its report: ${messageOf(error)}`)
+      }
+    }
     const seconds = (performance.now() - begunAt) / 1_000
     reports.push({ name: suite.name, seconds, complete, notes, ownTables: suite.ownTables === true })
   }
@@ -84,8 +99,7 @@ async function runOne(suite: Suite, bench: Bench, interrupted: AbortSignal): Pro
   const ran = suite.run(bench).then(
     () => true,
     (error: unknown) => {
-      // An interrupt kills the suite's processes, so the resulting error is not a finding.
-      if (!interrupted.aborted) bench.miss(`stopped early: ${messageOf(error)}`)
+      bench.miss(`stopped early: ${messageOf(error)}`)
       return false
     },
   )

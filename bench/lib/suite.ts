@@ -7,7 +7,7 @@ import type { ProgramName } from './program.js'
 
 export interface Suite {
   readonly name: string
-  /** Another name that selects the suite on the command line. Results are always saved under `name`. */
+  /** Another name that selects the suite on the command line. The help omits it, and results are saved under `name`. */
   readonly alias?: string
   /** The description shown by `--help`. */
   readonly description: string
@@ -39,7 +39,13 @@ export interface Bench {
   readonly program: (entry: ProgramName) => Promise<string>
   /** True once the suite has used up its time budget. The suite should then start no more repeats. */
   readonly isOverBudget: () => boolean
+  /** Shows the step that starts now. After an interrupt it throws, so that the suite starts nothing new. */
   readonly step: (what: string) => void
+  /**
+   * Registers a function that runs once when the suite finishes, fails or is interrupted. A suite uses it to report
+   * what it derives from several samples, such as charts. An interrupted run waits for the function before it exits.
+   */
+  readonly atEnd: (finish: () => void | Promise<void>) => void
   readonly record: (value: Sample) => void
   readonly chart: (chart: Omit<Chart, 'suite'>) => void
   /** Reports a failed check or a missed target. The run continues, but exits with code 1. */

@@ -79,3 +79,22 @@ export function missedTargets({ goodput, maybe, recovered }: Pick<Score, keyof t
   }
   return missed
 }
+
+/** Beyond these limits the machine was too busy for the result to be trusted. */
+const SEND_DELAY_MS_MAX = 100
+const CAPACITY_DRIFT_MAX = 0.15
+
+/** Describes each sign that a result reflects the machine's load instead of the system under test. */
+export function doubtsAbout(result: Readonly<Record<'sendDelayMs' | 'capacity' | 'idleCapacity', number>>): string[] {
+  const { sendDelayMs, capacity, idleCapacity } = result
+  const doubts: string[] = []
+  if (sendDelayMs > SEND_DELAY_MS_MAX) {
+    doubts.push(`the callers sent 1 % of the calls over ${sendDelayMs.toFixed(0)} ms late`)
+  }
+  if (Math.abs(capacity / idleCapacity - 1) > CAPACITY_DRIFT_MAX) {
+    doubts.push(
+      `the capacity was ${idleCapacity.toFixed(0)} calls/s before the cell and ${capacity.toFixed(0)} during it`,
+    )
+  }
+  return doubts
+}

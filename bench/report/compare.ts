@@ -54,10 +54,10 @@ export function compareMetrics(before: Metric, after: Metric, options: CompareOp
   const count = Math.min(before.values.length, after.values.length)
   const { suite, table, row, column, unit } = after
   const location = { id: metricId(after), table: `${suite}: ${table}`, cell: `${row}: ${column}` }
-  const told = { ...location, unit, before: a, after: b, ratio: ratioOf(b, a) }
-  if (count < REPEATS_MIN) return { ...told, low: Number.NaN, high: Number.NaN, verdict: 'too few to tell' }
+  const medians = { ...location, unit, before: a, after: b, ratio: ratioOf(b, a) }
+  if (count < REPEATS_MIN) return { ...medians, low: Number.NaN, high: Number.NaN, verdict: 'too few to tell' }
   const [low, high] = interval(before.values, after.values, options)
-  return { ...told, low, high, verdict: judge(after.better, low, high, options.margin) }
+  return { ...medians, low, high, verdict: judge(after.better, low, high, options.margin) }
 }
 
 function judge(better: Better, low: number, high: number, margin: number): Verdict {
@@ -123,6 +123,7 @@ export function renderComparison(before: Result, after: Result, options: Compare
     ...caveats(before, after),
     ...tablesIn(all).map((table) => renderRows(table, all, percent)),
     '',
+    ...(all.length === 0 ? ['The results have no metric in common. Run the same suites with the same options.'] : []),
     `${judged} of ${all.length} metrics were compared. A metric has changed if its whole ${percent} interval differs ${beyond}.`,
     `By chance alone, about ${formatNumber(judged * (1 - options.confidence))} of them would lie outside their interval.`,
     `${counted}.`,
@@ -136,16 +137,16 @@ export function renderComparison(before: Result, after: Result, options: Compare
 /** Lists the differences between two runs that can change results even if the code is the same. */
 function caveats({ environment: a, options: x, complete }: Result, after: Result): string[] {
   const { environment: b, options: y } = after
-  const told = (what: string, one: unknown, other: unknown): string[] =>
+  const differences = (what: string, one: unknown, other: unknown): string[] =>
     JSON.stringify(one) === JSON.stringify(other)
       ? []
       : [`NOTE: ${what}: ${JSON.stringify(one)} and ${JSON.stringify(other)}`]
   const speed = Math.abs(Math.log(b.unitMs / a.unitMs)) > Math.log(1.05)
   return [
     `before: ${a.commit}, ${a.at}; after: ${b.commit}, ${b.at}`,
-    ...told('different machines', `${a.cores} x ${a.cpu}`, `${b.cores} x ${b.cpu}`),
-    ...told('different Node.js versions', a.node, b.node),
-    ...told('different options', x, y),
+    ...differences('different machines', `${a.cores} x ${a.cpu}`, `${b.cores} x ${b.cpu}`),
+    ...differences('different Node.js versions', a.node, b.node),
+    ...differences('different options', x, y),
     ...(speed
       ? [`NOTE: a fixed loop took ${formatNumber(a.unitMs)} ms before and ${formatNumber(b.unitMs)} ms after`]
       : []),

@@ -1,8 +1,9 @@
 /**
- * Renders a result as a self-contained HTML page with charts, tables and notes. The page has no scripts or external
- * resources.
+ * Renders a result as a self-contained HTML page. It opens with the summary, followed by the charts, tables and notes of
+ * each suite. The page has no scripts or external resources.
  */
 import { type Result, type SuiteReport, tablesOf } from './result.js'
+import { SUMMARY_HEAD, summaryOf } from './summary.js'
 import { escapeText, renderChart } from './svg.js'
 import { gridOf, headline } from './terminal.js'
 
@@ -15,6 +16,8 @@ svg { width: 100%; max-width: 820px; height: auto } svg text { font: 12px system
 table { border-collapse: collapse; margin: .5rem 0 1.5rem; font-variant-numeric: tabular-nums }
 .wide { overflow-x: auto } td, th { padding: .15rem .7rem; border-bottom: 1px solid var(--faint); text-align: right; white-space: nowrap }
 td:first-child, th:first-child { text-align: left } pre { overflow-x: auto } .bad { color: var(--bad) } nav a { margin-right: 1rem }
+.summary tbody th { padding-top: .8rem } .summary td:first-child { padding-left: 1.7rem } .summary td:nth-child(2) { font-weight: 600 }
+code { overflow-wrap: anywhere } details { margin-bottom: 1rem }
 `
 
 export function renderHtml(result: Result): string {
@@ -25,13 +28,28 @@ export function renderHtml(result: Result): string {
 <html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width">
 <title>shoal bench, ${escapeText(environment.at)}</title><style>${STYLE}</style></head><body>
 <h1>shoal bench</h1>
+${result.complete ? '' : '<p class="bad">The run was interrupted, so the results are partial.</p>'}
+${renderSummary(result)}
 <p>${escapeText(headline(result)).replaceAll('\n', '<br>')}<br>${escapeText(environment.at)}, ${seconds.toFixed(0)} s, ${escapeText(environment.platform)}, ${environment.memoryGiB} GiB; a fixed loop took ${environment.unitMs} ms.</p>
-<p>Options: <code>${escapeText(JSON.stringify(options))}</code></p>
+<details><summary>Options</summary><code>${escapeText(JSON.stringify(options))}</code></details>
 <nav>${links}</nav>
 ${misses.length === 0 ? '' : `<h2 class="bad">Missed</h2><ul class="bad">${missItems}</ul>`}
 ${suites.map((suite) => renderSuite(result, suite)).join('\n')}
 </body></html>
 `
+}
+
+function renderSummary(result: Result): string {
+  const sections = summaryOf(result).map(({ heading, lines }) => {
+    const title = `<tr><th colspan="${SUMMARY_HEAD.length}" scope="rowgroup">${escapeText(heading)}</th></tr>`
+    return `<tbody>${title}${lines.map((cells) => line('td', cells)).join('')}</tbody>`
+  })
+  if (sections.length === 0) return ''
+  return `<div class="wide"><table class="summary"><thead>${line('th', SUMMARY_HEAD)}</thead>${sections.join('')}</table></div>`
+}
+
+function line(tag: 'th' | 'td', cells: readonly string[]): string {
+  return `<tr>${cells.map((cell) => `<${tag}>${escapeText(cell)}</${tag}>`).join('')}</tr>`
 }
 
 function renderSuite(result: Result, { name, seconds, complete, notes, ownTables }: SuiteReport): string {
@@ -44,8 +62,6 @@ function renderSuite(result: Result, { name, seconds, complete, notes, ownTables
     ? []
     : tablesOf(result.figures, name).map((table) => {
         const { head, rows } = gridOf(table)
-        const line = (tag: string, cells: readonly string[]): string =>
-          `<tr>${cells.map((cell) => `<${tag}>${escapeText(cell)}</${tag}>`).join('')}</tr>`
         const body = rows.map((row) => line('td', row)).join('')
         return `<h3>${escapeText(table.title)}</h3><div class="wide"><table><thead>${line('th', head)}</thead><tbody>${body}</tbody></table></div>`
       })

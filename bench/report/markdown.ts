@@ -1,5 +1,6 @@
 /** Renders a result as Markdown tables, for the README and the docs. */
 import { type Result, tablesOf } from './result.js'
+import { SUMMARY_HEAD, summaryOf } from './summary.js'
 import { gridOf, headline } from './terminal.js'
 
 export function renderMarkdown(result: Result): string {
@@ -11,7 +12,10 @@ export function renderMarkdown(result: Result): string {
           return `**${name}: ${table.title}**\n\n${markdownTable(head, rows)}\n`
         }),
   )
-  return [`${headline(result)}\n`, ...tables].join('\n')
+  const summary = summaryOf(result).map(
+    ({ heading, lines }) => `${markdownTable([heading, ...SUMMARY_HEAD.slice(1)], lines)}\n`,
+  )
+  return [`${headline(result)}\n`, ...summary, ...tables].join('\n')
 }
 
 export function markdownTable(head: readonly string[], rows: readonly (readonly string[])[]): string {

@@ -4,9 +4,13 @@
  * misread a newer file.
  */
 import type { Environment } from '../lib/environment.js'
+import { withCurrentLabels } from './former-labels.js'
 
 export const RESULT_FORMAT = 'shoal-bench'
 export const RESULT_VERSION = 1
+
+/** Metrics in this column form the summary of a run. Each is one line, under the heading that its `table` gives. */
+export const SUMMARY_COLUMN = 'summary'
 
 export type Better = 'lower' | 'higher' | 'neither'
 
@@ -79,7 +83,7 @@ export function metricId({ suite, table, row, column }: MetricKey): string {
   return [suite, table, row, column].join(' / ')
 }
 
-/** Parses a saved result. Throws if the text has another format or version. */
+/** Parses a saved result, and gives its metrics their current labels. Throws if the text has another format or version. */
 export function parseResult(text: string, name: string): Result {
   const value: unknown = JSON.parse(text)
   const { format, version } = (typeof value === 'object' && value !== null ? value : {}) as Partial<Result>
@@ -89,12 +93,13 @@ export function parseResult(text: string, name: string): Result {
       `${name} has version ${version} of the result format, but this benchmark reads version ${RESULT_VERSION}`,
     )
   }
-  return value as Result
+  const result = value as Result
+  return { ...result, figures: result.figures.map(withCurrentLabels) }
 }
 
-/** Groups the metrics of a suite into tables, in the order in which the tables first appear. */
+/** Groups the metrics of a suite into tables, in the order in which the tables first appear. The summary is left out. */
 export function tablesOf(figures: readonly Metric[], suite: string): MetricTable[] {
-  const mine = figures.filter((metric) => metric.suite === suite)
+  const mine = figures.filter((metric) => metric.suite === suite && metric.column !== SUMMARY_COLUMN)
   return [...new Set(mine.map(({ table }) => table))].map((title) => {
     const cells = mine.filter(({ table }) => table === title)
     const units = [...new Set(cells.map(({ unit }) => unit))]

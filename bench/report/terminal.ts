@@ -1,7 +1,8 @@
-/** Renders a result as text for a terminal: tables, notes, misses and the duration of each suite. */
+/** Renders a result as text for a terminal. The tables and notes of each suite come first, and the summary comes last. */
 import { summarize } from '../lib/statistics.js'
 import { formatNumber, renderTable } from '../lib/table.js'
 import { type Metric, type MetricTable, type Result, tablesOf } from './result.js'
+import { SUMMARY_HEAD, summaryOf } from './summary.js'
 
 export function renderTerminal(result: Result): string {
   const blocks = result.suites.flatMap(({ name, seconds, complete, notes, ownTables }) => [
@@ -9,7 +10,15 @@ export function renderTerminal(result: Result): string {
     ...(ownTables ? [] : tablesOf(result.figures, name).map(renderMetrics)),
     ...notes,
   ])
-  return [headline(result), ...blocks, ...closing(result)].join('\n')
+  return [...blocks, '', headline(result), ...renderSummary(result), ...closing(result)].join('\n')
+}
+
+function renderSummary(result: Result): string[] {
+  const rows = summaryOf(result).flatMap(({ heading, lines }) => [
+    [heading],
+    ...lines.map(([label, ...cells]) => [`  ${label}`, ...cells]),
+  ])
+  return rows.length === 0 ? [] : [renderTable(SUMMARY_HEAD, rows)]
 }
 
 export function headline({ environment, complete }: Result): string {
@@ -50,5 +59,5 @@ function renderMetrics(table: MetricTable): string {
 }
 
 function closing({ misses, seconds }: Result): string[] {
-  return ['', ...misses.map((miss) => `MISSED: ${miss}`), `The run took ${seconds.toFixed(0)} s.`]
+  return [...misses.map((miss) => `MISSED: ${miss}`), `The run took ${seconds.toFixed(0)} s.`]
 }

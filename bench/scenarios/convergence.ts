@@ -42,9 +42,9 @@ export const SETTLED_MS = 8_000
 /** Starts the seed, and then all other processes at once. Each process provides one service. */
 export async function coldStart(cluster: ProcessCluster, nodes: number, sink: ConvergenceSink): Promise<void> {
   sink.step(`cold start of ${nodes} processes`)
-  const place: ProcessSettings = { servicesOf: (name) => [`service-of-${name}`], expected: nodes }
-  const seed = await cluster.add(place)
-  const others = Array.from({ length: nodes - 1 }, () => cluster.add(place))
+  const settings: ProcessSettings = { servicesOf: (name) => [`service-of-${name}`], expected: nodes }
+  const seed = await cluster.add(settings)
+  const others = Array.from({ length: nodes - 1 }, () => cluster.add(settings))
   const starts = [seed, ...(await Promise.all(others))]
   const lastStart = Math.max(...starts.map(({ started }) => started.calledAt))
   const times = await observe(cluster.workers, 'complete', { since: 0, limitMs: START_LIMIT_MS })
@@ -67,7 +67,7 @@ export async function idleCost(cluster: ProcessCluster, row: string, sink: Conve
 export async function lifeCycle(cluster: ProcessCluster, services: number, sink: ConvergenceSink): Promise<void> {
   const newNode = await join(cluster, services, sink)
   const observers = cluster.others(newNode)
-  const [newService, initialService] = [`news-${newNode.name}`, initialServiceOf(newNode.name)]
+  const [newService, initialService] = [`late-${newNode.name}`, initialServiceOf(newNode.name)]
   const change = (kind: ServiceChange, row: string, service: string, what: string): Promise<void> =>
     measureEvent(cluster, row, sink, async () => {
       const at = await newNode.request('service', kind, service)
@@ -94,7 +94,7 @@ function initialServiceOf(name: string): string {
   return `brought-by-${name}`
 }
 
-async function join(cluster: ProcessCluster, services: number, sink: ConvergenceSink): Promise<Worker> {
+export async function join(cluster: ProcessCluster, services: number, sink: ConvergenceSink): Promise<Worker> {
   let joined: Worker | undefined
   await measureEvent(cluster, 'join', sink, async (observers) => {
     const { worker, started } = await cluster.add({ servicesOf: (name) => [initialServiceOf(name)] })
@@ -109,7 +109,7 @@ async function join(cluster: ProcessCluster, services: number, sink: Convergence
   return joined
 }
 
-async function leave(cluster: ProcessCluster, worker: Worker, sink: ConvergenceSink): Promise<void> {
+export async function leave(cluster: ProcessCluster, worker: Worker, sink: ConvergenceSink): Promise<void> {
   await measureEvent(cluster, 'graceful leave', sink, async () => {
     const others = cluster.others(worker)
     const at = await worker.request('leave')
@@ -162,10 +162,7 @@ export async function stopAndResume(cluster: ProcessCluster, random: Random, sin
 /** Counts the `dead` events for nodes that were not killed. */
 export function falseDeaths(workers: readonly Worker[], killed: ReadonlySet<string>): number {
   const isFalse = (what: string): boolean => what.startsWith('dead ') && !killed.has(what.slice('dead '.length))
-  return workers.reduce(
-    (sum, { observations: sightings }) => sum + sightings.filter(({ what }) => isFalse(what)).length,
-    0,
-  )
+  return workers.reduce((sum, { observations }) => sum + observations.filter(({ what }) => isFalse(what)).length, 0)
 }
 
 /** Never picks the seed, which replacement processes need in order to join. */

@@ -104,7 +104,7 @@ class Growth {
     if (failureDetection) {
       for (let i = 0; i < kills; i++) {
         this.#kill(nodes - 1 - 2 * i, 'kill -9: dead', false)
-        this.#kill(nodes - 2 - 2 * i, 'cut off: dead', true)
+        this.#kill(nodes - 2 - 2 * i, 'host unreachable: dead', true)
       }
       this.#stall(nodes - 1 - 2 * kills)
     }
@@ -199,7 +199,7 @@ class Growth {
   #lifeCycle(index: number): void {
     const cluster = this.#cluster
     const name = cluster.nameOf(index)
-    const [newService, initialService] = [`news-${index}`, `brought-${index}`]
+    const [newService, initialService] = [`late-${index}`, `brought-${index}`]
     cluster.provide(index, initialService)
     this.#measureEvent(
       'join',

@@ -55,11 +55,11 @@ async function isolateOneHost(cluster: ProcessCluster, network: SwitchedHosts, s
   const { worker } = await cluster.add({ bind: `${network.address(3)}:0`, enter: network.enter(3) })
   await new Promise((resolve) => setTimeout(resolve, SETTLED_MS))
   const others = cluster.others(worker)
-  await measureEvent(cluster, 'cut off', sink, async () => {
+  await measureEvent(cluster, 'host unreachable', sink, async () => {
     const at = machineMs()
     network.partition([3], [1, 2])
     sink.propagation(
-      'cut off: dead',
+      'host unreachable: dead',
       since(at, await observe(others, `dead ${worker.name}`, { since: at, limitMs: LIMIT_MS })),
     )
     worker.kill()

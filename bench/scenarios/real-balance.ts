@@ -11,7 +11,7 @@ import type { Bench } from '../lib/suite.js'
 const CALLEES = 3
 const STALL = { blockedMs: 280, periodMs: 300 }
 const POLICIES: readonly (SelectionPolicy | undefined)[] = [undefined, 'random', 'least-pending']
-const TABLE = `Real processes, 16 calls in flight, one of ${CALLEES} stands still ${STALL.blockedMs} ms in ${STALL.periodMs}`
+const TABLE = `Real processes, 16 calls in flight, one of ${CALLEES} is blocked for ${STALL.blockedMs} ms in ${STALL.periodMs}`
 
 export async function runRealBalance(bench: Bench): Promise<void> {
   const { owner, options } = bench
@@ -26,8 +26,8 @@ export async function runRealBalance(bench: Bench): Promise<void> {
     const load = { what: { kind: 'small' }, service: 'balance', inFlight: 16, warmupMs: 200 } as const
     for (let round = 0; round < options.repeats; round++) {
       const turns = POLICIES.map((_, index) => POLICIES[(round + index) % POLICIES.length])
-      for (const column of ['all well', 'one slow'] as const) {
-        await slow.request('block', column === 'all well' ? 0 : STALL.blockedMs, STALL.periodMs)
+      for (const column of ['all healthy', 'one slow'] as const) {
+        await slow.request('block', column === 'all healthy' ? 0 : STALL.blockedMs, STALL.periodMs)
         for (const policy of turns) {
           const measured: ClosedLoad = { ...load, durationMs: options.quick ? 300 : 800, ...(policy && { policy }) }
           const { count, seconds, errors } = await caller.request('closedLoad', measured)

@@ -2,9 +2,9 @@
  * The `balance` suite. It compares the selection policies on services whose instances differ, in virtual time and in
  * one scenario with real processes.
  */
-import { resultsOf, runBenchJobs } from '../lib/bench-jobs.js'
+import { type JobResults, resultsOf, runBenchJobs } from '../lib/bench-jobs.js'
 import type { Job } from '../lib/job.js'
-import type { BenchOptions } from '../lib/options.js'
+import { type BenchOptions, seedsOr } from '../lib/options.js'
 import { summarize } from '../lib/statistics.js'
 import type { Bench, Suite } from '../lib/suite.js'
 import { type BalanceMetrics, POLICIES, type Policy, SITUATIONS, type Situation } from '../scenarios/balance.js'
@@ -68,9 +68,9 @@ const BEST_MARGIN = 0.05
 /** A busy zone keeps its calls until they begin to queue, so its p99 cannot match a policy that ignores zones. */
 const BUSY_ZONE_P99_MARGIN = 0.5
 
-function jobsFor({ quick, repeats, seed }: BenchOptions): Job[] {
-  const seeds = Array.from({ length: quick ? 1 : Math.min(3, repeats) }, (_, i) => seed + i)
-  return seeds.flatMap((each) =>
+function jobsFor(options: BenchOptions): Job[] {
+  const { quick } = options
+  return seedsOr(options, quick ? 1 : 3).flatMap((each) =>
     SITUATIONS.flatMap((situation) =>
       POLICIES.map((policy): Job => {
         const measuredMs = quick ? QUICK_MS : MEASURED_MS[situation]
@@ -82,7 +82,12 @@ function jobsFor({ quick, repeats, seed }: BenchOptions): Job[] {
 
 async function runBalanceSuite(bench: Bench): Promise<void> {
   const jobs = jobsFor(bench.options)
-  const answers = await runBenchJobs(bench, jobs, { processes: 2, isOptional: () => true })
+  await runBenchJobs(bench, jobs, { isOptional: () => true, report: (answers) => report(bench, jobs, answers) })
+  bench.step('real processes: one slow')
+  await bench.attempt('real processes', () => runRealBalance(bench))
+}
+
+function report(bench: Bench, jobs: readonly Job[], answers: JobResults): void {
   const runs = resultsOf(jobs, answers, 'balance').map(({ job, answer }) => ({ ...job.run, metrics: answer.metrics }))
   for (const { situation, policy, metrics } of runs) {
     const cell = { table: `Virtual time, ${situation}`, row: policy }
@@ -96,11 +101,21 @@ async function runBalanceSuite(bench: Bench): Promise<void> {
     bench.record({ ...cell, column: 'busiest / mean', unit: '', better: 'lower', value: metrics.busiest })
   }
   if (!bench.options.quick) for (const situation of SITUATIONS) checkTargets(bench, situation, runs)
-  bench.step('real processes: one slow')
-  await bench.attempt('real processes', () => runRealBalance(bench))
   bench.note(
     '\nVirtual time: real nodes, whose handlers have limited concurrency. Latency counts from the start of each call.',
   )
+  if (!bench.options.quick) bench.note(describeTargets())
+}
+
+function describeTargets(): string {
+  const bounds = Object.entries(TARGETS).flatMap(([situation, targets]) =>
+    targets.map(([field, min, max]) => `  ${situation}: ${field} ${min > 0 ? `at least ${min}` : `at most ${max}`}`),
+  )
+  return [
+    `Targets for the default policy: throughput and p99 within ${100 * BEST_MARGIN} % of the best policy (p99 with one busy zone:`,
+    `${100 * BUSY_ZONE_P99_MARGIN} %), and these ratios:`,
+    ...bounds,
+  ].join('\n')
 }
 
 interface Run {
@@ -116,6 +131,10 @@ function checkTargets(bench: Bench, situation: Situation, runs: readonly Run[]):
     return summarize(own.map(({ metrics }) => metrics[field])).median
   }
   const known = POLICIES.filter((policy) => !Number.isNaN(median(policy, 'perSecond')))
+  if (!known.includes('default')) {
+    bench.note(`NOT MEASURED before the suite ended (see --patient): ${situation}`)
+    return
+  }
   const best = {
     perSecond: Math.max(...known.map((policy) => median(policy, 'perSecond'))),
     p99Ms: Math.min(...known.map((policy) => median(policy, 'p99Ms'))),

@@ -6,6 +6,7 @@
 import { networkMissing } from '../../harness/switched-hosts.js'
 import { seededRandom } from '../../src/base/random.js'
 import { type ClusterParts, ProcessCluster } from '../lib/cluster.js'
+import { repeatsOr } from '../lib/options.js'
 import { PropagationTimes } from '../lib/propagation.js'
 import type { Bench, Suite } from '../lib/suite.js'
 import * as scenario from '../scenarios/convergence.js'
@@ -25,7 +26,7 @@ const FAILURE_ROWS = [
   'kill -9: dead',
   'SIGSTOP: suspected',
   'resume: alive again',
-  'cut off: dead',
+  'host unreachable: dead',
   'partition: other half dead',
   'heal: other half alive',
 ]
@@ -51,37 +52,36 @@ async function runConvergence(bench: Bench): Promise<void> {
   const propagation = new PropagationTimes(bench, `Time until processes know, ${nodes} processes, profile ${profile}`)
   const sink = sinkOf(bench, propagation)
   const repeats = Array.from({ length: options.repeats }, (_, i) => i)
-  try {
-    const cluster = await coldStarts(parts, bench, sink)
-    const killed = new Set<string>()
-    try {
-      for (const _ of repeats) await bench.attempt('quiet', () => scenario.idleCost(cluster, 'quiet', sink))
-      if (!quick) {
-        bench.step(AT_REST)
-        await new Promise((resolve) => setTimeout(resolve, REST_MS))
-        for (const _ of repeats) await bench.attempt(AT_REST, () => scenario.idleCost(cluster, AT_REST, sink))
-      }
-      for (const i of repeats) {
-        if (i > 0 && bench.isOverBudget()) break
-        await bench.attempt('life cycle of a new node', () => scenario.lifeCycle(cluster, nodes, sink))
-      }
-      for (const i of repeats.slice(0, quick ? 1 : undefined)) {
-        if (i > 0 && bench.isOverBudget()) break
-        const onVictim = (name: string): void => void killed.add(name)
-        await bench.attempt('kill', () => scenario.kill(cluster, random, sink, onVictim))
-        await bench.attempt('SIGSTOP', () => scenario.stopAndResume(cluster, random, sink))
-      }
-      const value = scenario.falseDeaths(cluster.workers, killed)
-      bench.record({ table: 'False deaths', row: 'sightings', column: 'all', unit: '', better: 'lower', value })
-      if (value > 0) bench.miss(`${value} dead events for live processes`)
-    } finally {
-      await cluster.stop()
-    }
-    await partitions(parts, bench, sink)
-  } finally {
+  bench.atEnd(() => {
     propagation.chart(`Propagation of updates, ${nodes} processes`, UPDATE_ROWS, 'log')
     propagation.chart(`Failure detection and recovery, ${nodes} processes`, FAILURE_ROWS, 'linear')
+  })
+  const cluster = await coldStarts(parts, bench, sink)
+  const killed = new Set<string>()
+  try {
+    for (const _ of repeats) await bench.attempt('quiet', () => scenario.idleCost(cluster, 'quiet', sink))
+    if (!quick) {
+      bench.step(AT_REST)
+      await new Promise((resolve) => setTimeout(resolve, REST_MS))
+      for (const _ of repeats) await bench.attempt(AT_REST, () => scenario.idleCost(cluster, AT_REST, sink))
+    }
+    for (const i of repeats) {
+      if (i > 0 && bench.isOverBudget()) break
+      await bench.attempt('life cycle of a new node', () => scenario.lifeCycle(cluster, nodes, sink))
+    }
+    for (const i of repeats.slice(0, repeatsOr(options, quick ? 1 : options.repeats))) {
+      if (i > 0 && bench.isOverBudget()) break
+      const onVictim = (name: string): void => void killed.add(name)
+      await bench.attempt('kill', () => scenario.kill(cluster, random, sink, onVictim))
+      await bench.attempt('SIGSTOP', () => scenario.stopAndResume(cluster, random, sink))
+    }
+    const value = scenario.falseDeaths(cluster.workers, killed)
+    bench.record({ table: 'False deaths', row: 'dead events', column: 'all', unit: '', better: 'lower', value })
+    if (value > 0) bench.miss(`${value} dead events for live processes`)
+  } finally {
+    await cluster.stop()
   }
+  await partitions(parts, bench, sink)
   bench.note('\nEach event starts when all gossip queues are empty, or after waiting 15 s for that.')
   bench.note(
     'Packets and bytes are the UDP payload that one process sends per second, without headers or TCP. "quiet" is',
@@ -92,7 +92,7 @@ async function runConvergence(bench: Bench): Promise<void> {
 /** Measures several cold starts, and returns the last cluster for the other scenarios. */
 async function coldStarts(parts: ClusterParts, bench: Bench, sink: scenario.ConvergenceSink): Promise<ProcessCluster> {
   const { nodes, quick, repeats } = bench.options
-  for (let left = quick ? 1 : Math.min(repeats, COLD_STARTS_MAX); ; left--) {
+  for (let left = repeatsOr(bench.options, quick ? 1 : Math.min(repeats, COLD_STARTS_MAX)); ; left--) {
     const cluster = new ProcessCluster(parts)
     await scenario.coldStart(cluster, nodes, sink)
     if (left <= 1) return cluster

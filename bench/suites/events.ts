@@ -19,10 +19,10 @@ interface Row {
 }
 
 const ROWS: readonly Row[] = [
-  { title: 'each heard by one', topics: 1_000, grouped: false, perSecond: PER_SECOND },
-  { title: 'each heard by one of a group of 10', topics: 100, grouped: true, perSecond: PER_SECOND },
-  { title: 'each heard by 10', topics: 100, grouped: false, perSecond: PER_SECOND },
-  { title: 'each heard by one, at full speed', topics: 1_000, grouped: false, perSecond: undefined },
+  { title: 'each received by one', topics: 1_000, grouped: false, perSecond: PER_SECOND },
+  { title: 'each received by one of a group of 10', topics: 100, grouped: true, perSecond: PER_SECOND },
+  { title: 'each received by 10', topics: 100, grouped: false, perSecond: PER_SECOND },
+  { title: 'each received by one, at full speed', topics: 1_000, grouped: false, perSecond: undefined },
 ]
 const TABLE = `Events to ${SUBSCRIBERS} subscribers, ${PER_SECOND}/s, from when one was due until its handler runs`
 const COLUMNS: readonly (readonly [column: string, percentile: number])[] = [
@@ -62,8 +62,8 @@ async function runEvents(bench: Bench): Promise<void> {
 
 async function measure(bench: Bench, row: Row, publisher: Worker, subscribers: readonly Worker[]): Promise<void> {
   const { title, topics, grouped, perSecond } = row
-  const heardBy = grouped ? 1 : SUBSCRIBERS / topics
-  const load: EventLoad = { topics, receivers: heardBy, perSecond, durationMs: bench.options.quick ? 500 : 2_500 }
+  const receivers = grouped ? 1 : SUBSCRIBERS / topics
+  const load: EventLoad = { topics, receivers, perSecond, durationMs: bench.options.quick ? 500 : 2_500 }
   const share = SUBSCRIBERS / subscribers.length
   await Promise.all(
     subscribers.map((worker, index) =>
@@ -73,16 +73,16 @@ async function measure(bench: Bench, row: Row, publisher: Worker, subscribers: r
   await publisher.request('waitForSubscribers', load)
   await Promise.all(subscribers.map((worker) => worker.request('takeReceived')))
   const { published, missed, seconds } = await publisher.request('publish', load)
-  const heard = await Promise.all(subscribers.map((worker) => worker.request('takeReceived')))
+  const received = await Promise.all(subscribers.map((worker) => worker.request('takeReceived')))
   const cell = { table: TABLE, row: title } as const
-  for (const { percentiles } of heard) {
+  for (const { percentiles } of received) {
     for (const [column, p] of COLUMNS) {
       const value = percentiles.find(([percentile]) => percentile === p)?.[1]
       if (value !== undefined) bench.record({ ...cell, column, unit: 'us', better: 'lower', value })
     }
   }
   bench.record({ ...cell, column: 'published', unit: '/s', better: 'higher', value: published / seconds })
-  const count = heard.reduce((sum, each) => sum + each.count, 0)
-  bench.record({ ...cell, column: 'heard', unit: '/s', better: 'higher', value: count / seconds })
+  const count = received.reduce((sum, each) => sum + each.count, 0)
+  bench.record({ ...cell, column: 'received', unit: '/s', better: 'higher', value: count / seconds })
   if (missed > 0) bench.miss(`${title}: ${missed} deliveries were missed`)
 }

@@ -33,6 +33,7 @@ export const floodSuite: Suite = {
 }
 
 async function runFlood(bench: Bench): Promise<void> {
+  bench.note(`\nTarget: at ${FLOODS[0].row}, the p99 latency rises at most by a factor of ${P99_FACTOR_MAX}.`)
   const file = await bench.owner.bundle('harness/flood/program.ts')
   const start = (name: string): FloodProcess => bench.owner.fork(file, { name, execArgv: ['--expose-gc'] })
   const processes = {
@@ -44,7 +45,7 @@ async function runFlood(bench: Bench): Promise<void> {
   try {
     const scene = await setScene(processes)
     const times: number[] = []
-    for (let round = 0; round < bench.options.repeats && !bench.isOverBudget(); round++) {
+    for (let round = 0; round < bench.options.repeats && (round === 0 || !bench.isOverBudget()); round++) {
       for (const flood of FLOODS) {
         bench.step(`round ${round + 1}: ${flood.row}`)
         const seed = bench.options.seed + round
@@ -115,7 +116,7 @@ async function measure(bench: Bench, scene: Scene, { row, frames, perSecond, see
   await attacker.request('leave')
   await attackersGone(victim)
   const times = flooded.p99Ms / quiet.p99Ms
-  const cell = { table: `Calls of ${CONCURRENCY} honest callers`, row, better: 'lower' } as const
+  const cell = { table: `Calls of ${CONCURRENCY} legitimate callers`, row, better: 'lower' } as const
   for (const [column, { p99Ms }] of Object.entries({ quiet, 'another process flooded': beside, flooded })) {
     bench.record({ ...cell, column: `${column}: p99`, unit: 'ms', value: p99Ms })
   }

@@ -1,5 +1,5 @@
 /**
- * The `gateway` suite, also named `edge`. It compares the CPU time per request of `gateway.listener` with that of a plain
+ * The `gateway` suite. It compares the CPU time per request of `gateway.listener` with that of a plain
  * `node:http` handler that makes the same call. Both run in one process and alternate in short turns, so that other
  * load on the machine affects them equally.
  */
@@ -24,8 +24,8 @@ const TURNS = 6
 const ANSWER_MS = 30_000
 
 export const gatewaySuite: Suite = {
-  name: 'edge',
-  alias: 'gateway',
+  name: 'gateway',
+  alias: 'edge',
   description: 'shoal/http: CPU time per request, compared with a plain node:http handler',
   plan: ({ repeats }) => ({ steps: CASES.length * repeats, seconds: 15 + 8 * repeats }),
   run: runGateway,
@@ -45,15 +45,15 @@ async function runGateway(bench: Bench): Promise<void> {
     for (let repeat = 0; repeat < bench.options.repeats; repeat++) {
       for (const { row, request, gateway: kind } of CASES) {
         bench.step(row)
-        const [byHand, edge] = await compare(gateway, ports[kind], request)
+        const [byHand, listener] = await compare(gateway, ports[kind], request)
         const key = {
           table: `Processor time of the gateway, ${CONNECTIONS} connections`,
           row,
           better: 'lower',
         } as const
         bench.record({ ...key, column: 'node:http', unit: 'us', value: byHand })
-        bench.record({ ...key, column: 'gateway.listener', unit: 'us', value: edge })
-        bench.record({ ...key, column: 'ratio', unit: '', value: edge / byHand })
+        bench.record({ ...key, column: 'gateway.listener', unit: 'us', value: listener })
+        bench.record({ ...key, column: 'ratio', unit: '', value: listener / byHand })
       }
     }
   } finally {

@@ -3,9 +3,9 @@
  * convergence times and false deaths.
  */
 import { totalmem } from 'node:os'
-import { resultsOf, runBenchJobs } from '../lib/bench-jobs.js'
+import { type JobResults, resultsOf, runBenchJobs } from '../lib/bench-jobs.js'
 import type { Job } from '../lib/job.js'
-import type { BenchOptions } from '../lib/options.js'
+import { type BenchOptions, repeatsOr, seedsOr } from '../lib/options.js'
 import { PropagationTimes } from '../lib/propagation.js'
 import { summarize } from '../lib/statistics.js'
 import type { Bench, Suite } from '../lib/suite.js'
@@ -22,8 +22,10 @@ const FAILED_PROBES: Readonly<Record<number, number>> = { 0: 0, 0.1: 0.0015, 0.2
 const STORM = 6_000
 /** From this size on, simulating failure detection under packet loss exceeds the suite's time budget. */
 const NO_FAILURE_DETECTION_FROM = 1_000
-/** Larger clusters run with only one seed, to save time. */
+/** By default, larger clusters run with only one seed, to save time. */
 const REPEATED_UP_TO = 100
+/** A run kills or stalls five nodes, and needs others to observe that. */
+const NODES_MIN = 10
 
 const NOTES = [
   '\nThe real protocol code runs in virtual time. Packets take 0.5 to 1.5 ms, and TCP retransmits. Each event starts',
@@ -64,7 +66,8 @@ async function runScale(bench: Bench): Promise<void> {
   )
 }
 
-function growthRuns({ quick, seed, repeats }: BenchOptions): GrowthRun[] {
+function growthRuns(options: BenchOptions): GrowthRun[] {
+  const { quick, seed, repeats, explicit } = options
   const run = (nodes: number, lossRate: number, i: number): GrowthRun => {
     const small = nodes <= REPEATED_UP_TO
     return {
@@ -78,13 +81,13 @@ function growthRuns({ quick, seed, repeats }: BenchOptions): GrowthRun[] {
   }
   // The longest jobs come first, so that the workers finish together. Additional seeds come last, and run only if time
   // remains.
-  const sizes = quick ? [100, 30] : [1_000, 300, 100, 30]
+  const usualSizes = quick ? [100, 30] : [1_000, 300, 100, 30]
+  const sizes = explicit.simulated === undefined ? usualSizes : [Math.max(NODES_MIN, explicit.simulated)]
   const rates = quick ? [0, 0.25] : LOSS_RATES.toReversed()
-  const first = sizes.flatMap((nodes) => rates.map((lossRate) => run(nodes, lossRate, 0)))
-  const more = Array.from({ length: quick ? 0 : repeats - 1 }, (_, i) => i + 1).flatMap((i) =>
-    sizes.filter((nodes) => nodes <= REPEATED_UP_TO).flatMap((nodes) => rates.map((rate) => run(nodes, rate, i))),
-  )
-  return [...first, ...more]
+  const seedsOf = (nodes: number): number => repeatsOr(options, quick || nodes > REPEATED_UP_TO ? 1 : repeats)
+  return Array.from({ length: repeats }, (_, i) =>
+    sizes.filter((nodes) => i < seedsOf(nodes)).flatMap((nodes) => rates.map((rate) => run(nodes, rate, i))),
+  ).flat()
 }
 
 function partsOf(nodes: number, lossRate: number): Pick<GrowthRun, 'failureDetection' | 'partition' | 'coldStart'> {
@@ -94,24 +97,34 @@ function partsOf(nodes: number, lossRate: number): Pick<GrowthRun, 'failureDetec
   return { failureDetection, partition: isSmall, coldStart: isSmall }
 }
 
-function scaleRuns({ seed }: BenchOptions): GrowthRun[] {
-  const base = { seed, lifeCycles: 1, kills: 1 }
-  return [2_000, 5_000].flatMap((nodes) =>
-    LOSS_RATES.map((lossRate) => ({ ...base, nodes, lossRate, ...partsOf(nodes, lossRate) })),
+function scaleRuns(options: BenchOptions): GrowthRun[] {
+  const sizes = options.explicit.simulated === undefined ? [2_000, 5_000] : [Math.max(NODES_MIN, options.simulated)]
+  return seedsOr(options, 1).flatMap((seed) =>
+    sizes.flatMap((nodes) =>
+      LOSS_RATES.map((lossRate) => ({ seed, lifeCycles: 1, kills: 1, nodes, lossRate, ...partsOf(nodes, lossRate) })),
+    ),
   )
 }
 
+function jobOf(run: GrowthRun): Job {
+  return { kind: 'growth', run }
+}
+
 async function runSizes(bench: Bench, runs: readonly GrowthRun[]): Promise<void> {
-  const jobs = runs.map((run): Job => ({ kind: 'growth', run }))
+  const jobs = runs.map(jobOf)
   const isOptional = (job: Job): boolean =>
     job !== jobs[0] && job.kind === 'growth' && isOptionalRun(job.run, bench.options)
   // A cluster with thousands of nodes needs all the memory of the machine.
   const processes = runs.some(({ nodes }) => nodes > 1_000) ? 1 : bench.options.jobs
-  const answers = await runBenchJobs(bench, jobs, { processes, isOptional })
+  await runBenchJobs(bench, jobs, { processes, isOptional, report: (answers) => report(bench, runs, answers) })
+}
+
+function report(bench: Bench, runs: readonly GrowthRun[], answers: JobResults): void {
+  const jobs = runs.map(jobOf)
   const found = resultsOf(jobs, answers, 'growth').map(({ job, answer }) => ({ run: job.run, metrics: answer.metrics }))
   const missing = runs.filter((run, i) => answers[i] === undefined && run.seed === bench.options.seed)
   for (const { nodes, lossRate } of missing)
-    bench.note(`\nNOT MEASURED within the time budget (see --patient): ${nodes} nodes at ${lossRate * 100} % loss`)
+    bench.note(`\nNOT MEASURED before the suite ended (see --patient): ${nodes} nodes at ${lossRate * 100} % loss`)
   for (const lossRate of LOSS_RATES) reportRate(bench, lossRate, found)
   drawFalseDeaths(bench, found)
   for (const line of NOTES) bench.note(line)

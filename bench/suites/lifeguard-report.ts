@@ -24,26 +24,31 @@ const QUANTILES = [0.5, 0.99, 0.999] as const
 /** Renders the equivalent of the paper's Table IV, with the message counts of Table VI. */
 export function renderInterval(all: readonly DetectorMetrics[]): string {
   const swim = totalsOf(all, 'SWIM')
-  const runs = all[0]?.interval.length ?? 0
-  const rows = all.map(({ detector }) => {
+  const swimRuns = all.find(({ detector }) => detector === 'SWIM')?.interval.length ?? 0
+  const rows = all.map(({ detector, interval }) => {
     const ours = totalsOf(all, detector)
     const paper = PAPER[detector]
+    const runs = interval.length
+    // After an interrupt, the detectors may have finished different numbers of runs.
+    const ofSwim = (field: keyof IntervalMetrics): string => percent(ours[field] * swimRuns, swim[field] * runs)
     return [
       detector,
+      `${runs}`,
       formatNumber(ours.falseDeaths / runs),
       paper === undefined ? '-' : formatNumber(paper.falseDeaths / PAPER_RUNS),
-      percent(ours.falseDeaths, swim.falseDeaths),
+      ofSwim('falseDeaths'),
       paper === undefined ? '-' : percent(paper.falseDeaths, PAPER['SWIM']?.falseDeaths ?? 0),
       formatNumber(ours.falseDeathsAtHealthy / runs),
-      percent(ours.falseDeathsAtHealthy, swim.falseDeathsAtHealthy),
+      ofSwim('falseDeathsAtHealthy'),
       paper === undefined ? '-' : percent(paper.falseDeathsAtHealthy, PAPER['SWIM']?.falseDeathsAtHealthy ?? 0),
       `${ours.falselyDeadNodes}`,
       `${ours.trueDeaths}`,
-      percent(ours.packets, swim.packets),
+      ofSwim('packets'),
     ]
   })
   const head = [
     '',
+    'runs',
     'FP/run',
     'paper',
     'FP %',
@@ -55,7 +60,7 @@ export function renderInterval(all: readonly DetectorMetrics[]): string {
     'true deaths',
     'packets %',
   ]
-  return `\nInterval experiment, ${runs} runs each; % of SWIM\n${renderTable(head, rows)}`
+  return `\nInterval experiment; % of SWIM\n${renderTable(head, rows)}`
 }
 
 /** Renders the equivalent of the paper's Table V. */

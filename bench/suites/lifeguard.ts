@@ -3,9 +3,9 @@
  * with the paper.
  */
 
-import { resultsOf, runBenchJobs } from '../lib/bench-jobs.js'
+import { type JobResults, resultsOf, runBenchJobs } from '../lib/bench-jobs.js'
 import type { Job } from '../lib/job.js'
-import type { GridName } from '../lib/options.js'
+import { type BenchOptions, type GridName, seedsOr } from '../lib/options.js'
 import type { Bench, Suite } from '../lib/suite.js'
 import type { Line } from '../report/result.js'
 import {
@@ -66,28 +66,26 @@ const GRIDS: Readonly<Record<GridName, Grid>> = {
 
 export const lifeguardSuite: Suite = {
   name: 'lifeguard',
-  description: "the Lifeguard paper's experiments, simulated; --sub and --full select a larger grid",
-  plan: ({ grid, jobs }) => {
-    const steps = jobsOf(GRIDS[grid]).length
-    return { steps, seconds: (steps * SECONDS_PER_RUN) / Math.min(jobs, steps) }
+  description: 'simulated: false deaths in the experiments of the Lifeguard paper',
+  plan: (options) => {
+    const steps = jobsOf(options).length
+    return { steps, seconds: (steps * SECONDS_PER_RUN) / Math.min(options.jobs, steps) }
   },
   run: runLifeguard,
   ownTables: true,
 }
 
 async function runLifeguard(bench: Bench): Promise<void> {
-  const grid = GRIDS[bench.options.grid]
-  const jobs = jobsOf(grid)
   // Mixing slow and fast runs keeps the estimate of the time left accurate.
   const isSmall = bench.options.grid === 'small'
-  const rank = (index: number): number => (isSmall ? urgencyOf(jobs[index]) : scramble(index))
-  const order = [...jobs.keys()].sort((a, b) => rank(a) - rank(b))
-  const shuffled = await runBenchJobs(
-    bench,
-    order.map((index) => jobs[index] as Job),
-    { processes: bench.options.jobs, isOptional: () => isSmall },
-  )
-  const answers = jobs.map((_job, index) => shuffled[order.indexOf(index)])
+  const jobs = jobsOf(bench.options)
+    .map((job, index) => ({ job, rank: isSmall ? urgencyOf(job) : scramble(index) }))
+    .sort((a, b) => a.rank - b.rank)
+    .map(({ job }) => job)
+  await runBenchJobs(bench, jobs, { isOptional: () => isSmall, report: (answers) => report(bench, jobs, answers) })
+}
+
+function report(bench: Bench, jobs: readonly Job[], answers: JobResults): void {
   const all = DETECTORS.map((detector): DetectorMetrics => {
     const mine = <T>(found: readonly { job: { run: LifeguardRun }; answer: { metrics: T } }[]): T[] =>
       found.filter(({ job }) => job.run.detector === detector).map(({ answer }) => answer.metrics)
@@ -99,7 +97,7 @@ async function runLifeguard(bench: Bench): Promise<void> {
   })
   const measured = all.filter(({ interval }) => interval.length > 0)
   for (const { detector } of all.filter(({ interval }) => interval.length === 0))
-    bench.note(`\nNOT MEASURED within the time budget (see --patient): ${detector}`)
+    bench.note(`\nNOT MEASURED before the suite ended (see --patient): ${detector}`)
   if (measured.length === 0) return
   for (const one of measured) recordDetector(bench, one)
   const bars = (name: string, of: (run: IntervalMetrics) => number): Line => ({
@@ -115,7 +113,11 @@ async function runLifeguard(bench: Bench): Promise<void> {
     lines: [bars('FP', (run) => run.falseDeaths), bars('FP-', (run) => run.falseDeathsAtHealthy)],
   })
   bench.note(renderInterval(measured))
-  if (isSmall) return
+  if (bench.options.grid === 'small') return
+  if (answers.includes(undefined)) {
+    bench.note('\nThe findings of the paper are not checked, because runs are missing.')
+    return
+  }
   const verdicts = judge(measured)
   bench.note(renderThreshold(measured))
   bench.note('\nFindings of the paper')
@@ -140,12 +142,13 @@ function recordDetector({ record }: Bench, { detector, interval, threshold }: De
   }
 }
 
-function jobsOf(grid: Grid): Job[] {
-  return DETECTORS.flatMap((detector) => [...intervalJobs(detector, grid), ...thresholdJobs(detector, grid)])
+function jobsOf(options: BenchOptions): Job[] {
+  return DETECTORS.flatMap((detector) => [...intervalJobs(detector, options), ...thresholdJobs(detector, options)])
 }
 
-function intervalJobs(detector: Detector, grid: Grid): Job[] {
-  return seeds(grid.repeats).flatMap((seed) =>
+function intervalJobs(detector: Detector, options: BenchOptions): Job[] {
+  const grid = GRIDS[options.grid]
+  return seedsOr(options, grid.repeats).flatMap((seed) =>
     grid.concurrent.flatMap((concurrent) =>
       grid.durationsMs.flatMap((durationMs) =>
         grid.intervalsMs.map((intervalMs): Job => {
@@ -157,8 +160,9 @@ function intervalJobs(detector: Detector, grid: Grid): Job[] {
   )
 }
 
-function thresholdJobs(detector: Detector, { concurrent: counts, threshold }: Grid): Job[] {
-  return seeds(threshold.repeats).flatMap((seed) =>
+function thresholdJobs(detector: Detector, options: BenchOptions): Job[] {
+  const { concurrent: counts, threshold } = GRIDS[options.grid]
+  return seedsOr(options, threshold.repeats).flatMap((seed) =>
     counts.flatMap((concurrent) =>
       threshold.durationsMs.map((durationMs): Job => {
         const run: LifeguardRun = { detector, concurrent, durationMs, intervalMs: 0, seed }
@@ -166,10 +170,6 @@ function thresholdJobs(detector: Detector, { concurrent: counts, threshold }: Gr
       }),
     ),
   )
-}
-
-function seeds(count: number): number[] {
-  return Array.from({ length: count }, (_, i) => i + 1)
 }
 
 /** Orders the jobs of the small grid, which may run out of time: the baseline, shoal and full Lifeguard come first. */

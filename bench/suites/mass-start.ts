@@ -1,42 +1,45 @@
 /**
- * The `mass-start` suite, also named `crowd`. It simulates many nodes that start, resume, merge or leave at once, and
+ * The `mass-start` suite. It simulates many nodes that start, resume, merge or leave at once, and
  * measures whether slower CPUs increase the traffic.
  */
 
 import { MASS_EVENTS } from '../../harness/sim/mass-start.js'
-import { resultsOf, runBenchJobs } from '../lib/bench-jobs.js'
+import { type JobResults, resultsOf, runBenchJobs } from '../lib/bench-jobs.js'
 import type { Job } from '../lib/job.js'
-import type { BenchOptions } from '../lib/options.js'
+import { type BenchOptions, seedsOr } from '../lib/options.js'
 import type { Bench, Suite } from '../lib/suite.js'
 
 const SPEEDS = [1 / 10, 1 / 4, 1 / 2, 1]
 
 export const massStartSuite: Suite = {
-  name: 'crowd',
-  alias: 'mass-start',
+  name: 'mass-start',
+  alias: 'crowd',
   description: 'simulated: many nodes start, resume, merge or leave at once, on slow and fast CPUs',
   plan: (options) => ({ steps: jobsFor(options).length, seconds: options.quick ? 40 : 540 }),
   run: runMassStarts,
 }
 
 /** The slowest jobs come first, so that the workers finish at about the same time. */
-function jobsFor({ quick, simulated: nodes, repeats, seed }: BenchOptions): Job[] {
-  const seeds = Array.from({ length: quick ? 1 : repeats }, (_, i) => seed + i)
-  return seeds.flatMap((each) =>
+function jobsFor(options: BenchOptions): Job[] {
+  const { quick, simulated: nodes, repeats } = options
+  return seedsOr(options, quick ? 1 : repeats).flatMap((each) =>
     SPEEDS.flatMap((speed) =>
-      MASS_EVENTS.map((event): Job => ({ kind: 'crowd', run: { event, nodes, speed, seed: each } })),
+      MASS_EVENTS.map((event): Job => ({ kind: 'mass-start', run: { event, nodes, speed, seed: each } })),
     ),
   )
 }
 
 async function runMassStarts(bench: Bench): Promise<void> {
   const jobs = jobsFor(bench.options)
-  const answers = await runBenchJobs(bench, jobs, { processes: 2, isOptional: () => true })
-  for (const { job, answer } of resultsOf(jobs, answers, 'crowd')) {
+  await runBenchJobs(bench, jobs, { isOptional: () => true, report: (answers) => report(bench, jobs, answers) })
+}
+
+function report(bench: Bench, jobs: readonly Job[], answers: JobResults): void {
+  for (const { job, answer } of resultsOf(jobs, answers, 'mass-start')) {
     const { event, nodes, speed } = job.run
     const { settledMs, packets, processorMs, falseDeaths } = answer.metrics
     const row = {
-      table: `${nodes} nodes, until all know all`,
+      table: `${nodes} nodes, until convergence`,
       row: `${event}, speed ${speed}`,
       better: 'lower',
     } as const

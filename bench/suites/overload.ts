@@ -1,5 +1,5 @@
 /** How much useful work a service does when it gets more calls than it can serve, and whether it recovers afterwards. */
-import type { BenchOptions } from '../lib/options.js'
+import { type BenchOptions, repeatsOr } from '../lib/options.js'
 import type { Bench, Suite } from '../lib/suite.js'
 import {
   type Batch,
@@ -11,7 +11,7 @@ import {
   TIMEOUT_MS,
   timingOf,
 } from '../overload/grid.js'
-import { FINAL_WINDOW_MS, missedTargets, TARGETS } from '../overload/score.js'
+import { doubtsAbout, FINAL_WINDOW_MS, missedTargets, TARGETS } from '../overload/score.js'
 import type { Better } from '../report/result.js'
 import { type CellResult, OverloadCluster, type OverloadParts } from '../scenarios/overload.js'
 
@@ -31,9 +31,6 @@ const HANDLER_TITLES: Readonly<Record<HandlerName, string>> = {
 /** Starting and stopping the instances of a batch, and waiting for its last calls. */
 const BATCH_OVERHEAD_SECONDS = 3
 const START_SECONDS_PER_CALLER = 0.05
-/** Beyond these limits the machine was too busy for the result to be trusted. */
-const SEND_DELAY_MS_MAX = 100
-const CAPACITY_DRIFT_MAX = 0.15
 
 export const overloadSuite: Suite = {
   name: 'overload',
@@ -48,8 +45,8 @@ export const overloadSuite: Suite = {
   run: runOverload,
 }
 
-function roundsOf({ patient, repeats }: BenchOptions): number {
-  return patient ? repeats : 1
+function roundsOf(options: BenchOptions): number {
+  return repeatsOr(options, options.patient ? options.repeats : 1)
 }
 
 function groupsOf({ overload, jobs }: BenchOptions): Group[] {
@@ -118,14 +115,9 @@ function record(bench: Bench, result: CellResult): void {
   detail(outcomes, 'handlers run', '', 'neither', result.handlerRuns)
   for (const [outcome, count] of result.outcomes) detail(outcomes, outcome, '', 'neither', count)
 
-  if (result.sendDelayMs > SEND_DELAY_MS_MAX) {
-    bench.note(`Unreliable: ${title}: the callers sent 1 % of the calls over ${result.sendDelayMs.toFixed(0)} ms late.`)
-  }
-  if (Math.abs(result.capacity / result.idleCapacity - 1) > CAPACITY_DRIFT_MAX) {
-    const [before, during] = [result.idleCapacity.toFixed(0), result.capacity.toFixed(0)]
-    bench.note(`Unreliable: ${title}: the capacity was ${before} calls/s before the cell and ${during} during it.`)
-  }
-  const missed = cell.system === 'shoal' ? missedTargets(result) : []
+  const doubts = doubtsAbout(result)
+  for (const doubt of doubts) bench.note(`Unreliable: ${title}: ${doubt}. The targets are not checked.`)
+  const missed = cell.system === 'shoal' && doubts.length === 0 ? missedTargets(result) : []
   if (missed.length > 0) bench.miss(`${title}: ${missed.join('; ')}`)
 }
 

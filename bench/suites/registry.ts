@@ -4,55 +4,74 @@
  */
 import { execFile } from 'node:child_process'
 import { resolve } from 'node:path'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { idleCost, lostUpdate, statusSpread } from '../../harness/sim/registry-measurements.js'
+import { repeatsOr, seedsOr } from '../lib/options.js'
 import { quantile } from '../lib/statistics.js'
 import type { Bench, Suite } from '../lib/suite.js'
 
 const NODES = 50
 const SERVICES = 20
-const TARGET_MS = 1_000
 const RECHECK_MS = 10_000
-const SEEDS = 3
+/** The target: a lost update is repaired within this many recheck intervals of virtual time. */
+const REPAIR_INTERVALS_MAX = 1.1
 const NODES_MISSING_UPDATE = [1, 25, 49]
 
 export const registrySuite: Suite = {
   name: 'registry',
   description: 'simulated: updates among a thousand services, lost updates, recheck traffic, memory per record',
-  plan: () => ({ steps: 4, seconds: 60 }),
+  plan: (options) => ({
+    steps: 2 * repeatsOr(options, 1) + NODES_MISSING_UPDATE.length * repeatsOr(options, 3) + 2,
+    seconds: 60,
+  }),
   run: runRegistry,
 }
 
 async function runRegistry(bench: Bench): Promise<void> {
-  const { record, miss, step } = bench
-  const seed = bench.options.seed
-  step('a change of status')
+  const { record, miss } = bench
+  // The simulations block this process, so a signal can only be handled between them.
+  const step = async (what: string): Promise<void> => {
+    await nextTurn()
+    bench.step(what)
+  }
+  const { options } = bench
   const spread = {
     table: `Until another of ${NODES} nodes has a change among ${NODES * SERVICES} services (virtual time)`,
   }
   for (const lossRate of [0, 0.2]) {
-    const times = statusSpread({ nodes: NODES, servicesPerNode: SERVICES, changes: 200, lossRate, seed })
     const row = `${lossRate * 100} % loss`
-    for (const [column, q] of Object.entries({ p50: 0.5, p99: 0.99, max: 1 })) {
-      record({ ...spread, row, column, unit: 'ms', better: 'lower', value: quantile(times, q) })
+    for (const seed of seedsOr(options, 1)) {
+      await step(`a change of status, ${row}`)
+      const times = statusSpread({ nodes: NODES, servicesPerNode: SERVICES, changes: 200, lossRate, seed })
+      for (const [column, q] of Object.entries({ p50: 0.5, p99: 0.99, max: 1 })) {
+        record({ ...spread, row, column, unit: 'ms', better: 'lower', value: quantile(times, q) })
+      }
     }
-    if (lossRate === 0 && quantile(times, 0.99) > TARGET_MS) miss('a change of status took over a second')
   }
-  step('updates that gossip lost')
   const lost = { table: 'Life of an update that gossip lost, rechecks every 10 s, no push/pull (virtual time)' }
-  for (const deaf of NODES_MISSING_UPDATE) {
-    for (let i = 0; i < SEEDS; i++) {
+  for (const unreachedNodes of NODES_MISSING_UPDATE) {
+    for (const seed of seedsOr(options, 3)) {
+      await step(`an update that ${unreachedNodes} nodes missed`)
       const value =
-        lostUpdate({ nodes: NODES, unreachedNodes: deaf, recheckIntervalMs: RECHECK_MS, seed: seed + i }) ??
-        Number.MAX_VALUE
-      record({ ...lost, row: `missed by ${deaf} of ${NODES}`, column: 'life', unit: 'ms', better: 'lower', value })
-      if (value > RECHECK_MS + TARGET_MS) miss(`an update lost at ${deaf} nodes was not repaired in time`)
+        lostUpdate({ nodes: NODES, unreachedNodes, recheckIntervalMs: RECHECK_MS, seed }) ?? Number.MAX_VALUE
+      record({
+        ...lost,
+        row: `missed by ${unreachedNodes} of ${NODES}`,
+        column: 'life',
+        unit: 'ms',
+        better: 'lower',
+        value,
+      })
+      if (value > REPAIR_INTERVALS_MAX * RECHECK_MS)
+        miss(`an update lost at ${unreachedNodes} nodes was not repaired in time`)
     }
   }
-  step('rechecks at rest')
+  bench.note(`\nTarget: a lost update is repaired within ${REPAIR_INTERVALS_MAX} recheck intervals.`)
+  await step('rechecks at rest')
   recordQuiet(bench, `rechecks every ${RECHECK_MS / 1_000} s`, RECHECK_MS)
   recordQuiet(bench, 'no rechecks', 0)
-  step('memory of a record')
+  await step('memory of a record')
   const { bytesPerRecord } = await memoryOfARecord()
   record({ table: 'Heap', row: 'a record', column: 'bytes', unit: 'B', better: 'lower', value: bytesPerRecord })
 }

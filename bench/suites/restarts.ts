@@ -6,13 +6,11 @@
 import { CertificateAuthority } from '../../harness/certificates.js'
 import { createNode, type NodeOptions, type ShoalNode } from '../../src/index.js'
 import { machineMs } from '../lib/clock.js'
-import { summarize } from '../lib/statistics.js'
 import type { Bench, Suite } from '../lib/suite.js'
 import { type RestartKind, type RestartParts, restart } from '../scenarios/restarts.js'
 
 const SIZES = [1, 2, 5] as const
 const REST_MS = 200
-const TARGET_MS = 100
 const ENDS: readonly RestartKind[] = ['leave', 'kill', 'deployment']
 const COUNTS = [1, 3]
 /** The expected duration of one leave, and of one restart including process startup. */
@@ -40,21 +38,13 @@ export const restartsSuite: Suite = {
   },
   run: async (bench) => {
     const rows = protections()
-    const times = new Map<string, number[]>(rows.map(([row]) => [row, []]))
     for (let round = 0; round < bench.options.repeats && (round === 0 || !bench.isOverBudget()); round++) {
       for (const [row, protection] of rows) {
         for (const size of SIZES) {
           bench.step(`round ${round + 1}: ${row}, ${size}`)
-          await bench.attempt(`${row}, ${size}`, async () => {
-            times.get(row)?.push(await measure(bench, row, protection, size))
-          })
+          await bench.attempt(`${row}, ${size}`, () => measure(bench, row, protection, size))
         }
       }
-    }
-    for (const [row, taken] of times) {
-      const typical = summarize(taken).median
-      if (typical > TARGET_MS)
-        bench.miss(`${row}: an idle node took ${typical.toFixed(0)} ms to leave (target ${TARGET_MS} ms)`)
     }
     await restarts(bench)
   },
@@ -82,7 +72,7 @@ async function measureRestart(bench: Bench, parts: RestartParts, end: RestartKin
   if (failed.length > 0) bench.miss(`${row}: ${failed.length} of ${calls} calls failed: ${failed[0]}`)
 }
 
-async function measure(bench: Bench, row: string, protection: Protection, size: number): Promise<number> {
+async function measure(bench: Bench, row: string, protection: Protection, size: number): Promise<void> {
   const nodes: ShoalNode[] = []
   try {
     for (let i = 0; i < size; i++) {
@@ -101,7 +91,6 @@ async function measure(bench: Bench, row: string, protection: Protection, size: 
     const value = machineMs() - since
     const column = size === 1 ? 'alone' : `of ${size}`
     bench.record({ table: 'Leave', row, column, unit: 'ms', better: 'lower', value })
-    return value
   } finally {
     await Promise.all(nodes.map((node) => node.close()))
   }

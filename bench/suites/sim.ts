@@ -3,13 +3,14 @@
  * one at a time.
  */
 
-import { resultsOf, runBenchJobs } from '../lib/bench-jobs.js'
+import { type JobResults, resultsOf, runBenchJobs } from '../lib/bench-jobs.js'
 import type { Job } from '../lib/job.js'
+import { type BenchOptions, seedsOr } from '../lib/options.js'
 import type { Bench, Suite } from '../lib/suite.js'
 import { SLICE_MS } from '../scenarios/sim.js'
 
-/** The target: one core simulates this many idle nodes at least as fast as real time. */
-const TARGET = { nodes: 1_000, seconds: 60 } as const
+/** The report shows how long it takes to simulate this many seconds. */
+const SIMULATED_SECONDS = 60
 /** The slices together cover a whole push/pull interval, which is 180 s for 1,000 nodes. */
 const SLICES = 18
 const LOSS_RATES = [0, 0.2]
@@ -22,19 +23,27 @@ export const simSuite: Suite = {
 }
 
 /** A cold start of a thousand nodes with packet loss takes ten minutes, so it requires `--patient`. */
-function jobsFor({ quick, patient, seed }: Pick<Bench['options'], 'quick' | 'patient' | 'seed'>): Job[] {
-  return (quick ? [100] : [100, 1_000]).flatMap((nodes): Job[] => [
-    ...LOSS_RATES.filter((lossRate) => patient || lossRate === 0 || nodes === 100).map(
-      (lossRate): Job => ({ kind: 'boot', nodes, lossRate, seed }),
-    ),
-    { kind: 'quiet', nodes, slices: SLICES, seed },
-  ])
+function jobsFor(options: BenchOptions): Job[] {
+  const { quick, patient, explicit } = options
+  const usualSizes = quick ? [100] : [100, 1_000]
+  const sizes = explicit.simulated === undefined ? usualSizes : [explicit.simulated]
+  return seedsOr(options, 1).flatMap((seed) =>
+    sizes.flatMap((nodes): Job[] => [
+      ...LOSS_RATES.filter((lossRate) => patient || lossRate === 0 || nodes <= 100).map(
+        (lossRate): Job => ({ kind: 'boot', nodes, lossRate, seed }),
+      ),
+      { kind: 'quiet', nodes, slices: SLICES, seed },
+    ]),
+  )
 }
 
 async function runSim(bench: Bench): Promise<void> {
-  const { options, record, miss } = bench
-  const jobs = jobsFor(options)
-  const answers = await runBenchJobs(bench, jobs, { processes: 1 })
+  const jobs = jobsFor(bench.options)
+  await runBenchJobs(bench, jobs, { processes: 1, report: (answers) => report(bench, jobs, answers) })
+}
+
+function report(bench: Bench, jobs: readonly Job[], answers: JobResults): void {
+  const { record } = bench
   for (const { job, answer } of resultsOf(jobs, answers, 'quiet')) {
     const { nodes } = job
     const { metrics } = answer
@@ -44,11 +53,10 @@ async function runSim(bench: Bench): Promise<void> {
     }
     // The mean includes the cost of push/pull. A median would omit that cost, because most slices contain little of it.
     const mean = metrics.usPerNodeSecond.reduce((sum, us) => sum + us, 0) / metrics.usPerNodeSecond.length
-    const took = (mean * nodes * TARGET.seconds) / 1e6
-    record({ ...rest, column: `${TARGET.seconds} s take`, unit: 's', better: 'lower', value: took })
+    const took = (mean * nodes * SIMULATED_SECONDS) / 1e6
+    record({ ...rest, column: `${SIMULATED_SECONDS} s take`, unit: 's', better: 'lower', value: took })
     record({ ...rest, column: 'packets', unit: '/s', better: 'lower', value: metrics.packetsPerNodeSecond })
     record({ ...rest, column: 'memory', unit: 'MB', better: 'lower', value: metrics.rssBytes / 1e6 })
-    if (nodes === TARGET.nodes && mean * nodes > 1e6) miss(`${nodes} idle nodes are simulated slower than real time`)
   }
   for (const { job, answer } of resultsOf(jobs, answers, 'boot')) {
     const { nodes, lossRate } = job

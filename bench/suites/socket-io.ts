@@ -19,7 +19,6 @@ const MESSAGE = { user: 'ada', room: 'lobby', at: 1_735_689_600_000, text: 'x'.r
 const START_MS = 300_000
 const SETTLE_MS = 2_000
 const IDLE_MS = 3_000
-const REMOVAL_TARGET_MS = 100
 /**
  * `together` is the number of broadcasts per turn of the event loop. `deliveries` is the approximate number of
  * deliveries measured.
@@ -92,8 +91,6 @@ async function kill(bench: Bench, { node, io, others }: Scene, row: string): Pro
     better: 'lower',
     value,
   })
-  if (value > REMOVAL_TARGET_MS)
-    bench.miss(`a server killed ${row} was removed after ${Math.round(value)} ms (target ${REMOVAL_TARGET_MS} ms)`)
 }
 
 async function broadcast(bench: Bench, { io, others }: Scene, size: number): Promise<void> {

@@ -78,8 +78,8 @@ async function start(bench: Bench, cluster: ProcessCluster, { row, settings, bus
   } finally {
     for (const loop of loops) loop.signal('SIGKILL')
   }
-  const alone = cluster.workers.filter(({ observations: sightings }) =>
-    sightings.some(({ what }) => what === 'fault JOIN_FAILED'),
+  const alone = cluster.workers.filter(({ observations }) =>
+    observations.some(({ what }) => what === 'fault JOIN_FAILED'),
   )
   if (alone.length > 0) bench.miss(`${row}: ${alone.length} processes reported JOIN_FAILED`)
 }
@@ -96,8 +96,8 @@ async function suspendAll(bench: Bench, cluster: ProcessCluster): Promise<void> 
   for (const worker of workers) worker.resume()
   await pause(AFTERWARDS_MS)
   await cluster.waitForIdleGossip()
-  const changes = workers.flatMap(({ observations: sightings }) =>
-    sightings.filter(({ what }) => /^(alive|suspect) /.test(what)),
+  const changes = workers.flatMap(({ observations }) =>
+    observations.filter(({ what }) => /^(alive|suspect) /.test(what)),
   )
   const ms = changes.reduce((last, change) => Math.max(last, change.at - at), 0)
   record(bench, row, { ms, packets: meanPackets(await cluster.usage()) - before })
@@ -141,7 +141,7 @@ async function healPartition(bench: Bench, parts: ClusterParts): Promise<void> {
 }
 
 function record(bench: Bench, row: string, { ms, packets }: { readonly ms: number; readonly packets: number }): void {
-  const key = { table: `${bench.options.nodes} processes, until all know all`, row, better: 'lower' } as const
+  const key = { table: `${bench.options.nodes} processes, until convergence`, row, better: 'lower' } as const
   if (Number.isFinite(ms)) bench.record({ ...key, column: 'after', unit: 's', value: ms / 1_000 })
   else bench.miss(`${row}: did not converge within ${LIMIT_MS / 1_000} s`)
   bench.record({ ...key, column: 'packets each', unit: '', value: packets })

@@ -47,10 +47,16 @@ async function runStops(bench: Bench): Promise<void> {
     await observe(cluster.workers, 'complete', { since: 0, limitMs: START_LIMIT_MS })
     await pause(SETTLED_MS)
     const from = machineMs()
-    for (let turn = 0; machineMs() < from + options.repeats * 60_000; turn++)
+    const { workers } = cluster
+    // The report leaves out an interrupted turn, and the events that the final shutdown causes.
+    let measuredUntil = from
+    bench.atEnd(() => report(bench, workers, stalls, { from, until: measuredUntil }))
+    for (let turn = 0; machineMs() < from + options.repeats * 60_000; turn++) {
       stalls.push(...(await stallQuarter(bench, cluster, random, turn)))
+      measuredUntil = machineMs()
+    }
     await pause(PROPAGATION_MS)
-    report(bench, cluster.workers, stalls, from)
+    measuredUntil = machineMs()
   } finally {
     await cluster.stop()
   }
@@ -72,22 +78,30 @@ async function stallQuarter(bench: Bench, cluster: ProcessCluster, random: Rando
 }
 
 /** Counts events at all observers, so one false death that spreads counts once per process. */
-function report(bench: Bench, workers: readonly Worker[], stalls: readonly Stall[], since: number): void {
+function report(
+  bench: Bench,
+  workers: readonly Worker[],
+  stalls: readonly Stall[],
+  measured: Omit<Stall, 'name'>,
+): void {
+  if (stalls.length === 0) return
   const wasStalled = (name: string, at: number): boolean =>
     stalls.some((stall) => stall.name === name && at >= stall.from && at <= stall.until + PROPAGATION_MS)
-  const seen = workers.flatMap(({ observations: sightings }) => sightings).filter(({ at }) => at >= since)
+  const seen = workers
+    .flatMap(({ observations }) => observations)
+    .filter(({ at }) => at >= measured.from && at <= measured.until)
   const count = (event: string, stalled: boolean): number =>
     seen.filter(({ what, at }) => {
       const [kind, name = ''] = what.split(' ')
       return kind === event && wasStalled(name, at) === stalled
     }).length
   for (const [row, stalled] of [
-    ['well', false],
+    ['healthy', false],
     ['stopped or busy', true],
   ] as const) {
     const [deaths, suspicions] = [count('dead', stalled), count('suspect', stalled)]
     const add = (column: string, value: number): void =>
-      bench.record({ table: 'Views of processes that lived', row, column, unit: '', better: 'lower', value })
+      bench.record({ table: 'Events about live processes', row, column, unit: '', better: 'lower', value })
     add('dead', deaths)
     if (!stalled) add('suspected', suspicions)
     if (deaths > 0) bench.miss(`${deaths} dead events for live processes (${row})`)

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../src/base/random.js'
 import { batchesOf, parseOverloadOptions, type Timing, timingOf } from '../overload/grid.js'
 import { poissonArrivals } from '../overload/open-loop.js'
-import { type CallRecord, missedTargets, scoreCalls } from '../overload/score.js'
+import { type CallRecord, doubtsAbout, missedTargets, scoreCalls } from '../overload/score.js'
 
 const TIMING: Timing = { timeoutMs: 1_000, dropAt: 5_000, recoveredAt: 8_000, endAt: 10_000 }
 
@@ -98,4 +98,11 @@ describe('selection of cells', () => {
   ])('rejects $flags and names the valid values', ({ flags, error }) => {
     expect(() => parseOverloadOptions(flags, false)).toThrow(error)
   })
+})
+
+it('a cell is doubted, and so exempt from the targets, if its callers were late or its capacity drifted', () => {
+  const steady = { sendDelayMs: 5, capacity: 95, idleCapacity: 100 }
+  expect(doubtsAbout(steady)).toEqual([])
+  expect(doubtsAbout({ ...steady, sendDelayMs: 300 })).toEqual([expect.stringContaining('300 ms late')])
+  expect(doubtsAbout({ ...steady, capacity: 60 })).toEqual([expect.stringContaining('60 during it')])
 })

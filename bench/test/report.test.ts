@@ -1,9 +1,11 @@
 /** Tests the text, Markdown and HTML reports of a benchmark result. */
 import { describe, expect, it } from 'vitest'
+import { CALL_PARTS, COLUMNS } from '../lib/peer-measurements.js'
 import { disagreements } from '../report/agreement.js'
+import { docsCharts } from '../report/docs-charts.js'
 import { emptyCharts, renderHtml } from '../report/html.js'
 import { renderMarkdown } from '../report/markdown.js'
-import { type Chart, type Metric, parseResult } from '../report/result.js'
+import { type Chart, type Metric, metricId, parseResult, SUMMARY_COLUMN } from '../report/result.js'
 import { renderTerminal } from '../report/terminal.js'
 import { benchResult } from './sample-result.js'
 
@@ -55,6 +57,65 @@ describe('a result', () => {
       '|---|---:|---:|---:|',
       '| remote | 2.00 us (1.00-3.00) | 20,000 1/s | 1-3 |',
     ])
+  })
+})
+
+describe('the summary', () => {
+  const line = { suite: 'summary', table: 'Failover', column: SUMMARY_COLUMN, unit: 'ms', better: 'lower' } as const
+  const result = benchResult({ figures: [{ ...line, row: 'From <a> kill', values: [30, 10, 20] }, ...FIGURES] })
+
+  it('ends the terminal report, even if another suite ran later', () => {
+    expect(renderTerminal(result).split('\n').slice(-3)).toEqual([
+      'Failover',
+      expect.stringMatching(/^ {2}From <a> kill \(ms\) +20\.0 +10\.0 +30\.0 +3$/),
+      'The run took 1 s.',
+    ])
+  })
+
+  it('is the first table of the HTML and Markdown reports, and appears only once', () => {
+    const html = renderHtml(result)
+    const cells = '<td>From &lt;a&gt; kill (ms)</td><td>20.0</td><td>10.0</td><td>30.0</td><td>3</td>'
+    expect(html.slice(0, html.indexOf('</table>'))).toContain(cells)
+    expect(html.match(/kill/g)).toHaveLength(1)
+    expect(renderMarkdown(result).match(/^\|.*/gm)?.[2]).toBe('| From <a> kill (ms) | 20.0 | 10.0 | 30.0 | 3 |')
+  })
+})
+
+it('a saved result with former labels is read with the current labels', () => {
+  const former = {
+    ...KEY,
+    suite: 'crowd',
+    table: '100 nodes, until all know all',
+    row: 'cut off: dead',
+    column: 'heard',
+  }
+  const saved = JSON.stringify(benchResult({ figures: [{ ...former, unit: '', values: [1] }] }))
+  expect(parseResult(saved, 'a.json').figures.map(metricId)).toEqual([
+    'mass-start / 100 nodes, until convergence / host unreachable: dead / received',
+  ])
+})
+
+describe('the charts of the docs', () => {
+  it('draws bars in proportion to the medians, and only the charts that have data', () => {
+    const cell = {
+      ...KEY,
+      suite: 'peers',
+      table: CALL_PARTS.production.table,
+      column: COLUMNS.throughput.title,
+      unit: '1/s',
+    }
+    const figures = [
+      { ...cell, row: 'shoal', values: [3_000, 9_000, 1] },
+      { ...cell, row: 'a & b', values: [1_000] },
+    ]
+    const [chart, ...others] = docsCharts([benchResult({ figures })])
+    expect([chart?.file, others]).toEqual(['bench-calls.svg', []])
+    expect(chart?.svg.match(/(?<=width=")\d+(?=" height="16")/g)).toEqual(['360', '120'])
+    expect(chart?.svg).toMatch(/>3,000<.*>a &amp; b</s)
+  })
+
+  it('names the commands to run if the results have no data for any chart', () => {
+    expect(() => docsCharts([benchResult({ figures: FIGURES })])).toThrow("run 'peers'")
   })
 })
 

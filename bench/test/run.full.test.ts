@@ -6,9 +6,10 @@ import { tmpdir } from 'node:os'
 import { resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { promisify } from 'node:util'
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { createNode } from '../../src/index.js'
 import { type Result, tablesOf } from '../report/result.js'
+import { summaryOf } from '../report/summary.js'
 
 const ROOT = resolve(import.meta.dirname, '../..')
 const RUN = ['--import', 'tsx', 'bench/run.ts']
@@ -33,26 +34,73 @@ async function processesNaming(text: string): Promise<string[]> {
   return lines.filter((line) => line.includes(text))
 }
 
-it('an interrupted run removes its processes and folders, prints a partial result and exits with 130', async () => {
-  const child = spawn(process.execPath, [...RUN, 'convergence', '--nodes', '4', '--json'], { cwd: ROOT })
-  const own = `shoal-harness-${child.pid}-`
+/** Runs the command, and interrupts it at the first line of progress that matches. */
+async function interrupted(
+  args: readonly string[],
+  step: RegExp,
+  before = async (_pid: number) => {},
+): Promise<Result> {
+  const child = spawn(process.execPath, [...RUN, ...args, '--json'], { cwd: ROOT })
   let stdout = ''
   child.stdout.on('data', (chunk: Buffer) => {
     stdout += chunk.toString()
   })
-  const exited = once(child, 'exit')
+  const closed = once(child, 'close')
   for await (const line of createInterface({ input: child.stderr })) {
-    if (!line.endsWith(': quiet')) continue
-    expect(await processesNaming(own)).toHaveLength(4)
-    child.kill('SIGINT')
+    if (!step.test(line)) continue
+    await before(child.pid as number).finally(() => child.kill('SIGINT'))
     break
   }
-  expect(await exited).toEqual([130, null])
+  child.stderr.resume()
+  expect(await closed).toEqual([130, null])
   const result = JSON.parse(stdout) as Result
   expect(result).toMatchObject({ complete: false, misses: [] })
-  expect(result.figures.length).toBeGreaterThan(0)
+  return result
+}
+
+function summaryLines(result: Result): (string | undefined)[] {
+  return summaryOf(result).flatMap(({ lines }) => lines.map(([label]) => label))
+}
+
+const CALL_LINES = ['Latency, median (us)', 'Latency, p99 (us)', 'Throughput, 64 in flight (calls/s)']
+
+it('an interrupted default run removes its processes and folders, and prints the summary so far', async () => {
+  let own = ''
+  const result = await interrupted(['--quick', '--nodes', '4'], /: freeze$/, async (pid) => {
+    own = `shoal-harness-${pid}-`
+    expect(await processesNaming(own)).toHaveLength(4)
+  })
+  expect(summaryLines(result)).toEqual(
+    expect.arrayContaining([
+      'A node joins (ms)',
+      'A node leaves (ms)',
+      'A process is killed (ms)',
+      ...CALL_LINES,
+      'From a killed process (ms)',
+    ]),
+  )
   expect(await processesNaming(own)).toEqual([])
   expect((await readdir(tmpdir())).filter((name) => name.startsWith(own))).toEqual([])
+})
+
+it('an interrupted simulation suite reports the jobs that have finished', async () => {
+  const result = await interrupted(['mass-start', '--simulated', '10', '--repeats', '50', '--jobs', '1'], / 2\/\d+: /)
+  expect(tablesOf(result.figures, 'mass-start')[0]?.rows).toContain('start, speed 0.1')
+})
+
+it('an interrupted measurement of a running cluster leaves the cluster gracefully', async () => {
+  const node = await createNode({ cluster: 'shop', bind: '127.0.0.1:0' })
+  try {
+    const result = await interrupted(
+      ['--seeds', node.address, '--cluster', 'shop', '--repeats', '1000'],
+      /: calls to one node$/,
+    )
+    expect(summaryLines(result)).toContain('A node joins (ms)')
+    const states = (): string[] => node.members().flatMap(({ name, state }) => (name === node.name ? [] : [state]))
+    await vi.waitFor(() => expect(new Set(states())).toEqual(new Set(['left'])), 60_000)
+  } finally {
+    await node.close()
+  }
 })
 
 it('measures a running encrypted cluster without executing any service method', async () => {
@@ -65,7 +113,16 @@ it('measures a running encrypted cluster without executing any service method', 
   try {
     await second.provide('work', count)
     process.env['SHOAL_KEYS'] = key
-    const { code, stdout, stderr } = await bench('--seeds', first.address, '--cluster', 'shop', '--json')
+    const { code, stdout, stderr } = await bench(
+      '--seeds',
+      first.address,
+      '--cluster',
+      'shop',
+      '--json',
+      '--quick',
+      '--repeats',
+      '1',
+    )
     expect(stderr).not.toMatch(/Error/)
     const result = JSON.parse(stdout) as Result
     expect(result.misses).toEqual([])
@@ -77,6 +134,13 @@ it('measures a running encrypted cluster without executing any service method', 
       Services: ['work at second'],
       Agreement: ['views'],
     })
+    expect(summaryLines(result)).toEqual([
+      'A node joins (ms)',
+      'A node leaves (ms)',
+      ...CALL_LINES,
+      'Live members (nodes)',
+      'Member lists that agree (%)',
+    ])
     expect(ran).toBe(0)
   } finally {
     delete process.env['SHOAL_KEYS']

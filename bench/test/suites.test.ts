@@ -1,9 +1,10 @@
 /** Tests the suite runner and the command line parser. */
 import { expect, it } from 'vitest'
 import { ProcessOwner } from '../../harness/process.js'
-import { type BenchOptions, parseCommandLine } from '../lib/options.js'
+import { type BenchOptions, hasTimeBudget, parseCommandLine, seedsOr } from '../lib/options.js'
 import { runSuites } from '../lib/run-suites.js'
 import type { Bench, Suite } from '../lib/suite.js'
+import { DEFAULT_SUITE, helpText, SUITE_NAMES, suitesNamed, unusedFlags } from '../suites/catalog.js'
 
 const CELL = { table: 't', row: 'r', column: 'c', unit: 'ms', better: 'lower' } as const
 
@@ -50,21 +51,25 @@ it('a failing scenario is reported, and the rest of its suite runs', async () =>
   expect(result.figures).toHaveLength(1)
 })
 
-it('an interrupted run returns its partial result at once and starts no other suite', async () => {
+it('an interrupted run finishes the report of its suite, returns at once and starts no other suite', async () => {
   const interruption = new AbortController()
-  const endless = suite('first', async ({ record }) => {
+  const endless = suite('first', async ({ record, atEnd, miss }) => {
     record({ ...CELL, value: 1 })
+    atEnd(() => {
+      record({ ...CELL, value: 3 })
+      miss('a target that partial samples miss')
+    })
     interruption.abort()
     await new Promise(() => {})
   })
   const never = suite('second', async ({ record }) => record({ ...CELL, value: 2 }))
   const result = await runSuites([endless, never], optionsOf(), new ProcessOwner(), interruption.signal)
   expect(result).toMatchObject({ complete: false, misses: [], suites: [{ name: 'first', complete: false }] })
-  expect(result.figures.map(({ values }) => values)).toEqual([[1]])
+  expect(result.figures.map(({ values }) => values)).toEqual([[1, 3]])
 })
 
 it.each([
-  { args: ['nonsense'], error: "unknown suite 'nonsense'; the suites are calls" },
+  { args: ['nonsense'], error: "unknown suite 'nonsense'; --help lists the suites" },
   { args: ['--nodes', '101'], error: '--nodes 101 must be 3 to 100' },
   { args: ['--profile', 'moon'], error: '--profile moon must be lan, wan or local' },
   { args: ['--compare', 'a.json'], error: '--compare takes two files' },
@@ -85,4 +90,52 @@ it('parses --quick into the quick suites with small clusters, and --compare into
     margin: 0.2,
     json: false,
   })
+})
+
+function selectedBy(...args: string[]): string[] {
+  const command = parseCommandLine(args, SUITE_NAMES, () => [DEFAULT_SUITE])
+  if (command.do !== 'run') throw new Error('no run')
+  return suitesNamed(command.suites).map(({ name }) => name)
+}
+
+it('runs only the summary by default, and adds lifeguard if its grid is chosen', () => {
+  expect(selectedBy()).toEqual(['summary'])
+  expect(selectedBy('--sub', '96')).toEqual(['summary', 'lifeguard'])
+})
+
+it('accepts unlisted suites and other names for suites and options, but omits them from the help', () => {
+  expect(selectedBy('crowd', 'edge', 'scale', 'registry', 'sim')).toEqual([
+    'gateway',
+    'mass-start',
+    'scale',
+    'registry',
+    'sim',
+  ])
+  expect(selectedBy('--peers', '--only', 'calls')).toEqual(['peers'])
+  expect(optionsOf('--rounds', '7')).toEqual(optionsOf('--repeats', '7'))
+  expect(helpText()).not.toMatch(/^ +(crowd|edge|scale|registry|sim|--rounds)\b/m)
+  expect(helpText()).toMatch(/^ +mass-start /m)
+})
+
+it.each(suitesNamed(SUITE_NAMES))('the suite $name plans more steps for each higher value of --repeats', ({ plan }) => {
+  for (const more of [[], ['--quick']]) {
+    const stepsFor = (repeats: string): number => plan(optionsOf('--repeats', repeats, ...more)).steps
+    expect(stepsFor('7')).toBeGreaterThan(stepsFor('4'))
+  }
+})
+
+it('an explicit --repeats overrides the default of a measurement and lifts the time budget', () => {
+  expect(seedsOr(optionsOf('--seed', '4'), 1)).toEqual([4])
+  expect(seedsOr(optionsOf('--seed', '4', '--repeats', '3'), 1)).toEqual([4, 5, 6])
+  expect([[], ['--repeats', '3'], ['--patient']].map((args) => hasTimeBudget(optionsOf(...args)))).toEqual([
+    true,
+    false,
+    false,
+  ])
+})
+
+it('warns about an option that none of the selected suites uses', () => {
+  expect(unusedFlags(['nodes', 'load', 'quick'], suitesNamed(['growth', 'overload']))).toEqual([
+    '--nodes has no effect on overload, growth',
+  ])
 })
