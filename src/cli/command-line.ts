@@ -106,7 +106,10 @@ function defineOptions(cli: CAC): void {
     .option('--seed <host:port>', 'Gossip address of a node, or a comma-separated list; default 127.0.0.1:7946')
     .option('--cluster <name>', 'Name of the cluster, as in the cluster option of its nodes')
     .option('--json', 'Output JSON (NDJSON for streaming commands)')
-    .option('--timeout <seconds>', 'Timeout for each request; default 3, or 30 for call and publish')
+    .option(
+      '--timeout <seconds>',
+      'Timeout for each request; default 3, 30 for call, publish and drain, and 60 for wait',
+    )
     .option('--name <name>', 'Caller name that the authorize hook receives')
     .option('--cert <file>', 'Client certificate for a cluster that uses rpc.tls; must be issued for --name')
     .option('--cert-key <file>', 'Private key of the client certificate')

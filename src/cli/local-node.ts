@@ -38,7 +38,7 @@ export async function findLocalNode(settings: Settings, env: Environment, pid?: 
     const candidates = local
       .filter((member) => hasAnswered(member) || listensAt(member, bind))
       .map((member) => member.name)
-      .filter((each) => (name ?? each) === each)
+      .filter((each) => matchesName(each, name, pid))
     const [node, ...others] = pid === undefined ? candidates : await nodesOfProcess(client, settings, candidates, pid)
     if (node !== undefined && others.length === 0) return { client, node }
     const criteria = [
@@ -92,6 +92,14 @@ export function listensAt({ address }: Pick<Member, 'address'>, bind: HostPortRa
   if (bind === undefined) return true
   const { host, port, lastPort = port } = bind
   return (isWildcard(host) || host === at.host) && (port === 0 || (at.port >= port && at.port <= lastPort))
+}
+
+/**
+ * Whether a node's name fits `SHOAL_NAME`. Workers that share a range of ports add a random suffix to that name. Such a
+ * name fits only together with `--pid`, because it could otherwise be the name of a neighbour.
+ */
+export function matchesName(node: string, name: string | undefined, pid: number | undefined): boolean {
+  return name === undefined || node === name || (pid !== undefined && node.startsWith(`${name}-`))
 }
 
 /** Asks each node for its process ID. Throws a CliError if none matches and some node has not reported its ID. */

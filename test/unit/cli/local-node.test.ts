@@ -1,6 +1,6 @@
 /** Which addresses `--local` considers. These functions open no socket. */
 import { expect, it } from 'vitest'
-import { listensAt, localBind } from '../../../src/cli/local-node.js'
+import { listensAt, localBind, matchesName } from '../../../src/cli/local-node.js'
 
 it.each([
   ['127.0.0.1:7946', undefined, true],
@@ -21,4 +21,13 @@ it.each([
   ['127.0.0.1:port', "SHOAL_BIND '127.0.0.1:port'"],
 ])('SHOAL_BIND %s is a usage error', async (bind, message) => {
   await expect(localBind(bind)).rejects.toMatchObject({ exitCode: 2, message: expect.stringContaining(message) })
+})
+
+it.each([
+  ['users', undefined, true],
+  ['users-k3x9a1', 4242, true],
+  ['users-k3x9a1', undefined, false],
+  ['orders-k3x9a1', 4242, false],
+])('a member named %s with --pid %s matches SHOAL_NAME=users: %s', (node, pid, isMatch) => {
+  expect(matchesName(node, 'users', pid)).toBe(isMatch)
 })
