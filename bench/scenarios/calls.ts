@@ -184,7 +184,7 @@ async function failover(
 ): Promise<void> {
   const { caller, callee } = workers
   for (let round = 0; round < failovers && (round === 0 || !isOverBudget()); round++) {
-    for (const how of ['dead', 'silent'] as const) {
+    for (const how of ['dead', 'frozen'] as const) {
       sink.step(`failover: first candidate ${how}`)
       const { worker: victim } = await cluster.add({ servicesOf: () => ['remote'] })
       if (!(await caller.request('waitForInstances', 'remote', 2)))

@@ -1,5 +1,6 @@
 /** The `calls` suite. It reports the latency and throughput of calls, with and without faults, as tables and charts. */
 import type { ClusterParts } from '../lib/cluster.js'
+import { repeatsOr } from '../lib/options.js'
 import type { Latencies } from '../lib/protocol.js'
 import { summarize } from '../lib/statistics.js'
 import type { Bench, Suite } from '../lib/suite.js'
@@ -33,7 +34,7 @@ async function runCallsSuite(bench: Bench): Promise<void> {
   const parts: ClusterParts = { file: await bench.program('worker'), owner, options }
   const calls: CallsOptions = {
     rounds: options.repeats,
-    failovers: options.quick ? 1 : options.repeats,
+    failovers: repeatsOr(options, options.quick ? 1 : options.repeats),
     ...(options.quick
       ? { durationMs: 150, warmupMs: 80, windowMs: 1_000, headerTurns: 3 }
       : { durationMs: 350, warmupMs: 100, windowMs: 2_500, headerTurns: 11 }),
@@ -42,34 +43,33 @@ async function runCallsSuite(bench: Bench): Promise<void> {
   const closed = new Map<ClosedRow, Latencies[]>()
   const open = new Map<string, Latencies[]>()
   const headerCosts: HeaderCost[] = []
-  try {
-    await runCalls(parts, calls, {
-      step: bench.step,
-      attempt: bench.attempt,
-      closed: (row, latencies) => {
-        closed.set(row, [...(closed.get(row) ?? []), latencies])
-        recordClosed(bench, row, latencies)
-      },
-      headerCosts: (costs) => {
-        headerCosts.push(...costs)
-        for (const cost of costs) recordHeaderCost(bench, cost)
-      },
-      single: (row, { ms, error }) => {
-        if (error === undefined)
-          bench.record({ table: 'Failover', row, column: 'took', unit: 'ms', better: 'lower', value: ms })
-        else bench.miss(`${row}: ${error}`)
-      },
-      open: (row, latencies) => {
-        open.set(row, [...(open.get(row) ?? []), latencies])
-        recordLatencies(bench, OPEN_TABLE, row, latencies)
-        bench.record({ table: OPEN_TABLE, row, column: 'failed', unit: '', better: 'lower', value: latencies.errors })
-      },
-    })
-  } finally {
+  bench.atEnd(() => {
     drawClosed(bench, closed)
     const lines = [...open].map(([row, rounds]) => distribution(row, rounds))
     drawDistribution(bench, `Open loops: latency of ${OPEN_RATE} calls/s`, lines)
-  }
+  })
+  await runCalls(parts, calls, {
+    step: bench.step,
+    attempt: bench.attempt,
+    closed: (row, latencies) => {
+      closed.set(row, [...(closed.get(row) ?? []), latencies])
+      recordClosed(bench, row, latencies)
+    },
+    headerCosts: (costs) => {
+      headerCosts.push(...costs)
+      for (const cost of costs) recordHeaderCost(bench, cost)
+    },
+    single: (row, { ms, error }) => {
+      if (error === undefined)
+        bench.record({ table: 'Failover', row, column: 'took', unit: 'ms', better: 'lower', value: ms })
+      else bench.miss(`${row}: ${error}`)
+    },
+    open: (row, latencies) => {
+      open.set(row, [...(open.get(row) ?? []), latencies])
+      recordLatencies(bench, OPEN_TABLE, row, latencies)
+      bench.record({ table: OPEN_TABLE, row, column: 'failed', unit: '', better: 'lower', value: latencies.errors })
+    },
+  })
   // A quick run ends before V8 has optimized the calls, so its ratios are only shown.
   if (!options.quick) for (const miss of missedHeaderTargets(headerCosts)) bench.miss(miss)
   bench.note(

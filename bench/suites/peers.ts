@@ -10,7 +10,7 @@ import { CertificateAuthority } from '../../harness/certificates.js'
 import { type CallPeer, callPeers } from '../lib/call-peers.js'
 import { PeerProcesses } from '../lib/line-process.js'
 import { type MemberPeer, memberPeers } from '../lib/member-peers.js'
-import type { BenchOptions } from '../lib/options.js'
+import { type BenchOptions, hasTimeBudget } from '../lib/options.js'
 import { CALL_PARTS, type CallPartName } from '../lib/peer-measurements.js'
 import type { PartName } from '../lib/peer-options.js'
 import { prepare } from '../lib/peer-requirements.js'
@@ -113,9 +113,9 @@ async function measureCalls(
   core: number | undefined,
   bench: Bench,
 ): Promise<void> {
-  const { quick, repeats, patient } = bench.options
+  const { quick, repeats } = bench.options
   const { table, seconds } = CALL_PARTS[part]
-  const lateAt = patient ? Number.POSITIVE_INFINITY : performance.now() + seconds * 1_000
+  const lateAt = hasTimeBudget(bench.options) ? performance.now() + seconds * 1_000 : Number.POSITIVE_INFINITY
   if (part === 'production') for (const line of productionNotes(peers)) bench.note(line)
   if (part === 'minimal') bench.note(MINIMAL_NOTE)
   const processes = new PeerProcesses(bench.owner)
@@ -132,6 +132,10 @@ async function measureCalls(
     },
   )
   const rounds: PeerCallSample[][] = []
+  bench.atEnd(() => {
+    if (part === 'production' && rounds.length > 0)
+      for (const chart of productionCharts(rounds.flat())) bench.chart(chart)
+  })
   try {
     for (const peer of peers) {
       bench.step(`${part}: warming up ${peer.name}`)
@@ -146,7 +150,6 @@ async function measureCalls(
   } finally {
     await processes.endAll()
   }
-  if (part === 'production') for (const chart of productionCharts(rounds.flat())) bench.chart(chart)
   if (core !== undefined && !quick) checkTargets(part, rounds, bench)
 }
 
