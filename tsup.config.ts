@@ -1,5 +1,5 @@
 import { readdir, readFile, writeFile } from 'node:fs/promises'
-import { basename, join } from 'node:path'
+import { join } from 'node:path'
 import type { Options } from 'tsup'
 
 const entry = {
@@ -16,15 +16,21 @@ const entry = {
 }
 /** A door with nothing but a default export is that export for `require`, and in the types: `shoal/swim`. */
 const cjsInterop = true
+/**
+ * There are no source maps, which would more than double the size of the package. Instead, the library keeps its names
+ * and has short lines, so that its stack traces are readable as they are.
+ */
 const shared: Options = {
   entry,
   target: 'node20',
   platform: 'node',
-  sourcemap: true,
   splitting: true,
   // Outside of node_modules, Deno finds a built-in module only by its `node:` prefix.
   removeNodeProtocol: false,
 }
+
+/** Every node needs these packages. They consist of about 30 small files, which are slow to find and load one by one. */
+const STARTUP_DEPENDENCIES = ['@msgpack/msgpack', /^semver\//]
 
 /** `import text from './file?raw'`, as Vite has it, puts the text of a file into the build. */
 const rawText: NonNullable<Options['esbuildPlugins']>[number] = {
@@ -58,14 +64,16 @@ const importBuiltins: NonNullable<Options['esbuildPlugins']>[number] = {
 const esm: Options = {
   ...shared,
   format: 'esm',
-  // This CommonJS package requires built-in modules, which would crash an application that esbuild bundles as ESM.
-  noExternal: ['@fastify/busboy'],
+  // `@fastify/busboy` requires built-in modules, which would crash an application that esbuild bundles as ESM.
+  noExternal: ['@fastify/busboy', ...STARTUP_DEPENDENCIES],
   esbuildPlugins: [importBuiltins],
   // V8 keeps the source of a module as long as the module: without its spaces it takes two thirds. Not for CommonJS, of
   // which tsup makes the chunks with a tool that needs them.
   esbuildOptions: (options) => {
     options.minifyWhitespace = true
     options.lineLimit = 120
+    // Of the ES modules in `@msgpack/msgpack`, only the code that is used is bundled.
+    options.mainFields = ['module', 'main']
   },
 }
 
@@ -74,9 +82,8 @@ const cli: Options = {
   ...shared,
   entry: { cli: 'src/cli/main.ts' },
   format: 'esm',
-  sourcemap: false,
   minify: true,
-  noExternal: ['@msgpack/msgpack', 'p-retry', /^semver\//],
+  noExternal: ['p-retry', ...STARTUP_DEPENDENCIES],
   esbuildPlugins: [rawText],
   // dotenv is CommonJS and requires modules of Node.js, which an ES module can do only with its own `require`.
   banner: {
@@ -103,17 +110,6 @@ const commonJs: Options = {
   cjsInterop,
   // An ES module, which neither Jest nor Node.js 22.0 to 22.11 can `require`.
   noExternal: ['p-retry'],
-  plugins: [{ name: 'relative-source-maps', buildEnd: ({ writtenFiles }) => relativeMaps(writtenFiles) }],
-}
-
-/** The tool that makes CommonJS chunks names each by its place on this machine. */
-async function relativeMaps(files: readonly { readonly name: string }[]): Promise<void> {
-  for (const { name } of files.filter((file) => file.name.endsWith('.map'))) {
-    const map = JSON.parse(await readFile(name, 'utf8')) as { file: string; sources: string[] }
-    const { file } = map
-    const sources = map.sources.map((source) => (source === file ? basename(file) : source))
-    await writeFile(name, JSON.stringify({ ...map, file: basename(file), sources }))
-  }
 }
 
 const types: Options = {

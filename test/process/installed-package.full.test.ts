@@ -3,7 +3,7 @@
  * emits declarations. `npm run test:full` builds the package first.
  */
 import { execFile } from 'node:child_process'
-import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
@@ -89,11 +89,4 @@ it('is built when npm installs it from a git URL', async () => {
   // npm runs `prepare` in its clone, after the development dependencies are installed there.
   const { scripts } = JSON.parse(await readFile(join(ROOT, 'package.json'), 'utf8'))
   expect(scripts.prepare).toBe('npm run build')
-})
-
-it('has source maps without paths of the machine that built it', async () => {
-  const dist = join(project, 'node_modules/shoal/dist')
-  const maps = (await readdir(dist, { recursive: true })).filter((name) => name.endsWith('.map'))
-  expect(maps.length).toBeGreaterThan(10)
-  for (const name of maps) expect(await readFile(join(dist, name), 'utf8'), name).not.toContain(ROOT)
 })

@@ -1,25 +1,42 @@
 /**
- * The Markdown pages in the package link only to files in the package, so that they can be read where it is installed.
+ * Checks which files are in the tarball, and their size. Its Markdown pages link only to files in the package, so that
+ * they can be read where it is installed. The tests need a build.
  */
 import { execFile } from 'node:child_process'
 import { readFile } from 'node:fs/promises'
 import { join, posix, resolve } from 'node:path'
 import { promisify } from 'node:util'
-import { expect, it } from 'vitest'
+import { beforeAll, expect, it } from 'vitest'
 
 const ROOT = resolve(import.meta.dirname, '../..')
+
+/** The package unpacks to about 4.9 MB. */
+const UNPACKED_BYTES_MAX = 5_500_000
+
+const ALLOWED_FILES = [
+  /^(package\.json|LICENSE|(README|CHANGELOG|CONTRIBUTING|SECURITY)\.md)$/,
+  /^dist\/.+\.(js|cjs|d\.ts|d\.cts)$/,
+  /^dist\/THIRD-PARTY-LICENSES\.txt$/,
+  /^docs\/.+\.(md|svg|png)$/,
+  /^examples\/(deploy|monitoring)\/(.+\.(md|ts|yaml)|Dockerfile|dashboard\.json)$/,
+  /^src\/[^/]+\/README\.md$/,
+]
 
 interface Page {
   readonly text: string
   readonly anchors: ReadonlySet<string>
 }
 
-async function packedFiles(): Promise<string[]> {
+let files: string[]
+let unpackedBytes: number
+
+beforeAll(async () => {
   const args = ['pack', '--dry-run', '--json', '--ignore-scripts']
   const { stdout } = await promisify(execFile)('npm', args, { cwd: ROOT, maxBuffer: 2 ** 24 })
-  const [{ files }] = JSON.parse(stdout)
-  return files.map(({ path }: { path: string }) => path)
-}
+  const [tarball] = JSON.parse(stdout)
+  files = tarball.files.map(({ path }: { path: string }) => path)
+  unpackedBytes = tarball.unpackedSize
+})
 
 /** Returns the anchor that GitHub generates for a heading. */
 function anchorOf(heading: string): string {
@@ -36,7 +53,7 @@ async function read(path: string): Promise<Page> {
 }
 
 /** Returns the links whose file is not in the package, or whose heading does not exist. */
-function deadLinks(pages: ReadonlyMap<string, Page>, files: readonly string[]): string[] {
+function deadLinks(pages: ReadonlyMap<string, Page>): string[] {
   const isThere = (path: string): boolean => files.some((file) => file === path || file.startsWith(`${path}/`))
   return [...pages].flatMap(([path, { text }]) =>
     [...text.matchAll(/\]\(([^)\s]+)\)/g)].flatMap(([, link = '']) => {
@@ -49,13 +66,21 @@ function deadLinks(pages: ReadonlyMap<string, Page>, files: readonly string[]): 
   )
 }
 
+it('the package contains only built code, types, docs and deployment examples', () => {
+  expect(files).toEqual(expect.arrayContaining(['LICENSE', 'dist/index.js', 'dist/cli.js']))
+  expect(files.filter((file) => !ALLOWED_FILES.some((allowed) => allowed.test(file)))).toEqual([])
+})
+
+it('the unpacked package stays within its size budget', () => {
+  expect(unpackedBytes).toBeLessThanOrEqual(UNPACKED_BYTES_MAX)
+})
+
 it('every relative link in the package points to an existing file and heading', async () => {
-  const files = await packedFiles()
   const paths = files.filter((path) => path.endsWith('.md'))
   const pages = new Map(await Promise.all(paths.map(async (path) => [path, await read(path)] as const)))
   expect(paths).toEqual(expect.arrayContaining(['README.md', 'CONTRIBUTING.md', 'docs/README.md']))
-  expect(deadLinks(pages, files)).toEqual([])
+  expect(deadLinks(pages)).toEqual([])
 
   const wrong = { text: '[a](docs/none.md) [b](docs/README.md#none) [c](test)', anchors: new Set<string>() }
-  expect(deadLinks(new Map([...pages, ['WRONG.md', wrong]]), files)).toHaveLength(3)
+  expect(deadLinks(new Map([...pages, ['WRONG.md', wrong]]))).toHaveLength(3)
 })

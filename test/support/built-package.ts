@@ -36,8 +36,7 @@ export class BuiltPackage {
     await mkdir(home, { recursive: true })
     await copyFile(join(root, 'package.json'), join(home, 'package.json'))
     await symlink(join(root, 'node_modules'), join(home, 'node_modules'))
-    const filter = (path: string): boolean => !path.endsWith('.map')
-    await cp(join(root, 'dist'), join(home, 'dist'), { recursive: true, filter })
+    await cp(join(root, 'dist'), join(home, 'dist'), { recursive: true })
     return new BuiltPackage(folder)
   }
 
