@@ -23,6 +23,9 @@ export function runtimeRequire(): NodeJS.Require {
   return Reflect.get(Module, 'createRequire')(process.execPath)
 }
 
-/** Like `process.getBuiltinModule`, which older versions of Bun and Deno lack. */
+/**
+ * Like `process.getBuiltinModule`, which older versions of Bun and Deno lack. Use it for modules that not every node
+ * needs, and for `node:fs`: an `import` reads all exports of a module, which loads the file streams and promises too.
+ */
 export const builtinModule: typeof process.getBuiltinModule = (id: string) =>
   process.getBuiltinModule?.(id) ?? runtimeRequire()(id)

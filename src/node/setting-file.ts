@@ -1,7 +1,7 @@
 /** Reads the text files that hold settings, such as keys and `.env` files, in the encodings that editors and shells use. */
-import { existsSync, readFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { invalidOption } from '../base/errors.js'
+import { builtinModule } from '../base/platform.js'
 
 /** Reads UTF-8 or UTF-16, with or without a byte order mark. The path may be a pipe. */
 export function readTextFile(path: string): string {
@@ -19,6 +19,7 @@ export function readTextFile(path: string): string {
 }
 
 function readBytes(path: string): Buffer {
+  const { readFileSync } = builtinModule('node:fs')
   try {
     return readFileSync(path)
   } catch (error) {
@@ -46,6 +47,6 @@ export function readSettingFile(variable: string, path: string): string {
 /** Whether a path may really be a key or PEM text, which must not appear in a message. */
 function mayBeSecret(path: string): boolean {
   const folder = dirname(path)
-  if (folder.length > 1 && existsSync(folder)) return false
+  if (folder.length > 1 && builtinModule('node:fs').existsSync(folder)) return false
   return /[0-9a-f]{32}/i.test(path) || (/[\w+/-]{22}/.test(path) && /[A-Z+=]/.test(path))
 }

@@ -3,10 +3,10 @@
  * is the source address of the route to those nodes, or else an address on the default route. The first private address
  * would often be wrong, because many hosts also have local ones such as Docker's bridge.
  */
-import { readFileSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
 import { canonicalHost, ipToBytes } from '../../base/address.js'
 import { ShoalError } from '../../base/errors.js'
+import { builtinModule } from '../../base/platform.js'
 import { routeSourceAddress } from '../net/udp-transport.js'
 
 type Family = 'IPv4' | 'IPv6'
@@ -110,7 +110,7 @@ function isPrivate(host: string): boolean {
 function defaultDevice(family: Family): string | undefined {
   const file = family === 'IPv4' ? '/proc/net/route' : '/proc/net/ipv6_route'
   try {
-    return defaultDeviceIn(readFileSync(file, 'latin1'), family)
+    return defaultDeviceIn(builtinModule('node:fs').readFileSync(file, 'latin1'), family)
   } catch {
     return undefined
   }

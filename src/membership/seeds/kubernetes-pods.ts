@@ -2,7 +2,6 @@
  * Lists the IP addresses of the pods that match a label selector. It asks the Kubernetes API server with the service
  * account of the pod in which this process runs. Every error message includes the fix.
  */
-import { readFile } from 'node:fs/promises'
 import type { IncomingMessage } from 'node:http'
 import { isIP } from 'node:net'
 import { join } from 'node:path'
@@ -84,7 +83,7 @@ async function readAccess({ namespace, serviceAccountPath }: PodQuery): Promise<
   const read = async (name: string): Promise<string> => {
     const path = join(serviceAccountPath, name)
     try {
-      return (await readFile(path, 'utf8')).trim()
+      return (await builtinModule('node:fs/promises').readFile(path, 'utf8')).trim()
     } catch (error) {
       const fix = 'set automountServiceAccountToken: true for the pod, and let the user of the process read the file'
       throw new Error(`cannot read ${path} (${(error as NodeJS.ErrnoException).code}): ${fix}`)

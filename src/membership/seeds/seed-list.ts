@@ -8,7 +8,7 @@ import { KUBERNETES_PREFIX, REQUIREMENT } from './kubernetes-seed.js'
 /** Characters without width, which come along when text is copied from a web page or a chat. */
 const INVISIBLE = /[\u00ad\u200b\u200e\u200f\u202a-\u202e\u2060\ufeff]/g
 /** Typographic quotes, and the straight quotes of JSON that was escaped once too often. */
-const OTHER_QUOTES = /[“”„‘’]|\\["']/g
+const OTHER_QUOTES = /[\u201c\u201d\u201e\u2018\u2019]|\\["']/g
 const LINE_CONTINUATION = /\\(?=[\r\n])/g
 /** A `#` that touches a seed in the middle of a line is no comment, because it is unclear how much it should hide. */
 const COMMENT = /^[ \t]*(?:#(?!\{)|\/\/ ).*|[ \t]#(?:[ \t].*)?$/gm

@@ -2,10 +2,11 @@
  * A small file that is replaced atomically, so that it is complete even after a crash of the process or the host. If
  * several processes write it, the last writer wins.
  */
-import { open, readdir, realpath, rename, stat, unlink } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 import { ShoalError } from '../../base/errors.js'
 import { builtinModule } from '../../base/platform.js'
+
+const fs = () => builtinModule('node:fs/promises')
 
 export type FileText =
   | { readonly kind: 'none' }
@@ -34,7 +35,11 @@ export class SnapshotFile {
   static async open(given: string): Promise<SnapshotFile> {
     const path = resolve(given)
     try {
-      const file = new SnapshotFile(await realpath(path).catch(() => path))
+      const file = new SnapshotFile(
+        await fs()
+          .realpath(path)
+          .catch(() => path),
+      )
       await file.#assertUsable()
       await file.#removeStale()
       return file
@@ -50,10 +55,12 @@ export class SnapshotFile {
 
   /** Reads at most `bytesMax` bytes. Rejects with the system's error. */
   async read(bytesMax: number): Promise<FileText> {
-    const handle = await open(this.path, 'r').catch((error: unknown) => {
-      if (isMissing(error)) return undefined
-      throw error
-    })
+    const handle = await fs()
+      .open(this.path, 'r')
+      .catch((error: unknown) => {
+        if (isMissing(error)) return undefined
+        throw error
+      })
     if (handle === undefined) return { kind: 'none' }
     try {
       const buffer = Buffer.alloc(bytesMax + 1)
@@ -73,16 +80,18 @@ export class SnapshotFile {
     const temporary = this.#temporaryPath()
     try {
       await this.#create(temporary, text)
-      await rename(temporary, this.path)
+      await fs().rename(temporary, this.path)
     } catch (error) {
-      await unlink(temporary).catch(() => {}) // If this fails, the next start removes the file.
+      await fs()
+        .unlink(temporary)
+        .catch(() => {}) // If this fails, the next start removes the file.
       throw error
     }
     await this.#syncDirectory()
   }
 
   async #create(path: string, text: string): Promise<void> {
-    const handle = await open(path, 'wx', 0o600)
+    const handle = await fs().open(path, 'wx', 0o600)
     try {
       await handle.writeFile(text)
       await handle.sync()
@@ -93,21 +102,25 @@ export class SnapshotFile {
 
   /** Makes the rename survive a crash of the host, on systems that support it. */
   async #syncDirectory(): Promise<void> {
-    const handle = await open(dirname(this.path), 'r').catch(() => undefined)
+    const handle = await fs()
+      .open(dirname(this.path), 'r')
+      .catch(() => undefined)
     await handle?.sync().catch(() => {})
     await handle?.close()
   }
 
   /** Checks the path, and creates a temporary file to prove that the directory is writable. */
   async #assertUsable(): Promise<void> {
-    const found = await stat(this.path).catch((error: unknown) => {
-      if (isMissing(error)) return undefined
-      throw error
-    })
+    const found = await fs()
+      .stat(this.path)
+      .catch((error: unknown) => {
+        if (isMissing(error)) return undefined
+        throw error
+      })
     if (found?.isDirectory()) throw new Error('it is a directory')
     if (found !== undefined && !found.isFile()) throw new Error('it is not a regular file')
     await this.#tryDirectory()
-    if (found !== undefined) await (await open(this.path, 'r')).close()
+    if (found !== undefined) await (await fs().open(this.path, 'r')).close()
   }
 
   async #tryDirectory(): Promise<void> {
@@ -118,18 +131,27 @@ export class SnapshotFile {
       if (!TRANSIENT.has(codeOf(error))) throw error
       this.problem = error instanceof Error ? error.message : String(error)
     } finally {
-      await unlink(temporary).catch(() => {}) // The file may not exist.
+      await fs()
+        .unlink(temporary)
+        .catch(() => {}) // The file may not exist.
     }
   }
 
   async #removeStale(): Promise<void> {
     const folder = dirname(this.path)
     const name = basename(this.path)
-    for (const each of await readdir(folder).catch(() => [])) {
+    for (const each of await fs()
+      .readdir(folder)
+      .catch(() => [])) {
       if (!each.startsWith(name) || !TEMPORARY.test(each.slice(name.length))) continue
       const path = join(folder, each)
-      const found = await stat(path).catch(() => undefined)
-      if (found !== undefined && Date.now() - found.mtimeMs > STALE_MS) await unlink(path).catch(() => {})
+      const found = await fs()
+        .stat(path)
+        .catch(() => undefined)
+      if (found !== undefined && Date.now() - found.mtimeMs > STALE_MS)
+        await fs()
+          .unlink(path)
+          .catch(() => {})
     }
   }
 

@@ -2,7 +2,6 @@
  * Measures the memory, event loop utilization and file descriptors of this process. No function in this file throws:
  * a value that the runtime cannot measure, or may not read, is 0.
  */
-import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { totalmem } from 'node:os'
 import { builtinModule, runtimeName } from '../../base/platform.js'
 import { oldGenerationLimit } from './heap-limit.js'
@@ -83,6 +82,7 @@ export function loopUtilization(before: LoopTimes, now: LoopTimes): number {
  */
 export function descriptorUsage(): DescriptorUsage | undefined {
   try {
+    const { readdirSync, readFileSync, statSync } = builtinModule('node:fs')
     const limit = Number(/^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'latin1'))?.[1])
     // Since Linux 6.2, the size of this directory is the number of open descriptors, which avoids listing them.
     const open = statSync('/proc/self/fd').size || readdirSync('/proc/self/fd').length

@@ -1,0 +1,43 @@
+/** Checks what the built package loads when a node starts, and how its code appears in stack traces. */
+import { readFile } from 'node:fs/promises'
+import { fileURLToPath } from 'node:url'
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { BuiltPackage } from '../support/built-package.js'
+
+let built: BuiltPackage
+
+beforeAll(async () => {
+  built = await BuiltPackage.make()
+})
+
+afterAll(() => built?.remove())
+
+it('a node without keys loads no CommonJS package, and none of the built-in modules for encryption and HTTP', async () => {
+  const source = `import { createRequire } from 'node:module'
+const loadedBefore = process.moduleLoadList.length
+const { createNode } = await import('shoal')
+const node = await createNode({ cluster: 'test', bind: '127.0.0.1:0' })
+const builtins = process.moduleLoadList.slice(loadedBefore).map((name) => name.replace('NativeModule ', ''))
+console.log(JSON.stringify({ builtins, packages: Object.keys(createRequire(import.meta.url).cache) }))
+await node.close()`
+  const { builtins, packages } = JSON.parse((await built.run('mjs', source)).stdout)
+  expect(builtins).toContain('dgram')
+  expect(['crypto', 'tls', 'http', 'https', 'fs/promises'].filter((name) => builtins.includes(name))).toEqual([])
+  expect(packages).toEqual([])
+})
+
+it.for([
+  { format: 'mjs', load: "import { createNode } from 'shoal'" },
+  { format: 'cjs', load: "const { createNode } = require('shoal')" },
+] as const)(
+  'a stack trace in a .$format program names functions and points to short lines',
+  async ({ format, load }) => {
+    const source = `${load}
+createNode({ cluster: 42 }).catch((error) => console.log(error.stack))`
+    const { stdout } = await built.run(format, source)
+    const [, file = '', line = ''] = /at resolveOptions \((.+):(\d+):\d+\)/.exec(stdout) ?? []
+    expect(file, stdout).toContain('dist')
+    const lines = (await readFile(file.startsWith('file:') ? fileURLToPath(file) : file, 'utf8')).split('\n')
+    expect(lines[Number(line) - 1]?.length).toBeLessThan(500)
+  },
+)
