@@ -4,7 +4,7 @@
  * reads. An interceptor wraps any of these in an Observable. As in Nest's own transports, `undefined` is not a
  * response.
  */
-import { isObservable, materialize, type Observable, type ObservableNotification, of, Subscription } from 'rxjs'
+import { isObservable, materialize, type Observable, type ObservableNotification, type Subscription } from 'rxjs'
 import { applyDefaultFilter, toProviderError } from './nest-failure.js'
 import { plainData } from './plain-data.js'
 
@@ -16,7 +16,7 @@ export class HandlerResponses implements AsyncIterableIterator<unknown> {
   #emitted: ObservableNotification<unknown>[] = []
   #readCount = 0
   #wake: () => void = () => {}
-  #subscription = new Subscription()
+  #subscription: Subscription | undefined
   #iterator: AsyncIterator<unknown> | undefined
   #close: () => void = () => {}
   #isDone = false
@@ -24,7 +24,8 @@ export class HandlerResponses implements AsyncIterableIterator<unknown> {
   /** `onEnd` is called once, after the last response or when the reader stops early. */
   constructor(result: unknown, onEnd: () => void) {
     this.#onEnd = onEnd
-    this.#subscribe(isObservable(result) ? result : of(result))
+    if (isObservable(result)) this.#subscribe(result)
+    else this.#emitted = [{ kind: 'N', value: result }, { kind: 'C' }]
   }
 
   [Symbol.asyncIterator](): this {
@@ -57,7 +58,7 @@ export class HandlerResponses implements AsyncIterableIterator<unknown> {
   }
 
   #subscribe(responses: Observable<unknown>): void {
-    this.#subscription.unsubscribe()
+    this.#subscription?.unsubscribe()
     this.#emitted = []
     this.#readCount = 0
     this.#subscription = responses.pipe(materialize()).subscribe((notification) => {
@@ -100,7 +101,7 @@ export class HandlerResponses implements AsyncIterableIterator<unknown> {
   #end(): void {
     if (this.#isDone) return
     this.#isDone = true
-    this.#subscription.unsubscribe()
+    this.#subscription?.unsubscribe()
     this.#wake()
     this.#onEnd()
   }

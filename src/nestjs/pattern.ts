@@ -73,7 +73,7 @@ export function fromNats(route: string): string {
  * `**` elsewhere.
  */
 export function isWildcard(route: string): boolean {
-  if (route.startsWith('{')) return false
+  if (route.startsWith('{') || !route.includes('*')) return false
   const parts = route.split('.')
   const open = parts.indexOf('**')
   if (open >= 0 && open < parts.length - 1)

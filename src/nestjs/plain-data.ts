@@ -24,7 +24,13 @@ function plain(value: unknown, copies: Map<object, unknown>, depth: number): unk
     throw new RangeError(`the data is nested more than ${DEPTH_MAX} levels deep and cannot be sent`)
   const data = jsonOf(value)
   if (!needsConversion(data)) return data
-  const copy = (Array.isArray(data) ? [...data] : withoutMethods(data)) as Record<string, unknown>
+  if (Array.isArray(data)) {
+    const items: unknown[] = []
+    copies.set(value, items).set(data, items)
+    for (const item of data) items.push(plain(item, copies, depth + 1))
+    return items
+  }
+  const copy = withoutMethods(data)
   copies.set(value, copy).set(data, copy)
   for (const key of Object.keys(copy)) copy[key] = plain(copy[key], copies, depth + 1)
   return copy
@@ -39,11 +45,23 @@ function jsonOf(value: object, depth = 0): unknown {
 }
 
 function withoutMethods(data: object): Record<string, unknown> {
-  return Object.fromEntries(Object.entries(data).filter(([, part]) => typeof part !== 'function'))
+  const copy: Record<string, unknown> = {}
+  for (const key of Object.keys(data)) {
+    const value: unknown = (data as Readonly<Record<string, unknown>>)[key]
+    if (typeof value === 'function') continue
+    // An assignment to `__proto__` would replace the prototype of the copy.
+    if (key === '__proto__')
+      Object.defineProperty(copy, key, { value, enumerable: true, writable: true, configurable: true })
+    else copy[key] = value
+  }
+  return copy
 }
 
 function needsConversion(value: unknown): value is object {
-  if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value) || isAnyArrayBuffer(value)) return false
+  if (typeof value !== 'object' || value === null) return false
   if (Symbol.asyncIterator in value) return false // a call can send a stream as it is
+  // The common cases come first, because each of the remaining checks is a call into the runtime.
+  if (Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype) return true
+  if (ArrayBuffer.isView(value) || isAnyArrayBuffer(value)) return false
   return !isDate(value) && !isMap(value) && !isSet(value) && !isNativeError(value)
 }

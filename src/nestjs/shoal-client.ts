@@ -102,7 +102,8 @@ export class ShoalClient extends ClientProxy<ShoalEvents> {
     return (subscribers + (handled === undefined ? 0 : 1)) as T
   }
 
-  #record({ data, ...packet }: ReadPacket): ShoalRecord {
+  #record(packet: ReadPacket): ShoalRecord {
+    const { data } = packet
     const own = data instanceof ShoalRecord ? data : { data, options: {} }
     // Newer versions of Nest set `metadata` through a hook, for tracing.
     const { metadata } = packet as { readonly metadata?: Readonly<Record<string, string>> }
@@ -112,12 +113,12 @@ export class ShoalClient extends ClientProxy<ShoalEvents> {
 
   /** Finds the method that handles a message pattern, among the instances that this node knows. */
   #find(route: string): ResolvedTarget {
-    const target = targetOf(route, this.#service)
-    for (const { methods } of this.#handle.node.getInstances(target.service)) {
-      if (methods.includes(streamMethodOf(target.method))) return { ...target, kind: 'nest' }
-      if (methods.includes(target.method)) return { ...target, kind: 'other' }
+    const { service, method } = targetOf(route, this.#service)
+    for (const { methods } of this.#handle.node.getInstances(service)) {
+      if (methods.includes(streamMethodOf(method))) return { service, method, kind: 'nest' }
+      if (methods.includes(method)) return { service, method, kind: 'other' }
     }
-    return this.#findFullPattern(route, this.#service) ?? { ...target, kind: 'unknown' }
+    return this.#findFullPattern(route, this.#service) ?? { service, method, kind: 'unknown' }
   }
 
   #findFullPattern(route: string, service: string): ResolvedTarget | undefined {

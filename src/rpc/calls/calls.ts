@@ -263,7 +263,7 @@ export class Calls {
   async #openStream(spec: CallSpec, retry: RetryOptions | undefined): Promise<OpenedStream> {
     const policy = retry === undefined ? undefined : retryPolicy(retry)
     const onStreamEnd: EndCall[] = []
-    const planned = { ...this.#plan(spec), onStreamEnd }
+    const planned = Object.assign(this.#plan(spec), { onStreamEnd })
     const end: EndCall = (error) => {
       for (const each of onStreamEnd.splice(0)) each(error)
     }

@@ -146,7 +146,8 @@ export class ItemStream {
     const { deadlines, isClosed } = this.#options
     if (isClosed()) this.#releaseSignal()
     else if (this.#signal !== undefined && !this.#isDone && this.#signalExpiry === undefined) {
-      this.#signalExpiry = { deadlineAt: call.deadlineAt, expire: () => this.#releaseSignal() }
+      const expire = (): void => this.#releaseSignal()
+      this.#signalExpiry = { deadlineAt: call.deadlineAt, expire, before: undefined, after: undefined }
       deadlines.add(this.#signalExpiry)
     }
     return source

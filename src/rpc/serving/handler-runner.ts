@@ -119,21 +119,7 @@ export class HandlerRunner {
       const message = `${nameOf(call)} on '${node}' must return a stream, got ${describe(items)}`
       throw this.#asOwnError(call, new RpcError('REMOTE', message, { executed: 'yes', node }))
     }
-    const sink: ItemSink = {
-      get isClosed() {
-        return output.isClosed
-      },
-      ready: () => output.ready(),
-      send: (item) => {
-        call.hasSentItem = true
-        try {
-          output.send(item)
-        } catch (error) {
-          // The item cannot be encoded. This error comes from shoal and not from the handler.
-          throw isRpcError(error) ? this.#asOwnError(call, error) : error
-        }
-      },
-    }
+    const sink = new HandlerSink(call, output, (error) => this.#asOwnError(call, error))
     const schema = schemas?.output
     const refuse = (problem: Problem): Error => this.#invalidResult(call, 'an item', problem)
     const check = schema === undefined ? undefined : (item: unknown) => checkItem(schema, item, refuse)
@@ -182,5 +168,38 @@ export class HandlerRunner {
   #asOwnError(call: IncomingCall, error: RpcError): RpcError {
     call.verdict = error
     return error
+  }
+}
+
+/**
+ * Passes the items of a handler to the caller. It is a class because an object literal with a getter is slow to create.
+ */
+class HandlerSink implements ItemSink {
+  readonly #call: IncomingCall
+  readonly #output: ItemSink
+  readonly #asOwnError: (error: RpcError) => Error
+
+  constructor(call: IncomingCall, output: ItemSink, asOwnError: (error: RpcError) => Error) {
+    this.#call = call
+    this.#output = output
+    this.#asOwnError = asOwnError
+  }
+
+  get isClosed(): boolean {
+    return this.#output.isClosed
+  }
+
+  ready(): Promise<void> | undefined {
+    return this.#output.ready()
+  }
+
+  send(item: unknown): void {
+    this.#call.hasSentItem = true
+    try {
+      this.#output.send(item)
+    } catch (error) {
+      // The item cannot be encoded. This error comes from shoal and not from the handler.
+      throw isRpcError(error) ? this.#asOwnError(error) : error
+    }
   }
 }
