@@ -35,7 +35,8 @@ async function make(source: string, folder: string): Promise<void> {
     format: ['esm'],
     outExtension: () => ({ js: '.mjs' }),
     target: 'node20',
-    external: [/^@opentelemetry/], // These CommonJS packages require Node.js modules, which fails in an ESM bundle.
+    // These packages require modules at run time, which fails in an ESM bundle.
+    external: [/^@opentelemetry/, /^@nestjs/, 'reflect-metadata'],
     splitting: false,
     silent: true,
     clean: false,

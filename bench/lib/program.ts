@@ -7,6 +7,7 @@ export type ProgramName =
   | 'gateway-worker'
   | 'overload-worker'
   | 'socket-io-worker'
+  | 'nestjs-worker'
   | 'library'
 
 /** Returns the path of the program's source, relative to the project root. */

@@ -8,8 +8,10 @@ import { eventsSuite } from './events.js'
 import { floodSuite } from './flood.js'
 import { gatewaySuite } from './gateway.js'
 import { growthSuite, scaleSuite } from './growth.js'
+import { importSuite } from './import.js'
 import { lifeguardSuite } from './lifeguard.js'
 import { massStartSuite } from './mass-start.js'
+import { nestjsSuite } from './nestjs.js'
 import { overloadSuite } from './overload.js'
 import { peersSuite } from './peers.js'
 import { registrySuite } from './registry.js'
@@ -36,6 +38,8 @@ const LISTED: readonly Suite[] = [
   eventsSuite,
   gatewaySuite,
   socketIoSuite,
+  nestjsSuite,
+  importSuite,
   floodSuite,
   growthSuite,
   massStartSuite,

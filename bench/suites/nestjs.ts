@@ -1,0 +1,83 @@
+/**
+ * The `nestjs` suite. It compares the cost of a request over `shoal/nestjs` and over Nest's own TCP transport. Each
+ * transport has a client process and a server process, and the transports take turns.
+ */
+
+import type { ManagedProcess } from '../../harness/process.js'
+import type { Bench, Suite } from '../lib/suite.js'
+import type { NestRequests, NestTransport } from '../nestjs-worker.js'
+
+const WARM_UP_MS = 3_000
+const TURN_MS = 500
+const LOADS = [
+  { name: 'one at a time', inFlight: 1 },
+  { name: '64 in flight', inFlight: 64 },
+]
+const QUANTITIES = [
+  { key: 'cpuUs', column: 'CPU time' },
+  { key: 'elapsedUs', column: 'elapsed time' },
+] as const
+
+type Load = (typeof LOADS)[number]
+
+interface Pair {
+  readonly server: ManagedProcess<NestRequests>
+  readonly client: ManagedProcess<NestRequests>
+}
+
+/** The cost of one request. */
+interface Cost {
+  readonly cpuUs: number
+  readonly elapsedUs: number
+}
+
+export const nestjsSuite: Suite = {
+  name: 'nestjs',
+  description: "a request over shoal/nestjs, against Nest's TCP transport",
+  plan: ({ repeats }) => ({ steps: 1 + repeats, seconds: 10 + 3 * repeats }),
+  run: runNestjs,
+}
+
+async function runNestjs(bench: Bench): Promise<void> {
+  bench.step('starting and warming up')
+  const [shoal, tcp] = await Promise.all([startPair(bench, 'shoal'), startPair(bench, 'tcp')])
+  try {
+    for (let repeat = 0; repeat < bench.options.repeats; repeat++) {
+      bench.step(`repeat ${repeat + 1}`)
+      for (const load of LOADS) record(bench, load, await measure(shoal, load), await measure(tcp, load))
+    }
+  } finally {
+    await Promise.all([shoal, tcp].flatMap(({ server, client }) => [server.kill(), client.kill()]))
+  }
+  bench.note('CPU time is the sum of the client and the server. The target is a ratio of at most 1.')
+}
+
+async function startPair(bench: Bench, transport: NestTransport): Promise<Pair> {
+  const file = await bench.program('nestjs-worker')
+  const server = bench.owner.fork<NestRequests>(file, { args: [transport] })
+  const client = bench.owner.fork<NestRequests>(file, { args: [transport] })
+  await client.request('connect', await server.request('serve'))
+  for (const { inFlight } of LOADS) await client.request('send', WARM_UP_MS, inFlight)
+  return { server, client }
+}
+
+async function measure(pair: Pair, { inFlight }: Load): Promise<Cost> {
+  const before = await cpuUsOf(pair)
+  const { requests, elapsedMs } = await pair.client.request('send', TURN_MS, inFlight)
+  return { cpuUs: ((await cpuUsOf(pair)) - before) / requests, elapsedUs: (1_000 * elapsedMs) / requests }
+}
+
+async function cpuUsOf({ server, client }: Pair): Promise<number> {
+  const usages = await Promise.all([server.request('cpuUsage'), client.request('cpuUsage')])
+  return usages.reduce((sum, { user, system }) => sum + user + system, 0)
+}
+
+function record(bench: Bench, load: Load, shoal: Cost, tcp: Cost): void {
+  for (const { key, column } of QUANTITIES) {
+    const cell = { table: `A Nest request, ${load.name}`, column, unit: 'µs', better: 'lower' } as const
+    bench.record({ ...cell, row: 'shoal/nestjs', value: shoal[key] })
+    bench.record({ ...cell, row: "Nest's TCP transport", value: tcp[key] })
+    const ratio = { table: "shoal/nestjs against Nest's TCP transport", unit: '×', value: shoal[key] / tcp[key] }
+    bench.record({ ...cell, ...ratio, row: load.name })
+  }
+}
