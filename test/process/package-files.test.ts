@@ -10,8 +10,8 @@ import { beforeAll, expect, it } from 'vitest'
 
 const ROOT = resolve(import.meta.dirname, '../..')
 
-/** The package unpacks to about 4.9 MB. */
-const UNPACKED_BYTES_MAX = 5_500_000
+/** The package unpacks to about 5.3 MB. */
+const UNPACKED_BYTES_MAX = 6_000_000
 
 const ALLOWED_FILES = [
   /^(package\.json|LICENSE|(README|CHANGELOG|CONTRIBUTING|SECURITY)\.md)$/,

@@ -30,7 +30,7 @@ it.for([
   { format: 'mjs', load: "import { createNode } from 'shoal'" },
   { format: 'cjs', load: "const { createNode } = require('shoal')" },
 ] as const)(
-  'a stack trace in a .$format program names functions and points to short lines',
+  'a stack trace in a $format program names functions and points to short lines',
   async ({ format, load }) => {
     const source = `${load}
 createNode({ cluster: 42 }).catch((error) => console.log(error.stack))`
