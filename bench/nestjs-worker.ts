@@ -3,8 +3,8 @@
  * that microservice. Its argument names the transport.
  */
 
-import type { AddressInfo, Server } from 'node:net'
 import { deepStrictEqual } from 'node:assert'
+import type { AddressInfo, Server } from 'node:net'
 import 'reflect-metadata'
 import { Controller, Module } from '@nestjs/common'
 import { NestFactory } from '@nestjs/core'
