@@ -2,6 +2,7 @@
 import { createServer } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
+import { getHeapCodeStatistics } from 'node:v8'
 import { serveRequests } from '../../harness/serve-requests.js'
 import { seededRandom } from '../../src/base/random.js'
 import { type Answer, type Kind, openJournal } from './journal.js'
@@ -27,7 +28,7 @@ export interface Requests {
   /** Returns the state of each member, by name. */
   members(): Record<string, string>
   setOverload(isOn: boolean): void
-  /** Returns the bytes of heap and buffers that remain after garbage collection. */
+  /** Returns the bytes of heap and buffers that remain after garbage collection, without compiled code. */
   retainedBytes(): number
   /** Shuts the node down in the middle of its traffic, and waits for all answers. */
   leave(): Promise<void>
@@ -35,7 +36,7 @@ export interface Requests {
   finish(): Promise<void>
 }
 
-const TICK_MS = 250
+const TICK_MS = 400
 /** The average number of operations that start in each tick. */
 const TRAFFIC: Record<Kind, number> = {
   call: 2,
@@ -50,7 +51,7 @@ const TRAFFIC: Record<Kind, number> = {
   'HTTP request': 0.7,
 }
 /** Under overload, this many slow operations are added in each tick. That is about twice the capacity of the services. */
-const OVERLOAD: Partial<Record<Kind, number>> = { call: 5, 'pooled call': 5, 'HTTP request': 1 }
+const OVERLOAD: Partial<Record<Kind, number>> = { call: 8, 'pooled call': 8, 'HTTP request': 2 }
 const OVERLOAD_WAIT_MS = 2_000
 /** The time to wait for answers. It is counted in ticks of a timer, so it stretches when the process gets no CPU. */
 const PATIENCE_TICKS = 180_000 / TICK_MS
@@ -115,7 +116,9 @@ serveRequests({
     gc!()
     gc!()
     const { heapUsed, arrayBuffers } = process.memoryUsage()
-    return heapUsed + arrayBuffers
+    // V8 keeps compiling for a long time, at a pace that depends on the machine.
+    const code = getHeapCodeStatistics()
+    return heapUsed + arrayBuffers - code.code_and_metadata_size - code.bytecode_and_metadata_size
   },
   async leave() {
     await node.leave()
