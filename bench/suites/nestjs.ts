@@ -7,7 +7,10 @@ import type { ManagedProcess } from '../../harness/process.js'
 import type { Bench, Suite } from '../lib/suite.js'
 import type { NestRequests, NestTransport } from '../nestjs-worker.js'
 
-const WARM_UP_MS = 3_000
+/** V8 optimizes code by the number of times that it has run, so the warm-up is counted in requests. */
+const WARM_UP_REQUESTS = 50_000
+/** Limits the warm-up on a slow machine. */
+const WARM_UP_ROUNDS_MAX = 15
 const TURN_MS = 500
 const LOADS = [
   { name: 'one at a time', inFlight: 1 },
@@ -34,7 +37,7 @@ interface Cost {
 export const nestjsSuite: Suite = {
   name: 'nestjs',
   description: "a request over shoal/nestjs, against Nest's TCP transport",
-  plan: ({ repeats }) => ({ steps: 1 + repeats, seconds: 10 + 3 * repeats }),
+  plan: ({ repeats }) => ({ steps: 1 + repeats, seconds: 17 + 2 * repeats }),
   run: runNestjs,
 }
 
@@ -57,7 +60,8 @@ async function startPair(bench: Bench, transport: NestTransport): Promise<Pair> 
   const server = bench.owner.fork<NestRequests>(file, { args: [transport] })
   const client = bench.owner.fork<NestRequests>(file, { args: [transport] })
   await client.request('connect', await server.request('serve'))
-  for (const { inFlight } of LOADS) await client.request('send', WARM_UP_MS, inFlight)
+  for (let round = 0, sent = 0; round < WARM_UP_ROUNDS_MAX && sent < WARM_UP_REQUESTS; round++)
+    for (const { inFlight } of LOADS) sent += (await client.request('send', TURN_MS, inFlight)).requests
   return { server, client }
 }
 
