@@ -105,7 +105,14 @@ it('the view lists nodes, services and changes, and Ctrl-C stops the server whil
   })
   expect(view).toMatchObject({ cluster: cluster.cluster, seenBy: 'api-1', lost: null })
   expect(view.services).toEqual([
-    { name: 'users', mark: expect.any(String), versions: ['1.2.0'], running: ['api-2'], others: expect.any(Array) },
+    {
+      name: 'users',
+      isBuiltIn: false,
+      mark: expect.any(String),
+      versions: ['1.2.0'],
+      running: ['api-2'],
+      others: expect.any(Array),
+    },
   ])
   await second.leave()
   const { events } = await until('the leave is listed', async () => {

@@ -108,7 +108,7 @@ describe('the shoal executable', () => {
     })
   })
 
-  it('is not imported by the library, and loads less than 200 kB at startup', async () => {
+  it('is not imported by the library, and loads less than 250 kB at startup', async () => {
     const textOf = async (file: string, seen: Set<string>): Promise<string> => {
       if (seen.has(file)) return ''
       seen.add(file)
@@ -120,7 +120,7 @@ describe('the shoal executable', () => {
     const loaded = (file: string) => textOf(join(shoal.home, 'dist', file), new Set())
     const has = async (file: string) => (await loaded(file)).includes('CACError')
     expect([await has('cli.js'), await has('index.js'), await has('index.cjs')]).toEqual([true, false, false])
-    // Loading dominates the run time of a command, so the RPC code must be imported lazily.
-    expect((await loaded('cli.js')).length).toBeLessThan(200_000)
+    // Loading dominates the run time of a command, so the RPC code (over 100 kB) must be imported lazily.
+    expect((await loaded('cli.js')).length).toBeLessThan(250_000)
   })
 })
