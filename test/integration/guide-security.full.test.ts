@@ -35,7 +35,7 @@ async function runBlock(text: string, name: string, imported: Record<string, unk
   return new AsyncFunction(...Object.keys(imported), body)(...Object.values(imported))
 }
 
-it('the authorize example allows the listed callers and refuses others', async () => {
+it('the authorize example allows the listed callers, and refuses other callers and unlisted methods', async () => {
   const own = authority.issue({ names: ['billing-1'] })
   const files: Record<string, string> = { 'node.pem': own.cert, 'node-key.pem': own.key, 'ca.pem': authority.ca }
   const billing = (await runBlock('authorize:', 'billing', {
@@ -48,7 +48,7 @@ it('the authorize example allows the listed callers and refuses others', async (
     const tls = { ...authority.issue({ names: [name] }), ca: authority.ca }
     const node = await nodes.start(name, { seeds: [billing.address], rpc: { tls } })
     await node.waitForServices(['billing'])
-    expect(await node.callCb('billing', 'prices', [])).toEqual([1])
+    expect(await rejection(node.callCb('billing', 'prices', []))).toMatchObject({ code: 'UNAUTHORIZED' })
     const charge = node.callCb('billing', 'charge', [])
     if (name === 'api-1') expect(await charge).toBe('charged')
     else
