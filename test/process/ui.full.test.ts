@@ -87,7 +87,8 @@ describe.skipIf(Browser.isMissing())('the page of shoal ui, in Chromium', () => 
     const all = { 'api-1': 'alive', 'api-2': 'alive', 'api-3': 'alive' }
     // The order is ignored, because a node that stalls during startup is listed first.
     await until('all are alive', async () => isDeepStrictEqual(await rows(), all), { within: 30_000 })
-    expect(await page.read(`document.querySelector('.tags').textContent`)).toBe(`zone=${MARKUP}`)
+    const tags = await page.read(`[...document.querySelectorAll('.tags')].map((cell) => cell.textContent)`)
+    expect(tags).toContain(`zone=${MARKUP}`)
     expect(await page.read(`document.querySelectorAll('img').length`)).toBe(0)
 
     await victim?.process.kill()

@@ -43,7 +43,7 @@ describe('nodes with zones', () => {
     })
   })
 
-  it('get a doctor warning if one node is alone in its zone while other zones have several', () => {
+  it('get a note from doctor if one node is alone in its zone while other zones have several', () => {
     const visit = (name: string, zone: string) => {
       const address = `10.0.0.${name}:7946`
       const own = { name, address, state: 'alive', tags: { _b: name, _z: zone }, rpcAddress: address }
@@ -54,7 +54,7 @@ describe('nodes with zones', () => {
         names.map((zone, i) => visit(`${i + 1}`, zone)),
         'shop',
       ).filter(({ check }) => check === 'zones')
-    expect(zones('eu-1a', 'eu-1a', 'eu-la')).toMatchObject([{ ok: false, text: expect.stringContaining("'eu-la'") }])
-    expect(zones('eu-1a', 'eu-1b')).toMatchObject([{ ok: true }])
+    expect(zones('eu-1a', 'eu-1a', 'eu-la')).toMatchObject([{ ok: true, text: expect.stringContaining("'eu-la'") }])
+    expect(zones('eu-1a', 'eu-1b')).toMatchObject([{ ok: true, text: '2 in use' }])
   })
 })
