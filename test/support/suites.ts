@@ -33,5 +33,5 @@ export const LONG_VIRTUAL_TIME: string[] = ['test/sim/**/*.test.ts', 'test/{unit
 export const MOSTLY_WAITING: string[] = [
   'test/interop/serf*.full.test.ts',
   'test/integration/{cli-keys,doctor-responses}.full.test.ts',
-  'test/namespaces/{black-hole,doctor,one-way,partition,split-brain}.full.test.ts',
+  'test/namespaces/{doctor,partition}.full.test.ts',
 ]
