@@ -15,9 +15,8 @@ const PAGE = 'docs/guide/cli.md'
 async function commands(): Promise<string[][]> {
   const sections = (await readFile(PAGE, 'utf8')).split(/^## /m)
   const text = sections.filter((section) => /^(Inspecting a cluster|Access control)\n/.test(section)).join('')
-  const lines = text.split('\n').filter((line) => line.startsWith('npx shoal '))
-  return lines.map((line) => {
-    const words = line.replace(/ +# .*/, '').matchAll(/'([^']*)'|(\S+)/g)
+  return Array.from(text.matchAll(/(?<=^|^\| `)npx shoal [^`\n]+/gm), ([line]) => {
+    const words = line.matchAll(/'([^']*)'|(\S+)/g)
     return Array.from(words, ([, quoted, bare = '']) => quoted ?? bare).slice(2)
   })
 }
