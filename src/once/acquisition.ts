@@ -1,14 +1,14 @@
 /**
  * The state machine that acquires the lease on one ID. The node claims the ID at the arbiters one after another, oldest
  * first, so two competing nodes meet at the first arbiter that both can reach, and that arbiter rejects one of them. A
- * node whose claim is uncontested and has a quorum confirms it, and then holds the lease. README.md has the state
- * diagram.
+ * node whose claim is uncontested confirms it, and then holds the lease. Both steps need the quorum. README.md has the
+ * state diagram.
  */
 
 import { isShoalError } from '../base/errors.js'
 import { reportTakeover } from './interruptions.js'
 import type { Lease } from './lease.js'
-import { isConflict, type Reply } from './lease-client.js'
+import { countGrants, isConflict, REPLY_TIMEOUT_MS, type Reply } from './lease-client.js'
 import { ARBITER_COUNT } from './roster.js'
 import { LEAVING, type Run, type RunParts } from './run.js'
 
@@ -17,6 +17,8 @@ import { LEAVING, type Run, type RunParts } from './run.js'
  * arbiters.
  */
 const CLAIM_ROUND_MS = 3_500
+/** How many rounds of a confirmation may miss the quorum before the node gives up. */
+const CONFIRM_ATTEMPTS = 3
 /**
  * Members that fail to respond for this long without being suspected are refusing our calls, or a firewall blocks them.
  */
@@ -154,23 +156,54 @@ export class Acquisition {
     return { grants, replaced, cause }
   }
 
-  async #confirm(grants: readonly string[]): Promise<State> {
-    const { node, client, owner, options, isLeaving, hasLeft, isAbandoned, startRun } = this.#parts
-    const lease = client.runningLease(owner, options)
-    const sentAt = node.clock.now()
-    // This node's own table is written last. If the node dies now, its table is then never the only one that has told a
-    // competitor that the work is running, so a surviving arbiter can report the lost run.
-    const remote = grants.filter((arbiter) => arbiter !== node.name)
-    const replies = await client.sendToAll(remote, lease)
-    if (grants.includes(node.name)) replies.push(await client.send(node.name, lease))
+  async #confirm(claimed: readonly string[]): Promise<State> {
+    const { roster, options, isLeaving, hasLeft, isAbandoned, startRun } = this.#parts
+    const { grants, replies, sentAt } = await this.#sendConfirmations(claimed)
     const conflict = replies.find(isConflict)
     if (conflict !== undefined) return { name: 'withdrawing', grants, next: this.#afterConflict(conflict) }
+    const noQuorum = options.quorum === undefined ? undefined : roster.whyNoQuorum(countGrants(replies), options.quorum)
+    if (noQuorum !== undefined) {
+      const cause = replies.find((reply) => reply instanceof Error)
+      return { name: 'withdrawing', grants, next: { name: 'denied', reason: noQuorum, cause } }
+    }
     // Without `retry`, competitors that saw the confirmed lease have given up. The work therefore starts even if this
     // node has just begun to leave, and a run that is skipped must be reported.
     const mustLeave = options.retry ? isLeaving() : hasLeft()
     if (!mustLeave && !isAbandoned()) return { name: 'acquired', run: startRun(grants, sentAt) }
     const reason = mustLeave ? LEAVING : TOO_LATE
     return { name: 'withdrawing', grants, next: options.retry ? { name: 'cancelled' } : { name: 'denied', reason } }
+  }
+
+  /**
+   * Repeats the confirmation until a quorum has stored it, an arbiter rejects it, or the attempts are used up. The lease
+   * is not withdrawn in between, because competitors that saw it may have given up. Returns the replies of the last
+   * round, and as `grants` every node that may have stored the lease.
+   */
+  async #sendConfirmations(claimed: readonly string[]) {
+    const { node, roster, client, owner, options, isAbandoned } = this.#parts
+    const { quorum, retry } = options
+    const contacted = new Set(claimed)
+    let arbiters = claimed
+    for (let failures = 0; ; ) {
+      const lease = client.runningLease(owner, options)
+      const sentAt = node.clock.now()
+      // This node's own table is written last. If the node dies now, its table is then never the only one that has told
+      // a competitor that the work is running, so a surviving arbiter can report the lost run.
+      const remote = arbiters.filter((arbiter) => arbiter !== node.name)
+      const replies = await client.sendToAll(remote, lease)
+      if (arbiters.includes(node.name)) replies.push(await client.send(node.name, lease))
+      const result = { grants: [...contacted], replies, sentAt }
+      if (quorum === undefined || replies.some(isConflict) || isAbandoned()) return result
+      if (countGrants(replies) >= quorum) {
+        // A lease with `retry` passes to another node if this node is declared dead, so old grants prove nothing.
+        if (!retry || node.clock.now() - sentAt < REPLY_TIMEOUT_MS) return result
+        arbiters = [...remote, node.name].filter((_, index) => replies[index] === 'granted')
+      } else {
+        if (++failures === CONFIRM_ATTEMPTS) return result
+        arbiters = roster.voters(quorum)
+        for (const arbiter of arbiters) contacted.add(arbiter)
+      }
+    }
   }
 
   /**

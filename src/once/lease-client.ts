@@ -43,6 +43,11 @@ export function isConflict(reply: Reply): reply is Lease {
   return reply !== 'granted' && !(reply instanceof Error)
 }
 
+/** Only these replies count toward a quorum. An arbiter that returns a conflict counts for the other owner. */
+export function countGrants(replies: readonly Reply[]): number {
+  return replies.filter((reply) => reply === 'granted').length
+}
+
 export class LeaseClient {
   readonly #parts: OnceParts
   #lastStep = 0

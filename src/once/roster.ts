@@ -61,6 +61,11 @@ export class Roster {
     return this.participants().slice(0, ARBITER_COUNT)
   }
 
+  /** The participants that are asked for a quorum. If the quorum is a majority, twice the quorum covers all of them. */
+  voters(quorum: number): readonly string[] {
+    return this.participants().slice(0, Math.max(ARBITER_COUNT, 2 * quorum))
+  }
+
   /**
    * Whether no other participant responded although one should have, so that the others may be about to declare this
    * node dead. `responses` includes this node's own response. Members marked `busy` are not expected to respond: they

@@ -6,6 +6,7 @@ import { detached } from '../rpc/index.js'
 import { isLastParticipant, reportInterruption, reportNoSuccessor } from './interruptions.js'
 import { isInterrupted, isWorkerId, type Lease, type LeaseOwner, type Outcome } from './lease.js'
 import {
+  countGrants,
   isConflict,
   type LeaseClient,
   type LeaseOptions,
@@ -14,7 +15,6 @@ import {
   RUNNING_TTL_MS,
 } from './lease-client.js'
 import { LeaseDeadline } from './lease-deadline.js'
-import { ARBITER_COUNT } from './roster.js'
 
 export const LEAVING = 'this node is leaving'
 /**
@@ -146,8 +146,7 @@ export class Run {
     const { retry, quorum = 0 } = options
     let failures = 0
     while ((await clock.sleep(retry ? RETRY_RENEWAL_INTERVAL_MS : RENEWAL_INTERVAL_MS)) && this.#shouldRenew()) {
-      // If the quorum is a majority, twice the quorum covers all participants, so any of them can count toward it.
-      const arbiters = roster.participants().slice(0, Math.max(ARBITER_COUNT, 2 * quorum))
+      const arbiters = roster.voters(quorum)
       for (const arbiter of arbiters) this.#arbiters.add(arbiter)
       const sentAt = node.clock.now()
       const replies = await client.sendToAll(arbiters, client.runningLease(owner, options), RENEWAL_TIMEOUT_MS)
@@ -155,7 +154,7 @@ export class Run {
       const winner = winningRival(responses)
       this.#hasLostToRival = winner !== undefined
       if (winner !== undefined) this.abort(`node '${winner.node}' is running the same work`)
-      failures = responses.length < quorum || roster.isIsolated(responses.length) ? failures + 1 : 0
+      failures = countGrants(replies) < quorum || roster.isIsolated(responses.length) ? failures + 1 : 0
       if (failures === 0) this.#deadline?.extend(sentAt)
       if (retry && failures > 1) this.abort('this node cannot reach enough other nodes to renew its lease')
     }
