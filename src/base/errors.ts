@@ -60,6 +60,7 @@ export type ErrorCode = CallErrorCode | NodeErrorCode | MembershipFaultCode | Rp
 // Global symbols mark the errors, so that the guards below also recognise those of another build (ESM or CJS).
 const SHOAL = Symbol.for('shoal.error')
 const RPC = Symbol.for('shoal.rpc-error')
+const USER_MADE = Symbol.for('shoal.user-made-error')
 
 /** A longer `reason` is truncated, whether it comes from user code or from the network. */
 const REASON_LENGTH_MAX = 256
@@ -180,7 +181,7 @@ export type OverloadLimit = 'method' | 'adaptive'
  * throw new RpcError('UNAVAILABLE', 'the cache is still loading', { executed: 'no' })
  * ```
  */
-export class RpcError extends ShoalError {
+class RpcError extends ShoalError {
   declare readonly code: CallErrorCode
   /** Whether the handler ran. After `'no'`, it is safe to repeat the call. After `'maybe'`, the outcome is unknown. */
   readonly executed: Executed
@@ -208,6 +209,7 @@ export class RpcError extends ShoalError {
     this.data = fields.data
     if (fields.limit !== undefined) this.limit = fields.limit
     Object.defineProperty(this, RPC, { value: true })
+    if (new.target !== InternalRpcError) Object.defineProperty(this, USER_MADE, { value: true })
     const { attempts } = fields
     if (attempts !== undefined) Object.defineProperty(this, 'attempts', { value: attempts, enumerable: true })
   }
@@ -218,6 +220,21 @@ export class RpcError extends ShoalError {
     const { node, code, executed, message } = this
     return node === undefined ? [] : [{ node, code, executed, message }]
   }
+}
+
+/**
+ * The constructor with which shoal creates its own errors. This file exports it under the name `RpcError`, so that no
+ * error from inside the package can pass for a handler's refusal. Only the main entry point exports the public class.
+ */
+const InternalRpcError: typeof RpcError = class extends RpcError {}
+type InternalRpcError = RpcError
+InternalRpcError.prototype.constructor = RpcError
+
+export { InternalRpcError as RpcError, RpcError as PublicRpcError }
+
+/** Whether user code constructed the error with the public `RpcError` class, of this or another copy of the package. */
+export function isUserMadeRpcError(error: unknown): error is RpcError {
+  return isBranded(error, USER_MADE)
 }
 
 /**
@@ -313,7 +330,7 @@ function isBranded(error: unknown, brand: symbol): boolean {
 
 /** The error for a call that was refused before it was sent. */
 export function invalidArgument(message: string): RpcError {
-  return new RpcError('INVALID_ARGUMENT', message, { executed: 'no' })
+  return new InternalRpcError('INVALID_ARGUMENT', message, { executed: 'no' })
 }
 
 /** Creates the error for an invalid argument of any operation other than a call. */

@@ -4,7 +4,7 @@
  * reported on the provider. All of them accept any value, even one whose getters throw.
  */
 import { isNativeError } from 'node:util/types'
-import { isRpcError, type RemoteFailure } from '../../base/errors.js'
+import { isRpcError, isUserMadeRpcError, type RemoteFailure } from '../../base/errors.js'
 import { describe } from '../../base/names.js'
 
 const TEXT_LENGTH_MAX = 8_192
@@ -38,15 +38,15 @@ function ofNonError(thrown: unknown): RemoteFailure {
 
 /**
  * Recognizes a handler that refuses its call by throwing a new `RpcError` with `executed: 'no'`, which lets the caller
- * try another instance. The error of a nested call has a service or node, and says nothing about the handler's own
- * work.
+ * try another instance. An error that shoal created is about another operation, such as a nested call or `publish`, and
+ * says nothing about the handler's own work. The same holds for a user's error that names a service or node.
  *
  * `OVERLOADED` is changed to `UNAVAILABLE`. On the wire, `OVERLOADED` means that the service has no free slot, and
  * makes callers queue their other calls too. A handler can speak only for its own call.
  */
 export function tryRefusal(thrown: unknown): { readonly code: 'UNAVAILABLE'; readonly why: string } | undefined {
   return tryOrUndefined(() => {
-    if (!isRpcError(thrown) || thrown.executed !== 'no') return undefined
+    if (!isUserMadeRpcError(thrown) || thrown.executed !== 'no') return undefined
     const { code, service, node, message } = thrown
     if (service !== undefined || node !== undefined) return undefined
     const isRefusal = code === 'UNAVAILABLE' || code === 'OVERLOADED'
