@@ -1,18 +1,29 @@
 import { defineConfig, type TestProjectInlineConfiguration, type ViteUserConfig } from 'vitest/config'
 import FileOrder from './test/support/file-order.js'
-import { FULL_ONLY, ISOLATED, LONG_VIRTUAL_TIME, MOSTLY_WAITING, REAL_TIME, SMOKE } from './test/support/suites.js'
+import {
+  ALONE,
+  FULL_ONLY,
+  ISOLATED,
+  LONG_VIRTUAL_TIME,
+  MOSTLY_WAITING,
+  REAL_TIME,
+  RELEASE_ONLY,
+  SMOKE,
+} from './test/support/suites.js'
+
+const IS_RELEASE = process.env['npm_lifecycle_event'] === 'test:release' || process.env['RELEASE_SUITE'] === '1'
 
 /** Defines a group of files. The groups run one after the other, so that none of them disturbs another. */
 function group(groupOrder: number, test: TestProjectInlineConfiguration['test'] = {}): TestProjectInlineConfiguration {
-  const exclude = [...(test.exclude ?? []), '**/node_modules/**']
+  const exclude = [...(test.exclude ?? []), ...(IS_RELEASE ? [] : RELEASE_ONLY), '**/node_modules/**']
   return { extends: true, test: { ...test, exclude, sequence: { groupOrder } } }
 }
 
 /** The full suite: everything that the fast suite leaves out. Some files need root, `serf` or Chromium. */
 const config: ViteUserConfig = defineConfig({
   test: {
+    // The numbers of workers are meant for two cores. A group whose files often wait has more workers than that.
     projects: [
-      // There is one more worker than the two cores that this is meant for, because many of these files wait for I/O.
       group(1, {
         name: 'real-time',
         include: REAL_TIME,
@@ -22,22 +33,22 @@ const config: ViteUserConfig = defineConfig({
       }),
       group(2, { name: 'isolated', include: ISOLATED, maxWorkers: 3 }),
       group(3, { name: 'virtual-time', include: LONG_VIRTUAL_TIME, isolate: false, maxWorkers: 2 }),
-      group(4, { name: 'waiting', include: MOSTLY_WAITING, maxWorkers: 3 }),
-      // These files start whole clusters of processes, so each of them gets the machine to itself.
+      group(4, { name: 'waiting', include: MOSTLY_WAITING, maxWorkers: 5 }),
       group(5, {
         name: 'clusters',
         include: [FULL_ONLY],
-        exclude: [...LONG_VIRTUAL_TIME, ...MOSTLY_WAITING],
-        maxWorkers: 1,
+        exclude: [...LONG_VIRTUAL_TIME, ...MOSTLY_WAITING, ...ALONE],
+        maxWorkers: 3,
       }),
+      group(6, { name: 'alone', include: ALONE, maxWorkers: 1 }),
     ],
-    env: { FULL_SUITE: '1' },
+    env: { FULL_SUITE: '1', RELEASE_SUITE: IS_RELEASE ? '1' : '0' },
     sequence: { sequencer: FileOrder },
     // By default Vitest replaces style sheets with empty ones.
     css: true,
     pool: 'forks',
     testTimeout: 600_000,
-    hookTimeout: 120_000,
+    hookTimeout: 300_000,
     reporters: ['default', './test/support/plain-reporter.ts'],
   },
 })

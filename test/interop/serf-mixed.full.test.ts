@@ -1,5 +1,5 @@
 /**
- * Equal numbers of shoal nodes and Serf agents run in one cluster for two minutes. No member may be declared dead, no
+ * Equal numbers of shoal nodes and Serf agents run in one cluster for a minute or two. No member may be declared dead, no
  * agent may see a spurious event, and shoal's own messages must not reach the agents. A cluster of full nodes runs in
  * plaintext, beside a smaller encrypted cluster of `Membership` instances.
  */
@@ -8,9 +8,10 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { createNode, type ShoalNode } from '../../src/index.js'
 import { Membership } from '../../src/membership/index.js'
 import { eventually, SerfCluster, serfMissing } from '../support/serf.js'
+import { longerForRelease } from '../support/suite-size.js'
 import { pause } from '../support/until.js'
 
-const WATCH_MS = 120_000
+const WATCH_MS = longerForRelease(60_000, 120_000)
 const CHANGE_EVERY_MS = 2_000
 
 const missing = serfMissing()
@@ -22,9 +23,11 @@ const hosts = (net: string, count: number): string[] => Array.from({ length: cou
 function expectStable(cluster: SerfCluster, names: readonly string[]): void {
   for (const agent of cluster.agents) {
     for (const name of names) expect(agent.eventsOf(name), `${name} at ${agent.name}`).toEqual(['join'])
-    // An agent probes nodes about 60 times in two minutes. If it ignored their UDP acks, each probe would fall back to TCP.
+    // An agent probes nodes about once in two seconds. If it ignored their UDP acks, each probe would fall back to TCP.
     // A busy machine causes only a few fallbacks.
-    expect(agent.linesOf('Was able to connect to').length, `TCP fallbacks of ${agent.name}`).toBeLessThan(30)
+    expect(agent.linesOf('Was able to connect to').length, `TCP fallbacks of ${agent.name}`).toBeLessThan(
+      WATCH_MS / 4_000,
+    )
   }
   expect(cluster.protocolErrors()).toEqual([])
 }
@@ -37,7 +40,7 @@ function userMessageTypes(cluster: SerfCluster): string[] {
   return [...new Set(types)]
 }
 
-describe.skipIf(missing !== undefined).concurrent('two minutes of nodes among serf agents', () => {
+describe.skipIf(missing !== undefined).concurrent('nodes among serf agents', () => {
   const events: string[] = []
   const nodes: ShoalNode[] = []
   let cluster: SerfCluster
@@ -106,7 +109,7 @@ describe.skipIf(missing !== undefined).concurrent('two minutes of nodes among se
   }
 })
 
-describe.skipIf(missing !== undefined).concurrent('two minutes of memberships among serf agents with a key', () => {
+describe.skipIf(missing !== undefined).concurrent('memberships among serf agents with a key', () => {
   const key = randomBytes(32).toString('base64')
   const events: string[] = []
   const open: Membership[] = []

@@ -1,6 +1,6 @@
 /**
- * A shop of real processes goes through ten rolling deploys of everything: the guide's outbox relay with a SQLite table,
- * two mailers, and a node-cron job that is due every second. The mail server is down during two of the deploys.
+ * A shop of real processes goes through rolling deploys of everything: the guide's outbox relay with a SQLite table,
+ * two mailers, and a node-cron job that is due every second. The mail server is down during some of the deploys.
  */
 import { once } from 'node:events'
 import { createServer, type Server } from 'node:http'
@@ -12,9 +12,10 @@ import { type ManagedProcess, ProcessOwner } from '../../harness/process.js'
 import { createShopDatabase, outboxRows, placeOrder, relaySource } from '../support/outbox-recipe.js'
 import type { Role, ShopEvent, ShopRequests, ShopSettings } from '../support/shop-program.js'
 import { hasSqlite } from '../support/sqlite.js'
+import { longerForRelease } from '../support/suite-size.js'
 import { pause, until } from '../support/until.js'
 
-const DEPLOYS = 10
+const DEPLOYS = longerForRelease(4, 10)
 const DEPLOYS_WITHOUT_MAIL_SERVER = [3, 7]
 const ORDER_INTERVAL_MS = 100
 /** The coordinator skips a time if it cannot decide within this many ms, as node-cron requires. */
@@ -101,7 +102,7 @@ class Shop {
   }
 }
 
-it.skipIf(!hasSqlite())('loses no mail and runs each scheduled time once during ten rolling deploys', async () => {
+it.skipIf(!hasSqlite())('loses no mail and runs each scheduled time once during rolling deploys', async () => {
   const [owner, mailServer] = [new ProcessOwner(), new MailServer()]
   let isOpen = true
   onTestFinished(async () => {
@@ -129,7 +130,7 @@ it.skipIf(!hasSqlite())('loses no mail and runs each scheduled time once during 
       await pause(ORDER_INTERVAL_MS)
     }
   }
-  async function deployTenTimes(): Promise<void> {
+  async function deployRepeatedly(): Promise<void> {
     for (let deploy = 1; deploy <= DEPLOYS; deploy++) {
       const { refusals, mails } = mailServer
       const sentBefore = mails.length
@@ -142,7 +143,7 @@ it.skipIf(!hasSqlite())('loses no mail and runs each scheduled time once during 
     isOpen = false
   }
   const startedAt = Date.now()
-  await Promise.all([placeOrders(), deployTenTimes()])
+  await Promise.all([placeOrders(), deployRepeatedly()])
   const endedAt = Date.now()
 
   await until('the outbox is empty', async () => (await outboxRows(db)).length === 0, { every: 200 })

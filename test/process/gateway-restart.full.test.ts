@@ -11,13 +11,14 @@ import { afterAll, beforeAll, expect, it } from 'vitest'
 import { type Bundle, bundle } from '../../harness/bundle.js'
 import { type HttpInstance, LoadBalancer } from '../support/load-balancer.js'
 import { NameServer, type SrvRecord } from '../support/name-server.js'
+import { longerForRelease } from '../support/suite-size.js'
 import { until } from '../support/until.js'
 
 const NAME = '_gossip._udp.greeter.test'
 const KEY = Buffer.alloc(32, 1).toString('base64')
 /** How long a simulated DNS cache keeps returning the same records. */
 const CACHED_MS = 1_000
-const DEPLOYMENTS = 10
+const DEPLOYMENTS = longerForRelease(3, 10)
 const REQUESTS_PER_SECOND = 500
 const CONNECTIONS = 50
 /** Includes requests that wait for a connection. A machine that is too slow therefore gets fewer requests. */

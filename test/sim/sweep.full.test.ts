@@ -2,6 +2,11 @@
 import { spawn } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
+import { longerForRelease } from '../support/suite-size.js'
+
+const CHAOS_SEEDS = longerForRelease(1, 20)
+const SWARM_SEEDS = longerForRelease(100, 1_000)
+const SPLIT_SEEDS = longerForRelease(1, 5)
 
 /** Runs the simulator's command line, and returns the end of its output for use in a failure message. */
 function run(...options: string[]): Promise<{ code: number | null; tail: string }> {
@@ -18,19 +23,19 @@ function run(...options: string[]): Promise<{ code: number | null; tail: string 
   })
 }
 
-it('100 nodes converge after random crashes, restarts and packet loss, for 20 seeds', async () => {
-  const { code, tail } = await run('--scenario', 'chaos', '--nodes', '100', '--seeds', '20', '--jobs', '2')
+it(`100 nodes converge after random crashes, restarts and packet loss (seeds 1 to ${CHAOS_SEEDS})`, async () => {
+  const { code, tail } = await run('--scenario', 'chaos', '--nodes', '100', '--seeds', `${CHAOS_SEEDS}`, '--jobs', '2')
   expect(code, tail).toBe(0)
 }, 2_400_000)
 
-it('8 nodes keep every invariant under any mixture of faults and converge afterwards, for 1,000 seeds', async () => {
-  const { code, tail } = await run('--seeds', '1000')
+it(`8 nodes keep every invariant under any mixture of faults and converge afterwards (seeds 1 to ${SWARM_SEEDS})`, async () => {
+  const { code, tail } = await run('--seeds', `${SWARM_SEEDS}`)
   console.log(tail)
   expect(code, tail).toBe(0)
 }, 1_800_000)
 
-it('two halves of 100 nodes that were partitioned for five minutes converge within 10 s, for 5 seeds', async () => {
-  const { code, tail } = await run('--scenario', 'split', '--nodes', '100', '--seeds', '5')
+it(`two halves of 100 nodes that were partitioned for five minutes converge within 10 s (seeds 1 to ${SPLIT_SEEDS})`, async () => {
+  const { code, tail } = await run('--scenario', 'split', '--nodes', '100', '--seeds', `${SPLIT_SEEDS}`)
   console.log(tail)
   expect(code, tail).toBe(0)
 }, 2_400_000)

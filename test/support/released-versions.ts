@@ -25,6 +25,7 @@ export const RELEASES: readonly Release[] = [
   { commit: '854cc6f', hasEvents: false },
   { commit: '86b4625', hasEvents: true },
   { commit: '229a40d', hasEvents: true },
+  { commit: '633f2f7', hasEvents: true },
 ]
 
 const ROOT = resolve(import.meta.dirname, '../..')

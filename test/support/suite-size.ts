@@ -1,10 +1,16 @@
 /**
  * The simulations in `test/sim` run in both suites. `npm test` runs one small case of each, and `npm run test:full` adds
- * more seeds and large clusters. Set `FULL_SUITE=1` to run a single file at its full size.
+ * more seeds and large clusters. Set `FULL_SUITE=1` to run a single file at its full size. `npm run test:release` runs the
+ * full suite with longer sweeps and more repetitions.
  */
 import { it } from 'vitest'
 
 export const IS_FULL_SUITE: boolean = process.env['FULL_SUITE'] === '1'
+
+/** Returns `release` in `npm run test:release`, and `usual` in the other suites. */
+export function longerForRelease(usual: number, release: number): number {
+  return process.env['RELEASE_SUITE'] === '1' ? release : usual
+}
 
 /** Returns the seeds 1 to `count` in the full suite, and the seeds 1 to `fastCount` otherwise. */
 export function seeds(count: number, fastCount: number = 1): number[] {

@@ -32,6 +32,13 @@ export const LONG_VIRTUAL_TIME: string[] = ['test/sim/**/*.test.ts', 'test/{unit
  */
 export const MOSTLY_WAITING: string[] = [
   'test/interop/serf*.full.test.ts',
-  'test/integration/{cli-keys,doctor-responses}.full.test.ts',
-  'test/namespaces/{doctor,partition}.full.test.ts',
+  'test/integration/{cli-keys,doctor-responses,http-stalled-client}.full.test.ts',
+  'test/namespaces/{black-hole,delay,doctor,host-faults,one-way,partition}.full.test.ts',
+  'test/process/{once,pm2,slow-seed}.full.test.ts',
 ]
+
+/** This file has real deadlines under a heavy load of its own, so it gets the machine to itself. */
+export const ALONE: string[] = ['test/process/gateway-restart.full.test.ts']
+
+/** These files run only in `npm run test:release`. The full suite has the same scenarios with smaller clusters. */
+export const RELEASE_ONLY: string[] = ['test/sim/thousand.full.test.ts']
