@@ -4,6 +4,7 @@
  * if it had no listener.
  */
 
+import { inNewContext } from './async-context.js'
 import { asError, invalidInput } from './errors.js'
 
 type Listener<T> = (value: T) => void
@@ -57,7 +58,7 @@ export class Emitter<Events extends { readonly fault: Error }> {
     }
     for (const listener of listeners) {
       try {
-        const result: unknown = (listener as Listener<Events[Name]>)(value)
+        const result: unknown = inNewContext(() => (listener as Listener<Events[Name]>)(value))
         if (result instanceof Promise) result.catch((error: unknown) => this.#reportListenerError(name, error))
       } catch (error) {
         this.#reportListenerError(name, error)
