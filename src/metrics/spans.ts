@@ -5,7 +5,7 @@
  */
 import { isRpcError } from '../base/errors.js'
 import { EVENTS_SERVICE, type PublishInSpan } from '../events/index.js'
-import { type CallSpans, currentCall, type IncomingCall, tryAddHeader } from '../rpc/index.js'
+import { type CallSpans, currentCall, type IncomingCall, mergeHeaders, tryAddHeader } from '../rpc/index.js'
 import { hasRun, messagingAttributes, OTHER, SYSTEM } from './call-series.js'
 import {
   type ContextLike,
@@ -81,7 +81,7 @@ export function tracerSpans(tracer: TracerLike, hasMethod: (service: string, met
       )
     },
     published: async (event, own, send) => {
-      const inherited = currentCall()?.headers ?? {}
+      const inherited = mergeHeaders(currentCall()?.headers, undefined) ?? {}
       // If the event has a `traceparent` of another trace, adding that header removes the inherited `tracestate`.
       const base = tryAddHeader(inherited, 'traceparent', own?.['traceparent']) ?? inherited
       const carrier = new EventHeaders({ ...base, ...own })

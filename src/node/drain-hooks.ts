@@ -2,8 +2,8 @@
  * The drain of a node's background work, which an operator starts with `shoal drain --all`: runs the hooks that
  * libraries have registered with `node.onDrain`, and tracks whether they have finished.
  */
+import { inNewContext } from '../base/async-context.js'
 import { asError, ShoalError } from '../base/errors.js'
-import { detached } from '../rpc/index.js'
 
 /** The argument of a {@link DrainHook}. */
 export interface DrainContext {
@@ -53,14 +53,13 @@ export class DrainHooks {
   resume(): void {
     const drain = this.#drain
     this.#drain = undefined
-    detached(() => drain?.resumed.abort())
+    inNewContext(() => drain?.resumed.abort())
   }
 
-  /** The hook is detached, so that it does not inherit the deadline of the operator's call. */
   async #run(hook: DrainHook, drain: Drain): Promise<void> {
     drain.unfinishedHooks++
     try {
-      await detached(() => hook({ signal: drain.resumed.signal }))
+      await inNewContext(() => hook({ signal: drain.resumed.signal }))
     } catch (cause) {
       this.#onFault(new ShoalError('SERVICE_FAILED', `an onDrain hook failed: ${asError(cause).message}`, { cause }))
     } finally {

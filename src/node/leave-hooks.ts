@@ -2,8 +2,8 @@
  * The hand-over step of `leave`: runs the hooks that libraries have registered with `node.onLeave`, within a time
  * limit.
  */
+import { inNewContext } from '../base/async-context.js'
 import { asError, ShoalError } from '../base/errors.js'
-import { detached } from '../rpc/index.js'
 import type { NodeClock } from './node-clock.js'
 
 /** The argument of a {@link LeaveHook}. */
@@ -54,14 +54,15 @@ export class LeaveHooks {
       signal: step.signal,
       waitUntil: (work) => void background.push(Promise.resolve(work).catch(reportFailure)),
     }
-    // A hook starts in a later microtask, when the node already counts as leaving. It is detached because `leave` may
-    // have been called by a handler, whose deadline must not apply to the calls of the hook.
+    // A hook starts in a later microtask, when the node already counts as leaving.
     const running = [...this.#hooks].map(({ hook }) =>
-      detached(() => Promise.resolve(context).then(hook)).catch((cause) => step.signal.aborted || reportFailure(cause)),
+      inNewContext(() => Promise.resolve(context).then(hook)).catch(
+        (cause) => step.signal.aborted || reportFailure(cause),
+      ),
     )
     if (await this.wait(running, limitMs))
       report(`did not finish within ${limitMs} ms, which is half of 'drain'; raise 'drain', or use waitUntil`)
-    step.abort()
+    inNewContext(() => step.abort())
     return background
   }
 

@@ -4,14 +4,12 @@
  */
 import { invalidOption } from '../base/errors.js'
 import { describe, nameProblem } from '../base/names.js'
+import { OPERATOR_TOKEN_HEADER } from '../base/operator-token.js'
 import { fields, type Rule } from '../base/options.js'
 import { builtinModule } from '../base/platform.js'
 import type { CallContext } from '../rpc/index.js'
 import type { Control } from './diagnostics/control.js'
 import type { NodeOptions, OperatorOptions } from './options.js'
-
-/** The name of this header is part of the wire protocol. */
-export const OPERATOR_TOKEN_HEADER = 'shoal-operator-token'
 
 /** What restricts the methods that change a node: nothing, only the `authorize` hook, or the option `operators`. */
 export type ControlAccess = 'anyone' | 'authorize' | 'operators'

@@ -2,8 +2,9 @@
  * Drives the lifecycle of one provided service: it runs the hooks, the health checks and the retries of a failed start.
  * The pure state machine in `registry/lifecycle.ts` decides the transitions. The resulting status determines whether
  * the registry lists the service and whether the RPC layer admits calls. A service is always delisted before its stop
- * hook runs.
+ * hook runs. A command may come from a handler, so each command leaves that handler's async context.
  */
+import { inNewContext } from '../../base/async-context.js'
 import type { Clock, Timer } from '../../base/clock.js'
 import { asError, ShoalError } from '../../base/errors.js'
 import {
@@ -120,7 +121,7 @@ export class ServiceRunner {
   }
 
   begin(): void {
-    this.#enter(firstStep(this.#parts.paused), undefined)
+    inNewContext(() => this.#enter(firstStep(this.#parts.paused), undefined))
   }
 
   /**
@@ -130,8 +131,10 @@ export class ServiceRunner {
     if (this.#shutdown !== undefined) return
     this.#finishMs = finishMs
     const wasStarting = this.#state.status === 'starting'
-    this.#apply(input, input === 'activate' && !this.#state.isHealthy ? this.#unhealthyReason : reason)
-    if (wasStarting && this.#state.admin !== 'active') this.#hooks.cancelStart()
+    inNewContext(() => {
+      this.#apply(input, input === 'activate' && !this.#state.isHealthy ? this.#unhealthyReason : reason)
+      if (wasStarting && this.#state.admin !== 'active') this.#hooks.cancelStart()
+    })
   }
 
   /** Called when the result of `isDrained` has changed. */
@@ -166,8 +169,10 @@ export class ServiceRunner {
     this.#isWithdrawn = true
     const { service, clock, registry, rpc, flush, onWithdrawn } = this.#parts
     clock.clearTimer(this.#retryTimer)
-    this.#probe?.stop()
-    this.#hooks.cancelStart()
+    inNewContext(() => {
+      this.#probe?.stop()
+      this.#hooks.cancelStart()
+    })
     this.#state = { ...this.#state, admin: 'inactive', status: 'stopped', isStarted: false }
     registry.withdraw(service, clock.wallMs())
     flush()
@@ -178,7 +183,7 @@ export class ServiceRunner {
 
   /** Called when the node leaves or closes. Runs the stop hook if the service was started. Never rejects. */
   shutDown(): Promise<void> {
-    this.#shutdown ??= this.#runShutdown()
+    this.#shutdown ??= inNewContext(() => this.#runShutdown())
     return this.#shutdown
   }
 

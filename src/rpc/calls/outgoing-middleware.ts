@@ -9,7 +9,7 @@ import { remainingMs } from '../api/call-options.js'
 import { closeStreams } from '../api/user-streams.js'
 import { type Layer, runMiddleware } from '../serving/middleware.js'
 import { NO_HEADERS } from '../wire/envelope.js'
-import { type Headers, mergeHeaders } from '../wire/headers.js'
+import { addHeaders, type Headers } from '../wire/headers.js'
 import type { Call, MakeCall, NodeResult } from './call.js'
 import { worseOf } from './retry-rule.js'
 import type { WaitingCall, WaitingCalls } from './waiting-calls.js'
@@ -159,7 +159,7 @@ class OutgoingCallContext implements OutgoingContext {
 
   setHeader(name: string, value: string): void {
     if (this.#isSent) throw invalidArgument(`header '${name}' was set after the call was sent: set it before next()`)
-    this.#headers = mergeHeaders(this.#headers, { [name]: value })
+    this.#headers = addHeaders(this.#headers, { [name]: value })
   }
 
   send(): Call {

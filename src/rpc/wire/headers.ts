@@ -5,15 +5,23 @@
  */
 import { invalidArgument } from '../../base/errors.js'
 import { describe, nameProblem } from '../../base/names.js'
+import { OPERATOR_TOKEN_HEADER } from '../../base/operator-token.js'
 import { emptyHeaders, HEADER_COUNT_MAX, HEADERS_BYTES_MAX, NO_HEADERS } from './envelope.js'
 
 export type Headers = Readonly<Record<string, string>>
 
 export const HEADERS_LIMIT: string = `a call can have at most ${HEADER_COUNT_MAX} headers with a total size of ${HEADERS_BYTES_MAX} bytes`
 
-/** The inherited headers overridden by the call's own; `undefined` if there are none. Throws INVALID_ARGUMENT. */
+/**
+ * The inherited headers overridden by the call's own; `undefined` if there are none. The operator's token is never
+ * inherited. Throws INVALID_ARGUMENT.
+ */
 export function mergeHeaders(inherited: Headers | undefined, own: unknown): Headers | undefined {
-  const base = inherited === undefined || isEmpty(inherited) ? undefined : inherited
+  return addHeaders(inherited === undefined || isEmpty(inherited) ? undefined : withoutOperatorToken(inherited), own)
+}
+
+/** The headers that a call already has, overridden by `own`. Throws INVALID_ARGUMENT. */
+export function addHeaders(base: Headers | undefined, own: unknown): Headers | undefined {
   if (own === undefined) return base
   if (typeof own !== 'object' || own === null || Array.isArray(own)) {
     throw invalidArgument(`headers must be an object of strings, got ${describe(own)}`)
@@ -62,6 +70,12 @@ export function headersFit(headers: Headers, bytesMax: number): boolean {
   if (names.length <= HEADER_COUNT_MAX && worstCase <= Math.min(bytesMax, HEADERS_BYTES_MAX)) return true
   const bytes = tryHeadersBytes(headers)
   return bytes !== undefined && bytes <= bytesMax
+}
+
+function withoutOperatorToken(headers: Headers): Headers {
+  if (headers[OPERATOR_TOKEN_HEADER] === undefined) return headers
+  const { [OPERATOR_TOKEN_HEADER]: _token, ...others } = headers
+  return Object.freeze(Object.assign(emptyHeaders(), others))
 }
 
 function isEmpty(headers: Headers): boolean {
