@@ -10,6 +10,7 @@ import { closeStreams, inputFailure } from '../api/user-streams.js'
 import type { PayloadCodec } from '../codec/codec.js'
 import { remoteFailureFromPayload, remoteFailureToPayload } from '../codec/remote-payload.js'
 import { ValueError } from '../codec/values.js'
+import { BinaryCopy } from '../streams/binary-copy.js'
 import { ItemPump } from '../streams/item-pump.js'
 import { itemError } from '../streams/item-sender.js'
 import { ReceivedItems } from '../streams/received-items.js'
@@ -165,7 +166,7 @@ class LocalPipe implements ItemSink {
   send(item: unknown): void {
     if (this.isClosed) return
     const { copy, onItem } = this.#options
-    const { value, bytes } = copy?.item(item) ?? { value: item, bytes: lengthOf(item) }
+    const { value, bytes } = copy?.item(item) ?? byReference(item)
     this.#inTurn++
     this.#items--
     this.#bytes -= bytes
@@ -197,11 +198,11 @@ class LocalPipe implements ItemSink {
 }
 
 /**
- * Estimates the size of an item without encoding it. Only strings and binary data are cheap to produce in large sizes.
+ * Passes an item by reference, except for its binary data, and estimates its size without encoding it. Only strings and
+ * binary data are cheap to produce in large sizes.
  */
-function lengthOf(item: unknown): number {
-  if (typeof item === 'string') return item.length
-  return ArrayBuffer.isView(item) || item instanceof ArrayBuffer ? item.byteLength : 0
+function byReference(item: unknown): { readonly value: unknown; readonly bytes: number } {
+  return typeof item === 'string' ? { value: item, bytes: item.length } : new BinaryCopy(item)
 }
 
 export class LocalCopy {

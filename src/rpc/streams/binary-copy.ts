@@ -1,0 +1,69 @@
+/**
+ * Copies the binary data of an item of a local stream. The producer runs ahead of the reader, so it may refill a buffer
+ * before the reader has seen the item. A remote stream is not affected, because it encodes each item at once.
+ */
+import { isArrayBuffer, isDataView, isMap, isSet } from 'node:util/types'
+
+/** Limits the recursion. No deeper value can be sent to another node. */
+const DEPTH_MAX = 64
+
+/** The copy of one item. Containers that hold binary data are copied too, and all other values stay shared. */
+export class BinaryCopy {
+  /** The number of bytes that were copied. */
+  bytes = 0
+  readonly value: unknown
+  /** The result for each nested object, so that shared and circular references are visited once. */
+  #results: Map<object, unknown> | undefined
+
+  constructor(item: unknown) {
+    this.value = typeof item === 'object' && item !== null ? this.#object(item, 0) : item
+  }
+
+  #nested(value: unknown, depth: number): unknown {
+    if (typeof value !== 'object' || value === null || depth > DEPTH_MAX) return value
+    this.#results ??= new Map()
+    if (!this.#results.has(value)) {
+      this.#results.set(value, value)
+      this.#results.set(value, this.#object(value, depth))
+    }
+    return this.#results.get(value)
+  }
+
+  #object(value: object, depth: number): unknown {
+    if (ArrayBuffer.isView(value) || isArrayBuffer(value)) {
+      this.bytes += value.byteLength
+      return copyBytes(value)
+    }
+    if (Array.isArray(value)) return this.#tryCopyList(value, depth) ?? value
+    const prototype = Object.getPrototypeOf(value) as object | null
+    if (prototype === null || Object.getPrototypeOf(prototype) === null) {
+      const values = this.#tryCopyList(Object.values(value), depth)
+      if (values === undefined) return value
+      const copy = { ...value, ...Object.fromEntries(Object.keys(value).map((key, at) => [key, values[at]])) }
+      return Object.setPrototypeOf(copy, prototype)
+    }
+    if (!isMap(value) && !isSet(value)) return value
+    const members = this.#tryCopyList([...value], depth)
+    if (members === undefined) return value
+    return isMap(value) ? new Map(members as [unknown, unknown][]) : new Set(members)
+  }
+
+  /** Returns `undefined` if the list has no binary data. */
+  #tryCopyList(list: readonly unknown[], depth: number): unknown[] | undefined {
+    let copy: unknown[] | undefined
+    for (let at = 0; at < list.length; at++) {
+      const result = this.#nested(list[at], depth + 1)
+      if (Object.is(result, list[at])) continue
+      copy ??= [...list]
+      copy[at] = result
+    }
+    return copy
+  }
+}
+
+function copyBytes(value: ArrayBufferView | ArrayBuffer): unknown {
+  if (!ArrayBuffer.isView(value)) return value.slice(0)
+  if (isDataView(value)) return new DataView(value.buffer.slice(value.byteOffset, value.byteOffset + value.byteLength))
+  // This method keeps the class of any typed array. The `slice` method of a Buffer would share its memory.
+  return Uint8Array.prototype.slice.call(value)
+}
