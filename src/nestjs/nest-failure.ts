@@ -4,7 +4,7 @@
  */
 import { BaseRpcExceptionFilter, RpcException } from '@nestjs/microservices'
 import { type Observable, throwError } from 'rxjs'
-import { isRpcError, RpcError, type RpcErrorFields } from '../base/errors.js'
+import { isRpcError, PublicRpcError, type RpcErrorFields } from '../base/errors.js'
 import { plainData } from './plain-data.js'
 
 const filter = new BaseRpcExceptionFilter()
@@ -34,8 +34,10 @@ export function toProviderError(payload: unknown): Error {
   const { name, message, code, executed, ...fields } = Object(payload) as Readonly<Record<string, unknown>>
   const text = typeof message === 'string' ? message : String(payload)
   const isError = payload instanceof Error
-  if (!isError && executed === 'no' && (code === 'UNAVAILABLE' || code === 'OVERLOADED'))
-    return new RpcError(code, text, { ...(fields as Partial<RpcErrorFields>), executed })
+  // A copy of an error from shoal, as in `new RpcException({ ...error })`, is about another operation.
+  const isWrittenByUser = !isError && name !== 'RpcError'
+  if (isWrittenByUser && executed === 'no' && (code === 'UNAVAILABLE' || code === 'OVERLOADED'))
+    return new PublicRpcError(code, text, { ...(fields as Partial<RpcErrorFields>), executed })
   const error = new Error(text)
   // Nest's other transports send an error as JSON, which includes its `status` and `response` but not always its
   // message.
