@@ -30,6 +30,8 @@ export class Responder implements StreamErrors {
   readonly #context: ResponderContext
   readonly #route: Route
   readonly #request: Inbound
+  /** Set while the response has started with headers that the current attempt of the call has not set. */
+  staleHead: Problem | undefined
   #metadata = NO_METADATA
   #hasStreamStarted = false
 
@@ -42,7 +44,16 @@ export class Responder implements StreamErrors {
   /** The option `onReplyMetadata` of the call. */
   readonly handleMetadata = (entries: ReplyMetadata): void => {
     if (!this.#hasStreamStarted) this.#metadata = entries
-    else if (hasHead(entries.slice(this.#metadata.length))) {
+    else this.#handleLateMetadata(entries)
+  }
+
+  #handleLateMetadata(entries: ReplyMetadata): void {
+    const sent = this.#metadata.filter((entry) => hasHead([entry]))
+    const current = entries.filter((entry) => hasHead([entry]))
+    const isSame = sent.every(([name, value], at) => current[at]?.[0] === name && current[at]?.[1] === value)
+    const detail = 'the instance that set the response headers has failed; request the stream again'
+    this.staleHead = isSame ? undefined : new Problem(502, 'CONNECTION_LOST', { executed: 'yes', detail })
+    if (isSame && current.length > sent.length) {
       const what = 'had already started its response when the handler called setResponse; call it before slow work'
       this.#context.reportFault(this.#route, 'late', what)
     }

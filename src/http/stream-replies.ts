@@ -45,6 +45,8 @@ const UNBUFFERED = { 'cache-control': 'no-cache, no-transform', 'x-accel-bufferi
 
 /** Converts the errors of a stream for the client, and reports them on the server. */
 export interface StreamErrors {
+  /** Set if the response has started with the headers of a failed attempt. The stream then fails. */
+  readonly staleHead: Problem | undefined
   problemOf(error: unknown): Problem
   report(error: unknown, problem: Problem): void
 }
@@ -144,6 +146,7 @@ class OpenStream {
     try {
       const { done, value } = await this.#items.next()
       this.#transfer.noteProgress()
+      if (this.#errors.staleHead !== undefined) return this.#failed(this.#errors.staleHead)
       if (!done) return { kind: 'item', item: value }
       if (this.#endReason !== 'drain') return { kind: 'end', reason: this.#endReason }
       const detail = 'the stream is incomplete, because its service is draining; request it again'

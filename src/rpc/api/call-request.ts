@@ -49,6 +49,9 @@ export interface CallRequest extends CallMetadata {
   readonly onReplyMetadata?: ((entries: ReplyMetadata) => void) | undefined
 }
 
+/** The entries that the caller of each stream has received last. */
+const DELIVERED = new WeakMap<CallRequest, ReplyMetadata | undefined>()
+
 /**
  * Passes the reply metadata of an attempt to the caller. An attempt does so just before it settles with the handler's
  * answer, so the metadata of an attempt that was lost is never mixed with the result of another. A stream also passes
@@ -57,8 +60,14 @@ export interface CallRequest extends CallMetadata {
  */
 export function deliverReplyMetadata(request: CallRequest, entries: ReplyMetadata | undefined): void {
   if (request.onReplyMetadata === undefined || (entries === undefined && request.stream !== true)) return
+  if (request.stream === true) DELIVERED.set(request, entries)
   // The callback runs in a microtask, so that an error in it cannot interrupt the reading of a connection.
   void Promise.resolve(entries ?? []).then(request.onReplyMetadata)
+}
+
+/** Replaces the entries of a stream's failed attempt with an empty list, unless another attempt has replaced them. */
+export function withdrawReplyMetadata(request: CallRequest, entries: ReplyMetadata | undefined): void {
+  if (entries !== undefined && DELIVERED.get(request) === entries) deliverReplyMetadata(request, undefined)
 }
 
 /** Returns the name of a method for messages, such as `users.get`. */

@@ -6,7 +6,7 @@ import { withoutStack } from '../../base/error-values.js'
 import { type CallErrorCode, type Executed, RpcError } from '../../base/errors.js'
 import { TIMER_MS_MAX } from '../../base/options.js'
 import { asTransportFailure, asUnresponsive } from '../api/call-failure.js'
-import { type CallRequest, deliverReplyMetadata } from '../api/call-request.js'
+import { type CallRequest, deliverReplyMetadata, withdrawReplyMetadata } from '../api/call-request.js'
 import type { CircuitTarget, MeasuredCall } from '../api/directory.js'
 import type { ReceivedItems } from '../streams/received-items.js'
 import type { ReplyMetadata } from '../wire/reply-metadata.js'
@@ -132,9 +132,13 @@ export class RemoteAttempt implements MeasuredCall {
 
   fail(error: RpcError): void {
     if (!this.#settle(error)) return
-    if (!this.hasBegun && error.code === 'REMOTE') deliverReplyMetadata(this.request, this.#replyMetadata)
-    if (this.hasBegun) this.items?.end(error)
-    else this.#reject(error)
+    if (this.hasBegun) {
+      this.items?.end(error)
+      return
+    }
+    if (error.code === 'REMOTE') deliverReplyMetadata(this.request, this.#replyMetadata)
+    else withdrawReplyMetadata(this.request, this.#replyMetadata)
+    this.#reject(error)
   }
 
   /**
@@ -174,6 +178,7 @@ export class RemoteAttempt implements MeasuredCall {
 
   #detach(message: string): void {
     if (this.isSettled) return
+    withdrawReplyMetadata(this.request, this.#replyMetadata)
     const fail = this.#reject
     const lateReply = new Promise<unknown>((resolve, reject) => this.setResolvers(resolve, reject))
     lateReply.catch(ignore)

@@ -17,6 +17,7 @@ import {
   deliverReplyMetadata,
   nameOf,
   type Outcome,
+  withdrawReplyMetadata,
 } from '../api/call-request.js'
 import type { Candidate, MeasuredCall } from '../api/directory.js'
 import { closeStreams } from '../api/user-streams.js'
@@ -308,6 +309,7 @@ class LocalCall implements CallSource, Cancellable, MeasuredCall {
 
   #deliver(outcome: Outcome): void {
     if (outcome.ok || outcome.error.code === 'REMOTE') deliverReplyMetadata(this.request, this.incoming.replyMetadata)
+    else withdrawReplyMetadata(this.request, this.incoming.replyMetadata)
     this.#outcome = outcome
     this.#resolve?.(outcome.ok ? outcome.value : rejectCall(this.request, outcome.error))
   }

@@ -117,6 +117,27 @@ it('a call that fails over receives only the metadata of the instance that answe
   expect(received).toEqual([])
 })
 
+it.each(['the same node', 'another node'])(
+  'a stream withdraws the metadata of a failed attempt on %s',
+  async (where) => {
+    const caller = await net.node()
+    let attempts = 0
+    async function* watch(): AsyncGenerator<number> {
+      if (++attempts === 1) addReplyMetadata([['session', 'lost']])
+      await net.sleep(attempts === 1 ? 10 : 1_000)
+      if (attempts === 1) throw new RpcError('UNAVAILABLE', 'the database is down', { executed: 'no' })
+      yield 1
+    }
+    for (const provider of [where === 'the same node' ? caller : await net.node(), await net.node()])
+      await provider.provide(Prices, { get() {}, outer() {}, watch })
+    await net.settled()
+    const first = caller.streamCb(Prices, 'watch', [], { onReplyMetadata }).next()
+    await net.advance(500)
+    expect(received).toEqual([[['session', 'lost']], []])
+    expect((await net.run(first)).value).toBe(1)
+  },
+)
+
 it('a callee sends no metadata frame to a caller that lacks the feature', () => {
   const pair = new SessionPair()
   pair.caller.handleOpen()
