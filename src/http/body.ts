@@ -6,27 +6,29 @@ import { type ContentType, parse as parseMediaType } from 'content-type'
 import { type BodyLimits, type BodySource, chunksOf, isSource, NO_BYTES, readAll } from './body-bytes.js'
 import { unsupported } from './body-text.js'
 import { checkOrigin } from './form-policy.js'
-import { parseUrlEncoded, readMultipart, readUpload } from './forms.js'
+import { isFileHead, parseUrlEncoded, readMultipart, readUpload } from './forms.js'
 import type { Inbound } from './inbound.js'
 import { checkParsedJson, parseJson } from './json-body.js'
-import { branchesOf } from './json-schema.js'
+import { branchesOf, typesOf } from './json-schema.js'
 import { resolveKeptString } from './kept-body.js'
-import { partsOf } from './multipart.js'
-import { quote } from './param-tree.js'
-import { Form } from './params.js'
+import { type PartHead, partsOf } from './multipart.js'
+import { isJsonPart, quote } from './param-tree.js'
+import { Form, type Pair } from './params.js'
 import { badRequest } from './problem.js'
 import type { Route } from './routes.js'
+import { JSON_TYPE } from './values.js'
 
 export interface RequestBody {
   /** Parsed JSON, a `Form`, or `undefined` if the body adds nothing to the input. */
   readonly body?: unknown
+  /** Whether the input needs `resolveInexact`. */
+  readonly mayBeInexact?: boolean
   /** The second argument of an upload method. */
   readonly upload?: AsyncIterable<Uint8Array>
 }
 
 export const URL_ENCODED = 'application/x-www-form-urlencoded'
 export const MULTIPART = 'multipart/form-data'
-const JSON_TYPE = /^application\/([\w.-]+\+)?json$/
 const NO_BODY: RequestBody = {}
 
 export function readBody(request: Inbound, route: Route, limits: BodyLimits): RequestBody | Promise<RequestBody> {
@@ -72,7 +74,7 @@ async function readJson(request: Inbound, route: Route, media: ContentType, limi
   const bytes = isSource(content) ? await readAll(content, limits) : undefined
   if (bytes?.length === 0) return NO_BODY
   if (JSON_TYPE.test(media.type))
-    return { body: bytes === undefined ? checkParsedJson(content) : parseJson(bytes, media.parameters['charset']) }
+    return bytes === undefined ? checkParsedJson(content) : parseJson('the body', bytes, media.parameters['charset'])
   const given = media.type === '' ? 'has no Content-Type' : `has the media type ${quote(media.type)}`
   const accepted = route.forms ? `application/json, ${URL_ENCODED} or ${MULTIPART}` : 'application/json'
   const isForm = media.type === URL_ENCODED || media.type === MULTIPART
@@ -87,7 +89,11 @@ async function readForm(request: Inbound, route: Route, media: ContentType, limi
     media.type === MULTIPART && source !== NO_BYTES
       ? await readMultipart(partsOf(chunksOf(source, limits), media.parameters['boundary']))
       : parseUrlEncoded(await readAll(source, limits), media.parameters['charset'])
-  return { body: new Form(pairs) }
+  return formOf(pairs)
+}
+
+function formOf(pairs: readonly Pair[]): RequestBody {
+  return { body: new Form(pairs), mayBeInexact: pairs.some(([, value]) => isJsonPart(value)) }
 }
 
 /**
@@ -104,12 +110,21 @@ async function uploadOf(request: Inbound, route: Route, media: ContentType, limi
   if (!route.forms) throw unsupported('this route does not accept forms; send the file itself as the body')
   checkOrigin(request, route)
   const parts = partsOf(chunksOf(sourceOf(request, true), limits), media.parameters['boundary'])
-  const { pairs, field, file, bytes } = await readUpload(parts)
+  const { pairs, field, file, bytes } = await readUpload(parts, (head) => isJsonField(route, head))
   const isDeclared = field !== undefined && hasField(route, field)
   // If the schema declares the field, then validation decides whether the file is optional.
   if (file === undefined && !isDeclared) throw badRequest('the form contains no file')
   const isWanted = field !== undefined && file !== undefined && (isDeclared || route.input === undefined)
-  return { body: new Form(isWanted ? [...pairs, [field, file]] : pairs), upload: bytes }
+  return { ...formOf(isWanted ? [...pairs, [field, file]] : pairs), upload: bytes }
+}
+
+/** A browser sends a JSON field as a `Blob`, which gets the file name `blob`. That part is not the file of the upload. */
+function isJsonField({ input }: Route, { field, filename, type = '' }: PartHead): boolean {
+  if (filename !== 'blob' || !JSON_TYPE.test(type)) return false
+  const schemas = branchesOf(input).flatMap(({ properties }) =>
+    branchesOf(properties?.[field.replace(/\[\d*\]$/, '')], input),
+  )
+  return schemas.some((one) => typesOf(one).length > 0) && !schemas.some(isFileHead)
 }
 
 function hasField({ input }: Route, name: string): boolean {

@@ -7,8 +7,9 @@
  */
 import { describe } from '../base/names.js'
 import type { StandardSchemaV1 } from '../rpc/index.js'
+import { takesContent, takesFile } from './form-parts.js'
 import { accepts, type JsonSchema, NATIVE } from './json-schema.js'
-import { FORM, Param, type ParamValue, tryPathObjectOf } from './param-tree.js'
+import { FORM, isJsonPart, Param, type ParamValue, tryPathObjectOf } from './param-tree.js'
 import { type Branch, isList, isObject, type Shape, shapeOf } from './shape.js'
 import { isExactNumber, parseJsonScalar, parseText, toJson } from './values.js'
 
@@ -83,6 +84,36 @@ export class Converter {
   #fit(shape: Shape, given: unknown, memo: Memo): Fit {
     const isFinal = !(given instanceof Param) && !this.#hasNatives && memo === undefined
     if (isFinal || shape.length === 0) return fitOf(untyped(given))
+    if (given instanceof Param && given.values.some(isJsonPart)) return this.#fitJsonParts(shape, given, memo)
+    return this.#fitBranches(shape, given, memo)
+  }
+
+  /** A part that is declared as JSON is parsed, unless its field takes the file or the text itself. */
+  #fitJsonParts(shape: Shape, param: Param, memo: Memo): Fit {
+    const { values } = param
+    const isText = values.every((value) => isJsonPart(value) && typeof value.sent === 'string')
+    const asSent = (): Fit => {
+      const plain = Object.assign(new Param(param.name, param.source, param.totals), { isList: param.isList })
+      plain.values.push(...values.map(plainOf))
+      return this.#fitBranches(shape, plain, memo)
+    }
+    if (isText ? shape.some(({ isOpaque }) => isOpaque) : takesContent(shape)) return asSent()
+    const parsed = this.#fitParsed(shape, param)
+    return parsed.errors > 0 && isText && shape.some(({ type }) => type === 'string') ? asSent() : parsed
+  }
+
+  #fitParsed(shape: Shape, param: Param): Fit {
+    if (!param.values.every(isJsonPart)) return refused(`${param.label()} is given both as JSON and in another form`)
+    const parsed = param.values.map((part) => part.parse())
+    const refusal = parsed.find((one) => one.refusal !== undefined)?.refusal
+    if (refusal !== undefined) return refused(refusal)
+    const items = parsed.map(({ value }) => value)
+    // A list is either one part or a part for each item. With a memo, the fit counts the errors of a JSON value.
+    const readings = items.length === 1 && !param.isList ? [items[0], items] : [items]
+    return bestOf(readings.map((value) => this.#fit(shape, value, new Map())))
+  }
+
+  #fitBranches(shape: Shape, given: unknown, memo: Memo): Fit {
     if (shape.length === 1) return this.#tryBranch(shape[0] as Branch, given, memo) ?? misfitOf(given)
     if (typeof given !== 'object' || given === null)
       return bestOf(shape.map((branch) => tryScalar(branch, given, true) ?? fitOf(given, ERRORS.type)))
@@ -141,7 +172,7 @@ export class Converter {
 
   /**
    * An unknown parameter at the top level is left to the schema, because it can be a cache buster or a tracking
-   * parameter. An unknown key inside a field is a mistake, and the schema would remove it silently.
+   * parameter. A JSON part or a key inside a field that is unknown is a mistake, and the schema would remove it silently.
    */
   #fitMember(branch: Branch, key: string, member: unknown, memo: Memo): Fit {
     const shape = branch.member(key)
@@ -150,7 +181,7 @@ export class Converter {
       const isRemoved = shape === undefined && !this.#keepsUnknownKeys
       if (isTopLevel && (isRemoved || key.includes('[')) && isMeantForField(branch, key))
         return refused(`${member.label()} is not understood; write keys as a[b][c], and lists of objects as a[0][b]`)
-      if (!isTopLevel && isRemoved)
+      if (isRemoved && (!isTopLevel || member.values.some(isJsonPart)))
         return refused(`${member.label()} is unknown; the known keys are: ${[...branch.fields].join(', ')}`)
     }
     if (shape !== undefined) return this.#fit(shape, member, memo)
@@ -244,7 +275,9 @@ function tryValue(branch: Branch, given: ParamValue, param: Param, isChoice: boo
   const { type } = branch
   if (typeof given !== 'string') {
     if (type === 'bytes') return 'bytes' in given ? fitOf(given.bytes) : undefined
-    return type === 'object' ? fitOf(given) : undefined
+    if (takesFile(branch, given)) return fitOf(given)
+    const fix = 'send its value as text, or as a Blob of the type application/json'
+    return branch.isOpaque ? undefined : refused(`${param.label()} does not take a file; ${fix}`)
   }
   if (type === 'null' && given === '') return fitOf(null, 0, RANKS.emptyAsNull)
   // A form without `enctype` sends the name of a file instead of its content, and that name can be valid base64.
@@ -308,11 +341,16 @@ function isMeantForField(branch: Branch, name: string): boolean {
   return branch.fields.has(stem) || [...branch.fields].some((field) => field.startsWith(`${stem}[`))
 }
 
+function plainOf(value: ParamValue): ParamValue {
+  return isJsonPart(value) ? value.sent : value
+}
+
 /** Returns a value as it was sent, for a position whose type is unknown or does not fit. */
 function untyped(given: unknown): unknown {
   if (!(given instanceof Param)) return given
   const { members, values } = given
-  if (members === undefined) return values.length === 1 && !given.isList ? values[0] : values
+  if (members === undefined)
+    return values.length === 1 && !given.isList ? plainOf(values[0] as ParamValue) : values.map(plainOf)
   const items = given.name === '' ? undefined : tryItemsOf(members)
   if (items !== undefined) return items.map(untyped)
   const fields: Record<string, unknown> = {}

@@ -5,17 +5,19 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { Readable } from 'node:stream'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { type Inbound, ORIGIN, type RequestHandler } from './inbound.js'
+import { type Inbound, ORIGIN, type RequestHandler, type RouterCheck } from './inbound.js'
 import { discardBodyAfter, inboundOf } from './node-request.js'
 import { abortResponse, mergedHeaders, replyOfResponse } from './node-response.js'
 import type { Reply } from './replies.js'
-import type { Route } from './routes.js'
+import type { RoutePath } from './routes.js'
 
 /** A plugin for Fastify's `app.register`. */
 export type FastifyPlugin = (app: object, options: { readonly prefix?: string }) => Promise<void>
 
 interface FastifyRequest {
   readonly raw: IncomingMessage
+  readonly server?: FastifyInstance
+  readonly routeOptions?: { readonly url?: string }
 }
 
 export interface FastifyReply extends Pick<ServerResponse, 'getHeader'> {
@@ -34,8 +36,14 @@ export interface FastifyReply extends Pick<ServerResponse, 'getHeader'> {
 /** The body stream after the `preParsing` hooks. A hook that decompresses the body sets `receivedEncodedLength`. */
 type Payload = Readable & { readonly receivedEncodedLength?: number }
 
+interface RouterOptions {
+  readonly useSemicolonDelimiter?: boolean
+}
+
 interface FastifyInstance {
+  readonly version: string
   readonly prefix: string
+  readonly initialConfig: RouterOptions & { readonly routerOptions?: RouterOptions }
   hasRoute(route: { method: string; url: string }): boolean
   removeAllContentTypeParsers(): unknown
   addContentTypeParser(
@@ -50,15 +58,11 @@ interface FastifyInstance {
 }
 
 /** `prefix` is the gateway's own option. Fastify puts the prefix of `app.register` before it. */
-export function fastifyPluginOf(
-  handle: RequestHandler,
-  routes: readonly Pick<Route, 'verb' | 'segments'>[],
-  prefix: string,
-): FastifyPlugin {
+export function fastifyPluginOf(handle: RequestHandler, routes: readonly RoutePath[], prefix: string): FastifyPlugin {
   return async function shoalGateway(instance) {
     const app = instance as FastifyInstance
     // The mount path is matched by its number of segments, because it can contain parameters.
-    const mountPath = new RegExp(`^(?:/+[^/?]*){${app.prefix.split('/').filter(Boolean).length}}`)
+    const mountPath = new RegExp(`^(?:/+[^/?#]*){${app.prefix.split('/').filter(Boolean).length}}`)
     const payloads = new WeakMap<object, Payload>()
     // A plugin has its own scope, so the other routes of the application keep their parsers.
     app.removeAllContentTypeParsers()
@@ -66,28 +70,47 @@ export function fastifyPluginOf(
       payloads.set(request, payload)
       done(null)
     })
-    const handler = (request: FastifyRequest, reply: FastifyReply): void => {
-      const url = (request.raw.url ?? '/').replace(ORIGIN, '')
-      const [base = ''] = mountPath.exec(url) ?? []
-      const plain = inboundOf(request.raw, request, base, url.slice(base.length))
-      const payload = payloads.get(request) ?? request.raw
-      const inbound = payload === request.raw ? plain : withPayload(plain, payload)
-      const replied = handle(inbound, true)
-      if (replied === undefined) reply.callNotFound()
-      else replyThroughFastify(reply, replied, inbound)
-    }
-    for (const { verb, segments } of routes) {
+    const handlerOf =
+      (own: RoutePath) =>
+      (request: FastifyRequest, reply: FastifyReply): void => {
+        const url = urlOf(request).replace(ORIGIN, '')
+        const [base = ''] = mountPath.exec(url) ?? []
+        const plain = inboundOf(request.raw, request, base, url.slice(base.length))
+        const payload = payloads.get(request) ?? request.raw
+        const inbound = payload === request.raw ? plain : withPayload(plain, payload)
+        const replied = handle(inbound, true, (route) => route === own)
+        if (replied === undefined) reply.callNotFound()
+        else replyThroughFastify(reply, replied, inbound)
+      }
+    for (const route of routes) {
       // Fastify's own HEAD route would read a streamed reply to its end.
-      const methods = verb === 'GET' ? ['HEAD', verb] : [verb]
-      const url = `${prefix}/${segments.join('/')}`
-      app.route({ method: methods, url, handler })
-      // Fastify matches no parameter that is longer than 100 characters. A wildcard catches those requests, unless the
-      // application or another gateway already has that wildcard.
-      const wildcard = url.replace(/:.*/, '*')
-      const isFree = (method: string) => !app.hasRoute({ method, url: app.prefix.replace(/\/$/, '') + wildcard })
-      if (wildcard !== url && methods.every(isFree)) app.route({ method: methods, url: wildcard, handler })
+      const method = route.verb === 'GET' ? ['HEAD', route.verb] : [route.verb]
+      app.route({ method, url: `${prefix}/${route.segments.join('/')}`, handler: handlerOf(route) })
     }
   }
+}
+
+/** Returns the URL as Fastify's router reads it. With `useSemicolonDelimiter`, a semicolon starts the query string. */
+export function urlOf({ raw: { url = '/' }, server }: FastifyRequest): string {
+  const config = url.includes(';') ? server?.initialConfig : undefined
+  const isDelimiter = config?.useSemicolonDelimiter || config?.routerOptions?.useSemicolonDelimiter
+  return isDelimiter ? url.replace(/^([^?#;]*);/, '$1?') : url
+}
+
+/**
+ * The check for `listener`, which usually serves a wildcard. If the application has also registered the path of a
+ * route, then that registration has the route's hooks, and the wildcard must not offer a way around them.
+ */
+export function fastifyCheckOf(request: FastifyRequest): RouterCheck | undefined {
+  const { raw, server } = request
+  // Before Fastify 5, `hasRoute` is also true for a path that only the wildcard matches.
+  if (server === undefined || Number.parseInt(server.version, 10) < 5) return undefined
+  const patternOf = (url: string): string => url.replace(/(?<=:)\w+|\/$/g, '').toLowerCase()
+  const method = raw.method === 'HEAD' ? 'GET' : (raw.method ?? 'GET')
+  const has = (url: string): boolean => server.hasRoute({ method, url })
+  // The path of a root route is the prefix, with or without a slash.
+  const isRegistered = (path: string): boolean => has(path) || (/.\/$/.test(path) && has(path.slice(0, -1)))
+  return (_route, path) => patternOf(request.routeOptions?.url ?? path) === patternOf(path) || !isRegistered(path)
 }
 
 /** Reads the body from the stream that a `preParsing` hook has returned. */

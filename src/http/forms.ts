@@ -2,10 +2,13 @@
 import { parse as parseMediaType } from 'content-type'
 import { GrowingBuffer } from './body-bytes.js'
 import { decoderOf, isUtf8, unsupported } from './body-text.js'
+import { parseJson } from './json-body.js'
+import type { JsonSchema } from './json-schema.js'
 import { FIELDS_MAX, type PartHead, tooManyFields } from './multipart.js'
-import { quote } from './param-tree.js'
+import { JsonPart, quote } from './param-tree.js'
 import { type Pair, pairsOf } from './params.js'
 import { badRequest, Problem } from './problem.js'
+import { JSON_TYPE } from './values.js'
 
 /**
  * A file of a multipart form, as a handler receives it. It is plain data, so that it can be sent to another node.
@@ -25,7 +28,7 @@ export interface UploadedFile {
 
 /** A multipart form that has been read up to the content of its file. */
 export interface FormUpload {
-  /** The text fields before the file. */
+  /** The text and JSON fields before the file. */
   readonly pairs: readonly Pair[]
   /** The name of the file input, and the file. If the input was left empty, the file is `undefined`. */
   readonly field: string | undefined
@@ -40,6 +43,11 @@ const SPACE = 0x20
 const OCTET_STREAM = 'application/octet-stream'
 /** Bounds the text fields of an upload, because they are held in memory and `maxBodyBytes` may be `Infinity`. */
 const UPLOAD_TEXT_BYTES_MAX = 1_048_576
+
+/** Whether a schema describes the name and media type of the file of an upload. */
+export function isFileHead({ properties = {} }: JsonSchema): boolean {
+  return `${Object.keys(properties).sort()}` === 'name,type'
+}
 
 export function parseUrlEncoded(bytes: Buffer, charset: string | undefined): Pair[] {
   // As a form, JSON would be one field with a strange name, which most schemas would ignore.
@@ -67,16 +75,16 @@ export async function readMultipart(parts: Parts): Promise<Pair[]> {
   }
   return all.flatMap(([head, content]): Pair[] => {
     const bytes = content.bytes()
-    if (!isFile(head)) return [[head.field, textOf(head, bytes)]]
-    return head.filename || bytes.length > 0 ? [[head.field, { ...describeFile(head), bytes }]] : []
+    return !isFile(head) || head.filename || bytes.length > 0 ? [pairOf(head, bytes)] : []
   })
 }
 
 /**
  * Reads a multipart form up to the start of its file, and leaves the file as a stream. Because the call starts at that
- * point, a later part cannot reach the handler. Such a part fails the stream before its end.
+ * point, a later part cannot reach the handler. Such a part fails the stream before its end. `isField` selects the parts
+ * that are fields although they have a file name.
  */
-export async function readUpload(parts: Parts): Promise<FormUpload> {
+export async function readUpload(parts: Parts, isField: (head: PartHead) => boolean): Promise<FormUpload> {
   const texts: (readonly [PartHead, GrowingBuffer])[] = []
   let textBytes = 0
   let fileHead: PartHead | undefined
@@ -88,7 +96,7 @@ export async function readUpload(parts: Parts): Promise<FormUpload> {
     if (done) break
     if (!Buffer.isBuffer(value)) {
       emptyField = fileHead?.field ?? emptyField
-      fileHead = isFile(value) ? value : undefined
+      fileHead = isFile(value) && !isField(value) ? value : undefined
       if (fileHead === undefined) texts.push([value, new GrowingBuffer()])
     } else if (fileHead !== undefined) first = value
     else {
@@ -97,7 +105,7 @@ export async function readUpload(parts: Parts): Promise<FormUpload> {
       texts.at(-1)?.[1].add(value)
     }
   }
-  const pairs = texts.map(([head, content]): Pair => [head.field, textOf(head, content.bytes())])
+  const pairs = texts.map(([head, content]) => pairOf(head, content.bytes()))
   const file = fileHead !== undefined && (fileHead.filename || first) ? describeFile(fileHead) : undefined
   return { pairs, field: fileHead?.field ?? emptyField, file, bytes: fileChunksOf(first, parts) }
 }
@@ -132,6 +140,23 @@ function isFile({ filename, type = '' }: PartHead): boolean {
 function describeFile({ filename = '', type = OCTET_STREAM }: PartHead): Omit<UploadedFile, 'bytes'> {
   const name = filename.slice(Math.max(filename.lastIndexOf('/'), filename.lastIndexOf('\\')) + 1)
   return { name: name === '.' || name === '..' ? '' : name, type }
+}
+
+function pairOf(head: PartHead, bytes: Buffer): Pair {
+  const { field, type = '' } = head
+  const sent = isFile(head) ? { ...describeFile(head), bytes } : textOf(head, bytes)
+  if (sent === '' || !JSON_TYPE.test(type)) return [field, sent]
+  const parse: JsonPart['parse'] = () => {
+    try {
+      return {
+        value: parseJson(`the field ${quote(field)}`, typeof sent === 'string' ? Buffer.from(sent) : bytes).body,
+      }
+    } catch (error) {
+      if (error instanceof Problem) return { refusal: error.detail }
+      throw error
+    }
+  }
+  return [field, new JsonPart(sent, parse)]
 }
 
 function textOf({ field, type = 'text/plain' }: PartHead, bytes: Buffer): string {

@@ -16,14 +16,15 @@ import { fetchOf } from './fetch.js'
 import { withForms } from './form-policy.js'
 import { type FormsOption, formsRule } from './forms-option.js'
 import { type HonoHandler, honoHandlerOf } from './hono.js'
-import { type Inbound, ORIGIN, type RequestHandler } from './inbound.js'
+import { type Inbound, ORIGIN, type RequestHandler, type RouterCheck } from './inbound.js'
+import { resolveInexact } from './inexact-numbers.js'
 import { inputOf } from './input.js'
 import { type Listener, listenerOf } from './listener.js'
 import { documentOf, type OpenApiInfo } from './openapi.js'
-import { Problem } from './problem.js'
+import { badRequest, Problem } from './problem.js'
 import { failure, isResponse, type Reply } from './replies.js'
 import { Responder } from './responder.js'
-import { bodyBytesRule, groupBy, matches, type Route, routesOf, segmentsOf } from './routes.js'
+import { bodyBytesRule, groupBy, matches, type Route, type RoutePath, routesOf, segmentsOf } from './routes.js'
 import { StreamReplies } from './stream-replies.js'
 import { truncateTracestate } from './tracestate.js'
 import { callWithUpload } from './transfer.js'
@@ -105,6 +106,7 @@ const OPTIONS: Rules<GatewayOptions> = {
 }
 
 const OPENAPI_PATH = '/openapi.json'
+const OPENAPI_ROUTE: RoutePath = { verb: 'GET', segments: segmentsOf(OPENAPI_PATH) }
 const URL_LENGTH_MAX = 8_192
 const TRACEPARENT = /^(?!ff)[0-9a-f]{2}-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}$/
 
@@ -145,9 +147,9 @@ export function createGateway<Context = unknown>(
     ...documentOf(routes, checkValue('info', info, infoRule)),
     servers: [{ url: prefix || '/' }],
   })
-  const documentRoute = options.openapi ? [{ verb: 'GET', segments: segmentsOf(OPENAPI_PATH) }] : []
-  const fastify = fastifyPluginOf(handle, [...routes, ...documentRoute], prefix)
-  return { listener: listenerOf(handle), fastify, hono: honoHandlerOf(handle), fetch: fetchOf(handle), openapi }
+  const paths = options.openapi ? [OPENAPI_ROUTE, ...routes] : routes
+  const [fastify, hono] = [fastifyPluginOf(handle, paths, prefix), honoHandlerOf(handle, paths)]
+  return { listener: listenerOf(handle), fastify, hono, fetch: fetchOf(handle), openapi }
 }
 
 /** An alias of {@link createGateway}. */
@@ -179,8 +181,11 @@ function createRequestHandler(node: ShoalNode, routes: readonly Route[], options
       const target = { service: contract.name, method, incoming: request.incoming, context: request.context }
       const own = options.headers && (await options.headers(request.request(), target))
       if (isResponse(own)) return responder.ofError(own)
-      const { body, upload } = await readBody(request, route, limits)
-      const input = inputOf(route, segments, query, body)
+      const { body, upload, mayBeInexact } = await readBody(request, route, limits)
+      const merged = inputOf(route, segments, query, body)
+      const checked = mayBeInexact ? await resolveInexact(definition.schemas?.input, merged) : { value: merged }
+      if ('refusal' in checked) throw badRequest(checked.refusal)
+      const input = checked.value
       const args = upload === undefined ? [input] : [input, upload]
       const callOptions: CallCbOptions = {
         signal: request.signal,
@@ -214,17 +219,24 @@ function createRequestHandler(node: ShoalNode, routes: readonly Route[], options
     return { status: 200, headers: { 'content-type': 'application/json' }, body }
   }
 
-  return (request, mayPass) => {
+  const isAgreed = (route: RoutePath, isRoutedTo: RouterCheck | undefined): boolean =>
+    isRoutedTo?.(route, `${prefix}/${route.segments.join('/')}`) ?? true
+
+  return (request, mayPass, isRoutedTo) => {
     const url = request.url[0] === '/' ? request.url : request.url.replace(ORIGIN, '')
     const at = url.includes('?') ? url.indexOf('?') : url.length
     const path = url.startsWith(prefix) ? url.slice(prefix.length, at) || '/' : ''
-    if (document !== undefined && path === OPENAPI_PATH) return Promise.resolve(unrouted(request, url, ['GET']))
+    if (document !== undefined && path === OPENAPI_PATH && isAgreed(OPENAPI_ROUTE, isRoutedTo))
+      return Promise.resolve(unrouted(request, url, ['GET']))
     const segments = path[0] === '/' ? segmentsOf(path) : []
     const verb = request.method === 'HEAD' ? 'GET' : request.method
     const candidates = byLength.get(segments.length) ?? []
     const route = candidates.find((one) => one.verb === verb && matches(one, segments))
-    if (route !== undefined && url.length <= URL_LENGTH_MAX) return call(request, route, segments, url.slice(at + 1))
-    const verbs = candidates.filter((one) => matches(one, segments)).map((one) => one.verb)
+    const isRefused = route !== undefined && !isAgreed(route, isRoutedTo)
+    if (route !== undefined && !isRefused && url.length <= URL_LENGTH_MAX)
+      return call(request, route, segments, url.slice(at + 1))
+    const others = isRefused ? [] : candidates.filter((one) => matches(one, segments) && isAgreed(one, isRoutedTo))
+    const verbs = others.map((one) => one.verb)
     return verbs.length === 0 && mayPass ? undefined : Promise.resolve(unrouted(request, url, verbs))
   }
 }

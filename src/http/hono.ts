@@ -4,8 +4,9 @@
  */
 import { Readable } from 'node:stream'
 import { inboundOfRequest, responseOf } from './fetch.js'
-import type { Inbound, RequestHandler } from './inbound.js'
+import type { Inbound, RequestHandler, RouterCheck } from './inbound.js'
 import { withKeptBody } from './kept-body.js'
+import { matches, type RoutePath } from './routes.js'
 
 /** A handler for Hono's `app.all`. It passes requests for unknown paths to the next handler. */
 export type HonoHandler = (
@@ -16,6 +17,8 @@ export type HonoHandler = (
 interface HonoContext {
   readonly req: {
     readonly raw: Request
+    /** The path that has selected the middleware. It is decoded, and has no trailing slash with `strict: false`. */
+    readonly path: string
     /** The results of the body methods that middleware has called, by the name of the method. */
     readonly bodyCache: {
       readonly arrayBuffer?: Promise<ArrayBuffer>
@@ -31,20 +34,35 @@ interface HonoContext {
 
 const FIX = 'call c.req.arrayBuffer() before any other body method in the middleware'
 
-export function honoHandlerOf(handle: RequestHandler): HonoHandler {
+/** `routes` are in the order of their precedence. */
+export function honoHandlerOf(handle: RequestHandler, routes: readonly RoutePath[]): HonoHandler {
   return async (given, next) => {
     const context = given as HonoContext
     const request = context.req.raw
     const plain = inboundOfRequest(request, context)
     // If the middleware's read has failed, the gateway reports that the body is gone.
     const inbound = request.bodyUsed ? await withCachedBody(plain, context).catch(() => plain) : plain
-    const reply = await handle(inbound, next !== undefined)
+    const reply = await handle(inbound, next !== undefined, honoCheckOf(context, routes))
     if (reply === undefined) return void (await next?.())
     // Hono drops the headers that middleware has set, or the cookies of the reply, unless both are set on the context.
     const { status, headers, body } = responseOf(reply, request)
     for (const [name, value] of headers)
       context.header(name, value, { append: name === 'set-cookie' || name === 'vary' })
     return context.newResponse(body, status)
+  }
+}
+
+/** Refuses a path with a trailing slash, and a path that belongs to another route once Hono has decoded it. */
+function honoCheckOf({ req }: HonoContext, routes: readonly RoutePath[]): RouterCheck {
+  return (route) => {
+    const { raw, path = '/' } = req
+    // With the option `getPath`, the root path can follow a host name.
+    if (path.endsWith('/') && new URL(raw.url).pathname !== '/') return false
+    if (!raw.url.includes('%')) return true
+    const decoded = path.split('/').slice(-route.segments.length)
+    const isRival = (one: RoutePath): boolean =>
+      one.verb === route.verb && one.segments.length === decoded.length && matches(one, decoded)
+    return !routes.slice(0, routes.indexOf(route)).some(isRival)
   }
 }
 

@@ -2,6 +2,7 @@
 import type { IncomingMessage } from 'node:http'
 import type { Readable } from 'node:stream'
 import type { Reply } from './replies.js'
+import type { RoutePath } from './routes.js'
 
 /**
  * The unread body stream, or what a framework has already read: the decompressed bytes as a `Uint8Array`, or else
@@ -30,10 +31,20 @@ export interface Inbound {
 }
 
 /**
- * Handles a request, and never rejects. If `mayPass` is true, it returns `undefined` for an unknown path, so that the
- * next middleware can handle it.
+ * Whether the framework's router also takes a request for `route`, and has therefore run the hooks of that route.
+ * Routers differ in how they treat slashes, case and percent-encoding. `path` is the route's path with the option `prefix`.
  */
-export type RequestHandler = (inbound: Inbound, mayPass: boolean) => Promise<Reply | Response> | undefined
+export type RouterCheck = (route: RoutePath, path: string) => boolean
+
+/**
+ * Handles a request, and never rejects. If `mayPass` is true, it returns `undefined` for an unknown path, so that the
+ * next middleware can handle it. A path counts as unknown if `isRoutedTo` refuses it.
+ */
+export type RequestHandler = (
+  inbound: Inbound,
+  mayPass: boolean,
+  isRoutedTo?: RouterCheck,
+) => Promise<Reply | Response> | undefined
 
 /** The scheme and authority at the start of an absolute URL. */
 export const ORIGIN: RegExp = /^\w+:\/\/[^/?#\\]+/

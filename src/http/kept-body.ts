@@ -5,6 +5,7 @@
 import type { Inbound, InboundBody } from './inbound.js'
 import { branchesOf, typesOf } from './json-schema.js'
 import type { Route } from './routes.js'
+import { JSON_TYPE } from './values.js'
 
 /** What a framework has kept of a body. */
 export interface Kept {
@@ -14,7 +15,6 @@ export interface Kept {
   readonly rawBody?: unknown
 }
 
-const JSON_TYPE = /^application\/([\w.-]+\+)?json *(;|$)/i
 const URL_ENCODED_TYPE = /^application\/x-www-form-urlencoded *(;|$)/i
 const MULTIPART_TYPE = /^multipart\//i
 const OTHER_CHARSET = /; *charset *= *(?!"?utf-?8\b)[^;]*/i

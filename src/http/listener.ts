@@ -1,7 +1,7 @@
 /** Adapts the gateway to the request listener of `node:http`, which is also the signature of Express middleware. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { type FastifyReply, ignoreEmptyRepliesUntil, replyThroughFastify } from './fastify.js'
-import type { RequestHandler } from './inbound.js'
+import { type FastifyReply, fastifyCheckOf, ignoreEmptyRepliesUntil, replyThroughFastify, urlOf } from './fastify.js'
+import { ORIGIN, type RequestHandler, type RouterCheck } from './inbound.js'
 import { discardBodyAfter, inboundOf } from './node-request.js'
 import { abortResponse, replyOfResponse, send } from './node-response.js'
 import type { Reply } from './replies.js'
@@ -12,15 +12,27 @@ export type Listener = (
   next?: () => void,
 ) => void
 
+interface ExpressRequest extends IncomingMessage {
+  readonly app: { enabled?(setting: string): boolean }
+  readonly baseUrl: string
+  readonly originalUrl: string
+  /** The path below `baseUrl`, as Express has parsed it. */
+  readonly path: string
+}
+
 export function listenerOf(handle: RequestHandler): Listener {
   return (request, given, next) => {
     const incoming = 'raw' in request ? request.raw : request
     const { baseUrl = '' } = request as { baseUrl?: string }
-    const inbound = inboundOf(incoming, request, baseUrl, incoming.url ?? '/')
+    const inbound = inboundOf(incoming, request, baseUrl, 'raw' in request ? urlOf(request) : (incoming.url ?? '/'))
     // Middleware with a `data` listener has started the body stream. Its chunks would be lost while `headers` runs.
     const isFlowing = incoming.readableFlowing === true && !incoming.readableDidRead
     if (isFlowing) incoming.pause()
-    const replied = handle(inbound, next !== undefined)
+    const replied = handle(
+      inbound,
+      next !== undefined,
+      'raw' in request ? fastifyCheckOf(request) : expressCheckOf(request),
+    )
     if (replied === undefined) {
       if (isFlowing) incoming.resume()
       return next?.()
@@ -40,6 +52,23 @@ export function listenerOf(handle: RequestHandler): Listener {
       }
     }
     replied.then(write, abort)
+  }
+}
+
+/** Refuses the spellings that Express passes to middleware although they do not match its own routes. */
+function expressCheckOf(given: IncomingMessage): RouterCheck | undefined {
+  const request = given as ExpressRequest
+  if (request.app?.enabled === undefined) return undefined
+  const pathOf = (url: string): string => url.replace(ORIGIN, '').split('?', 1)[0] || '/'
+  return () => {
+    const { app, baseUrl, originalUrl, url = '/' } = request
+    const path = pathOf(url)
+    // Express takes a part of an unusual host for the start of the path.
+    if (url[0] !== '/' && path !== request.path) return false
+    // Only Express 4 has `param`. It removes a doubled slash after the mount path.
+    if ('param' in request && baseUrl !== '' && pathOf(originalUrl).startsWith(`${baseUrl}//`)) return false
+    const whole = path === '/' && baseUrl !== '' ? pathOf(originalUrl) : path
+    return whole === '/' || !whole.endsWith(app.enabled?.('strict routing') ? '/' : '//')
   }
 }
 

@@ -1,5 +1,6 @@
 /** Describes the forms that a route accepts, as media types of its OpenAPI request body. */
 import { MULTIPART, URL_ENCODED } from './body.js'
+import { isFileHead } from './forms.js'
 import { branchesOf, type JsonSchema, NATIVE, resolved, typesOf, unionOf } from './json-schema.js'
 import type { Route } from './routes.js'
 
@@ -30,7 +31,6 @@ export function uploadContentOf(route: Route): object {
 /** Returns the input field of an upload route that receives the name and media type of a form's file. */
 export function uploadFieldOf({ input = {}, definition, forms }: Route): string | undefined {
   if (!definition.schemas?.upload || !forms || forms === 'raw') return undefined
-  const isFileHead = ({ properties = {} }: JsonSchema): boolean => `${Object.keys(properties).sort()}` === 'name,type'
   const fields = branchesOf(input).flatMap(({ properties = {} }) => Object.entries(properties))
   return fields.find(([, schema]) => branchesOf(schema, input).some(isFileHead))?.[0]
 }

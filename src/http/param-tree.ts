@@ -3,8 +3,24 @@
  * object key, and whether a comma separates items, depends on the schema and is decided by the converter.
  */
 
-/** Text, or the plain data of an uploaded file. */
+/** Text, the plain data of an uploaded file, or a `JsonPart`. */
 export type ParamValue = string | object
+
+/** A multipart part that is declared as JSON. The field that receives the part decides whether it is parsed. */
+export class JsonPart {
+  /** The text of the part, or the file if the part has a file name. */
+  readonly sent: ParamValue
+  readonly parse: () => { readonly value?: unknown; readonly refusal?: string | undefined }
+
+  constructor(sent: ParamValue, parse: JsonPart['parse']) {
+    this.sent = sent
+    this.parse = parse
+  }
+}
+
+export function isJsonPart(value: unknown): value is JsonPart {
+  return value instanceof JsonPart
+}
 
 /** Where a parameter comes from. */
 export interface Source {

@@ -25,6 +25,9 @@ export interface Route extends HttpOptions {
   readonly converter: Converter
 }
 
+/** What selects a route. The OpenAPI document has only this. */
+export type RoutePath = Pick<Route, 'verb' | 'segments'>
+
 const ROUTE = /^(GET|POST|PUT|PATCH|DELETE) +(\/|(?:\/(?::(?!__proto__)[a-z_]\w*|[\w.~@-]+))+)\/?$/i
 /**
  * Values that a parameter must not have. `URL` would normalize them to a different path, so `headers` would check
@@ -113,7 +116,7 @@ export function segmentsOf(path: string): string[] {
  * Literal segments are compared without decoding, in the same way as by a proxy or middleware that guards `/admin` in
  * front of the gateway.
  */
-export function matches({ segments }: Route, given: readonly string[]): boolean {
+export function matches({ segments }: RoutePath, given: readonly string[]): boolean {
   return segments.every((part, at) => (part[0] === ':' ? !NOT_A_VALUE.test(given[at] ?? '') : part === given[at]))
 }
 

@@ -1,6 +1,8 @@
 /** The text and JSON forms of single values: how they are parsed in a request, and how they are written in a response. */
 import { isDate, isMap, isSet, isUint8Array } from 'node:util/types'
 
+/** The media types of JSON, with or without parameters. */
+export const JSON_TYPE: RegExp = /^application\/([\w.-]+\+)?json *(;|$)/i
 const NUMBER = /^-?(\d+(\.\d+)?|\.\d+)(e[+-]?\d+)?$/i
 const BIGINT = /^-?\d{1,1000}$/
 /** A time must include its zone, because `Date` would otherwise use the time zone of this machine. */

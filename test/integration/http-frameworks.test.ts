@@ -115,8 +115,8 @@ it('createEdge is an alias of createGateway', () => {
 })
 
 describe('Fastify', () => {
-  function fastify(): FastifyInstance {
-    const app = Fastify()
+  function fastify(maxParamLength = 100): FastifyInstance {
+    const app = Fastify({ routerOptions: { maxParamLength } })
     onTestFinished(() => app.close())
     return app
   }
@@ -167,8 +167,8 @@ describe('Fastify', () => {
     expect((await send('/own', JSON_TYPE)).json()).toEqual({ a: 'é' })
   })
 
-  it('the plugin works under a prefix with a parameter, beside other routes, and with long path values', async () => {
-    const app = fastify().register(gateway().fastify, { prefix: '/:tenant/v1' })
+  it('the plugin works under a prefix with a parameter, beside other routes, and with a higher maxParamLength', async () => {
+    const app = fastify(500).register(gateway().fastify, { prefix: '/:tenant/v1' })
     app.get('/:tenant/v1/orders', async () => 'own').setNotFoundHandler(async () => 'not found')
     const name = 'n'.repeat(500)
     const bodies = [`names/${name}`, 'orders', 'names/a/b'].map(
@@ -260,6 +260,16 @@ describe('Express', () => {
     const send = await behind(express[parser]({ ...ANY, strict: false }))
     expect(await outcomeOf(send, '/orders', post(JSON_TYPE, JSON.stringify(ORDER)))).toEqual(ORDER)
     expect(await outcomeOf(send, '/notes', post(JSON_TYPE, '"\\"quoted\\""'))).toBe('"quoted"')
+  })
+
+  it('behind express.json(), an integer that may have been rounded is refused unless the schema drops it', async () => {
+    const send = await behind(express.json())
+    const withNumber = (fields: object) => post(JSON_TYPE, JSON.stringify({ ...ORDER, ...fields }))
+    expect(await outcomeOf(send, '/orders', withNumber({ id: 2 ** 60 }))).toEqual(ORDER)
+    const refused = await send('/orders', withNumber({ sizes: [-(2 ** 53)] }))
+    expect(await refused.json()).toMatchObject({ status: 400, detail: expect.stringContaining('an integer near') })
+    const float = await send('/orders', withNumber({ sizes: [5.97e24] }))
+    expect(await float.json()).toHaveProperty('issues')
   })
 
   it.each([

@@ -1,7 +1,6 @@
 /** JSON bodies are understood exactly, or refused with their cause. */
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { checkParsedJson } from '../../../src/http/json-body.js'
 import { method } from '../../../src/index.js'
 import { bodyGateway, JSON_BODY } from '../../support/http-bodies.js'
 
@@ -31,10 +30,47 @@ describe('numbers', () => {
     expect((await post(JSON.stringify(sent), JSON_BODY)).input).toEqual(sent)
   })
 
-  it('a body that a framework has parsed is refused if one of its integers may have been rounded', () => {
-    const exact = { id: Number.MAX_SAFE_INTEGER, mass: 5.97e24 }
-    expect(checkParsedJson(exact)).toBe(exact)
-    expect(() => checkParsedJson({ mass: 5.97e24, ids: [-(2 ** 53)] })).toThrow('INVALID_ARGUMENT')
+  const ID = '9007199254740993'
+  const Item = z.object({ n: z.int() })
+  const Kinds = z.discriminatedUnion('kind', [
+    z.object({ kind: z.literal('a') }),
+    z.object({ kind: z.literal('b'), id: z.number() }),
+  ])
+  const send = async (input: z.ZodType, body: string, path?: string) =>
+    (await bodyGateway(method({ http: 'POST /', input }), {}, true)).post(body, JSON_BODY, path)
+
+  it.each<[string, z.ZodType, string, unknown]>([
+    ['a field', Item, `{"n":1,"id":${ID},"far":1e999}`, { n: 1 }],
+    ['an object', Item, `{"n":1,"user":{"ids":[${ID}]}}`, { n: 1 }],
+    ['a field of a list item', z.array(Item), `[{"n":1,"id":${ID}}]`, [{ n: 1 }]],
+    ['a field of a set item', z.set(Item), `[{"n":1,"id":${ID}}]`, new Set([{ n: 1 }])],
+    ['a field of another union branch', Kinds, `{"kind":"a","id":${ID}}`, { kind: 'a' }],
+    ['a field, asynchronously', Item.refine(async () => true), `{"n":1,"id":${ID}}`, { n: 1 }],
+  ])('a 64-bit integer is accepted if the schema drops it with %s', async (_what, input, body, expected) => {
+    expect((await send(input, body)).input).toEqual(expected)
+  })
+
+  it('a schema that modifies its input does so only once if the body has a dropped 64-bit integer', async () => {
+    const input = z.preprocess((given: { n: number }) => Object.assign(given, { n: given.n * 100 }), Item)
+    expect((await send(input, `{"n":1,"id":${ID}}`)).input).toEqual({ n: 100 })
+  })
+
+  it('a 64-bit integer is refused on a route without a schema', async () => {
+    const { post } = await bodyGateway(method({ http: 'POST /' }))
+    expect(await post(`{"a":[${ID}]}`, JSON_BODY)).toMatchObject({ status: 400, input: undefined })
+  })
+
+  it.each<[string, z.ZodType, string, string?]>([
+    ['a number', z.object({ id: z.number() }), `{"other":1${ID},"id":${ID}}`],
+    ['the whole input', z.number(), ID],
+    ['an item of a set', z.set(z.number()), `[${ID}]`],
+    ['a coerced string', z.object({ id: z.coerce.string() }), `{"id":${ID}}`],
+    ['a part of an unknown value', z.object({ user: z.unknown() }), `{"user":{"ids":[${ID}]}}`],
+    ['the source of another field', z.preprocess(({ id }: { id: number }) => ({ n: id % 10 }), Item), `{"id":${ID}}`],
+    ['a field of the branch that the query selects', Kinds, `{"id":${ID}}`, '/?kind=b'],
+  ])('a 64-bit integer is refused if the schema uses it as %s', async (_what, input, body, path) => {
+    const detail = expect.stringContaining(`'${ID}'`)
+    expect(await send(input, body, path)).toMatchObject({ status: 400, detail, input: undefined })
   })
 })
 
