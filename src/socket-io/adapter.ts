@@ -7,7 +7,7 @@ import { Adapter, type BroadcastOptions, type Room, type Session } from 'socket.
 import { checkOptions, checkValue, mustBe } from '../base/options.js'
 import type { ShoalNode } from '../index.js'
 import type { Command } from './message.js'
-import { isReleasing, releaseClients } from './release.js'
+import { isReleased, isReleasing, releaseClients, releaseSocket } from './release.js'
 import { Servers } from './servers.js'
 import { type SavedSession, Sessions } from './sessions.js'
 
@@ -70,6 +70,11 @@ export function createAdapter(node: ShoalNode, options: AdapterOptions = {}): (n
   }
 }
 
+function mayArriveAsString(value: unknown): boolean {
+  if (typeof value === 'string') return true
+  return typeof value === 'object' && value !== null && 'toJSON' in value && !ArrayBuffer.isView(value)
+}
+
 class ShoalAdapter extends Adapter {
   readonly #node: ShoalNode
   readonly #servers: Servers
@@ -113,9 +118,36 @@ class ShoalAdapter extends Adapter {
     this.#sessions?.save(session, this.#node.clock.now())
   }
 
+  /** The missed events are sent later, by `#handleConnect`, because more can follow while middleware runs. */
   override async restoreSession(pid: string, offset: string): Promise<Session> {
+    const sessions = isReleased(this.nsp.server) ? undefined : this.#sessions
+    // The client may be back before this server has noticed that the previous connection is broken.
+    const previous = this.nsp.sockets.get(sessions?.socketIdOf(pid))
+    const released = previous && releaseSocket(previous, this.#node)
+    const session = sessions?.reserve(pid, offset, this.#node.clock.now())
+    await released
     // Socket.IO starts a new session if there is no result, although its type does not say so.
-    return this.#sessions?.restore(pid, offset, this.#node.clock.now()) as Session
+    return (session && { ...session, missedPackets: [] as unknown[][] }) as Session
+  }
+
+  override addAll(id: string, rooms: Set<Room>): Promise<void> | void {
+    const sessions = this.#sessions
+    if (sessions !== undefined && this.nsp.sockets.has(id)) {
+      // A socket joins the room with its own ID at the moment when it becomes connected.
+      if (rooms.has(id) && !sessions.isConnected(id)) this.#handleConnect(id, sessions)
+      for (const room of rooms) sessions.setMember(id, room, true, this.#node.clock.now())
+    }
+    return super.addAll(id, rooms)
+  }
+
+  override del(id: string, room: Room): Promise<void> | void {
+    this.#sessions?.setMember(id, room, false, this.#node.clock.now())
+    return super.del(id, room)
+  }
+
+  override delAll(id: string): void {
+    this.#sessions?.handleClose(id)
+    super.delAll(id)
   }
 
   /**
@@ -173,6 +205,19 @@ class ShoalAdapter extends Adapter {
     if (this.nsp.adapter === this) releaseClients(this.nsp.server, this.#node)
   }
 
+  /** Starts or resumes a session, just before Socket.IO confirms the connection to the client. */
+  #handleConnect(id: string, sessions: Sessions): void {
+    const socket = this.nsp.sockets.get(id)
+    if (!socket.recovered) sessions.begin(id, socket.pid)
+    const missed = socket.recovered ? sessions.resume(id) : []
+    sessions.setRooms(id, this.sids.get(id) ?? new Set(), this.#node.clock.now())
+    for (const data of missed ?? []) socket.packet({ type: EVENT, data })
+    if (missed !== undefined) return
+    // The client must not be told that it has recovered. It reconnects and starts a new session.
+    socket.conn.close(true)
+    queueMicrotask(() => void releaseSocket(socket, this.#node))
+  }
+
   /**
    * With connection state recovery, Socket.IO turns each `socket.emit` into a broadcast to the room that is named after
    * the socket's ID. The packet has an ID if the socket is to acknowledge it.
@@ -186,10 +231,13 @@ class ShoalAdapter extends Adapter {
 
   /** Delivers an event to the local clients, and stores it for those that are temporarily disconnected. */
   #emit(packet: Packet, options: BroadcastOptions): void {
-    if (this.#sessions === undefined || packet.id !== undefined || options.flags?.volatile)
-      super.broadcast(packet, options)
-    else
-      super.broadcast({ ...packet, data: this.#sessions.record(packet.data, options, this.#node.clock.now()) }, options)
+    const sessions = packet.id === undefined ? this.#sessions : undefined
+    let { data } = packet
+    if (sessions !== undefined && !options.flags?.volatile)
+      data = sessions.record(data, options, this.#node.clock.now())
+    // A volatile event is not stored, but the client would mistake a string at its end for the offset.
+    else if (sessions !== undefined && mayArriveAsString(data.at(-1))) data = [...data, sessions.offset]
+    super.broadcast(data === packet.data ? packet : { ...packet, data }, options)
   }
 
   #send(kind: Command['kind'], values: unknown[], options?: BroadcastOptions): void {

@@ -1,6 +1,7 @@
 /**
- * Releases the clients of a Socket.IO server when its node shuts down. It closes their transports and sends no
- * Socket.IO disconnect packet, because a client that receives such a packet does not reconnect.
+ * Releases the clients of a Socket.IO server: all of them when its node shuts down, or one whose connection is of no
+ * more use. It closes their transports and sends no Socket.IO disconnect packet, because a client that receives such a
+ * packet does not reconnect.
  */
 import { asError } from '../base/errors.js'
 import type { ShoalNode } from '../index.js'
@@ -13,6 +14,7 @@ interface Connection {
 }
 
 interface Socket {
+  readonly conn: Connection
   listeners(event: string): Listener[]
   removeAllListeners(event: string): unknown
   on(event: string, listener: Listener): unknown
@@ -31,8 +33,11 @@ export interface SocketIoServer {
 
 /** How long a client has to fetch its buffered packets. Engine.IO would wait 30 s for a long-polling client. */
 const CLOSE_TIMEOUT_MS = 1_000
+/** How long a recovery waits for the `async` disconnect handlers of the socket that it replaces. */
+const HANDLERS_TIMEOUT_MS = 1_000
 
 const releasing = new WeakSet<SocketIoServer>()
+const released = new WeakSet<SocketIoServer>()
 
 /**
  * Whether the `disconnect` handlers of this server are being called. Their broadcasts skip the local clients, which are
@@ -42,12 +47,35 @@ export function isReleasing(server: SocketIoServer): boolean {
   return releasing.has(server)
 }
 
+/** Whether the server's node has begun to shut down. From then on, the server misses broadcasts. */
+export function isReleased(server: SocketIoServer): boolean {
+  return released.has(server)
+}
+
+/**
+ * Disconnects one socket at once, as if its connection had broken. Resolves when its `disconnect` handlers have
+ * finished, so that they do not undo the work of the `connection` handlers of its successor.
+ */
+export async function releaseSocket(socket: Socket, node: ShoalNode): Promise<void> {
+  const report = (error: unknown): void => node.report(asError(error))
+  const handlers = disconnect(socket, 'transport close', report)
+  try {
+    socket.conn.close(true)
+  } catch (error) {
+    report(error) // a handler in another namespace of this connection has thrown
+  }
+  const finished = new AbortController()
+  void Promise.all(handlers).then(() => finished.abort('finished'))
+  await node.clock.sleep(HANDLERS_TIMEOUT_MS, { signal: finished.signal })
+}
+
 /** Disconnects all clients. The node's `leave` then waits for their `disconnect` handlers. */
 export function releaseClients(server: SocketIoServer, node: ShoalNode): void {
   const report = (error: unknown): void => node.report(asError(error))
   const sockets = [...server._nsps.values()].flatMap((nsp) => [...nsp.sockets.values()])
+  released.add(server)
   releasing.add(server)
-  const handlers = sockets.flatMap((socket) => disconnect(socket, report))
+  const handlers = sockets.flatMap((socket) => disconnect(socket, 'server shutting down', report))
   releasing.delete(server)
   node.onLeave(({ waitUntil }) => waitUntil(Promise.all(handlers)))
   for (const connection of Object.values(server.engine?.clients ?? {})) close(connection)
@@ -59,7 +87,7 @@ export function releaseClients(server: SocketIoServer, node: ShoalNode): void {
 }
 
 /** Runs the socket's handlers. Returns a promise for each handler, which resolves when the handler has finished. */
-function disconnect(socket: Socket, report: (error: unknown) => void): Promise<unknown>[] {
+function disconnect(socket: Socket, reason: string, report: (error: unknown) => void): Promise<unknown>[] {
   const handlers: Promise<unknown>[] = []
   // An event emitter discards the promises that its listeners return, so each listener is wrapped.
   for (const event of ['disconnecting', 'disconnect']) {
@@ -71,7 +99,7 @@ function disconnect(socket: Socket, report: (error: unknown) => void): Promise<u
     }
   }
   try {
-    socket._onclose('server shutting down')
+    socket._onclose(reason)
   } catch (error) {
     report(error) // a listener for an adapter event such as `leave-room` has thrown
   }

@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { Servers } from '../../src/socket-io/servers.js'
 import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
 import { heard, RELEASES, SocketIoServers } from '../support/socket-io-servers.js'
-import { until } from '../support/until.js'
+import { gate, until } from '../support/until.js'
 
 describe.each(RELEASES)('with the %s Socket.IO', (_name, release) => {
   const all = new SocketIoServers(release)
@@ -40,6 +40,26 @@ describe.each(RELEASES)('with the %s Socket.IO', (_name, release) => {
     await until('both ends have noticed', () => !socket.connected && !client.connected)
   }
 
+  /** The client loses its connection, while the server goes on writing to it as if nothing had happened. */
+  async function breakUnnoticed(): Promise<void> {
+    const { socket: webSocket } = socket.conn.transport as unknown as { socket: { pause(): void; resume(): void } }
+    webSocket.pause()
+    socket.conn.once('close', () => webSocket.resume())
+    client.io.engine.close()
+    await until('the client has noticed', () => !client.connected)
+  }
+
+  /** Lets five minutes pass, with one event a minute that is not for the client. */
+  async function stayQuiet(): Promise<void> {
+    for (let minute = 0; minute < 5; minute++) {
+      io.to('blue').emit('news', 'other room')
+      socket.to('red').emit('news', 'from the client itself')
+      await net.advance(60_000)
+    }
+  }
+
+  const texts = (events: unknown[][]): unknown[] => events.map(([text]) => text)
+
   async function reconnect(): Promise<void> {
     await next(client.connect(), 'connect')
     io.local.emit('mark')
@@ -70,6 +90,142 @@ describe.each(RELEASES)('with the %s Socket.IO', (_name, release) => {
       ['remote', Buffer.from('bytes')],
       ['remote direct'],
     ])
+  })
+
+  it.each([
+    ['has noticed', breakConnection],
+    ['has not noticed', breakUnnoticed],
+  ])('a client recovers after a long quiet period, when the server %s the break', async (_, interrupt) => {
+    const news = heard(client, 'news')
+    await stayQuiet()
+    await interrupt()
+    io.to('red').emit('news', 'missed')
+    await reconnect()
+    expect([client.recovered, texts(news)]).toEqual([true, ['missed']])
+  })
+
+  it('a client starts a new session if an event that it missed has been discarded', async () => {
+    await breakUnnoticed()
+    io.to('red').emit('news', 'missed')
+    await socket.leave('red')
+    await stayQuiet()
+    await reconnect()
+    expect([client.recovered, socket.connected]).toEqual([false, false])
+  })
+
+  it.each([[[]], [['text']], [[new Date(0)]], [[7]]])(
+    'a client recovers after a volatile event with the arguments %j',
+    async (values) => {
+      const news = heard(client, 'news')
+      io.emit('news', 'before')
+      await next(client, 'news')
+      await until('the transport is writable', () => socket.conn.transport.writable)
+      io.volatile.emit('tick', ...values)
+      await next(client, 'tick')
+      await breakConnection()
+      io.emit('news', 'missed')
+      await reconnect()
+      expect([client.recovered, texts(news)]).toEqual([true, ['before', 'missed']])
+    },
+  )
+
+  it('a volatile event that does not end in a string keeps its arguments', async () => {
+    const ticks = heard(client, 'tick')
+    await until('the transport is writable', () => socket.conn.transport.writable)
+    io.volatile.emit('tick', 'a', Buffer.from('b'))
+    await next(client, 'tick')
+    expect(ticks).toEqual([['a', Buffer.from('b')]])
+  })
+
+  it('a client that returns before the server has noticed the break replaces its old socket', async () => {
+    const [news, steps] = [heard(client, 'news'), [] as string[]]
+    socket.on('disconnect', async (reason) => {
+      await new Promise(setImmediate)
+      steps.push(reason)
+      io.to('red').emit('news', 'from the handler')
+    })
+    io.on('connection', () => steps.push('connection'))
+    await breakUnnoticed()
+    other.to('red').emit('news', 'remote')
+    await net.run(other.fetchSockets())
+    expect(socket.connected).toBe(true)
+    await reconnect()
+    expect([client.recovered, client.id, texts(news)]).toEqual([true, socket.id, ['remote', 'from the handler']])
+    expect(steps).toEqual(['transport close', 'connection'])
+    expect(socket.conn.readyState).not.toBe('open')
+    expect([...(io.sockets.sockets.get(socket.id)?.rooms ?? [])]).toEqual([socket.id, 'red'])
+  })
+
+  it('a disconnect handler that hangs delays the recovery for only a second', async () => {
+    socket.on('disconnect', () => gate().opened)
+    await breakUnnoticed()
+    const reconnected = reconnect()
+    await until('the old socket is closed', () => !socket.connected)
+    await net.advance(1_000)
+    await reconnected
+    expect(client.recovered).toBe(true)
+  })
+
+  it('replays the events of the rooms that the client was in when each event was emitted', async () => {
+    const news = heard(client, 'news')
+    await breakUnnoticed()
+    io.to('red').emit('news', 'red, as a member')
+    io.to('blue').emit('news', 'blue, before joining')
+    await socket.leave('red')
+    await socket.join('blue')
+    io.to('red').emit('news', 'red, after leaving')
+    io.to('blue').emit('news', 'blue, as a member')
+    socket.conn.close(true)
+    await reconnect()
+    expect([client.recovered, texts(news)]).toEqual([true, ['red, as a member', 'blue, as a member']])
+  })
+
+  describe('with middleware that also runs for recovered clients', () => {
+    function delayReturn(work: () => unknown): void {
+      Object.assign(io._opts.connectionStateRecovery ?? {}, { skipMiddlewares: false })
+      io.use(async (each, done) => {
+        if (each.recovered) await work()
+        done()
+      })
+    }
+
+    it('replays the events that are emitted while the middleware runs', async () => {
+      const news = heard(client, 'news')
+      delayReturn(() => io.to('red').emit('news', 'during'))
+      await breakConnection()
+      io.to('red').emit('news', 'before')
+      await reconnect()
+      expect([client.recovered, texts(news)]).toEqual([true, ['before', 'during']])
+    })
+
+    it('closes the connection if a missed event is discarded while the middleware runs', async () => {
+      delayReturn(stayQuiet)
+      await breakConnection()
+      io.to('red').emit('news', 'missed')
+      const connects = heard(client, 'connect')
+      await Promise.race([next(client.connect(), 'disconnect'), next(client, 'connect')])
+      expect(connects).toEqual([])
+      await reconnect()
+      expect(client.recovered).toBe(false)
+    })
+  })
+
+  it('a client does not recover on a server whose node has shut down, because that server misses events', async () => {
+    const node = await net.node()
+    io = all.serve(node, {}, { connectionStateRecovery: {} })
+    client = await all.connect(io)
+    io.emit('welcome')
+    await next(client, 'welcome')
+    await Promise.all([net.run(node.shutdown()), next(client, 'disconnect')])
+    await reconnect()
+    expect(client.recovered).toBe(false)
+  })
+
+  it('a client that moves to another server before the break is noticed starts a new session', async () => {
+    const { _pid: pid, _lastOffset: offset } = client as unknown as Record<string, string>
+    await breakUnnoticed()
+    const moved = await all.connect(other, '/', { auth: { pid, offset } })
+    expect(other.sockets.sockets.get(moved.id as string)?.recovered).toBe(false)
   })
 
   it('a client that returns after maxDisconnectionDuration starts a new session', async () => {
