@@ -4,13 +4,14 @@
  * value or a stream.
  */
 import { ClientProxy, type ReadPacket, type WritePacket } from '@nestjs/microservices'
-import { isRpcError, RpcError } from '../base/errors.js'
+import { isRpcError, RpcError, ShoalError } from '../base/errors.js'
 import { describe } from '../base/names.js'
 import { checkOptions, nameRule, type Rules, unchecked } from '../base/options.js'
 import type { ShoalNode, StreamCbOptions } from '../index.js'
+import { HandlerFinder, type ResolvedTarget } from './handler-finder.js'
 import { toClientError } from './nest-failure.js'
 import { NodeHandle, type NodeSource, type ShoalEvents } from './node-handle.js'
-import { DEFAULT_SERVICE, eventServiceOf, methodFor, type PatternTarget, streamMethodOf, targetOf } from './pattern.js'
+import { DEFAULT_SERVICE, type PatternTarget, streamMethodOf } from './pattern.js'
 import { plainData } from './plain-data.js'
 import { ShoalRecord, type ShoalRecordOptions } from './shoal-record.js'
 
@@ -49,14 +50,17 @@ const ONE_MORE_TRY = { retries: { unavailable: 1 }, retryDelay: 1_000 } as const
  */
 export class ShoalClient extends ClientProxy<ShoalEvents> {
   readonly #options: ShoalClientOptions
-  readonly #service: string
+  readonly #finder: HandlerFinder
   readonly #handle: NodeHandle
 
   constructor(options: ShoalClientOptions) {
     super()
     this.#options = checkOptions('ShoalClient', options, OPTIONS)
-    this.#service = options.service ?? DEFAULT_SERVICE
+    this.#finder = new HandlerFinder(options.service ?? DEFAULT_SERVICE)
     this.#handle = new NodeHandle(options.node, false, (status) => this._status$.next(status))
+    this.#handle.on('service', ({ type, instance }) => {
+      if (type === 'down') this.#finder.handleDown(instance)
+    })
   }
 
   /** Called by Nest. Joins the cluster when the application starts, rather than on the first request. */
@@ -94,12 +98,12 @@ export class ShoalClient extends ClientProxy<ShoalEvents> {
   protected override async dispatchEvent<T = number>(packet: ReadPacket): Promise<T> {
     const { node } = this.#handle
     const event = this.normalizePattern(packet.pattern)
-    const { data, options } = this.#record(packet)
-    const { service, method, kind } = this.#find(event)
-    const { itemTimeout: _, ...sent } = { ...options, timeout: 0, oneWay: undefined }
-    const handled = kind === 'nest' ? node.callCb(service, method, [data, false, event], sent) : undefined
-    const [subscribers] = await Promise.all([node.publish(event, data, { headers: options.headers }), handled])
-    return (subscribers + (handled === undefined ? 0 : 1)) as T
+    const record = this.#record(packet)
+    const [handlers, subscribers] = await Promise.all([
+      this.#emitToHandler(node, event, record),
+      node.publish(event, record.data, { headers: record.options.headers }),
+    ])
+    return (subscribers + handlers) as T
   }
 
   #record(packet: ReadPacket): ShoalRecord {
@@ -111,56 +115,73 @@ export class ShoalClient extends ClientProxy<ShoalEvents> {
     return new ShoalRecord(plainData(own.data), { ...this.#options.call, ...own.options, headers })
   }
 
-  /** Finds the method that handles a message pattern, among the instances that this node knows. */
-  #find(route: string): ResolvedTarget {
-    const { service, method } = targetOf(route, this.#service)
-    for (const { methods } of this.#handle.node.getInstances(service)) {
-      if (methods.includes(streamMethodOf(method))) return { service, method, kind: 'nest' }
-      if (methods.includes(method)) return { service, method, kind: 'other' }
+  /** Sends an event to one instance of its message handler, and returns the number of recipients. */
+  async #emitToHandler(node: ShoalNode, route: string, { data, options }: ShoalRecord): Promise<number> {
+    const { service, method, kind, isStopped } = this.#finder.find(node, route, 'emit')
+    if (kind !== 'nest') return 0
+    const { itemTimeout: _, ...sent } = { retry: true, ...options, timeout: 0, oneWay: undefined }
+    try {
+      await node.callCb(service, method, [data, false, route], sent)
+      return 1
+    } catch (error) {
+      // The handler may have been removed for good. That must not fail the event, which subscribers have received.
+      if (!isStopped || !isHandlerMissing(error)) throw error
+      const message =
+        `the message handler for ${describe(route)} missed an event, because the service '${service}' has stopped ` +
+        'and has not returned; emit skips the handlers of that service until it runs again'
+      if (this.#finder.abandon(service)) node.report(new ShoalError('EVENT_LOST', message))
+      return 0
     }
-    return this.#findFullPattern(route, this.#service) ?? { service, method, kind: 'unknown' }
-  }
-
-  #findFullPattern(route: string, service: string): ResolvedTarget | undefined {
-    for (const { methods } of this.#handle.node.getInstances(service)) {
-      const method = methodFor(route, methods)
-      if (method !== undefined) return { service, method, kind: 'nest' }
-    }
-    return undefined
   }
 
   async #relay(packet: ReadPacket, signal: AbortSignal, callback: (packet: WritePacket) => void): Promise<void> {
-    let failure: unknown
     try {
       const { node } = this.#handle
       const route = this.normalizePattern(packet.pattern)
-      const message = this.#find(route)
-      const event = message.kind === 'unknown' ? this.#findFullPattern(route, eventServiceOf(this.#service)) : undefined
-      const { service, method, kind } = event ?? message
       const { data, options } = this.#record(packet)
-      const isKnownService = kind !== 'unknown' || node.getServices().seen.includes(service)
-      const retry = isKnownService || ONE_MORE_TRY
-      const call: Call = { service, method, data, route, options: { retry, ...options, signal } }
-      for (const invoke of kind === 'other' ? INVOKERS.slice(1) : INVOKERS) {
-        try {
-          for await (const response of invoke(node, call)) callback({ response })
-          return callback({ isDisposed: true })
-        } catch (error) {
-          failure = kind === 'unknown' ? withPatternInMessage(route, error) : error
-          if (invoke === INVOKERS[0]) failure = toClientError(failure)
-          if (!isRpcError(error, 'NO_METHOD')) break
-        }
+      const call = { data, route, options: { ...options, signal } }
+      const startedAt = node.clock.now()
+      const target = this.#finder.find(node, route, 'send')
+      let failure = await send(node, target, call, callback)
+      if (isHandlerMissing(failure?.error)) {
+        // Another handler for the pattern may have been discovered while the call was waiting.
+        const next = this.#finder.find(node, route, 'send')
+        const timeout = options.timeout && Math.max(1, Math.ceil(options.timeout - (node.clock.now() - startedAt)))
+        if (next.kind !== 'unknown' && (next.service !== target.service || next.method !== target.method))
+          failure = await send(node, next, { ...call, options: { ...call.options, timeout } }, callback)
       }
+      callback(failure === undefined ? { isDisposed: true } : { err: failure.error })
     } catch (error) {
-      failure = error
+      callback({ err: error })
     }
-    callback({ err: failure })
   }
 }
 
-interface ResolvedTarget extends PatternTarget {
-  /** Whether the method is a Nest handler, belongs to an ordinary service, or is not provided by any known instance. */
-  readonly kind: 'nest' | 'other' | 'unknown'
+/** Calls a handler and passes on its responses. Resolves with the error for the client if the call fails. */
+async function send(
+  node: ShoalNode,
+  { service, method, kind }: ResolvedTarget,
+  { data, route, options }: Omit<Call, keyof PatternTarget>,
+  callback: (packet: WritePacket) => void,
+): Promise<{ readonly error: unknown } | undefined> {
+  const isKnownService = kind !== 'unknown' || node.getServices().seen.includes(service)
+  const call: Call = { service, method, data, route, options: { retry: isKnownService || ONE_MORE_TRY, ...options } }
+  let failure: unknown
+  for (const invoke of kind === 'other' ? INVOKERS.slice(1) : INVOKERS) {
+    try {
+      for await (const response of invoke(node, call)) callback({ response })
+      return undefined
+    } catch (error) {
+      failure = kind === 'unknown' ? withPatternInMessage(route, error) : error
+      if (invoke === INVOKERS[0]) failure = toClientError(failure)
+      if (!isRpcError(error, 'NO_METHOD')) break
+    }
+  }
+  return { error: failure }
+}
+
+function isHandlerMissing(error: unknown): boolean {
+  return (isRpcError(error, 'NO_INSTANCES') || isRpcError(error, 'NO_METHOD')) && error.executed === 'no'
 }
 
 /** Adds the pattern to the error message if the call failed because no instance handles that pattern. */
