@@ -15,9 +15,11 @@ export interface ResolvedTarget extends PatternTarget {
 
 type InstancesOf = (service: string) => readonly Pick<Instance, 'methods'>[]
 
+export const STOPPED_SERVICES_MAX = 1_000
+
 export class HandlerFinder {
   readonly #defaultService: string
-  /** By service, the instance that has stopped last. */
+  /** By service, the instance that has stopped last. Oldest first. */
   readonly #stopped = new Map<string, { readonly methods: readonly string[]; isAbandoned: boolean }>()
 
   constructor(defaultService: string) {
@@ -25,7 +27,10 @@ export class HandlerFinder {
   }
 
   handleDown({ service, methods }: Instance): void {
+    this.#stopped.delete(service)
     this.#stopped.set(service, { methods, isAbandoned: false })
+    const [oldest = service] = this.#stopped.keys()
+    if (this.#stopped.size > STOPPED_SERVICES_MAX) this.#stopped.delete(oldest)
   }
 
   /** Stops `emit` from waiting for a stopped service. Returns false if the service was already abandoned. */
