@@ -10,7 +10,9 @@ import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { parseAllDocuments } from 'yaml'
 import { CertificateAuthority } from '../../harness/certificates.js'
+import { systemClock } from '../../src/base/clock.js'
 import { createNode, type ShoalNode } from '../../src/index.js'
+import { KubernetesClient } from '../../src/membership/seeds/kubernetes-client.js'
 import { listPodAddresses } from '../../src/membership/seeds/kubernetes-pods.js'
 import { KubernetesApi, type KubernetesObject, kubernetesMissing } from '../support/kubernetes-api.js'
 import { recordingScreen } from '../support/recording-screen.js'
@@ -95,10 +97,8 @@ describe.skipIf(missing !== undefined)('a k8s:// seed', () => {
   }
 
   function list(selector = 'app=shop', inNamespace?: string): Promise<readonly string[]> {
-    return listPodAddresses(
-      { selector, namespace: inNamespace, serviceAccountPath: folder },
-      new AbortController().signal,
-    )
+    const query = { selector, namespace: inNamespace, serviceAccountPath: folder }
+    return new KubernetesClient(systemClock).withDeadline((get) => listPodAddresses(query, get))
   }
 
   function seedFor({ address }: ShoalNode, selector = 'app=shop'): string {

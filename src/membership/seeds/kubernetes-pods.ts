@@ -2,17 +2,14 @@
  * Lists the IP addresses of the pods that match a label selector. It asks the Kubernetes API server with the service
  * account of the pod in which this process runs. Every error message includes the fix.
  */
-import type { IncomingMessage } from 'node:http'
 import { isIP } from 'node:net'
 import { join } from 'node:path'
-import { formatHostPort, type HostPort } from '../../base/address.js'
+import { formatHostPort } from '../../base/address.js'
 import { builtinModule } from '../../base/platform.js'
+import type { ApiAccess, ApiGet, ApiResponse } from './kubernetes-client.js'
 import type { PodQuery } from './kubernetes-seed.js'
 
-interface Access {
-  readonly server: HostPort
-  readonly token: string
-  readonly ca: string
+interface Access extends ApiAccess {
   readonly namespace: string
 }
 
@@ -40,8 +37,6 @@ const PAGES_MAX = 50
  * enough. The API sorts pods by name, so all nodes get the same seeds.
  */
 const ENOUGH_PODS = 32
-const PAGE_BYTES_MAX = 32 * 1_024 * 1_024
-const IDLE_TIMEOUT_MS = 30_000
 const SERVER_MESSAGE_MAX = 300
 /** A pod that has finished keeps its IP address in the API, although another pod may have that address by now. */
 const NOT_FINISHED = 'status.phase!=Succeeded,status.phase!=Failed'
@@ -50,13 +45,13 @@ const NOT_FINISHED = 'status.phase!=Succeeded,status.phase!=Failed'
  * Returns at least one address, or rejects. Pods that are not ready are included, because a node becomes ready only
  * after it has joined.
  */
-export async function listPodAddresses(query: PodQuery, signal: AbortSignal): Promise<readonly string[]> {
+export async function listPodAddresses(query: PodQuery, get: ApiGet): Promise<readonly string[]> {
   const access = await readAccess(query)
   const addresses = new Set<string>()
   let running = 0
   let next = ''
   for (let page = 0; page < PAGES_MAX && running < ENOUGH_PODS; page++) {
-    const { items = [], metadata } = await readPage(access, query.selector, next, signal)
+    const { items = [], metadata } = await readPage(access, query.selector, next, get)
     const pods = items.filter((pod) => pod.metadata?.deletionTimestamp === undefined)
     for (const address of pods.flatMap(addressesOf)) addresses.add(address)
     running += pods.filter(({ status }) => status?.containerStatuses?.some(({ state }) => state?.running)).length
@@ -97,27 +92,30 @@ async function readAccess({ namespace, serviceAccountPath }: PodQuery): Promise<
   }
 }
 
-async function readPage(access: Access, selector: string, next: string, signal: AbortSignal): Promise<Reply> {
+async function readPage(access: Access, selector: string, next: string, get: ApiGet): Promise<Reply> {
   const search = new URLSearchParams({ labelSelector: selector, fieldSelector: NOT_FINISHED, limit: `${PAGE_SIZE}` })
   if (next !== '') search.set('continue', next)
   const path = `/api/v1/namespaces/${encodeURIComponent(access.namespace)}/pods?${search}`
-  const { status, text } = await request(access, path, signal).catch((error: NodeJS.ErrnoException) => {
-    const fix = /CERT|SIGNATURE|ISSUER/.test(error.code ?? '')
+  const response = await get(access, path).catch((error: NodeJS.ErrnoException) => {
+    const fix = /CERT|SIGNATURE|ISSUER/.test(String(error.code))
       ? "check that the service account's ca.crt belongs to this cluster"
       : 'check that the network policy allows egress to the API server'
     throw new Error(
       `the request to the Kubernetes API at ${formatHostPort(access.server)} failed (${error.message}): ${fix}`,
     )
   })
+  const { status, text } = response
   const reply = parseReply(text)
   if (status === 200 && Array.isArray(reply.items)) return reply
   const message = String(reply.message ?? 'no list of pods').replace(/\p{C}/gu, ' ')
   throw new Error(
-    `the Kubernetes API answered ${status} (${message.slice(0, SERVER_MESSAGE_MAX)}): ${fixFor(status, access)}`,
+    `the Kubernetes API answered ${status} (${message.slice(0, SERVER_MESSAGE_MAX)}): ${fixFor(response, access)}`,
   )
 }
 
-function fixFor(status: number | undefined, { namespace }: Access): string {
+function fixFor({ status, retryAfterMs }: ApiResponse, { namespace }: Access): string {
+  if (retryAfterMs !== undefined)
+    return `shoal waits ${Math.ceil(retryAfterMs / 1_000)} s because of Retry-After; if this continues, check the load of the API server`
   if (status === 400) return 'correct the label selector'
   if (status === 401)
     return 'the token has expired or its service account was deleted, so check that the service account exists and recreate the pod'
@@ -132,27 +130,4 @@ function parseReply(text: string): Reply {
   } catch {
     return {} // A proxy may answer with HTML. The caller reports the status.
   }
-}
-
-async function request(
-  { server, token, ca }: Access,
-  path: string,
-  signal: AbortSignal,
-): Promise<{ readonly status: number | undefined; readonly text: string }> {
-  const headers = { authorization: `Bearer ${token}`, accept: 'application/json', 'user-agent': 'shoal' }
-  const response = await new Promise<IncomingMessage>((resolve, reject) => {
-    // Without an agent, the connection closes after the reply, and no global proxy setting applies to it.
-    const options = { ...server, path, headers, ca, signal, agent: false, timeout: IDLE_TIMEOUT_MS }
-    const outgoing = builtinModule('node:https').get({ ...options, rejectUnauthorized: true }, resolve)
-    outgoing.on('error', reject)
-    outgoing.on('timeout', () => outgoing.destroy(new Error(`no answer within ${IDLE_TIMEOUT_MS} ms`)))
-  })
-  const chunks: Buffer[] = []
-  let bytes = 0
-  for await (const chunk of response as AsyncIterable<Buffer>) {
-    bytes += chunk.length
-    if (bytes > PAGE_BYTES_MAX) throw new Error(`the reply is larger than ${PAGE_BYTES_MAX} bytes`)
-    chunks.push(chunk)
-  }
-  return { status: response.statusCode, text: Buffer.concat(chunks).toString() }
 }

@@ -8,6 +8,7 @@ import { BoundedMap } from '../../base/bounded-map.js'
 import { type Clock, systemClock } from '../../base/clock.js'
 import { type HostPortRange, splitPortRange } from '../../base/port-range.js'
 import type { Random } from '../../base/random.js'
+import { KubernetesClient } from './kubernetes-client.js'
 import { listPodAddresses } from './kubernetes-pods.js'
 import { KUBERNETES_PREFIX, type PodQuery } from './kubernetes-seed.js'
 import { LeastRecentlyTried } from './least-recently-tried.js'
@@ -78,12 +79,13 @@ export class SeedLookup {
   /** The last answer or error of each seed function and each `k8s://` seed. */
   readonly #lastAnswers = new BoundedMap<unknown, Promise<unknown>>(LAST_ANSWERS_MAX)
   readonly #order: LeastRecentlyTried
-  readonly #closed = new AbortController()
+  readonly #kubernetes: KubernetesClient
 
   constructor(options: SeedLookupOptions) {
     this.#options = options
     this.#order = new LeastRecentlyTried(options.random)
     this.#clock = options.clock ?? systemClock
+    this.#kubernetes = new KubernetesClient(this.#clock)
   }
 
   /** With `mayReuse`, seed functions and the Kubernetes API are asked only if they have not been asked before. */
@@ -120,7 +122,7 @@ export class SeedLookup {
 
   /** Aborts the requests to the Kubernetes API. */
   close(): void {
-    this.#closed.abort()
+    this.#kubernetes.close()
   }
 
   async #textsOf(seed: string | SeedSource, failures: SeedFailure[], mayReuse: boolean): Promise<readonly unknown[]> {
@@ -170,8 +172,9 @@ export class SeedLookup {
 
   async #podAddresses(text: string, query: PodQuery, mayReuse: boolean): Promise<readonly string[]> {
     const { onPodsListed } = this.#options
+    const list = (): Promise<readonly string[]> => this.#kubernetes.withDeadline((get) => listPodAddresses(query, get))
     try {
-      const hosts = await this.#queryApi(text, () => listPodAddresses(query, this.#closed.signal), mayReuse)
+      const hosts = await this.#queryApi(text, list, mayReuse)
       onPodsListed?.(displayName(text), undefined)
       return hosts.map(canonicalHost)
     } catch (error) {

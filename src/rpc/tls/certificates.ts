@@ -13,6 +13,7 @@ import { invalidOption, type ShoalError } from '../../base/errors.js'
 import { messageOf } from '../../base/names.js'
 import { checkOptions, flag, type Rules, unchecked } from '../../base/options.js'
 import { builtinModule, runtimeName } from '../../base/platform.js'
+import { toTrustAnchor } from '../../base/trust-anchor.js'
 import { TLS_VERSION } from './channel-security.js'
 import { isIssuedBy, Revocations, type Validity } from './revocations.js'
 
@@ -278,20 +279,6 @@ function isValidAt(certificate: X509Certificate, now: number): boolean {
 
 function nameOf(subject: string): string {
   return `'${subject.replaceAll('\n', ', ')}'`
-}
-
-/** The DER trust settings that OpenSSL appends to a trusted certificate: serverAuth and clientAuth. */
-const TRUST = Buffer.from('3016301406082b0601050507030106082b06010505070302', 'hex')
-
-/**
- * Converts a certificate of `ca` into a trust anchor for OpenSSL. An intermediate CA counts as one only if its PEM text
- * marks it as trusted. The Node.js option `allowPartialTrustChain` has no effect on servers, and would also trust node
- * certificates. Deno and Bun do not use OpenSSL, and cannot read the marked form.
- */
-function toTrustAnchor(certificate: X509Certificate, pem: string): string {
-  if (runtimeName() !== 'Node.js' || !certificate.ca || isIssuedBy(certificate, certificate)) return pem
-  const lines = Buffer.concat([certificate.raw, TRUST]).toString('base64').replace(/.{64}/g, '$&\n')
-  return `-----BEGIN TRUSTED CERTIFICATE-----\n${lines}\n-----END TRUSTED CERTIFICATE-----\n`
 }
 
 const PEM_BLOCK = /-----BEGIN ([A-Z0-9 ]+)-----[^\\]+?-----END \1-----/g
