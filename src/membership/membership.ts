@@ -27,7 +27,7 @@ import { assertName, type LeaveResult, type MembershipOptions, type MembershipSt
 import { PendingJoins } from './pending-joins.js'
 import { closedError, PendingPings, type PingOptions } from './pending-pings.js'
 import { systemResolver } from './seeds/resolver.js'
-import { absentSeeds, checkSeeds, type Seeds } from './seeds/seed.js'
+import { absentSeeds, checkSeeds, type Seeds, seedProblems } from './seeds/seed.js'
 import { SeedJoiner, SnapshotMembers } from './seeds/seed-joiner.js'
 import { SeedLookup } from './seeds/seed-lookup.js'
 import { isWorkerPort, seedsOrOtherWorkers } from './seeds/seed-ports.js'
@@ -111,7 +111,8 @@ export class Membership {
   static async start(options: MembershipOptions): Promise<Membership> {
     const { name, cluster, seeds, snapshot: path } = options
     assertName(name)
-    checkSeeds(seeds ?? [], DEFAULT_PORT)
+    for (const problem of seedProblems(checkSeeds(seeds ?? [], DEFAULT_PORT), DEFAULT_PORT))
+      process.emitWarning(`${problem}. The node uses only its other seeds`, { code: 'SHOAL_INVALID_SEED' })
     const runtime = runtimeOf(options)
     const owner = { cluster, name, clock: runtime.clock }
     const snapshot = path === undefined ? undefined : await SnapshotWriter.open(path, owner)
@@ -126,7 +127,7 @@ export class Membership {
     }
   }
 
-  /** Throws INVALID_OPTION if these can never be seeds. */
+  /** Throws INVALID_OPTION if a seed has the wrong type, or if all seeds are invalid. */
   static assertSeeds(seeds: Seeds): void {
     checkSeeds(seeds, DEFAULT_PORT)
   }
@@ -157,8 +158,8 @@ export class Membership {
 
   /**
    * Tries these seeds once and returns a result for each. They are not retried later. After a leave, this node rejoins,
-   * and its configured seeds are tried in the background too. If a seed is invalid, rejects with INVALID_OPTION and
-   * changes nothing.
+   * and its configured seeds are tried in the background too. If all seeds are invalid, rejects with INVALID_OPTION
+   * and changes nothing.
    */
   async join(seeds: Seeds): Promise<readonly JoinResult[]> {
     const checked = checkSeeds(seeds, DEFAULT_PORT)

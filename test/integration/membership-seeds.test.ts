@@ -1,11 +1,12 @@
 /** Joining through seeds on real sockets. Names are resolved by a fake resolver, or by a DNS server on loopback. */
 import { getServers, setServers } from 'node:dns/promises'
+import files from 'node:fs/promises'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
-import { afterEach, describe, expect, it } from 'vitest'
+import { afterEach, describe, expect, it, vi } from 'vitest'
 import { createNode } from '../../src/index.js'
 import type { MembershipOptions } from '../../src/membership/index.js'
 import { MembershipCluster, type WatchedMembership } from '../support/membership-node.js'
-import { NameServer } from '../support/name-server.js'
+import { NameServer, RESPONSE_CODES } from '../support/name-server.js'
 import { TestResolver } from '../support/test-resolver.js'
 import { until } from '../support/until.js'
 
@@ -210,6 +211,65 @@ it.for(['srv://', 'dnssrv+', 'dnssrvnoa+'])(
     expect(await b.membership.joinSeeds()).toEqual([{ seed, address: a.membership.address, error: undefined }])
   },
 )
+
+it.for(['REFUSED', 'SERVFAIL'] as const)(
+  'an SRV lookup continues after the name server has answered a search domain with %s',
+  async (code, { onTestFinished }) => {
+    const cluster = newCluster()
+    const a = await cluster.start('a')
+    const records = [{ port: portOf(a), target: 'a.node.test' }]
+    const server = await NameServer.start(
+      { 'shop.service.test': records, 'short.second.test': records, 'a.node.test': ['127.0.0.1'] },
+      RESPONSE_CODES[code],
+    )
+    const b = await cluster.start('b')
+    const before = getServers()
+    const readFile = vi.spyOn(files, 'readFile').mockResolvedValue('search first.test second.test\noptions ndots:5\n')
+    onTestFinished(async () => {
+      readFile.mockRestore()
+      setServers(before)
+      await server.close()
+    })
+    setServers([server.address])
+    for (const seed of ['srv://shop.service.test', 'srv://short'])
+      expect(await b.membership.join([seed])).toEqual([{ seed, address: a.membership.address, error: undefined }])
+    expect(await b.membership.join(['srv://none.test'])).toMatchObject([{ error: `querySrv E${code} none.test` }])
+  },
+)
+
+describe('a seed that can never be an address', () => {
+  const IMPOSSIBLE = ['undefined:7946', '$SEEDS', 'gossip..svc', '127.0.0.1:9-1']
+  const base = { cluster: 'impossible-seeds', bind: '127.0.0.1:0' }
+
+  it('gets a warning beside a usable seed, and the node joins', async ({ onTestFinished }) => {
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => warn.mockRestore())
+    const a = await createNode({ ...base, seeds: [] })
+    onTestFinished(() => a.close())
+    for (const usable of [a.address, () => [a.address]]) {
+      warn.mockClear()
+      const b = await createNode({ ...base, seeds: [...IMPOSSIBLE, usable], requireSeed: true })
+      onTestFinished(() => b.close())
+      expect(b.members().map(({ name }) => name)).toContain(a.name)
+      expect(warn.mock.calls).toEqual(
+        IMPOSSIBLE.map((seed) => [expect.stringContaining(`seed '${seed}'`), { code: 'SHOAL_INVALID_SEED' }]),
+      )
+    }
+  })
+
+  it('has its error in the results of join beside a usable seed', async () => {
+    const cluster = newCluster()
+    const [a, b] = [await cluster.start('a'), await cluster.start('b')]
+    expect(await b.membership.join(['$SEEDS', a.membership.address])).toMatchObject([
+      { seed: '$SEEDS', error: expect.stringContaining('not replaced') },
+      { seed: a.membership.address, error: undefined },
+    ])
+  })
+
+  it('stops the start if no seed is usable', async () => {
+    await expect(createNode({ ...base, seeds: IMPOSSIBLE })).rejects.toMatchObject({ code: 'INVALID_OPTION' })
+  })
+})
 
 it('a node contacts its seeds again when none of them is a live member', async () => {
   const cluster = newCluster()

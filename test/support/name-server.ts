@@ -1,5 +1,5 @@
 /**
- * A DNS server on loopback that answers SRV, A and AAAA queries from a table, and all others with NXDOMAIN (RFC 1035,
+ * A DNS server on loopback that answers SRV, A and AAAA queries from a table, and all others with an error (RFC 1035,
  * RFC 2782).
  */
 import { createSocket, type Socket } from 'node:dgram'
@@ -18,7 +18,7 @@ const TYPE_AAAA = 28
 const TYPE_SRV = 33
 const CLASS_IN = 1
 const ANSWER = 0x8180 // The flags of a response with recursion available.
-const NO_SUCH_NAME = 0x8183
+export const RESPONSE_CODES = { SERVFAIL: 2, NXDOMAIN: 3, REFUSED: 5 } as const
 
 export class NameServer {
   readonly #socket: Socket
@@ -27,9 +27,10 @@ export class NameServer {
     this.#socket = socket
   }
 
-  static start(records: DnsRecords): Promise<NameServer> {
+  /** `missingCode` is the response code for a name that is not in the table. */
+  static start(records: DnsRecords, missingCode: number = RESPONSE_CODES.NXDOMAIN): Promise<NameServer> {
     const socket = createSocket('udp4')
-    socket.on('message', (query, { address, port }) => socket.send(reply(query, records), port, address))
+    socket.on('message', (query, { address, port }) => socket.send(reply(query, records, missingCode), port, address))
     return new Promise((resolve) => socket.bind(0, '127.0.0.1', () => resolve(new NameServer(socket))))
   }
 
@@ -42,7 +43,7 @@ export class NameServer {
   }
 }
 
-function reply(query: Buffer, records: DnsRecords): Buffer {
+function reply(query: Buffer, records: DnsRecords, missingCode: number): Buffer {
   const labels: string[] = []
   let at = 12
   for (let length = query[at] ?? 0; length > 0; length = query[at] ?? 0) {
@@ -53,7 +54,7 @@ function reply(query: Buffer, records: DnsRecords): Buffer {
   const found = (records[labels.join('.')] ?? []).filter((record) => typeOf(record) === query.readUInt16BE(at + 1))
   const header = Buffer.alloc(12)
   query.copy(header, 0, 0, 2)
-  header.writeUInt16BE(found.length === 0 ? NO_SUCH_NAME : ANSWER, 2)
+  header.writeUInt16BE(found.length === 0 ? ANSWER | missingCode : ANSWER, 2)
   header.writeUInt16BE(1, 4)
   header.writeUInt16BE(found.length, 6)
   return Buffer.concat([header, question, ...found.map(answer)])

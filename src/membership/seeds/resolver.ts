@@ -42,7 +42,7 @@ async function lookupSrv(name: string): Promise<readonly SrvTarget[]> {
       return await promises.resolveSrv(each)
     } catch (error) {
       if (failure === undefined || each === name) failure = error
-      if (!MISSING.has((error as NodeJS.ErrnoException).code ?? '')) break
+      if (NO_SERVER.has((error as NodeJS.ErrnoException).code ?? '')) break
     }
   }
   throw failure
@@ -60,8 +60,11 @@ async function lookupSrvTarget(host: string): Promise<readonly string[]> {
   return addresses.length > 0 ? addresses : lookup(host)
 }
 
-/** The codes for a name or SRV record that does not exist. Only these errors continue with the next search domain. */
-const MISSING: ReadonlySet<string> = new Set(['ENOTFOUND', 'ENODATA'])
+/**
+ * The codes that end a search, because no name server has answered. Any other error concerns only one name: a Consul
+ * agent, for example, refuses the names outside its own domain.
+ */
+const NO_SERVER: ReadonlySet<string> = new Set(['ECONNREFUSED', 'ETIMEOUT', 'ECANCELLED'])
 
 /** The limit of glibc before 2.26. It keeps an unusual resolv.conf from causing many queries. */
 const DOMAINS_MAX = 6

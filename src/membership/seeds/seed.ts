@@ -84,20 +84,32 @@ function invalidSeed(cause: string): InvalidSeed {
   return { kind: 'none', problem: `${cause}. A seed ${FORMS}` }
 }
 
-/** Returns the seeds as a list. Throws INVALID_OPTION if one of them can never be valid. */
+/**
+ * Returns the seeds as a list. Throws INVALID_OPTION if a seed has the wrong type, or if no seed is usable. An invalid
+ * seed beside a usable one stays in the list, so that the results of a join report its problem.
+ */
 export function checkSeeds(seeds: Seeds, defaultPort: number): readonly (string | SeedSource)[] {
   const list = typeof seeds === 'function' ? [seeds] : seeds
   if (!Array.isArray(list))
     throw invalid(`seeds must be an array of strings or a function that returns one, got ${typeof seeds}`)
   for (const seed of list as readonly unknown[]) {
-    if (typeof seed === 'function') continue
-    if (typeof seed !== 'string') throw invalid(`a seed must be a string or a function, got ${typeof seed}`)
-    const { first, problem } = splitPortRange(seed.trim())
-    if (problem !== undefined) throw invalid(`seed '${displayName(seed)}' ${problem}`)
-    const parsed = parseSeed(first, defaultPort)
-    if (parsed.kind === 'none') throw invalid(`seed '${displayName(seed)}' ${parsed.problem}`)
+    if (typeof seed !== 'string' && typeof seed !== 'function')
+      throw invalid(`a seed must be a string or a function, got ${typeof seed}`)
   }
+  const problems = seedProblems(list, defaultPort)
+  if (problems[0] !== undefined && problems.length === list.length) throw invalid(problems[0])
   return list
+}
+
+/** Returns a message for each seed that can never be an address. */
+export function seedProblems(seeds: readonly (string | SeedSource)[], defaultPort: number): readonly string[] {
+  return seeds.flatMap((seed) => {
+    if (typeof seed === 'function') return []
+    const { first, problem } = splitPortRange(seed.trim())
+    if (problem !== undefined) return `seed '${displayName(seed)}' ${problem}`
+    const parsed = parseSeed(first, defaultPort)
+    return parsed.kind === 'none' ? `seed '${displayName(seed)}' ${parsed.problem}` : []
+  })
 }
 
 /** Returns the name under which a seed appears in results and errors. */

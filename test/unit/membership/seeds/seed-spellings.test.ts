@@ -102,7 +102,7 @@ describe('a seed', () => {
     ['k8s://app=a?namespace=../nodes', 'invalid namespace'],
     ['k8s://app=a:70000', 'port from 1 to 65535'],
   ])('written as %s is rejected with the cause and the accepted forms', (text = '', cause = '') => {
-    expect(() => checkSeeds(['10.0.0.1:1', text], PORT)).toThrow(invalidOption(`'${text}'`, cause, 'dnssrv+name'))
+    expect(() => checkSeeds([text], PORT)).toThrow(invalidOption(`'${text}'`, cause, 'dnssrv+name'))
   })
 
   it('for Kubernetes has a selector, and optionally a port and a namespace', () => {
