@@ -1,5 +1,6 @@
 /** Runs `pm2 reload` in cluster mode under load, with a PM2 daemon of its own. */
 import { execFile } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
 import { readFile, writeFile } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
@@ -12,17 +13,21 @@ import { until } from '../support/until.js'
 
 const WORKERS = 2
 
+/** The arguments of the recipe's reload command. */
+const guide = await readFile(new URL('../../docs/guide/deployment.md', import.meta.url), 'utf8')
+const RELOAD = /^pm2 (reload .*)$/m.exec(guide)?.[1]?.split(' ') ?? []
+
 const SERVER = `
 import { setTimeout as sleep } from 'node:timers/promises'
 import { closeOnSignal, createNode } from 'shoal'
 const node = await createNode({ rpc: { bind: process.env.RPC_RANGE } })
 closeOnSignal(node, { drain: 60_000 })
-await node.provide('users', { pid: () => sleep(50, process.pid) })
+await node.provide('users', { pid: () => sleep(50, process.pid), keys: () => node.keyring.list() })
 process.send?.('ready')
 `
 
 /** Returns a function that runs PM2 commands. The first command starts a daemon, which is stopped after the test. */
-function pm2In(folder: string): (...args: string[]) => Promise<unknown> {
+function pm2In(folder: string): (args: readonly string[], keys: readonly string[]) => Promise<unknown> {
   const home = join(folder, 'pm2')
   const env = {
     PATH: process.env['PATH'],
@@ -38,10 +43,13 @@ function pm2In(folder: string): (...args: string[]) => Promise<unknown> {
     if (pid > 1) process.kill(-pid, 'SIGKILL')
   })
   const pm2 = createRequire(import.meta.url).resolve('pm2/bin/pm2')
-  return (...args) => promisify(execFile)(process.execPath, [pm2, ...args], { cwd: folder, env, timeout: 90_000 })
+  return (args, keys) => {
+    const options = { cwd: folder, env: { ...env, SHOAL_KEYS: keys.join() }, timeout: 90_000 }
+    return promisify(execFile)(process.execPath, [pm2, ...args], options)
+  }
 }
 
-it('pm2 reload replaces all workers of one configuration without losing a call', { timeout: 180_000 }, async () => {
+it('pm2 reload replaces all workers without losing a call, and drops a retired key', { timeout: 180_000 }, async () => {
   const built = await BuiltPackage.make()
   onTestFinished(() => built.remove())
   const folder = join(built.home, '../..')
@@ -55,12 +63,13 @@ it('pm2 reload replaces all workers of one configuration without losing a call',
   await writeFile(join(folder, 'server.mjs'), SERVER)
   await writeFile(join(folder, 'ecosystem.config.cjs'), `module.exports = ${JSON.stringify({ apps: [app] })}`)
   const pm2 = pm2In(folder)
-  await pm2('start', 'ecosystem.config.cjs')
+  const [key, retiredKey] = [randomBytes(32).toString('base64'), randomBytes(32).toString('base64')]
+  await pm2(['start', 'ecosystem.config.cjs'], [key, retiredKey])
 
-  const caller = await createNode({ cluster: 'pm2', bind: '127.0.0.1:0', seeds: [gossip.text] })
+  const caller = await createNode({ cluster: 'pm2', bind: '127.0.0.1:0', seeds: [gossip.text], keys: [key] })
   onTestFinished(() => caller.close())
   await caller.waitForServices(['users'], { min: WORKERS, timeout: 60_000 })
-  const users = caller.stub<{ pid(): number }>('users', { timeout: 60_000 })
+  const users = caller.stub<{ pid(): number; keys(): string[] }>('users', { timeout: 60_000 })
   const pids = new Set<number>()
   const failures: string[] = []
   let isCalling = true
@@ -79,10 +88,12 @@ it('pm2 reload replaces all workers of one configuration without losing a call',
 
   await allAnswered(WORKERS)
   // The first reload vacates the lowest ports, and the second uses them again.
-  for (const generations of [2, 3]) {
-    await pm2('reload', 'users')
-    await allAnswered(generations * WORKERS)
-  }
+  await pm2(['reload', 'users'], [key])
+  await allAnswered(2 * WORKERS)
+  expect(await users.keys(), 'a plain reload keeps the environment of the start').toEqual([key, retiredKey])
+  await pm2(RELOAD, [key])
+  await allAnswered(3 * WORKERS)
+  expect(await users.keys()).toEqual([key])
   isCalling = false
   await Promise.all(callers)
   expect(failures).toEqual([])
