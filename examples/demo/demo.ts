@@ -8,6 +8,7 @@ import { chapter, ms, printResult, say, summary, title, views } from './screen.j
 const DEATH_LIMIT_MS = 30_000
 /** How long to wait before the kill, so that the nodes have opened the connections on which they monitor each other. */
 const MONITORING_DELAY_MS = 8_000
+const CALLS_AFTER_KILL_MS = 2_000
 const NAMES = ['shop-1', 'shop-2', 'shop-3', 'web-1', 'web-2']
 const LATECOMER = 'shop-4'
 
@@ -26,6 +27,10 @@ function running(): DemoProcess[] {
 
 function machineMs(): number {
   return Number(process.hrtime.bigint()) / 1e6
+}
+
+function sleepUntil(time: number): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, Math.max(0, time - machineMs())))
 }
 
 async function launch(name: string, seeds: readonly string[]): ReturnType<typeof begin> {
@@ -78,14 +83,18 @@ async function killOne(convergedAt: number): Promise<boolean> {
   await Promise.all(callers.map((caller) => caller.ask({ kind: 'begin-calls' }, 'begun')))
   say('web-1 and web-2 call prices.quote continuously. The method is idempotent,')
   say('so a call fails over to another instance if its process dies.')
-  await new Promise((resolve) => setTimeout(resolve, convergedAt + MONITORING_DELAY_MS - machineMs()))
+  await sleepUntil(convergedAt + MONITORING_DELAY_MS)
   const victim = get('shop-2')
   const killedAt = machineMs()
   victim.kill()
   printResult(`shop-2 (pid ${victim.pid}) is killed`, 'SIGKILL', false)
   const dead = await allSaw('dead', 'shop-2')
   printResult('all other nodes have declared shop-2 dead', `after ${ms(dead - killedAt)}`)
-  const reports = await Promise.all(callers.map((caller) => caller.ask({ kind: 'end-calls' }, 'tally')))
+  await sleepUntil(killedAt + CALLS_AFTER_KILL_MS)
+  const reports = await Promise.all(
+    callers.map((caller) => caller.ask({ kind: 'end-calls', since: killedAt }, 'tally')),
+  )
+  say(`Calls in the ${ms(machineMs() - killedAt)} after the kill, including those in flight:`)
   const ok = reports.reduce((sum, { tally }) => sum + tally.ok, 0)
   const failures = reports.flatMap(({ tally }) => tally.failed)
   const slowest = Math.max(...reports.map(({ tally }) => tally.slowestMs))
@@ -93,7 +102,7 @@ async function killOne(convergedAt: number): Promise<boolean> {
   printResult(`${ok} calls succeeded, ${failures.length} failed; the slowest took`, ms(slowest), failures.length === 0)
   for (const failure of failures.slice(0, 3)) say(failure)
   totals.push(['from SIGKILL until all nodes declared the process dead', ms(dead - killedAt)])
-  totals.push([`failed calls during the failover, out of ${ok + failures.length}`, `${failures.length}`])
+  totals.push([`failed calls after the kill, out of ${ok + failures.length}`, `${failures.length}`])
   await showViews()
   return failures.length === 0
 }

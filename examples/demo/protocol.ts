@@ -1,10 +1,11 @@
 /** The IPC messages between the demo and its child processes. */
 
+/** `end-calls` counts the calls that ended after `since`, on the machine's monotonic clock. */
 export type Command =
   | { readonly kind: 'start'; readonly name: string; readonly seeds: readonly string[]; readonly provides: boolean }
   | { readonly kind: 'quote' }
   | { readonly kind: 'begin-calls' }
-  | { readonly kind: 'end-calls' }
+  | { readonly kind: 'end-calls'; readonly since: number }
   | { readonly kind: 'view' }
   | { readonly kind: 'leave' }
   | { readonly kind: 'close' }

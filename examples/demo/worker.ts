@@ -3,13 +3,20 @@ import { createNode, type ShoalNode } from '../../src/index.js'
 import { Prices, type PricesClient } from './contract.js'
 import type { CallTally, Command, Report } from './protocol.js'
 
+interface FinishedCall {
+  readonly startedAt: number
+  readonly endedAt: number
+  readonly servedBy?: string
+  readonly error?: string
+}
+
 const CENTS: Readonly<Record<string, number>> = { herring: 199, sprat: 89, sardine: 149 }
 const PAUSE_BETWEEN_CALLS_MS = 2
 const QUOTES = 500
 
 let node: ShoalNode | undefined
 let prices: PricesClient | undefined
-let endCalls: (() => Promise<CallTally>) | undefined
+let endCalls: ((since: number) => Promise<CallTally>) | undefined
 
 function send(report: Report): void {
   process.send?.(report)
@@ -48,33 +55,38 @@ async function quote(): Promise<void> {
   send({ kind: 'quoted', servedBy, micros: micros[QUOTES / 2] ?? Number.NaN })
 }
 
-/** Makes sequential calls, which shoal balances across the providers. The returned function stops the calls. */
-function beginCalls(client: PricesClient): () => Promise<CallTally> {
+/**
+ * Makes sequential calls, which shoal balances across the providers. The returned function stops the calls, and counts
+ * those that were in flight at `since` or started later.
+ */
+function beginCalls(client: PricesClient): (since: number) => Promise<CallTally> {
   let running = true
-  let ok = 0
-  let slowestMs = 0
-  const failed: string[] = []
-  const servedBy: Record<string, number> = {}
-  const loop = async (): Promise<CallTally> => {
+  const calls: FinishedCall[] = []
+  const loop = async (): Promise<void> => {
     while (running) {
       const startedAt = machineMs()
-      try {
-        const quote = await client.quote('sprat')
-        ok++
-        servedBy[quote.servedBy] = (servedBy[quote.servedBy] ?? 0) + 1
-      } catch (error) {
-        failed.push(String(error))
-      }
-      slowestMs = Math.max(slowestMs, machineMs() - startedAt)
+      const outcome = await client.quote('sprat').then(
+        ({ servedBy }) => ({ servedBy }),
+        (error: unknown) => ({ error: String(error) }),
+      )
+      calls.push({ startedAt, endedAt: machineMs(), ...outcome })
       await new Promise((resolve) => setTimeout(resolve, PAUSE_BETWEEN_CALLS_MS))
     }
-    return { ok, failed, servedBy, slowestMs }
   }
   const done = loop()
-  return () => {
+  return async (since) => {
     running = false
-    return done
+    await done
+    return tallyOf(calls.filter(({ endedAt }) => endedAt >= since))
   }
+}
+
+function tallyOf(calls: readonly FinishedCall[]): CallTally {
+  const failed = calls.flatMap(({ error }) => error ?? [])
+  const servedBy: Record<string, number> = {}
+  for (const { servedBy: name } of calls) if (name !== undefined) servedBy[name] = (servedBy[name] ?? 0) + 1
+  const slowestMs = Math.max(0, ...calls.map(({ startedAt, endedAt }) => endedAt - startedAt))
+  return { ok: calls.length - failed.length, failed, servedBy, slowestMs }
 }
 
 async function execute(command: Command): Promise<void> {
@@ -87,7 +99,7 @@ async function execute(command: Command): Promise<void> {
       if (prices !== undefined) endCalls = beginCalls(prices)
       return send({ kind: 'begun' })
     case 'end-calls':
-      if (endCalls !== undefined) send({ kind: 'tally', tally: await endCalls() })
+      if (endCalls !== undefined) send({ kind: 'tally', tally: await endCalls(command.since) })
       return
     case 'view': {
       const members = Object.fromEntries((node?.members() ?? []).map((member) => [member.name, member.state]))
