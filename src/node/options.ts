@@ -129,6 +129,12 @@ export interface NodeOptions extends AdmissionHooks {
    * `version` option of a call overrides this setting. Default `any`.
    */
   readonly versions?: 'any' | 'major'
+  /**
+   * How the `stop` hooks of the services run when the node leaves. `sequential` runs them in the reverse order of
+   * `provide`, so that a hook can call the services that were provided before its own. `parallel` starts them together,
+   * which is faster if they do not depend on each other. Default `sequential`.
+   */
+  readonly stopHooks?: 'sequential' | 'parallel'
   /** HTTP endpoint for the probes of an orchestrator such as Kubernetes, and for Prometheus. Default none. */
   readonly health?: HealthNodeOptions
   /**

@@ -173,6 +173,7 @@ const OPTIONS: Rules<NodeOptions> = {
   useOutgoing: middlewareList,
   local: or(null, oneOf('reference', 'clone')),
   versions: or(null, oneOf('any', 'major')),
+  stopHooks: or(null, oneOf('sequential', 'parallel')),
   health: fields<HealthNodeOptions>({ bind: text, services: or(null, serviceList), metrics: or(null, flag) }),
   meter: fromOpenTelemetry('metrics.getMeter', 'createHistogram'),
   tracer: fromOpenTelemetry('trace.getTracer', 'startActiveSpan'),

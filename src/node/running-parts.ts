@@ -48,7 +48,8 @@ export interface RunningParts {
 export function createRunningParts(parts: StartedParts): RunningParts {
   const { clock, random, options, membership, registry, rpc, link, emitter, feed, spans } = parts
   const onFault = (error: Error): void => emitter.emit('fault', error)
-  const services = new ProvidedServices({ clock, registry, rpc, flush: () => link.flush(), onFault })
+  const stopsInParallel = options.stopHooks === 'parallel'
+  const services = new ProvidedServices({ clock, registry, rpc, flush: () => link.flush(), onFault, stopsInParallel })
   const source: ServiceSource = {
     countInstances: (service) => registry.countInstances(service),
     getInstances: (service) => registry.getInstances(service),

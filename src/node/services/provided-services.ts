@@ -72,7 +72,7 @@ export interface ProvideOptions {
   /**
    * Runs after the service was removed from discovery and its calls have finished. It may take up to 10 s. When the
    * node leaves, stop hooks run in the reverse order in which `provide` resolved, so a hook can call the services that
-   * were provided before its own.
+   * were provided before its own. The node's option `stopHooks` can start them together instead.
    */
   readonly stop?: ServiceHook
   /** Limit in ms for one run of the start hook, and for `provide` as a whole. Default 30,000. */
@@ -90,6 +90,8 @@ export interface ProvidedServicesParts {
   /** Carries out the registry's pending effects, such as broadcasts and events. */
   readonly flush: () => void
   readonly onFault: (error: Error) => void
+  /** Whether all stop hooks start together when the node leaves. */
+  readonly stopsInParallel: boolean
 }
 
 /** Monotonic instants that limit the stop of all services. */
@@ -258,7 +260,7 @@ export class ProvidedServices {
    * 10 s, so this resolves at most 10 s after `orderEndsAt`.
    */
   async shutDown({ callsEndAt, orderEndsAt }: StopDeadlines = NO_WAITING): Promise<void> {
-    const { clock, rpc } = this.#parts
+    const { clock, rpc, stopsInParallel } = this.#parts
     const msUntil = (instant: number): number => Math.min(instant - clock.monotonicMs(), TIMER_MS_MAX)
     await this.drain(0)
     // These services are still starting, or have no hook and accept no calls. No hook can depend on them, so they stop
@@ -266,9 +268,10 @@ export class ProvidedServices {
     const unlisted = [...this.#registrations.values()].filter(
       (each) => !this.#withStopHook.has(each) && !this.#ranUntilLeave.has(each.service),
     )
-    const stopping = unlisted.map((registration) => registration.shutDown())
-    for (const registration of [...this.#withStopHook].reverse()) {
-      const stopped = registration.shutDown()
+    const stopping: Promise<unknown>[] = unlisted.map((registration) => registration.shutDown())
+    const hooked = [...this.#withStopHook].reverse()
+    for (const batch of stopsInParallel ? [hooked] : hooked.map((registration) => [registration])) {
+      const stopped = Promise.all(batch.map((registration) => registration.shutDown()))
       stopping.push(stopped)
       if (msUntil(orderEndsAt) > 0) await within(stopped, msUntil(orderEndsAt), clock)
       if (msUntil(callsEndAt) > 0) await rpc.drainAll(msUntil(callsEndAt))

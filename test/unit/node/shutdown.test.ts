@@ -54,3 +54,35 @@ it('shutdown closes the node and rejects if leave fails', async () => {
   await expect(net.run(server.shutdown())).rejects.toBe(failure)
   expect(server.health().live).toBe(false)
 })
+
+it.each([
+  [undefined, [0, 3, 6, 7]],
+  ['parallel', [0, 0, 0, 0]],
+] as const)('with stopHooks: %s, four stop hooks of 3 s start after %j s', async (stopHooks, expected) => {
+  const node = await net.node(stopHooks === undefined ? {} : { stopHooks })
+  const startedAt: number[] = []
+  let finished = 0
+  const stop = async (): Promise<void> => {
+    startedAt.push(net.now())
+    await net.sleep(3_000)
+    finished++
+  }
+  for (const name of ['a', 'b', 'c', 'd']) await node.provide(name, {}, { stop })
+  await net.run(node.shutdown())
+  expect(startedAt.map((at) => Math.round((at - Math.min(...startedAt)) / 1_000))).toEqual(expected)
+  expect(finished).toBe(4)
+})
+
+it('waits for the one-way calls of parallel stop hooks', async () => {
+  const node = await net.node({ stopHooks: 'parallel' })
+  let isWritten = false
+  await node.provide('ledger', { write: () => node.clock.sleep(500).then((hasSlept) => (isWritten = hasSlept)) })
+  const stop = (): Promise<unknown> => net.sleep(100).then(() => node.callCb('ledger', 'write', [], { timeout: 0 }))
+  await node.provide('orders', {}, { stop })
+  await net.run(node.shutdown())
+  expect(isWritten).toBe(true)
+})
+
+it('rejects an unknown value of stopHooks', async () => {
+  await expect(net.node({ stopHooks: 'together' as never })).rejects.toThrow(/stopHooks must be .*'parallel'/)
+})
