@@ -152,6 +152,14 @@ export class Handover {
     this.#parts.onFault(new ShoalError('SERVICE_FAILED', message))
   }
 
+  /** The library may not be loaded in this process, so the node itself reports that the records were not accepted. */
+  async #passOn(service: string, records: readonly HandoverRecord[]): Promise<void> {
+    if (records.length === 0 || (await this.send(service, records)) > 0) return
+    const effect = service === ONCE_SERVICE ? 'jobs that have already run may run again' : 'they may be lost'
+    const message = `this node could not hand over the records of '${service}', because no other node accepted them before it left, so ${effect}; keep another node running during a deploy`
+    this.#parts.onFault(new ShoalError('SERVICE_FAILED', message))
+  }
+
   /** Announces this node as a holder until the last record expires, or until the node leaves and passes them on. */
   async #holdUntilExpiry(service: string, set: RecordSet): Promise<void> {
     const { clock, services, leaveHooks, onFault } = this.#parts
@@ -163,7 +171,7 @@ export class Handover {
     const removeHook = leaveHooks.add(({ waitUntil }) => {
       release()
       leaving.abort()
-      waitUntil(this.send(service, set.all(clock.now())))
+      waitUntil(this.#passOn(service, set.all(clock.now())))
     })
     this.#held.set(service, set)
     const marker = await services.provide(MARKER_PREFIX + service, {}, {}).catch((error: unknown) => {

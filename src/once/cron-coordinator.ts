@@ -9,6 +9,7 @@ import { LOCK_ID_PREFIX, type Outcome } from './lease.js'
 import { participantOf } from './participant.js'
 import type { Run } from './run.js'
 import { idRule, type OnceOptions, QUORUM_RULES, quorumOf, REMEMBER_MS, rememberRule } from './run-once.js'
+import { SkippedTimes } from './skipped-times.js'
 
 /** Options of {@link cronCoordinator}. */
 export interface CronOptions extends Omit<OnceOptions, 'retry'> {
@@ -67,32 +68,48 @@ export function cronCoordinator(node: ShoalNode, options: CronOptions = {}): Run
   participant.activate().catch(() => {}) // the first `shouldRun` tries again, and rejects with the error
   /** For each running task, by key, the function that ends its run. */
   const running = new Map<string, (outcome?: Outcome) => Promise<unknown>>()
+  /** For each task whose lock this coordinator holds, the key of the run. */
+  const locked = new Map<string, string>()
+  const skipped = new SkippedTimes(node, participant.log)
+
+  function countScheduledTime(name: string, key: string): void {
+    skipped.handleDue(name, key)
+    const ownRun = locked.get(name)
+    if (ownRun !== undefined && ownRun !== key) skipped.handleLocked(name, key, node.name, ownRun)
+  }
 
   /**
-   * Acquires the lease on the scheduled time, and then the task's lock, if it has one. In this order, only the node that
-   * is responsible for the scheduled time can skip it. Resolves with undefined if the task must not run here.
+   * Acquires the lease on the scheduled time, and then the lock of `lockedTask`, if given. In this order, only the node
+   * that is responsible for the scheduled time can skip it. Resolves with undefined if the task must not run here.
    */
-  async function acquire(key: string, lockId: string | undefined): Promise<Leases | undefined> {
+  async function acquire(key: string, lockedTask: string | undefined): Promise<Leases | undefined> {
     let isLate = false
     void clock.sleep(DECISION_TIMEOUT_MS).then(() => (isLate = true))
     const request = { retry: false, quorum, isAbandoned: () => isLate }
     const result = await participant.acquire(key, { ...request, rememberMs: remember })
     if (result.name !== 'acquired') return undefined
     const { run } = result
-    if (lockId === undefined) return { run }
-    const lock = await participant.acquire(lockId, { ...request, rememberMs: 0, isLock: true })
+    if (lockedTask === undefined) return { run }
+    const lock = await participant.acquire(LOCK_ID_PREFIX + lockedTask, { ...request, rememberMs: 0, isLock: true })
     if (lock.name === 'acquired') return { run, lock: lock.run }
-    // A taken lock is no fault, and a denial has been reported. A node that began to leave must report the run itself.
+    if (lock.name === 'taken' && !locked.has(lockedTask)) {
+      const { node: owner, boot, run: number } = lock.lease
+      skipped.handleLocked(lockedTask, key, owner, `${owner} ${boot} ${number}`)
+    }
+    // A denial has been reported. A node that began to leave must report the run itself.
     await (lock.name === 'cancelled' ? run.end('aborted') : run.skip())
     return undefined
   }
 
   /** Holds the leases until the task is over. */
   function hold(key: string, ttlMs: number, tasks: readonly CronTask[], { run, lock }: Leases): void {
+    const name = taskNameOf(key) ?? key
     const over = new AbortController()
+    if (lock !== undefined) locked.set(name, key)
     let released: Promise<unknown> | undefined
     const end = (outcome?: Outcome): Promise<unknown> => {
       over.abort()
+      if (locked.get(name) === key) locked.delete(name)
       released ??= Promise.all([run.end(outcome), lock?.end()]).then(() => {
         if (running.get(key) === end) running.delete(key)
       })
@@ -100,7 +117,8 @@ export function cronCoordinator(node: ShoalNode, options: CronOptions = {}): Run
     }
     running.set(key, end)
     const sleep = (ms: number): Promise<boolean> => clock.sleep(ms, over.signal)
-    if (tasks.length > 0) observeRun(tasks, key, { ttlMs, signal: over.signal, sleep, onEnd: end })
+    const onOverlap = (later: string): void => countScheduledTime(name, later)
+    if (tasks.length > 0) observeRun(tasks, key, { ttlMs, signal: over.signal, sleep, onEnd: end, onOverlap })
     else void sleep(Math.max(ttlMs, UNOBSERVED_MS_MAX)).then((hasElapsed) => (hasElapsed ? end('lost') : undefined))
   }
 
@@ -111,7 +129,8 @@ export function cronCoordinator(node: ShoalNode, options: CronOptions = {}): Run
       const name = taskNameOf(key)
       const tasks = name === undefined ? [] : [...(getTasks?.().values() ?? [])].filter((task) => task.name === name)
       const needsLock = name !== undefined && (noOverlap ?? tasks.some(hasNoOverlap))
-      const leases = await acquire(key, needsLock ? LOCK_ID_PREFIX + name : undefined)
+      if (needsLock) countScheduledTime(name, key)
+      const leases = await acquire(key, needsLock ? name : undefined)
       if (leases !== undefined) hold(key, ttlMs, tasks, leases)
       return leases !== undefined
     },

@@ -12,7 +12,7 @@ export interface CronTask {
   off(event: CronEvent, listener: (context: CronContext) => void): void
 }
 
-type CronEvent = 'execution:started' | 'execution:finished' | 'execution:failed' | 'task:stopped'
+type CronEvent = 'execution:started' | 'execution:finished' | 'execution:failed' | 'execution:overlap' | 'task:stopped'
 
 interface CronContext {
   readonly date: Date
@@ -52,6 +52,8 @@ export interface RunObserver {
   /** Resolves with false if the run is over or the node closes first. */
   readonly sleep: (ms: number) => Promise<boolean>
   readonly onEnd: (outcome: Outcome) => void
+  /** Called for each later time that is due during the run. With `noOverlap`, node-cron skips it without asking. */
+  readonly onOverlap: (key: string) => void
 }
 
 /**
@@ -59,9 +61,10 @@ export interface RunObserver {
  * can have the run's name, for example a stopped task and its replacement. The run belongs to the task that starts it.
  */
 export function observeRun(tasks: readonly CronTask[], key: string, observer: RunObserver): void {
-  const { ttlMs, signal, sleep, onEnd } = observer
+  const { ttlMs, signal, sleep, onEnd, onOverlap } = observer
   let started: { readonly task: CronTask; readonly execution: NonNullable<CronContext['execution']> } | undefined
   void sleep(START_TIMEOUT_MS).then((hasElapsed) => hasElapsed && started === undefined && onEnd('aborted'))
+  const keyAt = (date: Date): string => `${taskNameOf(key)}:${date.toISOString()}`
   const cleanups: (() => unknown)[] = []
   signal.addEventListener('abort', () => {
     for (const cleanup of cleanups) cleanup()
@@ -77,11 +80,11 @@ export function observeRun(tasks: readonly CronTask[], key: string, observer: Ru
       if (started !== undefined && context.execution?.id === started.execution.id) onEnd(outcome)
     }
     listen('execution:started', ({ date, execution }) => {
-      if (execution?.reason === 'scheduled' && key === `${taskNameOf(key)}:${date.toISOString()}`)
-        started ??= { task, execution }
+      if (execution?.reason === 'scheduled' && key === keyAt(date)) started ??= { task, execution }
     })
     listen('execution:finished', endWith('succeeded'))
     listen('execution:failed', endWith('failed'))
+    listen('execution:overlap', ({ date }) => onOverlap(keyAt(date)))
 
     // Stopping a task cancels a run that is still waiting for its random delay.
     listen('task:stopped', () => {

@@ -7,13 +7,18 @@ import { isWorkerId, type Lease, ONCE_SERVICE } from './lease.js'
 import { type OnceParts, REPLY_TIMEOUT_MS } from './lease-client.js'
 import { ARBITER_COUNT } from './roster.js'
 
-/** Never rejects. */
-export async function transferLeases(parts: OnceParts, leases: readonly Lease[]): Promise<void> {
-  if (leases.length === 0) return
+/** Resolves with false if the leases keep a job from running again, and no node has accepted them. Never rejects. */
+export async function transferLeases(parts: OnceParts, leases: readonly Lease[]): Promise<boolean> {
+  if (leases.length === 0) return true
   const copies = await sendToParticipants(parts, leases)
-  if (copies >= Math.min(ARBITER_COUNT, parts.roster.peerCount())) return
+  if (copies > 0 && copies >= Math.min(ARBITER_COUNT, parts.roster.peerCount())) return true
   const records = leases.filter(({ id, phase }) => phase !== 'asks' && !isWorkerId(id)).map(toRecord)
-  await parts.node.handOver(ONCE_SERVICE, records).catch(() => {}) // it rejects only if the node is closed
+  const holders = await parts.node.handOver(ONCE_SERVICE, records).catch(() => 0) // it rejects if the node is closed
+  return copies + holders > 0 || !leases.some(preventsRepeat)
+}
+
+function preventsRepeat({ id, phase, again }: Lease): boolean {
+  return !isWorkerId(id) && (phase === 'ended' || (phase === 'runs' && !again))
 }
 
 /** Returns the handed-over leases, which the caller must validate. Rejects if none of their holders responds. */

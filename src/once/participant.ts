@@ -11,7 +11,7 @@ import { detached } from '../rpc/index.js'
 import { Acquisition, type AcquisitionResult } from './acquisition.js'
 import { Arbiter, untilLatest } from './arbiter.js'
 import { JobLog } from './job-log.js'
-import { ONCE_SERVICE } from './lease.js'
+import { type Lease, ONCE_SERVICE } from './lease.js'
 import { LeaseClient, type LeaseOptions, type OnceParts } from './lease-client.js'
 import { LeaseClock, TICK_MS } from './lease-clock.js'
 import { transferLeases } from './lease-transfer.js'
@@ -22,6 +22,7 @@ import { LEAVING, Run } from './run.js'
 const DISCOVERY_MS = 2_000
 /** How often a drained or leaving node checks on the work that it is waiting for. */
 const POLL_MS = 20
+const NOT_HANDED_OVER = `shoal/once could not hand over its job IDs, because no other node accepted them before this node left, so these jobs may run again; keep another node running during a deploy`
 
 type State =
   /** The node does not provide the service: it has not used `shoal/once` yet, or it has left. */
@@ -50,6 +51,7 @@ export function participantOf(node: ShoalNode): Participant {
 
 export class Participant {
   readonly clock: LeaseClock
+  readonly log: JobLog
   readonly #parts: OnceParts
   readonly #client: LeaseClient
   readonly #arbiter: Arbiter
@@ -60,12 +62,15 @@ export class Participant {
   #state: State = { name: 'inactive' }
   #runCount = 0
   #isDrained = false
+  /** True from the start of a leave until its first failed transfer, so that a leave emits at most one such fault. */
+  #mustReportTransfer = false
   /** Resolves when this node and the other participants have had time to discover each other. */
   #discovery: Promise<unknown> = Promise.resolve()
 
   constructor(node: ShoalNode) {
     const [roster, log] = [new Roster(node), new JobLog(node.clock)]
     this.clock = new LeaseClock(node.clock)
+    this.log = log
     this.#parts = { node, clock: this.clock, roster, log }
     this.#client = new LeaseClient(this.#parts)
     this.#arbiter = new Arbiter(this.#parts)
@@ -183,6 +188,8 @@ export class Participant {
    * are released and all leases are transferred.
    */
   async #handOver({ signal, waitUntil }: LeaveContext): Promise<void> {
+    // A node that has always been alone has no cluster in which its IDs could outlive it.
+    this.#mustReportTransfer = this.#parts.roster.hasSeenPeer
     waitUntil(this.#becomeHandingOver())
     const aborted = new Set<Run>()
     do {
@@ -208,7 +215,13 @@ export class Participant {
   async #transferWhenReleased(run: Run): Promise<void> {
     const lease = await run.released
     this.#arbiter.merge([lease])
-    await transferLeases(this.#parts, [lease])
+    await this.#transfer([lease])
+  }
+
+  async #transfer(leases: readonly Lease[]): Promise<void> {
+    if ((await transferLeases(this.#parts, leases)) || !this.#mustReportTransfer) return
+    this.#mustReportTransfer = false
+    this.#parts.node.report(new ShoalError('SERVICE_FAILED', NOT_HANDED_OVER))
   }
 
   #isStartingJob(): boolean {
@@ -224,7 +237,7 @@ export class Participant {
     const state = this.#state
     this.#state = { name: 'inactive' }
     for (const run of this.#runs) run.abort(LEAVING)
-    const transferred = detached(() => transferLeases(this.#parts, this.#arbiter.leases()))
+    const transferred = detached(() => this.#transfer(this.#arbiter.leases()))
     if (state.name === 'handing-over') state.onTransfer(transferred)
   }
 

@@ -196,3 +196,48 @@ describe('noOverlap', () => {
     expect(started).toHaveLength(1)
   })
 })
+
+describe('a run that makes noOverlap skip scheduled times', () => {
+  const skips = (): string[] => faults.filter((fault) => /^NOT_RUN 'import' has skipped/.test(fault))
+
+  it.each<[string, number, CronOptions, TaskOptions]>([
+    ['the task on one node', 1, OBSERVED, { noOverlap: true }],
+    ['the task on three nodes', 3, OBSERVED, { noOverlap: true }],
+    ['the coordinator on one node', 1, { noOverlap: true }, {}],
+  ])('is reported after three and after six times, with noOverlap of %s', async (_, count, options, taskOptions) => {
+    nodes = nodes.slice(0, count)
+    const { started, work } = slowWork()
+    await schedule(work, options, taskOptions)
+    for (let time = 0; time < 3; time++) await tick()
+    expect(faults).toEqual([])
+    await tick()
+    expect(skips()[0]).toMatch(new RegExp(`3 scheduled times in a row.*node '${started[0]?.name}'`))
+    const reported = skips().length
+    expect(reported).toBeLessThanOrEqual(count)
+    for (let time = 0; time < 3; time++) await tick()
+    expect(skips().slice(reported)).toContainEqual(expect.stringContaining('6 scheduled times'))
+    expect(skips().filter((fault) => !/ [36] scheduled/.test(fault))).toEqual([])
+  })
+
+  it('is reported by another node if its own event loop is blocked', async () => {
+    const [blocked, other] = nodes as [ShoalNode, ShoalNode]
+    const [first, second] = [cronCoordinator(blocked, { noOverlap: true }), cronCoordinator(other, { noOverlap: true })]
+    const keyOf = (second: number): string => `import:2030-01-01T00:00:0${second}.000Z`
+    await net.advance(3_000)
+    expect(await net.run(first.shouldRun(keyOf(0), 30_000))).toBe(true)
+    net.freeze(blocked)
+    for (const time of [1, 2, 3]) expect(await net.run(second.shouldRun(keyOf(time), 30_000))).toBe(false)
+    expect(skips()).toEqual([expect.stringMatching(/3 scheduled times in a row.*node 'a'/)])
+    net.thaw(blocked)
+  })
+
+  it('is not reported if each run causes only two skips', async () => {
+    const { started, work, finish } = slowWork()
+    await schedule(work, OBSERVED, { noOverlap: true })
+    for (let run = 0; run < 3; run++) {
+      for (let time = 0; time < 3; time++) await tick()
+      await finish()
+    }
+    expect([started.length, faults]).toEqual([3, []])
+  })
+})
