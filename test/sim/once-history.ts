@@ -33,7 +33,7 @@ export function hasOutcome({ runs }: Job, ...outcomes: Outcome[]): boolean {
 }
 
 /** Returns a sentence for each promise that was broken for this job. */
-export function checkJob(job: Job, allFaults: readonly Fault[], partitions: readonly Period[]): string[] {
+export function checkJob(job: Job, allFaults: readonly Fault[], partitions: readonly Period[], hasQuorum: boolean): string[] {
   const { id, retry, runs } = job
   const faults = allFaults.filter(({ message }) => message.startsWith(`'${id}'`))
   const isReported = ({ node }: JobRun, code: string): boolean =>
@@ -48,11 +48,12 @@ export function checkJob(job: Job, allFaults: readonly Fault[], partitions: read
     ({ code, message }) => code === 'NOT_RUN' && message.includes('may not have finished'),
   )
   if (runs.length === 0 && !isReportedLost) problems.push('never ran')
-  // Each side of a partition may run the job once, and each reported takeover allows one more run.
+  // Each side of a partition may run the job once, and each reported takeover allows one more run. With a quorum, only
+  // a job with `retry` may run again, because its first run can end where the majority does not learn of that.
   const takeovers = runs.slice(0, -1).filter((run) => retry && isReported(run, 'RUN_INTERRUPTED')).length
   const sides =
     1 + partitions.filter(({ from, to }) => runs.some((run) => run.startedAt >= from && run.startedAt <= to)).length
-  if (runs.length > sides + takeovers) problems.push('ran too often')
+  if (runs.length > (hasQuorum && !retry ? 1 : sides + takeovers)) problems.push('ran too often')
   for (const run of runs) {
     // A run that only one side of a partition knows can be lost together with that side's only arbiter.
     const mustBeReported = run.outcome === 'aborted' || (run.outcome === 'lost' && !isInPartition(run))

@@ -5,13 +5,16 @@
  * checks. The cluster is small and the run is short, so that thousands of seeds are affordable.
  */
 import { type Random, randomInt, seededRandom } from '../../src/base/random.js'
-import type { ShoalError, ShoalNode } from '../../src/index.js'
-import { cronCoordinator, keepOne, runOnce, type WorkContext } from '../../src/once/index.js'
+import type { OutgoingMiddleware, ShoalError, ShoalNode } from '../../src/index.js'
+import { cronCoordinator, keepOne, type QuorumOptions, runOnce, type WorkContext } from '../../src/once/index.js'
+import { isLease } from '../../src/once/lease.js'
 import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
 import { checkJob, type Fault, hasOutcome, type Job, type JobRun, type Period } from './once-history.js'
 
 const FAILURES = ['crash', 'leave', 'deploy', 'freeze', 'partition'] as const
-const RESULTS = ['succeeded', 'failed', 'aborted', 'lost', 'repeated', 'workers'] as const
+/** A deploy replaces participants with idle processes, which do not count toward a quorum. */
+const FAILURES_WITH_QUORUM = ['crash', 'freeze', 'partition', 'partition'] as const
+const RESULTS = ['succeeded', 'failed', 'aborted', 'lost', 'repeated', 'workers', 'cutConfirmations'] as const
 export type Counts = Record<(typeof FAILURES | typeof RESULTS)[number], number>
 /** What a simulation counts, so that a test can show that its seeds have exercised each case. */
 export const COUNTED: readonly (keyof Counts)[] = [...FAILURES, ...RESULTS]
@@ -40,6 +43,7 @@ class Simulation {
   readonly #random: Random
   readonly #log: (line: string) => void
   readonly #hasWorker: boolean
+  readonly #hasQuorum: boolean
   readonly #jobs: Job[] = []
   readonly #faults: Fault[] = []
   readonly #partitions: Period[] = []
@@ -49,8 +53,12 @@ class Simulation {
   /** The processes that are running the worker, except those that were frozen while they ran it. */
   readonly #workers = new Set<ShoalNode>()
   #started = 0
+  #quorum: QuorumOptions = {}
+  /** Called once, just before the next process sends the confirmation of a job that has not run yet. */
+  #onConfirmation: ((node: ShoalNode) => void) | undefined
 
-  constructor(net: TestNetwork, random: Random, log: (line: string) => void) {
+  constructor(net: TestNetwork, random: Random, hasQuorum: boolean, log: (line: string) => void) {
+    this.#hasQuorum = hasQuorum
     this.#net = net
     this.#random = random
     this.#log = (line) => log(`${Math.round(net.now())} ${line}`)
@@ -59,19 +67,20 @@ class Simulation {
 
   async run(): Promise<void> {
     const size = this.#pick([3, 3, 3, 4, 5])
+    if (this.#hasQuorum) this.#quorum = { quorum: Math.floor(size / 2) + 1 }
     await Promise.all(Array.from({ length: size }, () => this.#start('participates')))
     await this.#net.sleep(2_200)
     this.#net.setLoss(this.#random() < 0.5 ? 0 : 0.03 * this.#random())
     await Promise.all([this.#scheduleJobs(), this.#injectFailures()])
     await Promise.all(this.#calls)
     // After this deploy, no process has used `shoal/once`, so the IDs survive only as handed-over records.
-    if (!this.#hasWorker && this.#random() < 0.25) await this.#deploy()
+    if (!this.#hasWorker && !this.#hasQuorum && this.#random() < 0.25) await this.#deploy()
     // A process that was not allowed to run a job, or whose run was aborted, tries again as an application would.
     for (let round = 0; round < 3 && (round === 0 || this.#jobs.some(isUnfinished)); round++) {
       const node = this.#pick([...this.#running.keys()])
       await Promise.all(this.#jobs.map((job) => this.#call(node, job)))
     }
-    const check = (): string[] => this.#jobs.flatMap((job) => checkJob(job, this.#faults, this.#partitions))
+    const check = (): string[] => this.#jobs.flatMap((job) => checkJob(job, this.#faults, this.#partitions, this.#hasQuorum))
     // The arbiters may need several seconds to report a lost run.
     for (let second = 0; second < 15 && check().length > 0; second++) await this.#net.sleep(1_000)
     this.problems.push(...check())
@@ -83,7 +92,13 @@ class Simulation {
 
   /** An `idle` process does not use `shoal/once` until a job is due. */
   async #start(mode: 'participates' | 'idle'): Promise<void> {
-    const node = await this.#net.node({ name: `p${this.#started++}` })
+    const observe: OutgoingMiddleware = ({ args: [lease] }, next) => {
+      const job = isLease(lease) && lease.phase === 'runs' ? this.#jobs.find(({ id }) => id === lease.id) : undefined
+      if (job?.runs.length === 0 && this.#running.has(node)) this.#onConfirmation?.(node)
+      return next()
+    }
+    const useOutgoing = this.#hasQuorum ? [observe] : []
+    const node: ShoalNode = await this.#net.node({ name: `p${this.#started++}`, useOutgoing })
     this.#log(`${node.name} starts, and ${mode}`)
     this.#running.set(node, CLOCK_SKEW_MS_MAX * this.#random())
     node.on('fault', (error) => {
@@ -91,14 +106,14 @@ class Simulation {
       this.#log(`${node.name} reports: ${error.message}`)
       this.#faults.push(error as ShoalError)
     })
-    if (this.#hasWorker) await keepOne(node, 'worker', (context) => this.#work(node, context))
+    if (this.#hasWorker) await keepOne(node, 'worker', (context) => this.#work(node, context), this.#quorum)
     else if (mode === 'participates') cronCoordinator(node)
   }
 
   async #work(node: ShoalNode, { signal }: WorkContext): Promise<void> {
     if (!this.#running.has(node)) return
     const now = this.#net.now()
-    if (this.#workers.size > 0 && !this.#partitions.some(({ to }) => now <= to))
+    if (this.#workers.size > 0 && (this.#hasQuorum || !this.#partitions.some(({ to }) => now <= to)))
       this.problems.push(`a second worker started on ${node.name} at ${Math.round(now)}`)
     this.counts.workers++
     this.#workers.add(node)
@@ -120,7 +135,8 @@ class Simulation {
 
   async #call(node: ShoalNode, job: Job): Promise<void> {
     if (!this.#running.has(node)) return
-    const running = runOnce(node, job.id, (context) => this.#runJob(node, job, context), { retry: job.retry })
+    const options = { retry: job.retry, ...this.#quorum }
+    const running = runOnce(node, job.id, (context) => this.#runJob(node, job, context), options)
     const result = await running.catch(() => undefined)
     if (result?.ran !== false || !this.#running.has(node)) return
     const claimed = result.reason ?? (job.retry ? 'succeeded' : undefined)
@@ -147,7 +163,7 @@ class Simulation {
   async #injectFailures(): Promise<void> {
     for (let left = this.#pick([1, 2]); left > 0; left--) {
       await this.#net.sleep(1_500 * this.#random())
-      const failure = this.#pick(FAILURES)
+      const failure = this.#pick(this.#hasQuorum ? FAILURES_WITH_QUORUM : FAILURES)
       // Half of the failures hit a process that is running a job, if there is one.
       const nodes = [...this.#running.keys()]
       const runs = this.#jobs.flatMap((job) => job.runs).filter(({ outcome }) => outcome === undefined)
@@ -202,7 +218,20 @@ class Simulation {
   async #partition(node: ShoalNode): Promise<void> {
     const period: Period = { from: this.#net.now(), to: Number.POSITIVE_INFINITY }
     this.#partitions.push(period)
-    this.#net.partition([...this.#running.keys()].filter((each) => each === node || this.#random() < 0.2))
+    const cutOff = (target: ShoalNode): void => {
+      this.#onConfirmation = undefined
+      this.#net.partition([...this.#running.keys()].filter((each) => each === target || this.#random() < 0.2))
+    }
+    if (this.#hasQuorum) {
+      // A confirmation takes a few ms, so a partition at a random time would hardly ever interrupt one.
+      this.#onConfirmation = (confirming) => {
+        this.counts.cutConfirmations++
+        this.#log(`${confirming.name} is cut off instead, while it confirms a lease`)
+        cutOff(confirming)
+      }
+      await this.#net.sleep(JOB_INTERVAL_MS)
+    }
+    if (!this.#hasQuorum || this.#onConfirmation !== undefined) cutOff(node)
     await this.#net.sleep(8_000 * this.#random())
     this.#log('the partition heals')
     this.#net.heal()
@@ -219,10 +248,10 @@ function isUnfinished(job: Job): boolean {
   return job.retry ? !hasOutcome(job, 'succeeded', 'failed') : job.runs.length === 0
 }
 
-/** `log` receives a line for each step, to debug a seed. */
+/** Every fourth seed uses a majority quorum. `log` receives a line for each step, to debug a seed. */
 export async function simulateOnce(seed: number, log: (line: string) => void = () => {}): Promise<OnceFindings> {
   await using net = createTestNetwork({ seed, latencyMs: 1, jitterMs: 2 })
-  const simulation = new Simulation(net, seededRandom(seed), log)
+  const simulation = new Simulation(net, seededRandom(seed), seed % 4 === 0, log)
   await net.run(simulation.run(), { timeout: 300_000 })
   return { problems: [...simulation.problems], counts: simulation.counts }
 }
