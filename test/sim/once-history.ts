@@ -33,7 +33,12 @@ export function hasOutcome({ runs }: Job, ...outcomes: Outcome[]): boolean {
 }
 
 /** Returns a sentence for each promise that was broken for this job. */
-export function checkJob(job: Job, allFaults: readonly Fault[], partitions: readonly Period[], hasQuorum: boolean): string[] {
+export function checkJob(
+  job: Job,
+  allFaults: readonly Fault[],
+  partitions: readonly Period[],
+  hasQuorum: boolean,
+): string[] {
   const { id, retry, runs } = job
   const faults = allFaults.filter(({ message }) => message.startsWith(`'${id}'`))
   const isReported = ({ node }: JobRun, code: string): boolean =>

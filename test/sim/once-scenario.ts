@@ -7,7 +7,7 @@
 import { type Random, randomInt, seededRandom } from '../../src/base/random.js'
 import type { OutgoingMiddleware, ShoalError, ShoalNode } from '../../src/index.js'
 import { cronCoordinator, keepOne, type QuorumOptions, runOnce, type WorkContext } from '../../src/once/index.js'
-import { isLease } from '../../src/once/lease.js'
+import { isLease, isWorkerId } from '../../src/once/lease.js'
 import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
 import { checkJob, type Fault, hasOutcome, type Job, type JobRun, type Period } from './once-history.js'
 
@@ -54,8 +54,10 @@ class Simulation {
   readonly #workers = new Set<ShoalNode>()
   #started = 0
   #quorum: QuorumOptions = {}
-  /** Called once, just before the next process sends the confirmation of a job that has not run yet. */
-  #onConfirmation: ((node: ShoalNode) => void) | undefined
+  /** Called once, just before the next process begins to confirm the lease of a job. */
+  #onConfirmation: ((node: ShoalNode, jobId: string) => void) | undefined
+  /** The process whose confirmation cannot reach a quorum until the partition heals, and the ID of its job. */
+  #withoutQuorum: { readonly node: ShoalNode; readonly jobId: string } | undefined
 
   constructor(net: TestNetwork, random: Random, hasQuorum: boolean, log: (line: string) => void) {
     this.#hasQuorum = hasQuorum
@@ -80,7 +82,8 @@ class Simulation {
       const node = this.#pick([...this.#running.keys()])
       await Promise.all(this.#jobs.map((job) => this.#call(node, job)))
     }
-    const check = (): string[] => this.#jobs.flatMap((job) => checkJob(job, this.#faults, this.#partitions, this.#hasQuorum))
+    const check = (): string[] =>
+      this.#jobs.flatMap((job) => checkJob(job, this.#faults, this.#partitions, this.#hasQuorum))
     // The arbiters may need several seconds to report a lost run.
     for (let second = 0; second < 15 && check().length > 0; second++) await this.#net.sleep(1_000)
     this.problems.push(...check())
@@ -92,9 +95,11 @@ class Simulation {
 
   /** An `idle` process does not use `shoal/once` until a job is due. */
   async #start(mode: 'participates' | 'idle'): Promise<void> {
+    const confirmedRuns = new Set<number>()
     const observe: OutgoingMiddleware = ({ args: [lease] }, next) => {
-      const job = isLease(lease) && lease.phase === 'runs' ? this.#jobs.find(({ id }) => id === lease.id) : undefined
-      if (job?.runs.length === 0 && this.#running.has(node)) this.#onConfirmation?.(node)
+      if (!isLease(lease) || lease.phase !== 'runs' || confirmedRuns.has(lease.run)) return next()
+      confirmedRuns.add(lease.run)
+      if (this.#running.has(node) && !isWorkerId(lease.id)) this.#onConfirmation?.(node, lease.id)
       return next()
     }
     const useOutgoing = this.#hasQuorum ? [observe] : []
@@ -146,6 +151,8 @@ class Simulation {
 
   async #runJob(node: ShoalNode, job: Job, { signal }: WorkContext): Promise<void> {
     if (!this.#running.has(node)) throw new Error('the process has crashed')
+    if (this.#withoutQuorum?.node === node && this.#withoutQuorum.jobId === job.id)
+      this.problems.push(`${job.id} started on ${node.name} without a quorum`)
     const run: JobRun = { node: node.name, startedAt: this.#net.now() }
     job.runs.push(run)
     this.#log(`${node.name} starts ${job.id}`)
@@ -218,16 +225,18 @@ class Simulation {
   async #partition(node: ShoalNode): Promise<void> {
     const period: Period = { from: this.#net.now(), to: Number.POSITIVE_INFINITY }
     this.#partitions.push(period)
-    const cutOff = (target: ShoalNode): void => {
+    const cutOff = (target: ShoalNode): number => {
       this.#onConfirmation = undefined
-      this.#net.partition([...this.#running.keys()].filter((each) => each === target || this.#random() < 0.2))
+      const side = [...this.#running.keys()].filter((each) => each === target || this.#random() < 0.2)
+      this.#net.partition(side)
+      return side.length
     }
     if (this.#hasQuorum) {
       // A confirmation takes a few ms, so a partition at a random time would hardly ever interrupt one.
-      this.#onConfirmation = (confirming) => {
+      this.#onConfirmation = (confirming, jobId) => {
         this.counts.cutConfirmations++
         this.#log(`${confirming.name} is cut off instead, while it confirms a lease`)
-        cutOff(confirming)
+        if (cutOff(confirming) < (this.#quorum.quorum ?? 0)) this.#withoutQuorum = { node: confirming, jobId }
       }
       await this.#net.sleep(JOB_INTERVAL_MS)
     }
@@ -235,6 +244,7 @@ class Simulation {
     await this.#net.sleep(8_000 * this.#random())
     this.#log('the partition heals')
     this.#net.heal()
+    this.#withoutQuorum = undefined
     period.to = this.#net.now() + AFTER_PARTITION_MS
     await this.#net.settled()
   }

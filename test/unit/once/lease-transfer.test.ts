@@ -56,6 +56,13 @@ it.each([5_000, 0])('emits a fault only when the last holder of the IDs leaves, 
   expect(faults).toEqual([expect.stringMatching(/^holder SERVICE_FAILED .*could not hand over.*'shoal.once'/)])
 })
 
+it.each([5_000, 0])('emits no fault if another node accepts the IDs, with drain %i', async (drain) => {
+  const next = await start('new')
+  await net.run(old.shutdown({ drain }))
+  const { ran } = await net.run(runOnce(next, 'report:monday', () => {}))
+  expect({ ran, faults }).toEqual({ ran: false, faults: [] })
+})
+
 it('emits no fault on a node that has always been alone', async () => {
   await net.run(old.shutdown())
   expect(faults).toEqual([])
