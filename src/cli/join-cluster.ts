@@ -4,11 +4,23 @@ import { formatHostPort, tryParseHostPort } from '../base/address.js'
 import { systemRuntime } from '../base/runtime.js'
 import { isLoopback } from '../membership/index.js'
 import { startNode } from '../node/create-node.js'
+import { NODE_MODULE } from '../node/diagnostics/stats-service.js'
 import type { NodeOptions } from '../node/options.js'
 import type { ShoalNode } from '../node/shoal-node.js'
+import type { Middleware } from '../rpc/index.js'
 import type { ClusterClient } from './cluster-client.js'
 import { readTls } from './rpc-client.js'
 import type { Settings } from './settings.js'
+
+/**
+ * Declines the held events and the job IDs of leaving nodes, because a command can exit at any time and has no
+ * dead-letter hook. The replies are those of a node without free capacity, so a leaving node of any version tries the
+ * next member.
+ */
+const declineHandOvers: Middleware = ({ service, method }, next) => {
+  if (service === 'shoal.events' && (method === 'canAdopt' || method === 'adopt')) return 0
+  return service === NODE_MODULE && method === 'handOver' ? false : next()
+}
 
 /** Joins the cluster through the node that has already answered. */
 export async function joinCluster(
@@ -17,7 +29,7 @@ export async function joinCluster(
 ): Promise<ShoalNode> {
   const host = tryParseHostPort(source.address)?.host ?? ''
   const options: NodeOptions = {
-    ...{ cluster, seeds: [source.address], requireSeed: true },
+    ...{ cluster, seeds: [source.address], requireSeed: true, use: [declineHandOvers] },
     ...(keys === undefined ? {} : { keys }),
     ...(name === undefined ? {} : { name }),
     ...(tls === undefined ? {} : { rpc: { tls: await readTls(tls) } }),

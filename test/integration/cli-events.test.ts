@@ -28,6 +28,21 @@ it('listen prints events with control characters escaped, and leaves the cluster
   await until('both have left', () => node.members().filter(({ state }) => state === 'left').length === 2)
 })
 
+it('listen adopts neither the events nor the records of a node that leaves', async () => {
+  const screen = recordingScreen()
+  const listening = run(['listen', 'audit.*'], screen)
+  await until('it listens', () => node.getNodes('shoal.events').length === 1)
+  const letters: unknown[] = []
+  node.on('fault', () => {}).onDeadLetter(({ data }) => letters.push(data))
+  await (await node.subscribe('orders.placed', () => {}, { group: 'mailer', retries: 1 })).stop()
+  await node.publish('orders.placed', 1)
+  const copies = await node.handOver('shoal.once', [{ data: 'report', ttl: 60_000 }])
+  await node.shutdown({ drain: 0 })
+  screen.interrupt()
+  await listening
+  expect({ copies, letters }).toEqual({ copies: 0, letters: [1] })
+})
+
 it('publish prints who accepted the event, and waits until a group with retries has handled it', async () => {
   const received: unknown[] = []
   const handle = (order: unknown, _event: string, { retry }: { retry: number }): void => {
