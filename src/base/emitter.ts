@@ -66,8 +66,9 @@ export class Emitter<Events extends { readonly fault: Error }> {
     }
   }
 
+  /** Removes all listeners except those of `fault`, because using a closed node can still cause a fault. */
   clear(): void {
-    for (const listeners of this.#listeners.values()) listeners.clear()
+    for (const [name, listeners] of this.#listeners) if (name !== 'fault') listeners.clear()
   }
 
   /** Errors of `fault` listeners are dropped: emitting them again could cause an endless loop. */

@@ -5,8 +5,9 @@
 import { captureContext, outsideCalls } from '../base/async-context.js'
 import { invalidArgument } from '../base/errors.js'
 import { nameProblem } from '../base/names.js'
-import { mergeHeaders, type PayloadCodec, tryHeadersBytes } from '../rpc/index.js'
+import { mergeHeaders, type PayloadCodec } from '../rpc/index.js'
 import { RETRIES_MAX } from './announcement.js'
+import { storedSizeOf } from './delivery.js'
 import { encodeData } from './event-data.js'
 import { eventNameProblem } from './event-name.js'
 import type { DeliveryProgress, HeldEvents } from './held-events.js'
@@ -65,13 +66,12 @@ export class Adoption {
     for (const [index, record] of records.entries()) {
       const { event, id, group, retries, localFirst } = record
       const bytes = new Uint8Array(encodeData(codec, { event, data: data[index] }))
-      // The ID and the headers count toward the limit too, because another node has chosen their size.
-      const size = bytes.length + id.length + (tryHeadersBytes(allHeaders[index] ?? {}) ?? 0)
-      if (!held.hasCapacity(1, size)) return index
       // The deliveries must not inherit the headers or the deadline of this call.
       const inContext = outsideCalls(captureContext)
-      const sent = { event, id, headers: allHeaders[index], timeout: undefined, localFirst }
-      held.add({ ...sent, group, retries, bytes, inContext, waiter: undefined }, record, size)
+      const sent = { event, id, headers: allHeaders[index], timeout: undefined, localFirst, bytes, inContext }
+      const size = storedSizeOf(sent)
+      if (!held.hasCapacity(1, size)) return index
+      held.add({ ...sent, group, retries, size, waiter: undefined }, record)
       this.count++
     }
     return records.length

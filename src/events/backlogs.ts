@@ -15,7 +15,7 @@ import type { PublishedEvent } from './delivery.js'
 export const BACKLOG_BYTES_MAX: number = 64 * 1024 * 1024
 /** Memory for the calls in flight from one queue. A single larger event is sent alone. */
 const WINDOW_BYTES_MAX = 4 * 1024 * 1024
-/** Approximate memory of a queued event and of a pending call, without the event's data. */
+/** Approximate memory of a queued event and of a pending call, without the event's data and headers. */
 const QUEUED_OVERHEAD_BYTES = 1_024
 const CALL_OVERHEAD_BYTES = 4_096
 
@@ -26,6 +26,8 @@ export interface QueuedEvent extends Omit<PublishedEvent, 'data'> {
   readonly refusedBy: readonly string[]
   /** The encoded data. */
   readonly bytes: Uint8Array
+  /** The size of the data, name, ID and headers. */
+  readonly size: number
   readonly queuedAt: number
   /** The async context of the publisher, for headers and traces. */
   readonly inContext: InContext
@@ -122,11 +124,11 @@ function emptyBacklog(): Backlog {
   return { queue: new LinkedList(), queuedBytes: 0, inFlightBytes: 0, isAnswering: false }
 }
 
-function queuedSizeOf({ bytes }: QueuedEvent): number {
-  return bytes.length + QUEUED_OVERHEAD_BYTES
+function queuedSizeOf({ size }: QueuedEvent): number {
+  return size + QUEUED_OVERHEAD_BYTES
 }
 
 /** A call holds the queued bytes, the decoded data and its own encoded copy. */
-function inFlightSizeOf({ bytes }: QueuedEvent): number {
-  return 3 * bytes.length + CALL_OVERHEAD_BYTES
+function inFlightSizeOf({ size }: QueuedEvent): number {
+  return 3 * size + CALL_OVERHEAD_BYTES
 }

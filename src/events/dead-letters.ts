@@ -9,7 +9,7 @@ import type { DropCounter } from './drop-counter.js'
 import { decodeData } from './event-data.js'
 import type { GiveUpReason, HeldEntry } from './held-events.js'
 
-/** An event that a node held for a group with `retries`, and has given up. */
+/** An event that a node held for a consumer group, and has given up. */
 export interface DeadLetter {
   /** The ID that handlers saw as `delivery.id`. */
   readonly id: string
@@ -117,7 +117,7 @@ export class DeadLetters {
 }
 
 function faultMessage({ event, id, group }: HeldEntry, count: number, reason: GiveUpReason, detail: string): string {
-  if (reason === 'closed') return `${detail} while it still held events for groups with retries; events lost: ${count}`
+  if (reason === 'closed') return `${detail} while it still held events for consumer groups; events lost: ${count}`
   if (reason === 'no-member') return `${count} '${event}' events for the group '${group}' are lost: ${detail}`
   return `the event '${event}' (${id}) for the group '${group}' is lost: ${detail}`
 }

@@ -2,7 +2,7 @@
 import type { InContext } from '../base/async-context.js'
 import { isRpcError } from '../base/errors.js'
 import { messageOf } from '../base/names.js'
-import { currentCall, detached, mergeHeaders, type Rpc } from '../rpc/index.js'
+import { currentCall, detached, mergeHeaders, type Rpc, tryHeadersBytes } from '../rpc/index.js'
 import { EVENTS_SERVICE } from './announcement.js'
 
 /**
@@ -10,6 +10,9 @@ import { EVENTS_SERVICE } from './announcement.js'
  * fails if the node dies.
  */
 export const NO_TIMEOUT_MS: number = 2 ** 31 - 1
+
+/** The approximate memory of a header, apart from its name and value. */
+const HEADER_OVERHEAD_BYTES = 64
 
 /** A published event that is being delivered. */
 export interface PublishedEvent {
@@ -99,6 +102,18 @@ export function headersOf(
   held: Pick<PublishedEvent, 'headers'> & { readonly inContext: InContext },
 ): Readonly<Record<string, string>> {
   return held.inContext(() => mergeHeaders(currentCall()?.headers, held.headers)) ?? {}
+}
+
+/** Returns the bytes that a stored event counts toward a limit: its data, name, ID and all of its headers. */
+export function storedSizeOf(
+  stored: Pick<PublishedEvent, 'event' | 'id' | 'headers'> & {
+    readonly bytes: Uint8Array
+    readonly inContext: InContext
+  },
+): number {
+  const headers = headersOf(stored)
+  const headersBytes = (tryHeadersBytes(headers) ?? 0) + Object.keys(headers).length * HEADER_OVERHEAD_BYTES
+  return stored.bytes.length + stored.event.length + stored.id.length + headersBytes
 }
 
 function isDeliveryReply(reply: unknown): reply is DeliveryReply {

@@ -24,7 +24,7 @@ export class DropCounter {
   readonly #parts: DropCounterParts
   readonly #reports = new Map<string, Report>()
   count = 0
-  /** Set once the node is closed. Closing aborts the deliveries in flight, so they are counted but not reported. */
+  /** Set once the node is closed. Earlier faults do not suppress the faults for the losses that closing causes. */
   isClosed = false
 
   constructor(parts: DropCounterParts) {
@@ -34,14 +34,22 @@ export class DropCounter {
   /** Records that a node did not accept an event and that no other group member can take over. */
   recordMissed(event: string, { node, group, why }: Missed): void {
     const who = group === undefined ? `subscribers on '${node}'` : `group '${group}' on '${node}'`
-    if (this.isClosed) this.count++
-    else
-      this.#report(
-        'not-delivered',
-        JSON.stringify([node, group]),
-        1,
-        `the event '${event}' did not reach ${who}: ${why}`,
-      )
+    const message = this.isClosed
+      ? `this node was closed before the event '${event}' was confirmed by ${who}: ${why}`
+      : `the event '${event}' did not reach ${who}: ${why}`
+    this.#report('not-delivered', JSON.stringify([node, group, this.isClosed]), 1, message)
+  }
+
+  /** Records the deliveries that were still queued for unresponsive nodes when this node closed. */
+  recordDiscarded(count: number): void {
+    const message = `this node was closed while events were queued for unresponsive nodes; events lost: ${count}`
+    if (count > 0) this.#report('not-delivered', 'discarded', count, message)
+  }
+
+  /** Records the failed deliveries of an event that was published on a closed node. */
+  recordPublishedAfterClose(event: string, count: number): void {
+    const message = `the event '${event}' was published after this node was closed, and is lost; stop the code that publishes it before you close the node`
+    this.#report('not-delivered', 'published-after-close', count, message)
   }
 
   /** Records that this node gave up events that it held for a group, or for all groups if `group` is undefined. */

@@ -53,8 +53,8 @@ export interface SubscribeOptions {
   readonly group?: string | undefined
   /**
    * How many times an event is redelivered to the group after a handler fails or its process dies or stops. Requires
-   * `group`. A handler may then receive an event twice; use the `id` in its third argument to skip duplicates. Default
-   * 0, at most 100.
+   * `group`. A handler may then receive an event twice; use the `id` in its third argument to skip duplicates. An
+   * attempt that fails during the subscriber's graceful shutdown does not count. Default 0, at most 100.
    */
   readonly retries?: number | undefined
   /** How long the handler may take for one event, in ms, before its signal is aborted. Default 30,000. */
@@ -65,6 +65,12 @@ export interface SubscribeOptions {
    * 10,000.
    */
   readonly maxInFlight?: number | undefined
+  /**
+   * Checks each event against the schema in this subscriber's contract, and passes the schema's output to the handler.
+   * Invalid data counts as a failure of the handler. Publishers send data that the schema has already transformed, so
+   * the schema must accept its own output and leave it unchanged. Requires a contract. Default false.
+   */
+  readonly validate?: boolean | undefined
 }
 
 interface ResolvedSubscribe {
@@ -92,6 +98,7 @@ const SUBSCRIBE_RULES: Rules<SubscribeOptions> = {
   retries: integer(0, RETRIES_MAX),
   timeout: msAboveZero(),
   maxInFlight: integer(1),
+  validate: flag,
 }
 /** The default `timeout` of `publish` and of `subscribe`. */
 export const DEFAULT_TIMEOUT_MS = 30_000

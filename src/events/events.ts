@@ -15,6 +15,7 @@ import {
   type ReceiptOptions,
   type SubscribeOptions,
 } from './event-options.js'
+import { withValidation } from './event-validation.js'
 import { FairSlots } from './fair-slots.js'
 import { Publisher, type PublisherParts } from './publisher.js'
 import type { Receipt } from './receipt.js'
@@ -41,9 +42,7 @@ export interface EventStats {
    * with ungrouped subscribers.
    */
   readonly lost: number
-  /**
-   * Events that this node currently holds for groups with `retries`, until a subscriber in the group has handled them.
-   */
+  /** Events that this node currently holds for consumer groups, until a member of the group has handled them. */
   readonly held: number
   /** Held events that other nodes took over when this node left. */
   readonly handedOver: number
@@ -94,11 +93,12 @@ export class Events {
     const event = checkName(ref, eventNameProblem)
     checkPublish(options)
     const checked = typeof ref === 'string' ? data : await checkEventData(ref, data)
+    const neededGroups = typeof ref === 'string' ? undefined : (ref as { readonly groups?: readonly string[] }).groups
     // Waiting until new local subscribers are announced gets them the event even if `subscribe` was not awaited.
     const { announcing } = this.#subscribers
     if (announcing !== undefined) await announcing
     const receipt = await this.#publishInSpan(event, options.headers, (headers) =>
-      this.#publisher.publish({ event, data: checked, options: { ...options, headers } }),
+      this.#publisher.publish({ event, data: checked, neededGroups, options: { ...options, headers } }),
     )
     return options.receipt === true ? receipt : receipt.taken
   }
@@ -115,8 +115,10 @@ export class Events {
       const usage = `subscribe('${event}', (data, event) => {}, options)`
       throw invalidArgument(`the handler of '${event}' must be a function, got ${describe(handler)}; call ${usage}`)
     }
-    const run = { service: EVENTS_SERVICE, method: event, handler: handler as DeliveryHandler<never>, load: new Load() }
     const settings = checkSubscribe(options)
+    const given = handler as DeliveryHandler
+    const handle = options.validate === true ? withValidation(ref, given) : given
+    const run = { service: EVENTS_SERVICE, method: event, handler: handle, load: new Load() }
     const slots = new FairSlots(run.load, settings.maxInFlight, this.#now)
     const subscriber = { pattern: event, ...run, ...settings, slots }
     await this.#subscribers.add(subscriber)

@@ -12,9 +12,9 @@ import { isNoReplyCode } from '../base/error-codes.js'
 import { isRpcError } from '../base/errors.js'
 import { within } from '../base/promises.js'
 import { type Random, shuffle } from '../base/random.js'
-import { type Rpc, tryHeadersBytes } from '../rpc/index.js'
+import type { Rpc } from '../rpc/index.js'
 import type { EventRecord } from './adoption.js'
-import { EVENTS_SERVICE } from './announcement.js'
+import { EVENTS_SERVICE, RETRIES_MAX } from './announcement.js'
 import { headersOf } from './delivery.js'
 import { decodeData } from './event-data.js'
 import type { HeldEntry, HeldEvents } from './held-events.js'
@@ -102,10 +102,13 @@ export class HandOver {
 
   /**
    * The events to hand over. Events in flight come last, because their handlers may finish in the meantime. Denied events
-   * stay here, because another node would deliver them under its own name and so bypass the `authorize` hook.
+   * stay here, because another node would deliver them under its own name and so bypass the `authorize` hook. An event
+   * in flight to a group without retries stays too, because that group must not receive it twice.
    */
   #remaining(): HeldEntry[] {
-    const events = [...this.#held.entries].filter((held) => held.waiter === undefined && !this.#held.isDenied(held))
+    const events = [...this.#held.entries].filter(
+      (held) => held.waiter === undefined && !this.#held.isDenied(held) && (held.retries > 0 || !held.isInFlight),
+    )
     return events.sort((one, other) => Number(one.isInFlight) - Number(other.isInFlight))
   }
 
@@ -144,14 +147,13 @@ export class HandOver {
     let batchBytes = 0
     for (const held of this.#remaining()) {
       if (!this.#held.entries.has(held)) continue
-      const bytes = held.bytes.length + (tryHeadersBytes(headersOf(held)) ?? 0)
-      if (batch.length === BATCH_EVENTS_MAX || (batch.length > 0 && batchBytes + bytes > BATCH_BYTES_MAX)) {
+      if (batch.length === BATCH_EVENTS_MAX || (batch.length > 0 && batchBytes + held.size > BATCH_BYTES_MAX)) {
         yield batch
         batch = []
         batchBytes = 0
       }
       batch.push(held)
-      batchBytes += bytes
+      batchBytes += held.size
     }
     if (batch.length > 0) yield batch
   }
@@ -168,8 +170,11 @@ export class HandOver {
   }
 
   #recordOf(held: HeldEntry): EventRecord {
-    const { event, id, group, retries, localFirst = true } = held
-    return { event, id, group, retries, localFirst, headers: { ...headersOf(held) }, ...this.#held.progressOf(held) }
+    const { event, id, group, localFirst = true } = held
+    // Nodes refuse counts above RETRIES_MAX. Lowering both counts alike keeps the number of remaining attempts.
+    const excess = Math.max(0, held.retries - RETRIES_MAX)
+    const counts = { retries: held.retries - excess, failures: held.failures - excess }
+    return { event, id, group, localFirst, headers: { ...headersOf(held) }, ...this.#held.progressOf(held), ...counts }
   }
 
   /** Returns the number with which the node replied, or 0 if the call failed. Records refusals and failures. */

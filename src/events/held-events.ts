@@ -48,6 +48,10 @@ export interface HeldEventsParts {
    * is chosen only if there is no other.
    */
   readonly choose: (held: HeldEntry, refusedBy: readonly string[]) => string | undefined
+  /** Returns the `retries` that the event's group currently announces. */
+  readonly retriesOf: (held: HeldEntry) => number
+  /** Whether the node has withdrawn all of its subscriptions, as it does at the start of a graceful shutdown. */
+  readonly hasWithdrawn: (node: string) => boolean
   /** Delivers the event, and resolves when the handler has finished. */
   readonly deliver: (held: HeldEntry, node: string) => Promise<DeliveryOutcome>
   /** Receives the events that were given up, except those with a `waiter`. */
@@ -65,6 +69,8 @@ export interface HeldEvent extends Omit<PublishedEvent, 'data'> {
   readonly retries: number
   /** The event's data, encoded at the time of publishing so that later mutations have no effect. */
   readonly bytes: Uint8Array
+  /** The number of bytes that count toward the limit of this node. */
+  readonly size: number
   /** The async context of the publisher, for headers and traces. */
   readonly inContext: InContext
   readonly waiter: HeldWaiter | undefined
@@ -73,8 +79,8 @@ export interface HeldEvent extends Omit<PublishedEvent, 'data'> {
 export interface HeldEntry extends HeldEvent {
   /** Whether this node took the event over from a node that left. */
   readonly isAdopted: boolean
-  /** The number of bytes that count toward the limit of this node. */
-  readonly size: number
+  /** The `retries` of the group, plus one for each attempt that a graceful shutdown has cut off. */
+  retries: number
   /** The number of failed attempts. */
   failures: number
   /** The node on which the last attempt failed. */
@@ -144,9 +150,9 @@ export class HeldEvents {
     throw new RpcError('OVERLOADED', `'${event}' was not published: ${held}; ${limit}`, { executed: 'no' })
   }
 
-  /** Holds an event. `progress` and `size` are given for an event that is adopted from another node. */
-  add(event: HeldEvent, progress?: DeliveryProgress, size: number = event.bytes.length): HeldEntry {
-    const held = entryOf(event, progress, size)
+  /** Holds an event. `progress` is given for an event that is adopted from another node. */
+  add(event: HeldEvent, progress?: DeliveryProgress): HeldEntry {
+    const held = entryOf(event, progress)
     this.#all.add(held)
     this.#bytes += held.size
     if (!held.isAdopted) this.#ownCount++
@@ -238,9 +244,11 @@ export class HeldEvents {
     held: HeldEntry,
     { firstChoice, busyNodes }: { readonly firstChoice: string | undefined; readonly busyNodes: string[] },
   ): Promise<DeliveryOutcome | undefined> {
-    const { choose, deliver, clock } = this.#parts
+    const { choose, retriesOf, deliver, clock } = this.#parts
     const refusedBy: string[] = []
     for (let node = firstChoice ?? choose(held, refusedBy); node !== undefined; node = choose(held, refusedBy)) {
+      // An event that a contract holds for an unknown group learns the group's `retries` from its first member.
+      if (held.retries === 0) held.retries = retriesOf(held)
       const outcome = await deliver(held, node)
       held.failedOn = outcome.failed.length > 0 ? node : undefined
       if (outcome.hasReplied || outcome.isDenied === true) queue.isDenied = !outcome.hasReplied
@@ -269,6 +277,8 @@ export class HeldEvents {
       return
     }
     held.failures++
+    // A failure during a graceful shutdown uses up no retry, but a group without retries never gets a second attempt.
+    if (held.retries > 0 && held.failedOn !== undefined && this.#parts.hasWithdrawn(held.failedOn)) held.retries++
     if (held.failures > held.retries) {
       const attempts = held.failures === 1 ? 'the only attempt failed' : `${held.failures} attempts failed, the last`
       this.#giveUp([held], 'retries-exhausted', `${attempts} with: ${reason}`)
@@ -377,8 +387,8 @@ export class HeldEvents {
 }
 
 /** The fields are listed one by one, because an object spread is several times slower. */
-function entryOf(given: HeldEvent, progress: DeliveryProgress | undefined, size: number): HeldEntry {
-  const { event, id, headers, timeout, localFirst, group, retries, bytes, inContext, waiter } = given
+function entryOf(given: HeldEvent, progress: DeliveryProgress | undefined): HeldEntry {
+  const { event, id, headers, timeout, localFirst, group, retries, bytes, size, inContext, waiter } = given
   return {
     event,
     id,

@@ -2,8 +2,9 @@
  * Publishes events, with one RPC call to each node that has a matching subscriber.
  *
  * Delivery is at most once by default: an event fails over to another member of a group only if the first member has
- * certainly not run it. `held-events.ts` delivers to groups with `retries`, and `backlogs.ts` queues the events for
- * unresponsive nodes. On the receiving node, `subscribers.ts` decides which handlers run.
+ * certainly not run it. `held-events.ts` delivers to groups with `retries` and to groups that a contract names, and
+ * `backlogs.ts` queues the events for unresponsive nodes. On the receiving node, `subscribers.ts` decides which handlers
+ * run.
  */
 import { captureContext } from '../base/async-context.js'
 import type { Clock } from '../base/clock.js'
@@ -11,12 +12,12 @@ import { RpcError } from '../base/errors.js'
 import { messageOf } from '../base/names.js'
 import { within } from '../base/promises.js'
 import type { FeedListener, Instance } from '../registry/index.js'
-import { currentCall, detached, mergeHeaders, type Rpc } from '../rpc/index.js'
+import { currentCall, detached, type Rpc } from '../rpc/index.js'
 import { Adoption } from './adoption.js'
 import { EVENTS_SERVICE } from './announcement.js'
 import { BACKLOG_BYTES_MAX, Backlogs, type QueuedEvent } from './backlogs.js'
 import { DeadLetters } from './dead-letters.js'
-import { type DeliveryOutcome, deliver, headersOf, type PublishedEvent } from './delivery.js'
+import { type DeliveryOutcome, deliver, headersOf, type PublishedEvent, storedSizeOf } from './delivery.js'
 import { DropCounter, publicGroupName } from './drop-counter.js'
 import { decodeData, encodeData } from './event-data.js'
 import { DEFAULT_TIMEOUT_MS, type PublishOptions } from './event-options.js'
@@ -48,6 +49,8 @@ type HeldGroup = readonly [group: string, retries: number]
 interface PublishRequest {
   readonly event: string
   readonly data: unknown
+  /** The groups that the event's contract names. The event is held for them even if they are unknown. */
+  readonly neededGroups: readonly string[] | undefined
   readonly options: PublishOptions
 }
 
@@ -99,6 +102,8 @@ export class Publisher {
         const others = nodes.filter((member) => member !== failedOn)
         return chooseMember(parts, others.length === 0 ? nodes : others, localFirst)
       },
+      retriesOf: ({ event, group }) => this.#index.match(event).get(group)?.retries ?? 0,
+      hasWithdrawn: (member) => this.#index.hasWithdrawn(member),
       deliver: (held, to) => {
         const published = { ...held, data: decodeData(codec, held.bytes) }
         return held.inContext(() => deliver(rpc, published, { node: to, groups: [held.group], retry: held.failures }))
@@ -121,7 +126,7 @@ export class Publisher {
     return this.#drops.count
   }
 
-  /** The number of events that are held for groups with `retries`. */
+  /** The number of held events. */
   get held(): number {
     return this.#held.entries.size
   }
@@ -130,7 +135,7 @@ export class Publisher {
    * Resolves when every target node has replied or has been found unresponsive, and the groups in `handled` have handled
    * the event. Unless that wait fails, a rejection means that no subscriber has received the event.
    */
-  async publish({ event, data, options }: PublishRequest): Promise<Receipt> {
+  async publish({ event, data, neededGroups = NO_GROUPS, options }: PublishRequest): Promise<Receipt> {
     const index = this.#index
     if (!this.#hasPublished) index.expectPendingLists(this.#parts.registry.getInstances(EVENTS_SERVICE))
     this.#hasPublished = true
@@ -138,13 +143,15 @@ export class Publisher {
     if (index.isBehind(hint)) await this.#catchUp(index, hint)
     const { headers: userHeaders, timeout, localFirst, handled = false } = options
     const targets = index.match(event)
+    for (const group of neededGroups) if (!targets.has(group)) targets.set(group, { nodes: [], retries: 0 })
     if (handled !== false) this.#assertCanWait(event, options)
     const awaited = handled === false ? NO_GROUPS : awaitedGroups(event, handled, targets)
     const headers = this.#loopDetector.headersFor(event, userHeaders)
     const id = this.#idPrefix + (++this.#idCounter).toString(36)
     const published: PublishedEvent = { event, data, id, headers, timeout, localFirst }
-    const { groupsByNode, held } = this.#route(targets, awaited, localFirst)
+    const { groupsByNode, held } = this.#route(targets, [...awaited, ...neededGroups], localFirst)
     const builder = new ReceiptBuilder()
+    builder.isAfterClose = this.#drops.isClosed
     // With several targets, encode first, so that unserializable data fails before any delivery. With a single target,
     // the call itself reports that error, and a local call needs no serialization.
     if (held.length === 0 && groupsByNode.size > 1) encodeData(this.#parts.rpc.codec, published)
@@ -161,6 +168,7 @@ export class Publisher {
       for (const group of new Set(awaited)) builder.accept(1, [group])
     }
     if (builder.taken === 0) this.unheard++
+    if (builder.isAfterClose) this.#reportAfterClose(builder, event, targets)
     return builder.build(id)
   }
 
@@ -169,9 +177,11 @@ export class Publisher {
     this.#drops.isClosed = true
     this.#held.close()
     this.handOver.close()
-    this.#unresponsive.close()
-    for (const { groups } of this.#backlogs.close()) this.#drops.count += groups.length
-    return this.deadLetters.close()
+    this.#drops.recordDiscarded(this.#backlogs.close().reduce((count, { groups }) => count + groups.length, 0))
+    // A dead-letter hook may publish, and its `publish` must still wait for the subscribers to reply.
+    const hooks = this.deadLetters.close()
+    if (hooks === undefined) this.#unresponsive.close()
+    return hooks?.then(() => this.#unresponsive.close())
   }
 
   /** Called when the node leaves. Waits up to `ms` for held events and for events queued for unresponsive nodes. */
@@ -194,13 +204,13 @@ export class Publisher {
   /** Decides for which groups the event is held, and chooses the nodes that receive it directly. */
   #route(
     targets: ReadonlyMap<string, GroupTargets>,
-    awaited: readonly string[],
+    alwaysHeld: readonly string[],
     localFirst: boolean | undefined,
   ): { readonly groupsByNode: ReadonlyMap<string, readonly string[]>; readonly held: readonly HeldGroup[] } {
     const groupsByNode = new Map<string, string[]>()
     const held: HeldGroup[] = []
     for (const [group, { nodes, retries }] of targets) {
-      if ((retries > 0 || awaited.includes(group)) && !this.#drops.isClosed) held.push([group, retries])
+      if ((retries > 0 || alwaysHeld.includes(group)) && !this.#drops.isClosed) held.push([group, retries])
       else
         for (const node of group === NO_GROUP ? nodes : this.#choose(nodes, localFirst))
           addTo(groupsByNode, node, group)
@@ -220,11 +230,24 @@ export class Publisher {
     const bytes = new Uint8Array(encodeData(rpc.codec, published))
     const inContext = detached(captureContext)
     headersOf({ headers: options.headers, inContext }) // Throws if the headers are invalid or too large.
-    this.#held.assertCapacity(event, groups.length, bytes.length)
     const headers = published.headers === undefined ? undefined : { ...published.headers }
+    const size = storedSizeOf({ event, id, headers, bytes, inContext })
+    this.#held.assertCapacity(event, groups.length, size)
     const wait = awaited.length === 0 ? undefined : new HandledWait(clock, this.#held, options)
     for (const [group, retries] of groups) {
-      const held = { event, id, headers, timeout, localFirst, group, retries, bytes, inContext, waiter: undefined }
+      const held = {
+        event,
+        id,
+        headers,
+        timeout,
+        localFirst,
+        group,
+        retries,
+        bytes,
+        size,
+        inContext,
+        waiter: undefined,
+      }
       if (wait !== undefined && awaited.includes(group)) wait.add(held)
       else this.#held.add(held)
     }
@@ -277,9 +300,22 @@ export class Publisher {
       for (const group of groups) {
         const missed = { node, group: publicGroupName(group), why: messageOf(error, 'its data cannot be sent') }
         builder.missed.push(missed)
-        this.#drops.recordMissed(event, missed)
+        if (!builder.isAfterClose) this.#drops.recordMissed(event, missed)
       }
     }
+  }
+
+  /**
+   * A closed node still sends events while its dead-letter hooks run, but holds none. If nobody accepted the event, it
+   * counts as lost even without a known subscriber, because a closed node no longer learns of subscriptions.
+   */
+  #reportAfterClose(
+    { taken, missed }: ReceiptBuilder,
+    event: string,
+    targets: ReadonlyMap<string, GroupTargets>,
+  ): void {
+    const lost = missed.length + [...targets.values()].filter(({ nodes }) => nodes.length === 0).length
+    if (lost > 0 || taken === 0) this.#drops.recordPublishedAfterClose(event, Math.max(1, lost))
   }
 
   /** Events for this node itself are never queued, because their data does not have to be serializable. */
@@ -299,10 +335,10 @@ export class Publisher {
   ): Promise<void> {
     const { event, id, headers, timeout, localFirst } = published
     const { node, groups } = to
-    mergeHeaders(currentCall()?.headers, headers) // Throws if the headers are invalid or too large.
     const bytes = encodeData(this.#parts.rpc.codec, published)
     const queuedAt = this.#parts.clock.monotonicMs()
     const inContext = detached(captureContext)
+    const size = storedSizeOf({ event, id, headers, bytes, inContext }) // Throws for invalid or oversized headers.
     const queued = {
       event,
       id,
@@ -313,6 +349,7 @@ export class Publisher {
       groups,
       refusedBy,
       bytes,
+      size,
       queuedAt,
       inContext,
     }
@@ -364,6 +401,7 @@ export class Publisher {
     const miss = (group: string): void => {
       const missed: Missed = { node, group: publicGroupName(group), why }
       builder.missed.push(missed)
+      if (builder.isAfterClose) return
       // An ungrouped subscriber that is shutting down has unsubscribed, so the event does not count as lost.
       if (group !== NO_GROUP || isLeaving !== true) this.#drops.recordMissed(event, missed)
     }

@@ -10,7 +10,7 @@ export interface Receipt {
   readonly id: string
   /** The number of subscribers that accepted the event. A group counts as one subscriber. */
   readonly taken: number
-  /** The groups that accepted the event, and the groups with `retries` for which this node now holds it. */
+  /** The groups that accepted the event, and the groups for which this node now holds it. */
   readonly groups: readonly string[]
   /** The subscribers that had not accepted the event when `publish` resolved. */
   readonly missed: readonly Missed[]
@@ -33,6 +33,8 @@ export class ReceiptBuilder {
   /** The deliveries that failed on this node, for example because the data cannot be serialized. */
   readonly unsent: { readonly node: string; readonly groups: readonly string[]; readonly error: unknown }[] = []
   readonly #groups: string[] = []
+  /** Whether the node was closed before the event was published. All misses of such an event are reported together. */
+  isAfterClose = false
 
   /** Whether any subscriber has received the event or may still receive it. */
   get mayBeReceived(): boolean {

@@ -30,6 +30,7 @@ interface DepartedGroup extends AnnouncedSubscription {
 export const EMPTY_GROUP_RETENTION_MS = 300_000
 const DEPARTED_GROUPS_MAX = 10_000
 const TIMED_OUT_NODES_MAX = 100
+const WITHDRAWN_NODES_MAX = 1_000
 
 export class SubscriptionIndex {
   readonly #now: () => number
@@ -40,6 +41,8 @@ export class SubscriptionIndex {
   readonly #initiallyPending = new Set<string>()
   /** Nodes whose latest list did not arrive in time. Publishing does not wait for them again. */
   readonly #timedOut = new Set<string>()
+  /** Nodes whose last list was empty, oldest first. They stay here after they have left. */
+  readonly #withdrawn = new Set<string>()
   readonly #departed = new Map<string, DepartedGroup>()
   readonly #departedTree = new PatternTree<DepartedGroup>()
   #onChange: (() => void)[] = []
@@ -62,6 +65,11 @@ export class SubscriptionIndex {
     return this.#versions.get(node) !== 0
   }
 
+  /** Whether the node has announced the end of all its subscriptions. A node that crashes does not do that. */
+  hasWithdrawn(node: string): boolean {
+    return this.#withdrawn.has(node)
+  }
+
   handle({ type, instance }: RegistryEvent): void {
     const { node, service, meta, metaPending } = instance
     if (service !== EVENTS_SERVICE) return
@@ -74,7 +82,9 @@ export class SubscriptionIndex {
     this.#versions.delete(node)
     this.#initiallyPending.delete(node)
     this.#timedOut.delete(node)
-    if (type !== 'down') this.#add(node, parseSubscriptions(meta))
+    const list = parseSubscriptions(meta)
+    if (type !== 'down') this.#add(node, list)
+    this.#setWithdrawn(node, list.subscriptions.length === 0 && list.malformed === 0)
     const currentKeys = new Set(this.#nodes.get(node)?.map(keyOf))
     for (const subscription of before)
       if (subscription.retries > 0 && !currentKeys.has(keyOf(subscription))) this.#rememberDeparted(subscription)
@@ -123,6 +133,13 @@ export class SubscriptionIndex {
     this.#nodes.set(node, entries)
     this.#versions.set(node, version)
     this.malformed += malformed
+  }
+
+  #setWithdrawn(node: string, hasWithdrawn: boolean): void {
+    this.#withdrawn.delete(node)
+    if (hasWithdrawn) this.#withdrawn.add(node)
+    const [oldest] = this.#withdrawn
+    if (oldest !== undefined && this.#withdrawn.size > WITHDRAWN_NODES_MAX) this.#withdrawn.delete(oldest)
   }
 
   #rememberDeparted(subscription: AnnouncedSubscription): void {

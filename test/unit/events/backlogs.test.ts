@@ -68,6 +68,13 @@ it('keeps about 64 MiB of events and reports further events as lost', async () =
   expect(faults).toEqual([expect.stringContaining('the node is unresponsive, and 64 MiB of events are already queued')])
 })
 
+it('counts the headers of queued events toward the 64 MiB', async () => {
+  const headers = { token: 'x'.repeat(16_000) }
+  for (let n = 0; n < 4_500; n++) await publisher.publish('tick', n, { headers })
+  expect(4_500 - lost()).toBeLessThan((68 * MIB) / 17_000)
+  expect(4_500 - lost()).toBeGreaterThan((60 * MIB) / 17_000)
+})
+
 it('delivers each queued event once, with its headers, when the node recovers', async () => {
   await publish(2, MIB) // fills the window of calls
   await publish(3, 8)

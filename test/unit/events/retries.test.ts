@@ -256,12 +256,28 @@ describe('a publisher', () => {
     expect(shop.inspect().events).toMatchObject({ published: 0, held: 0 })
   })
 
+  it.each(['own', 'inherited'])('counts the %s headers of held events toward its 64 MiB', async (kind) => {
+    await mailer(b)
+    await net.settled()
+    await net.run(b.shutdown())
+    const options = { headers: { token: 'x'.repeat(16_000) } }
+    const fill = async (): Promise<void> => {
+      for (let n = 0; n < 5_000; n++) await shop.publish('order.placed', n, kind === 'own' ? options : {})
+    }
+    await shop.provide('orders', { fill })
+    const filled = shop.callCb('orders', 'fill', [], kind === 'own' ? {} : options)
+    await net.run(filled.catch(() => {}))
+    expect(shop.inspect().events.held * 16_000).toBeLessThan(64 * 2 ** 20)
+    expect(shop.inspect().events.held * 16_000).toBeGreaterThan(60 * 2 ** 20)
+    expect(await rejection(shop.publish('order.placed', 0, options))).toMatchObject({ code: 'OVERLOADED' })
+  })
+
   it('reports the number of lost events when it closes with held events', async () => {
     await mailer(b, () => net.sleep(3_600_000), { ...MAILER, timeout: 3_600_000 })
     await net.settled()
     for (let n = 0; n < 3; n++) await net.run(shop.publish('order.placed', n))
     await net.run(shop.close())
-    expect(faults).toEqual(['this node was closed while it still held events for groups with retries; events lost: 3'])
+    expect(faults).toEqual(['this node was closed while it still held events for consumer groups; events lost: 3'])
   })
 
   it('gets a receipt that lists the groups that accepted and missed the event', async () => {

@@ -1,0 +1,147 @@
+/** What a node that closes reports about its events, and what a graceful shutdown costs an event, in virtual time. */
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { currentCall, type DeadLetter, type EventDelivery, type ShoalNode } from '../../../src/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { rejection } from '../../support/test-nodes.js'
+
+let net: TestNetwork
+let shop: ShoalNode
+let faults: Error[]
+let letters: DeadLetter[]
+let attempts: number[]
+
+beforeEach(async () => {
+  net = createTestNetwork({ latencyMs: 1 })
+  faults = []
+  letters = []
+  attempts = []
+  shop = await start('shop')
+  shop.on('fault', (fault) => faults.push(fault))
+})
+afterEach(() => net.close())
+
+async function start(name: string): Promise<ShoalNode> {
+  const node = await net.node({ name })
+  node.on('fault', () => {})
+  node.onDeadLetter((letter) => letters.push(letter))
+  return node
+}
+
+async function subscribe(node: ShoalNode, handle: () => unknown, retries = 0): Promise<ShoalNode> {
+  const mail = (_order: unknown, _event: string, { retry }: EventDelivery): unknown => {
+    attempts.push(retry)
+    return handle()
+  }
+  await node.subscribe('order.placed', mail, { group: 'mailer', retries })
+  await net.settled()
+  return node
+}
+
+const lostWith = (text: string): object => ({ code: 'EVENT_LOST', message: expect.stringContaining(text) })
+const hang = (): Promise<never> => new Promise(() => {})
+const fail = (): Promise<never> => Promise.reject(new Error('no mail server'))
+const failWhenAborted = (): Promise<never> =>
+  new Promise((_resolve, reject) => currentCall()?.signal.addEventListener('abort', () => reject(new Error('aborted'))))
+
+describe('a publisher that closes', () => {
+  it('reports the events that are queued for an unresponsive node, and those in flight', async () => {
+    net.freeze(await subscribe(await start('mailer'), () => {}))
+    for (let order = 0; order < 8; order++) await net.run(shop.publish('order.placed', new Uint8Array(1_000_000)))
+    await net.run(shop.shutdown({ drain: 100 }))
+    expect(faults).toMatchObject([lostWith('unresponsive nodes; events lost: 5'), lostWith('this node was closed')])
+    expect(shop.inspect().events.lost).toBe(8)
+  })
+
+  it('reports an event in flight even if it has just reported another loss for the same subscriber', async () => {
+    net.freeze(await subscribe(await start('mailer'), () => {}))
+    await net.run(shop.publish('order.placed', 1, { timeout: 100 }))
+    await net.run(shop.publish('order.placed', 2))
+    await net.run(shop.close())
+    expect(faults).toMatchObject([lostWith('DEADLINE_EXCEEDED'), lostWith('this node was closed')])
+  })
+
+  it('reports nothing for an event that a dead-letter hook publishes successfully', async () => {
+    const stored: unknown[] = []
+    const mailer = await start('mailer')
+    await mailer.subscribe('order.failed', (order) => void stored.push(order))
+    await subscribe(mailer, hang, 1)
+    shop.onDeadLetter(({ data }) => shop.publish('order.failed', data))
+    await net.run(shop.publish('order.placed', 1))
+    await net.run(shop.close())
+    expect(stored).toEqual([1])
+    expect(faults).toMatchObject([lostWith('still held events')])
+  })
+})
+
+describe('publish on a closed node', () => {
+  it.each<[string, () => Promise<unknown>]>([
+    ['no subscriber', async () => {}],
+    ['a group without retries', async () => subscribe(await start('mailer'), () => {})],
+    ['a group with retries', async () => subscribe(await start('mailer'), () => {}, 1)],
+    ['a subscriber on the same node', () => subscribe(shop, () => {})],
+  ])('resolves with 0 and emits one fault if there is %s', async (_what, prepare) => {
+    await prepare()
+    await net.run(shop.shutdown())
+    for (const order of [1, 2]) expect(await net.run(shop.publish('order.placed', order))).toBe(0)
+    expect(faults).toMatchObject([lostWith("'order.placed' was published after this node was closed")])
+    expect(shop.inspect().events.lost).toBe(2)
+  })
+})
+
+describe('an attempt that a graceful shutdown cuts off', () => {
+  it.each([
+    ['ignores its signal', hang, 5_000],
+    ['throws when it is aborted', failWhenAborted, 100],
+    ['fails during the drain time', () => net.sleep(1_000).then(fail), 5_000],
+    ['gets no drain time', hang, 0],
+  ])('uses up no retry if the handler %s', async (_what, handle, drain) => {
+    for (let count = 0; count < 6; count++) await start(`idle-${count}`)
+    await subscribe(await start('first'), () => {}, 1).then((first) => net.run(first.shutdown()))
+    await net.run(shop.publish('order.placed', 1))
+    for (let deploy = 0; deploy < 4; deploy++) {
+      const mailer = await start(`mailer-${deploy}`)
+      await mailer.subscribe('order.placed', () => attempts.push(-1) && handle(), { group: 'mailer', retries: 1 })
+      await net.until(() => attempts.length > deploy || letters.length > 0, { timeout: 60_000 })
+      await net.run(mailer.shutdown({ drain }))
+      expect(letters).toEqual([])
+    }
+    attempts = []
+    await subscribe(await start('broken'), fail, 1)
+    await net.until(() => letters.length > 0, { timeout: 120_000 })
+    expect(attempts).toEqual([4, 5])
+    expect(letters).toMatchObject([{ reason: 'retries-exhausted', attempts: 6 }])
+  })
+
+  it.each([1, 100])('uses up none of %i retries, even after another node has adopted the event', async (retries) => {
+    await start('other')
+    const mailer = await subscribe(await start('mailer'), hang, retries)
+    await net.run(shop.publish('order.placed', 1))
+    await net.until(() => attempts.length === 1)
+    await net.run(mailer.shutdown({ drain: 100 }))
+    await net.run(shop.shutdown({ drain: 100 }))
+    attempts = []
+    await subscribe(await start('broken'), fail, retries)
+    await net.until(() => letters.length > 0 || attempts.length > 2, { timeout: 60_000 })
+    expect(letters).toMatchObject(retries === 1 ? [{ reason: 'retries-exhausted', attempts: 3 }] : [])
+  })
+
+  it('is not repeated for a group without retries', async () => {
+    const mailer = await subscribe(await start('mailer'), hang)
+    const published = rejection(shop.publish('order.placed', 1, { handled: true }))
+    await net.advance(100)
+    await net.run(mailer.shutdown({ drain: 100 }))
+    expect(await net.run(published)).toMatchObject({ code: 'REMOTE', executed: 'maybe' })
+  })
+})
+
+it('an attempt that a crash cuts off uses up a retry', async () => {
+  const mailers = [await subscribe(await start('a'), hang, 1), await subscribe(await start('b'), hang, 1)]
+  await net.run(shop.publish('order.placed', 1))
+  for (const count of [1, 2]) {
+    await net.until(() => attempts.length === count, { timeout: 60_000 })
+    const busy = mailers.findIndex((node) => node.inspect().events.taken > 0)
+    for (const node of mailers.splice(busy, 1)) net.crash(node)
+  }
+  await net.until(() => letters.length > 0, { timeout: 60_000 })
+  expect(letters).toMatchObject([{ reason: 'retries-exhausted', attempts: 2 }])
+})
