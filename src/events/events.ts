@@ -93,7 +93,7 @@ export class Events {
     const event = checkName(ref, eventNameProblem)
     checkPublish(options)
     const checked = typeof ref === 'string' ? data : await checkEventData(ref, data)
-    const neededGroups = typeof ref === 'string' ? undefined : (ref as { readonly groups?: readonly string[] }).groups
+    const neededGroups = typeof ref === 'string' ? undefined : ref.groups
     // Waiting until new local subscribers are announced gets them the event even if `subscribe` was not awaited.
     const { announcing } = this.#subscribers
     if (announcing !== undefined) await announcing

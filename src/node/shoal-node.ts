@@ -315,7 +315,7 @@ export class ShoalNode implements AsyncDisposable {
   }
 
   /**
-   * Registers a hook that receives each event that this node held for a group with `retries` and has given up. A
+   * Registers a hook that receives each event that this node held for a consumer group and has given up. A
    * leaving node hands its events to another node, so register the hook on every node. `close` waits up to 5 s for
    * running hooks. Returns a function that removes the hook. Throws INVALID_ARGUMENT if the hook is not a function.
    *

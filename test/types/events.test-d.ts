@@ -28,6 +28,10 @@ const Orders = defineService(
     paid: event({ input: z.object({ id: z.string(), at: z.coerce.date<string>() }) }),
   },
 )
+expectTypeOf(event({ groups: ['mail'] })).toEqualTypeOf(event())
+expectTypeOf(event<Order>({ groups: ['mail'] })).toEqualTypeOf(event<Order>())
+const Digits = z.string().transform(Number)
+expectTypeOf(event({ input: Digits, groups: ['mail'] })).toEqualTypeOf(event({ input: Digits }))
 declare const node: ShoalNode
 
 expectTypeOf<keyof ServiceClient<typeof Orders>>().toEqualTypeOf<'get'>()

@@ -563,6 +563,8 @@ function schemasOf({ input, args, output, upload }: AnyOptions): Pick<Method, 's
 export interface EventDefinition<Data = unknown, Handled = Data> {
   readonly kind: 'event'
   readonly input: StandardSchemaV1 | undefined
+  /** The consumer groups for which publishers always hold the event. */
+  readonly groups?: readonly string[]
   /** For type inference only. The property does not exist at run time. */
   readonly '~types'?: { readonly data: Data; readonly handled: Handled }
 }
@@ -576,7 +578,17 @@ export interface ContractEvent<Data = unknown, Handled = Data> extends EventDefi
 interface EventOptions<Input> {
   /** The schema of the event's data. */
   readonly input?: Input
+  /**
+   * The consumer groups that need the event. A publisher holds the event for each of them, even if it has never seen a
+   * member. If a group has no member for five minutes, the event becomes a dead letter.
+   */
+  readonly groups?: readonly string[] | undefined
 }
+
+const groupNames = mustBe(
+  "a list of group names such as ['mailer']",
+  (value) => Array.isArray(value) && [...value].every((group) => nameProblem(group) === undefined),
+)
 
 /**
  * Defines a pub/sub event of a contract, with a TypeScript type or with a schema for its data.
@@ -595,13 +607,14 @@ interface EventOptions<Input> {
 export function event(options?: EventOptions<undefined>): EventDefinition<void>
 /** Defines an event with a schema for its data, such as `event({ input: Order })`. */
 export function event<Input extends StandardSchemaV1>(
-  options: Required<EventOptions<Input>>,
+  options: EventOptions<Input> & { readonly input: Input },
 ): EventDefinition<SchemaInput<Input>, SchemaOutput<Input>>
 /** Defines an event with a type for its data, such as `event<Order>()`. */
 export function event<Data>(options?: EventOptions<StandardSchemaV1<Data>>): EventDefinition<Data>
 export function event(options: EventOptions<StandardSchemaV1 | undefined> = {}): EventDefinition {
-  checkOptions('event()', options, { input: schema }, invalidArgument)
-  return Object.freeze({ kind: 'event', input: options.input })
+  checkOptions('event()', options, { input: schema, groups: groupNames }, invalidArgument)
+  const { input, groups } = options
+  return Object.freeze({ kind: 'event', input, ...(groups && { groups: Object.freeze([...groups]) }) })
 }
 
 /** Validates the data of an event. Returns the schema's output, or a promise of it. Fails with INVALID_ARGUMENT. */

@@ -30,7 +30,7 @@ async function start(name: string): Promise<ShoalNode> {
 const receive = (data: unknown): void => void received.push(data)
 
 describe('an event whose contract names a group', () => {
-  const definition = { ...event<number>(), groups: ['mailer'] }
+  const definition = event<number>({ groups: ['mailer'] })
   const { placed } = defineService('orders', { version: '1.0.0' }, { placed: definition }).events
 
   async function startMailer(retries: number, handle: () => unknown = () => {}): Promise<void> {
@@ -75,6 +75,10 @@ describe('an event whose contract names a group', () => {
     await net.advance(302_000)
     expect(letters).toMatchObject([{ data: 1, group: 'mailer', reason: 'no-member' }])
     expect(faults).toMatchObject([{ code: 'EVENT_LOST' }])
+  })
+
+  it.each([['mailer'], [['']], [[7]]])('cannot be defined with the groups %j', (groups) => {
+    expect(() => event({ groups: groups as never })).toThrow("a list of group names such as ['mailer']")
   })
 
   it('makes handled wait for the group', async () => {
