@@ -17,9 +17,12 @@ export const MIB: number = 2 ** 20
 /** The limit for the growth from the middle third of the samples to the last third. The first third is the warm-up. */
 export const HEAP_GROWTH_MAX: number = 2 * MIB
 
-export interface Journal {
+export interface ProcessId {
   readonly process: string
   readonly version: Version
+}
+
+export interface Journal extends ProcessId {
   readonly entries: readonly Entry[]
 }
 
@@ -36,9 +39,9 @@ export interface Evidence {
 export interface Operation {
   readonly id: string
   readonly kind: Kind
-  readonly caller: Journal
+  readonly caller: ProcessId
   /** The process of each execution. */
-  readonly executors: Journal[]
+  readonly executors: ProcessId[]
   answer?: Answer
 }
 
@@ -71,14 +74,23 @@ export function operationsOf(journals: readonly Journal[]): Operation[] {
 export function check({ journals, faults, heaps, isHeapJudged }: Evidence): Check[] {
   const operations = operationsOf(journals)
   const finished = new Set(journals.filter(({ entries }) => entries.some(({ type }) => type === 'finished')))
-  const forbid = (rule: string, isViolation: (operation: Operation) => boolean): Check => ({
-    rule,
-    violations: operations.filter(isViolation).map(describe),
-  })
   const heapCheck: Check = {
     rule: `No long-lived heap grew by more than ${HEAP_GROWTH_MAX / MIB} MiB`,
     violations: Object.entries(heaps).flatMap(([name, samples]) => heapViolations(name, samples)),
   }
+  return [
+    ...checkOperations(operations, finished),
+    ...(isHeapJudged ? [heapCheck] : []),
+    { rule: 'Every kind of traffic and fault occurred', violations: missingCoverage(operations, faults) },
+  ]
+}
+
+/** The rules for each single operation. `finished` has the processes that were not killed. */
+export function checkOperations(operations: readonly Operation[], finished: ReadonlySet<ProcessId>): Check[] {
+  const forbid = (rule: string, isViolation: (operation: Operation) => boolean): Check => ({
+    rule,
+    violations: operations.filter(isViolation).map(describe),
+  })
   return [
     forbid('Nothing non-idempotent ran twice', ({ kind, executors }) => !MAY_REPEAT[kind] && executors.length > 1),
     forbid(
@@ -101,13 +113,11 @@ export function check({ journals, faults, heaps, isHeapJudged }: Evidence): Chec
       'Every result was correct, and every error said whether it ran',
       ({ answer }) => answer?.outcome === 'wrong',
     ),
-    ...(isHeapJudged ? [heapCheck] : []),
-    { rule: 'Every kind of traffic and fault occurred', violations: missingCoverage(operations, faults) },
   ]
 }
 
-function describe({ id, kind, caller, answer, executors }: Operation): string {
-  const nameOf = ({ process, version }: Journal): string => `${process} (${version} version)`
+export function describe({ id, kind, caller, answer, executors }: Operation): string {
+  const nameOf = ({ process, version }: ProcessId): string => `${process} (${version} version)`
   const answered = answer === undefined ? 'no answer' : `answered ${answer.outcome} ${answer.code ?? ''}`.trim()
   return `${kind} ${id} from ${nameOf(caller)}: ${answered}, ran on ${executors.map(nameOf).join(' and ') || 'no process'}`
 }

@@ -1,0 +1,299 @@
+/**
+ * A seeded simulation of a whole application, which tests the promises where features meet. The seed chooses the
+ * handlers and options (`app-plan.ts`), which every process runs (`app-process.ts`). This file injects the faults, which
+ * can overlap, and lets the cluster recover. `app-history.ts` has the checks.
+ */
+import { type Random, randomInt, seededRandom, shuffle } from '../../src/base/random.js'
+import type { OutgoingMiddleware } from '../../src/index.js'
+import { type Lease, ONCE_SERVICE } from '../../src/once/lease.js'
+import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
+import { type Counter, type Counts, emptyCounts, FAULTS, MOMENTS, type Moment } from './app-counters.js'
+import { type AppOperation, checkHistory, emptyHistory } from './app-history.js'
+import { type EndpointKind, generatePlan, type Plan, pick } from './app-plan.js'
+import { AppProcess, type World } from './app-process.js'
+import { hasOutcome, type Job, type Period } from './once-history.js'
+
+export interface AppFindings {
+  readonly problems: readonly string[]
+  readonly counts: Counts
+}
+
+const TRAFFIC_MS = 3_500
+/** For this long after a partition heals, the two sides may not yet have merged. */
+const AFTER_PARTITION_MS = 15_000
+/** Long enough for the other nodes to declare a frozen process dead. */
+const LONG_FREEZE_MS = 40_000
+/** How long a fault waits for its moment before it hits a random process. */
+const AIM_MS_MAX = 2_000
+
+/** `log` receives a line for each step, to debug a seed. */
+export async function simulateApp(seed: number, log: (line: string) => void = () => {}): Promise<AppFindings> {
+  const random = seededRandom(seed)
+  const plan = generatePlan(random)
+  await using net = createTestNetwork({ seed, latencyMs: plan.latencyMs, jitterMs: plan.latencyMs * random() })
+  const simulation = new Simulation(net, plan, random, log)
+  const problems = await net.run(simulation.run(), { timeout: 600_000 }).catch((error: Error) => [error.message])
+  return { problems, counts: { ...simulation.counts } }
+}
+
+class Simulation {
+  readonly counts = emptyCounts()
+  readonly #net: TestNetwork
+  readonly #world: World
+  readonly #running = new Set<AppProcess>()
+  /** The processes that are frozen, or that a deploy is replacing. Only network faults hit them again. */
+  readonly #taken = new Set<AppProcess>()
+  /** Each function applies one partition or cut that has not healed yet. */
+  readonly #cuts = new Set<() => void>()
+  readonly #aims = new Set<{ readonly moment: Moment; readonly hit: (process: AppProcess) => void }>()
+  readonly #traffic: Promise<void>[] = []
+  #trafficEndsAt = 0
+  #started = 0
+  #extraProcesses = 0
+  #leaving = 0
+
+  constructor(net: TestNetwork, plan: Plan, random: Random, log: (line: string) => void) {
+    this.#net = net
+    this.#world = {
+      ...{ plan, random, history: emptyHistory() },
+      count: (counter) => {
+        this.counts[counter]++
+      },
+      log: (line) => log(`${Math.round(net.now())} ${line}`),
+      onMoment: (moment, process) => {
+        for (const aim of this.#aims) if (aim.moment === moment && this.#isFree(process)) aim.hit(process)
+      },
+    }
+  }
+
+  /** Returns the problems. */
+  async run(): Promise<string[]> {
+    const net = this.#net
+    const { plan, random, history, log } = this.#world
+    log(JSON.stringify(plan, (key, value) => (key === 'endpoint' ? value.name : value)))
+    await Promise.all(plan.zones.map((_, replica) => this.#start(replica)))
+    // `shoal/once` waits two seconds for other nodes.
+    await Promise.all([net.sleep(2_200), plan.hasBacklog && pick(random, [...this.#running]).visitBacklogGroups()])
+    net.setLoss(plan.loss)
+    this.#trafficEndsAt = net.now() + TRAFFIC_MS
+    for (const process of this.#running) this.#traffic.push(process.sendTraffic(this.#trafficEndsAt))
+    const inject = (_: unknown, index: number) => this.#injectFault(plan.hasLongFreeze && index === 0)
+    await Promise.all(Array.from({ length: pick(random, [1, 2, 2, 3]) }, inject))
+    await Promise.all(this.#traffic)
+    net.setLoss(0)
+    await net.settled({ timeout: 120_000 })
+    log('the cluster has converged')
+    await this.#finishWork()
+    // The arbiters may need several seconds to report a lost run.
+    for (let second = 0; second < 15 && checkHistory(history).length > 0; second++) await net.sleep(1_000)
+    for (const process of this.#running) this.#countStats(process)
+    for (const operation of history.operations) for (const counter of countersOf(operation)) this.counts[counter]++
+    this.counts['job repeated'] = history.jobs.filter(({ runs }) => runs.length > 1).length
+    return [...checkHistory(history), ...(this.#isBusy() ? ['Work is still pending long after the last fault'] : [])]
+  }
+
+  /** Waits for all work. Jobs that were not allowed to run, or were aborted, are tried again as an application would. */
+  async #finishWork(): Promise<void> {
+    const { random, history } = this.#world
+    for (let round = 0; round < 8; round++) {
+      for (let waitedMs = 0; waitedMs < 60_000 && this.#isBusy(); waitedMs += 250) await this.#net.sleep(250)
+      const jobs = round === 0 ? history.jobs : history.jobs.filter(isUnfinished)
+      if (jobs.length === 0) return
+      const process = pick(random, [...this.#running])
+      await Promise.allSettled(jobs.map((job) => process.runJob(job)))
+    }
+  }
+
+  #isBusy(): boolean {
+    return [...this.#running].some(({ pending, node }) => pending > 0 || node.inspect().events.held > 0)
+  }
+
+  async #start(replica: number, name = `p${this.#started++}`): Promise<void> {
+    const { plan, log, onMoment } = this.#world
+    const confirmations = new WeakSet<Lease>()
+    const watchLeases: OutgoingMiddleware = (call, next) => {
+      const lease = call.service === ONCE_SERVICE && call.method === 'ask' ? (call.args[0] as Lease) : undefined
+      if (lease?.node !== name) return next()
+      if (lease.phase === 'asks') onMoment('lease claim', process)
+      // A confirmation goes to several arbiters, and only the first of these messages counts.
+      if (lease.phase === 'runs' && !confirmations.has(lease)) {
+        confirmations.add(lease)
+        process.confirmedAt.set(lease.id, this.#net.now())
+        onMoment('lease confirmation', process)
+      }
+      return next()
+    }
+    const zone = plan.zones[replica]
+    const node = await this.#net.node({
+      name,
+      ...(zone === undefined ? {} : { zone }),
+      ...(plan.hasMiddleware ? { use: [(_call, next) => next()], useOutgoing: [watchLeases] } : {}),
+    })
+    const process = new AppProcess(this.#world, node, replica)
+    log(`${process.record.process} starts as replica ${replica}`)
+    await process.start()
+    this.#running.add(process)
+    if (this.#net.now() < this.#trafficEndsAt) this.#traffic.push(process.sendTraffic(this.#trafficEndsAt))
+  }
+
+  async #injectFault(isLongFreeze: boolean): Promise<void> {
+    const { random, count, log } = this.#world
+    await this.#net.sleep(2_000 * random())
+    const aimedAt = random() < 0.7 ? await this.#aim() : undefined
+    const free = [...this.#running].filter((each) => this.#isFree(each))
+    if (free.length === 0) return
+    const victim = aimedAt !== undefined && free.includes(aimedAt.process) ? aimedAt.process : pick(random, free)
+    // A lease protects against partitions above all, so they get extra weight at its moments.
+    const isLeasePartition = aimedAt?.moment.startsWith('lease') && random() < 0.6
+    const fault = isLongFreeze ? 'freeze' : isLeasePartition ? 'partition' : pick(random, FAULTS)
+    if (victim === aimedAt?.process) count(`aimed at: ${aimedAt.moment}`)
+    count(`fault: ${fault}`)
+    log(`FAULT: ${fault} of ${victim.record.process}`)
+    if (fault === 'crash') await this.#crash(victim)
+    else if (fault === 'freeze') await this.#freeze(victim, isLongFreeze)
+    else if (fault === 'deploy') await this.#deploy(victim)
+    else await this.#cut(victim, fault)
+  }
+
+  /** Resolves at a moment of some process, or up to one round trip later, while its message or the reply is in flight. */
+  async #aim(): Promise<{ moment: Moment; process: AppProcess } | undefined> {
+    const { plan, random } = this.#world
+    // Leases have few messages, so they get extra weight, above all with a quorum. Only middleware can see them.
+    const isLease = plan.hasMiddleware && random() < (plan.quorum === undefined ? 0.3 : 0.7)
+    const moment = pick(
+      random,
+      MOMENTS.filter((each) => each.startsWith('lease') === isLease),
+    )
+    const process = await new Promise<AppProcess | undefined>((resolve) => {
+      const hit = (found?: AppProcess): void => {
+        this.#aims.delete(aim)
+        resolve(found)
+      }
+      const aim = { moment, hit }
+      this.#aims.add(aim)
+      void this.#net.sleep(AIM_MS_MAX).then(() => hit())
+    })
+    if (random() < 0.4) await this.#net.sleep(2 * plan.latencyMs * random())
+    return process === undefined ? undefined : { moment, process }
+  }
+
+  async #crash(victim: AppProcess): Promise<void> {
+    this.#countStats(victim)
+    this.#running.delete(victim)
+    victim.recordExit('crash')
+    this.#net.crash(victim.node)
+    this.#recordOutage()
+    await this.#restart(victim)
+  }
+
+  /** Starts the replacement of a process that has exited, sometimes under the same name. */
+  async #restart({ replica, node }: AppProcess): Promise<void> {
+    const { random } = this.#world
+    await this.#net.sleep(500 * random())
+    await this.#start(replica, random() < 0.3 ? node.name : undefined)
+  }
+
+  async #freeze(victim: AppProcess, isLong: boolean): Promise<void> {
+    const { random, count, log } = this.#world
+    const durationMs = isLong ? LONG_FREEZE_MS : 5_000 * random()
+    victim.record.freezes.push({ from: this.#net.now(), to: this.#net.now() + durationMs })
+    this.#taken.add(victim)
+    this.#net.freeze(victim.node)
+    await this.#net.sleep(durationMs)
+    const isDead = ({ name, state }: { name: string; state: string }) => name === victim.node.name && state === 'dead'
+    if (isLong && [...this.#running].some(({ node }) => node.members().some(isDead)))
+      count('fault: freeze until declared dead')
+    log(`${victim.record.process} thaws`)
+    this.#net.thaw(victim.node)
+    this.#taken.delete(victim)
+  }
+
+  async #cut(victim: AppProcess, fault: 'partition' | 'one-way cut'): Promise<void> {
+    const net = this.#net
+    const { plan, random, history, log } = this.#world
+    const side = [...this.#running].filter((each) => each === victim || random() < 0.15)
+    const inside = side.map(({ node }) => node.name)
+    const outside = [...this.#running].map(({ node }) => node.name).filter((name) => !inside.includes(name))
+    const [from, to] = random() < 0.5 ? [inside, outside] : [outside, inside]
+    const apply = (): void => (fault === 'partition' ? net.partition(inside) : net.cut(from, to))
+    const durationMs = 8_000 * random()
+    const period: Period = { from: net.now(), to: net.now() + durationMs }
+    history.partitions.push({ from: period.from, to: period.to + AFTER_PARTITION_MS })
+    if (fault === 'partition' && side.length < (plan.quorum ?? 0))
+      for (const { record } of side) record.minorities.push(period)
+    log(`the ${fault} drops packets from ${from} to ${to}`)
+    this.#cuts.add(apply)
+    apply()
+    await net.sleep(durationMs)
+    log(`the ${fault} heals`)
+    this.#cuts.delete(apply)
+    net.heal()
+    for (const other of this.#cuts) other()
+  }
+
+  /** Replaces some or all processes, one or two at a time. Another deploy can run at the same time. */
+  async #deploy(first: AppProcess): Promise<void> {
+    const { random } = this.#world
+    const others = shuffle(
+      [...this.#running].filter((each) => each !== first),
+      random,
+    )
+    const old = [first, ...others.slice(randomInt(random, others.length + 1))]
+    const batchSize = pick(random, [1, 2])
+    while (old.length > 0) {
+      await Promise.all(old.splice(0, batchSize).map((each) => this.#replace(each)))
+      await this.#net.sleep(300 + 500 * random())
+    }
+  }
+
+  async #replace(old: AppProcess): Promise<void> {
+    const { plan, random, count, log } = this.#world
+    if (!this.#isFree(old)) return
+    this.#taken.add(old)
+    const startsFirst = this.#extraProcesses < plan.surge
+    if (startsFirst) {
+      this.#extraProcesses++
+      await this.#start(old.replica)
+      await this.#net.sleep(500 * random())
+    }
+    log(`${old.record.process} leaves`)
+    if (this.#leaving++ > 0) count('fault: overlapping shutdowns')
+    const closing = old.shutDown(pick(random, [0, 100, 1_000, 5_000]))
+    this.#recordOutage()
+    await closing
+    log(`${old.record.process} has closed`)
+    this.#leaving--
+    this.#countStats(old)
+    this.#running.delete(old)
+    if (startsFirst) this.#extraProcesses--
+    else await this.#restart(old)
+  }
+
+  #recordOutage(): void {
+    if ([...this.#running].every(({ isStopping }) => isStopping)) this.#world.history.outages.push(this.#net.now())
+  }
+
+  #isFree(process: AppProcess): boolean {
+    return this.#running.has(process) && !this.#taken.has(process)
+  }
+
+  #countStats({ node }: AppProcess): void {
+    this.counts['event handed over'] += node.inspect().events.handedOver
+  }
+}
+
+function isUnfinished(job: Job): boolean {
+  return job.retry ? !hasOutcome(job, 'succeeded', 'failed') : job.runs.length === 0
+}
+
+function* countersOf({ kind, answer, executors, handledAt, mustStayInZone }: AppOperation): Generator<Counter> {
+  const isEvent = kind === 'event' || kind === 'retried event'
+  const hasRun = executors.length > 0
+  if (isEvent ? handledAt !== undefined : answer?.outcome === 'ok') yield `succeeded: ${kind as EndpointKind}`
+  if (answer?.code === 'OVERLOADED') yield isEvent ? 'limit: held events' : 'call refused with OVERLOADED'
+  if (answer?.code === 'DEADLINE_EXCEEDED') yield 'limit: deadline'
+  if (isEvent && executors.length > 1) yield 'event redelivered'
+  if (!isEvent && answer?.code === 'CANCELLED') yield 'call cancelled'
+  if (!isEvent && answer?.code === 'CONNECTION_LOST' && hasRun) yield 'call lost its connection after it ran'
+  if (mustStayInZone && hasRun) yield 'call kept in its zone'
+}

@@ -1,0 +1,18 @@
+/** Runs the first seeds of the application simulation. `npm run sim:app -- 1 1000` runs a range of seeds. */
+import { afterAll, expect, it } from 'vitest'
+import { IS_FULL_SUITE, seeds } from '../support/suite-size.js'
+import { addCounts, COUNTERS, emptyCounts } from './app-counters.js'
+import { simulateApp } from './app-scenario.js'
+
+const totals = emptyCounts()
+
+it.each(seeds(60, 7))('a generated application keeps the guarantees (seed %d)', { timeout: 120_000 }, async (seed) => {
+  const { problems, counts } = await simulateApp(seed)
+  expect(problems, `reproduce with: npm run sim:app -- ${seed}`).toEqual([])
+  addCounts(totals, counts)
+})
+
+afterAll(() => {
+  // Guards against a sweep that passes only because a situation never occurred.
+  if (IS_FULL_SUITE) expect(COUNTERS.filter((name) => totals[name] === 0)).toEqual([])
+})
