@@ -8,6 +8,11 @@ import { DEFAULT_TIMEOUT_MS, type PublishOptions } from './event-options.js'
 import type { GiveUpReason, HeldEntry, HeldEvent, HeldEvents, HeldWaiter } from './held-events.js'
 import { NO_GROUP } from './pattern-tree.js'
 
+export interface WaitOptions extends PublishOptions {
+  /** The part of the timeout that has already passed. */
+  readonly spentMs: number
+}
+
 interface Failure {
   readonly code: CallErrorCode
   readonly problem: string
@@ -49,13 +54,13 @@ export class HandledWait implements HeldWaiter {
     this.#resolve = resolve
   })
 
-  constructor(clock: Clock, held: HeldEvents, { timeout = DEFAULT_TIMEOUT_MS, signal }: PublishOptions) {
+  constructor(clock: Clock, held: HeldEvents, { timeout = DEFAULT_TIMEOUT_MS, signal, spentMs }: WaitOptions) {
     this.#clock = clock
     this.#held = held
     this.#signal = signal
     this.#timer = clock.setTimeout(
       () => this.#fail('DEADLINE_EXCEEDED', `the timeout of ${timeout} ms passed`),
-      timeout,
+      Math.max(0, timeout - spentMs),
     )
     signal?.addEventListener('abort', this.#onAbort)
   }

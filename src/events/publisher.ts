@@ -23,7 +23,7 @@ import { decodeData, encodeData } from './event-data.js'
 import { DEFAULT_TIMEOUT_MS, type PublishOptions } from './event-options.js'
 import { chooseMember, type MemberChoiceParts } from './group-member.js'
 import { HandOver, type HandOverParts } from './hand-over.js'
-import { awaitedGroups, HandledWait } from './handled-wait.js'
+import { awaitedGroups, HandledWait, type WaitOptions } from './handled-wait.js'
 import { HeldEvents } from './held-events.js'
 import { LoopDetector, type LoopDetectorParts } from './loop-detector.js'
 import { NO_GROUP } from './pattern-tree.js'
@@ -140,7 +140,7 @@ export class Publisher {
     if (!this.#hasPublished) index.expectPendingLists(this.#parts.registry.getInstances(EVENTS_SERVICE))
     this.#hasPublished = true
     const hint = tryParseHint(currentCall()?.headers)
-    if (index.isBehind(hint)) await this.#catchUp(index, hint)
+    const spentMs = index.isBehind(hint) ? await this.#catchUpInTime(event, hint, options) : 0
     const { headers: userHeaders, timeout, localFirst, handled = false } = options
     const targets = index.match(event)
     for (const group of neededGroups) if (!targets.has(group)) targets.set(group, { nodes: [], retries: 0 })
@@ -155,7 +155,7 @@ export class Publisher {
     // With several targets, encode first, so that unserializable data fails before any delivery. With a single target,
     // the call itself reports that error, and a local call needs no serialization.
     if (held.length === 0 && groupsByNode.size > 1) encodeData(this.#parts.rpc.codec, published)
-    const wait = held.length === 0 ? undefined : this.#hold(published, held, awaited, options)
+    const wait = held.length === 0 ? undefined : this.#hold(published, held, awaited, { ...options, spentMs })
     for (const [group] of held) if (!awaited.includes(group)) builder.accept(1, [group])
     this.published++
     await Promise.all(Array.from(groupsByNode, ([node, groups]) => this.#send(builder, published, { node, groups })))
@@ -223,7 +223,7 @@ export class Publisher {
     published: PublishedEvent,
     groups: readonly HeldGroup[],
     awaited: readonly string[],
-    options: PublishOptions,
+    options: WaitOptions,
   ): HandledWait | undefined {
     const { rpc, clock } = this.#parts
     const { event, id, timeout, localFirst } = published
@@ -252,6 +252,18 @@ export class Publisher {
       else this.#held.add(held)
     }
     return wait
+  }
+
+  /** Waits for missing subscription lists, and returns how long that took. With `handled`, the timeout applies. */
+  async #catchUpInTime(event: string, hint: SubscriptionHint | undefined, options: PublishOptions): Promise<number> {
+    const { clock } = this.#parts
+    const { handled = false, timeout = DEFAULT_TIMEOUT_MS } = options
+    const startedAt = clock.monotonicMs()
+    const spent = this.#catchUp(this.#index, hint).then(() => clock.monotonicMs() - startedAt)
+    const spentMs = await (handled === false ? spent : within(spent, timeout, clock))
+    if (spentMs !== undefined) return spentMs
+    const message = `'${event}' was not published: the timeout of ${timeout} ms passed while waiting for the subscriptions of other nodes`
+    throw new RpcError('DEADLINE_EXCEEDED', message, { executed: 'no' })
   }
 
   async #catchUp(index: SubscriptionIndex, hint: SubscriptionHint | undefined): Promise<void> {

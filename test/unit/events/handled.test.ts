@@ -53,6 +53,25 @@ describe('publish with handled', () => {
     expect(receipt).toMatchObject({ taken: 3, groups: ['mailer', 'stock'], missed: [] })
   })
 
+  it.each([
+    [150, 'no'],
+    [1_500, 'maybe'],
+  ])('counts the wait for a missing subscription list toward a timeout of %d ms', async (timeout, executed) => {
+    await subscribe(() => net.sleep(5_000))
+    await shop.provide('orders', {
+      async place() {
+        const startedAt = net.now()
+        const error = (await rejection(publish({ timeout }))) as { code: string; executed: string }
+        return { code: error.code, executed: error.executed, ms: Math.round(net.now() - startedAt) }
+      },
+    })
+    await net.settled()
+    // The header names a subscription list that never arrives, as after the crash of a new subscriber.
+    const headers = { 'shoal-subscribed': '9000000000000000 crashed' }
+    const result = await net.run(worker.callCb('orders', 'place', [], { headers }))
+    expect(result).toEqual({ code: 'DEADLINE_EXCEEDED', executed, ms: timeout })
+  })
+
   it('waits only for the named groups', async () => {
     await subscribe(() => {})
     await subscribe(fail, { group: 'stock', retries: 20 })
