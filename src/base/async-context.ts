@@ -24,11 +24,3 @@ export function captureContext(): InContext {
   const captured = new AsyncResource('shoal')
   return (work) => captured.runInAsyncScope(work)
 }
-
-/**
- * Runs a user's hook or listener in an empty context of its own. The hook may start work that lasts as long as the node,
- * and that work must not carry the headers, the trace or the tenant of the request that happened to trigger the hook.
- */
-export function inNewContext<T>(work: () => T): T {
-  return outsideCalls(captureContext)(work)
-}

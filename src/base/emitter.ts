@@ -4,7 +4,7 @@
  * if it had no listener.
  */
 
-import { inNewContext } from './async-context.js'
+import type { InContext } from './async-context.js'
 import { asError, invalidInput } from './errors.js'
 
 type Listener<T> = (value: T) => void
@@ -12,11 +12,17 @@ type Listener<T> = (value: T) => void
 export class Emitter<Events extends { readonly fault: Error }> {
   readonly #listeners: ReadonlyMap<keyof Events, Set<Listener<never>>>
   readonly #onUnhandledFault: (error: Error) => void
+  readonly #runListener: InContext
   readonly #faultWatchers: Listener<Error>[] = []
   /** An internal hook that is called for each fault, in addition to the user's listeners. It must not throw. */
   onFault: (error: Error) => void = () => {}
 
-  constructor(names: readonly (keyof Events & string)[], onUnhandledFault: (error: Error) => void) {
+  constructor(
+    names: readonly (keyof Events & string)[],
+    onUnhandledFault: (error: Error) => void,
+    runListener: InContext = (work) => work(),
+  ) {
+    this.#runListener = runListener
     this.#onUnhandledFault = onUnhandledFault
     this.#listeners = new Map(names.map((name) => [name, new Set()]))
   }
@@ -58,7 +64,7 @@ export class Emitter<Events extends { readonly fault: Error }> {
     }
     for (const listener of listeners) {
       try {
-        const result: unknown = inNewContext(() => (listener as Listener<Events[Name]>)(value))
+        const result: unknown = this.#runListener(() => (listener as Listener<Events[Name]>)(value))
         if (result instanceof Promise) result.catch((error: unknown) => this.#reportListenerError(name, error))
       } catch (error) {
         this.#reportListenerError(name, error)

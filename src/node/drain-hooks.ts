@@ -2,8 +2,8 @@
  * The drain of a node's background work, which an operator starts with `shoal drain --all`: runs the hooks that
  * libraries have registered with `node.onDrain`, and tracks whether they have finished.
  */
-import { inNewContext } from '../base/async-context.js'
 import { asError, ShoalError } from '../base/errors.js'
+import { outsideRequest } from '../rpc/index.js'
 
 /** The argument of a {@link DrainHook}. */
 export interface DrainContext {
@@ -53,13 +53,13 @@ export class DrainHooks {
   resume(): void {
     const drain = this.#drain
     this.#drain = undefined
-    inNewContext(() => drain?.resumed.abort())
+    outsideRequest(() => drain?.resumed.abort())
   }
 
   async #run(hook: DrainHook, drain: Drain): Promise<void> {
     drain.unfinishedHooks++
     try {
-      await inNewContext(() => hook({ signal: drain.resumed.signal }))
+      await outsideRequest(() => hook({ signal: drain.resumed.signal }))
     } catch (cause) {
       this.#onFault(new ShoalError('SERVICE_FAILED', `an onDrain hook failed: ${asError(cause).message}`, { cause }))
     } finally {

@@ -2,8 +2,8 @@
  * The hand-over step of `leave`: runs the hooks that libraries have registered with `node.onLeave`, within a time
  * limit.
  */
-import { inNewContext } from '../base/async-context.js'
 import { asError, ShoalError } from '../base/errors.js'
+import { outsideRequest } from '../rpc/index.js'
 import type { NodeClock } from './node-clock.js'
 
 /** The argument of a {@link LeaveHook}. */
@@ -56,13 +56,13 @@ export class LeaveHooks {
     }
     // A hook starts in a later microtask, when the node already counts as leaving.
     const running = [...this.#hooks].map(({ hook }) =>
-      inNewContext(() => Promise.resolve(context).then(hook)).catch(
+      outsideRequest(() => Promise.resolve(context).then(hook)).catch(
         (cause) => step.signal.aborted || reportFailure(cause),
       ),
     )
     if (await this.wait(running, limitMs))
       report(`did not finish within ${limitMs} ms, which is half of 'drain'; raise 'drain', or use waitUntil`)
-    inNewContext(() => step.abort())
+    outsideRequest(() => step.abort())
     return background
   }
 

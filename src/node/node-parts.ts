@@ -20,7 +20,7 @@ import {
   type SelectionWish,
   ServiceFeed,
 } from '../registry/index.js'
-import { type CallContext, type Directory, Rpc, type RpcOptions, type Selection } from '../rpc/index.js'
+import { type CallContext, type Directory, outsideRequest, Rpc, type RpcOptions, type Selection } from '../rpc/index.js'
 import { ClusterLink } from './cluster-link.js'
 import { warnOfFault, warnOfLoggerFailure } from './fault-warnings.js'
 import { authorizeHandover } from './handover.js'
@@ -62,7 +62,7 @@ const REGISTRY_BYTES_MAX = 1_200
 
 export function createParts(options: ResolvedOptions, rpcBind: HostPort, runtime: Runtime): NodeParts {
   const { clock, random } = runtime
-  const emitter = new Emitter<NodeEvents>(['member', 'service', 'fault', 'shutdown'], warnOfFault)
+  const emitter = new Emitter<NodeEvents>(['member', 'service', 'fault', 'shutdown'], warnOfFault, outsideRequest)
   const log = attachLog(options, emitter, clock, (service) => registry.countInstances(service))
   const emitFault = (error: Error): void => emitter.emit('fault', error)
   const faults = new StartupFaultBuffer(emitFault, clock, (error) => log?.handleEarlyFault(error))

@@ -4,7 +4,6 @@
  * the registry lists the service and whether the RPC layer admits calls. A service is always delisted before its stop
  * hook runs. A command may come from a handler, so each command leaves that handler's async context.
  */
-import { inNewContext } from '../../base/async-context.js'
 import type { Clock, Timer } from '../../base/clock.js'
 import { asError, ShoalError } from '../../base/errors.js'
 import {
@@ -17,7 +16,7 @@ import {
   type ResolvedHealthCheck,
   type ServiceStatus,
 } from '../../registry/index.js'
-import type { Rpc } from '../../rpc/index.js'
+import { outsideRequest, type Rpc } from '../../rpc/index.js'
 import { HealthProbe } from './health-probe.js'
 import { type ServiceHook, ServiceHooks } from './service-hooks.js'
 
@@ -121,7 +120,7 @@ export class ServiceRunner {
   }
 
   begin(): void {
-    inNewContext(() => this.#enter(firstStep(this.#parts.paused), undefined))
+    outsideRequest(() => this.#enter(firstStep(this.#parts.paused), undefined))
   }
 
   /**
@@ -131,7 +130,7 @@ export class ServiceRunner {
     if (this.#shutdown !== undefined) return
     this.#finishMs = finishMs
     const wasStarting = this.#state.status === 'starting'
-    inNewContext(() => {
+    outsideRequest(() => {
       this.#apply(input, input === 'activate' && !this.#state.isHealthy ? this.#unhealthyReason : reason)
       if (wasStarting && this.#state.admin !== 'active') this.#hooks.cancelStart()
     })
@@ -169,7 +168,7 @@ export class ServiceRunner {
     this.#isWithdrawn = true
     const { service, clock, registry, rpc, flush, onWithdrawn } = this.#parts
     clock.clearTimer(this.#retryTimer)
-    inNewContext(() => {
+    outsideRequest(() => {
       this.#probe?.stop()
       this.#hooks.cancelStart()
     })
@@ -183,7 +182,7 @@ export class ServiceRunner {
 
   /** Called when the node leaves or closes. Runs the stop hook if the service was started. Never rejects. */
   shutDown(): Promise<void> {
-    this.#shutdown ??= inNewContext(() => this.#runShutdown())
+    this.#shutdown ??= outsideRequest(() => this.#runShutdown())
     return this.#shutdown
   }
 

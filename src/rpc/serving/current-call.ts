@@ -3,6 +3,7 @@
  * registered symbol, so that the ESM and CJS builds of this package share it.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
+import { captureContext, outsideCalls } from '../../base/async-context.js'
 import type { CallContext } from './call-context.js'
 import { type CallSource, IncomingCall } from './incoming-call.js'
 
@@ -61,6 +62,15 @@ export function detached<Result>(work: () => Result): Result {
   // `activeCall` is not used here, because the headers must be inherited even if the handler has already returned.
   const call = storage.getStore()
   return call === undefined ? work() : storage.run(detachedCopy(call), work)
+}
+
+/**
+ * Runs a user's hook or listener. If a call or an event has triggered it, the hook gets an empty context, because it may
+ * start work that lasts as long as the node and must not carry the headers, the trace or the tenant of that request.
+ * Otherwise the hook keeps the context that the application has set up.
+ */
+export function outsideRequest<Result>(work: () => Result): Result {
+  return storage.getStore() === undefined ? work() : outsideCalls(captureContext)(work)
 }
 
 function detachedCopy(call: IncomingCall): IncomingCall {

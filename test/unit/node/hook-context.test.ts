@@ -95,6 +95,25 @@ describe('code that a request triggers', () => {
   })
 })
 
+it("hooks and listeners that no call triggers keep the application's async context", async () => {
+  const application = new AsyncLocalStorage<string>()
+  const seen: Record<string, string | undefined> = {}
+  const record = (hook: string) => (): void => {
+    seen[hook] = application.getStore()
+  }
+  const node = await net.node()
+  node.on('fault', record('fault'))
+  node.onLeave(record('leave'))
+  const main = async (): Promise<void> => {
+    await node.provide('stock', {}, { start: record('start'), stop: record('stop') })
+    node.report(new Error('a background error'))
+    await node.shutdown()
+  }
+  await net.run(application.run('shop', main))
+  application.disable()
+  expect(seen).toEqual({ start: 'shop', fault: 'shop', leave: 'shop', stop: 'shop' })
+})
+
 it("an operator's token that a call sets itself is sent although outgoing middleware adds a header", async () => {
   const node = await net.node({
     useOutgoing: [
