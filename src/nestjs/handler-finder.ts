@@ -9,8 +9,6 @@ import { eventServiceOf, methodFor, type PatternTarget, streamMethodOf, targetOf
 export interface ResolvedTarget extends PatternTarget {
   /** Whether the method is a Nest handler, belongs to an ordinary service, or is not provided by any known instance. */
   readonly kind: 'nest' | 'other' | 'unknown'
-  /** Whether the method's service has no running instance. */
-  readonly isStopped?: boolean
 }
 
 type InstancesOf = (service: string) => readonly Pick<Instance, 'methods'>[]
@@ -20,7 +18,7 @@ export const STOPPED_SERVICES_MAX = 1_000
 export class HandlerFinder {
   readonly #defaultService: string
   /** By service, the instance that has stopped last. Oldest first. */
-  readonly #stopped = new Map<string, { readonly methods: readonly string[]; isAbandoned: boolean }>()
+  readonly #stopped = new Map<string, Pick<Instance, 'methods'>>()
 
   constructor(defaultService: string) {
     this.#defaultService = defaultService
@@ -28,20 +26,12 @@ export class HandlerFinder {
 
   handleDown({ service, methods }: Instance): void {
     this.#stopped.delete(service)
-    this.#stopped.set(service, { methods, isAbandoned: false })
+    this.#stopped.set(service, { methods })
     const [oldest = service] = this.#stopped.keys()
     if (this.#stopped.size > STOPPED_SERVICES_MAX) this.#stopped.delete(oldest)
   }
 
-  /** Stops `emit` from waiting for a stopped service. Returns false if the service was already abandoned. */
-  abandon(service: string): boolean {
-    const stopped = this.#stopped.get(service)
-    if (stopped === undefined || stopped.isAbandoned) return false
-    stopped.isAbandoned = true
-    return true
-  }
-
-  /** Running instances take precedence over stopped services. Only `send` looks for event handlers. */
+  /** Running instances take precedence over stopped services. Only `send` looks for event handlers and stopped services. */
   find(node: ShoalNode, route: string, operation: 'send' | 'emit'): ResolvedTarget {
     const search = (instancesOf: InstancesOf): ResolvedTarget | undefined =>
       findMethod(targetOf(route, this.#defaultService), instancesOf) ??
@@ -50,12 +40,10 @@ export class HandlerFinder {
     const running = search((service) => node.getInstances(service))
     if (running !== undefined) return running
     const stopped = search((service) => {
-      const last = this.#stopped.get(service)
-      if (last === undefined || (operation === 'emit' && last.isAbandoned)) return []
-      return node.getInstances(service).length === 0 ? [last] : []
+      const last = operation === 'send' ? this.#stopped.get(service) : undefined
+      return last !== undefined && node.getInstances(service).length === 0 ? [last] : []
     })
-    if (stopped?.kind === 'nest') return { ...stopped, isStopped: true }
-    return { ...targetOf(route, this.#defaultService), kind: 'unknown' }
+    return stopped?.kind === 'nest' ? stopped : { ...targetOf(route, this.#defaultService), kind: 'unknown' }
   }
 }
 

@@ -4,7 +4,7 @@
  * value or a stream.
  */
 import { ClientProxy, type ReadPacket, type WritePacket } from '@nestjs/microservices'
-import { isRpcError, RpcError, ShoalError } from '../base/errors.js'
+import { isRpcError, RpcError } from '../base/errors.js'
 import { describe } from '../base/names.js'
 import { checkOptions, nameRule, type Rules, unchecked } from '../base/options.js'
 import type { ShoalNode, StreamCbOptions } from '../index.js'
@@ -98,12 +98,12 @@ export class ShoalClient extends ClientProxy<ShoalEvents> {
   protected override async dispatchEvent<T = number>(packet: ReadPacket): Promise<T> {
     const { node } = this.#handle
     const event = this.normalizePattern(packet.pattern)
-    const record = this.#record(packet)
-    const [handlers, subscribers] = await Promise.all([
-      this.#emitToHandler(node, event, record),
-      node.publish(event, record.data, { headers: record.options.headers }),
-    ])
-    return (subscribers + handlers) as T
+    const { data, options } = this.#record(packet)
+    const { service, method, kind } = this.#finder.find(node, event, 'emit')
+    const { itemTimeout: _, ...sent } = { ...options, timeout: 0, oneWay: undefined }
+    const handled = kind === 'nest' ? node.callCb(service, method, [data, false, event], sent) : undefined
+    const [subscribers] = await Promise.all([node.publish(event, data, { headers: options.headers }), handled])
+    return (subscribers + (handled === undefined ? 0 : 1)) as T
   }
 
   #record(packet: ReadPacket): ShoalRecord {
@@ -113,25 +113,6 @@ export class ShoalClient extends ClientProxy<ShoalEvents> {
     const { metadata } = packet as { readonly metadata?: Readonly<Record<string, string>> }
     const headers = { ...metadata, ...this.#options.call?.headers, ...own.options.headers }
     return new ShoalRecord(plainData(own.data), { ...this.#options.call, ...own.options, headers })
-  }
-
-  /** Sends an event to one instance of its message handler, and returns the number of recipients. */
-  async #emitToHandler(node: ShoalNode, route: string, { data, options }: ShoalRecord): Promise<number> {
-    const { service, method, kind, isStopped } = this.#finder.find(node, route, 'emit')
-    if (kind !== 'nest') return 0
-    const { itemTimeout: _, ...sent } = { retry: true, ...options, timeout: 0, oneWay: undefined }
-    try {
-      await node.callCb(service, method, [data, false, route], sent)
-      return 1
-    } catch (error) {
-      // The handler may have been removed for good. That must not fail the event, which subscribers have received.
-      if (!isStopped || !isHandlerMissing(error)) throw error
-      const message =
-        `the message handler for ${describe(route)} missed an event, because the service '${service}' has stopped ` +
-        'and has not returned; emit skips the handlers of that service until it runs again'
-      if (this.#finder.abandon(service)) node.report(new ShoalError('EVENT_LOST', message))
-      return 0
-    }
   }
 
   async #relay(packet: ReadPacket, signal: AbortSignal, callback: (packet: WritePacket) => void): Promise<void> {

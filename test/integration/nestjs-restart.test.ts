@@ -12,7 +12,6 @@ let net: TestNetwork
 let web: ShoalNode
 let client: ShoalClient
 let handled: string[]
-let faults: string[]
 
 const handler = (name: string) => (_: unknown, call: ShoalContext) => {
   handled.push(`${name} ${call.getPattern()}`)
@@ -30,9 +29,7 @@ const HANDLERS: readonly HandlerEntry[] = [
 beforeEach(async () => {
   net = createTestNetwork()
   handled = []
-  faults = []
   web = await net.node()
-  web.on('fault', ({ message }) => faults.push(message))
   client = apps.client({ node: web })
   await client.connect()
 })
@@ -77,8 +74,6 @@ describe.each(Object.keys(STOPS))('when the only server %s and is back after 3 s
     ['send', 'stock.red.herring', 'open', 'open'],
     ['send', 'mails.sent', 'event', 'event'],
     ['send', 'audit.login', 'wildcard event', 'wildcard event'],
-    ['emit', 'orders.get', 'plain', 1],
-    ['emit', 'math.product', 'wildcard', 1],
     ['emit', 'audit.login', 'wildcard event', expect.any(Number)],
   ] as const)('%s to %s runs the %s handler once', async (kind, pattern, name, result) => {
     await startAndStop(STOPS[how])
@@ -121,9 +116,7 @@ it('send to a pattern that the stopped server did not handle fails after a secon
   expect(await net.run(outcome('send', 'maths.product'), { timeout: 1_500 })).toBe('NO_INSTANCES')
 })
 
-it('emit reports a message handler that does not return, and then stops waiting for it', async () => {
+it('emit does not wait for a message handler whose server has stopped, and counts no recipient', async () => {
   await startAndStop()
-  expect(await net.run(outcome('emit', 'math.product'))).toBe(0)
-  expect(faults).toEqual([expect.stringContaining('math.product')])
   expect(await net.run(outcome('emit', 'math.product'), { timeout: 100 })).toBe(0)
 })

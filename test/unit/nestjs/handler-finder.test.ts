@@ -10,6 +10,6 @@ it('forgets the service that has been stopped longest when too many services hav
   const stop = (service: string) => finder.handleDown({ service, methods: ['get', 'get$'] } as unknown as Instance)
   for (const service of ['orders', 'mails', 'orders']) stop(service)
   for (let n = 1; n < STOPPED_SERVICES_MAX; n++) stop(`job-${n}`)
-  const kinds = ['orders.get', 'mails.get'].map((route) => finder.find(emptyCluster, route, 'emit').kind)
+  const kinds = ['orders.get', 'mails.get'].map((route) => finder.find(emptyCluster, route, 'send').kind)
   expect(kinds).toEqual(['nest', 'unknown'])
 })
