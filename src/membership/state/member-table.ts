@@ -6,6 +6,8 @@ import { type HostPort, isSameEndpoint } from '../../base/address.js'
 import { type Random, randomInt, shuffle } from '../../base/random.js'
 import { isLive, type MemberEntry } from '../core/member.js'
 
+/** How long the departure of a member counts as recent. */
+export const RECENT_DEPARTURE_MS = 600_000
 /** In a larger table `pick` may return fewer members than asked for, as long as it finds one. */
 const WALK_ALL_MAX = 64
 /**
@@ -22,6 +24,7 @@ export class MemberTable {
   #probeIndex = 0
   #gossipIndex = 0
   #evictIndex = 0
+  #agedAt = Number.NEGATIVE_INFINITY
 
   constructor(random: Random, limit: number) {
     this.#random = random
@@ -48,6 +51,16 @@ export class MemberTable {
     let count = 0
     for (const entry of this.#byName.values()) if (accepts(entry)) count++
     return count
+  }
+
+  /** Sets the time against which `departedLongAgo` measures. It is called periodically. */
+  age(now: number): void {
+    this.#agedAt = now
+  }
+
+  /** Whether the member died or left more than `RECENT_DEPARTURE_MS` ago. */
+  departedLongAgo(entry: MemberEntry): boolean {
+    return !isLive(entry) && this.#agedAt - entry.stateChangedAt > RECENT_DEPARTURE_MS
   }
 
   /** Returns the member that has this address, if the address is validated. */

@@ -59,6 +59,7 @@ export class Retention {
   /** Removes and returns the members that died or left at least `reapAfterMs` ago. Also expires old tombstones. */
   reap(now: number): MemberEntry[] {
     const { config, members } = this.#context
+    members.age(now)
     const reaped = [...members.values()].filter(
       (entry) => now - entry.stateChangedAt >= config.reapAfterMs && this.tryRemove(entry, now),
     )

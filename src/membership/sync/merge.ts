@@ -1,9 +1,12 @@
 /**
  * Converts between the member table and the member list of a push/pull, and merges a peer's list (memberlist's
  * mergeState). Members that the peer lists as dead are merged as suspects, so that they can refute.
+ *
+ * Members that departed long ago are listed only for a peer that may have missed the departure.
  */
 import { unreachable } from '../../base/errors.js'
 import { createEntry, type Member, type MemberEntry, type MemberState, snapshotOf } from '../core/member.js'
+import type { MemberTable } from '../state/member-table.js'
 import type { State } from '../state/state.js'
 import { type PushNodeState, WIRE_STATE, type WireState } from '../wire/messages.js'
 
@@ -29,6 +32,31 @@ export function mergeList(nodes: readonly PushNodeState[], state: State, self: s
         unreachable(node.state)
     }
   }
+}
+
+/**
+ * Returns the list to send to a member. A dead member gets the whole table, because it may have been partitioned or
+ * suspended for any length of time, and the members on its side must learn that they are listed as dead.
+ */
+export function listForRequest(members: MemberTable, peer: MemberEntry): PushNodeState[] {
+  return listOf(members, (entry) => peer.state === 'dead' || entry === peer)
+}
+
+/**
+ * Returns the list that answers a request. It corrects each old departure that the request lists in another state. A
+ * request without members comes from a tool such as the CLI, which gets the whole table.
+ */
+export function listForReply(members: MemberTable, request: readonly PushNodeState[]): PushNodeState[] {
+  const disputed = new Set<MemberEntry>()
+  for (const { name, state } of request) {
+    const entry = members.get(name)
+    if (entry !== undefined && WIRE_STATE[entry.state] !== state) disputed.add(entry)
+  }
+  return listOf(members, (entry) => request.length === 0 || disputed.has(entry))
+}
+
+function listOf(members: MemberTable, isNeeded: (oldDeparture: MemberEntry) => boolean): PushNodeState[] {
+  return [...members.values()].filter((entry) => !members.departedLongAgo(entry) || isNeeded(entry)).map(toPushNode)
 }
 
 export function toPushNode(entry: MemberEntry): PushNodeState {

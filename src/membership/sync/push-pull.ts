@@ -24,7 +24,7 @@ import type { State } from '../state/state.js'
 import { encodeErrorReply, encodeMessage, encodePushPull, encodeStreamUser } from '../wire/encode.js'
 import { type PushNodeState, type PushPull, WIRE_STATE } from '../wire/messages.js'
 import { decodeTags, TAG_BOOT_ID } from '../wire/tags.js'
-import { memberOf, mergeList, toPushNode } from './merge.js'
+import { listForReply, listForRequest, memberOf, mergeList, toPushNode } from './merge.js'
 import { distinctVersions, versionConflict } from './versions.js'
 
 export interface PushPullParts {
@@ -291,7 +291,7 @@ export class PushPuller {
 
   #exchangeWith(entry: MemberEntry, isReconnect: boolean): void {
     if (!this.#hasRoomFor(entry)) return
-    const bytes = this.#encodeRequest(this.#fullList(), { toShoal: isShoalNode(entry) })
+    const bytes = this.#encodeRequest(listForRequest(this.#context.members, entry), { toShoal: isShoalNode(entry) })
     this.#startSync({ to: endpointOf(entry), peer: entry.name, isReconnect }, bytes)
   }
 
@@ -356,9 +356,10 @@ export class PushPuller {
   #acceptRequest({ request, from, reply }: IncomingRequest, now: number): void {
     const others = this.#context.load.redirect(request, now).map(toPushNode)
     const isRedirected = others.length > 0
+    const nodes = isRedirected ? others : listForReply(this.#context.members, request.nodes)
     const answer = isRedirected
-      ? encodePushPull({ ...EMPTY_STATE, refer: true, nodes: others })
-      : encodePushPull({ ...EMPTY_STATE, userState: this.#userStateFor(request), nodes: this.#fullList() })
+      ? encodePushPull({ ...EMPTY_STATE, refer: true, nodes })
+      : encodePushPull({ ...EMPTY_STATE, userState: this.#userStateFor(request), nodes })
     this.#parts.onList(request.nodes, false, now)
     this.#merge(request, from, now)
     // A node that has not joined anyone itself, such as a seed, knows only what these two nodes know.
@@ -459,10 +460,6 @@ export class PushPuller {
   #ownList(): PushNodeState[] {
     const own = this.#context.members.get(this.#context.self.name)
     return own === undefined ? [] : [toPushNode(own)]
-  }
-
-  #fullList(): PushNodeState[] {
-    return Array.from(this.#context.members.values(), toPushNode)
   }
 }
 

@@ -15,6 +15,7 @@ import { BoundedMap } from '../../base/bounded-map.js'
 import type { MemberEntry } from '../core/member.js'
 import { NEVER, type Timer } from '../core/timers.js'
 import type { SwimContext } from '../state/context.js'
+import { RECENT_DEPARTURE_MS } from '../state/member-table.js'
 import type { State } from '../state/state.js'
 import type { PushPuller } from './push-pull.js'
 
@@ -35,8 +36,7 @@ interface Target {
 }
 
 const RECONNECT_INTERVAL_MS = 5_000
-/** A member that departed longer ago is not pinged, and is retried by push/pull only every 30 s, as in Serf. */
-const RECENT_MS = 600_000
+/** A member that departed long ago is not pinged, and is retried by push/pull only every 30 s, as in Serf. */
 const OLD_SHARE = 1 / 6
 
 const BACKOFF_MS_MIN = 100
@@ -123,7 +123,7 @@ export class Reconnector {
     this.#nextReconnectAt = now + RECONNECT_INTERVAL_MS
     if (deadCount === 0 || random() * Math.max(1, liveCount) >= deadCount) return
     const [entry] = members.pick(1, ({ state }) => state === 'dead')
-    if (entry !== undefined && (now - entry.stateChangedAt <= RECENT_MS || random() < OLD_SHARE))
+    if (entry !== undefined && (now - entry.stateChangedAt <= RECENT_DEPARTURE_MS || random() < OLD_SHARE))
       this.#sync.reconnect(entry)
   }
 
@@ -169,7 +169,7 @@ export class Reconnector {
 
   /** Whether the departure is too long ago, or the member or another one is alive at the address again. */
   #isObsolete({ to, member, incarnation, since }: Target, now: number): boolean {
-    if (member !== undefined && now - since >= RECENT_MS) return true
+    if (member !== undefined && now - since >= RECENT_DEPARTURE_MS) return true
     const isBack = (entry: MemberEntry): boolean =>
       entry.state === 'alive' && (entry === member ? entry.incarnation !== incarnation : isSameEndpoint(entry, to))
     return this.#context.members.count(isBack) > 0
