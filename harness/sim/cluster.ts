@@ -7,6 +7,7 @@ import { type Random, randomInt, seededRandom } from '../../src/base/random.js'
 import { type Profile, resolveSwimConfig, type SwimConfig } from '../../src/membership/core/config.js'
 import { Envelope } from '../../src/membership/net/envelope.js'
 import { EventQueue } from '../../src/testing/event-queue.js'
+import { type RealisticService, realisticServices } from '../realistic-services.js'
 import type { ClusterSnapshot, NodeSnapshot, Observation, Observer } from './observation.js'
 import { type CpuCosts, Processors } from './processors.js'
 import { SimNode } from './sim-node.js'
@@ -40,8 +41,8 @@ export interface ClusterOptions {
 interface Slot {
   readonly name: string
   address: HostPort
-  /** The node's services, each with its revision. */
-  readonly provided: Map<string, number>
+  /** The node's services, by name. */
+  readonly provided: Map<string, Provided>
   readonly envelope: Envelope
   /** How far the node's wall clock is ahead of the other clocks. */
   wallStepMs: number
@@ -50,6 +51,14 @@ interface Slot {
   lives: number
 }
 
+interface Provided {
+  readonly definition: string | RealisticService
+  revision: number
+}
+
+/** The realistic records of one process take about 18 kB on every node, so only a small cluster has them on all nodes. */
+const ALL_REALISTIC_UP_TO = 100
+const REALISTIC_IN_LARGE_CLUSTER = 20
 const PORT = 7_946
 /** The default is no label, because labels are tested elsewhere and would slow the simulation down. */
 const LABEL = ''
@@ -202,8 +211,8 @@ export class Cluster {
       onGone: () => this.#markStopped(slot, 'left'),
     })
     slot.node.start()
-    for (const [service, revision] of slot.provided) {
-      slot.node.provide(service)
+    for (const [service, { definition, revision }] of slot.provided) {
+      slot.node.provide(definition)
       if (revision > 0) slot.node.touch(service, revision)
     }
   }
@@ -314,20 +323,38 @@ export class Cluster {
     return this.network.cut([this.addressOf(from)], [this.addressOf(to)])
   }
 
-  provide(index: number, service: string): void {
+  /** A name alone stands for a minimal service with two methods. */
+  provide(index: number, definition: string | RealisticService): void {
     const slot = this.#slot(index)
+    const service = typeof definition === 'string' ? definition : definition.service
     if (slot.provided.has(service)) return
-    slot.provided.set(service, 0)
-    slot.node?.provide(service)
+    slot.provided.set(service, { definition, revision: 0 })
+    slot.node?.provide(definition)
+  }
+
+  /**
+   * Provides the services of a realistic process, and returns their names. They depend only on the seed, the index and
+   * `count`, whose default is between 1 and 15.
+   */
+  provideRealistic(index: number, count?: number): string[] {
+    const services = realisticServices(seededRandom((this.#seed * 7_919 + index * 104_729) ^ 0x5eed_0002), count)
+    for (const service of services) this.provide(index, service)
+    return services.map(({ service }) => service)
+  }
+
+  /** Gives realistic services to the first `nodes` nodes. If these are more than 100, only 20 of them get services. */
+  provideRealisticMix(nodes: number = this.size): void {
+    const providers = nodes <= ALL_REALISTIC_UP_TO ? nodes : REALISTIC_IN_LARGE_CLUSTER
+    for (let i = 0; i < providers; i++) this.provideRealistic(Math.floor((i * nodes) / providers))
   }
 
   /** Publishes a new revision of a service. */
   touch(index: number, service: string): void {
     const slot = this.#slot(index)
-    const revision = slot.provided.get(service)
-    if (revision === undefined) return
-    slot.provided.set(service, revision + 1)
-    slot.node?.touch(service, revision + 1)
+    const provided = slot.provided.get(service)
+    if (provided === undefined) return
+    provided.revision++
+    slot.node?.touch(service, provided.revision)
   }
 
   withdraw(index: number, service: string): void {
@@ -420,7 +447,7 @@ export class Cluster {
 function newSlot(index: number, envelope: Envelope): Slot {
   const address = { host: `10.${index >> 16}.${(index >> 8) & 255}.${index & 255}`, port: PORT }
   const name = `n${String(index).padStart(3, '0')}`
-  const provided = new Map<string, number>()
+  const provided = new Map<string, Provided>()
   return { name, address, provided, envelope, wallStepMs: 0, node: undefined, phase: 'crashed', lives: 0 }
 }
 
@@ -429,7 +456,7 @@ function snapshotOf({ name, node, phase, provided }: Slot): NodeSnapshot {
     name,
     boot: node?.boot ?? '',
     phase,
-    provided: Array.from(provided, ([service, revision]) => (revision === 0 ? service : `${service}#${revision}`)),
+    provided: Array.from(provided, ([service, { revision }]) => (revision === 0 ? service : `${service}#${revision}`)),
     members: node?.members() ?? [],
     services: node?.services() ?? new Map(),
     stats: node?.stats(),

@@ -22,7 +22,9 @@ import { MESSAGE_TYPE } from '../../src/membership/wire/messages.js'
 import { encodeTags, TAG_BOOT_ID } from '../../src/membership/wire/tags.js'
 import { ClusterLink, type LinkedMembership } from '../../src/node/cluster-link.js'
 import { type Instance, makeBootId, Registry, type ServiceMeta, type ServiceStatus } from '../../src/registry/index.js'
+import type { ServiceDeclaration } from '../../src/registry/records/declaration.js'
 import type { EventQueue } from '../../src/testing/event-queue.js'
+import type { RealisticService } from '../realistic-services.js'
 import { MemberObserver } from './member-observer.js'
 import { type Loop, partsOf } from './memberlist-model.js'
 import type { MemberSeen, NodeStats, Observer } from './observation.js'
@@ -250,14 +252,15 @@ export class SimNode implements Endpoint {
     })
   }
 
-  provide(service: string): void {
-    const declaration = { service, version: '1.0.0', methods: ['get', 'list'], status: 'running' } as const
+  /** A name alone stands for a minimal service with two methods. */
+  provide(service: string | RealisticService): void {
+    const declaration = { ...declarationOf(service), status: 'running' } as const
     this.#changeRegistry((registry) => registry.provide(declaration, this.#wallNow()))
   }
 
   /** Publishes a new revision of a service. */
   touch(service: string, revision: number): void {
-    this.setMeta(service, { revision })
+    this.setMeta(service, { ...this.instance(service, this.#options.name)?.meta, revision })
   }
 
   setStatus(service: string, status: ServiceStatus): void {
@@ -781,6 +784,13 @@ function liveAddressesOf(swim: Swim, self: string): ReadonlySet<string> {
   for (const { name, state, address } of swim.isUnanswered ? [] : swim.members())
     if (name !== self && (state === 'alive' || state === 'suspect')) addresses.add(address)
   return addresses
+}
+
+function declarationOf(provided: string | RealisticService): ServiceDeclaration {
+  if (typeof provided === 'string') return { service: provided, version: '1.0.0', methods: ['get', 'list'] }
+  const { timeoutMs, ...declaration } = provided
+  const options = { idempotent: false, timeout: timeoutMs, itemTimeout: undefined, window: undefined }
+  return { ...declaration, announced: new Map(provided.methods.map((method) => [method, options])) }
 }
 
 function sha256(bytes: Uint8Array): string {
