@@ -13,12 +13,25 @@ export interface Broadcast {
    * while all members are fetching the full state anyway.
    */
   readonly isRepeat?: boolean
+  /** True if the message passes on another node's update. It is then gossiped like a received message. */
+  readonly isRelayed?: boolean
 }
 
 /** Whether a user message was new. A new message is forwarded under its key. A known or foreign message is not. */
 export type Verdict = { readonly fresh: true; readonly key: string } | { readonly fresh: false }
 
+/** An exchange that transfers a part of the user state and no member list. Its cost is independent of the cluster size. */
+export interface PartialExchange {
+  /** Called when an exchange with a peer starts. Returns the request, or `undefined` if a full push/pull is needed. */
+  request(peer: string): Uint8Array | undefined
+  /** Returns the reply, or `undefined` if the user state of an incoming push/pull is not such a request. */
+  reply(request: Uint8Array): Uint8Array | undefined
+  /** Called once for each request. The reply is empty if the exchange failed. */
+  merge(peer: string, reply: Uint8Array): void
+}
+
 export interface PayloadHandler {
+  readonly partial?: PartialExchange
   /**
    * Handles a user message that arrived by gossip or over TCP. It must not throw, and returns `fresh: false` for
    * foreign bytes.

@@ -128,11 +128,11 @@ export class Swim {
   }
 
   /**
-   * Starts a push/pull with a member, because user state may be missing. Skipped while the state is fetched in bulk
+   * Starts an exchange with a member, because user state may be missing. Skipped while the state is fetched in bulk
    * anyway.
    */
   syncWith(name: string, now: number): void {
-    if (this.#context.load.mode(now) !== 'bulk') this.#parts.sync.syncWith(name)
+    if (this.#context.load.mode(now) !== 'bulk') this.#parts.sync.fetchUserState(name)
   }
 
   /**
@@ -181,12 +181,13 @@ export class Swim {
     this.#finishInput(now)
   }
 
-  /** Gossips a user message of this node. */
-  broadcast({ key, bytes, isRepeat = false }: Broadcast, now: number): void {
+  /** Gossips a user message that this node has written. */
+  broadcast({ key, bytes, isRepeat = false, isRelayed = false }: Broadcast, now: number): void {
     const { load, gossip } = this.#parts
     const isBulk = load?.mode(now) === 'bulk'
+    if (isBulk && isRelayed) return
     if (isBulk) load.bulkSync.deposit(bytes, isRepeat, now)
-    if (!isBulk || !isRepeat) gossip.addUserMessage({ key, bytes, own: true, canDelay: true }, now)
+    if (!isBulk || !isRepeat) gossip.addUserMessage({ key, bytes, own: !isRelayed, canDelay: true }, now)
     this.#finishInput(now)
   }
 

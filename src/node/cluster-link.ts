@@ -101,6 +101,13 @@ export class ClusterLink {
         this.#flushSoon()
         return registry.mergeState(bytes)
       },
+      partial: {
+        ...registry.partial,
+        merge: (peer, reply) => {
+          this.#flushSoon()
+          registry.partial.merge(peer, reply)
+        },
+      },
     }
   }
 
@@ -222,7 +229,6 @@ export class ClusterLink {
     this.#tickTimer = undefined
     registry.handleTick()
     const behind = registry.behind()
-    for (const node of behind) this.#membership?.syncWith(node)
     this.#drainRegistry()
     if (behind.length > 0 || registry.isFetching || registry.rivalBootId() !== undefined) this.#armTick()
   }

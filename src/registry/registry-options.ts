@@ -66,7 +66,7 @@ export interface DropCounts {
   misplaced: number
   /** Already known, or about an earlier boot of the node. */
   stale: number
-  /** Earlier changes are missing, so a push/pull was requested. */
+  /** Earlier changes are missing, so they were requested. */
   gap: number
   /** About our own services, which only this node may change. */
   own: number

@@ -7,15 +7,17 @@
  * resulting effects with `drain`, and the membership layer transports the messages.
  */
 
+import { EMPTY_BYTES } from '../base/bytes.js'
 import { invalidOption, unreachable } from '../base/errors.js'
-import { isShoalPayload, type PayloadHandler, type Verdict } from '../base/gossip-payload.js'
+import { isShoalPayload, type PartialExchange, type PayloadHandler, type Verdict } from '../base/gossip-payload.js'
 import type { AnnouncedMethod } from '../base/service-types.js'
 import { digestOf, missingSets } from './digests.js'
 import { HashCheck } from './hash-check.js'
 import { InstanceSelector } from './instance-selector.js'
 import { withLeavingInstance } from './leaving-instance.js'
+import { deltaFor, RecordFetcher } from './record-fetcher.js'
 import { isBootId } from './records/boot-id.js'
-import { decodeMessage, encodeMessage } from './records/codec.js'
+import { decodeMessage, encodeMessage, kindOf } from './records/codec.js'
 import type { ServiceDeclaration } from './records/declaration.js'
 import type { MemberView, RegistryEffect, ServiceEndpoint } from './records/effects.js'
 import type { Change, DigestEntry, RecordSet, RegistryMessage } from './records/messages.js'
@@ -34,6 +36,12 @@ const PACKET_BYTES_MIN = 512
 const NEW_MEMBER_FRACTION = 1 / 8
 
 export class Registry implements PayloadHandler {
+  /** Fetches and serves the changes to one node's records. */
+  readonly partial: PartialExchange = {
+    request: (peer) => this.#recordFetcher.takeRequest(peer),
+    reply: (request) => (kindOf(request) === 'want' ? this.#answerWant(request) : undefined),
+    merge: (peer, reply) => this.#mergeDelta(peer, reply),
+  }
   readonly #own: OwnRecords
   readonly #view: ClusterView
   readonly #selector: InstanceSelector
@@ -41,6 +49,7 @@ export class Registry implements PayloadHandler {
   readonly #drops: DropCounts = newDropCounts()
   readonly #metas: MetaStore
   readonly #metaFetcher: MetaFetcher
+  readonly #recordFetcher: RecordFetcher
   readonly #receiver: UpdateReceiver
   readonly #hashCheck: HashCheck
   #effects: RegistryEffect[] = []
@@ -67,11 +76,16 @@ export class Registry implements PayloadHandler {
       inUse: () => this.#view.largeMetas(),
     })
     this.#metaFetcher = this.#createMetaFetcher(options)
-    this.#hashCheck = new HashCheck({ node, view: this.#view, random, emit: (effect) => this.#effects.push(effect) })
+    const emit = (effect: RegistryEffect): unknown => this.#effects.push(effect)
+    this.#recordFetcher = new RecordFetcher({ node, view: this.#view, emit })
+    this.#hashCheck = new HashCheck({ node, view: this.#view, random, emit })
     this.#receiver = new UpdateReceiver({
       own: () => this.#own.records,
       view: this.#view,
       drops: this.#drops,
+      fetcher: this.#recordFetcher,
+      relay: (owner, bytes) =>
+        emit({ type: 'broadcast', broadcast: { key: broadcastKey(owner), bytes, isRelayed: true } }),
       rebroadcast: () => {
         this.#pendingBroadcast ??= 'repeat'
       },
@@ -169,6 +183,7 @@ export class Registry implements PayloadHandler {
         return NOT_FRESH
       case 'digest':
       case 'state':
+      case 'want':
         this.#drops.misplaced++
         return NOT_FRESH
       default:
@@ -233,6 +248,7 @@ export class Registry implements PayloadHandler {
   handleTick(): void {
     this.#hashCheck.handleTick()
     this.#receiver.handleTick()
+    this.#recordFetcher.handleTick()
     this.#metaFetcher.handleTick()
   }
 
@@ -246,7 +262,7 @@ export class Registry implements PayloadHandler {
     this.#hashCheck.sendHash()
   }
 
-  /** Returns the live nodes that have changes which this node lacks. The caller should start a push/pull with each. */
+  /** Returns the live nodes that have changes which this node lacks. Each tick requests those changes again. */
   behind(): string[] {
     return this.#view.behind()
   }
@@ -370,6 +386,19 @@ export class Registry implements PayloadHandler {
     return undefined
   }
 
+  #answerWant(bytes: Uint8Array): Uint8Array {
+    const request = this.#decode(bytes)
+    const delta = request?.kind === 'want' ? deltaFor(request, this.#view.liveRecords()) : undefined
+    return delta === undefined ? EMPTY_BYTES : encodeMessage({ kind: 'change', ...delta })
+  }
+
+  #mergeDelta(peer: string, reply: Uint8Array): void {
+    const message = reply.length === 0 ? undefined : this.#decode(reply)
+    if (message?.kind === 'change') this.#receiver.handleDelta(message)
+    else if (message !== undefined) this.#drops.misplaced++
+    this.#recordFetcher.handleEnd(peer)
+  }
+
   #handleBody(bytes: Uint8Array): void {
     const result = this.#metaFetcher.handleBody(bytes)
     if (result === 'malformed') this.#drops.malformed++
@@ -394,7 +423,8 @@ export class Registry implements PayloadHandler {
     return new ClusterView(this.#own.records, rpcAddress, {
       zone,
       early: { nodesMax: earlyNodesMax, weightMax: earlyBytesMax },
-      emit: (effect) => this.#effects.push(effect),
+      emit: (effect) =>
+        effect.type === 'sync' ? this.#recordFetcher.catchUp(effect.node) : this.#effects.push(effect),
       largeMeta: (hash) => this.#metas.get(hash),
       fetchMeta: (ref) => this.#metaFetcher.enqueue(ref),
     })

@@ -1,11 +1,12 @@
 /**
- * Applies the service records that arrive from other nodes by gossip or push/pull, and repairs lost gossip. If a
- * push/pull brings a change that gossip should have delivered, other nodes may have missed the change too. This node
- * then notifies the owner of the records, which broadcasts its latest change again.
+ * Applies the service records that arrive from other nodes by gossip, fetch or push/pull, and repairs lost gossip.
+ * If a push/pull brings a change that gossip should have delivered, other nodes may have missed the change too. This
+ * node then notifies the owner of the records, which broadcasts its latest change again.
  */
 import { unreachable } from '../base/errors.js'
 import type { Verdict } from '../base/gossip-payload.js'
-import type { Change, DigestEntry, RecordSet } from './records/messages.js'
+import type { RecordFetcher } from './record-fetcher.js'
+import type { Change, DigestEntry, Held, RecordSet } from './records/messages.js'
 import type { NodeRecords } from './records/node-records.js'
 import type { DropCounts } from './registry-options.js'
 import type { ClusterView } from './view/cluster-view.js'
@@ -15,6 +16,9 @@ export interface UpdateReceiverParts {
   readonly own: () => NodeRecords
   readonly view: ClusterView
   readonly drops: DropCounts
+  readonly fetcher: RecordFetcher
+  /** Gossips a message about another node's records. */
+  readonly relay: (node: string, bytes: Uint8Array) => void
   /** Broadcasts this node's latest change again. */
   readonly rebroadcast: () => void
   /** Notifies an owner that this node was at the given revision and did not receive its later changes by gossip. */
@@ -54,7 +58,7 @@ export class UpdateReceiver {
     this.#rebroadcasts = 0
   }
 
-  handleChange(change: DigestEntry & Change): Verdict {
+  handleChange(change: DigestEntry & Change & Held): Verdict {
     const { view, drops } = this.#parts
     const records = this.#recordsFor(change)
     if (records === undefined) return NOT_FRESH
@@ -77,7 +81,15 @@ export class UpdateReceiver {
     }
   }
 
-  handleAnnounce(entry: DigestEntry): Verdict {
+  /** Applies the reply to a fetch. */
+  handleDelta(delta: DigestEntry & Change): void {
+    const records = this.#recordsFor(delta)
+    // The removals are complete only for the revision at which the request was made.
+    if (records?.rev !== delta.base) return
+    if (this.handleChange(delta).fresh) this.#relayIfHeldBack(records)
+  }
+
+  handleAnnounce(entry: DigestEntry & Held): Verdict {
     const records = this.#recordsFor(entry)
     return records === undefined ? NOT_FRESH : this.#handleNewerRevision(records, entry)
   }
@@ -93,6 +105,7 @@ export class UpdateReceiver {
       if (applied.outcome === 'too-large') drops.tooLarge++
       if (applied.outcome !== 'advanced') continue
       view.handleRecordsChanged(records, applied.touched)
+      this.#relayIfHeldBack(records)
       // If the records were already known to be behind, gossip did reach this node.
       if (!isBehind && view.isCurrent(records)) missed.push({ node, bootId, rev })
     }
@@ -121,14 +134,24 @@ export class UpdateReceiver {
   }
 
   /**
-   * Records that the owner has a later revision and requests a push/pull. The message is still forwarded, because other
-   * nodes may be able to apply it.
+   * Records that the owner has a later revision, and requests that revision. A message with a holder is not forwarded,
+   * because this node announces the revision once it has fetched it. A message without a holder is forwarded, and causes
+   * a push/pull with the owner.
    */
-  #handleNewerRevision(records: NodeRecords, entry: DigestEntry): Verdict {
-    if (!records.observeRevision(entry.rev)) return NOT_FRESH
-    this.#parts.view.handleRecordsChanged(records, [])
-    this.#parts.view.syncIfBehind(entry.node)
-    return fresh(entry.node)
+  #handleNewerRevision(records: NodeRecords, { node, rev, holder }: DigestEntry & Held): Verdict {
+    const { view, fetcher } = this.#parts
+    if (rev <= records.rev) return NOT_FRESH
+    const isNew = records.observeRevision(rev)
+    const isFetched = holder !== undefined && fetcher.addHolder(records, rev, holder)
+    if (!isNew) return NOT_FRESH
+    view.handleRecordsChanged(records, [])
+    view.syncIfBehind(node)
+    return isFetched ? NOT_FRESH : fresh(node)
+  }
+
+  #relayIfHeldBack(records: NodeRecords): void {
+    const announcement = this.#parts.fetcher.handleAdvanced(records)
+    if (announcement !== undefined) this.#parts.relay(records.node, announcement)
   }
 
   #recordsFor(entry: DigestEntry): NodeRecords | undefined {

@@ -66,6 +66,14 @@ export function pushPull(initiator: Registry, responder: Registry): void {
   if (rest !== undefined) responder.handleMessage(rest)
 }
 
+/** Runs the exchange that a `sync` effect causes: a fetch if the initiator has a request, and otherwise a push/pull. */
+export function exchange(initiator: Registry, responder: Registry): void {
+  const peer = responder.inspect().node
+  const request = initiator.partial.request(peer)
+  if (request === undefined) pushPull(initiator, responder)
+  else initiator.partial.merge(peer, responder.partial.reply(request) ?? EMPTY_BYTES)
+}
+
 /**
  * Executes the direct messages and push/pulls of all registries, but no gossip, until none are left. Returns each of
  * them as `a > b kind`.
@@ -87,7 +95,7 @@ export function settle(
         const to = byName.get(effect.node)
         sent.push(line)
         if (to === undefined || options.lost?.(line) === true) continue
-        if (effect.type === 'sync') pushPull(registry, to)
+        if (effect.type === 'sync') exchange(registry, to)
         else to.handleMessage(effect.bytes)
       }
     }

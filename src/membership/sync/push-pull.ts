@@ -240,6 +240,26 @@ export class PushPuller {
     if (entry !== undefined && isLive(entry) && name !== self.name) this.#exchangeWith(entry, false)
   }
 
+  /** Like `syncWith`, but transfers no member list if the payload handler asks only for a part of the user state. */
+  fetchUserState(name: string): void {
+    const { config, members, outbound } = this.#context
+    const partial = this.#parts.payload?.partial
+    const entry = members.get(name)
+    if (entry === undefined || !isLive(entry) || !this.#hasRoomFor(entry)) return
+    const userState = isShoalNode(entry) ? partial?.request(name) : undefined
+    if (userState === undefined) {
+      this.syncWith(name)
+      return
+    }
+    const sync: Sync = { to: endpointOf(entry), peer: name, isReconnect: false }
+    const bytes = encodePushPull({ ...EMPTY_STATE, userState })
+    this.#syncs.add(sync)
+    outbound.startExchange({ to: sync.to, bytes, expectReply: true, timeoutMs: config.streamTimeoutMs }, (result) => {
+      this.#syncs.delete(sync)
+      partial?.merge(name, result.ok && result.message?.type === 'pushPull' ? result.message.userState : EMPTY_BYTES)
+    })
+  }
+
   /** Starts an exchange with a suspect or dead member. The member learns how it is listed, and can refute that. */
   reconnect(entry: MemberEntry): void {
     this.#exchangeWith(entry, true)
@@ -335,7 +355,12 @@ export class PushPuller {
    */
   handleRequest(incoming: IncomingRequest, now: number): void {
     const { request, from, reply } = incoming
-    const { admission } = this.#parts
+    const { admission, payload } = this.#parts
+    const userState = payload?.partial?.reply(request.userState)
+    if (userState !== undefined) {
+      reply(encodePushPull({ ...EMPTY_STATE, userState }))
+      return
+    }
     // The hook applies only to joins. `admitMember` is what keeps unknown nodes out of other exchanges.
     if (!admission.hasMergeHook || !request.join) {
       this.#acceptRequest(incoming, now)

@@ -10,7 +10,7 @@ import { isShoalPayload, PAYLOAD_MAGIC } from '../../base/gossip-payload.js'
 import { escapeKey } from '../../base/index-keys.js'
 import { MsgpackScan } from '../../base/msgpack-scan.js'
 import { announcedFields, announcedLists } from './announced-methods.js'
-import type { DigestEntry, RecordSet, RegistryMessage, Removal } from './messages.js'
+import type { DigestEntry, Held, RecordSet, RegistryMessage, Removal } from './messages.js'
 import { parseMessage, parseMeta } from './parse.js'
 import {
   FETCH_COUNT_MAX,
@@ -31,6 +31,7 @@ const KINDS = {
   missed: 7,
   fetch: 8,
   bodies: 9,
+  want: 10,
 } as const
 type Kind = RegistryMessage['kind']
 const KIND_OF: ReadonlyMap<number | undefined, Kind> = new Map(
@@ -144,7 +145,8 @@ function isPlainMsgpack(bytes: Uint8Array, scan: MsgpackScan): boolean {
   return fault === undefined && !hasBinary
 }
 
-function kindOf(bytes: Uint8Array): Kind | undefined {
+/** Returns the kind of a message without decoding it. */
+export function kindOf(bytes: Uint8Array): Kind | undefined {
   return isShoalPayload(bytes) ? KIND_OF.get(bytes[HEADER_BYTES - 1]) : undefined
 }
 
@@ -152,17 +154,14 @@ function messageFields(message: Exclude<RegistryMessage, { kind: 'bodies' }>): u
   switch (message.kind) {
     case 'change': {
       const { node, bootId, base, rev, records, removed } = message
-      return [
-        node,
-        bootId,
-        base,
-        rev,
-        records.map(recordFields),
-        removed.map(removalFields),
-        ...announcedLists(records),
-      ]
+      const fields = [node, bootId, base, rev, records.map(recordFields), removed.map(removalFields)]
+      const lists = announcedLists(records)
+      return message.holder === undefined ? [...fields, ...lists] : [...fields, lists[0] ?? null, holderField(message)]
     }
     case 'announce':
+      return message.holder === undefined ? entryFields(message) : [...entryFields(message), holderField(message)]
+    case 'want':
+      return [...entryFields(message), message.services]
     case 'missed':
       return entryFields(message)
     case 'digest':
@@ -182,6 +181,11 @@ function messageFields(message: Exclude<RegistryMessage, { kind: 'bodies' }>): u
 
 function entryFields({ node, bootId, rev }: DigestEntry): unknown[] {
   return [node, bootId, rev]
+}
+
+/** `true` stands for the owner, which saves repeating its name. */
+function holderField({ node, holder }: DigestEntry & Held): unknown {
+  return holder === node ? true : holder
 }
 
 function setFields({ node, bootId, rev, records }: RecordSet): unknown[] {

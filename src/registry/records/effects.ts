@@ -18,7 +18,7 @@ export interface RegistryEvent {
 export type RegistryEffect =
   /** Gossip these bytes. */
   | { readonly type: 'broadcast'; readonly broadcast: Broadcast }
-  /** Start a push/pull with this member, which has changes that gossip did not deliver. */
+  /** Start an exchange with this member, which has changes that gossip did not deliver. */
   | { readonly type: 'sync'; readonly node: string }
   /** Send these bytes to this member only, over TCP, or over UDP if `mayBeLost` is set. */
   | { readonly type: 'send'; readonly node: string; readonly bytes: Uint8Array; readonly mayBeLost?: true }

@@ -5,6 +5,7 @@
  * - `change` and `announce` are gossiped. An `announce` carries only the revision, for changes that do not fit a
  *   packet.
  * - `digest`, `state` and `records` are the three steps of a push/pull.
+ * - `want` asks one node for the changes to one owner's records, and is answered with a `change`.
  * - `recheck` and `missed` go to one node over UDP and repair lost gossip.
  * - `fetch` and `bodies` go to one node over TCP and transfer large metadata.
  */
@@ -41,9 +42,20 @@ export interface DigestEntry {
   readonly rev: number
 }
 
+/** Asks for the changes after `rev`. `services` are those that the requester has for the owner at that revision. */
+export interface DeltaRequest extends DigestEntry {
+  readonly services: readonly string[]
+}
+
+export interface Held {
+  /** A node that has this revision and answers `want`. Older versions name no holder. */
+  readonly holder?: string | undefined
+}
+
 export type RegistryMessage =
-  | ({ readonly kind: 'change'; readonly node: string; readonly bootId: string } & Change)
-  | ({ readonly kind: 'announce' } & DigestEntry)
+  | ({ readonly kind: 'change'; readonly node: string; readonly bootId: string } & Change & Held)
+  | ({ readonly kind: 'announce' } & DigestEntry & Held)
+  | ({ readonly kind: 'want' } & DeltaRequest)
   | { readonly kind: 'digest'; readonly digest: readonly DigestEntry[] }
   | { readonly kind: 'state'; readonly digest: readonly DigestEntry[]; readonly sets: readonly RecordSet[] }
   | { readonly kind: 'records'; readonly sets: readonly RecordSet[] }

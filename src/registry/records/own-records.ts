@@ -4,7 +4,7 @@
  *
  * That message carries the latest record of every recently changed service, as far as they fit in a packet, so it makes
  * up for earlier messages that were lost. If no record fits, only the revision is announced, and receivers fetch the
- * records by push/pull.
+ * records (`record-fetcher.ts`).
  */
 import { invalidInput, ShoalError } from '../../base/errors.js'
 import { encodedEntryBytes, encodeMessage, encodeMeta } from './codec.js'
@@ -142,12 +142,14 @@ export class OwnRecords {
     const { node, bootId, rev } = this.#records
     const change = this.#recentChange()
     const empty = change.records.length === 0 && change.removed.length === 0
-    return empty ? { kind: 'announce', node, bootId, rev } : { kind: 'change', node, bootId, ...change }
+    if (empty) return { kind: 'announce', node, bootId, rev, holder: node }
+    // Every receiver can apply a change from revision 0, so nobody needs a holder for it.
+    return { kind: 'change', node, bootId, ...change, holder: change.base === 0 ? undefined : node }
   }
 
   #recentChange(): Change {
     const { node, bootId, rev } = this.#records
-    const head = encodeMessage({ kind: 'change', node, bootId, base: rev, rev, records: [], removed: [] })
+    const head = encodeMessage({ kind: 'change', node, bootId, base: rev, rev, records: [], removed: [], holder: node })
     let remainingBytes = this.#options.packetBytesMax - head.length - LIST_HEADS_BYTES
     const newestFirst = [...this.#entries.values()].reverse()
     const oldestAt = (newestFirst[0]?.at ?? 0) - this.#options.recentMs

@@ -5,7 +5,7 @@
  */
 import { withAnnounced } from './announced-methods.js'
 import { isBootId } from './boot-id.js'
-import type { DigestEntry, RecordSet, RegistryMessage, Removal } from './messages.js'
+import type { DigestEntry, Held, RecordSet, RegistryMessage, Removal } from './messages.js'
 import { copyPlainData, type PlainLimits } from './plain-data.js'
 import {
   FETCH_COUNT_MAX,
@@ -31,7 +31,7 @@ export function parseMessage(
 ): RegistryMessage | undefined {
   if (!Array.isArray(body)) return undefined
   if (kind === 'change') return parseChange(body)
-  if (kind === 'announce' || kind === 'missed') return asMessage(kind, parseEntry(body))
+  if (kind === 'announce' || kind === 'missed' || kind === 'want') return parseEntryMessage(kind, body)
   if (kind === 'recheck') return parseRecheck(body)
   if (kind === 'fetch') return parseFetch(body)
   const digest = kind === 'records' ? [] : parseList(body[0], parseEntry)
@@ -41,8 +41,23 @@ export function parseMessage(
   return kind === 'records' ? { kind, sets } : { kind, digest, sets }
 }
 
-function asMessage(kind: 'announce' | 'missed', entry: DigestEntry | undefined): RegistryMessage | undefined {
-  return entry === undefined ? undefined : { kind, ...entry }
+function parseEntryMessage(
+  kind: 'announce' | 'missed' | 'want',
+  body: readonly unknown[],
+): RegistryMessage | undefined {
+  const entry = parseEntry(body)
+  if (entry === undefined) return undefined
+  if (kind === 'missed') return { kind, ...entry }
+  if (kind === 'announce') return { kind, ...entry, ...parseHolder(body[3], entry.node) }
+  const services = parseList(body[3], (item) => (isName(item) ? item : undefined))
+  if (services === undefined || services.length > RECORD_LIMITS.servicesPerNodeMax) return undefined
+  return { kind, ...entry, services }
+}
+
+/** The holder is only a hint, so an invalid one is ignored. */
+function parseHolder(value: unknown, owner: string): Held {
+  if (value === true) return { holder: owner }
+  return isName(value) ? { holder: value } : {}
 }
 
 function parseRecheck([node, a, b]: readonly unknown[]): RegistryMessage | undefined {
@@ -56,7 +71,7 @@ function parseFetch([node, list]: readonly unknown[]): RegistryMessage | undefin
 }
 
 function parseChange(body: readonly unknown[]): RegistryMessage | undefined {
-  const [node, bootId, base, rev, recordList, removedList, announced] = body
+  const [node, bootId, base, rev, recordList, removedList, announced, holder] = body
   if (!isOwner(node, bootId) || !isCount(base) || !isCount(rev) || base >= rev) return undefined
   const owner: Owner = { node, bootId: bootId as string, base, rev }
   const records = withAnnounced(
@@ -65,7 +80,7 @@ function parseChange(body: readonly unknown[]): RegistryMessage | undefined {
   )
   const removed = parseList(removedList, (item) => parseRemoval(item, owner))
   if (records === undefined || removed === undefined || !areDistinct([...records, ...removed])) return undefined
-  return { kind: 'change', ...owner, records, removed }
+  return { kind: 'change', ...owner, records, removed, ...parseHolder(holder, node) }
 }
 
 function parseSet(value: unknown): RecordSet | undefined {

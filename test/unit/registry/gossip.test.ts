@@ -5,6 +5,7 @@ import {
   BOOT_1,
   BOOT_2,
   BOOT_3,
+  exchange,
   member,
   methodsOf,
   newCluster,
@@ -64,19 +65,19 @@ describe('a change', () => {
     expect(held(b, 'a')).toEqual(['rev 4', 'kept', 'new'])
   })
 
-  test('omits old changes, and a receiver that lacks one requests a push/pull', () => {
+  test('omits old changes, and a receiver that lacks one requests it', () => {
     const [a, b] = newCluster('a', 'b') as [Registry, Registry]
     provideRunning(a, 'old', 1_000)
     takeBroadcast(a) // lost
     provideRunning(a, 'new', 1_000 + 60_000)
     const bytes = takeBroadcast(a)
     expect(decodeMessage(bytes)).toMatchObject({ kind: 'change', base: 1, rev: 2, records: [{ service: 'new' }] })
-    expect(b.handleMessage(bytes)).toEqual(FRESH_A) // It is forwarded, because other nodes may be able to apply it.
+    expect(b.handleMessage(bytes)).toEqual(NOT_FRESH)
     expect(takeEvents(b)).toEqual(['sync a'])
     expect(b.behind()).toEqual(['a'])
     expect(b.handleMessage(bytes)).toEqual(NOT_FRESH)
     expect(takeEvents(b)).toEqual([])
-    pushPull(b, a)
+    exchange(b, a)
     expect(b.behind()).toEqual([])
     expect(held(b, 'a')).toEqual(['rev 2', 'new', 'old'])
   })
@@ -93,15 +94,14 @@ describe('a change', () => {
     expect(held(b, 'a')).toHaveLength(101)
   })
 
-  test('that is too large for a packet is only announced, and is fetched by push/pull', () => {
+  test('that is too large for a packet is only announced, and is fetched', () => {
     const [a, b] = newCluster('a', 'b') as [Registry, Registry]
     a.provide({ service: 'big', status: 'running', methods: methodsOf(5_000) }, 1)
     const bytes = takeBroadcast(a)
     expect(decodeMessage(bytes)?.kind).toBe('announce')
-    expect(b.handleMessage(bytes)).toEqual(FRESH_A)
     expect(b.handleMessage(bytes)).toEqual(NOT_FRESH)
     expect(takeEvents(b)).toEqual(['sync a'])
-    pushPull(b, a)
+    exchange(b, a)
     expect(takeEvents(b)).toEqual(['up a/big'])
   })
 

@@ -33,6 +33,9 @@ const owner = { node: 'api-1', bootId: BOOT_1 }
 const samples: RegistryMessage[] = [
   { kind: 'change', ...owner, base: 3, rev: 6, records: [record('users', 6)], removed: [{ service: 'old', rev: 5 }] },
   { kind: 'announce', ...owner, rev: 7 },
+  { kind: 'announce', ...owner, rev: 7, holder: 'web-2' },
+  { kind: 'change', ...owner, base: 6, rev: 7, records: [], removed: [{ service: 'old', rev: 7 }], holder: owner.node },
+  { kind: 'want', ...owner, rev: 7, services: ['users'] },
   {
     kind: 'digest',
     digest: [
@@ -140,7 +143,7 @@ describe('the registry codec', () => {
   })
 
   test('ignores fields that a later version has appended', () => {
-    expect(decodeMessage(raw(2, ['a', BOOT_1, 3, 'later']))).toEqual({
+    expect(decodeMessage(raw(2, ['a', BOOT_1, 3, null, 'later']))).toEqual({
       kind: 'announce',
       node: 'a',
       bootId: BOOT_1,
