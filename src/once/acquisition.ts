@@ -41,6 +41,7 @@ type State =
   | { readonly name: 'claiming' }
   | { readonly name: 'confirming'; readonly grants: readonly string[] }
   | { readonly name: 'withdrawing'; readonly grants: readonly string[]; readonly next: State }
+  | { readonly name: 'verifying'; readonly lease: Lease; readonly arbiter: string }
   | { readonly name: 'waiting'; readonly ms: number }
   | AcquisitionResult
 
@@ -87,6 +88,7 @@ export class Acquisition {
     const { client, owner, backOff } = this.#parts
     let state: State = { name: 'claiming' }
     for (;;) {
+      const wasConfirming = this.#isConfirming
       this.#isConfirming = state.name === 'confirming'
       switch (state.name) {
         case 'claiming':
@@ -96,8 +98,11 @@ export class Acquisition {
           state = await this.#confirm(state.grants)
           break
         case 'withdrawing':
-          await client.release(state.grants, client.finalLease(owner, 0))
+          await client.withdraw(state.grants, owner, wasConfirming)
           state = state.next
+          break
+        case 'verifying':
+          state = await this.#verify(state.lease, state.arbiter)
           break
         case 'waiting':
           state = (await backOff(state.ms)) ? { name: 'claiming' } : { name: 'cancelled' }
@@ -114,14 +119,19 @@ export class Acquisition {
     if (isAbandoned()) return options.retry ? { name: 'cancelled' } : { name: 'denied', reason: TOO_LATE }
     this.#round++
     const participants = roster.participants()
-    const { grants, replaced, conflict, cause } = await this.#sendClaims(participants)
+    const { grants, replaced, conflict, arbiter, cause } = await this.#sendClaims(participants)
     reportTakeover(this.#parts, replaced, conflict)
     const withdraw = (next: State): State => ({ name: 'withdrawing', grants, next })
 
     const isIsolated = conflict === undefined && roster.isIsolated(grants.length)
     // A suspected member soon responds again or is declared dead, so the time spent waiting for it does not count.
     if (!isIsolated || participants.some((name) => roster.member(name)?.isSuspect)) this.#connectedAt = clock.now()
-    if (conflict !== undefined) return withdraw(this.#afterConflict(conflict))
+    if (conflict !== undefined)
+      return withdraw(
+        this.#mayBeWithdrawn(conflict)
+          ? { name: 'verifying', lease: conflict, arbiter }
+          : this.#afterConflict(conflict),
+      )
     if (isIsolated) {
       if (clock.now() - this.#connectedAt < ISOLATION_LIMIT_MS) return withdraw(this.#backoff())
       const reason = `too few nodes that use shoal/once responded: ${cause?.message}`
@@ -149,7 +159,7 @@ export class Acquisition {
       // Arbiters close their connections to a node that was frozen for long. They are still running, and a stand-in
       // would not know their leases, so the claim is repeated on a new connection.
       if (isShoalError(reply, 'CONNECTION_LOST')) reply = await ask()
-      if (isConflict(reply)) return { grants, replaced, conflict: reply }
+      if (isConflict(reply)) return { grants, replaced, conflict: reply, arbiter }
       if (reply === 'granted') grants.push(arbiter)
       else cause = reply
     }
@@ -160,7 +170,11 @@ export class Acquisition {
     const { roster, options, isLeaving, hasLeft, isAbandoned, startRun } = this.#parts
     const { grants, replies, sentAt } = await this.#sendConfirmations(claimed)
     const conflict = replies.find(isConflict)
-    if (conflict !== undefined) return { name: 'withdrawing', grants, next: this.#afterConflict(conflict) }
+    if (conflict !== undefined) {
+      // The next round of claims verifies a lease that may be withdrawn.
+      const next = this.#mayBeWithdrawn(conflict) ? this.#backoff() : this.#afterConflict(conflict)
+      return { name: 'withdrawing', grants, next }
+    }
     const noQuorum = options.quorum === undefined ? undefined : roster.whyNoQuorum(countGrants(replies), options.quorum)
     if (noQuorum !== undefined) {
       const cause = replies.find((reply) => reply instanceof Error)
@@ -204,6 +218,23 @@ export class Acquisition {
         for (const arbiter of arbiters) contacted.add(arbiter)
       }
     }
+  }
+
+  /**
+   * A confirmation that misses its quorum is withdrawn, but the fault that cost the quorum can also keep the withdrawal
+   * from an arbiter. Without `retry`, that arbiter would block the ID for as long as if the job had run.
+   */
+  #mayBeWithdrawn({ phase, again }: Lease): boolean {
+    return phase === 'runs' && !again && this.#parts.options.quorum !== undefined
+  }
+
+  /** Passes the owner's withdrawal on to the arbiter that has missed it. Without a withdrawal, the lease is valid. */
+  async #verify(lease: Lease, arbiter: string): Promise<State> {
+    const { client } = this.#parts
+    const withdrawal = await client.fetchWithdrawal(lease)
+    if (withdrawal === undefined) return { name: 'taken', lease }
+    await client.send(arbiter, withdrawal)
+    return this.#backoff()
   }
 
   /**

@@ -1,8 +1,9 @@
 /** The owner's side of the lease protocol: creates the leases of this node's runs, and sends them to arbiters. */
+import { BoundedMap } from '../base/bounded-map.js'
 import { asError } from '../base/errors.js'
 import type { ShoalNode } from '../index.js'
 import type { JobLog } from './job-log.js'
-import { isLease, type Lease, type LeaseOwner, ONCE_SERVICE, type Outcome } from './lease.js'
+import { hasSameOwner, isLease, type Lease, type LeaseOwner, ONCE_SERVICE, type Outcome } from './lease.js'
 import { type LeaseClock, TICK_MS } from './lease-clock.js'
 import type { Roster } from './roster.js'
 
@@ -14,6 +15,8 @@ const CLAIM_TTL_MS = 3_000
 export const RUNNING_TTL_MS = 45_000
 /** A lease in the phase `free` must outlive every delayed message of its run. */
 export const FREE_TTL_MS: number = RUNNING_TTL_MS
+/** How many of its withdrawn confirmations a node remembers. */
+const WITHDRAWALS_MAX = 10_000
 
 /** The components that acquiring, renewing and replicating leases all use. */
 export interface OnceParts {
@@ -50,6 +53,8 @@ export function countGrants(replies: readonly Reply[]): number {
 
 export class LeaseClient {
   readonly #parts: OnceParts
+  /** The leases with which this node has withdrawn its confirmations, by run number. */
+  readonly #withdrawals = new BoundedMap<unknown, Lease>(WITHDRAWALS_MAX)
   #lastStep = 0
 
   constructor(parts: OnceParts) {
@@ -74,11 +79,9 @@ export class LeaseClient {
 
   /** Never rejects. `onReplaced` receives the lease of an earlier run with `retry` that a claim has replaced. */
   async send(arbiter: string, lease: Lease, timeoutMs?: number, onReplaced?: (lease: Lease) => void): Promise<Reply> {
-    const { node, roster, log } = this.#parts
-    const defaultMs = roster.member(arbiter)?.isSuspect === false ? REPLY_TIMEOUT_MS : SUSPECT_REPLY_TIMEOUT_MS
-    const options = { nodes: [arbiter], timeout: timeoutMs ?? defaultMs, idempotent: true }
+    const { log } = this.#parts
     try {
-      const conflict = await node.callCb(ONCE_SERVICE, 'ask', [lease], options)
+      const conflict = await this.#call(arbiter, 'ask', lease, timeoutMs)
       const replaced = (conflict as { readonly replaced?: unknown } | null)?.replaced
       if (isLease(replaced)) onReplaced?.(replaced)
       if (isLease(conflict)) log.recordCopy(conflict)
@@ -99,6 +102,32 @@ export class LeaseClient {
    */
   release(arbiters: readonly string[], lease: Lease): Promise<void> {
     return this.#sendWithRetries(arbiters, lease, TICK_MS)
+  }
+
+  /** Frees an ID whose work has not started. An arbiter may miss that, so a withdrawn confirmation is remembered. */
+  withdraw(arbiters: readonly string[], owner: LeaseOwner, wasConfirming: boolean): Promise<void> {
+    const lease = this.finalLease(owner, 0)
+    if (wasConfirming) this.#withdrawals.set(owner.run, lease)
+    return this.release(arbiters, lease)
+  }
+
+  /** Returns the lease with which this node has withdrawn the confirmation of one of its runs, or else null. */
+  withdrawalOf(run: unknown): Lease | null {
+    return this.#withdrawals.get(run) ?? null
+  }
+
+  /** Asks the owner of a running lease for its withdrawal. Resolves with undefined if the owner returns none. */
+  async fetchWithdrawal(lease: Lease): Promise<Lease | undefined> {
+    if (this.#parts.roster.member(lease.node)?.bootId !== lease.boot) return undefined
+    const reply = await this.#call(lease.node, 'withdrawal', lease.run).catch(() => undefined)
+    return isLease(reply) && hasSameOwner(reply, lease) && reply.step > lease.step ? reply : undefined
+  }
+
+  async #call(name: string, method: string, argument: unknown, timeoutMs?: number): Promise<unknown> {
+    const { node, roster } = this.#parts
+    const defaultMs = roster.member(name)?.isSuspect === false ? REPLY_TIMEOUT_MS : SUSPECT_REPLY_TIMEOUT_MS
+    const options = { nodes: [name], timeout: timeoutMs ?? defaultMs, idempotent: true }
+    return await node.callCb(ONCE_SERVICE, method, [argument], options)
   }
 
   async #sendWithRetries(arbiters: readonly string[], lease: Lease, backoffMs: number): Promise<void> {

@@ -173,6 +173,7 @@ export class Participant {
       ask: (lease: unknown) => this.#arbiter.grant(lease),
       take: (leases: unknown) => this.#arbiter.merge(leases),
       notes: () => this.#arbiter.leases(),
+      withdrawal: (run: unknown) => this.#client.withdrawalOf(run),
       jobs: () => this.#parts.log.all(),
     }
     await this.#parts.node.provide(ONCE_SERVICE, methods, { maxInFlight: 100_000 })

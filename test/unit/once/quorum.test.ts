@@ -105,3 +105,46 @@ it('does not count an arbiter that rejects a renewal toward the quorum', async (
   await net.advance(1_500)
   expect(signal?.aborted).toBe(true)
 })
+
+describe('a confirmation that was withdrawn for lack of a quorum', () => {
+  /** `a` stores the confirmation of `c`, and is partitioned from `c` before the reply and the withdrawal arrive. */
+  async function withdrawBehindPartition(net: TestNetwork) {
+    let confirmation: Lease | undefined
+    const cluster = await start(net, 3, (lease, arbiter) => {
+      if (confirmation !== undefined || arbiter !== 'a' || lease.phase !== 'runs') return
+      confirmation = lease
+      net.partition([cluster.nodes[2]])
+    })
+    const { nodes } = cluster
+    const denied = await net.run(runOnce(nodes[2], KEY, () => {}, { quorum: 3 }))
+    expect(denied).toMatchObject({ ran: false, reason: 'not-allowed' })
+    net.heal()
+    await net.settled()
+    await net.advance(3_000)
+    return { nodes, confirmation: confirmation as Lease }
+  }
+
+  it.each([0, 2])('does not block the ID when a delayed copy reaches the arbiters (caller %d)', async (caller) => {
+    await using net = createTestNetwork({ latencyMs: 5 })
+    const { nodes, confirmation } = await withdrawBehindPartition(net)
+    // Another node's claim and withdrawal erase every trace of the first attempt, and then a delayed copy arrives.
+    const claim = { ...confirmation, node: 'b', phase: 'free' }
+    for (const lease of [{ ...confirmation, phase: 'free', step: 100 }, claim, confirmation])
+      await net.run(nodes[0].callCbAll('shoal.once', 'ask', [lease]))
+    const run = () => net.run(runOnce(nodes[caller] as ShoalNode, KEY, () => 'billed', { quorum: 3 }))
+    expect(await run()).toEqual({ ran: true, value: 'billed' })
+    expect(await run()).toEqual({ ran: false })
+  })
+
+  it('does not make a later run of the same node look withdrawn', async () => {
+    await using net = createTestNetwork({ latencyMs: 5 })
+    const { nodes, confirmation } = await withdrawBehindPartition(net)
+    await net.run(nodes[0].callCbAll('shoal.once', 'ask', [{ ...confirmation, phase: 'free', step: 100 }]))
+    let runs = 0
+    const work = () => net.sleep(5_000 * ++runs)
+    void runOnce(nodes[2], KEY, work, { quorum: 3 })
+    await net.until(() => runs === 1, { timeout: 5_000 })
+    expect(await net.run(runOnce(nodes[0], KEY, work, { quorum: 3 }))).toEqual({ ran: false })
+    expect(runs).toBe(1)
+  })
+})
