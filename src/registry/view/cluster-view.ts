@@ -18,6 +18,7 @@ import {
   type ServiceMeta,
   type ServiceStatus,
 } from '../records/record.js'
+import { DepartedRecords } from './departed-records.js'
 import { type EarlyLimits, EarlyRecordBuffer } from './early-records.js'
 import { ServiceIndex } from './service-index.js'
 
@@ -32,6 +33,11 @@ interface MemberEntry {
   address: string | undefined
   zone: string | undefined
   records: NodeRecords | undefined
+  /**
+   * The revision at which the records were released. Older records stay hidden, so that a late message cannot bring an
+   * instance back. It is cleared once the member has returned and its records have reached this revision again.
+   */
+  releasedRev: number | undefined
 }
 
 export interface ClusterViewOptions {
@@ -51,6 +57,7 @@ export class ClusterView {
   readonly suspects: Set<string> = new Set()
   readonly early: EarlyRecordBuffer
   readonly #members = new Map<string, MemberEntry>()
+  readonly #departed = new DepartedRecords()
   /** Nodes whose records may be outdated. `behind` removes the nodes that have caught up. */
   readonly #maybeBehind = new Set<string>()
   /** Records whose large metadata is missing, by hash and then by service and node. Entries may be outdated. */
@@ -63,7 +70,7 @@ export class ClusterView {
   constructor(own: NodeRecords, rpcAddress: string, options: ClusterViewOptions) {
     const { node, bootId } = own
     const { zone } = options
-    this.#own = { node, local: true, state: 'alive', bootId, address: rpcAddress, zone, records: own }
+    this.#own = { ...newMemberEntry(node), local: true, state: 'alive', bootId, address: rpcAddress, zone, records: own }
     this.#members.set(node, this.#own)
     this.early = new EarlyRecordBuffer(options.early)
     this.#options = options
@@ -81,9 +88,14 @@ export class ClusterView {
 
   handleMember(view: MemberView): void {
     this.#revision++
-    if (view.name === this.#own.node) this.#updateAddress(this.#own, view.rpcAddress)
-    else if (view.state === 'gone') this.#removeMember(view.name)
+    if (view.name === this.#own.node) {
+      this.#updateAddress(this.#own, view.rpcAddress)
+      return
+    }
+    if (view.state === 'gone') this.#removeMember(view.name)
     else this.#updateMember(view)
+    const expired = this.#departed.handleState(view.name, view.state)
+    if (expired !== undefined) this.#releaseRecords(expired)
   }
 
   #updateMember(view: MemberView): void {
@@ -100,16 +112,25 @@ export class ClusterView {
     if (view.state === 'suspect') this.suspects.add(member.node)
     else this.suspects.delete(member.node)
     member.address = view.rpcAddress ?? member.address
-    if (isLive(view.state)) member.zone = view.zone
+    if (isLive(view.state)) {
+      member.zone = view.zone
+      // A member that returns after its records were released counts as behind, which makes this node fetch them.
+      if (bootId !== undefined && member.releasedRev !== undefined)
+        this.recordsFor(member.node, bootId)?.observeRevision(member.releasedRev)
+    }
     this.#reindexAll(member)
     if (isReboot || !wasReachable) this.syncIfBehind(member.node)
   }
 
-  /** Returns the records to which an update about this boot applies, or `undefined` if a later boot has replaced it. */
+  /**
+   * Returns the records to which an update about this boot applies. Returns `undefined` if a later boot has replaced
+   * it, or if the member has departed and its records were released.
+   */
   recordsFor(node: string, bootId: string): NodeRecords | undefined {
     const member = this.#members.get(node)
     if (member === undefined || member.bootId === undefined) return this.early.getOrCreate(node, bootId)
     if (member.bootId === bootId) {
+      if (member.releasedRev !== undefined && !isLive(member.state)) return undefined
       member.records ??= new NodeRecords(node, bootId)
       return member.records
     }
@@ -120,7 +141,11 @@ export class ClusterView {
   handleRecordsChanged(records: NodeRecords, services: readonly string[]): void {
     const member = this.#members.get(records.node)
     if (member?.records !== records) this.early.updateWeight(records)
-    else for (const service of services) this.#reindex(member, service)
+    else if (member.releasedRev === undefined) for (const service of services) this.#reindex(member, service)
+    else if (records.rev >= member.releasedRev) {
+      member.releasedRev = undefined
+      this.#reindexAll(member)
+    }
   }
 
   /** Requests a push/pull with the node if it is live and is known to have a newer revision. */
@@ -152,8 +177,8 @@ export class ClusterView {
 
   /** Yields the records that this node shares with peers: its own first, then those of other live nodes. */
   *liveRecords(): Generator<NodeRecords> {
-    for (const { state, records } of this.#members.values()) {
-      if (records !== undefined && records.rev > 0 && isLive(state)) yield records
+    for (const { state, records, releasedRev } of this.#members.values()) {
+      if (records !== undefined && records.rev > 0 && isLive(state) && releasedRev === undefined) yield records
     }
   }
 
@@ -278,6 +303,7 @@ export class ClusterView {
     this.#reindexAll(member) // Emit `down` for the previous boot's services first.
     member.bootId = bootId
     member.address = undefined
+    member.releasedRev = undefined
     member.records = bootId === undefined ? undefined : this.early.claim(member.node, bootId)
     // If two nodes claim one name, membership may switch back to the older boot. The newer boot's records are kept in
     // case it switches again.
@@ -290,6 +316,13 @@ export class ClusterView {
     this.#members.delete(node)
     this.suspects.delete(node)
     this.early.remove(node)
+  }
+
+  #releaseRecords(node: string): void {
+    const member = this.#members.get(node)
+    if (member === undefined) return
+    member.releasedRev ??= member.records?.rev ?? 0
+    member.records = undefined
   }
 
   #updateAddress(member: MemberEntry, address: string | undefined): void {
@@ -314,7 +347,7 @@ export class ClusterView {
    * zone changes.
    */
   #instanceOf(member: MemberEntry, stored: StoredRecord | undefined): Instance | undefined {
-    if (stored === undefined || member.address === undefined) return undefined
+    if (stored === undefined || member.address === undefined || member.releasedRev !== undefined) return undefined
     const { largeMeta, fetchMeta } = this.#options
     const { metaRef } = stored.record
     if (stored.instance?.address !== member.address || stored.instance.zone !== member.zone) {
@@ -365,6 +398,7 @@ function newMemberEntry(node: string): MemberEntry {
     address: undefined,
     zone: undefined,
     records: undefined,
+    releasedRev: undefined,
   }
 }
 
