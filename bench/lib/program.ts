@@ -8,6 +8,7 @@ export type ProgramName =
   | 'overload-worker'
   | 'socket-io-worker'
   | 'nestjs-worker'
+  | 'sizing-worker'
   | 'library'
 
 /** Returns the path of the program's source, relative to the project root. */

@@ -70,7 +70,15 @@ export class ClusterView {
   constructor(own: NodeRecords, rpcAddress: string, options: ClusterViewOptions) {
     const { node, bootId } = own
     const { zone } = options
-    this.#own = { ...newMemberEntry(node), local: true, state: 'alive', bootId, address: rpcAddress, zone, records: own }
+    this.#own = {
+      ...newMemberEntry(node),
+      local: true,
+      state: 'alive',
+      bootId,
+      address: rpcAddress,
+      zone,
+      records: own,
+    }
     this.#members.set(node, this.#own)
     this.early = new EarlyRecordBuffer(options.early)
     this.#options = options
