@@ -52,7 +52,10 @@ export function createPlainParts(context: SwimContext, options: SwimOptions, now
   const firstExchangeAt = now + random() * config.pushPullIntervalMs
   const admission: Admission = new Admission(context, options, (alive, at) => state.handleAlive(alive, at))
   const state = new State(context, admission, now)
-  const onList: PushPullParts['onList'] = (nodes, isJoinReply, at) => conflict.handleList(nodes, isJoinReply, at)
+  const onList: PushPullParts['onList'] = (nodes, isJoinReply, at) => {
+    state.handleList(nodes, isJoinReply, at)
+    conflict.handleList(nodes, isJoinReply, at)
+  }
   const sync = new PushPuller(context, { state, admission, payload, onList }, firstExchangeAt)
   const reconnector = new Reconnector(context, state, sync, now)
   const prober = new Prober(context, state, sync, firstProbeAt)

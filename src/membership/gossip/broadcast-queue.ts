@@ -88,6 +88,11 @@ export class BroadcastQueue {
     return this.#dropped
   }
 
+  /** The length of the broadcast with the highest priority, or 0 if the queue is empty. */
+  get nextBytes(): number {
+    return this.#tiers.find((tier) => tier.first !== undefined)?.first?.bytes.length ?? 0
+  }
+
   add({ key, bytes, own, canDelay = false }: Update, onFinished?: () => void): void {
     this.#remove(key)
     if (this.#byKey.size >= this.#capacity) this.#dropMostSent()

@@ -41,6 +41,7 @@ export class EagerPush {
    */
   start(own: boolean, now: number, relayRounds: number = ROUNDS): void {
     const pending = this.#step < this.#rounds
+    const followsOwnUpdate = own && pending && this.#isOwnUpdate
     this.#isOwnUpdate = own || (pending && this.#isOwnUpdate)
     this.#rounds = this.#isOwnUpdate ? ROUNDS : Math.min(ROUNDS, relayRounds)
     if (pending && this.#step > 0 && !own) {
@@ -50,7 +51,11 @@ export class EagerPush {
       this.#step = 1
       return
     }
-    this.#startedAt = now
+    this.#refill(now)
+    // A process that provides many services in a row would use up its tokens on the first ones. The last wide round
+    // therefore waits a moment for further updates.
+    const waits = followsOwnUpdate && this.#tokens < 2 * SOURCE_FANOUT
+    this.#startedAt = waits ? Math.max(now, this.#startedAt + (this.#step > 0 ? OFFSETS_MS[1] : 0)) : now
     this.#step = 0
   }
 

@@ -31,7 +31,7 @@ export interface GossipParts {
   readonly prober: { probeSoon(name: string, now: number): void }
 }
 
-/** The share of a packet that user messages get. Only a user message that exceeds this share may use the free space. */
+/** The share of a packet that is reserved for user messages. */
 const USER_SHARE = 1 / 3
 /** Serf agents rarely broadcast, so a small queue is enough for their messages. */
 const AGENT_MESSAGES_MAX = 1_024
@@ -64,6 +64,8 @@ export class Gossip {
   #tickAt: number | undefined
   #lastTickAt: number
   #oversized = 0
+  /** Whether user messages won the last time that a packet had no room for the first broadcast of both queues. */
+  #isUserTurn = false
 
   constructor(context: SwimContext, parts: GossipParts, now: number) {
     this.#context = context
@@ -134,7 +136,7 @@ export class Gossip {
     const room = target.validated ? budget : Math.min(budget, unvalidatedBudget(target))
     const takeUser = (bytes: number): Uint8Array[] => this.#takeUserMessages(target, bytes, counted)
     // User messages go first, because a flood of membership updates would otherwise starve them.
-    const first = takeUser(room * USER_SHARE)
+    const first = takeUser(this.#userRoom(target, room))
     const updates = this.#updates.take(
       room - costOf(first),
       COMPOUND_PART_BYTES,
@@ -145,6 +147,23 @@ export class Gossip {
     if (first.length === 0) parts.push(...takeUser(room - costOf(updates)))
     if (!target.validated) target.unvalidatedBytes += costOf(parts)
     return parts
+  }
+
+  /**
+   * Returns the bytes of a packet that user messages may take before membership updates. This is their share, adjusted
+   * so that the first broadcast of each queue fits. If only one of the two fits, the queues take turns.
+   */
+  #userRoom(target: MemberEntry, room: number): number {
+    const [user = 0, update = 0] = [this.#userQueueFor(target), this.#updates].map(({ size, nextBytes }) =>
+      size > 0 && nextBytes + COMPOUND_PART_BYTES <= room ? nextBytes + COMPOUND_PART_BYTES : 0,
+    )
+    if (user + update <= room) return Math.min(Math.max(room * USER_SHARE, user), room - update)
+    this.#isUserTurn = !this.#isUserTurn
+    return this.#isUserTurn ? user : room - update
+  }
+
+  #userQueueFor(target: MemberEntry): BroadcastQueue {
+    return isShoalNode(target) ? this.#userMessages : this.#agentMessages
   }
 
   nextDeadline(): number | undefined {
@@ -268,10 +287,9 @@ export class Gossip {
   }
 
   #takeUserMessages(target: MemberEntry, room: number, counted: boolean): Uint8Array[] {
-    const toShoal = isShoalNode(target)
-    const queue = toShoal ? this.#userMessages : this.#agentMessages
+    const queue = this.#userQueueFor(target)
     if (queue.size === 0) return []
-    const limit = counted ? this.#userLimit(toShoal) : Number.POSITIVE_INFINITY
+    const limit = counted ? this.#userLimit(isShoalNode(target)) : Number.POSITIVE_INFINITY
     return queue.take(room, COMPOUND_PART_BYTES, limit, this.#context.load.pace.transmitLimits)
   }
 

@@ -37,6 +37,7 @@ const BURST_GAP_MS = 1_000
  */
 const STARTS_PER_SECOND = 1
 const MASS_STARTS = 16
+const STARTS_MAX = 2 * MASS_STARTS
 /**
  * Other nodes stop relaying starts once their bucket is full, so this node may see only this many starts of a mass
  * start.
@@ -95,6 +96,8 @@ export class LoadControl implements Load {
   /** The level of the leaky bucket of starts. */
   #starts = 0
   #lastStartAt = Number.NEGATIVE_INFINITY
+  /** Members that booted before this time had drained from the bucket when this node joined. */
+  #drainedBefore = Number.NEGATIVE_INFINITY
   #lastArrivalAt = Number.NEGATIVE_INFINITY
   #lastBurstAt = Number.NEGATIVE_INFINITY
   /** The last time at which there was evidence of a mass start. */
@@ -208,9 +211,9 @@ export class LoadControl implements Load {
     this.#lastArrivalAt = now
     if (!isBurst) return
     this.#lastBurstAt = now
-    if (this.isStarting(entry, now)) {
+    if (this.isStarting(entry, now) && entry.bootAt >= this.#drainedBefore) {
       const drained = Math.min(this.#starts, (STARTS_PER_SECOND * (now - this.#lastStartAt)) / 1_000)
-      this.#starts = Math.min(2 * MASS_STARTS, this.#starts - drained + 1)
+      this.#starts = Math.min(STARTS_MAX, this.#starts - drained + 1)
       this.#lastStartAt = now
       // A start that drags on is slow, so each further arrival renews the time in which a late list counts.
       const renewedUntil = Math.min(this.#slowUntilIfConfirmed, now + UNCONFIRMED_SLOW_MS)
@@ -231,13 +234,29 @@ export class LoadControl implements Load {
   handleList(nodes: readonly PushNodeState[], tookMs: number, now: number): void {
     const { config, wallOffsetMs } = this.#context
     this.bulkSync.recordDuration(tookMs)
-    if (tookMs < config.probeTimeoutMs) return
-    const isStarting = ({ incarnation }: PushNodeState): boolean =>
-      this.isStarting({ bootAt: bootTimeOf(incarnation, wallOffsetMs, now) }, now)
-    if (nodes.filter(isStarting).length < SLOW_MEMBERS) return
+    const bootTimes = nodes
+      .map(({ incarnation }) => bootTimeOf(incarnation, wallOffsetMs, now))
+      .filter((bootAt) => this.isStarting({ bootAt }, now))
+    const isLate = tookMs >= config.probeTimeoutMs
+    if (!isLate && this.#state.otherCount === 0) this.#drainedBefore = drainedBefore(bootTimes, now)
+    if (!isLate || bootTimes.length < SLOW_MEMBERS) return
     this.#massStartAt = now
     this.#slowUntilIfConfirmed = Math.max(this.#slowUntilIfConfirmed, now + tookMs + SETTLE_MS)
     const isConfirmed = now - this.#lastStallAt < tookMs + REPEATED_STALL_MS
     this.#slowUntil = Math.max(this.#slowUntil, isConfirmed ? this.#slowUntilIfConfirmed : now + UNCONFIRMED_SLOW_MS)
   }
+}
+
+/**
+ * A joining node learns of all recent starts at once, which would make a rolling update look like a mass start. This
+ * replays the bucket from the boot times, and returns the boot time of the oldest start that is still in the bucket.
+ */
+function drainedBefore(bootTimes: readonly number[], now: number): number {
+  const sorted = [...bootTimes].sort((a, b) => a - b)
+  let starts = 0
+  for (const [i, bootAt] of sorted.entries()) {
+    const gapMs = (sorted[i + 1] ?? now) - bootAt
+    starts = gapMs > SETTLE_MS ? 0 : Math.max(0, Math.min(STARTS_MAX, starts + 1) - (STARTS_PER_SECOND * gapMs) / 1_000)
+  }
+  return sorted[sorted.length - Math.ceil(starts)] ?? now - SETTLE_MS
 }

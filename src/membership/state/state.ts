@@ -28,7 +28,7 @@ import {
   unvalidatedBudget,
 } from '../core/member.js'
 import { encodeMessage } from '../wire/encode.js'
-import type { Alive, Dead, Suspect } from '../wire/messages.js'
+import { type Alive, type Dead, type PushNodeState, type Suspect, WIRE_STATE } from '../wire/messages.js'
 import { bootIdOf } from '../wire/tags.js'
 import type { SwimContext } from './context.js'
 import { LocalNode } from './local-node.js'
@@ -52,6 +52,8 @@ export class State {
   readonly #filter: AliveFilter
   readonly #retention: Retention
   readonly #corrections: TokenBucket
+  /** The members of the seed's list that are still to be added. It is undefined until this node has received a list. */
+  #listedBySeed: Set<string> | undefined
   #revision = 0
   #lastChangeAt = Number.NEGATIVE_INFINITY
   #liveCount = 0
@@ -146,6 +148,26 @@ export class State {
 
   // Messages from other members
 
+  /**
+   * Must be called before a peer's list is merged. If this node's first list is the reply to its join, the members in
+   * that list are not gossiped, because they would go back to the cluster that they came from. Another seed may belong
+   * to a separate cluster, so the members that its reply lacks are gossiped then.
+   */
+  handleList(nodes: readonly PushNodeState[], isJoinReply: boolean, now: number): void {
+    const { changes, load, members, self } = this.#context
+    if (this.#listedBySeed === undefined) {
+      const isNew = ({ name, state }: PushNodeState): boolean =>
+        state === WIRE_STATE.alive && members.get(name) === undefined
+      this.#listedBySeed = new Set(isJoinReply ? nodes.filter(isNew).map(({ name }) => name) : [])
+    } else if (isJoinReply) {
+      const listed = new Set([self.name, ...nodes.map(({ name }) => name)])
+      for (const entry of members.values()) {
+        if (entry.state === 'alive' && !listed.has(entry.name) && !load.isFetchedInBulk(entry, now))
+          changes.push({ type: 'broadcast', message: aliveOf(entry), own: false })
+      }
+    }
+  }
+
   /** `isListed` means that the message was made from the member list of a push/pull. */
   handleAlive(alive: Alive, now: number, isListed: boolean = false): void {
     const { self, members, load, changes } = this.#context
@@ -161,6 +183,7 @@ export class State {
     if (entry === undefined) return
     const isTagChange = changesTags(entry, alive)
     this.#becomeAlive(entry, alive, now)
+    if (this.#listedBySeed?.delete(alive.node) === true) return
     const isFetchedByOthers = (isListed || known === undefined) && load.isFetchedInBulk(entry, now)
     if (!isFetchedByOthers) changes.push({ type: 'broadcast', message: alive, own: false, isTagChange })
   }

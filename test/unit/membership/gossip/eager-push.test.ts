@@ -68,10 +68,19 @@ it('a local update falls back to the normal fanout when there are too few tokens
   const burst = new EagerPush(LAN, 0)
   const widths: number[] = []
   for (let i = 0; i < 4; i++) {
-    burst.start(true, i)
-    widths.push(burst.takeRound(i))
+    burst.start(true, 10 * i)
+    widths.push(burst.takeRound(10 * i))
   }
   expect(widths).toEqual([SOURCE_FANOUT, SOURCE_FANOUT, SOURCE_FANOUT, 3])
+})
+
+it('the last of many local updates in a row still gets a wide round', () => {
+  const burst = new EagerPush(LAN, 0)
+  for (let i = 0; i < 15; i++) {
+    burst.start(true, 0)
+    burst.takeRound(0)
+  }
+  expect(burst.takeRound(10)).toBe(SOURCE_FANOUT)
 })
 
 it('relayed updates leave five rounds of tokens in reserve for local updates', () => {

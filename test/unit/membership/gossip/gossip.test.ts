@@ -288,3 +288,20 @@ it('one live member among hundreds of dead members still receives updates', () =
   h.advance(2_000)
   expect(h.sent('alive').filter(({ to }) => to === h.at('live')).length).toBeGreaterThanOrEqual(4)
 })
+
+it('sends a large user message in its first round, although small user messages could fill every packet', () => {
+  const { h } = mixed(['a', 'b', 'c', 'd'], [])
+  const large = `large:${'1'.repeat(1_100)}`
+  h.receive('a', ...Array.from({ length: 200 }, (_, i) => user(`small-${i}:${'1'.repeat(100)}`)))
+  h.swim.broadcast(TextPayload.broadcast(large), h.now)
+  h.collect()
+  expect(receivers(h, large).size).toBeGreaterThan(0)
+})
+
+it('sends a membership update in its first round, although large user messages could fill every packet', () => {
+  const { h } = mixed(['a', 'b', 'c', 'd'], [])
+  for (let i = 0; i < 100; i++) h.receive('a', user(`large-${i}:${'1'.repeat(1_300)}`))
+  h.swim.updateMeta(encodeTags({ _b: 'me', role: 'x'.repeat(400) }), h.now)
+  h.collect()
+  expect(h.sent('alive').length).toBeGreaterThan(0)
+})
