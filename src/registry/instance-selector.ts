@@ -12,6 +12,7 @@ import { LoadTable } from './view/instance-load.js'
 import { MajorMismatchDetector } from './view/major-mismatch.js'
 import {
   firstByPolicy,
+  hasFastPath,
   isFiltered,
   matches,
   orderByPolicy,
@@ -27,6 +28,11 @@ import { ShortlistCache } from './view/shortlist-cache.js'
  * below it.
  */
 const MAJORS_MAX = 256
+/**
+ * If the fast path finds no instance, `candidates` runs the user's `where` filter again. Below this number of instances
+ * the fast path saves too little to be worth that.
+ */
+const WHERE_FAST_PATH_MIN = 64
 
 export class InstanceSelector {
   readonly majorMismatches: MajorMismatchDetector
@@ -68,8 +74,8 @@ export class InstanceSelector {
 
   /** See `Registry.firstCandidate`. */
   first(service: string, criteria: SelectionWish): ServiceEndpoint | undefined {
-    // A user's filter must run only once per call, and the caller may go on to call `candidates`.
-    if (isFiltered(criteria)) return undefined
+    if (!hasFastPath(criteria)) return undefined
+    if (criteria.where !== undefined && this.#view.index.of(service).size < WHERE_FAST_PATH_MIN) return undefined
     return firstByPolicy(this.#shortlistsFor(criteria).get(service, criteria), criteria, this.#context.random)
   }
 

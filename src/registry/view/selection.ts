@@ -61,22 +61,37 @@ export function selectInstances(
   return [...orderByPolicy(shortlist(listed, criteria, context.suspects), criteria, context)]
 }
 
-/** Filters the instances and groups them. Throws INVALID_ARGUMENT if `where` throws. */
+/**
+ * Filters the instances and groups them. For `round-robin` and `key`, each group is sorted by node name. `withoutMethod`
+ * has the instances that pass the filters but were left out because they lack the method. Throws INVALID_ARGUMENT if
+ * `where` throws.
+ */
 export function shortlist(
   instances: readonly Instance[],
   criteria: SelectionWish,
   suspects: ReadonlySet<string>,
-): Shortlist<Instance> {
+): Shortlist<Instance> & { readonly withoutMethod: readonly Instance[] } {
   const isLocalFirst = prefersLocal(criteria)
+  const policy = policyOf(criteria)
   const local: Instance[] = []
   const healthy: Instance[] = []
   const suspected: Instance[] = []
-  for (const instance of withMethod(filtered(instances, criteria), criteria.method)) {
+  const [chosen, withoutMethod] = splitByMethod(filtered(instances, criteria), criteria.method)
+  for (const instance of policy === 'round-robin' || policy === 'key' ? [...chosen].sort(byName) : chosen) {
     if (instance.local && isLocalFirst) local.push(instance)
-    else if (suspects.has(instance.node)) suspected.push(instance)
+    // A key must not move while its instance is alive, and many suspected nodes turn out to be alive.
+    else if (policy !== 'key' && suspects.has(instance.node)) suspected.push(instance)
     else healthy.push(instance)
   }
-  return { service: instances[0]?.service ?? '', local, healthy, suspected }
+  return { service: instances[0]?.service ?? '', local, healthy, suspected, withoutMethod }
+}
+
+/** Returns a value that is equal for criteria that give the same shortlist, apart from `method`, `major` and `where`. */
+export function shortlistKey(criteria: SelectionWish): number | string {
+  const { version, inZone } = criteria
+  const policy = policyOf(criteria)
+  const grouping = (policy === 'key' ? 4 : policy === 'round-robin' ? 2 : 0) + (prefersLocal(criteria) ? 1 : 0)
+  return version === undefined && inZone === undefined ? grouping : JSON.stringify([grouping, version, inZone])
 }
 
 /** Orders a shortlist by the policy. The result may be one of the shortlist's own arrays. */
@@ -89,32 +104,33 @@ export function orderByPolicy<T extends Candidate>(
   const policy = policyOf(criteria)
   if (policy === undefined && healthy.length > 0) {
     const first = byLoad(list, criteria, context.random)
-    const rest = shuffle(
-      [...local, ...healthy].filter((each) => each !== first),
-      context.random,
-    )
+    const rest = local.concat(healthy)
+    rest.splice(rest.indexOf(first), 1)
     // If the first instance is at its concurrency limit or its circuit is open, the call should not fall back to an
     // instance that is known to be worse.
-    const isWorse = ({ load }: T): number => (first.load && load?.isWorseThan(first.load, criteria.now ?? 0) ? 1 : 0)
-    return [first, ...ranked(rest, isWorse), ...shuffle([...suspected], context.random)]
+    const better = [first]
+    const worse: T[] = []
+    for (const each of shuffle(rest, context.random)) {
+      if (first.load && each.load?.isWorseThan(first.load, criteria.now ?? 0)) worse.push(each)
+      else better.push(each)
+    }
+    return better.concat(worse, shuffle([...suspected], context.random))
   }
   // Advance the counter once per call, and use the same value for the healthy and the suspected instances.
   const turn = policy === 'round-robin' ? context.turn(`${service} ${criteria.method ?? ''}`) : 0
   const parts = { policy: policy ?? 'random', key: criteria.key ?? '', turn, context, now: criteria.now ?? 0 }
-  // A key must not move while its instance is alive, and many suspected nodes turn out to be alive.
-  if (policy === 'key') return [...local, ...sortByPolicy([...healthy, ...suspected], parts)]
   const rest = healthy.length < 2 ? healthy : sortByPolicy(healthy, parts)
-  if (suspected.length > 0) return [...local, ...rest, ...sortByPolicy(suspected, parts)]
+  if (suspected.length > 0) return local.concat(rest, sortByPolicy(suspected, parts))
   if (local.length === 0) return rest
-  return rest.length === 0 ? local : [...local, ...rest]
+  return rest.length === 0 ? local : local.concat(rest)
 }
 
 /**
  * A fast path that returns only the first element of `orderByPolicy`, because most calls need no second instance. It
- * supports the default balancer and `random`. Returns `undefined` for other policies, and if there are only local or
- * suspected instances. The caller must then use `orderByPolicy`.
+ * supports the default balancer, `random` and `key`. Returns `undefined` for other policies, and if there are only local
+ * or suspected instances. The caller must then use `orderByPolicy`.
  */
-export function firstByPolicy<T extends Loaded>(
+export function firstByPolicy<T extends Candidate>(
   list: Shortlist<T>,
   criteria: SelectionWish,
   random: Random,
@@ -123,7 +139,14 @@ export function firstByPolicy<T extends Loaded>(
   const policy = policyOf(criteria)
   if (healthy.length === 0) return undefined
   if (policy === undefined) return byLoad(list, criteria, random)
+  if (policy === 'key') return local[0] ?? firstByKey(healthy, criteria.key ?? '')
   return policy === 'random' ? (local[0] ?? healthy[randomInt(random, healthy.length)]) : undefined
+}
+
+/** Whether `firstByPolicy` supports the policy. */
+export function hasFastPath(criteria: SelectionWish): boolean {
+  const policy = policyOf(criteria)
+  return policy === undefined || policy === 'random' || policy === 'key'
 }
 
 function byLoad<T extends Loaded>(list: Shortlist<T>, { now = 0, isAnyZone }: SelectionWish, random: Random): T {
@@ -131,7 +154,7 @@ function byLoad<T extends Loaded>(list: Shortlist<T>, { now = 0, isAnyZone }: Se
 }
 
 /** Whether the instance in this process comes first. */
-export function prefersLocal(criteria: SelectionWish): boolean {
+function prefersLocal(criteria: SelectionWish): boolean {
   return criteria.localFirst ?? policyOf(criteria) !== 'key'
 }
 
@@ -140,7 +163,7 @@ function policyOf({ policy, key }: SelectionWish): SelectionPolicy | undefined {
   return policy ?? (key === undefined ? undefined : 'key')
 }
 
-/** True if the criteria have per-call filters, whose result cannot be cached. */
+/** True if the call has filters of its own. */
 export function isFiltered({ version, where, inZone }: SelectionWish): boolean {
   return version !== undefined || where !== undefined || inZone !== undefined
 }
@@ -150,7 +173,11 @@ export function matches(instance: Instance, { version, major, where, inZone }: S
   if (inZone !== undefined && instance.zone !== inZone) return false
   if (major !== undefined && majorOf(instance.version) !== major) return false
   if (version !== undefined && !satisfies(instance.version, version)) return false
-  if (where === undefined) return true
+  return where === undefined || isAccepted(instance, where)
+}
+
+/** Runs the user's filter. Throws INVALID_ARGUMENT if the filter throws or is async. */
+export function isAccepted(instance: Instance, where: (instance: Instance) => boolean): boolean {
   let passes: unknown
   try {
     passes = where(instance)
@@ -170,17 +197,26 @@ export function matches(instance: Instance, { version, major, where, inZone }: S
 
 function filtered(instances: readonly Instance[], criteria: SelectionWish): readonly Instance[] {
   if (!isFiltered(criteria) && criteria.major === undefined) return instances
-  return instances.filter((instance) => matches(instance, criteria))
+  const { version: range, ...otherFilters } = criteria
+  // A range check is slow, and even many instances have only a few versions.
+  const versions = new Set(instances.map(({ version }) => version))
+  if (range !== undefined) for (const version of versions) if (!satisfies(version, range)) versions.delete(version)
+  return instances.filter((instance) => versions.has(instance.version) && matches(instance, otherFilters))
 }
 
 /**
- * Keeps the instances that list the method, which can differ between versions. If none lists it, returns all instances,
- * so that the callee answers NO_METHOD.
+ * Returns the instances that list the method, which can differ between versions, and then the others. If none lists it,
+ * all instances count as listing it, so that the callee answers NO_METHOD.
  */
-function withMethod(instances: readonly Instance[], method: string | undefined): readonly Instance[] {
-  if (method === undefined) return instances
-  const matching = instances.filter(({ methods }) => methods.includes(method))
-  return matching.length === 0 ? instances : matching
+function splitByMethod(
+  instances: readonly Instance[],
+  method: string | undefined,
+): [readonly Instance[], readonly Instance[]] {
+  if (method === undefined) return [instances, []]
+  const matching: Instance[] = []
+  const others: Instance[] = []
+  for (const instance of instances) (instance.methods.includes(method) ? matching : others).push(instance)
+  return matching.length === 0 ? [instances, []] : [matching, others]
 }
 
 interface OrderingInput {
@@ -195,25 +231,24 @@ interface Candidate extends Loaded {
   readonly node: string
 }
 
-/** Puts instances in the order of the policy, as a new array. */
+/** Puts a group of a shortlist in the order of the policy, as a new array. */
 function sortByPolicy<T extends Candidate>(
-  listed: readonly T[],
+  instances: readonly T[],
   { policy, key, turn, context, now }: OrderingInput,
 ): T[] {
   const { random, pending, rttMs } = context
-  const instances = listed.slice()
-  if (instances.length < 2) return instances
+  if (instances.length < 2) return instances.slice()
   switch (policy) {
     case 'random':
-      return shuffle(instances, random)
+      return shuffle(instances.slice(), random)
     case 'round-robin':
-      return rotated(instances.sort(byName), turn)
+      return rotated(instances, turn)
     case 'least-pending':
-      return ranked(shuffle(instances, random), rankByCalls(instances, { pending, now, random }))
+      return ranked(shuffle(instances.slice(), random), rankByCalls(instances, { pending, now, random }))
     case 'nearest':
-      return ranked(shuffle(instances, random), ({ node }) => rttMs(node) ?? Number.POSITIVE_INFINITY)
+      return ranked(shuffle(instances.slice(), random), ({ node }) => rttMs(node) ?? Number.POSITIVE_INFINITY)
     case 'key':
-      return ranked(instances.sort(byName), ({ node }) => -rendezvousWeight(key, node))
+      return sortByKey(instances, key)
     default:
       return unreachable(policy)
   }
@@ -227,11 +262,46 @@ function ranked<T>(instances: readonly T[], rank: (instance: T) => number): T[] 
 
 function rotated<T>(instances: readonly T[], turn: number): T[] {
   const at = turn % instances.length
-  return [...instances.slice(at), ...instances.slice(0, at)]
+  return instances.slice(at).concat(instances.slice(0, at))
 }
 
 function byName(a: Candidate, b: Candidate): number {
   return a.node < b.node ? -1 : 1
+}
+
+/** Returns the first instance with the highest weight. */
+function firstByKey<T extends Candidate>(instances: readonly T[], key: string): T | undefined {
+  const keyHash = hashOfKey(key)
+  let best: T | undefined
+  let bestWeight = -1
+  for (const instance of instances) {
+    const weight = rendezvousWeight(keyHash, instance.node)
+    if (weight <= bestWeight) continue
+    best = instance
+    bestWeight = weight
+  }
+  return best
+}
+
+/** Sorts by descending weight. Each number holds a weight and an index, because a typed array sorts much faster. */
+function sortByKey<T extends Candidate>(instances: readonly T[], key: string): T[] {
+  const keyHash = hashOfKey(key)
+  const count = instances.length
+  const ranks = new Float64Array(
+    instances.map(({ node }, index) => (0xffff_ffff - rendezvousWeight(keyHash, node)) * count + index),
+  ).sort()
+  return instances.map((_, place) => instances[(ranks[place] as number) % count] as T)
+}
+
+/** Returns the state of the hash after the key, which is the same for all nodes. */
+export function hashOfKey(key: string): number {
+  return fnv1a(fnv1a(0x811c9dc5, key), '\0')
+}
+
+function fnv1a(state: number, text: string): number {
+  let hash = state | 0
+  for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193)
+  return hash
 }
 
 /**
@@ -239,11 +309,8 @@ function byName(a: Candidate, b: Candidate): number {
  * removing a node moves only that node's keys. The hash is FNV-1a followed by a finalizer, because FNV alone mixes the
  * last characters poorly.
  */
-export function rendezvousWeight(key: string, node: string): number {
-  let hash = 0x811c9dc5
-  for (const text of [key, '\0', node]) {
-    for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193)
-  }
+export function rendezvousWeight(keyHash: number, node: string): number {
+  let hash = fnv1a(keyHash, node)
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b)
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35)
   return (hash ^ (hash >>> 16)) >>> 0

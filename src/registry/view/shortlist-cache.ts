@@ -1,6 +1,6 @@
 /**
- * Caches the shortlist (the filtered and grouped candidates) of each service and method. Most calls have no filters of
- * their own, so their candidates change only when the cluster view changes. `selection.ts` decides what is on a list.
+ * Caches the shortlists (the filtered and grouped candidates) of each service and method until the cluster view changes.
+ * Only the user's `where` filter runs for every call. `selection.ts` decides what is on a list.
  */
 
 import type { AnnouncedMethod } from '../../base/service-types.js'
@@ -9,20 +9,28 @@ import type { Instance } from '../records/record.js'
 import { type Loaded, splitByZone } from './balancer.js'
 import type { ClusterView } from './cluster-view.js'
 import type { LoadTable } from './instance-load.js'
-import { isFiltered, prefersLocal, type SelectionWish, type Shortlist, shortlist } from './selection.js'
+import { isAccepted, type SelectionWish, type Shortlist, shortlist, shortlistKey } from './selection.js'
 
-/** The cache is cleared at this size, because method names may come from untrusted input. */
+/**
+ * The cache is cleared at this number of methods, of lists, or of instances on all lists, because method names and
+ * version ranges may come from untrusted input.
+ */
 const ENTRIES_MAX = 4_096
+const INSTANCES_MAX = 250_000
 
 /** An endpoint has load measurements only if its service has more than one instance. */
 type LoadedEndpoint = ServiceEndpoint & Loaded & Pick<Instance, 'zone'>
 
-/** The cached lists of one method, with and without a preference for the local instance. */
+interface CachedList extends Shortlist<LoadedEndpoint> {
+  readonly withoutMethod: readonly Instance[]
+}
+
+/** The cached lists of one method. */
 interface CacheEntry {
   readonly service: string
   readonly method: string | undefined
-  localFirst: Shortlist<LoadedEndpoint> | undefined
-  noPreference: Shortlist<LoadedEndpoint> | undefined
+  /** By `shortlistKey`. */
+  readonly lists: Map<number | string, CachedList>
   /** The method's contract options: `null` if none are announced, and `undefined` if they have not been looked up. */
   announced: AnnouncedMethod | null | undefined
 }
@@ -35,6 +43,8 @@ export class ShortlistCache {
   /** The most recently used entry. Consecutive calls usually go to the same method. */
   #last: CacheEntry | undefined
   #count = 0
+  #listCount = 0
+  #instanceCount = 0
   #revision = -1
 
   constructor(view: ClusterView, loads: LoadTable) {
@@ -44,14 +54,33 @@ export class ShortlistCache {
 
   /** Throws INVALID_ARGUMENT if `where` throws. */
   get(service: string, criteria: SelectionWish): Shortlist<LoadedEndpoint> {
-    if (isFiltered(criteria)) return this.#build(service, criteria)
-    const entry = this.#entry(service, criteria.method)
-    if (prefersLocal(criteria)) {
-      entry.localFirst ??= this.#build(service, criteria)
-      return entry.localFirst
+    const list = this.#cached(service, criteria)
+    const { where } = criteria
+    if (where === undefined) return list
+    const listed = this.#view.index.of(service)
+    const [local = [], healthy = [], suspected = []] = [list.local, list.healthy, list.suspected].map((group) =>
+      group.filter(({ node }) => {
+        const instance = listed.get(node)
+        return instance !== undefined && isAccepted(instance, where)
+      }),
+    )
+    if (local.length + healthy.length + suspected.length === 0)
+      return this.#build(service, list.withoutMethod, criteria)
+    return { service, local, healthy, suspected, zones: list.zones && splitByZone(healthy, this.#view.zone) }
+  }
+
+  /** Returns the list for all criteria except `where`. */
+  #cached(service: string, criteria: SelectionWish): CachedList {
+    const { lists } = this.#entry(service, criteria.method)
+    const key = shortlistKey(criteria)
+    let list = lists.get(key)
+    if (list === undefined) {
+      list = this.#build(service, [...this.#view.index.of(service).values()], { ...criteria, where: undefined })
+      lists.set(key, list)
+      this.#listCount++
+      this.#instanceCount += list.healthy.length + list.suspected.length + list.withoutMethod.length
     }
-    entry.noPreference ??= this.#build(service, criteria)
-    return entry.noPreference
+    return list
   }
 
   announced(service: string, method: string): AnnouncedMethod | undefined {
@@ -61,7 +90,8 @@ export class ShortlistCache {
   }
 
   #entry(service: string, method: string | undefined): CacheEntry {
-    if (this.#revision !== this.#view.revision || this.#count >= ENTRIES_MAX) this.#clear()
+    const isFull = this.#count >= ENTRIES_MAX || this.#listCount >= ENTRIES_MAX || this.#instanceCount >= INSTANCES_MAX
+    if (isFull || this.#revision !== this.#view.revision) this.#clear()
     if (this.#last?.service === service && this.#last.method === method) return this.#last
     let methods = this.#entries.get(service)
     if (methods === undefined) {
@@ -70,7 +100,7 @@ export class ShortlistCache {
     }
     let entry = methods.get(method)
     if (entry === undefined) {
-      entry = { service, method, localFirst: undefined, noPreference: undefined, announced: undefined }
+      entry = { service, method, lists: new Map(), announced: undefined }
       methods.set(method, entry)
       this.#count++
     }
@@ -82,26 +112,31 @@ export class ShortlistCache {
     this.#entries.clear()
     this.#last = undefined
     this.#count = 0
+    this.#listCount = 0
+    this.#instanceCount = 0
     this.#revision = this.#view.revision
   }
 
-  #build(service: string, criteria: SelectionWish): Shortlist<LoadedEndpoint> {
+  #build(service: string, listed: readonly Instance[], criteria: SelectionWish): CachedList {
     const { index, suspects } = this.#view
     this.#loads.pruneUnlisted(this.#view)
-    const listed = [...index.of(service).values()]
-    const { local, healthy, suspected } = shortlist(listed, criteria, suspects)
+    const isAlone = index.of(service).size < 2
+    const { local, healthy, suspected, withoutMethod } = shortlist(listed, criteria, suspects)
     const endpoints = (instances: readonly Instance[]): readonly LoadedEndpoint[] =>
-      instances.flatMap(({ node, version, zone, methods }) => {
-        const endpoint = this.#view.endpoint(node, version)
-        if (endpoint === undefined) return []
-        // A lone instance is not measured, but it is recorded, so that a second instance is recognised as new.
-        const instanceLoad = this.#loads.of(service, endpoint, criteria.now ?? 0)
-        if (listed.length < 2) return endpoint
-        const method = criteria.method !== undefined && methods.includes(criteria.method) ? criteria.method : undefined
-        return { ...endpoint, zone, load: instanceLoad.of(method) }
-      })
+      instances.map(endpointOf).filter((endpoint) => endpoint !== undefined)
+    const endpointOf = ({ node, version, zone, methods }: Instance): LoadedEndpoint | undefined => {
+      const endpoint = this.#view.endpoint(node, version)
+      if (endpoint === undefined) return undefined
+      // A lone instance is not measured, but it is recorded, so that a second instance is recognised as new.
+      const instanceLoad = this.#loads.of(service, endpoint, criteria.now ?? 0)
+      if (isAlone) return endpoint
+      const method = criteria.method !== undefined && methods.includes(criteria.method) ? criteria.method : undefined
+      // The fields are listed one by one, because an object spread is much slower.
+      const { bootId, address } = endpoint
+      return { node, bootId, address, local: endpoint.local, version, zone, load: instanceLoad.of(method) }
+    }
     const others = endpoints(healthy)
     const zones = splitByZone(others, this.#view.zone)
-    return { service, local: endpoints(local), healthy: others, suspected: endpoints(suspected), zones }
+    return { service, local: endpoints(local), healthy: others, suspected: endpoints(suspected), zones, withoutMethod }
   }
 }

@@ -65,6 +65,8 @@ export class Circuits {
   refusals = 0
   /** The total number of ejections, not counting those that extend an earlier ejection. */
   ejections = 0
+  /** Includes every node that has a circuit or is at its limit, so that `reorder` can skip all other nodes. */
+  readonly #trackedNodes = new Set<string>()
   #sweepAt = Number.NEGATIVE_INFINITY
 
   /** How many instances, and whole nodes, are ejected now. */
@@ -104,7 +106,7 @@ export class Circuits {
    * accepted.
    */
   recordFailure(service: string, target: CircuitTarget, now: number): void {
-    const circuit = this.#circuit(keyOf(service, target), EJECT_MS, now)
+    const circuit = this.#circuit(service, target, EJECT_MS, now)
     circuit.failures++
     if (circuit.failures >= FAILURES_MAX) this.#eject(circuit, now)
   }
@@ -112,12 +114,13 @@ export class Circuits {
   /** Ejects a whole node because its connection broke, was refused or is unresponsive. Its process is probably gone. */
   recordConnectionLost(target: CircuitTarget, now: number): void {
     this.listener?.handleUnresponsive(target.node)
-    this.#eject(this.#circuit(keyOf(WHOLE_NODE, target), CONNECTION_LOST_EJECT_MS, now), now)
+    this.#eject(this.#circuit(WHOLE_NODE, target, CONNECTION_LOST_EJECT_MS, now), now)
   }
 
   /** Records that an instance refused a call because it is at its concurrency limit. */
   recordAtLimit(service: string, target: CircuitTarget, now: number, isShedding = false): void {
     this.#sweep(now)
+    this.#trackedNodes.add(target.node)
     if (this.#atLimitUntil.size < TRACKED_MAX)
       this.#atLimitUntil.set(keyOf(service, target), now + (isShedding ? SHEDDING_MS : AT_LIMIT_MS))
   }
@@ -138,17 +141,38 @@ export class Circuits {
   ): readonly Candidate[] {
     if (this.isClear || candidates.length < 2) return candidates
     this.#sweep(now)
-    const isEjected = (candidate: Candidate): boolean =>
-      this.isAtLimit(service, candidate, now) ||
-      this.#circuitsOf(service, candidate).some(({ ejectedUntil }) => ejectedUntil > now)
-    const ejected = candidates.filter(isEjected)
+    const ejected = candidates.filter((candidate) => this.#isEjected(service, candidate, now))
     if (ejected.length === candidates.length) return candidates
-    const arranged =
-      ejected.length === 0
-        ? candidates
-        : [...candidates.filter((candidate) => !ejected.includes(candidate)), ...ejected]
+    let next = 0
+    // `ejected` is in the order of `candidates`, so one pass removes all of them.
+    const isKept = (candidate: Candidate): boolean => {
+      if (candidate !== ejected[next]) return true
+      next++
+      return false
+    }
+    const arranged = ejected.length === 0 ? candidates : candidates.filter(isKept).concat(ejected)
     if (arranged[0] !== undefined) this.#startTrial(service, arranged[0], now, deadlineAt)
     return arranged
+  }
+
+  /**
+   * A fast path for the first instance of a call. Returns true if `reorder` would leave the instance first, and then
+   * starts its trial if one is due.
+   */
+  admit(service: string, first: Candidate, now: number, deadlineAt: number): boolean {
+    if (this.isClear) return true
+    this.#sweep(now)
+    if (this.#isEjected(service, first, now)) return false
+    this.#startTrial(service, first, now, deadlineAt)
+    return true
+  }
+
+  #isEjected(service: string, candidate: Candidate, now: number): boolean {
+    if (!this.#trackedNodes.has(candidate.node)) return false
+    return (
+      this.isAtLimit(service, candidate, now) ||
+      this.#circuitsOf(service, candidate).some(({ ejectedUntil }) => ejectedUntil > now)
+    )
   }
 
   /** Makes this call the trial of the instance. It stays ejected for other calls until the trial ends. */
@@ -196,9 +220,14 @@ export class Circuits {
       if (now - touchedAt >= FORGET_MS) this.#byInstance.delete(key)
     }
     for (const [key, until] of this.#atLimitUntil) if (until <= now) this.#atLimitUntil.delete(key)
+    this.#trackedNodes.clear()
+    for (const key of [...this.#byInstance.keys(), ...this.#atLimitUntil.keys()]) this.#trackedNodes.add(nodeOf(key))
   }
 
-  #circuit(key: string, ejectMs: number, now: number): Circuit {
+  #circuit(service: string, target: CircuitTarget, ejectMs: number, now: number): Circuit {
+    this.#sweep(now)
+    this.#trackedNodes.add(target.node)
+    const key = keyOf(service, target)
     const known = this.#byInstance.get(key)
     if (known !== undefined) {
       known.touchedAt = now
@@ -216,6 +245,10 @@ export class Circuits {
 function isFailure({ code, executed, cause }: RpcError): boolean {
   if (code === 'CANCELLED') return cause === ITEM_TIMED_OUT && executed === 'maybe'
   return isNoReplyCode(code) && !(code === 'DEADLINE_EXCEEDED' && executed === 'yes')
+}
+
+function nodeOf(key: string): string {
+  return key.slice(key.indexOf('\0') + 1, key.lastIndexOf('\0'))
 }
 
 function keyOf(service: string, { node, bootId }: CircuitTarget): string {

@@ -77,13 +77,12 @@ export class Routing {
     if (call.cast) call.onRefused = this.#oneWayFailover(call)
     const { directory, circuits, budget } = this.#options
     budget.recordCall()
-    const isFastPath = call.hostService === undefined && call.hedgeMs === undefined && circuits.isClear
-    const first = isFastPath
-      ? directory.first?.(call.service, call.method, call.selection, startedAt ?? this.#now())
-      : undefined
-    if (first !== undefined)
+    const isFastPath = call.hostService === undefined && call.hedgeMs === undefined && circuits.listener === undefined
+    const now = startedAt ?? this.#now()
+    const first = isFastPath ? directory.first?.(call.service, call.method, call.selection, now) : undefined
+    if (first !== undefined && (isKeyed(call.selection) || circuits.admit(call.service, first, now, call.deadlineAt)))
       return this.#attempt(first, call, startedAt).then(undefined, this.#failureHandler(first, call, NONE, counter))
-    const candidates = this.#candidates(call, startedAt)
+    const candidates = this.#candidates(call, now)
     // A new call must not overtake calls that are already queued for the same instances.
     if (this.#queue.hasCallsAhead(call, slotCandidates(call, candidates)))
       return countingFailure(this.#wait(call, undefined, candidates), call, counter)

@@ -218,7 +218,7 @@ describe('the cached candidates of a service', () => {
     expect(nodes(b)).toEqual([])
   })
 
-  test('have a fast path for the first candidate, except with filters or with only a local instance', () => {
+  test('have a fast path for the first candidate, except with `where` or with only a local instance', () => {
     const [a, b] = pair()
     expect(b.firstCandidate('users', {})?.node).toBe('a')
     provideRunning(b, 'users')
@@ -230,7 +230,7 @@ describe('the cached candidates of a service', () => {
     }
     expect([b.firstCandidate('users', { where }), b.firstCandidate('users', { version: '*' })]).toEqual([
       undefined,
-      undefined,
+      expect.objectContaining({ node: 'b' }),
     ])
     expect(a.firstCandidate('nothing', {})).toBe(undefined)
   })

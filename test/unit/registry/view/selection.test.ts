@@ -4,6 +4,7 @@ import type { Instance } from '../../../../src/registry/records/record.js'
 import type { Loaded } from '../../../../src/registry/view/balancer.js'
 import {
   firstByPolicy,
+  hashOfKey,
   RoundRobinCounters,
   rendezvousWeight,
   type SelectionContext,
@@ -68,7 +69,6 @@ describe('the fast path for the first instance', () => {
     expect(first([instance('a')])).toBe('a')
     for (const policy of ['round-robin', 'least-pending', 'nearest'] as const)
       expect(first(eight, { policy })).toBe(undefined)
-    expect(first(eight, { key: 'k' })).toBe(undefined)
     expect([
       first([]),
       first([instance('n3', { local: true })]),
@@ -206,9 +206,11 @@ describe('a key', () => {
   })
 
   it('has fixed rendezvous weights, because callers of all versions must agree', () => {
-    expect([rendezvousWeight('user-1', 'api-1'), rendezvousWeight('', ''), rendezvousWeight('käse', 'n')]).toEqual(
-      WEIGHTS,
-    )
+    expect([
+      rendezvousWeight(hashOfKey('user-1'), 'api-1'),
+      rendezvousWeight(hashOfKey(''), ''),
+      rendezvousWeight(hashOfKey('käse'), 'n'),
+    ]).toEqual(WEIGHTS)
   })
 })
 

@@ -24,7 +24,7 @@ function setup(script: Record<string, unknown> = {}) {
 }
 
 describe('callCb', () => {
-  it('uses the first choice of the directory, unless an instance is known to be failing', async () => {
+  it('uses the first choice of the directory, unless that instance is known to be failing', async () => {
     const scripted = new ScriptedAttempt({ a: 'from a', b: 'from b', c: 'from c' })
     const circuits = new Circuits()
     const directory = { ...directoryOf({ users: [a, b, c] }), first: () => c }
@@ -32,8 +32,10 @@ describe('callCb', () => {
     const call = () => caller.callCb('users', 'get', [])
     expect(await call()).toBe('from c')
     circuits.recordConnectionLost(a, 0)
+    expect(await call()).toBe('from c')
+    circuits.recordConnectionLost(c, 0)
     expect(await call()).toBe('from b')
-    expect(scripted.tried).toEqual(['c', 'b'])
+    expect(scripted.tried).toEqual(['c', 'c', 'b'])
   })
 
   it('tries exactly the given nodes, in their order', async () => {
