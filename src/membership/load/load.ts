@@ -53,6 +53,8 @@ const SLOW_MEMBERS = 8
 const BOOT_GAP_MS = 5_000
 /** On a slow node, members may be unresponsive for at least this long after the last boot. */
 const SLOW_WARM_UP_MS = 15_000
+/** This many recent starts may also slow down the members that started before them. */
+const DISTURBING_STARTS = 4
 
 // Detecting that this node is slow
 
@@ -162,7 +164,8 @@ export class LoadControl implements Load {
 
   /**
    * Whether the member may be unresponsive only because it is part of a start that is still going on. The longer the
-   * start has taken, the longer its last processes need. Boot times are used because a late joiner learns about all
+   * start has taken, the longer its last processes need. A few starts excuse only those processes themselves, so that
+   * replacing one process does not hide a freeze of another. Boot times are used because a late joiner learns about all
    * members at once.
    */
   isWarmingUp(entry: MemberEntry, now: number): boolean {
@@ -172,7 +175,12 @@ export class LoadControl implements Load {
     let firstAt = lastAt
     for (const at of bootTimes) if (firstAt - at < BOOT_GAP_MS) firstAt = at
     const tookMs = lastAt - firstAt
-    return now - lastAt < (this.isSlow(now) ? Math.max(SLOW_WARM_UP_MS, tookMs) : Math.max(BOOT_GAP_MS, tookMs / 4))
+    const warmUpMs = this.isSlow(now) ? Math.max(SLOW_WARM_UP_MS, tookMs) : Math.max(BOOT_GAP_MS, tookMs / 4)
+    const isRecent = (bootAt: number): boolean => now - bootAt < warmUpMs
+    // A node that has just started may not know the other starting members yet.
+    const own = this.#context.members.get(this.#context.self.name)
+    if (isRecent(entry.bootAt) || (own !== undefined && isRecent(own.bootAt))) return true
+    return bootTimes.filter(isRecent).length >= DISTURBING_STARTS
   }
 
   /** There are no exemptions during a mass start, because the state is then fetched anyway. */
