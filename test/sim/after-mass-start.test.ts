@@ -51,3 +51,13 @@ it('a process that stalls right after its own start is not suspected', () => {
   cluster.run(6_000)
   expect(cluster.counts.suspects).toBe(0)
 })
+
+it.each(seeds(2))('a joining node announces itself directly to each of 30 young members (seed %d)', (seed) => {
+  const cluster = startTogether(30, 1, seed)
+  cluster.run(6_000)
+  // Members do not relay starts right after a slow mass start. Cutting their links has the same effect.
+  for (let from = 0; from < 30; from++) for (let to = 0; to < 30; to++) if (from !== to) cluster.cutLink(from, to)
+  cluster.start(30)
+  cluster.run(20)
+  expect(statesOf(cluster, 30, 30)).toEqual(['alive'])
+})
