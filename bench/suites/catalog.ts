@@ -16,6 +16,7 @@ import { overloadSuite } from './overload.js'
 import { peersSuite } from './peers.js'
 import { registrySuite } from './registry.js'
 import { restartsSuite } from './restarts.js'
+import { selectionSuite } from './selection.js'
 import { simSuite } from './sim.js'
 import { socketIoSuite } from './socket-io.js'
 import { startsSuite } from './starts.js'
@@ -46,7 +47,7 @@ const LISTED: readonly Suite[] = [
   lifeguardSuite,
 ]
 /** These suites measure the simulator or internals. They run when named, but the help and the docs omit them. */
-const UNLISTED: readonly Suite[] = [scaleSuite, registrySuite, simSuite]
+const UNLISTED: readonly Suite[] = [scaleSuite, registrySuite, selectionSuite, simSuite]
 const ALL = [...LISTED, ...UNLISTED]
 
 export const SUITE_NAMES: readonly string[] = ALL.flatMap(namesOf)
