@@ -11,6 +11,7 @@ import type { Lease } from './lease.js'
 import { countGrants, isConflict, REPLY_TIMEOUT_MS, type Reply } from './lease-client.js'
 import { ARBITER_COUNT } from './roster.js'
 import { LEAVING, type Run, type RunParts } from './run.js'
+import { reservePollMs, WAKE_SPACING_MS } from './standbys.js'
 
 /**
  * A round of claims stops after this time, when its first claims expire. It is enough to skip three unresponsive
@@ -23,7 +24,7 @@ const CONFIRM_ATTEMPTS = 3
  * Members that fail to respond for this long without being suspected are refusing our calls, or a firewall blocks them.
  */
 const ISOLATION_LIMIT_MS = 10_000
-/** How often a node checks on a run that it may have to repeat. This is also the longest backoff. */
+/** How often a node checks on a run that it may have to repeat. This is also the longest backoff after a claim. */
 const POLL_MS = 1_000
 const TOO_LATE = 'the other nodes took too long to respond'
 
@@ -42,7 +43,8 @@ type State =
   | { readonly name: 'confirming'; readonly grants: readonly string[] }
   | { readonly name: 'withdrawing'; readonly grants: readonly string[]; readonly next: State }
   | { readonly name: 'verifying'; readonly lease: Lease; readonly arbiter: string }
-  | { readonly name: 'waiting'; readonly ms: number }
+  | { readonly name: 'waiting'; readonly ms: number; readonly holder?: string }
+  | { readonly name: 'in-reserve'; readonly holder: string }
   | AcquisitionResult
 
 export interface AcquisitionParts extends RunParts {
@@ -53,8 +55,8 @@ export interface AcquisitionParts extends RunParts {
   readonly isDrained: () => boolean
   /** Whether the caller has stopped waiting for the lease. */
   readonly isAbandoned: () => boolean
-  /** Waits for `ms`, or until a member departs. Resolves with false if the node is closed. */
-  readonly backOff: (ms: number) => Promise<boolean>
+  /** Waits for `ms`, or until `holder` departs, by default any member. Resolves with false if the node is closed. */
+  readonly backOff: (ms: number, holder?: string) => Promise<boolean>
   /**
    * Creates the run. It is called synchronously after the last check, so that `leave` cannot miss the run.
    * `sentAt` is the time of the node's clock at which the lease was sent for confirmation.
@@ -105,7 +107,10 @@ export class Acquisition {
           state = await this.#verify(state.lease, state.arbiter)
           break
         case 'waiting':
-          state = (await backOff(state.ms)) ? { name: 'claiming' } : { name: 'cancelled' }
+          state = (await backOff(state.ms, state.holder)) ? { name: 'claiming' } : { name: 'cancelled' }
+          break
+        case 'in-reserve':
+          state = await this.#waitInReserve(state.holder)
           break
         default:
           return state
@@ -245,7 +250,22 @@ export class Acquisition {
     const { phase, again } = lease
     if (phase === 'ended') return { name: 'taken', lease }
     if (phase !== 'runs') return this.#backoff()
-    return again && this.#parts.options.retry ? { name: 'waiting', ms: POLL_MS } : { name: 'taken', lease }
+    if (!again || !this.#parts.options.retry) return { name: 'taken', lease }
+    // If the holder is gone and the arbiter has not learned of that yet, no further event about the holder will come.
+    if (this.#parts.roster.member(lease.node)?.bootId !== lease.boot) return { name: 'waiting', ms: POLL_MS }
+    const holder = lease.node
+    return lease.reserve === true ? { name: 'in-reserve', holder } : { name: 'waiting', ms: POLL_MS, holder }
+  }
+
+  /** The holder's departure ends the wait, because the active standbys may have departed together with the holder. */
+  async #waitInReserve(holder: string): Promise<State> {
+    const { node, clock, roster, backOff, isLeaving, isAbandoned } = this.#parts
+    const rank = roster.ownRank()
+    if (isLeaving() || isAbandoned()) return { name: 'cancelled' }
+    const isOpen = await backOff(Math.max(POLL_MS, reservePollMs(rank, roster.participants().length)), holder)
+    if (!isOpen || isLeaving() || isAbandoned()) return { name: 'cancelled' }
+    this.#connectedAt = clock.now()
+    return { name: 'waiting', ms: rank * WAKE_SPACING_MS, holder: node.name }
   }
 
   /**
@@ -260,8 +280,7 @@ export class Acquisition {
 
   /** The backoff depends on the node's rank by age, so that two competitors do not collide again in every round. */
   #backoff(): State {
-    const { node, roster } = this.#parts
-    const rank = 1 + (Math.max(0, roster.participants().indexOf(node.name)) % 20)
+    const rank = 1 + (this.#parts.roster.ownRank() % 20)
     return { name: 'waiting', ms: Math.min(POLL_MS, 5 * rank * this.#round) }
   }
 }

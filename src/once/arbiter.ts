@@ -11,6 +11,7 @@ import { hasSameOwner, isLease, isWorkerId, type Lease, ONCE_SERVICE } from './l
 import { type OnceParts, REPLY_TIMEOUT_MS } from './lease-client.js'
 import { LEASES_MAX, LeaseTable } from './lease-table.js'
 import { inheritLeases } from './lease-transfer.js'
+import { ActiveStandbys } from './standbys.js'
 
 /** Short, because requests for leases wait while the arbiter is syncing. */
 const SYNC_TIMEOUT_MS = 400
@@ -21,6 +22,7 @@ export class Arbiter {
   readonly #parts: OnceParts
   readonly #table: LeaseTable
   readonly #monitor: InterruptionMonitor
+  readonly #standbys = new ActiveStandbys()
   /** The names of the arbiters at the last check, joined into one string for comparison. */
   #knownArbiters = ''
   /** `stale` means that the last sync may have missed leases. The next tick then starts another sync. */
@@ -51,7 +53,10 @@ export class Arbiter {
     const now = this.#parts.clock.now()
     const previous = this.#table.find(lease.id, now)
     const conflict = this.#table.write(lease, now)
-    if (conflict !== undefined) return conflict
+    if (conflict !== undefined) {
+      const isPoll = isWorkerId(lease.id) && lease.phase === 'asks' && conflict.phase === 'runs'
+      return isPoll && !this.#standbys.admit(lease.id, lease.node, now) ? { ...conflict, reserve: true } : conflict
+    }
     this.#parts.log.record(lease)
     if (this.#inheritance === 'failed' && lease.phase === 'asks' && !isWorkerId(lease.id)) {
       this.#inheritance = 'reported'
@@ -77,19 +82,20 @@ export class Arbiter {
    */
   handleTick(): void {
     if (this.#state !== 'synced') this.#knownArbiters = ''
-    this.handleRosterChange()
+    this.#standbys.removeExpired(this.#parts.clock.now())
+    this.handleRosterChange(true)
   }
 
   /**
    * Syncs if the arbiters have changed. Also syncs before reporting a lost run, because another arbiter may know its
-   * end.
+   * end. `mayHaveLostRuns` is false for a change that cannot have cost a run its process.
    */
-  handleRosterChange(): void {
+  handleRosterChange(mayHaveLostRuns: boolean): void {
     const { node, roster } = this.#parts
     const arbiters = roster.arbiters()
     const hasChanged = arbiters.join('\n') !== this.#knownArbiters
     this.#knownArbiters = arbiters.join('\n')
-    if (!arbiters.includes(node.name)) return
+    if (!arbiters.includes(node.name) || !(hasChanged || mayHaveLostRuns)) return
     const hasRunsToReport = this.#monitor.check().length > 0
     if (!hasChanged && !hasRunsToReport) return
     const synced = this.#sync(arbiters.filter((name) => name !== node.name))

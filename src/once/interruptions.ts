@@ -75,7 +75,7 @@ export class InterruptionMonitor {
   /** Returns the leases that await a report. */
   check(): Lease[] {
     const now = this.#parts.clock.now()
-    const leases = [...this.#table.lost(now), ...this.#table.all(now).filter(isTakeoverOverdue)]
+    const leases = [...this.#table.lost(now), ...this.#table.all(now, 'free').filter(isTakeoverOverdue)]
     this.#noticedAt = new Map(leases.map(({ id }) => [id, this.#noticedAt.get(id) ?? now]))
     return leases
   }

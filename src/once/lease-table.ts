@@ -39,15 +39,19 @@ export class LeaseTable {
     }
   }
 
-  /** Returns all leases with their remaining time to live, as input for `merge` on another node. */
-  all(now: number): Lease[] {
-    this.#removeExpired(now)
-    return [...this.#entries.values()].map(({ lease, expiresAt }) => ({ ...lease, keepMs: expiresAt - now }))
+  /** Returns all leases, or those in one phase, with their remaining time to live, as `merge` expects them. */
+  all(now: number, phase?: Lease['phase']): Lease[] {
+    const leases: Lease[] = []
+    for (const { lease, expiresAt } of this.#entries.values()) {
+      if (expiresAt <= now) this.#entries.delete(lease.id)
+      else if (phase === undefined || lease.phase === phase) leases.push({ ...lease, keepMs: expiresAt - now })
+    }
+    return leases
   }
 
   /** Returns the leases of running jobs whose process is gone. */
   lost(now: number): Lease[] {
-    return this.all(now).filter((lease) => lease.phase === 'runs' && !isWorkerId(lease.id) && this.#isOwnerGone(lease))
+    return this.all(now, 'runs').filter((lease) => !isWorkerId(lease.id) && this.#isOwnerGone(lease))
   }
 
   find(id: string, now: number): Lease | undefined {

@@ -43,6 +43,8 @@ export interface Lease extends LeaseOwner {
   readonly outcome?: Outcome
   /** Set in the phase `free` if the owner held the lease but did not start the work. Only the job log reads it. */
   readonly skipped?: true
+  /** Set only in an arbiter's reply to a standby that should poll less often. Older versions neither send nor read it. */
+  readonly reserve?: true
 }
 
 /** The service that every node using `shoal/once` provides. */

@@ -58,7 +58,8 @@ export class Participant {
   /** The runs of this node whose leases have not been released yet. */
   readonly #runs = new Set<Run>()
   readonly #acquisitions = new Set<Acquisition>()
-  readonly #backoffs = new Set<AbortController>()
+  /** Each backoff, with the node whose departure ends it. Without such a node, any departure ends the backoff. */
+  readonly #backoffs = new Map<AbortController, string | undefined>()
   #state: State = { name: 'inactive' }
   #runCount = 0
   #isDrained = false
@@ -77,17 +78,17 @@ export class Participant {
     node.on('member', ({ member }) => {
       // A node that was alone has found its cluster, whose participants it does not know yet.
       if (!roster.hasSeenPeer && member.name !== node.name) this.#startDiscovery()
-      roster.handleMember(member)
+      const isGone = roster.handleMember(member)
       if (member.name === node.name && member.state === 'left') for (const run of this.#runs) run.handleNodeLeft()
-      this.#arbiter.handleRosterChange()
-      if (roster.member(member.name) === undefined) this.wake()
+      this.#arbiter.handleRosterChange(isGone)
+      if (isGone) this.#handleDeparture(member.name)
     })
     node.on('service', ({ instance, type }) => {
       if (instance.service !== ONCE_SERVICE) return
-      roster.invalidate()
+      roster.handleProvider(instance.node, type !== 'down')
       if (instance.local && type === 'down') this.#becomeInactive()
-      this.#arbiter.handleRosterChange()
-      if (type === 'down') this.wake()
+      this.#arbiter.handleRosterChange(false)
+      if (type === 'down') this.#handleDeparture(instance.node)
     })
     node.onLeave((context) => this.#handOver(context))
     node.onDrain(({ signal }) => this.#drain(signal))
@@ -136,7 +137,7 @@ export class Participant {
         isLeaving: isLock ? hasLeft : () => this.#state !== state || state.name !== 'active',
         isDrained: () => this.#isDrained && !isLock,
         isAbandoned: () => request.isAbandoned?.() === true,
-        backOff: (ms) => this.backOff(ms),
+        backOff: (ms, holder) => this.backOff(ms, holder),
         startRun: (grants, sentAt) => this.#track(new Run(parts, grants, sentAt)),
       })
       this.#acquisitions.add(acquisition)
@@ -151,12 +152,12 @@ export class Participant {
   }
 
   /**
-   * Waits for `ms`, or until a member departs and its leases may be available. Resolves with false if the node is
-   * closed.
+   * Waits for `ms`, or until a member departs and its leases may be available. With `holder`, only the departure of that
+   * node or of this node counts. Resolves with false if the node is closed.
    */
-  async backOff(ms: number): Promise<boolean> {
+  async backOff(ms: number, holder?: string): Promise<boolean> {
     const backoff = new AbortController()
-    this.#backoffs.add(backoff)
+    this.#backoffs.set(backoff, holder)
     const hasElapsed = await this.clock.sleep(ms, backoff.signal)
     this.#backoffs.delete(backoff)
     return hasElapsed || backoff.signal.aborted
@@ -164,7 +165,12 @@ export class Participant {
 
   /** Ends all current backoffs early. */
   wake(): void {
-    for (const backoff of this.#backoffs) backoff.abort()
+    for (const backoff of this.#backoffs.keys()) backoff.abort()
+  }
+
+  #handleDeparture(name: string): void {
+    const isOwn = name === this.#parts.node.name
+    for (const [backoff, holder = name] of this.#backoffs) if (isOwn || holder === name) backoff.abort()
   }
 
   /** The method names are part of the wire format. `jobs` is called by the command `shoal runs`. */

@@ -11,28 +11,39 @@ export class Roster {
   readonly #node: ShoalNode
   /** The shoal nodes that are alive or suspected, by name. */
   readonly #members = new Map<string, { readonly bootId: string; readonly isSuspect: boolean }>()
-  /** Cached until the next change, because a cluster can have thousands of participants. */
-  #oldestFirst: readonly string[] | undefined
+  /** The nodes that provide the service. A node's service event can arrive before its member event. */
+  readonly #providers = new Set<string>()
+  /** Each change is applied in place, because a cluster can have thousands of participants. */
+  readonly #oldestFirst: { readonly name: string; readonly sortKey: string }[] = []
+  /** The result of `participants`, until the next change. */
+  #names: readonly string[] | undefined
   /** Whether this node has ever seen another member. */
   hasSeenPeer = false
 
   constructor(node: ShoalNode) {
     this.#node = node
     for (const member of node.members()) this.handleMember(member)
+    for (const instance of node.getInstances(ONCE_SERVICE)) this.handleProvider(instance.node, true)
   }
 
-  handleMember(member: Member): void {
+  /** Returns whether a process is gone: it has left, was declared dead, or was replaced under the same name. */
+  handleMember(member: Member): boolean {
     const { name, state } = member
     const bootId = this.#node.bootIdOf(member)
-    this.invalidate()
+    const [previous, previousKey] = [this.#members.get(name), this.#sortKeyOf(name)]
     this.hasSeenPeer ||= name !== this.#node.name
     if (bootId === undefined || state === 'dead' || state === 'left') this.#members.delete(name)
     else this.#members.set(name, { bootId, isSuspect: state === 'suspect' })
+    this.#reorder(name, previousKey)
+    return previous !== undefined && previous.bootId !== this.#members.get(name)?.bootId
   }
 
-  /** Must be called when the instances of `shoal.once` change. */
-  invalidate(): void {
-    this.#oldestFirst = undefined
+  /** Must be called when a node starts or stops providing `shoal.once`. */
+  handleProvider(name: string, isProviding: boolean): void {
+    const previousKey = this.#sortKeyOf(name)
+    if (isProviding) this.#providers.add(name)
+    else this.#providers.delete(name)
+    this.#reorder(name, previousKey)
   }
 
   /** Returns undefined for a member that has left, was declared dead, is unknown or is not a shoal node. */
@@ -49,16 +60,17 @@ export class Roster {
    * Returns the names of all participants, oldest first. Boot IDs sort by start time, so all nodes agree on the order.
    */
   participants(): readonly string[] {
-    const sortKey = (name: string): string => `${this.#members.get(name)?.bootId} ${name}`
-    this.#oldestFirst ??= this.#node
-      .getInstances(ONCE_SERVICE)
-      .flatMap(({ node }) => (this.#members.has(node) ? [node] : []))
-      .sort((a, b) => (sortKey(a) < sortKey(b) ? -1 : 1))
-    return this.#oldestFirst
+    this.#names ??= this.#oldestFirst.map(({ name }) => name)
+    return this.#names
   }
 
   arbiters(): readonly string[] {
-    return this.participants().slice(0, ARBITER_COUNT)
+    return this.#oldestFirst.slice(0, ARBITER_COUNT).map(({ name }) => name)
+  }
+
+  /** The number of participants that are older than this node, or 0 if this node is not a participant. */
+  ownRank(): number {
+    return this.#countOlder(this.#sortKeyOf(this.#node.name) ?? '')
   }
 
   /** The participants that are asked for a quorum. If the quorum is a majority, twice the quorum covers all of them. */
@@ -94,5 +106,30 @@ export class Roster {
     return membership.seeds.some(({ error, reason }) => error !== undefined && reason !== 'no-other-node')
       ? 'this node is alone because its seeds do not respond; check the seeds, or set quorum: 1 to run without other nodes'
       : undefined
+  }
+
+  /** Returns undefined for a node that is not a participant. */
+  #sortKeyOf(name: string): string | undefined {
+    const member = this.#members.get(name)
+    return member !== undefined && this.#providers.has(name) ? `${member.bootId} ${name}` : undefined
+  }
+
+  #reorder(name: string, previousKey: string | undefined): void {
+    const sortKey = this.#sortKeyOf(name)
+    if (sortKey === previousKey) return
+    if (previousKey !== undefined) this.#oldestFirst.splice(this.#countOlder(previousKey), 1)
+    if (sortKey !== undefined) this.#oldestFirst.splice(this.#countOlder(sortKey), 0, { name, sortKey })
+    this.#names = undefined
+  }
+
+  /** A binary search. */
+  #countOlder(sortKey: string): number {
+    let [low, high] = [0, this.#oldestFirst.length]
+    while (low < high) {
+      const middle = (low + high) >>> 1
+      if ((this.#oldestFirst[middle]?.sortKey ?? '') < sortKey) low = middle + 1
+      else high = middle
+    }
+    return low
   }
 }
