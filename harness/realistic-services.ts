@@ -14,7 +14,7 @@ export interface RealisticService {
 }
 
 export const SERVICES_PER_PROCESS_MAX = 15
-export const METHODS_MAX = 80
+const METHODS_MAX = 80
 const USUAL_METHODS = 8
 
 const VERBS = ['get', 'list', 'search', 'count', 'create', 'update', 'archive', 'export']
@@ -55,4 +55,10 @@ export function realisticServices(random: Random, count?: number): RealisticServ
   return shuffle([...APPLICATION], random)
     .slice(0, wanted)
     .map(([noun, methodCount]) => realisticService(noun, methodCount))
+}
+
+/** Returns the service of the application that has this name, if there is one. */
+export function findRealisticService(name: string): RealisticService | undefined {
+  const found = APPLICATION.find(([noun]) => noun === name)
+  return found === undefined ? undefined : realisticService(...found)
 }

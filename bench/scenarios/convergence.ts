@@ -3,7 +3,8 @@
  * all gossip queues are empty, so that it cannot piggyback on the packets of an earlier event. Times are taken on the
  * machine's monotonic clock, from just before the action until the event fires in the observer's process.
  */
-import { type Random, randomInt } from '../../src/base/random.js'
+import { realisticServices } from '../../harness/realistic-services.js'
+import { type Random, randomInt, seededRandom } from '../../src/base/random.js'
 import { machineMs } from '../lib/clock.js'
 import type { ProcessCluster, ProcessSettings } from '../lib/cluster.js'
 import type { Times } from '../lib/propagation.js'
@@ -39,10 +40,19 @@ const STOPPED_MS = 10_000
  */
 export const SETTLED_MS = 8_000
 
-/** Starts the seed, and then all other processes at once. Each process provides one service. */
+/** Returns the names of the 1 to 15 services of a realistic process. */
+export function realisticNames(random: Random): string[] {
+  return realisticServices(random).map(({ service }) => service)
+}
+
+/** Starts the seed, and then all other processes at once. Each provides realistic services and one of its own. */
 export async function coldStart(cluster: ProcessCluster, nodes: number, sink: ConvergenceSink): Promise<void> {
+  const random = seededRandom(nodes)
   sink.step(`cold start of ${nodes} processes`)
-  const settings: ProcessSettings = { servicesOf: (name) => [`service-of-${name}`], expected: nodes }
+  const settings: ProcessSettings = {
+    servicesOf: (name) => [`service-of-${name}`, ...realisticNames(random)],
+    expected: nodes,
+  }
   const seed = await cluster.add(settings)
   const others = Array.from({ length: nodes - 1 }, () => cluster.add(settings))
   const starts = [seed, ...(await Promise.all(others))]
@@ -107,6 +117,27 @@ export async function join(cluster: ProcessCluster, services: number, sink: Conv
   })
   if (joined === undefined) throw new Error('no node joined')
   return joined
+}
+
+/**
+ * Starts a process that provides realistic services as soon as it has joined, and measures the time from its first
+ * `provide` until each process lists them all. The process then leaves.
+ */
+export async function newServices(cluster: ProcessCluster, random: Random, sink: ConvergenceSink): Promise<void> {
+  const row = 'new process: services listed'
+  const services = realisticNames(random)
+  sink.step(row)
+  const observers = cluster.workers
+  const { worker } = await cluster.add()
+  const at = Math.min(...(await Promise.all(services.map((service) => worker.request('service', 'provide', service)))))
+  const limits = { since: at, limitMs: UPDATE_LIMIT_MS }
+  const byService = await Promise.all(services.map((service) => observe(observers, `up ${service}`, limits)))
+  const lastOf = (times: Times): number | undefined =>
+    times.includes(undefined) ? undefined : Math.max(...(times as number[]))
+  const times = observers.map((_observer, i) => lastOf(byService.map((each) => each[i])))
+  sink.propagation(row, since(at, times))
+  await settle(cluster, sink)
+  await leave(cluster, worker, sink)
 }
 
 export async function leave(cluster: ProcessCluster, worker: Worker, sink: ConvergenceSink): Promise<void> {

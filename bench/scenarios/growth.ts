@@ -3,11 +3,17 @@
  * real protocol code in virtual time, and each run is determined by its seed.
  */
 
+import {
+  type RealisticService,
+  realisticService,
+  realisticServices,
+  SERVICES_PER_PROCESS_MAX,
+} from '../../harness/realistic-services.js'
 import { Cluster } from '../../harness/sim/cluster.js'
 import type { Observation } from '../../harness/sim/observation.js'
 import type { HostPort } from '../../src/base/address.js'
 import { EMPTY_BYTES } from '../../src/base/bytes.js'
-import type { SwimConfig } from '../../src/membership/core/config.js'
+import { seededRandom } from '../../src/base/random.js'
 import { Envelope } from '../../src/membership/net/envelope.js'
 import { encodePushPull } from '../../src/membership/wire/encode.js'
 import type { PushNodeState } from '../../src/membership/wire/messages.js'
@@ -41,6 +47,8 @@ export interface GrowthRun {
 export interface GrowthMetrics {
   /** One entry per repeat of each event, in order. */
   readonly spreads: readonly { readonly event: string; readonly times: Times }[]
+  /** The UDP and TCP bytes that all nodes together send because of one new process. Measured only without loss. */
+  readonly joinBytes: readonly { readonly services: string; readonly bytes: number }[]
   /** What one node sends per second while the cluster is idle. */
   readonly quiet: { readonly packets: number; readonly bytes: number }
   /**
@@ -64,6 +72,15 @@ const REST_LIMIT_MS = 60_000
 const QUIET_MS = { usual: 20_000, large: 5_000, storm: 500 } as const
 /** Every node reports the same false death, so reports within this time count once. */
 const SAME_DEATH_MS = 60_000
+/** The traffic of a join is counted for this long. Its gossip takes about a second. */
+const JOIN_COST_MS = 3_000
+/** The services of new processes: a small record, a message that nearly fills a packet, and two that exceed a packet. */
+const NEW_PROCESSES: Readonly<Record<string, readonly RealisticService[]>> = {
+  '1 service': [realisticService('Cart')],
+  '4 services': ['Cart', 'Coupon', 'Review', 'Stock'].map((noun) => realisticService(noun)),
+  '80 methods': [realisticService('Order', 80)],
+  '15 services': realisticServices(seededRandom(1), SERVICES_PER_PROCESS_MAX),
+}
 
 export function runGrowth(run: GrowthRun): GrowthMetrics {
   return new Growth(run).measure()
@@ -87,20 +104,25 @@ class Growth {
     this.#cluster = this.#makeCluster(0)
   }
 
-  #makeCluster(spare: number, tuning: Partial<SwimConfig> = {}): Cluster {
+  #makeCluster(spare: number, queueMax?: number): Cluster {
     const { nodes, seed } = this.#run
-    const cluster = new Cluster({ nodes: nodes + spare, seed, tuning, seeds: this.#seeds })
+    const queueMaxOf = (index: number): number | undefined => (index < nodes ? queueMax : undefined)
+    const cluster = new Cluster({ nodes: nodes + spare, seed, queueMaxOf, seeds: this.#seeds })
     cluster.watch((seen) => this.#watchDeaths(seen))
     return cluster
   }
 
   measure(): GrowthMetrics {
-    const { nodes, lifeCycles, kills, failureDetection, partition, coldStart } = this.#run
+    const { nodes, lossRate, lifeCycles, kills, failureDetection, partition, coldStart } = this.#run
     const before = process.cpuUsage()
     if (coldStart) this.#coldStart(nodes)
     this.#assemble()
     const quiet = this.#measureIdleTraffic()
     for (let i = 0; i < lifeCycles; i++) this.#lifeCycle(nodes + i)
+    const joinBytes = (lossRate === 0 ? Object.entries(NEW_PROCESSES) : []).map(([services, definitions], i) => ({
+      services,
+      bytes: this.#newProcess(nodes + lifeCycles + i, services, definitions),
+    }))
     if (failureDetection) {
       for (let i = 0; i < kills; i++) {
         this.#kill(nodes - 1 - 2 * i, 'kill -9: dead', false)
@@ -112,6 +134,7 @@ class Growth {
     const { user, system } = process.cpuUsage(before)
     return {
       spreads: this.#spreads,
+      joinBytes,
       quiet,
       falseDeaths: this.#falseDeaths,
       nodeHours: (nodes * this.#exposedMs) / 3_600_000,
@@ -121,6 +144,7 @@ class Growth {
   }
 
   #coldStart(nodes: number): void {
+    this.#cluster.provideRealisticMix(nodes)
     this.#withPacketLoss(() => {
       this.#startAll(nodes)
       const isConverged = (index: number): boolean => this.#sees(index, nodes)
@@ -141,19 +165,30 @@ class Growth {
   /**
    * Builds the cluster for the events. Joining a thousand nodes one by one costs minutes of CPU time. Each node of a
    * large cluster therefore gets the full member list in one push/pull, and a broadcast queue that is just large enough
-   * for one event.
+   * for one event. The nodes that join later have the default queue.
    */
   #assemble(): void {
     const { nodes, lifeCycles } = this.#run
     const isLarge = nodes > LARGE_FROM
     this.#seeds = isLarge ? [] : [0]
-    this.#cluster = this.#makeCluster(lifeCycles, isLarge ? { queueMax: LARGE_QUEUE } : {})
+    this.#cluster = this.#makeCluster(lifeCycles + Object.keys(NEW_PROCESSES).length, isLarge ? LARGE_QUEUE : undefined)
     this.#startAll(nodes)
     if (isLarge) this.#introduceAll()
     this.#seeds.splice(0, 1, 0)
     const isConverged = (): boolean => this.#cluster.running().every((index) => this.#sees(index, nodes))
     if (this.#cluster.runUntil(isConverged, START_LIMIT_MS, 100) === undefined)
       throw new Error('the nodes do not see each other')
+    this.#provideInitialServices()
+  }
+
+  #provideInitialServices(): void {
+    const cluster = this.#cluster
+    this.#runUntilIdle()
+    cluster.provideRealisticMix(this.#run.nodes)
+    const count = cluster.providedCount()
+    const isListed = (): boolean => cluster.running().every((index) => cluster.node(index).listedCount === count)
+    if (cluster.runUntil(isListed, START_LIMIT_MS, 500) === undefined)
+      throw new Error('the nodes do not list all services')
   }
 
   #introduceAll(): void {
@@ -201,6 +236,7 @@ class Growth {
     const name = cluster.nameOf(index)
     const [newService, initialService] = [`late-${index}`, `brought-${index}`]
     cluster.provide(index, initialService)
+    cluster.provideRealistic(index)
     this.#measureEvent(
       'join',
       (seen) => isMember(seen, 'join', name),
@@ -237,6 +273,38 @@ class Growth {
       () => cluster.leave(index),
       index,
     )
+  }
+
+  /**
+   * Starts a process that provides its services as soon as it has joined, and records the time from `provide` until each
+   * node lists them all. Returns the bytes that the cluster has sent for the process, beyond its idle traffic.
+   */
+  #newProcess(index: number, label: string, definitions: readonly RealisticService[]): number {
+    const cluster = this.#cluster
+    const name = cluster.nameOf(index)
+    const sentBytes = (): number => cluster.counts.bytes + cluster.counts.streamBytes
+    this.#runUntilIdle()
+    const [startedAt, before] = [cluster.now, sentBytes()]
+    cluster.start(index)
+    cluster.runUntil(() => cluster.node(index).hasJoined, START_LIMIT_MS, 1)
+    const listed = new Map<string, number>()
+    const completedAt = (seen: Observation): string | undefined => {
+      if (seen.type !== 'service' || seen.event !== 'up' || seen.node !== name) return undefined
+      listed.set(seen.observer, (listed.get(seen.observer) ?? 0) + 1)
+      return listed.get(seen.observer) === definitions.length ? seen.observer : undefined
+    }
+    const provide = (): void => {
+      for (const definition of definitions) cluster.provide(index, definition)
+    }
+    this.#measureEvent(`new process, ${label}`, completedAt, provide, index, false)
+    cluster.run(Math.max(0, startedAt + JOIN_COST_MS - cluster.now))
+    const after = sentBytes()
+    cluster.run(cluster.now - startedAt)
+    const idleBytes = sentBytes() - after
+    this.#gone.add(name)
+    cluster.leave(index)
+    cluster.runUntil(() => !cluster.isRunning(index), UPDATE_LIMIT_MS, 100)
+    return after - before - idleBytes
   }
 
   /** With `silently`, the host is unreachable too, so that it does not even refuse connections. */

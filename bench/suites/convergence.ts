@@ -15,6 +15,7 @@ import { runPartition } from '../scenarios/partition.js'
 const UPDATE_ROWS = [
   'cold start: sees all',
   'join',
+  'new process: services listed',
   'service provided',
   'service provided: called from',
   'service meta changed',
@@ -40,7 +41,7 @@ const AT_REST = 'quiet for 45 s'
 export const convergenceSuite: Suite = {
   name: 'convergence',
   description: 'real processes: cold start, join, leave, kill, stop, services, partition',
-  plan: ({ quick, repeats }) => ({ steps: repeats * (LIFE_STEPS + 5) + 7, seconds: quick ? 40 : 210 }),
+  plan: ({ quick, repeats }) => ({ steps: repeats * (LIFE_STEPS + 7) + 7, seconds: quick ? 40 : 210 }),
   run: runConvergence,
 }
 
@@ -68,6 +69,7 @@ async function runConvergence(bench: Bench): Promise<void> {
     for (const i of repeats) {
       if (i > 0 && bench.isOverBudget()) break
       await bench.attempt('life cycle of a new node', () => scenario.lifeCycle(cluster, nodes, sink))
+      await bench.attempt('services of a new node', () => scenario.newServices(cluster, random, sink))
     }
     for (const i of repeats.slice(0, repeatsOr(options, quick ? 1 : options.repeats))) {
       if (i > 0 && bench.isOverBudget()) break

@@ -31,6 +31,9 @@ const NOTES = [
   '\nThe real protocol code runs in virtual time. Packets take 0.5 to 1.5 ms, and TCP retransmits. Each event starts',
   'with empty gossip queues, and packets are lost until all nodes have seen it. If that takes over 120 s, "all" is omitted.',
   'Cold start and partition run with up to 100 nodes. Larger clusters start with full member lists and queues of 16.',
+  'Up to 100 nodes, every node has 1 to 15 services of up to 80 methods. In larger clusters, 20 nodes have such services.',
+  'A new process provides its services as soon as it has joined, and the time runs until a node lists all of them.',
+  'The bytes of a join are the UDP and TCP payload of all nodes in 3 s, minus the idle traffic of the next 3 s.',
   'Kills are skipped where loss causes a storm of suspicions (300 nodes at 40 %, 1,000 from 10 %), which is slow to simulate.',
   'A false death is a live, reachable member that was declared dead. Each member counts at most once per minute.',
 ]
@@ -179,6 +182,10 @@ function growthOf(event: string, all: readonly FinishedRun[]): Line {
 
 function recordCost({ record }: Bench, loss: string, nodes: number, metrics: GrowthMetrics): void {
   const { quiet, falseDeaths, nodeHours, cpuSeconds, rssBytes } = metrics
+  for (const { services, bytes } of metrics.joinBytes) {
+    const join = { table: 'Bytes that one join costs the whole cluster', row: `${nodes} nodes`, column: services }
+    record({ ...join, unit: 'MB', better: 'lower', value: bytes / 1e6 })
+  }
   const cell = { table: 'Cost, and false deaths', row: `${nodes} nodes, ${loss}`, better: 'lower' } as const
   record({ ...cell, column: 'packets, quiet', unit: '/s', value: quiet.packets })
   record({ ...cell, column: 'bytes, quiet', unit: 'B/s', value: quiet.bytes })

@@ -15,14 +15,18 @@ import * as scenario from '../scenarios/convergence.js'
 
 const SERVICE = 'echo'
 const IN_FLIGHT = 64
-const STEPS_PER_ROUND = 6
+const STEPS_PER_ROUND = 8
 /** Only guards against a hang. With the `wan` profile, a suspicion takes tens of seconds to spread. */
 const LIMIT_MS = 90_000
 const CALLS = 'Calls: a small object, no encryption'
 const FAILOVER = 'Failover of an idempotent call'
 const IDLE = 'Cost of an idle process'
 /** The lines for the events that `scenarios/convergence.ts` reports. */
-const EVENT_LINES: Readonly<Record<string, string>> = { join: 'A node joins', 'graceful leave': 'A node leaves' }
+const EVENT_LINES: Readonly<Record<string, string>> = {
+  join: 'A node joins',
+  'new process: services listed': 'A new process provides 1 to 15 services',
+  'graceful leave': 'A node leaves',
+}
 
 const NOTES = [
   '\nAll processes share this machine, and loopback adds no latency and loses no packets.',
@@ -89,6 +93,7 @@ class Rounds {
     await this.#waitForProviders()
     const newNode = await scenario.join(this.#cluster, 1, sink)
     await scenario.leave(this.#cluster, newNode, sink)
+    await scenario.newServices(this.#cluster, this.#random, sink)
     await this.#measureCalls()
     await this.#kill()
     await this.#freeze()
@@ -195,7 +200,8 @@ class Rounds {
   }
 
   async #addProvider(): Promise<void> {
-    const { worker, started } = await this.#cluster.add({ servicesOf: () => [SERVICE] })
+    const services = [...scenario.realisticNames(this.#random), SERVICE]
+    const { worker, started } = await this.#cluster.add({ servicesOf: () => services })
     this.#startedAt.set(worker, started.readyAt)
   }
 

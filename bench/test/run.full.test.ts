@@ -73,6 +73,7 @@ it('an interrupted default run removes its processes and folders, and prints the
   expect(summaryLines(result)).toEqual(
     expect.arrayContaining([
       'A node joins (ms)',
+      'A new process provides 1 to 15 services (ms)',
       'A node leaves (ms)',
       'A process is killed (ms)',
       ...CALL_LINES,

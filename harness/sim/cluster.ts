@@ -19,6 +19,8 @@ export interface ClusterOptions {
   readonly seed: number
   readonly profile?: Profile
   readonly tuning?: Partial<SwimConfig>
+  /** Returns a node's limit on queued broadcasts, or `undefined` for the limit of the profile. */
+  readonly queueMaxOf?: (index: number) => number | undefined
   /** Disables shoal's extensions of memberlist's failure detector on every node. */
   readonly memberlistOnly?: boolean
   /** The indices of the nodes that model plain memberlist programs. They have no extensions and provide no services. */
@@ -187,12 +189,13 @@ export class Cluster {
     slot.phase = 'running'
     const lives = slot.lives
     const isForeign = this.#options.foreign?.includes(index) ?? false
+    const config = { ...this.config, queueMax: this.#options.queueMaxOf?.(index) ?? this.config.queueMax }
     slot.node = new SimNode({
       name: slot.name,
       life: lives,
       address: slot.address,
       seeds: () => this.#seedsOf(index, lives),
-      config: isForeign ? { ...this.config, ...MEMBERLIST } : this.config,
+      config: isForeign ? { ...config, ...MEMBERLIST } : config,
       memberlistOnly: isForeign || this.#options.memberlistOnly,
       isForeign,
       envelope: slot.envelope,

@@ -82,8 +82,9 @@ function changeService(cluster: Cluster): void {
   else cluster.provide(index, service)
 }
 
-/** Gives each node two services, so that every service has several instances. */
+/** Gives the nodes realistic services, and each node two small services that the fault schedules change. */
 export function provideAll(cluster: Cluster): void {
+  cluster.provideRealisticMix()
   for (let i = 0; i < cluster.size; i++) {
     cluster.provide(i, serviceName(i % SERVICES))
     cluster.provide(i, serviceName((i * 3 + 1) % SERVICES))
