@@ -132,7 +132,8 @@ export class ClusterClient {
   }
 
   #applyState(at: HostPort, { members, state }: MemberView): void {
-    const gone = this.#members.filter(({ name }) => !members.some((member) => member.name === name))
+    const listed = new Set(members.map(({ name }) => name))
+    const gone = this.#members.filter(({ name }) => !listed.has(name))
     for (const { name } of gone) this.#updateRegistry({ name, state: 'gone', tags: {}, rpcAddress: undefined })
     for (const member of members) this.#updateRegistry(member)
     if (state.length > 0) this.#registry.mergeState(state)

@@ -9,6 +9,7 @@ import { needsOperator } from '../node/operators.js'
 import type { Rpc } from '../rpc/index.js'
 import { CliError } from './cli-error.js'
 import type { ClusterClient } from './cluster-client.js'
+import { CLOSING_MAX, connectionBudget } from './descriptors.js'
 import { isLive } from './doctor/snapshot.js'
 import type { Screen } from './screen.js'
 import type { Settings } from './settings.js'
@@ -38,9 +39,6 @@ interface ControlConnection extends Pick<Settings, 'timeoutMs' | 'operatorToken'
   readonly rpc: Rpc
 }
 
-/** The maximum number of nodes that are called concurrently. */
-const CONCURRENCY = 64
-
 /**
  * Calls a control method on one node, and never rejects. Ctrl-C does not cancel the call, so that the command can
  * report its outcome. The operator token is sent only with the methods that need it.
@@ -66,8 +64,10 @@ export async function mapNodes<Result>(
 ): Promise<Result[]> {
   const sorted = [...nodes].sort()
   const results: Result[] = []
-  for (let at = 0; at < sorted.length; at += CONCURRENCY)
-    results.push(...(await Promise.all(sorted.slice(at, at + CONCURRENCY).map(request))))
+  // Each request of a batch may close the connection to an earlier node.
+  const batchSize = Math.min(CLOSING_MAX, connectionBudget())
+  for (let at = 0; at < sorted.length; at += batchSize)
+    results.push(...(await Promise.all(sorted.slice(at, at + batchSize).map(request))))
   return results
 }
 

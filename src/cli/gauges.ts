@@ -44,6 +44,7 @@ const STATUS_LABELS: ReadonlyMap<string, string> = new Map([
   ['UNAUTHORIZED', 'refuses'],
   ['NOT_PROVIDED', 'older'],
   ['SILENT', 'silent'],
+  ['SKIPPED', 'skipped'],
   ['LEAVING', 'leaving'],
   ['GARBLED', 'garbled'],
 ])
@@ -134,7 +135,7 @@ export function assessNode(row: NodeRow, failedServices: readonly string[] = [])
   if (label === 'suspect' || label === 'silent' || label === 'lost') return { mark: 'bad', problems, rank: 0, load }
   const [worst] = problems
   if (worst === undefined && label === 'garbled') return { mark: 'odd', problems, rank: 3, load }
-  // A node that runs an older version, or does not authorize this CLI, may well be healthy.
+  // A node that runs an older version, does not authorize this CLI or was skipped may well be healthy.
   if (worst === undefined)
     return { mark: label === 'alive' ? 'good' : 'off', problems, rank: label === 'alive' ? 6 : 5, load }
   // A node whose outgoing calls fail or are slow ranks after the callee that causes the problem.

@@ -7,6 +7,7 @@ import { messageOf } from '../base/names.js'
 import { Keyring } from '../membership/index.js'
 import { type Directory, mergeHeaders, Rpc, type RpcTlsOptions } from '../rpc/index.js'
 import { CliError } from './cli-error.js'
+import { connectionBudget } from './descriptors.js'
 import type { Settings } from './settings.js'
 
 export interface Caller {
@@ -20,6 +21,7 @@ export async function createRpcClient(settings: Settings, caller: Caller, direct
   const headers = checkHeaders(settings)
   const rpc = new Rpc({
     ...{ cluster, ...caller, directory, bind: { host: '127.0.0.1', port: 0 } },
+    limits: { outgoingConnectionsMax: connectionBudget() },
     keys: keys === undefined ? undefined : new Keyring(keys).keys,
     tls: tls === undefined ? undefined : await readTls(tls),
   })

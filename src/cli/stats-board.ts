@@ -4,9 +4,12 @@
  */
 import { systemClock } from '../base/clock.js'
 import { isRpcError } from '../base/errors.js'
+import type { Member } from '../membership/index.js'
 import { NODE_MODULE, type NodeStats } from '../node/diagnostics/stats-service.js'
 import type { Rpc } from '../rpc/index.js'
 import type { ClusterClient } from './cluster-client.js'
+import { connectionBudget, DESCRIPTORS_SHORTAGE, isDescriptorShortage } from './descriptors.js'
+import { pluralize } from './text.js'
 
 /** A node with its latest stats, or with the reason why there are none. */
 export interface NodeRow {
@@ -14,8 +17,8 @@ export interface NodeRow {
   readonly state: string
   readonly stats: NodeStats | undefined
   /**
-   * Why there are no stats: an error code such as UNAUTHORIZED, or SILENT, GARBLED or LEAVING. Undefined while stats
-   * arrive.
+   * Why there are no stats: an error code such as UNAUTHORIZED, or SILENT, GARBLED or LEAVING. SKIPPED means that this
+   * command has no file descriptor for the node. Undefined while stats arrive.
    */
   readonly missing: string | undefined
   /** The samples of the last minute, oldest first. */
@@ -46,6 +49,13 @@ interface Subscription {
 const INTERVAL_MS = 1_000
 const UNRESPONSIVE_MS = 3_500
 const RETRY_MS = 5_000
+/**
+ * The most subscriptions that start at once. Thousands of TLS handshakes would block this process for so long that
+ * healthy nodes would seem unresponsive.
+ */
+const STARTING_MAX = 100
+/** A subscription counts as starting for at most this long, so that unresponsive nodes do not hold up the others. */
+const STARTING_MS = 1_000
 const HISTORY_MS = 60_000
 /** The interval between the samples that the `recent` method of a node returns. */
 const STEP_MS = 5_000
@@ -63,36 +73,56 @@ export class StatsBoard {
   readonly #client: ClusterClient
   readonly #rpc: Rpc
   readonly #signal: AbortSignal
+  readonly #isWanted: (member: Member) => boolean
   readonly #subscriptions = new Map<string, Subscription>()
+  /** Each open subscription needs a connection. */
+  readonly #openMax = connectionBudget()
+  #openCount = 0
+  /** The start time of each subscription that is still connecting. */
+  readonly #starting = new Map<Subscription, number>()
+  /** The nodes that wait for their subscription to start. */
+  #queue: string[] = []
+  /** When the latest subscription to a new node started. */
+  lastStartedAt: number = systemClock.monotonicMs()
 
-  private constructor(client: ClusterClient, rpc: Rpc, signal: AbortSignal) {
+  private constructor(client: ClusterClient, rpc: Rpc, signal: AbortSignal, isWanted: (member: Member) => boolean) {
+    this.#isWanted = isWanted
     this.#client = client
     this.#rpc = rpc
     this.#signal = signal
   }
 
-  /** Subscribes to all live nodes. The streams close when the signal is aborted. */
-  static async open(client: ClusterClient, signal: AbortSignal): Promise<StatsBoard> {
-    const board = new StatsBoard(client, await client.rpc(), signal)
+  /** Subscribes to the live nodes that are wanted, by default all. The streams close when the signal is aborted. */
+  static async open(
+    client: ClusterClient,
+    signal: AbortSignal,
+    isWanted: (member: Member) => boolean = () => true,
+  ): Promise<StatsBoard> {
+    const board = new StatsBoard(client, await client.rpc(), signal, isWanted)
     board.rows()
     return board
   }
 
-  /** Returns one row for each member that has not left. Also subscribes to new nodes and reopens broken streams. */
+  /** Returns one row for each wanted member that has not left. Also subscribes to new nodes and reopens streams. */
   rows(): NodeRow[] {
     const now = systemClock.monotonicMs()
-    const live = new Set(this.#client.live.map(({ name }) => name))
-    for (const name of live) {
-      const subscription = this.#subscriptions.get(name)
-      if (subscription === undefined || (!subscription.isOpen && now - subscription.updatedAt > RETRY_MS))
-        this.#subscribe(name, now)
+    const live = new Set(this.#client.live.filter(this.#isWanted).map(({ name }) => name))
+    const broken = [...this.#subscriptions]
+      .filter(([name, { isOpen, updatedAt }]) => live.has(name) && !isOpen && now - updatedAt > RETRY_MS)
+      .sort(([, a], [, b]) => a.updatedAt - b.updatedAt)
+    this.#queue = [...[...live].filter((name) => !this.#subscriptions.has(name)), ...broken.map(([name]) => name)]
+    this.#startQueued()
+    const unsubscribed = {
+      stats: undefined,
+      missing: this.#openCount < this.#openMax ? undefined : 'SKIPPED',
+      updatedAt: now,
     }
     for (const [name, { isOpen, updatedAt }] of this.#subscriptions)
       if (!live.has(name) && !isOpen && now - updatedAt > HISTORY_MS) this.#subscriptions.delete(name)
-    return this.#client.members.flatMap(({ name, state }) => {
+    return this.#client.members.filter(this.#isWanted).flatMap(({ name, state }) => {
       if (state === 'left') return []
       const subscription = this.#subscriptions.get(name)
-      const { stats, missing, updatedAt = now } = (state === 'dead' ? undefined : subscription) ?? {}
+      const { stats, missing, updatedAt = now } = state === 'dead' ? {} : (subscription ?? unsubscribed)
       const isUnresponsive = now - updatedAt > UNRESPONSIVE_MS
       const samples = (subscription?.samples ?? []).map(({ at, ...sample }) => ({ ...sample, ageMs: now - at }))
       return {
@@ -103,15 +133,31 @@ export class StatsBoard {
     })
   }
 
+  #startQueued(): void {
+    const now = systemClock.monotonicMs()
+    for (const [subscription, at] of this.#starting) if (now - at >= STARTING_MS) this.#starting.delete(subscription)
+    const room = Math.min(STARTING_MAX - this.#starting.size, this.#openMax - this.#openCount)
+    if (!this.#signal.aborted) for (const name of this.#queue.splice(0, room)) this.#subscribe(name, now)
+  }
+
   #subscribe(name: string, now: number): void {
+    if (!this.#subscriptions.has(name)) this.lastStartedAt = now
     const { missing, samples = [] } = this.#subscriptions.get(name) ?? {}
     const subscription: Subscription = { stats: undefined, missing, updatedAt: now, isOpen: true, samples }
     this.#subscriptions.set(name, subscription)
-    if (missing === undefined) void this.#fetchHistory(name, subscription)
+    this.#starting.set(subscription, now)
+    this.#openCount++
+    const startNext = (): void => {
+      this.#starting.delete(subscription)
+      this.#startQueued()
+    }
+    if (missing === undefined) void this.#fetchHistory(name, subscription).then(startNext)
     void this.#read(name, subscription).finally(() => {
       subscription.isOpen = false
       subscription.stats = undefined
       subscription.updatedAt = systemClock.monotonicMs()
+      this.#openCount--
+      startNext()
     })
   }
 
@@ -130,7 +176,8 @@ export class StatsBoard {
       }
       subscription.missing = 'LEAVING'
     } catch (error) {
-      subscription.missing = isRpcError(error) ? error.code : 'UNREACHABLE'
+      if (!isRpcError(error)) subscription.missing = 'UNREACHABLE'
+      else subscription.missing = isDescriptorShortage(error.message) ? 'SKIPPED' : error.code
     }
   }
 
@@ -148,6 +195,12 @@ export class StatsBoard {
     })
     subscription.samples = [...history, ...subscription.samples].slice(-SAMPLES_MAX)
   }
+}
+
+/** Explains why nodes were skipped. Returns undefined if none was. */
+export function skippedNotice(rows: readonly NodeRow[]): string | undefined {
+  const { length } = rows.filter(({ missing }) => missing === 'SKIPPED')
+  return length === 0 ? undefined : `${pluralize(length, 'node')} skipped: ${DESCRIPTORS_SHORTAGE}`
 }
 
 /** Validates stats from a node. Returns undefined if a required field is invalid, and omits invalid optional fields. */

@@ -157,7 +157,11 @@ function rpcOptions(
     options.authorize === undefined ? undefined : authorizeHandover(authorizeEvents(options.authorize, ownIdentity))
   const rawKeys = keys === undefined ? undefined : new Keyring(keys).keys
   const { tls, codec } = rpc ?? {}
-  return { cluster, node, keys: rawKeys, tls, codec, local, exposeStacks, use, useOutgoing, authorize, loadShedding }
+  const limits = { outgoingConnectionsMax: options.maxOutgoingConnections }
+  return {
+    ...{ cluster, node, keys: rawKeys, tls, codec, limits, local },
+    ...{ exposeStacks, use, useOutgoing, authorize, loadShedding },
+  }
 }
 
 /**

@@ -188,6 +188,12 @@ export interface RpcNodeOptions {
   readonly codec?: CodecChoice
   /** Send the stack traces of handler errors to the callers. Default false. */
   readonly exposeStacks?: boolean
+  /**
+   * The most connections that this node opens to other nodes, one for each node that it calls. At the limit, the
+   * connection that has been idle longest is closed; if none is idle, the call fails with OVERLOADED. Default 4,096. On
+   * Linux the default is at most half of the process's limit of file descriptors, but never below 1,024.
+   */
+  readonly maxOutgoingConnections?: number
 }
 
 /** The option `operators` of `createNode`. A caller that matches either list is an operator. */

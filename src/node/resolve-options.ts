@@ -13,6 +13,7 @@ import {
   checkValue,
   fields,
   flag,
+  integer,
   middlewareList,
   ms,
   mustBe,
@@ -28,6 +29,7 @@ import { type HostPortRange, parseBind, splitPortRange } from '../base/port-rang
 import { type Random, randomInt } from '../base/random.js'
 import type { GossipKey, Seeds } from '../membership/index.js'
 import type { Middleware, OutgoingMiddleware } from '../rpc/index.js'
+import { descriptorUsage } from './diagnostics/process-usage.js'
 import { type Environment, settingFrom } from './environment.js'
 import { withEnvironment } from './environment-options.js'
 import { UP_NODE_VARIABLE } from './known-variables.js'
@@ -57,6 +59,7 @@ export interface ResolvedOptions extends Omit<NodeOptions, 'advertise' | 'keys' 
   /** The advertised RPC address. If undefined, the node advertises the host of `advertise` with the bound port. */
   readonly rpcAdvertise: string | undefined
   readonly exposeStacks: boolean
+  readonly maxOutgoingConnections: number
   readonly healthBind: HostPortRange | undefined
   /** The service names in the option `health.services`. */
   readonly healthServices: readonly string[]
@@ -75,6 +78,8 @@ export interface OptionSources {
 
 const GOSSIP_PORT = 7_946
 const SEED_INTERVAL_MS_MAX = 86_400_000
+/** The range of the default of `rpc.maxOutgoingConnections`. The maximum equals the limit of incoming connections. */
+const OUTGOING_CONNECTIONS = { min: 1_024, max: 4_096 } as const
 const RECHECK_MS = { default: 10_000, min: 100, max: 3_600_000 } as const
 
 const clusterName: Rule = (value, name) => {
@@ -165,6 +170,7 @@ const OPTIONS: Rules<NodeOptions> = {
     tls: unchecked,
     codec: unchecked,
     exposeStacks: or(null, flag),
+    maxOutgoingConnections: or(null, integer(1)),
   }),
   authorize: callable,
   operators: operatorsRule,
@@ -211,6 +217,7 @@ export function resolveOptions(given: NodeOptions, sources: OptionSources): Reso
     loadShedding: options.loadShedding ?? true,
     recheckIntervalMs: options.recheckInterval ?? RECHECK_MS.default,
     exposeStacks: rpc?.exposeStacks ?? false,
+    maxOutgoingConnections: rpc?.maxOutgoingConnections ?? defaultOutgoingConnections(),
     servesMetrics: health?.metrics ?? false,
     healthServices: (health?.services ?? []).map(nameOf),
   }
@@ -237,6 +244,12 @@ function defaultName(given: NodeOptions, { name }: NodeOptions, cluster: string,
 function makeName(prefix: string, random: Random): string {
   const suffix = randomInt(random, 36 ** 6).toString(36)
   return `${prefix}-${suffix.padStart(6, '0')}`
+}
+
+/** Leaves half of a low limit of file descriptors to incoming connections and to the application. */
+function defaultOutgoingConnections(): number {
+  const half = Math.floor((descriptorUsage()?.limit ?? Number.POSITIVE_INFINITY) / 2)
+  return Math.max(OUTGOING_CONNECTIONS.min, Math.min(OUTGOING_CONNECTIONS.max, half))
 }
 
 function resolveRpcBind(rpcBind: string | undefined, bind: string): HostPortRange {

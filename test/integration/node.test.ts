@@ -19,6 +19,7 @@ describe('options', () => {
       "'port'",
       /the names are bind, advertise, tls, codec, exposeStacks/,
     ],
+    ['a connection limit of zero', { ...base, rpc: { maxOutgoingConnections: 0 } }, 'got 0', /whole number from 1/],
     ['a bind that is no address', { ...base, bind: 'no:such:bind' }, "'no:such:bind'", /host:port/],
     ['a bind that is a port alone', { ...base, bind: '7946' }, "bind '7946'", /only a port.*0\.0\.0\.0:7946/],
     ['a bind without a host', { ...base, bind: ':7946' }, "bind ':7946'", /only a port.*0\.0\.0\.0:7946/],

@@ -46,6 +46,7 @@ export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
   'src/cli/commands/wait.ts': ['timers'],
   'src/cli/commands/watch.ts': ['clock', 'node'],
   'src/cli/control-client.ts': ['node'],
+  'src/cli/descriptors.ts': [],
   'src/cli/doctor/collect.ts': ['node', 'random'],
   'src/cli/env-file.ts': ['node'],
   'src/cli/join-cluster.ts': [],

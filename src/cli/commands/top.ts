@@ -9,13 +9,13 @@ import { ClusterPoller } from '../cluster-poller.js'
 import { type Assessment, assessNode, readGauges, statusLabel } from '../gauges.js'
 import { type LostInstances, RECENT_DEATH_MS } from '../lost-instances.js'
 import type { Screen } from '../screen.js'
-import { type NodeRow, StatsBoard } from '../stats-board.js'
+import { type NodeRow, StatsBoard, skippedNotice } from '../stats-board.js'
 import { alignRight, formatDuration, formatNumber, jsonLine, padTo, sanitize, truncate, widthOf } from '../text.js'
 import type { Gauge } from '../ui/page-view.js'
 import { type MemberFilter, resolveFilter } from './members.js'
 
 const REFRESH_MS = 1_000
-/** How long the one-off table waits for stats. Nodes that have not reported by then are shown without stats. */
+/** How long the one-off table waits for stats after it has asked the last node. Later stats are not shown. */
 const FIRST_STATS_TIMEOUT_MS = 2_500
 
 const ENTER_ALTERNATE_SCREEN = '\u001b[?1049h\u001b[?25l'
@@ -53,29 +53,26 @@ const STYLES = { bad: 'red', odd: 'yellow', off: undefined, good: undefined } as
 
 /** Throws a CliError for an invalid filter. */
 export async function top(client: ClusterClient, screen: Screen, json: boolean, filter: MemberFilter): Promise<void> {
-  const matches = resolveFilter(filter)
-  const board = await StatsBoard.open(client, screen.signal)
-  const rowsNow = (): NodeRow[] => {
-    const names = new Set(client.members.filter(matches).map(({ name }) => name))
-    return board.rows().filter(({ name }) => names.has(name))
-  }
-  if (screen.isTerminal && !json) return runInteractive(screen, client, rowsNow)
-  const deadline = systemClock.monotonicMs() + FIRST_STATS_TIMEOUT_MS
-  let rows = rowsNow()
-  while (rows.some(isWaiting) && systemClock.monotonicMs() < deadline && !screen.signal.aborted) {
+  const board = await StatsBoard.open(client, screen.signal, resolveFilter(filter))
+  if (screen.isTerminal && !json) return runInteractive(screen, client, board)
+  const isOverdue = (): boolean => systemClock.monotonicMs() >= board.lastStartedAt + FIRST_STATS_TIMEOUT_MS
+  let rows = board.rows()
+  while (rows.some(isWaiting) && !isOverdue() && !screen.signal.aborted) {
     await pause(50)
-    rows = rowsNow()
+    rows = board.rows()
   }
+  const notice = skippedNotice(rows)
+  if (notice !== undefined) screen.note(notice)
   if (json) screen.print(jsonLine({ seenBy: client.source, nodes: sorted(rows).map(forJson) }))
   else for (const line of renderTable(rows, screen.columns(), Number.POSITIVE_INFINITY)) screen.print(line.text)
 }
 
-async function runInteractive(screen: Screen, client: ClusterClient, rowsNow: () => NodeRow[]): Promise<void> {
+async function runInteractive(screen: Screen, client: ClusterClient, board: StatsBoard): Promise<void> {
   const { signal } = screen
   const poller = new ClusterPoller(client, REFRESH_MS)
   const draw = (): void => {
-    const rows = rowsNow()
-    const warning = poller.staleness() ?? recentDeathsLine(rows, poller.losses)
+    const rows = board.rows()
+    const warning = poller.staleness() ?? recentDeathsLine(rows, poller.losses) ?? skippedNotice(rows) ?? ''
     const lines: Line[] = [
       { text: truncate(summaryLine(client, rows), screen.columns()) },
       { text: truncate(sanitize(warning), screen.columns()), style: 'red' },
@@ -108,14 +105,14 @@ function summaryLine({ source }: ClusterClient, rows: readonly NodeRow[]): strin
 }
 
 /** Summarizes recent deaths for the header, because the rows of dead nodes come last and may be off the screen. */
-function recentDeathsLine(rows: readonly NodeRow[], losses: LostInstances): string {
+function recentDeathsLine(rows: readonly NodeRow[], losses: LostInstances): string | undefined {
   const now = systemClock.monotonicMs()
   const deaths = rows
     .map(({ name }) => ({ name, agoMs: now - (losses.diedAt(name) ?? Number.NEGATIVE_INFINITY) }))
     .filter(({ agoMs }) => agoMs < RECENT_DEATH_MS)
     .sort((a, b) => a.agoMs - b.agoMs)
     .map(({ name, agoMs }) => `${name} ${formatDuration(agoMs)} ago`)
-  return deaths.length === 0 ? '' : `${deaths.length} died: ${deaths.join(', ')}`
+  return deaths.length === 0 ? undefined : `${deaths.length} died: ${deaths.join(', ')}`
 }
 
 interface Line {

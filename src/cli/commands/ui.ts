@@ -12,7 +12,7 @@ import { isLive } from '../doctor/snapshot.js'
 import { assessNode, marksOf, recentGauges, statusLabel } from '../gauges.js'
 import { type LostInstances, RECENT_DEATH_MS } from '../lost-instances.js'
 import type { Screen } from '../screen.js'
-import { type NodeRow, StatsBoard, type StatsSample } from '../stats-board.js'
+import { type NodeRow, StatsBoard, type StatsSample, skippedNotice } from '../stats-board.js'
 import { formatDuration, sanitize } from '../text.js'
 import { PageServer } from '../ui/page-server.js'
 import type { EventView, Mark, NodeView, PageView, ServiceView, Trend } from '../ui/page-view.js'
@@ -41,11 +41,16 @@ export async function ui(client: ClusterClient, screen: Screen, cluster: string)
   const poller = new ClusterPoller(client, Math.max(POLL_MS, POLL_MS_PER_MEMBER * client.members.length))
   const server = await PageServer.open()
   let events: readonly EventView[] = []
+  let hasNotedSkipped = false
   const show = (): void => {
+    const rows = board.rows()
+    const notice = hasNotedSkipped ? undefined : skippedNotice(rows)
+    if (notice !== undefined) screen.note(notice)
+    hasNotedSkipped ||= notice !== undefined
     const view: PageView = {
       ...{ cluster, events, lost: poller.staleness() ?? null, seenBy: client.source.name },
       ...viewOf({
-        ...{ members: client.members, instances: client.instances(), rows: board.rows(), losses: poller.losses },
+        ...{ members: client.members, instances: client.instances(), rows, losses: poller.losses },
         ...{ now: systemClock.monotonicMs(), wallMs: systemClock.wallMs() },
       }),
     }

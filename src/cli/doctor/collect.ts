@@ -12,7 +12,9 @@ import { GossipClient } from '../../membership/net/gossip-client.js'
 import { NODE_MODULE } from '../../node/diagnostics/stats-service.js'
 import { type Instance, makeBootId } from '../../registry/index.js'
 import { type Directory, noticeOf, type Rpc } from '../../rpc/index.js'
+import { CliError } from '../cli-error.js'
 import { callerName, createRegistry, findSeeds, ownEntry } from '../cluster-client.js'
+import { connectionBudget, DESCRIPTORS_SHORTAGE, isDescriptorShortage } from '../descriptors.js'
 import { createRpcClient } from '../rpc-client.js'
 import type { Settings } from '../settings.js'
 import { clip, tryParseAddresses, tryParseReport, tryParseStats } from './responses.js'
@@ -41,6 +43,7 @@ export interface Collected {
   readonly instances: readonly Instance[]
 }
 
+/** Throws a CliError if this process runs out of file descriptors, because the results would then blame the nodes. */
 export async function collect(settings: Settings): Promise<Collected> {
   const crawler = new Crawler(settings)
   try {
@@ -56,7 +59,12 @@ export async function collect(settings: Settings): Promise<Collected> {
     const rest = crawler.probes().slice(living.length)
     const isAnyAlive = rest.some(({ own }) => own !== undefined)
     const probes = isAnyAlive ? await queryNodes(crawler.probes(), crawler.gossip, settings) : [...queried, ...rest]
+    const failures = probes.flatMap(({ stats, report }) => [stats, report]).filter(isCallFailure)
+    if (failures.some(({ message }) => isDescriptorShortage(message)))
+      throw new CliError('failed', DESCRIPTORS_SHORTAGE)
     return { probes, instances: crawler.instances() }
+  } catch (error) {
+    throw isDescriptorShortage(messageOf(error, '')) ? new CliError('failed', DESCRIPTORS_SHORTAGE) : error
   } finally {
     crawler.gossip.close()
   }
@@ -69,6 +77,8 @@ class Crawler {
   readonly #probes = new Map<string, Probe>()
   readonly #registry = createRegistry(`shoal-doctor-${Math.random()}`, makeBootId(systemClock.wallMs(), Math.random))
   readonly #living = new Set<string>()
+  /** Each probed node needs an RPC connection and a UDP socket at the same time. */
+  readonly #probesMax = Math.min(PROBES_MAX, Math.ceil(connectionBudget() / 2))
 
   constructor(settings: Settings) {
     this.gossip = new GossipClient(settings.cluster, settings.keys)
@@ -94,7 +104,10 @@ class Crawler {
     for (;;) {
       // A seed that did not answer, such as a vacant port of a range, is not a node.
       const nodes = this.probes().filter(({ seed, error }) => seed === undefined || error === undefined)
-      const next = this.#unprobed(isLive).slice(0, Math.max(0, PROBES_MAX - nodes.length))
+      // Suspects come first, because a large cluster is only sampled.
+      const next = this.#unprobed(isLive)
+        .sort((a, b) => Number(b.state === 'suspect') - Number(a.state === 'suspect'))
+        .slice(0, Math.max(0, this.#probesMax - nodes.length))
       if (next.length === 0) return
       await Promise.all(next.map((listed) => this.#probe({ address: listed.address, listed })))
     }
@@ -103,7 +116,7 @@ class Crawler {
   async probeDead(): Promise<void> {
     const living = new Set(this.probes().flatMap(({ members }) => members.filter(isLive).map(({ address }) => address)))
     const dead = this.#unprobed(({ state, address }) => state === 'dead' && !living.has(address))
-    const latest = dead.sort((a, b) => b.incarnation - a.incarnation).slice(0, DEAD_MAX)
+    const latest = dead.sort((a, b) => b.incarnation - a.incarnation).slice(0, Math.min(DEAD_MAX, this.#probesMax))
     const timeoutMs = Math.min(DEAD_TIMEOUT_MS, this.#settings.timeoutMs)
     await Promise.all(latest.map((listed) => this.#probe({ address: listed.address, listed }, timeoutMs)))
   }

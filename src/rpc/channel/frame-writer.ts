@@ -11,7 +11,7 @@ import type { ItemOutlet } from '../streams/item-sender.js'
 import { ByteWriter, newBytes, readU32 } from '../wire/bytes.js'
 import { FrameKind, HEAD_BYTES, LENGTH_BYTES, MORE_FLAG, PREAMBLE_BYTES } from '../wire/frame.js'
 import { FLUSH_BYTES, REPLY_FLUSH_BYTES } from '../wire/limits.js'
-import type { Slabs } from '../wire/memory.js'
+import { FREE_BYTES_MAX, type Slabs } from '../wire/memory.js'
 import type { Flushable, Flusher } from './flusher.js'
 import { FRAGMENT_BYTES, FragmentQueue, type QueuedMessage, UNFRAGMENTED_BYTES_MAX } from './fragment-queue.js'
 import type { Link } from './socket.js'
@@ -35,7 +35,7 @@ export interface FrameWriterOptions {
 const FRAGMENT_BYTES_PER_FLUSH = FRAGMENT_BYTES
 /** With this many bytes queued, streams produce no more items, even if they have credit. */
 const ITEM_BYTES_WAITING_MAX = 262_144
-const SPARES_MAX = ITEM_BYTES_WAITING_MAX / FRAGMENT_BYTES
+const SPARE_FRAGMENTS_MAX = FREE_BYTES_MAX / FRAGMENT_BYTES
 /** A smaller write cannot fill the socket's buffer, so backpressure is not checked after it. */
 const BACKPRESSURE_CHECK_BYTES = 16_384
 
@@ -50,8 +50,6 @@ export class FrameWriter implements Flushable, ItemOutlet {
   sendsBuffers = false
   readonly #options: FrameWriterOptions
   readonly #queue = new FragmentQueue()
-  /** The buffers of sent fragments. They are reused, so that a stream does not allocate for each item. */
-  readonly #spares: Uint8Array[] = []
   /** The flushed buffer that the socket is still sending. It cannot return to the pool yet. */
   #bufferInFlight: Uint8Array | undefined
   /** True while the socket applies backpressure. Stream items are then queued, so that other frames go first. */
@@ -294,9 +292,11 @@ export class FrameWriter implements Flushable, ItemOutlet {
     body.u8(isSent ? kind : kind | MORE_FLAG)
     body.u32(id)
     body.raw(fragment)
+    const { codec, slabs } = this.#options
     if (fragment.buffer.byteLength > FRAGMENT_BYTES) {
-      if (isSent) this.#options.codec.takeBack?.(fragment)
-    } else if (fragment.length === FRAGMENT_BYTES && this.#spares.length < SPARES_MAX) this.#spares.push(fragment)
+      if (isSent) codec.takeBack?.(fragment)
+    } else if (fragment.length === FRAGMENT_BYTES && slabs.fragments.length < SPARE_FRAGMENTS_MAX)
+      slabs.fragments.push(fragment)
   }
 
   /**
@@ -316,7 +316,7 @@ export class FrameWriter implements Flushable, ItemOutlet {
 
   /** Returns a buffer that is not zeroed. */
   #newFragment(length: number): Uint8Array {
-    const spare = length === FRAGMENT_BYTES ? this.#spares.pop() : undefined
+    const spare = length === FRAGMENT_BYTES ? this.#options.slabs.fragments.pop() : undefined
     return spare ?? newBytes(length)
   }
 }

@@ -340,8 +340,11 @@ export class Peer implements ClientOwner, AttemptHolder {
       const message = `${this.target.node} has announced a shutdown on ${this.#goneAway.size} connections that still have unanswered calls`
       return { code: 'UNREACHABLE', message }
     }
-    if (!this.#options.mayDial())
-      return { code: 'OVERLOADED', message: 'this node has reached its limit of outgoing connections' }
+    if (!this.#options.mayDial()) {
+      const { outgoingConnectionsMax } = this.#options.connection.limits
+      const message = `this node has reached its limit of ${outgoingConnectionsMax} outgoing connections, and all are in use: raise 'rpc.maxOutgoingConnections', or 'ulimit -n' for a shoal command`
+      return { code: 'OVERLOADED', message }
+    }
     try {
       this.#current = new ClientSide(this.#options.connection, this)
       return undefined

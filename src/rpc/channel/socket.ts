@@ -118,8 +118,10 @@ export class SocketLink implements Link {
   }
 }
 
-/** Enough for a reply of 64 KiB in one read. Pages that are never written cost nothing. */
-const RECEIVE_BYTES = 262_144
+/** Enough for a reply of 64 KiB in one read. */
+const SHARED_BUFFER_BYTES = 262_144
+/** A TLS socket delivers one record at a time, and this is the largest record. */
+const TLS_RECORD_BYTES = 16_384
 
 let sharedBuffer: Buffer | undefined
 
@@ -127,12 +129,13 @@ let sharedBuffer: Buffer | undefined
  * The `onread` option for plaintext sockets, which share one buffer. TLS reads can interleave, so they cannot share.
  */
 export function readIntoSharedBuffer(handler: LinkHandler): OnReadOpts {
-  sharedBuffer ??= newReceiveBuffer()
+  sharedBuffer ??= Buffer.allocUnsafeSlow(SHARED_BUFFER_BYTES)
   return readInto(sharedBuffer, handler)
 }
 
+/** The `onread` option for a TLS socket. */
 export function readIntoOwnBuffer(handler: LinkHandler): OnReadOpts {
-  return readInto(newReceiveBuffer(), handler)
+  return readInto(Buffer.allocUnsafeSlow(TLS_RECORD_BYTES), handler)
 }
 
 /**
@@ -191,10 +194,6 @@ function readInto(buffer: Uint8Array, handler: LinkHandler): OnReadOpts {
       return true
     },
   }
-}
-
-function newReceiveBuffer(): Buffer {
-  return Buffer.allocUnsafeSlow(RECEIVE_BYTES)
 }
 
 /**

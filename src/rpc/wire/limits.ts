@@ -50,7 +50,7 @@ const DEFAULTS = {
   /** Calls with streams on one connection, in each direction; more are refused with OVERLOADED. */
   streamsMax: 4_096,
   /** Outgoing connections. To open another, the connection that has been idle the longest is closed. */
-  outgoingConnectionsMax: 1_024,
+  outgoingConnectionsMax: 4_096,
   /**
    * Incoming connections. To accept another, the connection that has been idle the longest is closed, or else one that
    * has not sent its hello. If there is neither, the new connection is closed.

@@ -114,6 +114,8 @@ export const FREE_BYTES_MAX = 4_194_304
 /** The pool of write buffers. `received` is the pool for input. */
 export class Slabs {
   readonly received: ReceiveSlabs = new ReceiveSlabs()
+  /** The buffers of sent fragments. They are reused, so that a stream does not allocate for each item. */
+  readonly fragments: Uint8Array[] = []
   readonly #free: Uint8Array[] = []
   #freeBytes = 0
 

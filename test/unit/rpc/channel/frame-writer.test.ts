@@ -101,3 +101,15 @@ it('wakes a stream that waits for room when the large message before it is dropp
   writer.flush()
   expect(isTold).toBe(true)
 })
+
+it('passes the buffer of a sent fragment on to other connections instead of keeping it', () => {
+  const slabs = new Slabs()
+  const [first, second] = [writerTo(slowLink().link, { slabs }), writerTo(slowLink().link, { slabs })]
+  const queueLarge = (writer: typeof first) => {
+    writer.sendsFragments = true
+    return writer.closeWith(writer.openFrame(FrameKind.reply, 1, 200_000), new Uint8Array(200_000))?.fragments ?? []
+  }
+  const sent = queueLarge(first)
+  while (first.hasQueuedMessages) first.flush()
+  expect(queueLarge(second).filter((fragment) => sent.includes(fragment))).toHaveLength(3)
+})
