@@ -446,5 +446,6 @@ function makeInstance(
     address,
     local,
   }
-  return Object.freeze(zone === undefined ? instance : { ...instance, zone })
+  // With an object spread, V8 gives each instance its own hidden class, which slows down every pass over the instances.
+  return Object.freeze(zone === undefined ? instance : Object.assign(instance, { zone }))
 }
