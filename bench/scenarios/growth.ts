@@ -282,7 +282,7 @@ class Growth {
   #newProcess(index: number, label: string, definitions: readonly RealisticService[]): number {
     const cluster = this.#cluster
     const name = cluster.nameOf(index)
-    const sentBytes = (): number => cluster.counts.bytes + cluster.counts.streamBytes
+    const sentBytes = (): number => cluster.counts.bytes
     this.#runUntilIdle()
     const [startedAt, before] = [cluster.now, sentBytes()]
     cluster.start(index)
@@ -299,12 +299,14 @@ class Growth {
     this.#measureEvent(`new process, ${label}`, completedAt, provide, index, false)
     cluster.run(Math.max(0, startedAt + JOIN_COST_MS - cluster.now))
     const after = sentBytes()
+    // The periodic push/pulls between other nodes come in waves that are larger than a join, so they are left out.
+    const streamBytes = cluster.network.streamBytesAt.get(cluster.addressOf(index)) ?? 0
     cluster.run(cluster.now - startedAt)
     const idleBytes = sentBytes() - after
     this.#gone.add(name)
     cluster.leave(index)
     cluster.runUntil(() => !cluster.isRunning(index), UPDATE_LIMIT_MS, 100)
-    return after - before - idleBytes
+    return after - before - idleBytes + streamBytes
   }
 
   /** With `silently`, the host is unreachable too, so that it does not even refuse connections. */

@@ -33,7 +33,7 @@ const NOTES = [
   'Cold start and partition run with up to 100 nodes. Larger clusters start with full member lists and queues of 16.',
   'Up to 100 nodes, every node has 1 to 15 services of up to 80 methods. In larger clusters, 20 nodes have such services.',
   'A new process provides its services as soon as it has joined, and the time runs until a node lists all of them.',
-  'The bytes of a join are the UDP and TCP payload of all nodes in 3 s, minus the idle traffic of the next 3 s.',
+  'The bytes of a join cover 3 s: the UDP payload of all nodes beyond idle traffic, and all TCP payload to and from the new node.',
   'Kills are skipped where loss causes a storm of suspicions (300 nodes at 40 %, 1,000 from 10 %), which is slow to simulate.',
   'A false death is a live, reachable member that was declared dead. Each member counts at most once per minute.',
 ]

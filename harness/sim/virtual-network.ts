@@ -100,6 +100,8 @@ export interface NetworkOptions {
 }
 
 export class VirtualNetwork {
+  /** The TCP bytes that each address has sent and received. */
+  readonly streamBytesAt: Map<string, number> = new Map()
   readonly conditions: Conditions
   /** Drops the datagrams for which it returns true. */
   lose: ((bytes: Uint8Array, to: string) => boolean) | undefined
@@ -298,7 +300,7 @@ export class VirtualNetwork {
 
   #exchange(request: StreamRequest): void {
     this.counts.streams++
-    this.counts.streamBytes += request.bytes.length
+    this.#countStream(request, request.bytes.length)
     const { clock } = this.#options
     let ended = false
     const finish = (result: ExchangeResult): void => {
@@ -350,7 +352,7 @@ export class VirtualNetwork {
     const limits = { rtoMs: SEGMENT_RTO_MS, until }
     const answer = (reply: Uint8Array | undefined): void =>
       this.#oneWay(target, source, limits, () => {
-        this.counts.streamBytes += reply?.length ?? 0
+        this.#countStream(request, reply?.length ?? 0)
         if (reply !== undefined) finish(request.decode(reply))
         else if (request.expectReply) finish({ ok: false, error: 'closed without a reply', door: 'closed' })
         else finish({ ok: true, message: undefined })
@@ -444,5 +446,11 @@ export class VirtualNetwork {
   #latency(): number {
     const { latencyMs, jitterMs } = this.conditions
     return latencyMs + jitterMs * this.#options.random()
+  }
+
+  #countStream({ from, to }: { from: HostPort; to: HostPort }, bytes: number): void {
+    this.counts.streamBytes += bytes
+    for (const address of [from, to].map((each) => formatHostPort(each)))
+      this.streamBytesAt.set(address, (this.streamBytesAt.get(address) ?? 0) + bytes)
   }
 }
