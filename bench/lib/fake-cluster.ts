@@ -16,12 +16,18 @@ import { encodeMessage, encodePushPull } from '../../src/membership/wire/encode.
 import { type PushNodeState, type StreamMessage, WIRE_STATE } from '../../src/membership/wire/messages.js'
 import { encodeTags, TAG_BOOT_ID, TAG_RPC_ADDRESS } from '../../src/membership/wire/tags.js'
 import { makeBootId, Registry } from '../../src/registry/index.js'
+import { decodeMessage, encodeMessage as encodeRegistryMessage } from '../../src/registry/records/codec.js'
+import type { RecordSet } from '../../src/registry/records/messages.js'
 
 export const FAKE_CLUSTER_NAME = 'sizing'
 const HOST = '127.0.0.1'
 const PING_INTERVAL_MS = 1_000
 /** The members started this long ago, so that the real node does not see a mass start. */
 const UPTIME_MS = 3_600_000
+/** The members share this many mixes of services, so that the average member is the same at every cluster size. */
+const SERVICE_MIXES = 100
+
+type Records = Pick<RecordSet, 'rev' | 'records'>
 
 export class FakeCluster {
   /** The number of service instances of all members. */
@@ -33,8 +39,8 @@ export class FakeCluster {
   readonly #udp = createSocket('udp4')
   readonly #sockets = new Set<Socket>()
   readonly #members: PushNodeState[] = []
-  /** The registry of the first member, which holds the records of all members. */
-  #registry: Registry | undefined
+  /** Holds the records of all members. */
+  readonly #registry = newRegistry()
   #realPort: number | undefined
   #pingTimer: NodeJS.Timeout | undefined
 
@@ -44,7 +50,9 @@ export class FakeCluster {
     const { port } = this.#server.address() as AddressInfo
     await once(this.#udp.bind(port, HOST), 'listening')
     const random = seededRandom(seed)
-    for (let i = 0; i < members; i++) this.#addMember(`checkout-7d9f8b6c5d-${10_000 + i}`, port, random)
+    const mixes = Array.from({ length: SERVICE_MIXES }, () => realisticRecords(random))
+    for (let i = 0; i < members; i++)
+      this.#addMember(`checkout-7d9f8b6c5d-${10_000 + i}`, port, mixes[i % SERVICE_MIXES] as Records, random)
     this.#udp.on('message', (bytes, from) => this.#handlePacket(bytes, from))
     this.#pingTimer = setInterval(() => this.#ping(), PING_INTERVAL_MS)
     return `${HOST}:${port}`
@@ -57,22 +65,14 @@ export class FakeCluster {
     this.#udp.close()
   }
 
-  #addMember(name: string, port: number, random: Random): void {
+  #addMember(name: string, port: number, records: Records, random: Random): void {
     const bootAt = Date.now() - UPTIME_MS
     const bootId = makeBootId(bootAt, random)
     const rpcAddress = `${HOST}:${port}`
-    const sha256 = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex')
-    const own = new Registry({ node: name, bootId, rpcAddress, random, sha256 })
-    for (const { timeoutMs, ...service } of realisticServices(random)) {
-      const options = { idempotent: false, timeout: timeoutMs, itemTimeout: undefined, window: undefined }
-      const announced = new Map(service.methods.map((method) => [method, options]))
-      own.provide({ ...service, announced, status: 'running' }, bootAt)
-      this.instances++
-    }
-    this.#registry?.handleMember({ name, bootId, state: 'alive', rpcAddress })
-    this.#registry?.mergeState(own.localState(EMPTY_BYTES))
-    this.#registry ??= own
+    this.#registry.handleMember({ name, bootId, state: 'alive', rpcAddress })
+    this.#registry.handleMessage(encodeRegistryMessage({ kind: 'records', sets: [{ ...records, node: name, bootId }] }))
     this.#registry.drain()
+    this.instances += records.records.length
     this.#members.push({
       ...{ name, addr: Uint8Array.of(127, 0, 0, 1), port, state: WIRE_STATE.alive },
       meta: encodeTags({ [TAG_BOOT_ID]: bootId, [TAG_RPC_ADDRESS]: rpcAddress }),
@@ -112,11 +112,30 @@ export class FakeCluster {
   #replyTo(message: StreamMessage): Uint8Array | undefined {
     if (message.type === 'ping') return ackOf(message.seqNo)
     if (message.type !== 'pushPull') return undefined
-    const userState = this.#registry?.localState(message.userState) ?? EMPTY_BYTES
+    const userState = this.#registry.localState(message.userState)
     return encodePushPull({ type: 'pushPull', join: false, nodes: this.#members, userState })
   }
 }
 
 function ackOf(seqNo: number): Uint8Array {
   return encodeMessage({ type: 'ack', seqNo, payload: EMPTY_BYTES })
+}
+
+function newRegistry(): Registry {
+  const random = seededRandom(0)
+  const sha256 = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex')
+  return new Registry({ node: 'fake', bootId: makeBootId(0, random), rpcAddress: `${HOST}:1`, random, sha256 })
+}
+
+/** Returns the records that a process with a random mix of services announces. */
+function realisticRecords(random: Random): Records {
+  const registry = newRegistry()
+  for (const { timeoutMs, ...service } of realisticServices(random)) {
+    const options = { idempotent: false, timeout: timeoutMs, itemTimeout: undefined, window: undefined }
+    const announced = new Map(service.methods.map((method) => [method, options]))
+    registry.provide({ ...service, announced, status: 'running' }, Date.now() - UPTIME_MS)
+  }
+  const state = decodeMessage(registry.localState(EMPTY_BYTES))
+  if (state?.kind !== 'state' || state.sets[0] === undefined) throw new Error('the registry returned no records')
+  return state.sets[0]
 }
