@@ -54,7 +54,8 @@ export class FakeCluster {
     for (let i = 0; i < members; i++)
       this.#addMember(`checkout-7d9f8b6c5d-${10_000 + i}`, port, mixes[i % SERVICE_MIXES] as Records, random)
     this.#udp.on('message', (bytes, from) => this.#handlePacket(bytes, from))
-    this.#pingTimer = setInterval(() => this.#ping(), PING_INTERVAL_MS)
+    const ping = encodeMessage({ type: 'ping', seqNo: 1, node: '', source: undefined })
+    this.#pingTimer = setInterval(() => this.#send(ping), PING_INTERVAL_MS)
     return `${HOST}:${port}`
   }
 
@@ -84,13 +85,21 @@ export class FakeCluster {
   #handlePacket(bytes: Uint8Array, from: RemoteInfo): void {
     this.#realPort = from.port
     const opened = this.#envelope.unwrapPacket(bytes)
-    for (const message of opened.ok ? decodePacket(opened.rest).messages : [])
-      if (message.type === 'ping') this.#udp.send(this.#envelope.wrapPacket(ackOf(message.seqNo)), from.port, HOST)
+    for (const message of opened.ok ? decodePacket(opened.rest).messages : []) {
+      if (message.type === 'ping') this.#send(ackOf(message.seqNo))
+      else if (message.type === 'suspect') this.#refute(message.node, message.incarnation)
+    }
   }
 
-  #ping(): void {
-    const ping = encodeMessage({ type: 'ping', seqNo: 1, node: '', source: undefined })
-    if (this.#realPort !== undefined) this.#udp.send(this.#envelope.wrapPacket(ping), this.#realPort, HOST)
+  /** This process answers pings late while it encodes a large reply, so the real node may suspect a member. */
+  #refute(node: string, incarnation: number): void {
+    const member = this.#members.find(({ name }) => name === node)
+    if (member !== undefined)
+      this.#send(encodeMessage({ ...member, type: 'alive', node, incarnation: incarnation + 1 }))
+  }
+
+  #send(message: Uint8Array): void {
+    if (this.#realPort !== undefined) this.#udp.send(this.#envelope.wrapPacket(message), this.#realPort, HOST)
   }
 
   #serve(socket: Socket): void {
