@@ -24,7 +24,7 @@ export type Verdict = { readonly fresh: true; readonly key: string } | { readonl
 export interface PartialExchange {
   /** Called when an exchange with a peer starts. Returns the request, or `undefined` if a full push/pull is needed. */
   request(peer: string): Uint8Array | undefined
-  /** Returns the reply, or `undefined` if the user state of an incoming push/pull is not such a request. */
+  /** Returns the reply, or `undefined` if a user message that arrived over TCP is not such a request. */
   reply(request: Uint8Array): Uint8Array | undefined
   /** Called once for each request. The reply is empty if the exchange failed. */
   merge(peer: string, reply: Uint8Array): void

@@ -302,13 +302,15 @@ export class Swim {
 
   /** Returns the reply to a stream message other than a push/pull, or undefined if there is no reply. */
   #answerStream(message: Exclude<StreamMessage, PushPull>, now: number): Uint8Array | undefined {
-    const { conflict, responder, users } = this.#parts
+    const { conflict, responder, sync, users } = this.#parts
     switch (message.type) {
       case 'ping':
         return conflict.handlePing(message, now) ? undefined : responder.handleTcpPing(message, now)
-      case 'user':
-        users.handleMessage(message.payload, now)
-        return undefined
+      case 'user': {
+        const reply = sync.answerFetch(message.payload)
+        if (reply === undefined) users.handleMessage(message.payload, now)
+        return reply
+      }
       case 'ack':
       case 'err':
         this.count('unexpected-stream')

@@ -246,18 +246,24 @@ export class PushPuller {
     const partial = this.#parts.payload?.partial
     const entry = members.get(name)
     if (entry === undefined || !isLive(entry) || !this.#hasRoomFor(entry)) return
-    const userState = isShoalNode(entry) ? partial?.request(name) : undefined
-    if (userState === undefined) {
+    const request = isShoalNode(entry) ? partial?.request(name) : undefined
+    if (request === undefined) {
       this.syncWith(name)
       return
     }
     const sync: Sync = { to: endpointOf(entry), peer: name, isReconnect: false }
-    const bytes = encodePushPull({ ...EMPTY_STATE, userState })
+    const bytes = encodeStreamUser(request)
     this.#syncs.add(sync)
     outbound.startExchange({ to: sync.to, bytes, expectReply: true, timeoutMs: config.streamTimeoutMs }, (result) => {
       this.#syncs.delete(sync)
-      partial?.merge(name, result.ok && result.message?.type === 'pushPull' ? result.message.userState : EMPTY_BYTES)
+      partial?.merge(name, result.ok && result.message?.type === 'user' ? result.message.payload : EMPTY_BYTES)
     })
+  }
+
+  /** Returns the reply if a user message on a stream asks for a part of the user state. */
+  answerFetch(request: Uint8Array): Uint8Array | undefined {
+    const reply = this.#parts.payload?.partial?.reply(request)
+    return reply === undefined ? undefined : encodeStreamUser(reply)
   }
 
   /** Starts an exchange with a suspect or dead member. The member learns how it is listed, and can refute that. */
@@ -355,12 +361,7 @@ export class PushPuller {
    */
   handleRequest(incoming: IncomingRequest, now: number): void {
     const { request, from, reply } = incoming
-    const { admission, payload } = this.#parts
-    const userState = payload?.partial?.reply(request.userState)
-    if (userState !== undefined) {
-      reply(encodePushPull({ ...EMPTY_STATE, userState }))
-      return
-    }
+    const { admission } = this.#parts
     // The hook applies only to joins. `admitMember` is what keeps unknown nodes out of other exchanges.
     if (!admission.hasMergeHook || !request.join) {
       this.#acceptRequest(incoming, now)
