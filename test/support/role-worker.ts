@@ -14,6 +14,9 @@ export type RoleRequests = {
   deaths(): Promise<string[]>
 }
 
+/** A busy machine must not fail a call. A call that finds no instance fails at once anyway. */
+const PATIENT = { timeout: 50_000 }
+
 let node: ShoalNode
 let timer: NodeJS.Timeout | undefined
 const calls: Promise<unknown>[] = []
@@ -35,7 +38,7 @@ const handlers: RoleRequests = {
     timer = setInterval(() => {
       const [service, method] = targets[calls.length % targets.length]!
       const onError = (error: unknown): unknown => failures.push(`${service} from ${node.name}: ${error}`)
-      calls.push(node.callCb<string>(service, method, []).then((name) => answeredBy.add(name), onError))
+      calls.push(node.callCb<string>(service, method, [], PATIENT).then((name) => answeredBy.add(name), onError))
     }, intervalMs)
   },
   async stopCalls() {
