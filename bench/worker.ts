@@ -2,6 +2,7 @@
  * The worker program of most suites. It runs one node, handles the requests of the benchmark, and reports timestamped
  * membership and service events.
  */
+import { findRealisticService } from '../harness/realistic-services.js'
 import { sendEvent, serveRequests } from '../harness/serve-requests.js'
 import { createNode, isShoalError, type Middleware, type Registration, type ShoalNode } from '../src/index.js'
 import { machineMs } from './lib/clock.js'
@@ -9,6 +10,7 @@ import { publishAll, Subscribers, waitForSubscribers } from './lib/event-load.js
 import { runHeaderLoad } from './lib/header-load.js'
 import { runClosed, runOpen } from './lib/load.js'
 import type { Observation, Started, WorkerOptions, WorkerRequests } from './lib/protocol.js'
+import { provideRealistic } from './lib/realistic.js'
 
 let node: ShoalNode | undefined
 let blocking: NodeJS.Timeout | undefined
@@ -153,7 +155,13 @@ async function callNow(service: string): Promise<void> {
   }
 }
 
+/** A service of the realistic application gets its contract, and any other name gets the methods that the suites call. */
 async function provide(service: string): Promise<void> {
+  const realistic = findRealisticService(service)
+  if (realistic !== undefined) {
+    registrations.set(service, await provideRealistic(started(), realistic))
+    return
+  }
   const registration = await started().provide(service, {
     echo: (value: unknown) => value,
     size: (value: Uint8Array) => value.length,

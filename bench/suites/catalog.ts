@@ -18,6 +18,7 @@ import { registrySuite } from './registry.js'
 import { restartsSuite } from './restarts.js'
 import { selectionSuite } from './selection.js'
 import { simSuite } from './sim.js'
+import { sizingSuite } from './sizing.js'
 import { socketIoSuite } from './socket-io.js'
 import { startsSuite } from './starts.js'
 import { stopsSuite } from './stops.js'
@@ -45,6 +46,7 @@ const LISTED: readonly Suite[] = [
   growthSuite,
   massStartSuite,
   lifeguardSuite,
+  sizingSuite,
 ]
 /** These suites measure the simulator or internals. They run when named, but the help and the docs omit them. */
 const UNLISTED: readonly Suite[] = [scaleSuite, registrySuite, selectionSuite, simSuite]
@@ -54,7 +56,7 @@ export const SUITE_NAMES: readonly string[] = ALL.flatMap(namesOf)
 
 const WITH_WORKERS = ['summary', 'convergence', 'calls', 'balance', 'starts', 'stops', 'events']
 const SIMULATED = ['growth', 'scale', 'mass-start']
-const SEEDED = [...SIMULATED, 'sim', 'registry', 'lifeguard', 'balance', 'overload', 'flood']
+const SEEDED = [...SIMULATED, 'sim', 'registry', 'sizing', 'lifeguard', 'balance', 'overload', 'flood']
 
 /** The options that only some suites use. `cluster` is the suite that `--seeds` runs. */
 const USERS: readonly (readonly [flags: readonly string[], suites: readonly string[]])[] = [
