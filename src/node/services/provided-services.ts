@@ -64,6 +64,8 @@ export interface ProvideOptions {
    * the limit in the contract.
    */
   readonly methods?: MethodLimits
+  /** With `false`, calls to this service are never shed, and only `maxInFlight` limits them. Default true. */
+  readonly loadShedding?: boolean
   /**
    * Runs before the service becomes discoverable, for example to open a connection pool. If it fails, it is retried
    * every 5 s.
@@ -111,6 +113,7 @@ const OPTION_RULES: Rules<ProvideOptions> = {
   use: middlewareList,
   maxInFlight: or(null, integer(1)),
   methods: unchecked, // see `resolveMethodLimits`
+  loadShedding: flag,
   start: callable,
   stop: callable,
   startTimeout: msAboveZero(),
@@ -176,7 +179,8 @@ export class ProvidedServices {
       use: options.use,
       maxInFlight: options.maxInFlight,
       methodLimits: resolveMethodLimits(contract?.methods, options.methods, listMethods),
-      loadShedding: !isBuiltIn(name),
+      loadShedding: options.loadShedding !== false && !isBuiltIn(name),
+      neverShed: only?.filter((method) => contract?.methods[method]?.loadShedding === false),
       only,
       streams: contract === undefined ? undefined : contractStreams(contract),
       schemas: contract === undefined ? undefined : contractSchemas(contract),

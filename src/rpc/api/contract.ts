@@ -252,6 +252,8 @@ export interface MethodOptions<Args extends readonly unknown[] = readonly unknow
    * service's limit applies.
    */
   readonly maxInFlight?: number | undefined
+  /** With `false`, calls to this method are never shed, and only `maxInFlight` limits them. Default true. */
+  readonly loadShedding?: boolean | undefined
   /**
    * Computes an affinity key from the arguments, such as `(input) => input.id`. Calls with the same key prefer the same
    * instance, which keeps its cache warm. This is not ownership: two instances can serve one key at the same time. The
@@ -309,6 +311,7 @@ export interface Method<
   readonly idempotent: boolean
   readonly timeout: number | undefined
   readonly maxInFlight?: number | undefined
+  readonly loadShedding?: boolean | undefined
   readonly key?: MethodOptions<never>['key']
   readonly schemas?: MethodSchemas | undefined
   readonly http?: string | HttpOptions | undefined
@@ -374,6 +377,7 @@ const METHOD: Rules<AnyOptions> = {
   idempotent: flag,
   timeout: timeoutRule,
   maxInFlight: integer(1),
+  loadShedding: flag,
   key: mustBe('a function such as (input) => input.id', (value) => typeof value === 'function'),
   input: schema,
   args: schema,
@@ -536,12 +540,15 @@ function isGet({ http }: AnyOptions): boolean {
 }
 
 /** The fields that a method or stream has only if the corresponding option was given. */
-function optionalFieldsOf(options: AnyOptions): Pick<Method, 'schemas' | 'http' | 'maxInFlight' | 'key'> {
-  const { http, maxInFlight, key } = options
+function optionalFieldsOf(
+  options: AnyOptions,
+): Pick<Method, 'schemas' | 'http' | 'maxInFlight' | 'loadShedding' | 'key'> {
+  const { http, maxInFlight, loadShedding, key } = options
   return {
     ...schemasOf(options),
     ...(http !== undefined && { http }),
     ...(maxInFlight !== undefined && { maxInFlight }),
+    ...(loadShedding !== undefined && { loadShedding }),
     ...(key !== undefined && { key }),
   }
 }

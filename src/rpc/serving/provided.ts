@@ -42,6 +42,8 @@ export interface Provided {
   readonly methodLimits?: ReadonlyMap<string, number> | undefined
   /** Shed calls that would wait too long inside the handlers or for the event loop. Default true. */
   readonly loadShedding?: boolean | undefined
+  /** The methods that are exempt from load shedding. */
+  readonly neverShed?: readonly string[] | undefined
   /** The methods that the contract declares. Without this list, every function of the implementation can be called. */
   readonly only?: readonly string[] | undefined
   /** The streaming methods that the contract declares. Without this list, these are the async generator functions. */
@@ -67,6 +69,8 @@ export interface CallableService {
   readonly load: Load
   readonly methodLoads: MethodLoads
   readonly loadShedding: boolean
+  /** The methods that are exempt from load shedding, or `undefined` if there are none. */
+  readonly neverShed: ReadonlySet<string> | undefined
   /** Calls that load shedding has refused. */
   shed: number
   readonly counter: CallCounter
@@ -134,6 +138,7 @@ export function callableService(
     load: new Load(),
     methodLoads: new MethodLoads(provided.methodLimits),
     loadShedding: provided.loadShedding ?? true,
+    neverShed: provided.neverShed?.length ? new Set(provided.neverShed) : undefined,
     shed: 0,
     counter,
     drain: new DrainNotifier(name),

@@ -233,7 +233,7 @@ export class Services implements CallServer, CallOwner {
   #admit(call: IncomingCall, service: CallableService, method: MethodLoad | undefined, now: number): boolean {
     const { share } = call
     // The caller of a one-way call would not learn that it was shed, and the length of a stream is not latency.
-    if (service.loadShedding && !call.cast && call.output === undefined) {
+    if (service.loadShedding && !call.cast && call.output === undefined && !service.neverShed?.has(call.method)) {
       if (method?.adaptive.hasSeenQueueing === true && !this.#fitsAdaptiveLimit(call, service, method, now))
         return false
       if (share !== undefined && !call.hasWaited && this.#queue.tryQueueForLoop(service, call, share)) return false
