@@ -48,19 +48,21 @@ const FAILURES = {
   500: 'The handler or the gateway failed.',
   502: 'The call was lost, and may have run.',
   503: 'No instance accepted the call.',
-  504: 'The call timed out.',
+  504: 'The call timed out, or a service that the handler called was too slow.',
 }
+const DOWNSTREAM_OUTAGE = 'A service that the handler called was overloaded or unavailable.'
 const PATH_FAILURES = { 404: 'A path parameter is empty, or is not a single path segment.' }
 const BODY_FAILURES = { 408: 'The body did not arrive in time.', 415: 'The format of the body is not supported.' }
 
 /** `schema` is the route's output in the form for the document, and `problem` refers to the schema `PROBLEM`. */
 export function responsesOf(route: Route, schema: JsonSchema, problem: JsonSchema): object {
-  const { verb, params, errors = {} } = route
+  const { verb, params, definition, errors = {} } = route
   const responses = successesOf(route, schema)
   const content = { [PROBLEM_TYPE]: { schema: problem } }
   const failures = { ...FAILURES, ...(params.length > 0 && PATH_FAILURES), ...(verb !== 'GET' && BODY_FAILURES) }
   const listed = Object.entries(errors).map(([code, status]) => [status, `The error ${code}.`] as const)
-  for (const [status, description] of [...listed, ...Object.entries(failures)]) {
+  const outage = [definition.idempotent ? 503 : 502, DOWNSTREAM_OUTAGE] as const
+  for (const [status, description] of [...listed, ...Object.entries(failures), outage]) {
     const known = responses[status]
     responses[status] = {
       description: known === undefined ? description : `${known.description} ${description}`,

@@ -3,11 +3,24 @@
  * and addresses, so they are not sent to the client.
  */
 import { STATUS_CODES } from 'node:http'
-import { type Executed, isRpcError, type RpcError } from '../base/errors.js'
+import { type CallErrorCode, type Executed, isRpcError, type RemoteFailure, type RpcError } from '../base/errors.js'
 import type { Route } from './routes.js'
 import { toJson } from './values.js'
 
 export const PROBLEM_TYPE = 'application/problem+json'
+
+/** The codes of a call whose service was overloaded, absent or too slow. */
+const OUTAGE_CODES: ReadonlySet<unknown> = new Set<CallErrorCode>([
+  'NO_INSTANCES',
+  'NOT_PROVIDED',
+  'NO_METHOD',
+  'UNAVAILABLE',
+  'DRAINING',
+  'OVERLOADED',
+  'UNREACHABLE',
+  'CONNECTION_LOST',
+  'DEADLINE_EXCEEDED',
+])
 
 interface Members {
   readonly executed?: Executed
@@ -50,9 +63,11 @@ export function problemOfCall(error: RpcError, route: Route, caller: string): Pr
     const status = errors[own] as number
     const declared = Object.hasOwn(contract.errors, own) ? contract.errors[own] : undefined
     const data = declared !== undefined && isRpcError(error, declared) ? remote.data : undefined
-    return new Problem(status, own, { executed, detail: detailOf(own, remote.message, status), data })
+    // The message of a failed downstream call contains node names.
+    const message = isDownstreamOutage(remote) ? '' : remote.message
+    return new Problem(status, own, { executed, detail: detailOf(own, message, status), data })
   }
-  const status = statusOf(error, caller)
+  const status = statusOf(error, route, caller)
   return new Problem(status, code, { executed, issues: status < 500 ? error.data?.issues : undefined })
 }
 
@@ -76,8 +91,21 @@ function detailOf(code: string, message: string, status: number): string {
   return words.replace(/^./u, (first) => first.toUpperCase())
 }
 
-function statusOf(error: RpcError, caller: string): number {
-  const { code, executed } = error
+/**
+ * Whether the handler, or a handler further down a chain of calls, did not catch the error of a call whose service was
+ * overloaded, absent or too slow. The name excludes application errors that use one of the same codes.
+ */
+function isDownstreamOutage({ name, code }: RemoteFailure): boolean {
+  return name === 'RpcError' && OUTAGE_CODES.has(code)
+}
+
+function statusOf(error: RpcError, route: Route, caller: string): number {
+  const { code, executed, remote } = error
+  if (remote !== undefined && isDownstreamOutage(remote)) {
+    if (remote.code === 'DEADLINE_EXCEEDED') return 504
+    // The handler has run, and proxies repeat a request after status 503.
+    return route.definition.idempotent ? 503 : 502
+  }
   if (code === 'REMOTE') return 500
   if (code === 'DEADLINE_EXCEEDED') return 504
   if (code === 'UNAUTHORIZED')

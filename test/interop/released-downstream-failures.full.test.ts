@@ -1,0 +1,41 @@
+/** The status of a route whose handler runs on a released node, and fails because one of its own calls has failed. */
+import { expect, it, onTestFinished } from 'vitest'
+import { createGateway } from '../../src/http/index.js'
+import { defineService, method } from '../../src/index.js'
+import { importRelease, isInHistory, RELEASES } from '../support/released-versions.js'
+import { TestNodes } from '../support/test-nodes.js'
+
+const VERSION = { version: '1.0.0' }
+const Stock = defineService('stock', VERSION, { reserve: method() })
+const Shop = defineService('shop', VERSION, {
+  absent: method({ http: 'POST /absent' }),
+  slow: method({ http: 'POST /slow' }),
+  imitation: method({ http: 'POST /imitation' }),
+})
+
+for (const { commit } of RELEASES)
+  it.skipIf(!isInHistory(commit))(`maps the failed calls of a handler on ${commit} to 502 and 504`, async () => {
+    const released = await importRelease(commit)
+    const nodes = new TestNodes()
+    onTestFinished(() => nodes.close())
+    const [node] = await nodes.startAll('gateway')
+    const old = await released.createNode({ cluster: nodes.cluster, bind: '127.0.0.1:0', seeds: [node.address] })
+    onTestFinished(() => old.close())
+
+    const methods = { absent: released.method(), slow: released.method(), imitation: released.method() }
+    await node.provide(Stock, { reserve: () => new Promise(() => {}) })
+    await old.provide(released.defineService('shop', VERSION, methods), {
+      absent: () => old.callCb('nobody', 'reserve', []),
+      slow: () => old.callCb('stock', 'reserve', [], { timeout: 50 }),
+      imitation: () => Promise.reject(Object.assign(new Error('busy'), { code: 'OVERLOADED' })),
+    })
+    await Promise.all([old.waitForServices(['stock']), node.waitForServices(['shop'])])
+    const gateway = createGateway(node, [Shop])
+    const post = async (path: string): Promise<unknown> =>
+      (await gateway.fetch(new Request(`http://shop.test/${path}`, { method: 'POST' }))).json()
+
+    const failed = { title: expect.any(String), code: 'REMOTE', executed: 'yes' }
+    expect(await post('absent')).toEqual({ ...failed, status: 502 })
+    expect(await post('slow')).toEqual({ ...failed, status: 504 })
+    expect(await post('imitation')).toEqual({ ...failed, status: 500 })
+  })
