@@ -1,0 +1,44 @@
+/** Decides from the outcomes of two runs of a workload whether a policy did harm, compared with a baseline policy. */
+import { disturbedUntilMs, type Workload } from './workload-plan.js'
+import type { Outcome } from './workload-run.js'
+
+/** A system should have recovered this many timeouts after the last disturbance. */
+const RECOVERY_TIMEOUTS = 10
+
+export interface Tally {
+  readonly answered: number
+  readonly failed: number
+  /** Failed requests that started ten timeouts or more after the last disturbance. */
+  readonly failedLate: number
+}
+
+export type Verdict = 'harmed for good' | 'harmed' | 'helped' | 'neutral'
+
+/** Counts the outcomes of one run. */
+export function tally(workload: Workload, outcomes: readonly Outcome[]): Tally {
+  const lateMs = disturbedUntilMs(workload) + RECOVERY_TIMEOUTS * workload.timeoutMs
+  const failures = outcomes.filter(({ error }) => error !== undefined)
+  return {
+    answered: outcomes.length - failures.length,
+    failed: failures.length,
+    failedLate: failures.filter(({ atMs }) => atMs >= lateMs).length,
+  }
+}
+
+/**
+ * A workload is harmed for good if late requests fail under the policy and none fails under the baseline. It is harmed
+ * if the policy's share of failed requests is more than one percentage point higher, unless the policy answers at least
+ * 5 % more requests. It is helped if the same is true with the two runs swapped.
+ */
+export function judge(policy: Tally, baseline: Tally): Verdict {
+  if (policy.failedLate > 0 && baseline.failedLate === 0) return 'harmed for good'
+  if (isWorse(policy, baseline)) return 'harmed'
+  return isWorse(baseline, policy) ? 'helped' : 'neutral'
+}
+
+/** Compares whole numbers, so that rounding cannot decide a result at either boundary. */
+function isWorse(one: Tally, other: Tally): boolean {
+  const [all, otherAll] = [one.answered + one.failed, other.answered + other.failed]
+  const failsMore = 100 * (one.failed * otherAll - other.failed * all) > all * otherAll
+  return failsMore && 100 * one.answered < 105 * other.answered
+}
