@@ -129,8 +129,11 @@ class Run {
 
   async #startNodes(role: string, count: number): Promise<ShoalNode[]> {
     const nodes: ShoalNode[] = []
-    while (nodes.length < count)
-      nodes.push(await this.#net.node({ ...this.#policy.node, name: `${role}-${nodes.length}` }))
+    while (nodes.length < count) {
+      const node = await this.#net.node({ ...this.#policy.node, name: `${role}-${nodes.length}` })
+      node.on('fault', () => {}) // Handlers that outlive their calls are expected, and would print a warning.
+      nodes.push(node)
+    }
     return nodes
   }
 
