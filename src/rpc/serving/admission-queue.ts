@@ -5,7 +5,8 @@
  *   each caller waits here, so that callers take turns and a free slot is filled without a round trip. One-way calls wait only
  *   here, because their callers would not learn of a refusal.
  * - The event loop, while CPU-bound handlers keep it busy. Connections take turns (`channel/fair-share.ts`). A call that
- *   exceeds its queue budget is shed, and an overloaded queue starts its newest call first (adaptive LIFO).
+ *   exceeds its queue budget is shed, and an overloaded queue starts its newest call first (adaptive LIFO). Calls of a cheap
+ *   method overtake the others before they would be shed (`cheap-calls.ts`).
  */
 import { captureContext } from '../../base/async-context.js'
 import type { Clock } from '../../base/clock.js'
@@ -13,6 +14,7 @@ import type { RpcError } from '../../base/errors.js'
 import { LinkedList } from '../../base/linked-list.js'
 import { TaskBatcher } from '../../base/task-batcher.js'
 import type { Capacity, Load } from './capacity.js'
+import { CheapCalls } from './cheap-calls.js'
 import type { IncomingCall, LoopShare, QueueEntry } from './incoming-call.js'
 import type { CallableService } from './provided.js'
 import { QueueBudget } from './queue-budget.js'
@@ -52,6 +54,7 @@ export class AdmissionQueue {
   /** One queue for each connection, so that a busy caller delays only its own calls. */
   readonly #loopQueues = new Map<LoopShare, LinkedList<IncomingCall>>()
   readonly #loopBudget = new QueueBudget()
+  readonly #cheapCalls = new CheapCalls()
   readonly #batches: TaskBatcher
   #nextSweepAt = 0
 
@@ -89,6 +92,7 @@ export class AdmissionQueue {
     this.#options.expireAt(call, this.#shedAt(call, this.#options.now()))
     this.#enter(call, queue, { service, slot: undefined })
     countDeferred(call, service, 1)
+    this.#cheapCalls.add(call, service)
     if (known === undefined) {
       this.#loopQueues.set(share, queue)
       share.later(() => this.#takeTurn(share, queue))
@@ -148,7 +152,10 @@ export class AdmissionQueue {
         this.#slotQueues.delete(capacity)
         capacity.load.onFree = undefined
       }
-    } else countDeferred(call, service, -1)
+    } else {
+      countDeferred(call, service, -1)
+      this.#cheapCalls.remove(call)
+    }
     next(waiting)
     for (const load of [service.load, this.#options.load]) load.letGo()
   }
@@ -186,7 +193,12 @@ export class AdmissionQueue {
   #takeTurn(share: LoopShare, queue: LinkedList<IncomingCall>): void {
     try {
       this.#shedLate()
-      this.#startNext(queue)
+      const now = this.#options.now()
+      const cheap = this.#cheapCalls.next(now, (call) => this.#isAtRisk(call, now))
+      const call = cheap ?? this.#nextOf(queue, now)
+      if (call === undefined) return
+      this.#cheapCalls.recordStart(call, now)
+      this.#start(call)
     } finally {
       if (queue.size === 0) this.#loopQueues.delete(share)
       else share.later(() => this.#takeTurn(share, queue))
@@ -206,19 +218,26 @@ export class AdmissionQueue {
     }
   }
 
-  /** Starts one call that waits for the event loop, and sheds the calls that have exceeded their budget on the way. */
+  /** Whether a call has used half of its budget. */
+  #isAtRisk(call: IncomingCall, now: number): boolean {
+    return now - (call.endsAt - call.timeoutMs) >= this.#shedAt(call, now) - now
+  }
+
   #startNext(queue: LinkedList<IncomingCall>): void {
-    const now = this.#options.now()
+    const call = this.#nextOf(queue, this.#options.now())
+    if (call !== undefined) this.#start(call)
+  }
+
+  /** Returns the next call of a connection, and sheds the calls that have exceeded their budget on the way. */
+  #nextOf(queue: LinkedList<IncomingCall>, now: number): IncomingCall | undefined {
     for (let oldest = queue.first?.value; oldest !== undefined; oldest = queue.first?.value) {
       const isOverloaded = this.#loopBudget.isOverloadedFor(oldest.timeoutMs, now)
       const isLate = now >= this.#shedAt(oldest, now)
       const call = isOverloaded && !isLate ? (queue.last?.value ?? oldest) : oldest
-      if (now < this.#shedAt(call, now)) {
-        this.#start(call)
-        return
-      }
+      if (now < this.#shedAt(call, now)) return call
       this.refuse(call)
     }
+    return undefined
   }
 
   #shedAt({ timeoutMs, endsAt }: IncomingCall, now: number): number {

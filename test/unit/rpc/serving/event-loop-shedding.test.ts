@@ -54,7 +54,11 @@ class Callee {
       awaitsMs === 0 ? Promise.resolve() : new Promise((resolve) => clock.setTimeout(resolve, awaitsMs))
     const get = isAsync ? (id: unknown) => awaited().then(() => compute(id)) : compute
     this.services = new Services({ node: 'n2', now, clock, deadlines, loadShedding })
-    this.services.provide('users', { methods: { get }, admission: () => 'running' })
+    const peek = (id: unknown): void => {
+      this.ran.push(id)
+      loop.now += 0.05
+    }
+    this.services.provide('users', { methods: { get, peek }, admission: () => 'running' })
     const callee = { services: this.services, deadlines, turns: loop.scheduler, now }
     this.pairs = Array.from({ length: callers }, () => new SessionPair({ callee, calleeLimits: { incomingCallsMax } }))
     for (const pair of this.pairs) pair.handshake()
@@ -218,4 +222,33 @@ it('keeps the order of calls when handlers become quick again while calls are qu
   }
   await callee.finish()
   expect(callee.ran).toEqual(callee.sent.map((_, id) => id))
+})
+
+describe('a cheap method beside a CPU-bound method', () => {
+  it.each([
+    { callers: 1, isAsync: false },
+    { callers: 50, isAsync: true },
+  ])('is not shed while the CPU-bound method gets twice its capacity: %o', async (options) => {
+    const callee = new Callee({ ...options, handlerMs: () => 50 })
+    const cheap: Sent[] = []
+    let at = 0
+    const sendDue = (): void => {
+      for (; at < 3_000 && at <= callee.loop.now; at += 5) {
+        if (at % 25 === 0) callee.send(at / 25, 1_000, at)
+        else cheap.push(callee.send(0, 1_000, at, { method: 'peek' }))
+      }
+    }
+    while (at < 3_000) await callee.iterate(sendDue)
+    await callee.finish()
+    expect(new Set(cheap.map(({ started }) => outcomeOf(started)))).toEqual(new Set(['ok']))
+    expect(callee.count('ok') - cheap.length).toBeGreaterThan(55)
+    expect(callee.count('OVERLOADED no')).toBeGreaterThan(30)
+  })
+
+  it('does not overtake earlier calls while there is time for all of them', async () => {
+    const callee = new Callee({ callers: 1 })
+    for (let count = 0; count < 60; count++) callee.send(0, 1_000, 0, { method: count % 2 === 0 ? 'get' : 'peek' })
+    await callee.finish()
+    expect(callee.ran).toEqual(callee.sent.map((_, id) => id))
+  })
 })
