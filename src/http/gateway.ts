@@ -3,6 +3,7 @@
  * the method, and builds the reply.
  */
 import type { IncomingMessage } from 'node:http'
+import { systemClock } from '../base/clock.js'
 import { invalidInput } from '../base/errors.js'
 import { describe } from '../base/names.js'
 import { callable, checkOptions, checkValue, flag, msAboveZero, mustBe, type Rules } from '../base/options.js'
@@ -20,11 +21,13 @@ import { type Inbound, ORIGIN, type RequestHandler, type RouterCheck } from './i
 import { resolveInexact } from './inexact-numbers.js'
 import { inputOf } from './input.js'
 import { type Listener, listenerOf } from './listener.js'
+import { LoopQueue } from './loop-queue.js'
 import { documentOf, type OpenApiInfo } from './openapi.js'
 import { badRequest, Problem } from './problem.js'
 import { failure, isResponse, type Reply } from './replies.js'
 import { Responder } from './responder.js'
 import { bodyBytesRule, groupBy, matches, type Route, type RoutePath, routesOf, segmentsOf } from './routes.js'
+import { sheddingTimeouts } from './shed-routes.js'
 import { StreamReplies } from './stream-replies.js'
 import { truncateTracestate } from './tracestate.js'
 import { callWithUpload } from './transfer.js'
@@ -164,6 +167,7 @@ function createRequestHandler(node: ShoalNode, routes: readonly Route[], options
   const byLength = groupBy(routes, ({ segments }) => segments.length)
   const document = options.openapi && documentOf(routes, options.openapi)
   const streams = new StreamReplies(node)
+  const loopQueue = new LoopQueue({ clock: systemClock, timeoutOf: sheddingTimeouts(node) })
   const responderContext = {
     // A script that only writes the OpenAPI document has no node, so the node is not used before the first request.
     get nodeName(): string {
@@ -176,6 +180,7 @@ function createRequestHandler(node: ShoalNode, routes: readonly Route[], options
     const { contract, method, definition } = route
     const limits = { bytesMax: route.maxBodyBytes ?? maxBodyBytes, timeoutMs }
     const responder = new Responder(responderContext, route, request)
+    loopQueue.recordRequest()
     try {
       if (Number(request.header('content-length')) > limits.bytesMax) throw tooLarge(limits)
       const target = { service: contract.name, method, incoming: request.incoming, context: request.context }
@@ -193,6 +198,8 @@ function createRequestHandler(node: ShoalNode, routes: readonly Route[], options
         retry,
         onReplyMetadata: responder.handleMetadata,
       }
+      const queued = loopQueue.wait(route)
+      if (queued !== undefined) await queued
       responder.isCalled = true
       if (definition.kind === 'method' && upload === undefined)
         return responder.ofResult(await node.callCb(contract, method, args, callOptions))

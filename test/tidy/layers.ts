@@ -89,6 +89,8 @@ export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
   'src/http/params.ts': [],
   'src/http/lazy-request.ts': ['node'],
   'src/http/listener.ts': ['node'],
+  'src/http/loop-queue.ts': ['node'],
+  'src/http/shed-routes.ts': [],
   'src/http/node-request.ts': ['node', 'timers'],
   'src/http/node-response.ts': ['node'],
   'src/http/openapi.ts': [],
