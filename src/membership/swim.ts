@@ -353,6 +353,7 @@ export class Swim {
         break
       case 'departed':
         reconnector.handleDeparture(change.member, now)
+        if (change.member.state === 'left') load?.handleLeave()
         break
       case 'name-claimed':
         conflict.handleClaim(change.claim, now)

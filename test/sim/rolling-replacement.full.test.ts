@@ -1,5 +1,5 @@
 /**
- * Replaces a tenth of the nodes on a simulated network, under steady calls. Each replaced node is the only provider of
+ * Replaces nodes on a simulated network, under steady calls. Each replaced node is the only provider of
  * its services, so a call succeeds only if the caller learns of the successor in time.
  */
 import { afterEach, expect, it } from 'vitest'
@@ -9,18 +9,24 @@ import { lastMethodOf, provideAll, servicesOfRole } from '../support/realistic-p
 import { longerForRelease } from '../support/suite-size.js'
 
 const NODES = longerForRelease(50, 300)
-const REPLACED = NODES / 10
-const AT_A_TIME = 3
 /** The time that a process needs to load before it joins. */
 const BOOT_MS = 1_000
-/** The time from a successor's readiness until the orchestrator stops the old process. */
-const STOP_AFTER_MS = 500
 const CALL_INTERVAL_MS = 100
+
+/**
+ * `stopAfterMs` is the time from a successor's readiness until the orchestrator stops the old process. Unlike a stub,
+ * `callCb` does not retry, so it needs that time to learn of the successor.
+ */
+const DEPLOYS = [
+  { nodes: NODES, replaced: NODES / 10, atATime: 3, stopAfterMs: 500, via: 'callCb' },
+  { nodes: 48, replaced: 36, atATime: 12, stopAfterMs: 0, via: 'stubs' },
+] as const
 
 let net: TestNetwork
 afterEach(() => net.close())
 
-it(`${REPLACED} of ${NODES} nodes are replaced: no call fails and no node is declared dead`, async () => {
+it.each(DEPLOYS)('replacing $replaced of $nodes nodes fails no call by $via and causes no death', async (deploy) => {
+  const { nodes, replaced, atATime, stopAfterMs, via } = deploy
   net = createTestNetwork({ seed: 1, latencyMs: 1 })
   const deaths: string[] = []
   const start = async (name: string, role?: number): Promise<ShoalNode> => {
@@ -29,9 +35,9 @@ it(`${REPLACED} of ${NODES} nodes are replaced: no call fails and no node is dec
     if (role !== undefined) await net.run(provideAll(node, servicesOfRole(role)))
     return node
   }
-  const roles = Array.from({ length: REPLACED }, (_, role) => role)
+  const roles = Array.from({ length: replaced }, (_, role) => role)
   await start('seed')
-  const callers = await Promise.all(Array.from({ length: NODES - REPLACED - 1 }, (_, i) => start(`caller-${i}`)))
+  const callers = await Promise.all(Array.from({ length: nodes - replaced - 1 }, (_, i) => start(`caller-${i}`)))
   const old = await Promise.all(roles.map((role) => start(`old-${role}`, role)))
   await net.settled()
   await net.advance(20_000)
@@ -46,21 +52,22 @@ it(`${REPLACED} of ${NODES} nodes are replaced: no call fails and no node is dec
       for (const [service, method] of targets) {
         const caller = callers[(calls.length * 7) % callers.length]!
         const onError = (error: unknown): unknown => failures.push(`${service} from ${caller.name}: ${error}`)
-        calls.push(caller.callCb(service, method, []).then((name) => answeredBy.add(name), onError))
+        const call = via === 'stubs' ? caller.stub(service)[method]!() : caller.callCb(service, method, [])
+        calls.push(call.then((name) => answeredBy.add(name), onError))
       }
       await net.sleep(CALL_INTERVAL_MS)
     }
     await Promise.all(calls)
   })()
 
-  for (let first = 0; first < REPLACED; first += AT_A_TIME) {
+  for (let first = 0; first < replaced; first += atATime) {
     await net.advance(BOOT_MS)
     const replace = async (role: number): Promise<void> => {
       await start(`new-${role}`, role)
-      await net.run(net.sleep(STOP_AFTER_MS))
+      if (stopAfterMs > 0) await net.run(net.sleep(stopAfterMs))
       await net.run(old[role]!.shutdown())
     }
-    await Promise.all(roles.slice(first, first + AT_A_TIME).map(replace))
+    await Promise.all(roles.slice(first, first + atATime).map(replace))
   }
   await net.advance(3_000)
   isCalling = false

@@ -6,7 +6,8 @@
  * the slower they get, until they suspect each other and send even more.
  *
  * The rule has two signals:
- * - A mass start: many members with a recent boot time arrive in quick succession.
+ * - A mass start: many members with a recent boot time arrive in quick succession, and the cluster grows by them.
+ *   A rolling deploy is not a mass start, because it stops old instances as soon as the new ones are ready.
  * - This node is slow: its timers fire late repeatedly, or the member list of a mass start arrives late.
  *
  * Either signal throttles gossip (`pace`). In a mass start of shoal nodes only, the mode becomes `bulk`: updates about
@@ -21,7 +22,7 @@ import type { SwimContext } from '../state/context.js'
 import { type Load, type LoadMode, NO_LOAD_CONTROL, type Pace } from '../state/extensions.js'
 import type { State } from '../state/state.js'
 import type { PushPuller } from '../sync/push-pull.js'
-import type { PushNodeState, PushPull } from '../wire/messages.js'
+import { type PushNodeState, type PushPull, WIRE_STATE } from '../wire/messages.js'
 import { BulkSync } from './bulk-sync.js'
 import { Redirect } from './redirect.js'
 
@@ -32,12 +33,17 @@ const STARTING_MS = 60_000
 /** Members that arrive closer together than this count as arriving in a burst. */
 const BURST_GAP_MS = 1_000
 /**
- * Starts in a burst fill a leaky bucket, which drains at the rate that gossip can carry. A mass start begins at
- * `MASS_STARTS`.
+ * Starts in a burst fill a leaky bucket, which drains at the rate that gossip can carry, and by one for each leave. A
+ * mass start begins at `MASS_STARTS`.
  */
 const STARTS_PER_SECOND = 1
 const MASS_STARTS = 16
 const STARTS_MAX = 2 * MASS_STARTS
+/**
+ * Unless this node is slow, a mass start also needs this share of the members, or a full bucket. The default surge of a
+ * Kubernetes Deployment adds 25 %, which is then a fifth of the members.
+ */
+const MASS_SHARE = 1 / 4
 /**
  * Other nodes stop relaying starts once their bucket is full, so this node may see only this many starts of a mass
  * start.
@@ -133,7 +139,7 @@ export class LoadControl implements Load {
     if (!isOngoing || !this.isLargeCluster(now)) return 'normal'
     // Members that are not shoal nodes do not fetch the state, so they depend on gossip.
     const { liveCount, shoalCount } = this.#state
-    const isTooMuch = liveCount > BULK_MEMBERS ? this.#starts >= MASS_STARTS : this.isSlow(now)
+    const isTooMuch = liveCount > BULK_MEMBERS ? this.#hasTooManyStarts(now) : this.isSlow(now)
     return isTooMuch && liveCount === shoalCount ? 'bulk' : 'mass-start'
   }
 
@@ -220,19 +226,25 @@ export class LoadControl implements Load {
     if (!isBurst) return
     this.#lastBurstAt = now
     if (this.isStarting(entry, now) && entry.bootAt >= this.#drainedBefore) {
-      const drained = Math.min(this.#starts, (STARTS_PER_SECOND * (now - this.#lastStartAt)) / 1_000)
-      this.#starts = Math.min(STARTS_MAX, this.#starts - drained + 1)
+      // A slow node may learn of one mass start in several batches, with long pauses between them.
+      const gapMs = now - this.#lastStartAt
+      const isOver = gapMs > SETTLE_MS && !this.isSlow(now)
+      this.#starts = Math.min(STARTS_MAX, (isOver ? 0 : drain(this.#starts, gapMs)) + 1)
       this.#lastStartAt = now
       // A start that drags on is slow, so each further arrival renews the time in which a late list counts.
       const renewedUntil = Math.min(this.#slowUntilIfConfirmed, now + UNCONFIRMED_SLOW_MS)
       this.#slowUntil = Math.max(this.#slowUntil, renewedUntil)
-      if (this.#starts >= MASS_STARTS || this.isSlow(now)) this.#massStartAt = now
+      if (this.#hasTooManyStarts(now) || this.isSlow(now)) this.#massStartAt = now
     } else if (entry.incarnation >= 0) {
       // Known members are returning, as after a partition. Old members that are only new to this node are not counted
       // at all.
       if (this.isSlow(now)) this.#massStartAt = now
       this.#starts = 0
     }
+  }
+
+  handleLeave(): void {
+    this.#starts = Math.max(0, this.#starts - 1)
   }
 
   /**
@@ -246,25 +258,39 @@ export class LoadControl implements Load {
       .map(({ incarnation }) => bootTimeOf(incarnation, wallOffsetMs, now))
       .filter((bootAt) => this.isStarting({ bootAt }, now))
     const isLate = tookMs >= config.probeTimeoutMs
-    if (!isLate && this.#state.otherCount === 0) this.#drainedBefore = drainedBefore(bootTimes, now)
+    // Gossip may add a few members before the first list arrives.
+    if (!isLate && (this.#state.otherCount === 0 || !this.#state.hasList)) {
+      const leaves = nodes.filter(({ state }) => state === WIRE_STATE.left).length
+      this.#drainedBefore = drainedBefore(bootTimes, leaves, now)
+    }
     if (!isLate || bootTimes.length < SLOW_MEMBERS) return
     this.#massStartAt = now
     this.#slowUntilIfConfirmed = Math.max(this.#slowUntilIfConfirmed, now + tookMs + SETTLE_MS)
     const isConfirmed = now - this.#lastStallAt < tookMs + REPEATED_STALL_MS
     this.#slowUntil = Math.max(this.#slowUntil, isConfirmed ? this.#slowUntilIfConfirmed : now + UNCONFIRMED_SLOW_MS)
   }
+
+  #hasTooManyStarts(now: number): boolean {
+    const surge = this.isSlow(now) ? 0 : Math.min(STARTS_MAX, MASS_SHARE * this.#state.liveCount)
+    return this.#starts >= Math.max(MASS_STARTS, surge)
+  }
+}
+
+function drain(starts: number, elapsedMs: number): number {
+  return Math.max(0, starts - (STARTS_PER_SECOND * elapsedMs) / 1_000)
 }
 
 /**
  * A joining node learns of all recent starts at once, which would make a rolling update look like a mass start. This
  * replays the bucket from the boot times, and returns the boot time of the oldest start that is still in the bucket.
  */
-function drainedBefore(bootTimes: readonly number[], now: number): number {
+function drainedBefore(bootTimes: readonly number[], leaves: number, now: number): number {
   const sorted = [...bootTimes].sort((a, b) => a - b)
   let starts = 0
   for (const [i, bootAt] of sorted.entries()) {
     const gapMs = (sorted[i + 1] ?? now) - bootAt
-    starts = gapMs > SETTLE_MS ? 0 : Math.max(0, Math.min(STARTS_MAX, starts + 1) - (STARTS_PER_SECOND * gapMs) / 1_000)
+    starts = gapMs > SETTLE_MS ? 0 : drain(Math.min(STARTS_MAX, starts + 1), gapMs)
   }
-  return sorted[sorted.length - Math.ceil(starts)] ?? now - SETTLE_MS
+  if (starts === 0) return now - SETTLE_MS
+  return sorted[sorted.length - Math.ceil(starts) + leaves] ?? now - BURST_GAP_MS
 }

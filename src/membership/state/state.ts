@@ -110,6 +110,11 @@ export class State {
     return this.#lastChangeAt
   }
 
+  /** Whether this node has received a member list. */
+  get hasList(): boolean {
+    return this.#listedBySeed !== undefined
+  }
+
   // This node's own verdicts
 
   handleFailedProbe(entry: MemberEntry, now: number): void {
