@@ -2,6 +2,7 @@
  * Kills one of three processes under load. Periodic probes are slowed down so much that the nodes can react only to the
  * broken connections. The full suite has a version with ten processes.
  */
+import { setImmediate } from 'node:timers/promises'
 import { afterEach, expect, it } from 'vitest'
 import { Ledger } from '../support/ledger.js'
 import { LedgerCluster } from '../support/ledger-cluster.js'
@@ -44,23 +45,30 @@ it('after its connections break, a killed process gets no more calls and is prob
 })
 
 it('a caller that was idle when the connection broke sends no call to the killed process', async () => {
-  cluster = await LedgerCluster.start({
-    processes: 3,
-    load: { ofEach: 0, ofClient: 0 },
-    workMs: 0,
-    options: { profile: 'local', tuning: SLOW, recheckInterval: 0 },
-  })
-  const { client, names } = cluster
-  for (const name of names) await client.callCb(Ledger, 'charge', [`first/${name}`, 0], { nodes: [name] })
-  const peer = () => client.inspect().rpc.peers.peers.filter(({ node }) => node === VICTIM)
-  await cluster.process(VICTIM).kill()
-  await until('the connection broke', () => peer().every(({ connections }) => connections.length === 0), {
-    within: 20_000,
-  })
-  const before = peer().length === 0 ? 0 : 1
-  // The calls start in the same turn, because membership will soon declare the node dead anyway.
-  expect(client.getNodes(Ledger)).toContain(VICTIM)
-  const calls = Array.from({ length: 20 }, (_, i) => client.callCb(Ledger, 'charge', [`then/${i}`, 0]))
-  expect(await Promise.all(calls)).not.toContain(VICTIM)
-  expect(peer().reduce((calls, each) => calls + each.calls, 0)).toBeLessThanOrEqual(before)
+  // Membership declares the process dead a few milliseconds after the break. On a busy machine the caller can learn of
+  // both in the same turn of its event loop, and the scenario is then set up again.
+  await until(
+    'the caller notices the break before the death',
+    async () => {
+      await cluster?.stop()
+      cluster = await LedgerCluster.start({
+        processes: 3,
+        load: { ofEach: 0, ofClient: 0 },
+        workMs: 0,
+        options: { profile: 'local', tuning: SLOW, recheckInterval: 0 },
+      })
+      const { client, names } = cluster
+      for (const name of names) await client.callCb(Ledger, 'charge', [`first/${name}`, 0], { nodes: [name] })
+      const peer = () => client.inspect().rpc.peers.peers.filter(({ node }) => node === VICTIM)
+      void cluster.process(VICTIM).kill()
+      while (peer().some(({ connections }) => connections.length > 0)) await setImmediate()
+      if (!client.getNodes(Ledger).includes(VICTIM)) return false
+      const before = peer().length === 0 ? 0 : 1
+      const calls = Array.from({ length: 20 }, (_, i) => client.callCb(Ledger, 'charge', [`then/${i}`, 0]))
+      expect(await Promise.all(calls)).not.toContain(VICTIM)
+      expect(peer().reduce((calls, each) => calls + each.calls, 0)).toBeLessThanOrEqual(before)
+      return true
+    },
+    { within: 120_000 },
+  )
 })
