@@ -77,6 +77,8 @@ export function nameOf({ service, method }: Pick<CallRequest, 'service' | 'metho
 
 /** An incoming call, as seen by the nested calls that its handler makes. */
 export interface ParentCall {
+  /** Whether the parent's method sheds new calls under overload, so that its inner calls need not be shed. */
+  readonly shedsNewCalls?: boolean
   isCancelled(): boolean
   /** The nested calls that are cancelled together with this call. */
   readonly nested: Set<Cancellable>

@@ -33,10 +33,7 @@ export const ALL_METHODS = ''
 
 const PROBE_INTERVAL_MS = 50
 const PROBE_INTERVAL_MS_MAX = 1_000
-/**
- * An instance that sheds load has a queue of about this length, and each refusal costs it time, so it is probed less
- * often.
- */
+/** Each refusal costs an instance that sheds load time, so it is probed less often. */
 const SHEDDING_PROBE_INTERVAL_MS_MIN = 200
 const PROBE_SIZE_MAX = 1_024
 /** A refusal that took longer than this came from a callee that had queued the call (`serving/admission-queue.ts`). */
@@ -48,7 +45,7 @@ const LATE_CALLS_MAX = 1_000
  * An overloaded instance is slow to refuse, too. A call is not sent to it in this last part of its timeout, so that the
  * refusal arrives in time and the call ends with `executed: 'no'`.
  */
-const RESERVE_SHARE = 1 / 4
+const RESERVE_SHARE = 1 / 10
 const RESERVE_MS_MAX = 500
 
 /** The latest time at which a call that was shed is sent again. */
@@ -197,10 +194,18 @@ export class SlotLane {
     return this.#isShedding ? lastTryAt(call) : call.deadlineAt
   }
 
+  /**
+   * How long a call is predicted to take once it is sent. Under load shedding the lane predicts nothing: its
+   * measurements include the queue of the instance, and the instance makes a better prediction for each call.
+   */
+  predictedMs({ ms }: MethodDuration): number {
+    return this.#isShedding ? 0 : ms
+  }
+
   /** Adds a new call to the predicted backlog. Returns false instead if the call is predicted to miss its deadline. */
   tryAdmit(call: Pick<Call, 'method' | 'deadlineAt'>, now: number): boolean {
-    const { ms } = this.estimate.durationOf(call.method)
-    const startAt = this.#order(now) === 'lifo' ? now : Math.max(now, this.#tailStartAt)
+    const ms = this.predictedMs(this.estimate.durationOf(call.method))
+    const startAt = this.#isShedding ? now : Math.max(now, this.#tailStartAt)
     if (startAt + ms >= this.deadlineOf(call)) return false
     this.#tailStartAt = startAt + ms * this.#delayFactor
     return true
@@ -212,7 +217,7 @@ export class SlotLane {
     const late: QueuedCall[] = []
     let startAt = now
     for (const queued of this.inOrder(now)) {
-      const { ms } = queued.duration
+      const ms = this.predictedMs(queued.duration)
       if (startAt + ms < this.deadlineOf(queued.call)) startAt += ms * this.#delayFactor
       else if (late.push(queued) >= LATE_CALLS_MAX) break
     }

@@ -234,7 +234,7 @@ export class SlotQueue {
     const now = this.#options.clock.monotonicMs()
     const [next] = lane.inOrder(now)
     if (next === undefined) return
-    const isLate = now + next.duration.ms >= lane.deadlineOf(next.call)
+    const isLate = now + lane.predictedMs(next.duration) >= lane.deadlineOf(next.call)
     next.leave(isLate ? tooLateError(next.call, lane, next.wasRefused) : undefined)
     if (isLate) this.#release(lane, 1)
   }

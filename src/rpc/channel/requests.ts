@@ -85,6 +85,7 @@ export class RequestWriter {
       stream,
       inputAt: request.input?.at,
       mayWait: (this.features & Feature.queueing) !== 0 && request.mayWait,
+      isInner: (this.features & Feature.innerCalls) !== 0 && request.parent?.shedsNewCalls,
     })
     attempt.queuedMessage = writer.closeWith(mark, payload)
   }

@@ -241,7 +241,7 @@ export class AdmissionQueue {
   }
 
   #shedAt({ timeoutMs, endsAt }: IncomingCall, now: number): number {
-    const waitMs = Math.max(LOOP_WAIT_MS_MIN, this.#loopBudget.waitMs(timeoutMs, 0, now))
+    const waitMs = Math.max(LOOP_WAIT_MS_MIN, this.#loopBudget.waitMs(timeoutMs, now))
     return Math.min(endsAt, endsAt - timeoutMs + waitMs)
   }
 }

@@ -95,6 +95,10 @@ export class IncomingCall implements MiddlewareContext, ParentCall, Expiring {
   cannotReportRefusal = false
   /** A service at its concurrency limit may queue this call briefly instead of refusing it. */
   mayWait = false
+  /** The call was made by a handler, whose work would be wasted if the call were shed. */
+  isInner = false
+  /** See `ParentCall`. */
+  shedsNewCalls = false
   /** Receives the items if the result is a stream. It is closed when the call ends. */
   output: ItemSink | undefined
   /** Once the result stream has sent an item, it is too late for reply metadata. */
@@ -182,10 +186,11 @@ export class IncomingCall implements MiddlewareContext, ParentCall, Expiring {
     this.deadlineAt = endsAt
   }
 
-  accept({ cast, headers, mayWait }: CallMetadata): void {
+  accept({ cast, headers, mayWait, isInner }: CallMetadata): void {
     this.cast = cast
     this.headers = headers ?? NO_HEADERS
     this.mayWait = mayWait === true
+    this.isInner = isInner === true
   }
 
   get isSettled(): boolean {

@@ -1,55 +1,49 @@
 /**
- * A moving average of the latency and the concurrency of calls, in which each call is weighted by its latency. With
+ * Moving statistics of the latency and the concurrency of calls, in which each call is weighted by its latency. With
  * plain averages, quick answers from a cache would hide the queue in which the other calls wait.
  */
 
-/** Latency has risen only if the difference between two means is this many standard errors. */
-const SIGNIFICANCE = 2
-
 export class LatencyMean {
-  /** Calls that were added since the last reset, at most `samplesMax`. Setting it to 0 resets the average. */
-  samples = 0
-  /** When the last call was added. */
-  addedAt = 0
-  readonly #samplesMax: number
+  latencyMs = 0
+  concurrency = 0
   #weight = 0
-  #latency = 0
-  #latencySquared = 0
-  #concurrency = 0
+  #weightSquared = 0
+  #latencyVariance = 0
+  #concurrencyVariance = 0
+  #covariance = 0
 
-  constructor(samplesMax: number) {
-    this.#samplesMax = samplesMax
+  /** The standard deviation of the concurrency, relative to its mean. */
+  get spread(): number {
+    return Math.sqrt(this.#concurrencyVariance) / this.concurrency
   }
 
-  get latencyMs(): number {
-    return this.#latency / this.#weight
+  /** Adds a call to statistics that cover about `window` calls. `latencyMs` must be above 0. */
+  add(concurrency: number, latencyMs: number, window: number): void {
+    const decay = 1 - 1 / window
+    this.#weight = this.#weight * decay + latencyMs
+    this.#weightSquared = this.#weightSquared * decay ** 2 + latencyMs ** 2
+    const share = latencyMs / this.#weight
+    const latencyStep = latencyMs - this.latencyMs
+    const concurrencyStep = concurrency - this.concurrency
+    this.latencyMs += share * latencyStep
+    this.concurrency += share * concurrencyStep
+    this.#latencyVariance = (1 - share) * (this.#latencyVariance + share * latencyStep ** 2)
+    this.#concurrencyVariance = (1 - share) * (this.#concurrencyVariance + share * concurrencyStep ** 2)
+    this.#covariance = (1 - share) * (this.#covariance + share * latencyStep * concurrencyStep)
   }
 
-  get concurrency(): number {
-    return this.#concurrency / this.#weight
-  }
-
-  /** `latencyMs` must be above 0. */
-  add(concurrency: number, latencyMs: number, now: number): void {
-    this.samples = Math.min(this.#samplesMax, this.samples + 1)
-    this.addedAt = now
-    const share = 1 / this.samples
-    const squared = latencyMs * latencyMs
-    this.#weight += (latencyMs - this.#weight) * share
-    this.#latency += (squared - this.#latency) * share
-    this.#latencySquared += (squared * latencyMs - this.#latencySquared) * share
-    this.#concurrency += (latencyMs * concurrency - this.#concurrency) * share
-  }
-
-  /** Whether these calls were slower than the `other` calls by more than chance would explain. */
-  isSlowerThan(other: LatencyMean): boolean {
-    // A few samples say little about their variance, so the larger variance of the two stands for both.
-    const variance = Math.max(0, this.#variance(), other.#variance())
-    const standardError = Math.sqrt(variance / this.samples + variance / other.samples)
-    return this.latencyMs - other.latencyMs > SIGNIFICANCE * standardError
-  }
-
-  #variance(): number {
-    return this.#latencySquared / this.#weight - this.latencyMs ** 2
+  /**
+   * Fits a line to latency over concurrency, and returns by how many standard errors its elasticity is above the given
+   * one. The elasticity is 1 if latency is proportional to concurrency, and 0 if it is independent of concurrency. The
+   * result is 0 if the calls are too few or too alike to tell.
+   */
+  errorsAbove(elasticity: number): number {
+    // A line through a few points always fits well, so they count for nothing.
+    const freedom = this.#weight ** 2 / this.#weightSquared - 4
+    if (freedom <= 0 || this.#concurrencyVariance < 1) return 0
+    const slope = this.#covariance / this.#concurrencyVariance
+    const residual = Math.max(Number.EPSILON, this.#latencyVariance - slope * this.#covariance)
+    const standardError = Math.sqrt(residual / this.#concurrencyVariance / freedom)
+    return (slope - (elasticity * this.latencyMs) / this.concurrency) / standardError
   }
 }

@@ -231,6 +231,7 @@ class LocalCall implements CallSource, Cancellable, MeasuredCall {
     this.candidate = candidate
     const incoming = new IncomingCall(this, request, caller, request.deadlineAt)
     incoming.accept(request)
+    incoming.isInner = request.parent?.shedsNewCalls === true
     this.incoming = incoming
   }
 

@@ -6,11 +6,12 @@
 import type { Clock } from '../../base/clock.js'
 import type { Deadlines } from '../../base/deadlines.js'
 import { withoutStack } from '../../base/error-values.js'
-import { declaredCode, invalidInput, type OverloadLimit, RpcError, ShoalError } from '../../base/errors.js'
+import { declaredCode, invalidInput, isRpcError, type OverloadLimit, RpcError, ShoalError } from '../../base/errors.js'
 import { describe, nameProblem } from '../../base/names.js'
 import { isThenable } from '../../base/promises.js'
 import { CallCounters, isDeclared, sumOf } from '../api/call-counters.js'
 import { type CancelReason, nameOf } from '../api/call-request.js'
+import type { Ending } from './adaptive-limit.js'
 import { AdmissionQueue } from './admission-queue.js'
 import { Authorization, type Authorize, type Denial } from './authorization.js'
 import { type Capacity, capacityProblem, exceedsLimit, Load, type MethodLoad } from './capacity.js'
@@ -36,6 +37,8 @@ export interface ServicesOptions extends HandlerRunnerOptions {
 const UNREAD_GRACE_MS = 1_000
 /** How long a handler that ignores `signal` or hangs keeps its concurrency slot after its call has ended. */
 const OVERDUE_MS = 10_000
+/** A handler that ends this close to its deadline was ended by the deadline. */
+const CUT_SHORT_MS = 10
 /** A timer that is late by more than this shows that the event loop was blocked. */
 const STALL_MS = 1_000
 /** The minimum interval between two faults about overdue handlers of the same service. */
@@ -234,6 +237,7 @@ export class Services implements CallServer, CallOwner {
     const { share } = call
     // The caller of a one-way call would not learn that it was shed, and the length of a stream is not latency.
     if (service.loadShedding && !call.cast && call.output === undefined && !service.neverShed?.has(call.method)) {
+      call.shedsNewCalls = method?.adaptive.isMostlyBypassed === false
       if (method?.adaptive.hasSeenQueueing === true && !this.#fitsAdaptiveLimit(call, service, method, now))
         return false
       if (share !== undefined && !call.hasWaited && this.#queue.tryQueueForLoop(service, call, share)) return false
@@ -248,9 +252,9 @@ export class Services implements CallServer, CallOwner {
     // again.
     const ahead = method.count + (call.hasWaited ? 0 : method.deferred)
     const timeoutMs = call.endsAt - now
-    const limit = method.adaptive.limitFor(timeoutMs, now, call.share?.blockedMs())
+    const limit = method.adaptive.limitFor(timeoutMs, now, call.share?.blockedMs(), call.isInner)
     if (limit === Number.POSITIVE_INFINITY || !exceedsLimit(ahead, limit, service.load, call.places)) return true
-    method.adaptive.recordShed(timeoutMs, now)
+    method.adaptive.recordShed(now)
     this.#shed(call, service, `would wait too long behind ${ahead} other calls`)
     return false
   }
@@ -288,7 +292,7 @@ export class Services implements CallServer, CallOwner {
     call.methodLoad = method
     call.concurrency = ++method.count
     method.capacity?.load.add(call.places)
-    method.adaptive.recordStart(method.count)
+    method.adaptive.recordStart(method.count, call.endsAt - (call.lookedAt ?? 0))
   }
 
   /** Returns the handler for a call, or the error that refuses the call with `executed: 'no'`. */
@@ -399,7 +403,7 @@ export class Services implements CallServer, CallOwner {
   }
 
   #failed(call: IncomingCall, thrown: unknown): void {
-    this.#measure(call)
+    this.#measure(call, thrown)
     this.#finish(call, false)
     const outcome = this.#runner.failure(call, thrown)
     if (!outcome.ok) {
@@ -414,11 +418,12 @@ export class Services implements CallServer, CallOwner {
   }
 
   /** Reports the latency of a handler to the adaptive limit. */
-  #measure({ methodLoad, concurrency, lookedAt = 0, output, share }: IncomingCall): void {
+  #measure(call: IncomingCall, thrown?: unknown): void {
+    const { methodLoad, concurrency, lookedAt = 0, output, share } = call
     if (methodLoad === undefined || output !== undefined) return
     if (!methodLoad.adaptive.wantsSample(concurrency)) return
     const now = this.#now()
-    methodLoad.adaptive.recordEnd(concurrency, now - lookedAt, now)
+    methodLoad.adaptive.recordEnd(concurrency, now - lookedAt, endingOf(call, thrown, now), now)
     if (methodLoad.adaptive.hasSeenQueueing) share?.watchLoop()
   }
 
@@ -529,6 +534,15 @@ class Answered {
   constructor(value: unknown) {
     this.value = value
   }
+}
+
+function endingOf(call: IncomingCall, thrown: unknown, now: number): Ending {
+  // A handler whose inner call was shed has wasted its work, just like a handler that ran out of time.
+  if (isRpcError(thrown) && (thrown.limit === 'adaptive' || thrown.remote?.code === 'OVERLOADED'))
+    return 'innerCallShed'
+  if (isRpcError(thrown, 'DEADLINE_EXCEEDED')) return 'late'
+  if (Math.abs(now - call.endsAt) < CUT_SHORT_MS) return 'cutShort'
+  return now < call.endsAt ? 'inTime' : 'late'
 }
 
 /** Explains that a streaming method was called for a single value, or the reverse. */

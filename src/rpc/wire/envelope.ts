@@ -17,7 +17,8 @@ const FLAG_NAMES = 4
 const FLAG_STREAM = 8
 const FLAG_INPUT = 16
 const FLAG_MAY_WAIT = 32
-const KNOWN_FLAGS = 63
+const FLAG_INNER = 64
+const KNOWN_FLAGS = 127
 /** The size of the flags, the TTL and the method number. */
 const FIXED_HEAD_BYTES = 7
 
@@ -45,6 +46,8 @@ export interface CallMetadata {
   readonly headers: Readonly<Record<string, string>> | undefined
   /** A service at its concurrency limit may queue the call briefly instead of refusing it. */
   readonly mayWait?: boolean | undefined
+  /** The call was made by a handler, whose work would be wasted if the call were shed. */
+  readonly isInner?: boolean | undefined
 }
 
 export interface RequestHead extends CallMetadata {
@@ -82,14 +85,15 @@ export function encodeRequestHead(writer: ByteWriter, head: RequestHead): void {
   if (flags > FLAG_NO_REPLY) encodeRest(writer, head)
 }
 
-function flagsOf({ cast, headers, names, stream, inputAt, mayWait }: RequestHead): number {
+function flagsOf({ cast, headers, names, stream, inputAt, mayWait, isInner }: RequestHead): number {
   return (
     (cast ? FLAG_NO_REPLY : 0) |
     (headers === NO_HEADERS ? 0 : FLAG_HEADERS) |
     (names === undefined ? 0 : FLAG_NAMES) |
     (stream === undefined ? 0 : FLAG_STREAM) |
     (inputAt === undefined ? 0 : FLAG_INPUT) |
-    (mayWait === true ? FLAG_MAY_WAIT : 0)
+    (mayWait === true ? FLAG_MAY_WAIT : 0) |
+    (isInner === true ? FLAG_INNER : 0)
   )
 }
 
@@ -120,6 +124,7 @@ export function decodeRequestHead(body: Span): ReceivedHead | undefined {
     stream: (flags & FLAG_STREAM) === 0 ? undefined : readCredit(reader),
     inputAt: (flags & FLAG_INPUT) === 0 ? undefined : reader.u8(),
     mayWait: (flags & FLAG_MAY_WAIT) !== 0 || undefined,
+    isInner: (flags & FLAG_INNER) !== 0 || undefined,
     payloadAt: reader.at,
   }
   return reader.failed ? undefined : head

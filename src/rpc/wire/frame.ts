@@ -54,10 +54,12 @@ export const Feature = {
   /** Supports Buffers and URLs. Without this bit they are sent as Uint8Arrays and strings. */
   buffers: 16,
   replyMetadata: 32,
+  /** Accepts the flag that marks a request as the inner call of a handler. */
+  innerCalls: 64,
 } as const
 
 export const OWN_FEATURES: number =
-  Feature.fragments | Feature.streams | Feature.queueing | Feature.buffers | Feature.replyMetadata
+  Feature.fragments | Feature.streams | Feature.queueing | Feature.buffers | Feature.replyMetadata | Feature.innerCalls
 
 /** Whether `id` was assigned after `other`. IDs wrap around, so both must be among the last 2^31 calls. */
 export function isLaterId(id: number, other: number): boolean {

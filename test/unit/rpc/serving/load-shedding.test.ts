@@ -56,7 +56,7 @@ describe('a service whose handlers wait for a pool with a capacity of 40 calls a
   it('sheds calls from its own process too', async () => {
     await start(0)
     await provide({ work: smallPool() })
-    expect(goodput(await send({ perSecond: 120, forMs: 4_000 }, [shop]), 2_000, 4_000)).toBeGreaterThan(36)
+    expect(goodput(await send({ perSecond: 120, forMs: 5_000 }, [shop]), 3_000, 5_000)).toBeGreaterThan(36)
   })
 
   it('reports its limit and its shed calls in the metrics, and names the limit in the error', async () => {
@@ -67,7 +67,7 @@ describe('a service whose handlers wait for a pool with a capacity of 40 calls a
     const error = await net.run(rejection(web.callCb('shop', 'work', [], { timeout: 100 })))
     expect(error).toMatchObject({ code: 'OVERLOADED', executed: 'no', limit: 'adaptive' })
     const metrics = shop.metrics()
-    expect(metrics).toMatch(/^shoal_rpc_server_concurrency_limit\{rpc_method="shop\/work"\} 1\d$/m)
+    expect(metrics).toMatch(/^shoal_rpc_server_concurrency_limit\{rpc_method="shop\/work"\} [2-5]\d$/m)
     expect(metrics).toMatch(/^shoal_rpc_server_shed_calls_total\{shoal_service="shop"\} [1-9]/m)
     await run(load)
     await net.advance(5_000)
