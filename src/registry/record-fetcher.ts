@@ -45,7 +45,7 @@ export class RecordFetcher {
     this.#parts = parts
   }
 
-  /** Notes that `holder` has a revision which is missing here. Returns false if it will not be fetched. */
+  /** Records that `holder` has a revision which is missing here. Returns false if it will not be fetched. */
   addHolder(records: NodeRecords, rev: number, holder: string): boolean {
     let fetch = this.#fetches.get(records.node)
     if (fetch?.records !== records) {
@@ -53,11 +53,13 @@ export class RecordFetcher {
       fetch = { records, rev, holders: [], source: undefined, isSent: false }
       this.#fetches.set(records.node, fetch)
     }
+    // The reply to a request that is already in flight may lack a later revision, so its source must be asked again.
+    const isAsked = holder === fetch.source && !(fetch.isSent && rev > fetch.rev)
     if (rev > fetch.rev) {
       fetch.rev = rev
       fetch.holders = []
     }
-    const isNew = rev === fetch.rev && holder !== fetch.source && !fetch.holders.includes(holder)
+    const isNew = rev === fetch.rev && !isAsked && !fetch.holders.includes(holder)
     if (!isNew || fetch.holders.length >= HOLDERS_MAX) return true
     fetch.holders.push(holder)
     if (fetch.source === undefined) this.#askNext(fetch, undefined)

@@ -87,6 +87,19 @@ describe('a node that lacks a revision', () => {
     expect(recordSetsOf(b)).toEqual(recordSetsOf(a))
   })
 
+  test('asks the same holder again at once if it announces a later revision during the fetch', () => {
+    const { a, b, announcement } = announced()
+    b.handleMessage(announcement)
+    const reply = a.partial.reply(b.partial.request('a') ?? EMPTY_BYTES) ?? EMPTY_BYTES
+    provideLarge(a, 'later')
+    b.handleMessage(takeBroadcast(a))
+    b.drain()
+    b.partial.merge('a', reply)
+    expect(takeEvents(b)).toContain('sync a')
+    exchange(b, a)
+    expect(takeEvents(b)).toEqual(['up a/later'])
+  })
+
   test('asks one holder at a time, the next one after a failure or a tick, and the owner last', () => {
     const { b } = announced()
     b.handleMember(member('e'))
