@@ -226,8 +226,8 @@ export class Acquisition {
   }
 
   /**
-   * A confirmation that misses its quorum is withdrawn, but the fault that cost the quorum can also keep the withdrawal
-   * from an arbiter. Without `retry`, that arbiter would block the ID for as long as if the job had run.
+   * A confirmation that misses its quorum is withdrawn, but the same network failure can also keep the withdrawal from
+   * reaching an arbiter. Without `retry`, that arbiter would block the ID as if the job had run.
    */
   #mayBeWithdrawn({ phase, again }: Lease): boolean {
     return phase === 'runs' && !again && this.#parts.options.quorum !== undefined

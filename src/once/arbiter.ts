@@ -88,7 +88,7 @@ export class Arbiter {
 
   /**
    * Syncs if the arbiters have changed. Also syncs before reporting a lost run, because another arbiter may know its
-   * end. `mayHaveLostRuns` is false for a change that cannot have cost a run its process.
+   * end. `mayHaveLostRuns` is false if no process has departed.
    */
   handleRosterChange(mayHaveLostRuns: boolean): void {
     const { node, roster } = this.#parts

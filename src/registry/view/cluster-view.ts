@@ -44,7 +44,7 @@ export interface ClusterViewOptions {
   /** This node's zone. */
   readonly zone: string | undefined
   readonly early: EarlyLimits
-  /** Receives the instance events and the requests for a push/pull. */
+  /** Receives the instance events and the requests for missing changes. */
   readonly emit: (effect: RegistryEffect) => void
   /** Returns large metadata by its hash, if it is stored locally. */
   readonly largeMeta: (hash: string) => ServiceMeta | undefined
@@ -156,7 +156,7 @@ export class ClusterView {
     }
   }
 
-  /** Requests a push/pull with the node if it is live and is known to have a newer revision. */
+  /** Requests the node's missing changes if it is live and is known to have a newer revision. */
   syncIfBehind(node: string): void {
     const member = this.#members.get(node)
     if (member?.records?.isBehind !== true) return
