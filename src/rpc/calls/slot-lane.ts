@@ -45,7 +45,7 @@ const LATE_CALLS_MAX = 1_000
  * An overloaded instance is slow to refuse, too. A call is not sent to it in this last part of its timeout, so that the
  * refusal arrives in time and the call ends with `executed: 'no'`.
  */
-const RESERVE_SHARE = 1 / 10
+const RESERVE_SHARE = 1 / 4
 const RESERVE_MS_MAX = 500
 
 /** The latest time at which a call that was shed is sent again. */
@@ -114,6 +114,12 @@ export class SlotLane {
   handle(event: LaneEvent, now: number): void {
     switch (event.type) {
       case 'arrived':
+        if (this.lastRefusal === undefined && event.refusal?.limit === 'adaptive') {
+          // The refusal that opens the lane counts as its first probe.
+          this.#probeIntervalMs = SHEDDING_PROBE_INTERVAL_MS_MIN
+          this.#nextProbeAt = now + this.#probeIntervalMs
+          this.pace = 'backingOff'
+        }
         this.lastRefusal = event.refusal ?? this.lastRefusal
         return
       case 'refused':
@@ -154,6 +160,11 @@ export class SlotLane {
     if (now < this.#nextProbeAt) return 0
     this.handle({ type: 'probed' }, now)
     return this.#probeSize
+  }
+
+  /** The call for a single probe of instances that shed load. They admit a call by the time that it has left. */
+  get newestIfShedding(): QueuedCall | undefined {
+    return this.#isShedding ? (this.#firstTime.last?.value ?? this.#requeued.at(-1)) : undefined
   }
 
   get size(): number {

@@ -252,7 +252,10 @@ export class SlotQueue {
     for (const lane of [...this.#lanes.values()]) {
       if (hasStalled) lane.estimate.handleStall()
       for (const late of lane.findLateCalls(now)) late.leave(tooLateError(late.call, lane, late.wasRefused))
-      this.#release(lane, lane.takeProbes(now))
+      const probes = lane.takeProbes(now)
+      const newest = probes === 1 ? lane.newestIfShedding : undefined
+      if (newest === undefined) this.#release(lane, probes)
+      else newest.leave()
     }
     if (this.size > 0) this.#scheduleTick()
   }

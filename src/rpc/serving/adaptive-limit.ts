@@ -17,6 +17,8 @@ const EVIDENCE_CALLS_MIN = 32
 const QUEUE_ELASTICITY = 1 / 3
 /** A difference counts if it amounts to this many standard errors. */
 const SIGNIFICANCE = 3
+/** A queue is getting faster if the recent calls passed it at this multiple of the throughput of the earlier ones. */
+const SPEED_UP_MIN = 1.05
 /** A call that takes less than this share of the recent latency has bypassed the queue. */
 const BYPASS_SHARE = 1 / 8
 /** While a method is quicker than this, only one call in `QUICK_SAMPLE_INTERVAL` is measured. */
@@ -26,7 +28,7 @@ const QUICK_SAMPLE_INTERVAL = 16
 const CURRENT_MS = 1_000
 /** Latency below this share of the timeout is too far from any danger to extrapolate from. */
 const LATENCY_SHARE_MIN = 1 / 32
-/** The share of its timeout that a new call may be predicted to take. It is lower while admitted calls are late. */
+/** The share of its timeout that a new call may be predicted to take. It is lower while such predictions fail. */
 const TARGET_SHARE = 9 / 10
 /**
  * Refusing the inner call of a handler would waste work that has begun, so it is judged as if it had this many times its
@@ -44,7 +46,7 @@ const LONG_POLL_INTERVAL_MS = 200
  * Handlers that block the event loop may queue for only this share of the timeout. While they run, the next requests
  * wait unread for just as long, and no refusal can be sent.
  */
-const BLOCKING_SHARE_MAX = 1 / 4
+const BLOCKING_SHARE_MAX = 1 / 5
 
 /** How a handler ended. One that was `cutShort` by its deadline, or whose inner call was shed, did not finish its work. */
 export type Ending = 'inTime' | 'late' | 'cutShort' | 'innerCallShed'
@@ -57,6 +59,12 @@ export class AdaptiveLimit {
   /** Moving averages of the shares of calls that were late, and that bypassed the queue. */
   #lateShare = 0
   #bypassShare = 0
+  /**
+   * The share of late calls among those admitted since shedding began. Earlier calls were not admitted by the limit, so
+   * their lateness is no reason to lower it.
+   */
+  #mispredictedShare = 0
+  #sheddingSince = Number.POSITIVE_INFINITY
   /** The concurrency when the latest call started, and its value when the queue was detected. */
   #concurrency = 0
   #concurrencyAtDetection = 0
@@ -92,11 +100,13 @@ export class AdaptiveLimit {
     const isPredictable = this.#isCurrent(this.#measuredAt, now) && latencyMs >= timeoutMs * LATENCY_SHARE_MIN
     if (!this.#isQueueing || !isPredictable) return Number.POSITIVE_INFINITY
     const isBlocking = blockedMs >= latencyMs / 2
-    const share = ((isInner ? INNER_CALL_FACTOR : 1) * TARGET_SHARE) / (1 + 2 * this.#lateShare)
+    const share = ((isInner ? INNER_CALL_FACTOR : 1) * TARGET_SHARE) / (1 + 2 * this.#mispredictedShare)
     const targetMs = timeoutMs * (isBlocking ? BLOCKING_SHARE_MAX : share)
     const limit = Math.max(1, Math.floor((targetMs * concurrency) / latencyMs))
     if (isBlocking || this.#isCurrent(this.#shedAt, now) || this.#isMostlyLate) return limit
-    if (this.isMostlyBypassed) return Number.POSITIVE_INFINITY
+    // While the queue is getting faster, as in a warm-up, the finished calls would predict too long a wait.
+    const isSpeedingUp = this.#recent.throughput > SPEED_UP_MIN * this.#evidence.throughput
+    if (this.isMostlyBypassed || isSpeedingUp) return Number.POSITIVE_INFINITY
     // The first refusal needs more: an excess that chance does not explain, and a queue that is growing. A fixed set of
     // workers that poll for jobs forms a queue that does not grow.
     const longPolls = latencyMs >= concurrency * LONG_POLL_INTERVAL_MS ? 2 * concurrency : 0
@@ -105,6 +115,7 @@ export class AdaptiveLimit {
 
   /** Records that a call was refused because of `limitFor`. */
   recordShed(now: number): void {
+    if (!this.#isCurrent(this.#shedAt, now)) this.#sheddingSince = now
     this.#shedAt = now
   }
 
@@ -134,6 +145,9 @@ export class AdaptiveLimit {
     if (now - latencyMs < this.#stallEndedAt) return
     const window = this.#window
     this.#lateShare += (Number(ending !== 'inTime') - this.#lateShare) / window
+    if (!this.#isCurrent(this.#shedAt, now)) this.#mispredictedShare = 0
+    else if (now - latencyMs >= this.#sheddingSince)
+      this.#mispredictedShare += (Number(ending !== 'inTime') - this.#mispredictedShare) / window
     const isComplete = ending === 'inTime' || ending === 'late'
     if (isComplete) {
       this.#bypassShare += (Number(latencyMs < recent.latencyMs * BYPASS_SHARE) - this.#bypassShare) / window

@@ -160,12 +160,14 @@ export class CallerSlots {
   }
 }
 
-/** Whether an adaptive limit refuses a call. A caller's share is judged by its calls to the whole service. */
+/**
+ * Whether an adaptive limit refuses a call. The reserve lies above the limit, so that no call is refused while it would
+ * be in time. It is for callers with at most half their fair share of the calls to the whole service.
+ */
 export function exceedsLimit(count: number, limit: number, service: Load, caller: CallerSlots | undefined): boolean {
-  const left = limit - count
-  if (left <= 0) return true
-  if (left * RESERVE_DIVISOR > limit || service.callers < 2) return false
-  return (caller?.at(service).count ?? 0) * service.callers > service.count
+  if (count < limit) return false
+  if ((count - limit) * RESERVE_DIVISOR >= limit || service.callers < 2) return true
+  return 2 * ((caller?.at(service).count ?? 0) + 1) * service.callers > service.count
 }
 
 /**

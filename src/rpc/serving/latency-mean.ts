@@ -12,6 +12,11 @@ export class LatencyMean {
   #concurrencyVariance = 0
   #covariance = 0
 
+  /** Calls per millisecond, by Little's law. It is NaN before the first call. */
+  get throughput(): number {
+    return this.concurrency / this.latencyMs
+  }
+
   /** The standard deviation of the concurrency, relative to its mean. */
   get spread(): number {
     return Math.sqrt(this.#concurrencyVariance) / this.concurrency

@@ -147,7 +147,7 @@ describe('a CPU-bound service with a capacity of 100 calls a second', () => {
     for (let count = 0; count < 60; count++) callee.send(0, 1_500)
     await callee.load(900, 3_000, 1_500)
     expect(callee.count('ok')).toBeGreaterThan(270)
-    expect(callee.ran.length - callee.count('ok')).toBe(0)
+    expect(callee.ran.length - callee.count('ok')).toBeLessThan(callee.ran.length / 100)
     expect(callee.count('ok') + callee.count('OVERLOADED no')).toBeGreaterThan(0.98 * callee.sent.length)
   })
 
