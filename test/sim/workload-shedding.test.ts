@@ -9,6 +9,7 @@ it.each([
   ['does not harm a cycle during a short spike', 21, ['neutral', 'helped']],
   ['does not harm workers with a standing queue after a cold start', 71, ['neutral', 'helped']],
   ['does not harm a pool with a long latency tail during a spike', 88, ['neutral', 'helped']],
+  ['does not harm a chain whose first calls were late before shedding began', 111, ['neutral', 'helped']],
   ['helps a fan-out that would not recover from a spike', 80, ['helped']],
 ])('load shedding %s (seed %d)', async (_, seed, verdicts) => {
   const workload = generateWorkload(seed)

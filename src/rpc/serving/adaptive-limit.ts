@@ -29,7 +29,7 @@ const CURRENT_MS = 1_000
 /** Latency below this share of the timeout is too far from any danger to extrapolate from. */
 const LATENCY_SHARE_MIN = 1 / 32
 /** The share of its timeout that a new call may be predicted to take. It is lower while such predictions fail. */
-const TARGET_SHARE = 9 / 10
+const TARGET_SHARE = 0.85
 /**
  * Refusing the inner call of a handler would waste work that has begun, so it is judged as if it had this many times its
  * remaining time. The outer method sees the same queue, and sheds new calls first.
