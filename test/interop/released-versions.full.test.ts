@@ -61,7 +61,7 @@ function blockingHandler(): { started: string[]; handler: (id: string) => Promis
   return { started, handler, release: open }
 }
 
-describe.each(RELEASES)('release $commit', ({ commit, hasEvents }) => {
+describe.each(RELEASES)('release $commit', ({ commit, hasEvents, knowsLimits }) => {
   const isAvailable = isInHistory(commit)
   let released: Shoal
 
@@ -191,7 +191,7 @@ describe.each(RELEASES)('release $commit', ({ commit, hasEvents }) => {
 
       const { id, error } = await callAtLimit(web, 'export')
       expect(error).toMatchObject({ ...REFUSED, message: expect.stringMatching(/of 1 calls .*shop\.export/) })
-      expect([error.remote, error.data, error.limit]).toEqual([undefined, undefined, undefined])
+      expect([error.remote, error.data, error.limit]).toEqual([undefined, undefined, knowsLimits ? 'method' : undefined])
 
       expect(await web.callCb('shop', 'get', ['7'], PATIENT)).toBe('item 7')
       release()

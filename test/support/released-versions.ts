@@ -19,13 +19,15 @@ export type ShoalWithAddOns = Shoal & typeof once & typeof socketIo
 export interface Release {
   readonly commit: string
   readonly hasEvents: boolean
+  /** Whether its `OVERLOADED` errors have the field `limit`. */
+  readonly knowsLimits?: boolean
 }
 
 export const RELEASES: readonly Release[] = [
   { commit: '854cc6f', hasEvents: false },
   { commit: '86b4625', hasEvents: true },
   { commit: '229a40d', hasEvents: true },
-  { commit: '633f2f7', hasEvents: true },
+  { commit: '633f2f7', hasEvents: true, knowsLimits: true },
 ]
 
 const ROOT = resolve(import.meta.dirname, '../..')

@@ -37,8 +37,8 @@ export const MOSTLY_WAITING: string[] = [
   'test/process/{once,pm2,slow-seed}.full.test.ts',
 ]
 
-/** This file has real deadlines under a heavy load of its own, so it gets the machine to itself. */
-export const ALONE: string[] = ['test/process/gateway-restart.full.test.ts']
+/** These files have real deadlines under a heavy load of their own, so each gets the machine to itself. */
+export const ALONE: string[] = ['test/process/{gateway-restart,stopped-under-load}.full.test.ts']
 
 /** These files run only in `npm run test:release`. The full suite has the same scenarios with smaller clusters. */
 export const RELEASE_ONLY: string[] = ['test/sim/thousand.full.test.ts']
