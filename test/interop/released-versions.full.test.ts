@@ -191,7 +191,11 @@ describe.each(RELEASES)('release $commit', ({ commit, hasEvents, knowsLimits }) 
 
       const { id, error } = await callAtLimit(web, 'export')
       expect(error).toMatchObject({ ...REFUSED, message: expect.stringMatching(/of 1 calls .*shop\.export/) })
-      expect([error.remote, error.data, error.limit]).toEqual([undefined, undefined, knowsLimits ? 'method' : undefined])
+      expect([error.remote, error.data, error.limit]).toEqual([
+        undefined,
+        undefined,
+        knowsLimits ? 'method' : undefined,
+      ])
 
       expect(await web.callCb('shop', 'get', ['7'], PATIENT)).toBe('item 7')
       release()
