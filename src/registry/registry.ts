@@ -115,6 +115,11 @@ export class Registry implements PayloadHandler {
     this.#publish(() => this.#own.setMeta(service, meta, at))
   }
 
+  /** Sets the weight for load balancing. Throws INVALID_ARGUMENT or TOO_LARGE, in which case nothing changes. */
+  setWeight(service: string, weight: number, at: number): void {
+    this.#publish(() => this.#own.setWeight(service, weight, at))
+  }
+
   /** Removes a service. Does nothing if the service is not provided. */
   withdraw(service: string, at: number): void {
     this.#publish(() => this.#own.withdraw(service, at))

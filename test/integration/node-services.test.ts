@@ -26,6 +26,7 @@ describe('discovery', () => {
         methods: ['get', 'save'],
         meta: { zone: 'x', load: [1, 2] },
         metaPending: false,
+        weight: 1,
         hash: expect.stringMatching(/^[0-9a-f]{14}$/),
         address: b.rpcAddress,
         local,

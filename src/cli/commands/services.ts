@@ -15,14 +15,17 @@ export function showServices(
   const instances = client.instances().filter(({ service }) => name === undefined || service === name)
   if (json) screen.print(jsonLine(instances.map(describeInstance)))
   else if (instances.length > 0) {
+    const hasWeights = instances.some(({ weight }) => weight !== 1)
+    const weightColumn = (cell: string): string[] => (hasWeights ? [cell] : [])
     const rows = instances.map((instance) => {
       const { service, node, version, status, statusAt, address, methods, reason } = instance
       const offers = [...methods, ...(reason === undefined ? [] : [`(${reason})`])].join(' ')
-      return [service, node, version, status, formatDuration(now - statusAt), address, offers]
+      const weight = weightColumn(String(instance.weight))
+      return [service, node, version, status, ...weight, formatDuration(now - statusAt), address, offers]
     })
     printTable(
       screen,
-      [['SERVICE', 'NODE', 'VERSION', 'STATUS', 'SINCE', 'CALLS', 'METHODS'], ...rows],
+      [['SERVICE', 'NODE', 'VERSION', 'STATUS', ...weightColumn('WEIGHT'), 'SINCE', 'CALLS', 'METHODS'], ...rows],
       screen.columns(),
     )
   }
@@ -36,8 +39,8 @@ export function showServices(
  * and `metaPending` distinguishes it from empty metadata.
  */
 export function describeInstance(instance: Instance): object {
-  const { service, node, version, status, statusAt, reason, methods, meta, metaPending, address } = instance
-  const offer = { calls: address, methods, meta, metaPending }
+  const { service, node, version, status, statusAt, reason, methods, meta, metaPending, weight, address } = instance
+  const offer = { calls: address, methods, meta, metaPending, weight }
   return { service, node, version, status, since: statusAt, reason: reason ?? null, ...offer }
 }
 

@@ -86,9 +86,10 @@ function changeOf(former: Member | undefined, member: Member): string | undefine
 
 function serviceChanges(client: ClusterClient): Change[] {
   return client.serviceEvents().map(({ type, instance }) => {
-    const { service, node, status, reason } = instance
+    const { service, node, status, reason, weight } = instance
+    const weightSuffix = weight === 1 ? '' : `, weight ${weight}`
     const statusSuffix = status === 'running' ? '' : `, ${status}`
-    const detail = `at ${node}${statusSuffix}${reason === undefined ? '' : `: ${reason}`}`
+    const detail = `at ${node}${weightSuffix}${statusSuffix}${reason === undefined ? '' : `: ${reason}`}`
     return { kind: 'service', what: type, name: service, detail, fields: describeInstance(instance) }
   })
 }

@@ -47,6 +47,11 @@ export interface ProvideOptions {
    * that has none.
    */
   readonly version?: string
+  /**
+   * This instance's share of calls, relative to the other instances: a finite number from 0 up. With 0, the instance gets
+   * only the calls that name it in `nodes`. Change it with `registration.setWeight`. Default 1.
+   */
+  readonly weight?: number
   /** Do not start the service until `registration.resume()` is called. Default false. */
   readonly paused?: boolean
   /**
@@ -107,8 +112,9 @@ export interface StopDeadlines {
 const NO_WAITING: StopDeadlines = { callsEndAt: Number.NEGATIVE_INFINITY, orderEndsAt: Number.NEGATIVE_INFINITY }
 
 const OPTION_RULES: Rules<ProvideOptions> = {
-  meta: unchecked, // The registry validates `meta` and `version`.
+  meta: unchecked, // The registry validates `meta`, `version` and `weight`.
   version: unchecked,
+  weight: unchecked,
   paused: flag,
   use: middlewareList,
   maxInFlight: or(null, integer(1)),
@@ -191,7 +197,8 @@ export class ProvidedServices {
       const version = options.version ?? contract?.version ?? ''
       const methods = listMethods()
       const announced = contract === undefined ? undefined : contractAnnounced(contract)
-      registry.provide({ service: name, version, methods, announced, meta: options.meta, status }, clock.wallMs())
+      const { meta, weight } = options
+      registry.provide({ service: name, version, methods, announced, meta, weight, status }, clock.wallMs())
     } catch (error) {
       rpc.services.remove(name)
       throw error

@@ -134,6 +134,16 @@ export class Registration implements AsyncDisposable {
   }
 
   /**
+   * Changes the `weight` of this instance. Other nodes apply it shortly afterwards, and in-flight calls continue. Throws
+   * INVALID_ARGUMENT unless it is a finite number from 0 up, and the previous weight then stays in effect.
+   */
+  setWeight(weight: number): void {
+    this.#assertProvided()
+    this.#parts.registry.setWeight(this.service, weight, this.#parts.clock.wallMs())
+    this.#parts.flush()
+  }
+
+  /**
    * Removes the service from discovery, rejects new calls with DRAINING, and waits for in-flight calls. Resolves with
    * true if they all finished within `timeout` ms (default 10,000). The service stays drained until `resume` or `stop`.
    * A service that has not started yet will not start.

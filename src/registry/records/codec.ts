@@ -10,6 +10,7 @@ import { isShoalPayload, PAYLOAD_MAGIC } from '../../base/gossip-payload.js'
 import { escapeKey } from '../../base/index-keys.js'
 import { MsgpackScan } from '../../base/msgpack-scan.js'
 import { announcedFields, announcedLists } from './announced-methods.js'
+import { metaWithWeight } from './call-weight.js'
 import type { DigestEntry, Held, RecordSet, RegistryMessage, Removal } from './messages.js'
 import { parseMessage, parseMeta } from './parse.js'
 import {
@@ -197,7 +198,8 @@ function removalFields({ service, rev }: Removal): unknown[] {
 }
 
 function recordFields(record: RegistryRecord): unknown[] {
-  const { service, version, status, statusAt, reason, methods, meta, rev, metaRef } = record
+  const { service, version, status, statusAt, reason, methods, rev, metaRef } = record
+  const meta = metaWithWeight(record)
   const fields = [service, version, SERVICE_STATUSES.indexOf(status), statusAt, reason ?? null, methods, meta, rev]
   return metaRef === undefined ? fields : [...fields, [metaRef.hash, metaRef.bytes]]
 }

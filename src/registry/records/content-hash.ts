@@ -32,16 +32,21 @@ export function setHash(all: Iterable<DigestEntry>): SetHash {
   return { a, b }
 }
 
-export type Content = Pick<RegistryRecord, 'service' | 'version' | 'status' | 'reason' | 'methods' | 'meta' | 'metaRef'>
+export type Content = Pick<
+  RegistryRecord,
+  'service' | 'version' | 'status' | 'reason' | 'methods' | 'meta' | 'metaRef' | 'callWeight'
+>
 
 /** Returns a 53-bit hash in hex. The node, its address and timestamps are not included: see `Instance.hash`. */
-export function contentHash({ service, version, status, reason, methods, meta, metaRef }: Content): string {
+export function contentHash(content: Content): string {
+  const { service, version, status, reason, methods, meta, metaRef, callWeight } = content
   const hasher = new Hasher()
   for (const text of [service, version, status, reason ?? '']) hasher.text(text)
   hasher.word(methods.length)
   for (const method of methods) hasher.text(method)
   if (metaRef === undefined) hasher.data(meta)
   else hasher.text(metaRef.hash)
+  if (callWeight !== undefined) hasher.data(callWeight)
   // Converting one number gives a flat string; joining two strings would keep three objects in memory.
   return ((hasher.first() & 0x1f_ffff) * 0x1_0000_0000 + hasher.second()).toString(16).padStart(14, '0')
 }

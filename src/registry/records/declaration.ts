@@ -4,6 +4,8 @@
  */
 import valid from 'semver/functions/valid.js'
 import { invalidInput, ShoalError } from '../../base/errors.js'
+import { checkValue } from '../../base/options.js'
+import { DEFAULT_WEIGHT, metaWithWeight, WEIGHT_KEY, weightRule } from './call-weight.js'
 import { copyPlainData } from './plain-data.js'
 import {
   isName,
@@ -25,6 +27,8 @@ export interface ServiceDeclaration {
   readonly methods?: readonly string[] | undefined
   readonly announced?: RegistryRecord['announced']
   readonly meta?: ServiceMeta | undefined
+  /** The weight for load balancing. Default 1. */
+  readonly weight?: number | undefined
   /** Default `starting`. */
   readonly status?: ServiceStatus | undefined
   readonly reason?: string | undefined
@@ -33,7 +37,7 @@ export interface ServiceDeclaration {
 /** The validated fields of a record that the user controls. */
 export type RecordContent = Pick<
   RegistryRecord,
-  'service' | 'version' | 'status' | 'reason' | 'methods' | 'announced' | 'meta'
+  'service' | 'version' | 'status' | 'reason' | 'methods' | 'announced' | 'meta' | 'callWeight'
 >
 
 /** Validates a service declaration. Throws INVALID_ARGUMENT or TOO_LARGE. */
@@ -49,7 +53,14 @@ export function checkDeclaration(declaration: ServiceDeclaration): RecordContent
     methods: checkMethods(service, methods),
     announced,
     meta: checkMeta(service, meta),
+    callWeight: declaration.weight === undefined ? undefined : checkWeight(declaration.weight),
   }
+}
+
+/** Returns the `callWeight` of a record, which is `undefined` for the default weight. Throws INVALID_ARGUMENT. */
+export function checkWeight(weight: number): number | undefined {
+  checkValue('weight', weight, weightRule)
+  return weight === DEFAULT_WEIGHT ? undefined : weight + 0 // Adding 0 turns -0 into 0.
 }
 
 /**
@@ -72,6 +83,8 @@ export function checkMeta(service: string, meta: unknown): ServiceMeta {
   if (typeof meta !== 'object' || meta === null || Array.isArray(meta)) {
     throw invalidInput(`meta of ${service} must be an object of plain data`)
   }
+  if ((meta as ServiceMeta)[WEIGHT_KEY] !== undefined)
+    throw invalidInput(`meta of ${service} has the reserved key '${WEIGHT_KEY}'; use the option weight or another key`)
   const copy = copyPlainData(meta, LARGE_META_LIMITS)
   if (copy.ok) return copy.value as ServiceMeta
   if (copy.fault === 'too-large') {
@@ -105,7 +118,7 @@ export function checkReason(reason: string | undefined): string | undefined {
 
 /** Adds the weight (the approximate size in bytes) to a record. Throws TOO_LARGE if it exceeds the limit. */
 export function weighRecord(record: Omit<RegistryRecord, 'weight'>): RegistryRecord {
-  const meta = copyPlainData(record.meta, META_LIMITS)
+  const meta = copyPlainData(metaWithWeight(record), META_LIMITS)
   const weight = recordWeight(record, meta.ok ? meta.weight : Number.POSITIVE_INFINITY)
   if (weight <= RECORD_LIMITS.recordWeightMax) return { ...record, weight }
   throw new ShoalError(

@@ -13,6 +13,7 @@ import {
   checkMeta,
   checkReason,
   checkStatus,
+  checkWeight,
   type ServiceDeclaration,
   weighRecord,
 } from './declaration.js'
@@ -104,6 +105,14 @@ export class OwnRecords {
     const record = this.#existing(service)
     const metaFields = this.#inlineOrReference(service, checkMeta(service, meta))
     return this.#write(weighRecord({ ...record, ...this.#nextVersion(), ...metaFields }), at)
+  }
+
+  /** Returns `undefined` if nothing changes. Throws INVALID_ARGUMENT or TOO_LARGE, and the old weight then stays. */
+  setWeight(service: string, weight: number, at: number): Change | undefined {
+    const record = this.#existing(service)
+    const callWeight = checkWeight(weight)
+    if (callWeight === record.callWeight) return undefined
+    return this.#write(weighRecord({ ...record, ...this.#nextVersion(), callWeight }), at)
   }
 
   /** Removes a service. Returns `undefined` if the service is not provided. */

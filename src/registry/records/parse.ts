@@ -5,6 +5,7 @@
  */
 import { withAnnounced } from './announced-methods.js'
 import { isBootId } from './boot-id.js'
+import { splitWeight } from './call-weight.js'
 import type { DigestEntry, Held, RecordSet, RegistryMessage, Removal } from './messages.js'
 import { copyPlainData, type PlainLimits } from './plain-data.js'
 import {
@@ -120,10 +121,11 @@ function parseRecord(value: unknown, owner: Owner): RegistryRecord | undefined {
   if (methods === undefined || parsed === undefined || (refFields !== undefined && metaRef === undefined))
     return undefined
   const weight = recordWeight({ service, version, reason, methods, metaRef }, parsed.weight)
-  if (weight > RECORD_LIMITS.recordWeightMax) return undefined
+  const split = splitWeight(parsed.meta)
+  if (weight > RECORD_LIMITS.recordWeightMax || split === undefined) return undefined
   const { node, bootId } = owner
-  const { meta } = parsed
-  return { node, bootId, service, version, status, statusAt, reason, methods, meta, metaRef, rev, weight }
+  const { meta, callWeight } = split
+  return { node, bootId, service, version, status, statusAt, reason, methods, meta, metaRef, callWeight, rev, weight }
 }
 
 function parseMethods(value: unknown): readonly string[] | undefined {

@@ -45,6 +45,8 @@ export interface RegistryRecord {
   readonly meta: ServiceMeta
   /** Set if the metadata is too large to be sent with the record. Receivers fetch it separately. */
   readonly metaRef?: MetaRef | undefined
+  /** The weight for load balancing, which users see as `Instance.weight`. Default 1. */
+  readonly callWeight?: number | undefined
   /** The owner's revision number at the time of this change. The owner increments it with every change. */
   readonly rev: number
   /** The approximate size in bytes. It is not sent, because sender and receiver compute the same value. */
@@ -68,9 +70,11 @@ export interface Instance {
   readonly meta: ServiceMeta
   /** True while a large `meta` is still being fetched; an `update` event follows when it is here. */
   readonly metaPending: boolean
+  /** Its share of calls, relative to the other instances. See the option `weight` of `provide`. */
+  readonly weight: number
   /**
-   * Hash of service, version, status, reason, methods and meta. Instances on different nodes that offer the same have
-   * the same hash. Use it to detect changes; it is not cryptographic.
+   * Hash of service, version, status, reason, methods, meta and weight. Instances on different nodes that offer the
+   * same have the same hash. Use it to detect changes; it is not cryptographic.
    */
   readonly hash: string
   /** `host:port` at which its node accepts calls. */

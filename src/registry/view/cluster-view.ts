@@ -7,6 +7,7 @@
 import type { AnnouncedMethod } from '../../base/service-types.js'
 import { mergeMethodOptions } from '../records/announced-methods.js'
 import { isBootId } from '../records/boot-id.js'
+import { DEFAULT_WEIGHT } from '../records/call-weight.js'
 import { contentHash } from '../records/content-hash.js'
 import type { MemberView, RegistryEffect, ServiceEndpoint } from '../records/effects.js'
 import { NodeRecords, type StoredRecord } from '../records/node-records.js'
@@ -442,6 +443,7 @@ function makeInstance(
     methods,
     meta,
     metaPending,
+    weight: record.callWeight ?? DEFAULT_WEIGHT,
     hash,
     address,
     local,

@@ -39,6 +39,7 @@ class FakeSource implements ServiceSource {
       methods: [],
       meta: {},
       metaPending: false,
+      weight: 1,
       hash: '',
     } as const
     const instance = { node, service, ...facts, address: `${node}:1`, local: false }

@@ -154,6 +154,7 @@ describe('a service', () => {
         methods: ['get', 'put'],
         meta: {},
         metaPending: false,
+        weight: 1,
         hash: expect.stringMatching(/^[0-9a-f]{14}$/),
         address: 'a:1',
         local: false,

@@ -24,6 +24,7 @@ function instance(node: string, changes: Partial<Instance> = {}): Instance {
     methods: ['get'],
     meta: {},
     metaPending: false,
+    weight: 1,
     hash: '',
     address: `${node}:1`,
     local: false,
