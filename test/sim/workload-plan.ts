@@ -3,6 +3,7 @@
  * description is plain data. It knows nothing about load shedding, and all its times are in proportion to the timeout.
  */
 import { type Random, randomInt, seededRandom } from '../../src/base/random.js'
+import type { Fleet } from './workload-fleet-plan.js'
 
 /** The timeout of a call that sets none. */
 const DEFAULT_TIMEOUT_MS = 15_000
@@ -74,11 +75,14 @@ export interface Workload {
     | { readonly kind: 'locked'; readonly share: number; readonly load: number }
     | undefined
   readonly disturbances: readonly Disturbance[]
+  /** The location and health of the instances. Without a fleet, all instances are alike. */
+  readonly fleet?: Fleet
 }
 
-const pick = <const T>(random: Random, items: readonly T[]): T => items[randomInt(random, items.length)] as T
+/** Draws one of the items. */
+export const pick = <const T>(random: Random, items: readonly T[]): T => items[randomInt(random, items.length)] as T
 /** Draws from a log-uniform distribution, and rounds to two digits. */
-const between = (random: Random, low: number, high: number): number =>
+export const between = (random: Random, low: number, high: number): number =>
   Number((low * (high / low) ** random()).toPrecision(2))
 
 const hasLongTail = ({ distribution }: Workload): boolean => distribution !== 'narrow' && distribution !== 'uniform'
@@ -104,7 +108,7 @@ export function disturbedUntilMs({ disturbances }: Workload): number {
 
 /** The time for which new requests start. */
 export function durationMs(workload: Workload): number {
-  return disturbedUntilMs(workload) + TIMEOUTS_AFTER * workload.timeoutMs
+  return workload.fleet?.durationMs ?? disturbedUntilMs(workload) + TIMEOUTS_AFTER * workload.timeoutMs
 }
 
 /** The factor by which the disturbances multiply the latency or the traffic. If two overlap, the larger applies. */
@@ -208,7 +212,8 @@ function generateDisturbance(workload: Workload, random: Random, atMs: number): 
   }
 }
 
-function estimateRequests(workload: Workload): number {
+/** The number of requests that a run is expected to send. */
+export function estimateRequests(workload: Workload): number {
   const stepMs = workload.timeoutMs / 4
   let workMs = 0
   for (let atMs = 0; atMs < durationMs(workload); atMs += stepMs)

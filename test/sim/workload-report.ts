@@ -1,4 +1,5 @@
 /** Formats workloads and their outcomes for people. */
+import type { Failure, Fleet } from './workload-fleet-plan.js'
 import { capacityPerMs, type Disturbance, durationMs, factorAt, type Workload } from './workload-plan.js'
 import type { Outcome } from './workload-run.js'
 import type { Tally } from './workload-verdict.js'
@@ -40,7 +41,29 @@ export function describeWorkload(workload: Workload): string {
     ...(slowKey?.kind === 'slow' ? [`slow key, share ${slowKey.share}, ${slowKey.timeouts} timeouts`] : []),
     ...(slowKey?.kind === 'locked' ? [`locked key, share ${slowKey.share}, load ${slowKey.load}`] : []),
     ...workload.disturbances.map((each) => `${describeDisturbance(workload, each)} at ${seconds(each.atMs)}`),
+    ...(workload.fleet === undefined ? [] : describeFleet(workload.fleet)),
   ].join('; ')
+}
+
+function describeFleet({ zones, crossZoneMs, linkMs, hasLocalInstance, isIdempotent, failures }: Fleet): string[] {
+  return [
+    isIdempotent ? 'idempotent' : 'not idempotent',
+    `links ${linkMs} ms`,
+    ...(zones > 0 ? [`${zones} zones, ${crossZoneMs} ms apart`] : []),
+    ...(hasLocalInstance ? ['instance 0 is local'] : []),
+    ...(failures.length === 0 ? ['no failure'] : failures.map(describeFailure)),
+  ]
+}
+
+function describeFailure({ kind, instance, atMs, forMs, share, factor, warmUpCalls }: Failure): string {
+  const isCold = kind === 'cold cache' || kind === 'late start'
+  return [
+    `instance ${instance}: ${kind}`,
+    ...(isCold || kind === 'slow' || kind === 'slow errors' ? [`x${factor}`] : []),
+    ...(['fast errors', 'slow errors', 'refusals', 'empty', 'hang'].includes(kind) ? [`(share ${share})`] : []),
+    `at ${seconds(atMs)}`,
+    isCold ? `for ${warmUpCalls} calls` : forMs === undefined ? 'lasting' : `for ${seconds(forMs)}`,
+  ].join(' ')
 }
 
 function describeDisturbance(workload: Workload, each: Disturbance): string {
@@ -58,22 +81,33 @@ export function describeTally({ answered, failed, failedLate }: Tally): string {
   return `${answered} answered, ${failed} failed (${percent} %, ${failedLate} late)`
 }
 
-/** Returns a table with one row for each timeout of the run. A request is in the row in which it started. */
+/**
+ * Returns a table with one row for each timeout of the run. With a fleet, the table has 12 rows, and shows how often
+ * the handler ran on each instance. A request is in the row in which it started.
+ */
 export function timeline(workload: Workload, runs: Record<string, readonly Outcome[]>): string {
   const row = (cells: (string | number)[]): string => cells.map((cell) => `${cell}`.padStart(9)).join('')
   const header = row(['from', 'traffic', 'latency'])
-  const columns = Object.keys(runs).map((name) => `${row(['answered', 'failed', 'mean ms'])}  ${name}`.padEnd(70))
+  const stepMs = workload.fleet === undefined ? workload.timeoutMs : durationMs(workload) / 12
+  const instances = workload.fleet === undefined ? [] : [...Array(workload.instances).keys()]
+  const perInstance = (cell: (instance: number) => string | number): string =>
+    instances.map((each) => `${cell(each)}`.padStart(5)).join('')
+  const width = 70 + 5 * instances.length
+  const titles = row(['answered', 'failed', 'mean ms']) + perInstance((each) => `#${each}`)
+  const columns = Object.keys(runs).map((name) => `${titles}  ${name}`.padEnd(width))
   const lines = [[header, ...columns].join(' |')]
-  for (let fromMs = 0; fromMs < durationMs(workload); fromMs += workload.timeoutMs) {
+  for (let fromMs = 0; fromMs < durationMs(workload); fromMs += stepMs) {
     const factors = (['traffic', 'latency'] as const).map(
-      (of) => `x${short(factorAt(workload, of, fromMs + workload.timeoutMs / 2))}`,
+      (of) => `x${short(factorAt(workload, of, fromMs + stepMs / 2))}`,
     )
     const cells = Object.values(runs).map((outcomes) => {
-      const started = outcomes.filter(({ atMs }) => atMs >= fromMs && atMs < fromMs + workload.timeoutMs)
+      const started = outcomes.filter(({ atMs }) => atMs >= fromMs && atMs < fromMs + stepMs)
       const times = started.filter(({ error }) => error === undefined).map(({ tookMs }) => tookMs)
       const meanMs = times.length === 0 ? '' : Math.round(times.reduce((sum, ms) => sum + ms) / times.length)
       const errors = countEach(started.flatMap(({ error }) => error ?? []))
-      return `${row([times.length, started.length - times.length, meanMs])}  ${errors}`.padEnd(70)
+      const ranOn = started.flatMap((each) => each.ranOn ?? [])
+      const calls = perInstance((instance) => ranOn.filter((each) => each === instance).length)
+      return `${row([times.length, started.length - times.length, meanMs])}${calls}  ${errors}`.padEnd(width)
     })
     lines.push([row([seconds(fromMs), ...factors]), ...cells].join(' |'))
   }

@@ -6,6 +6,8 @@
 import { seededRandom } from '../../src/base/random.js'
 import { currentCall, isRpcError } from '../../src/index.js'
 import { createTestNetwork, type ShoalNode, type TestNetwork, type TestNodeOptions } from '../../src/testing/index.js'
+import { EMPTY, RunningFleet } from './workload-fleet.js'
+import type { Fleet } from './workload-fleet-plan.js'
 import { capacityPerMs, durationMs, factorAt, idleResponseMs, type Workload } from './workload-plan.js'
 
 type CallOptions = NonNullable<Parameters<ShoalNode['remote']>[3]>
@@ -14,6 +16,8 @@ type CallOptions = NonNullable<Parameters<ShoalNode['remote']>[3]>
 export interface Policy {
   readonly node?: TestNodeOptions
   readonly call?: CallOptions
+  /** The seed of the nodes' own random numbers. Default: the seed of the workload. */
+  readonly networkSeed?: number
 }
 
 export interface Outcome {
@@ -23,6 +27,8 @@ export interface Outcome {
   readonly tookMs: number
   /** The error code and `executed` of a failed request. */
   readonly error: string | undefined
+  /** With a fleet, the instances on which the handler ran. */
+  readonly ranOn?: readonly number[]
 }
 
 /** Each source of requests, such as a worker or a burst, has a range of this many IDs. */
@@ -34,6 +40,8 @@ const TAIL_MAX = 8
 
 /** The purposes of a request's random numbers. The latency draws use the numbers from `LATENCY` on. */
 const [KEY, PAUSE, LATENCY] = [0, 1, 2]
+/** The draws for the failures of instances use the numbers from this one downward. */
+const FAILURE = -1
 
 const DISTRIBUTIONS: Record<Workload['distribution'], (random: () => number) => number> = {
   narrow: (random) => 0.9 + 0.2 * random(),
@@ -45,10 +53,12 @@ const DISTRIBUTIONS: Record<Workload['distribution'], (random: () => number) => 
 
 /** Runs the workload, and returns the outcomes in the order in which the requests ended. */
 export async function runWorkload(workload: Workload, policy: Policy): Promise<Outcome[]> {
-  const net = createTestNetwork({ seed: workload.seed, latencyMs: 0.5 })
+  const net = createTestNetwork({ seed: policy.networkSeed ?? workload.seed, latencyMs: 0.5 })
+  const run = new Run(net, workload, policy)
   try {
-    return await new Run(net, workload, policy).finish()
+    return await run.finish()
   } finally {
+    run.fleet?.close()
     await net.close()
   }
 }
@@ -73,6 +83,7 @@ class Pool {
 }
 
 class Run {
+  readonly fleet: RunningFleet | undefined
   readonly #net: TestNetwork
   readonly #workload: Workload
   readonly #policy: Policy
@@ -91,20 +102,39 @@ class Run {
     this.#policy = policy
     this.#requestsPerMs = workload.utilization * capacityPerMs(workload)
     this.#durationMs = durationMs(workload)
+    this.fleet = workload.fleet && this.#createFleet(workload.fleet)
   }
 
   async finish(): Promise<Outcome[]> {
-    await this.#deploy()
+    this.#callers = await (this.fleet?.deploy() ?? this.#deploy())
     this.#startMs = this.#net.now()
     const { loop, timeoutMs } = this.#workload
     const traffic = loop.kind === 'open' ? this.#runOpenLoop() : this.#runClosedLoop(loop)
-    const all = Promise.all([traffic, ...this.#runBurstsAndPauses()])
+    const all = Promise.all([traffic, ...this.#runBurstsAndPauses(), ...(this.fleet?.runOutages() ?? [])])
     await this.#net.advance(this.#durationMs) // Cheaper than `run`, which polls.
     await this.#net.run(all, { timeout: 10 * timeoutMs })
-    return this.#outcomes
+    const ranOn = this.fleet?.ranOn
+    return ranOn ? this.#outcomes.map((each) => ({ ...each, ranOn: ranOn.get(each.id) ?? [] })) : this.#outcomes
   }
 
-  async #deploy(): Promise<void> {
+  #createFleet(fleet: Fleet): RunningFleet {
+    const { instances, resource, slots } = this.#workload
+    const shared = resource === 'shared pool' ? new Pool(slots * instances) : undefined
+    return new RunningFleet({
+      workload: { ...this.#workload, fleet },
+      net: this.#net,
+      nodeOptions: this.#policy.node,
+      now: () => this.#now(),
+      draw: (id, instance) => this.#randomOf(id, FAILURE - instance)(),
+      createWork: () => {
+        const pool = resource === 'pool' ? new Pool(slots) : shared
+        return (id, factor) => this.#work(pool, id, 0, factor)
+      },
+    })
+  }
+
+  /** Returns the callers. */
+  async #deploy(): Promise<ShoalNode[]> {
     const { instances, callers, topology, resource, slots, backendCalls } = this.#workload
     const shared = resource === 'shared pool' ? new Pool(slots * instances) : undefined
     for (const node of await this.#startNodes('backend', instances)) {
@@ -123,8 +153,9 @@ class Run {
       }
       await this.#net.run(node.provide('relay', { get }))
     }
-    this.#callers = await this.#startNodes('caller', callers)
+    const nodes = await this.#startNodes('caller', callers)
     await this.#net.settled()
+    return nodes
   }
 
   async #startNodes(role: string, count: number): Promise<ShoalNode[]> {
@@ -139,16 +170,17 @@ class Run {
 
   /** The options of the innermost calls. */
   #repeatOptions(): CallOptions {
-    const { repeats, latencyMs } = this.#workload
+    const { repeats, latencyMs, fleet } = this.#workload
     if (repeats === 'hedged') return { idempotent: true, hedge: Math.ceil(3 * latencyMs) }
-    return repeats === 'retried' ? { idempotent: true, retries: { error: 2 } } : {}
+    if (repeats === 'retried') return { idempotent: true, retries: { error: 2 } }
+    return fleet?.isIdempotent === true ? { idempotent: true } : {}
   }
 
-  async #work(pool: Pool | undefined, id: number, part: number): Promise<void> {
+  async #work(pool: Pool | undefined, id: number, part: number, factor = (): number => 1): Promise<void> {
     const { slowKey, timeoutMs, latencyMs, distribution, skipsCancelled } = this.#workload
     const signal = skipsCancelled ? currentCall()?.signal : undefined
     const wait = (ms: () => number) => (): Promise<void> | undefined => {
-      return signal?.aborted === true ? undefined : this.#net.sleep(this.#stallMs() + ms())
+      return signal?.aborted === true ? undefined : this.#net.sleep(this.#stallMs() + ms() * factor())
     }
     if (slowKey !== undefined && part === 0 && this.#randomOf(id, KEY)() < slowKey.share) {
       if (slowKey.kind === 'slow') return wait(() => slowKey.timeouts * timeoutMs)()
@@ -187,7 +219,7 @@ class Run {
     const atMs = this.#now()
     let error: string | undefined
     for (let triesLeft = repeats === 'retried by the application' ? 3 : 1; triesLeft > 0; triesLeft--) {
-      error = await node.remote(service, 'get', [id, 0], options).then(() => undefined, describeFailure)
+      error = await node.remote(service, 'get', [id, 0], options).then(describeAnswer, describeFailure)
       if (error === undefined) break
       if (triesLeft > 1) await this.#net.sleep(timeoutMs / 10)
     }
@@ -260,6 +292,10 @@ class Run {
   #sleepUntil(atMs: number): Promise<void> {
     return this.#net.sleep(Math.max(0, atMs - this.#now()))
   }
+}
+
+function describeAnswer(answer: unknown): string | undefined {
+  return answer === EMPTY ? EMPTY : undefined
 }
 
 /** Any error other than a failed call is a bug in the simulation, and ends the run. */

@@ -1,4 +1,5 @@
 /** Decides from the outcomes of two runs of a workload whether a policy did harm, compared with a baseline policy. */
+import { EMPTY } from './workload-fleet.js'
 import { disturbedUntilMs, type Workload } from './workload-plan.js'
 import type { Outcome } from './workload-run.js'
 
@@ -34,6 +35,31 @@ export function judge(policy: Tally, baseline: Tally): Verdict {
   if (policy.failedLate > 0 && baseline.failedLate === 0) return 'harmed for good'
   if (isWorse(policy, baseline)) return 'harmed'
   return isWorse(baseline, policy) ? 'helped' : 'neutral'
+}
+
+export interface BalancingTally {
+  readonly calls: number
+  readonly failed: number
+  /** Answers for which no work was done. No balancer can recognize them, so they do not count as failed. */
+  readonly empty: number
+  /** Calls whose handler ran more than once. */
+  readonly duplicated: number
+}
+
+/** Counts the outcomes of one run with a fleet. */
+export function tallyBalancing(outcomes: readonly Outcome[]): BalancingTally {
+  const empty = outcomes.filter(({ error }) => error === EMPTY).length
+  return {
+    calls: outcomes.length,
+    failed: outcomes.filter(({ error }) => error !== undefined).length - empty,
+    empty,
+    duplicated: outcomes.filter(({ ranOn = [] }) => ranOn.length > 1).length,
+  }
+}
+
+/** Whether the share of failed or empty calls is more than one percentage point higher in the first run. */
+export function exceedsByOnePoint(field: 'failed' | 'empty', one: BalancingTally, other: BalancingTally): boolean {
+  return 100 * (one[field] * other.calls - other[field] * one.calls) > one.calls * other.calls
 }
 
 /** Compares whole numbers, so that rounding cannot decide a result at either boundary. */
