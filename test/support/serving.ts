@@ -69,7 +69,7 @@ export class Serving {
       resolveOutcome(outcome)
     }
     const call = servedCall(changes, { settled, end: (ended, reason) => ended.end(reason) })
-    this.services.serve(call)
+    this.services.serve(call, changes.lookedAt)
     answer.catch(() => {}) // A test may check only the outcomes.
     return { outcomes, answer, end: (reason) => call.end(reason) }
   }

@@ -184,6 +184,7 @@ export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
   'src/rpc/channel/server.ts': ['sockets'],
   'src/rpc/channel/socket.ts': ['node', 'sockets'],
   'src/rpc/rpc.ts': [],
+  'src/rpc/serving/admission-control.ts': [],
   'src/rpc/serving/admission-queue.ts': ['timers'],
   'src/rpc/serving/add-reply-metadata.ts': [],
   'src/rpc/serving/current-call.ts': ['global'],

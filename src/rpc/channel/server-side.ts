@@ -92,17 +92,17 @@ const REASONS: Readonly<Record<CancelReason, string>> = {
 }
 
 export class ServerSide implements ChannelSide<IncomingCall>, LinkHandler, CallSource {
+  readonly places: CallerSlots = new CallerSlots()
+  readonly share: FairShare
   readonly #options: ServerOptions
   readonly #link: Link
   readonly #channel: Channel<IncomingCall>
-  readonly #share: FairShare
   /** Reading from the link is paused while this is not empty. */
   readonly #deferred: DeferredInput
   readonly #replies: ReplyWriter
   readonly #methods: IncomingMethods
   /** Calls whose handlers have not answered yet. */
   readonly #running = new RunningCalls()
-  readonly #callerSlots = new CallerSlots()
   /** A placeholder until the hello has arrived. */
   #caller: CallerIdentity
   #isFirstRead = true
@@ -128,7 +128,7 @@ export class ServerSide implements ChannelSide<IncomingCall>, LinkHandler, CallS
     const budget = new ByteBudget(limits.receivedBytesMax, received, () => this.#evictForMemory())
     this.#options = options
     this.#unsent = new ByteBudget(Number.POSITIVE_INFINITY, unsent, () => this.#disconnect('unsent-replies'))
-    this.#share = share
+    this.share = share
     this.#deferred = new DeferredInput({ slabs: slabs.received, budget, share, serve: () => this.#serveDeferred() })
     this.#link = options.open(this)
     const keepalive = { pingMs, probeMs, silenceMs: stallMs }
@@ -309,7 +309,7 @@ export class ServerSide implements ChannelSide<IncomingCall>, LinkHandler, CallS
    * Whether to stop between two frames, either to let other connections run or until the caller has read its replies.
    */
   shouldYield(): boolean {
-    return this.#share.shouldYield() || this.#isThrottled
+    return this.share.shouldYield() || this.#isThrottled
   }
 
   handleDrain(): void {
@@ -385,14 +385,14 @@ export class ServerSide implements ChannelSide<IncomingCall>, LinkHandler, CallS
       else lost.push(call)
     }
     this.#cancelInBatches(lost)
-    this.#callerSlots.close()
+    this.places.close()
     this.#discardInput()
   }
 
   /** Cancels the calls in batches, so that other connections are served in between. */
   #cancelInBatches(lost: IncomingCall[]): void {
     for (const call of lost.splice(0, CANCEL_BATCH_SIZE)) this.#cancel(call, 'caller-lost')
-    if (lost.length > 0) this.#share.later(() => this.#cancelInBatches(lost))
+    if (lost.length > 0) this.share.later(() => this.#cancelInBatches(lost))
   }
 
   #discardInput(): void {
@@ -485,8 +485,6 @@ export class ServerSide implements ChannelSide<IncomingCall>, LinkHandler, CallS
     call.id = id
     call.accept(head)
     call.cannotReportRefusal = head.cast
-    call.places = this.#callerSlots
-    call.share = this.#share
     call.timeoutMs = timeoutMs
     if (this.#isLeaving) {
       this.#options.counters.add('request-while-leaving')
@@ -504,7 +502,7 @@ export class ServerSide implements ChannelSide<IncomingCall>, LinkHandler, CallS
     const { incomingCallsMax, streamsMax } = this.#options.limits
     const { size } = this.#channel.streams
     // Queued calls must not use up the room for one-way calls, whose callers could not send them again.
-    const runningMax = call.cast ? incomingCallsMax + this.#callerSlots.deferred : incomingCallsMax
+    const runningMax = call.cast ? incomingCallsMax + this.places.deferred : incomingCallsMax
     const hasStreams = head.stream !== undefined || head.inputAt !== undefined
     if (head.ttlMs === 0) {
       // A one-way call with a TTL of 0 is a request that the caller withdrew. See `voidRequest`.
@@ -523,8 +521,8 @@ export class ServerSide implements ChannelSide<IncomingCall>, LinkHandler, CallS
         return
       }
       call.args = hasStreams ? this.#openStreams(call, head, args) : args
-      if (body.end - head.payloadAt <= FRAGMENT_BYTES) call.lookedAt = this.#share.lastClockReading?.() // else the reading is stale
-      this.#serve(call)
+      // After a large payload was decoded, the last clock reading is stale.
+      this.#serve(call, body.end - head.payloadAt <= FRAGMENT_BYTES ? this.share.lastClockReading?.() : undefined)
     }
   }
 
@@ -543,9 +541,9 @@ export class ServerSide implements ChannelSide<IncomingCall>, LinkHandler, CallS
     return inputAt === undefined || inputAt >= args.length ? args : args.with(inputAt, received)
   }
 
-  #serve(call: IncomingCall): void {
+  #serve(call: IncomingCall, now: number | undefined): void {
     try {
-      this.#options.services.serve(call)
+      this.#options.services.serve(call, now)
     } catch {
       // `serve` is not supposed to throw. If it does, only this call fails.
       this.#options.counters.add('dispatcher-threw')
@@ -595,8 +593,7 @@ export class ServerSide implements ChannelSide<IncomingCall>, LinkHandler, CallS
       call.end(reason) // the call itself then reports that it has not run
     else if (call.state === 'running' && call.deadlineAt === call.endsAt) {
       // The caller notices the deadline only at its next sweep, so a reply within one more sweep can still be used.
-      call.deadlineAt += SWEEP_MS
-      this.#options.deadlines.add(call)
+      call.expireAt(call.endsAt + SWEEP_MS, this.#options.deadlines)
     } else this.#cancel(call, reason)
   }
 

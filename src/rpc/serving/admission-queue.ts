@@ -10,12 +10,13 @@
  */
 import { captureContext } from '../../base/async-context.js'
 import type { Clock } from '../../base/clock.js'
+import type { Deadlines } from '../../base/deadlines.js'
 import type { RpcError } from '../../base/errors.js'
 import { LinkedList } from '../../base/linked-list.js'
 import { TaskBatcher } from '../../base/task-batcher.js'
 import type { Capacity, Load } from './capacity.js'
 import { CheapCalls } from './cheap-calls.js'
-import type { IncomingCall, LoopShare, QueueEntry } from './incoming-call.js'
+import type { CallServer, IncomingCall, LoopShare, QueueEntry } from './incoming-call.js'
 import type { CallableService } from './provided.js'
 import { QueueBudget } from './queue-budget.js'
 
@@ -35,13 +36,12 @@ const SKIPPED_MAX = 16
 const LOOP_WAIT_MS_MIN = 20
 
 export interface AdmissionQueueOptions {
-  readonly serve: (call: IncomingCall) => void
+  readonly server: CallServer
   /** Refuses a call that has waited too long for the event loop. */
   readonly shed: (call: IncomingCall, service: CallableService, waitedMs: number) => void
   /** Refuses a call that was cancelled while it waited for the event loop. */
   readonly drop: (call: IncomingCall, service: CallableService) => void
-  /** Sets the time at which the list of deadlines next calls `expire` on the call. */
-  readonly expireAt: (call: IncomingCall, at: number) => void
+  readonly deadlines: Deadlines
   readonly now: () => number
   readonly clock: Pick<Clock, 'setImmediate'>
   /** The calls of all services. */
@@ -72,7 +72,7 @@ export class AdmissionQueue {
     const now = this.#options.now()
     if (!call.cast) {
       // The wait ends early enough for the refusal to arrive, so that the caller knows that the call has not run.
-      this.#options.expireAt(call, now + Math.min(SLOT_WAIT_MS_MAX, (call.endsAt - now) * 0.75))
+      this.#expireAt(call, now + Math.min(SLOT_WAIT_MS_MAX, (call.endsAt - now) * 0.75))
       usage.isWaiting = true
     }
     this.#enter(call, queue, { service, slot: { capacity, refusal } })
@@ -89,7 +89,7 @@ export class AdmissionQueue {
     if (!isBehind && (this.#loopQueues.size === 0 || !this.#loopQueues.has(share))) return false
     const known = this.#loopQueues.get(share)
     const queue = known ?? new LinkedList<IncomingCall>()
-    this.#options.expireAt(call, this.#shedAt(call, this.#options.now()))
+    this.#expireAt(call, this.#shedAt(call, this.#options.now()))
     this.#enter(call, queue, { service, slot: undefined })
     countDeferred(call, service, 1)
     this.#cheapCalls.add(call, service)
@@ -118,12 +118,16 @@ export class AdmissionQueue {
     })
   }
 
+  #expireAt(call: IncomingCall, at: number): void {
+    // A call that has waited before is already in the list of deadlines, whose timer may be set for a later time.
+    call.expireAt(at, call.hasWaited ? this.#options.deadlines : undefined)
+  }
+
   #enter(
     call: IncomingCall,
     queue: LinkedList<IncomingCall>,
     { service, slot }: Pick<QueueEntry, 'service' | 'slot'>,
   ): void {
-    call.state = 'waiting'
     call.waiting = { service, slot, queue, node: queue.add(call), inContext: captureContext() }
     // A drain must wait for queued calls as well as for running ones.
     for (const load of [service.load, this.#options.load]) load.hold()
@@ -131,10 +135,9 @@ export class AdmissionQueue {
 
   #start(call: IncomingCall): void {
     this.#leave(call, ({ inContext }) => {
-      this.#options.expireAt(call, call.endsAt)
-      call.lookedAt = undefined
+      this.#expireAt(call, call.endsAt)
       call.hasWaited = true
-      inContext(() => this.#options.serve(call))
+      inContext(() => this.#options.server.serve(call))
     })
   }
 
@@ -143,7 +146,6 @@ export class AdmissionQueue {
     if (waiting === undefined) return
     const { service, slot, queue, node } = waiting
     call.waiting = undefined
-    call.state = 'arrived'
     queue.remove(node)
     if (slot !== undefined) {
       const { capacity } = slot

@@ -12,7 +12,7 @@ export interface Capacity {
 }
 
 /** The calls of one method, and the limits that apply to this method alone. */
-export class MethodLoad {
+export class MethodSlots {
   count = 0
   /** Calls that are queued for the event loop. */
   deferred = 0
@@ -31,19 +31,19 @@ export class MethodLoad {
 const METHODS_MAX = 1_024
 
 /** The methods of one service that have a fixed limit or have been called. */
-export class MethodLoads {
-  readonly byName: Map<string, MethodLoad> = new Map()
+export class MethodSlotsTable {
+  readonly byName: Map<string, MethodSlots> = new Map()
   /** Caches the last lookup, because most calls are for the same method as the call before. */
   #lastName = ''
-  #last: MethodLoad | undefined
+  #last: MethodSlots | undefined
 
   constructor(limits: ReadonlyMap<string, number> = new Map()) {
-    for (const [method, maxInFlight] of limits) this.byName.set(method, new MethodLoad(maxInFlight))
+    for (const [method, maxInFlight] of limits) this.byName.set(method, new MethodSlots(maxInFlight))
   }
 
-  of(method: string): MethodLoad | undefined {
+  of(method: string): MethodSlots | undefined {
     if (method === this.#lastName) return this.#last
-    if (!this.byName.has(method) && this.byName.size < METHODS_MAX) this.byName.set(method, new MethodLoad(undefined))
+    if (!this.byName.has(method) && this.byName.size < METHODS_MAX) this.byName.set(method, new MethodSlots(undefined))
     this.#lastName = method
     this.#last = this.byName.get(method)
     return this.#last

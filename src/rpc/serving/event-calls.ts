@@ -40,27 +40,27 @@ export function startCall(
   { args, from, ended }: StartedCall,
 ): boolean {
   const at = now()
-  const source = new EventSource(startable.load, deadlines, ended)
+  const source = new EventSource(startable, deadlines, ended)
   const call = new IncomingCall(source, startable, from.caller, at + startable.timeoutMs)
-  call.eventHandler = startable.handler
   call.args = args
-  call.lookedAt = at
   call.accept({ cast: true, headers: from.headers })
   // An event that was accepted before its service started to drain must still run.
   call.cannotReportRefusal = true
-  services.serve(call)
+  services.serve(call, at)
   if (!call.isSettled) deadlines.add(call)
   return !source.isRefused
 }
 
 class EventSource implements CallSource {
+  readonly eventHandler: Startable['handler']
   isRefused = false
   readonly #load: Load
   readonly #deadlines: Deadlines
   readonly #ended: ((outcome: Outcome) => void) | undefined
   #isReleased = false
 
-  constructor(load: Load, deadlines: Deadlines, ended: ((outcome: Outcome) => void) | undefined) {
+  constructor({ handler, load }: Startable, deadlines: Deadlines, ended: StartedCall['ended']) {
+    this.eventHandler = handler
     this.#load = load
     this.#deadlines = deadlines
     this.#ended = ended

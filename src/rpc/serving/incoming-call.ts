@@ -1,10 +1,10 @@
 /**
- * The state of an incoming call, from its arrival to its reply. The call's source, `Services` and the handler all share
- * this one object, which the handler sees as `currentCall()`. The AbortController is created only when `signal` is
- * read, because most handlers never read it.
+ * The state of an incoming call, from its arrival to its reply. All stages share this one object, which the handler
+ * sees as `currentCall()`, but only one component writes each field. The AbortController is created only when `signal`
+ * is read, because most handlers never read it.
  */
 import { captureContext, type InContext } from '../../base/async-context.js'
-import type { Expiring } from '../../base/deadlines.js'
+import type { Deadlines, Expiring } from '../../base/deadlines.js'
 import { withoutStack } from '../../base/error-values.js'
 import { RpcError } from '../../base/errors.js'
 import type { LinkedList, ListNode } from '../../base/linked-list.js'
@@ -16,13 +16,19 @@ import { traceparentOf } from '../wire/headers.js'
 import type { CallerIdentity } from '../wire/hello.js'
 import type { ReplyMetadata } from '../wire/reply-metadata.js'
 import type { CallContext, MiddlewareContext } from './call-context.js'
-import type { CallerSlots, Capacity, MethodLoad } from './capacity.js'
+import type { CallerSlots, Capacity, MethodSlots } from './capacity.js'
 import { DrainNotifier, type DrainSignal } from './drain-signal.js'
 import type { AnyFunction } from './methods.js'
 import type { CallableService } from './provided.js'
 
 /** The origin of a call: a connection, a local caller or an event. Its functions must not throw. */
 export interface CallSource {
+  /** The slots that the caller uses. Without them, the fair share of the caller is not enforced. */
+  readonly places?: CallerSlots | undefined
+  /** Only a connection has a share of the event loop. */
+  readonly share?: LoopShare | undefined
+  /** For the delivery of an event: the function that runs instead of a method. Such a call is not authorized again. */
+  readonly eventHandler?: AnyFunction | undefined
   /**
    * Receives the outcome exactly once, possibly long after `end`. It must remove the call from the list of deadlines.
    */
@@ -34,12 +40,13 @@ export interface CallSource {
 }
 
 export interface CallServer {
-  /** Settles the call exactly once, possibly before it returns. */
-  serve(call: IncomingCall): void
+  /** Settles the call exactly once, possibly before it returns. Passing the current time saves a clock read. */
+  serve(call: IncomingCall, now?: number): void
 }
 
 /** The component that is responsible for a call from `serve` on. */
 export interface CallOwner {
+  readonly now: () => number
   /** The call's source has ended the call. */
   ended(call: IncomingCall, reason: CancelReason): void
   /** The call has reached the time limit for waiting in a queue, or for running on after it was cancelled. */
@@ -85,9 +92,15 @@ export type IncomingState = 'arrived' | 'waiting' | 'asking' | 'running' | 'fini
 const NO_ARGS: readonly unknown[] = []
 
 export class IncomingCall implements MiddlewareContext, ParentCall, Expiring {
+  readonly source: CallSource
   readonly service: string
   readonly method: string
   readonly caller: CallerIdentity
+  readonly places: CallSource['places']
+  readonly share: CallSource['share']
+  readonly eventHandler: CallSource['eventHandler']
+
+  // Written by the source.
   args: readonly unknown[] = NO_ARGS
   headers: Readonly<Record<string, string>> = NO_HEADERS
   cast = false
@@ -97,40 +110,10 @@ export class IncomingCall implements MiddlewareContext, ParentCall, Expiring {
   mayWait = false
   /** The call was made by a handler, whose work would be wasted if the call were shed. */
   isInner = false
-  /** See `ParentCall`. */
-  shedsNewCalls = false
   /** Receives the items if the result is a stream. It is closed when the call ends. */
   output: ItemSink | undefined
-  /** Once the result stream has sent an item, it is too late for reply metadata. */
-  hasSentItem = false
-  replyMetadata: ReplyMetadata | undefined
-  /** The slots that the call's connection uses. Without them, the fair share of the caller is not enforced. */
-  places: CallerSlots | undefined
-  /** Set for a remote call, together with `timeoutMs`, the time that the call had left when its bytes were read. */
-  share: LoopShare | undefined
+  /** The time that a remote call had left when its bytes were read. */
   timeoutMs = 0
-  /** The call has already been queued once, so it does not wait for the event loop again. */
-  hasWaited = false
-  /**
-   * For a call that delivers an event: the function that runs instead of a method. Such a call is not authorized again.
-   */
-  eventHandler: AnyFunction | undefined
-  /**
-   * The time at which admission checked the call. A source that knows the time sets it before `serve` to save a clock
-   * read.
-   */
-  lookedAt: number | undefined
-
-  /** The deadline of the call, which nested calls inherit. */
-  endsAt: number
-  /**
-   * When the list of deadlines next calls `expire`. This is before `endsAt` while queued, and after it once cancelled.
-   */
-  deadlineAt: number
-  before: Expiring | undefined
-  after: Expiring | undefined
-
-  readonly source: CallSource
   /** The call ID on its connection, for a remote call. */
   id = 0
   /** The caller has received an answer, or has stopped waiting for one. */
@@ -138,32 +121,60 @@ export class IncomingCall implements MiddlewareContext, ParentCall, Expiring {
   /** The bytes that the arguments take from the receive memory budget until the call settles. */
   heldBytes = 0
 
-  state: IncomingState = 'arrived'
+  // Written by `InstrumentedServices`.
+  /** Intercepts the outcome for metrics and tracing. It must call `pass` to deliver the outcome to the source. */
+  watcher: ((outcome: Outcome, pass: () => void) => void) | undefined
+
+  // Written by `Services`.
   holder: CallOwner | undefined
-  provided: CallableService | undefined
-  now: () => number = () => 0
-  /** The method that the call runs. */
+  /** The method that the call runs, once it has started. */
   handler: AnyFunction | undefined
-  waiting: QueueEntry | undefined
-  /**
-   * The load of the call's method. `concurrency` is the method's number of calls in flight when this one was admitted.
-   */
-  methodLoad: MethodLoad | undefined
+  /** The code of the error that the handler threw, if a contract lists that error. */
+  listedError: string | undefined
+
+  // Written by `AdmissionControl`.
+  /** The time at which admission last checked the call. */
+  lookedAt: number | undefined
+  /** See `ParentCall`. */
+  shedsNewCalls = false
+  /** The service, once the call has taken one of its slots. */
+  provided: CallableService | undefined
+  /** The slots of the call's method, of which `concurrency` were in use once this call was admitted. */
+  methodLoad: MethodSlots | undefined
   concurrency = 0
+
+  // Written by `AdmissionQueue`.
+  waiting: QueueEntry | undefined
+  /** The call has already been queued once, so it does not wait for the event loop again. */
+  hasWaited = false
+
+  // Written by `HandlerRunner`.
+  /** Once the result stream has sent an item, it is too late for reply metadata. */
+  hasSentItem = false
   /** Stops the stream that the handler returned. */
   onCancelled: (() => void) | undefined
   /** Wakes the stream that the handler returned, if the handler reads `drainSignal`. */
   onDrain: (() => void) | undefined
-  /** Why the stream that the handler returned has ended. */
-  streamEndReason: StreamEndReason | undefined
   /** An error that shoal threw for this call, such as a schema violation. Middleware sees it like any other error. */
   verdict: RpcError | undefined
-  /** The code of the error that the handler threw, if a contract lists that error. */
-  listedError: string | undefined
+
+  // Written by `addReplyMetadata`.
+  replyMetadata: ReplyMetadata | undefined
+
+  // Written by `Deadlines`.
+  before: Expiring | undefined
+  after: Expiring | undefined
+
+  // Written by the methods of this class.
+  /** The deadline of the call, which nested calls inherit. */
+  endsAt: number
+  /** When `Deadlines` next calls `expire`. This is before `endsAt` while queued, and after it once cancelled. */
+  deadlineAt: number
+  /** Why the stream that the handler returned has ended. */
+  streamEndReason: StreamEndReason | undefined
   #cancelledBy: CancelReason | undefined
+  #isFinished = false
   #isSettled = false
-  /** Intercepts the outcome for metrics and tracing. It must call `pass` to deliver the outcome to the source. */
-  watcher: ((outcome: Outcome, pass: () => void) => void) | undefined
   #controller: AbortController | undefined
   /** The async context in which `signal` was first read; its listeners run there. */
   #inContext: InContext | undefined
@@ -182,6 +193,9 @@ export class IncomingCall implements MiddlewareContext, ParentCall, Expiring {
     this.service = service
     this.method = method
     this.caller = caller
+    this.places = source.places
+    this.share = source.share
+    this.eventHandler = source.eventHandler
     this.endsAt = endsAt
     this.deadlineAt = endsAt
   }
@@ -191,6 +205,13 @@ export class IncomingCall implements MiddlewareContext, ParentCall, Expiring {
     this.headers = headers ?? NO_HEADERS
     this.mayWait = mayWait === true
     this.isInner = isInner === true
+  }
+
+  get state(): IncomingState {
+    if (this.#isFinished) return 'finished'
+    if (this.handler !== undefined) return 'running'
+    if (this.provided !== undefined) return 'asking'
+    return this.waiting === undefined ? 'arrived' : 'waiting'
   }
 
   get isSettled(): boolean {
@@ -215,7 +236,7 @@ export class IncomingCall implements MiddlewareContext, ParentCall, Expiring {
       this.#drainSignal = (this.provided?.drain ?? new DrainNotifier('')).open()
       this.#drainSignal.signal.addEventListener('abort', () => this.onDrain?.())
     }
-    if (this.state === 'finished') this.#drainSignal.release()
+    if (this.#isFinished) this.#drainSignal.release()
     return this.#drainSignal.signal
   }
 
@@ -224,12 +245,16 @@ export class IncomingCall implements MiddlewareContext, ParentCall, Expiring {
     return this.#nested
   }
 
+  now(): number {
+    return this.holder?.now() ?? 0
+  }
+
   remaining(): number {
     return remainingMs(this.endsAt, this.now())
   }
 
   isFinished(): boolean {
-    return this.state === 'finished'
+    return this.#isFinished
   }
 
   isCancelled(): boolean {
@@ -264,7 +289,7 @@ export class IncomingCall implements MiddlewareContext, ParentCall, Expiring {
 
   /** Marks the handler as returned. */
   finish(): void {
-    this.state = 'finished'
+    this.#isFinished = true
     this.#drainSignal?.release()
   }
 
@@ -275,7 +300,7 @@ export class IncomingCall implements MiddlewareContext, ParentCall, Expiring {
 
   /** Aborts the signal and cancels nested calls. Only the first reason counts. */
   cancel(reason: CancelReason): void {
-    if (this.#cancelledBy !== undefined || this.state === 'finished') return
+    if (this.#cancelledBy !== undefined || this.#isFinished) return
     this.#cancelledBy = reason
     // The caller may have reached the deadline before this node did. Later nested calls must have no time left either.
     if (reason === 'deadline') this.endsAt = Math.min(this.endsAt, this.now())
@@ -283,6 +308,12 @@ export class IncomingCall implements MiddlewareContext, ParentCall, Expiring {
     this.onCancelled?.()
     // Nested calls need no cancellation at the deadline, because their own deadline is never later.
     if (this.#nested !== undefined && reason !== 'deadline') for (const call of [...this.#nested]) call.cancel()
+  }
+
+  /** Changes `deadlineAt`. Omit `deadlines` only if the source has yet to add the call to that list. */
+  expireAt(at: number, deadlines?: Pick<Deadlines, 'add'>): void {
+    this.deadlineAt = at
+    deadlines?.add(this)
   }
 
   expire(): void {

@@ -61,21 +61,21 @@ export class InstrumentedServices implements CallServer {
     }
   }
 
-  serve(call: IncomingCall): void {
+  serve(call: IncomingCall, now?: number): void {
     const { services, inSpan } = this.#options
     const isTraced = serves.hasSubscribers
     if (inSpan === undefined && !isTraced) {
-      if (this.#listeners.length > 0) call.watcher = this.#newWatcher(call)
-      services.serve(call)
+      if (this.#listeners.length > 0) call.watcher = this.#newWatcher(call, now)
+      services.serve(call, now)
       return
     }
     const { service, method, cast, caller, headers, output } = call
     const trace = isTraced ? { service, method, cast, stream: output !== undefined, caller, headers } : undefined
     const serve = (endSpan?: (error: unknown) => void): void => {
-      call.watcher = this.#newWatcher(call, trace, endSpan)
-      if (trace === undefined) services.serve(call)
+      call.watcher = this.#newWatcher(call, now, trace, endSpan)
+      if (trace === undefined) services.serve(call, now)
       else {
-        serves.start.runStores(trace, () => services.serve(call))
+        serves.start.runStores(trace, () => services.serve(call, now))
         serves.end.publish(trace)
       }
     }
@@ -90,9 +90,9 @@ export class InstrumentedServices implements CallServer {
    * The function is returned instead of assigned here, because V8 allocates a function literal that is assigned to a
    * property in the old generation. It would keep the call and its arguments alive until the next full collection.
    */
-  #newWatcher(call: IncomingCall, trace?: Trace, endSpan?: (error: unknown) => void): IncomingCall['watcher'] {
+  #newWatcher(call: IncomingCall, at?: number, trace?: Trace, endSpan?: (error: unknown) => void): Watcher {
     const { now } = this.#options
-    const startedAt = call.lookedAt ?? now()
+    const startedAt = at ?? now()
     return (outcome, pass) => {
       const error = outcome.ok ? undefined : outcome.error
       try {
@@ -106,6 +106,7 @@ export class InstrumentedServices implements CallServer {
   }
 }
 
+type Watcher = IncomingCall['watcher']
 type Trace = { -readonly [Name in keyof ServeTrace]: ServeTrace[Name] }
 
 function publishEnd(trace: Trace, outcome: Outcome, pass: () => void): void {

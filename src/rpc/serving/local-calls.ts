@@ -52,8 +52,8 @@ export interface LocalCallsOptions {
 }
 
 export class LocalCalls {
+  readonly slots: CallerSlots = new CallerSlots()
   readonly #options: LocalCallsOptions
-  readonly #slots = new CallerSlots()
   readonly #copy: LocalCopy | undefined
   /** Absent if values are copied. */
   readonly #check: SerializabilityCheck | undefined
@@ -81,12 +81,10 @@ export class LocalCalls {
     } catch (error) {
       return rejectCall(request, error)
     }
-    incoming.places = this.#slots
-    incoming.lookedAt = now
     if (request.stream === true || request.input !== undefined) this.#openStreams(call)
     if (!request.cast) candidate.load?.began(call, now ?? this.#now(), request.stream !== true)
     try {
-      this.#options.services.serve(incoming)
+      this.#options.services.serve(incoming, now)
     } catch (error) {
       // The call stack is exhausted, so no function can be called here. The balancer's count is corrected inline.
       incoming.isAnswered = true
@@ -213,6 +211,7 @@ class LocalCall implements CallSource, Cancellable, MeasuredCall {
   readonly request: CallRequest
   readonly candidate: Candidate
   readonly incoming: IncomingCall
+  readonly places: CallerSlots
   streams: LocalStreams | undefined
   isWatched = false
   /**
@@ -229,6 +228,7 @@ class LocalCall implements CallSource, Cancellable, MeasuredCall {
     this.#calls = calls
     this.request = request
     this.candidate = candidate
+    this.places = calls.slots
     const incoming = new IncomingCall(this, request, caller, request.deadlineAt)
     incoming.accept(request)
     incoming.isInner = request.parent?.shedsNewCalls === true

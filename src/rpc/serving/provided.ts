@@ -7,7 +7,7 @@ import { checkValue, integer, middlewareList } from '../../base/options.js'
 import type { CallCounter } from '../api/call-counters.js'
 import type { MethodSchemas } from '../api/schemas.js'
 import type { CallContext } from './call-context.js'
-import { Load, MethodLoads } from './capacity.js'
+import { Load, MethodSlotsTable } from './capacity.js'
 import { DrainNotifier } from './drain-signal.js'
 import { CallableMethods, tryMethod } from './methods.js'
 import type { Middleware } from './middleware.js'
@@ -67,7 +67,7 @@ export interface CallableService {
   readonly errors: object | undefined
   readonly maxInFlight: number
   readonly load: Load
-  readonly methodLoads: MethodLoads
+  readonly methodLoads: MethodSlotsTable
   readonly loadShedding: boolean
   /** The methods that are exempt from load shedding, or `undefined` if there are none. */
   readonly neverShed: ReadonlySet<string> | undefined
@@ -136,7 +136,7 @@ export function callableService(
     errors: provided.errors,
     maxInFlight,
     load: new Load(),
-    methodLoads: new MethodLoads(provided.methodLimits),
+    methodLoads: new MethodSlotsTable(provided.methodLimits),
     loadShedding: provided.loadShedding ?? true,
     neverShed: provided.neverShed?.length ? new Set(provided.neverShed) : undefined,
     shed: 0,

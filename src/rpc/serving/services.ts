@@ -1,20 +1,15 @@
 /**
- * Holds the services and modules of a node, and takes each incoming call through its stages: method lookup, admission,
- * authorization, the handler and the outcome. Remote calls, local calls and events all come through `serve`. The source
- * of a call enforces its deadline and reports it through `ended`.
+ * Holds the services and modules of a node, and takes each incoming call through its stages: admission, authorization,
+ * the handler and the outcome. Remote calls, local calls and events all come through `serve`. The source of a call
+ * enforces its deadline and reports it through `ended`.
  */
-import type { Clock } from '../../base/clock.js'
-import type { Deadlines } from '../../base/deadlines.js'
-import { withoutStack } from '../../base/error-values.js'
-import { declaredCode, invalidInput, isRpcError, type OverloadLimit, RpcError, ShoalError } from '../../base/errors.js'
+import { declaredCode, invalidInput, type RpcError, ShoalError } from '../../base/errors.js'
 import { describe, nameProblem } from '../../base/names.js'
 import { isThenable } from '../../base/promises.js'
 import { CallCounters, isDeclared, sumOf } from '../api/call-counters.js'
 import { type CancelReason, nameOf } from '../api/call-request.js'
-import type { Ending } from './adaptive-limit.js'
-import { AdmissionQueue } from './admission-queue.js'
+import { AdmissionControl, type AdmissionOptions } from './admission-control.js'
 import { Authorization, type Authorize, type Denial } from './authorization.js'
-import { type Capacity, capacityProblem, exceedsLimit, Load, type MethodLoad } from './capacity.js'
 import { runInCall } from './current-call.js'
 import { HandlerRunner, type HandlerRunnerOptions } from './handler-runner.js'
 import type { CallOwner, CallServer, IncomingCall } from './incoming-call.js'
@@ -22,10 +17,7 @@ import type { AnyFunction } from './methods.js'
 import type { Middleware } from './middleware.js'
 import { type CallableService, callableService, type HandlersStats, type Provided } from './provided.js'
 
-export interface ServicesOptions extends HandlerRunnerOptions {
-  readonly now: () => number
-  readonly clock: Pick<Clock, 'setImmediate'>
-  readonly deadlines: Deadlines
+export interface ServicesOptions extends HandlerRunnerOptions, AdmissionOptions {
   /** Middleware for every incoming call. It runs outside the middleware of the service. */
   readonly use?: readonly Middleware[] | undefined
   readonly authorize?: Authorize | undefined
@@ -37,8 +29,6 @@ export interface ServicesOptions extends HandlerRunnerOptions {
 const UNREAD_GRACE_MS = 1_000
 /** How long a handler that ignores `signal` or hangs keeps its concurrency slot after its call has ended. */
 const OVERDUE_MS = 10_000
-/** A handler that ends this close to its deadline was ended by the deadline. */
-const CUT_SHORT_MS = 10
 /** A timer that is late by more than this shows that the event loop was blocked. */
 const STALL_MS = 1_000
 /** The minimum interval between two faults about overdue handlers of the same service. */
@@ -52,23 +42,20 @@ interface Overdue {
 
 export class Services implements CallServer, CallOwner {
   readonly counters: CallCounters
+  readonly now: () => number
   readonly #options: ServicesOptions
-  readonly #node: string
-  readonly #now: () => number
   readonly #authorization: Authorization | undefined
   readonly #runner: HandlerRunner
-  readonly #queue: AdmissionQueue
+  readonly #admission: AdmissionControl
   readonly #services = new Map<string, CallableService>()
   /** Returns the module that answers while no service of its name is provided. */
   readonly #fallbacks = new Map<string, () => CallableService>()
-  readonly #load = new Load()
   /** Cancelled streams, with the time of cancellation. Their generators may be waiting for an item that never comes. */
   readonly #unread = new Map<IncomingCall, number>()
   /** Has an entry for each service that has ever had an overdue handler. */
   readonly #overdue = new Map<string, Overdue>()
   #cancelledRunning = 0
   #ignoredCancel = 0
-  #refusedByGuards = 0
   /** Only the names of the latest call are kept, because the call itself would keep its arguments in memory. */
   #latestService = ''
   #latestMethod = ''
@@ -77,31 +64,12 @@ export class Services implements CallServer, CallOwner {
 
   constructor(options: ServicesOptions) {
     this.#options = options
-    const { node, authorize: hook, now, clock, onFault: onFailed } = options
-    this.#node = node
-    this.#now = now
+    const { authorize: hook, now, onFault: onFailed } = options
+    this.now = now
     this.counters = new CallCounters(now)
     this.#authorization = hook === undefined ? undefined : new Authorization({ hook, now, onFailed })
     this.#runner = new HandlerRunner(options)
-    this.#queue = new AdmissionQueue({
-      serve: (call) => this.serve(call),
-      shed: (call, service, waitedMs) =>
-        this.#shed(call, service, `waited ${Math.round(waitedMs)} ms for the event loop`),
-      drop: (call, service) =>
-        this.#reject(
-          call,
-          service,
-          this.#refusal('CANCELLED', `dropped ${nameOf(call)}, which was cancelled before it started`),
-        ),
-      expireAt: (call, at) => {
-        call.deadlineAt = at
-        // A call that has waited before is already in the list of deadlines, whose timer may be set for a later time.
-        if (call.hasWaited) options.deadlines.add(call)
-      },
-      now,
-      clock,
-      load: this.#load,
-    })
+    this.#admission = new AdmissionControl(options, this, this.#reject.bind(this))
   }
 
   /** Makes a service callable. Throws INVALID_ARGUMENT, and changes nothing, if its name is invalid or taken. */
@@ -147,9 +115,9 @@ export class Services implements CallServer, CallOwner {
    */
   isBusy(name?: string): boolean {
     const service = name === undefined ? undefined : this.#services.get(name)
-    const load = name === undefined ? this.#load : service?.load
+    const load = name === undefined ? this.#admission.load : service?.load
     if (load === undefined || load.isIdle()) return false
-    const unreadBy = this.#now() - UNREAD_GRACE_MS
+    const unreadBy = this.now() - UNREAD_GRACE_MS
     let unread = 0
     for (const [{ provided }, since] of this.#unread)
       if (since <= unreadBy && (service === undefined || provided === service)) unread++
@@ -180,14 +148,14 @@ export class Services implements CallServer, CallOwner {
   }
 
   get inFlight(): number {
-    return this.#load.count
+    return this.#admission.load.count
   }
 
   stats(): HandlersStats {
     const inFlightByService: Record<string, number> = Object.create(null)
     const shedByService: Record<string, number> = Object.create(null)
     const adaptiveLimits: Record<string, number> = Object.create(null)
-    const now = this.#now()
+    const now = this.now()
     for (const { name, load, shed, loadShedding, methodLoads } of this.#services.values()) {
       inFlightByService[name] = load.count
       if (loadShedding) shedByService[name] = shed
@@ -198,7 +166,7 @@ export class Services implements CallServer, CallOwner {
     }
     const { calls: served, failed } = sumOf(this.counters.all())
     return {
-      inFlight: this.#load.count,
+      inFlight: this.inFlight,
       inFlightByService,
       shedByService,
       adaptiveLimits,
@@ -208,171 +176,41 @@ export class Services implements CallServer, CallOwner {
       served,
       failed,
       refused: this.refused,
-      unauthorized: (this.#authorization?.denied ?? 0) + this.#refusedByGuards,
+      unauthorized: (this.#authorization?.denied ?? 0) + this.#admission.refusedByGuards,
       authorizeFailed: this.#authorization?.failed ?? 0,
     }
   }
 
-  serve(call: IncomingCall): void {
+  serve(call: IncomingCall, now?: number): void {
     call.holder = this
-    call.now = this.#now
     const service = this.#services.get(call.service) ?? this.#fallbacks.get(call.service)?.()
-    call.lookedAt ??= this.#now()
-    const now = call.lookedAt
-    const handler = this.#handlerFor(service, call, now)
-    if (service === undefined || typeof handler !== 'function') {
-      this.#reject(call, service, handler as RpcError)
-      return
-    }
-    const method = call.eventHandler === undefined ? service.methodLoads.of(call.method) : undefined
-    if (!this.#admit(call, service, method, now)) return
-    this.#takeSlot(call, service, method)
+    const handler = this.#admission.admit(call, service, now ?? this.now())
+    if (service === undefined || handler === undefined) return
     // An event delivery needs no authorization, because the call that carried the event was authorized.
     if (this.#authorization === undefined || call.eventHandler !== undefined) this.#start(call, service, handler)
     else this.#authorize(this.#authorization, call, service, handler)
   }
 
-  /** Whether the call may start now. If not, it has been queued or refused. */
-  #admit(call: IncomingCall, service: CallableService, method: MethodLoad | undefined, now: number): boolean {
-    const { share } = call
-    // The caller of a one-way call would not learn that it was shed, and the length of a stream is not latency.
-    if (service.loadShedding && !call.cast && call.output === undefined && !service.neverShed?.has(call.method)) {
-      call.shedsNewCalls = method?.adaptive.isMostlyBypassed === false
-      if (method?.adaptive.hasSeenQueueing === true && !this.#fitsAdaptiveLimit(call, service, method, now))
-        return false
-      if (share !== undefined && !call.hasWaited && this.#queue.tryQueueForLoop(service, call, share)) return false
-    }
-    if (method?.capacity !== undefined && !this.#hasSlot(call, service, method.capacity)) return false
-    return this.#hasSlot(call, service, service)
-  }
-
-  /** Whether the adaptive limit of its method has room for the call. If not, the call has been shed. */
-  #fitsAdaptiveLimit(call: IncomingCall, service: CallableService, method: MethodLoad, now: number): boolean {
-    // Queued calls count for a new call, so that it is refused as soon as it is read, before handlers block the loop
-    // again.
-    const ahead = method.count + (call.hasWaited ? 0 : method.deferred)
-    const timeoutMs = call.endsAt - now
-    const limit = method.adaptive.limitFor(timeoutMs, now, call.share?.blockedMs(), call.isInner)
-    if (limit === Number.POSITIVE_INFINITY || !exceedsLimit(ahead, limit, service.load, call.places)) return true
-    method.adaptive.recordShed(now)
-    this.#shed(call, service, `would wait too long behind ${ahead} other calls`)
-    return false
-  }
-
-  /** Whether a fixed limit has a slot for the call. If not, the call has been queued or refused. */
-  #hasSlot(call: IncomingCall, service: CallableService, capacity: Capacity): boolean {
-    const problem = capacityProblem(capacity, call.places, call.hasWaited)
-    if (problem === undefined) return true
-    const refusal =
-      capacity === service
-        ? this.#refusal('OVERLOADED', `${problem} for '${call.service}'`)
-        : this.#refusal('OVERLOADED', `${problem} for ${nameOf(call)}`, 'method')
-    if (!this.#queue.tryQueueForSlot(service, capacity, call, refusal)) this.#reject(call, service, refusal)
-    return false
-  }
-
-  #shed(call: IncomingCall, service: CallableService, reason: string): void {
-    service.shed++
-    const what = `is overloaded and shed a call to ${nameOf(call)}, which ${reason}`
-    this.#reject(call, service, this.#refusal('OVERLOADED', what, 'adaptive'))
-  }
-
-  /** Refuses a call before it has taken a slot. */
-  #reject(call: IncomingCall, service: CallableService | undefined, refusal: RpcError): void {
-    this.refused++
-    service?.counter.addRefusal(refusal)
-    call.settle({ ok: false, error: refusal })
-  }
-
-  #takeSlot(call: IncomingCall, service: CallableService, method: MethodLoad | undefined): void {
-    call.provided = service
-    service.load.add(call.places)
-    this.#load.add()
-    if (method === undefined) return
-    call.methodLoad = method
-    call.concurrency = ++method.count
-    method.capacity?.load.add(call.places)
-    method.adaptive.recordStart(method.count, call.endsAt - (call.lookedAt ?? 0))
-  }
-
-  /** Returns the handler for a call, or the error that refuses the call with `executed: 'no'`. */
-  #handlerFor(service: CallableService | undefined, call: IncomingCall, now: number): AnyFunction | RpcError {
-    if (service === undefined) return this.#refusal('NOT_PROVIDED', `does not provide '${call.service}'`)
-    const closed = this.#admissionError(service, call)
-    if (closed !== undefined) return closed
-    const { callable } = service
-    const method =
-      call.eventHandler === undefined ? callable.find(call.method) : { handler: call.eventHandler, isStream: false }
-    if (method === undefined) {
-      const what = `has no method ${describe(call.method)} in '${call.service}'`
-      const hint =
-        '; the method is inherited from a class of Node.js or of a package, so it can be called only if a contract declares it'
-      return this.#refusal('NO_METHOD', callable.isHiddenInherited(call.method) ? what + hint : what)
-    }
-    const { handler, isStream } = method
-    if (isStream !== (call.output !== undefined) && (isStream || callable.declaresStreams))
-      return this.#refusal('NO_METHOD', kindProblem(call, isStream))
-    const reason = service.guard?.(call)
-    if (reason === undefined) return this.#deadlineError(call, now) ?? handler
-    this.#refusedByGuards++
-    return this.#unauthorized(call, { reason })
-  }
-
-  #admissionError(service: CallableService, { cannotReportRefusal }: IncomingCall): RpcError | undefined {
-    const admission = service.admission()
-    if (admission === 'running' || (cannotReportRefusal && admission === 'draining')) return undefined
-    const reason = service.reason()
-    const because = reason === undefined || reason === '' ? '' : `: ${reason}`
-    if (admission !== 'unavailable') return this.#refusal('DRAINING', `is draining '${service.name}'${because}`)
-    return this.#refusal('UNAVAILABLE', `is not currently serving '${service.name}'${because}`)
-  }
-
-  #deadlineError(call: IncomingCall, now: number): RpcError | undefined {
-    if (call.endsAt > now) return undefined
-    return this.#refusal('DEADLINE_EXCEEDED', `received ${nameOf(call)} after its deadline`)
-  }
-
-  #refusal(code: RpcError['code'], what: string, limit?: OverloadLimit): RpcError {
-    const node = this.#node
-    // Without a stack: a caller can cause many refusals.
-    return withoutStack(() => new RpcError(code, `node '${node}' ${what}`, { executed: 'no', node, limit }))
-  }
-
-  #unauthorized(call: IncomingCall, { reason }: Denial): RpcError {
-    const node = this.#node
-    // The HTTP gateway of released versions looks for ` to '<caller>': 401` in this message, so that phrase must stay.
-    const denied = `node '${node}' does not allow ${nameOf(call)} to '${call.caller.node}'`
-    const message = reason === undefined ? denied : `${denied}: ${reason}`
-    return withoutStack(() => new RpcError('UNAUTHORIZED', message, { executed: 'no', node, reason }))
-  }
-
   #authorize(authorization: Authorization, call: IncomingCall, service: CallableService, handler: AnyFunction): void {
-    call.state = 'asking'
     const decide = (denial: Denial | undefined): void => {
       if (call.state !== 'asking') return
-      // The service may have started to drain, or the deadline may have passed, while the hook ran.
-      const refusal =
-        denial === undefined
-          ? (this.#admissionError(service, call) ?? this.#deadlineError(call, this.#now()))
-          : this.#unauthorized(call, denial)
+      const refusal = this.#admission.recheck(call, service, denial)
       if (refusal === undefined) this.#start(call, service, handler)
-      else this.#rejectAdmitted(call, refusal)
+      else this.#reject(call, service, refusal)
     }
     const answer = runInCall(call, (asked) => authorization.check(asked))
     if (answer instanceof Promise) void answer.then(decide)
     else decide(answer)
   }
 
-  /** Refuses a call that has already taken a slot. */
-  #rejectAdmitted(call: IncomingCall, error: RpcError): void {
+  #reject(call: IncomingCall, service: CallableService | undefined, error: RpcError): void {
     this.refused++
-    call.provided?.counter.addRefusal(error)
-    this.#finish(call, false)
+    service?.counter.addRefusal(error)
+    if (call.state === 'asking') this.#finish(call, false)
     call.settle({ ok: false, error })
   }
 
   #start(call: IncomingCall, service: CallableService, handler: AnyFunction): void {
-    call.state = 'running'
     call.handler = handler
     service.counter.calls++
     call.share?.recordHandler()
@@ -397,13 +235,13 @@ export class Services implements CallServer, CallOwner {
   }
 
   #answered(call: IncomingCall, value: unknown, hasResult: boolean): void {
-    this.#measure(call)
+    this.#admission.measure(call)
     this.#finish(call, hasResult)
     call.settle(new Answered(value))
   }
 
   #failed(call: IncomingCall, thrown: unknown): void {
-    this.#measure(call, thrown)
+    this.#admission.measure(call, thrown)
     this.#finish(call, false)
     const outcome = this.#runner.failure(call, thrown)
     if (!outcome.ok) {
@@ -415,16 +253,6 @@ export class Services implements CallServer, CallOwner {
       if (!call.isCancelled() && call.listedError === undefined) call.provided?.counter.addFailure(error)
     }
     call.settle(outcome)
-  }
-
-  /** Reports the latency of a handler to the adaptive limit. */
-  #measure(call: IncomingCall, thrown?: unknown): void {
-    const { methodLoad, concurrency, lookedAt = 0, output, share } = call
-    if (methodLoad === undefined || output !== undefined) return
-    if (!methodLoad.adaptive.wantsSample(concurrency)) return
-    const now = this.#now()
-    methodLoad.adaptive.recordEnd(concurrency, now - lookedAt, endingOf(call, thrown, now), now)
-    if (methodLoad.adaptive.hasSeenQueueing) share?.watchLoop()
   }
 
   /** Frees the slot of a call whose handler has returned, unless `overdue` has already freed it. */
@@ -440,26 +268,17 @@ export class Services implements CallServer, CallOwner {
         return
       }
     }
-    this.#freeSlot(call)
-  }
-
-  #freeSlot({ provided, methodLoad, places }: IncomingCall): void {
-    if (methodLoad !== undefined) methodLoad.count--
-    methodLoad?.capacity?.load.remove(places)
-    provided?.load.remove(places)
-    this.#load.remove()
+    this.#admission.freeSlot(call)
   }
 
   ended(call: IncomingCall, reason: CancelReason): void {
-    if (call.state === 'waiting') this.#queue.refuse(call)
+    if (call.state === 'waiting') this.#admission.queue.refuse(call)
     else if (call.state === 'asking') {
       // The handler has not started, so the call is refused and the hook's result will be ignored.
       this.#cancel(call, reason)
       const code = reason === 'deadline' ? 'DEADLINE_EXCEEDED' : 'CANCELLED'
-      this.#rejectAdmitted(
-        call,
-        this.#refusal(code, `was still waiting for the authorize hook when the call to ${nameOf(call)} ended`),
-      )
+      const what = `was still waiting for the authorize hook when the call to ${nameOf(call)} ended`
+      this.#reject(call, call.provided, this.#admission.refusal(code, what))
     } else if (call.state === 'running') this.#cancel(call, reason)
   }
 
@@ -470,14 +289,13 @@ export class Services implements CallServer, CallOwner {
       const message = `${nameOf(call)} did not answer before its deadline`
       call.provided?.counter.addFailure({ code: 'DEADLINE_EXCEEDED', message })
     }
-    if (call.output !== undefined) this.#unread.set(call, this.#now())
+    if (call.output !== undefined) this.#unread.set(call, this.now())
     call.cancel(reason)
     if (call.state !== 'finished') this.#scheduleOverdue(call)
   }
 
   #scheduleOverdue(call: IncomingCall): void {
-    call.deadlineAt = this.#now() + OVERDUE_MS
-    this.#options.deadlines.add(call)
+    call.expireAt(this.now() + OVERDUE_MS, this.#options.deadlines)
   }
 
   /**
@@ -486,17 +304,17 @@ export class Services implements CallServer, CallOwner {
    */
   overdue(call: IncomingCall): void {
     if (call.state === 'waiting') {
-      this.#queue.refuse(call)
+      this.#admission.queue.refuse(call)
       return
     }
     if (call.isSettled) return
-    const now = this.#now()
+    const now = this.now()
     if (now - call.deadlineAt > STALL_MS) {
       this.#scheduleOverdue(call) // The process was stalled, so the handler had no chance to return.
       return
     }
     this.#unread.delete(call)
-    this.#freeSlot(call)
+    this.#admission.freeSlot(call)
     call.giveUp()
     const service = this.#overdue.get(call.service) ?? { count: 0, reportedAt: Number.NEGATIVE_INFINITY }
     this.#overdue.set(call.service, service)
@@ -516,7 +334,7 @@ export class Services implements CallServer, CallOwner {
       throw invalidInput(`${kind} '${name}' needs an object with functions, got ${describe(functions)}`)
     if (this.#services.has(name)) {
       throw invalidInput(
-        `'${name}' is already provided or exposed by node '${this.#node}'; stop it first if it is a service, ` +
+        `'${name}' is already provided or exposed by node '${this.#options.node}'; stop it first if it is a service, ` +
           'or choose another name (services and modules share one set of names)',
       )
     }
@@ -534,20 +352,4 @@ class Answered {
   constructor(value: unknown) {
     this.value = value
   }
-}
-
-function endingOf(call: IncomingCall, thrown: unknown, now: number): Ending {
-  // A handler whose inner call was shed has wasted its work, just like a handler that ran out of time.
-  if (isRpcError(thrown) && (thrown.limit === 'adaptive' || thrown.remote?.code === 'OVERLOADED'))
-    return 'innerCallShed'
-  if (isRpcError(thrown, 'DEADLINE_EXCEEDED')) return 'late'
-  if (Math.abs(now - call.endsAt) < CUT_SHORT_MS) return 'cutShort'
-  return now < call.endsAt ? 'inTime' : 'late'
-}
-
-/** Explains that a streaming method was called for a single value, or the reverse. */
-function kindProblem(call: IncomingCall, isStream: boolean): string {
-  if (isStream)
-    return `answers ${nameOf(call)} with a stream: declare it with stream() in the contract, or call it with streamCb`
-  return `answers ${nameOf(call)} with a single value, not a stream: declare it with method() in the contract, or call it with callCb`
 }

@@ -1,0 +1,197 @@
+/**
+ * Decides whether an incoming call starts, is queued or is refused, and keeps the concurrency slots of the calls that
+ * it admits. It checks the service and the method first, then load shedding, and then the fixed limits.
+ */
+import { withoutStack } from '../../base/error-values.js'
+import { isRpcError, type OverloadLimit, RpcError } from '../../base/errors.js'
+import { describe } from '../../base/names.js'
+import { nameOf } from '../api/call-request.js'
+import type { Ending } from './adaptive-limit.js'
+import { AdmissionQueue, type AdmissionQueueOptions } from './admission-queue.js'
+import type { Denial } from './authorization.js'
+import { type Capacity, capacityProblem, exceedsLimit, Load, type MethodSlots } from './capacity.js'
+import type { CallServer, IncomingCall } from './incoming-call.js'
+import type { AnyFunction } from './methods.js'
+import type { CallableService } from './provided.js'
+
+/** A handler that ends this close to its deadline was ended by the deadline. */
+const CUT_SHORT_MS = 10
+
+export type AdmissionOptions = Pick<AdmissionQueueOptions, 'now' | 'clock' | 'deadlines'> & { readonly node: string }
+type Reject = (call: IncomingCall, service: CallableService | undefined, refusal: RpcError) => void
+
+export class AdmissionControl {
+  /** The calls of all services. */
+  readonly load: Load = new Load()
+  readonly queue: AdmissionQueue
+  readonly #options: AdmissionOptions
+  readonly #reject: Reject
+  refusedByGuards = 0
+
+  /** A queued call is passed to `server` again when its turn has come. */
+  constructor(options: AdmissionOptions, server: CallServer, reject: Reject) {
+    this.#options = options
+    this.#reject = reject
+    const shed: AdmissionQueueOptions['shed'] = (call, service, waitedMs) =>
+      this.#shed(call, service, `waited ${Math.round(waitedMs)} ms for the event loop`)
+    const drop: AdmissionQueueOptions['drop'] = (call, service) =>
+      reject(call, service, this.refusal('CANCELLED', `dropped ${nameOf(call)}, which was cancelled before it started`))
+    this.queue = new AdmissionQueue({ ...options, server, shed, drop, load: this.load })
+  }
+
+  /** Takes a slot for the call and returns its handler. Returns `undefined` if the call has been queued or refused. */
+  admit(call: IncomingCall, service: CallableService | undefined, now: number): AnyFunction | undefined {
+    call.lookedAt = now
+    const handler = this.#handlerFor(service, call, now)
+    if (service === undefined || typeof handler !== 'function') {
+      this.#reject(call, service, handler as RpcError)
+      return undefined
+    }
+    const method = call.eventHandler === undefined ? service.methodLoads.of(call.method) : undefined
+    if (!this.#fitsLimits(call, service, method, now)) return undefined
+    call.provided = service
+    service.load.add(call.places)
+    this.load.add()
+    if (method === undefined) return handler
+    call.methodLoad = method
+    call.concurrency = ++method.count
+    method.capacity?.load.add(call.places)
+    method.adaptive.recordStart(method.count, call.endsAt - now)
+    return handler
+  }
+
+  /** Returns the refusal, if any, after `authorize`. Meanwhile a drain may have begun, or the deadline may have passed. */
+  recheck(call: IncomingCall, service: CallableService, denial: Denial | undefined): RpcError | undefined {
+    if (denial !== undefined) return this.#unauthorized(call, denial)
+    return this.#closedError(service, call) ?? this.#deadlineError(call, this.#options.now())
+  }
+
+  /** Reports the latency of a handler to the adaptive limit. */
+  measure(call: IncomingCall, thrown?: unknown): void {
+    const { methodLoad, concurrency, lookedAt = 0, output, share } = call
+    if (methodLoad === undefined || output !== undefined) return
+    if (!methodLoad.adaptive.wantsSample(concurrency)) return
+    const now = this.#options.now()
+    methodLoad.adaptive.recordEnd(concurrency, now - lookedAt, endingOf(call, thrown, now), now)
+    if (methodLoad.adaptive.hasSeenQueueing) share?.watchLoop()
+  }
+
+  freeSlot({ provided, methodLoad, places }: IncomingCall): void {
+    if (methodLoad !== undefined) methodLoad.count--
+    methodLoad?.capacity?.load.remove(places)
+    provided?.load.remove(places)
+    this.load.remove()
+  }
+
+  refusal(code: RpcError['code'], what: string, limit?: OverloadLimit): RpcError {
+    const { node } = this.#options
+    // Without a stack: a caller can cause many refusals.
+    return withoutStack(() => new RpcError(code, `node '${node}' ${what}`, { executed: 'no', node, limit }))
+  }
+
+  /** Whether the call may start now. If not, it has been queued or refused. */
+  #fitsLimits(call: IncomingCall, service: CallableService, method: MethodSlots | undefined, now: number): boolean {
+    const { share } = call
+    // The caller of a one-way call would not learn that it was shed, and the length of a stream is not latency.
+    if (service.loadShedding && !call.cast && call.output === undefined && !service.neverShed?.has(call.method)) {
+      call.shedsNewCalls = method?.adaptive.isMostlyBypassed === false
+      if (method?.adaptive.hasSeenQueueing === true && !this.#fitsAdaptiveLimit(call, service, method, now))
+        return false
+      if (share !== undefined && !call.hasWaited && this.queue.tryQueueForLoop(service, call, share)) return false
+    }
+    if (method?.capacity !== undefined && !this.#hasSlot(call, service, method.capacity)) return false
+    return this.#hasSlot(call, service, service)
+  }
+
+  /** Whether the adaptive limit of its method has room for the call. If not, the call has been shed. */
+  #fitsAdaptiveLimit(call: IncomingCall, service: CallableService, method: MethodSlots, now: number): boolean {
+    // Queued calls count for a new call, so that it is refused as soon as it is read, before handlers block the loop
+    // again.
+    const ahead = method.count + (call.hasWaited ? 0 : method.deferred)
+    const timeoutMs = call.endsAt - now
+    const limit = method.adaptive.limitFor(timeoutMs, now, call.share?.blockedMs(), call.isInner)
+    if (limit === Number.POSITIVE_INFINITY || !exceedsLimit(ahead, limit, service.load, call.places)) return true
+    method.adaptive.recordShed(now)
+    this.#shed(call, service, `would wait too long behind ${ahead} other calls`)
+    return false
+  }
+
+  /** Whether a fixed limit has a slot for the call. If not, the call has been queued or refused. */
+  #hasSlot(call: IncomingCall, service: CallableService, capacity: Capacity): boolean {
+    const problem = capacityProblem(capacity, call.places, call.hasWaited)
+    if (problem === undefined) return true
+    const refusal =
+      capacity === service
+        ? this.refusal('OVERLOADED', `${problem} for '${call.service}'`)
+        : this.refusal('OVERLOADED', `${problem} for ${nameOf(call)}`, 'method')
+    if (!this.queue.tryQueueForSlot(service, capacity, call, refusal)) this.#reject(call, service, refusal)
+    return false
+  }
+
+  #shed(call: IncomingCall, service: CallableService, reason: string): void {
+    service.shed++
+    const what = `is overloaded and shed a call to ${nameOf(call)}, which ${reason}`
+    this.#reject(call, service, this.refusal('OVERLOADED', what, 'adaptive'))
+  }
+
+  /** Returns the handler for a call, or the error that refuses the call with `executed: 'no'`. */
+  #handlerFor(service: CallableService | undefined, call: IncomingCall, now: number): AnyFunction | RpcError {
+    if (service === undefined) return this.refusal('NOT_PROVIDED', `does not provide '${call.service}'`)
+    const closed = this.#closedError(service, call)
+    if (closed !== undefined) return closed
+    const { callable } = service
+    const method =
+      call.eventHandler === undefined ? callable.find(call.method) : { handler: call.eventHandler, isStream: false }
+    if (method === undefined) {
+      const what = `has no method ${describe(call.method)} in '${call.service}'`
+      const hint =
+        '; the method is inherited from a class of Node.js or of a package, so it can be called only if a contract declares it'
+      return this.refusal('NO_METHOD', callable.isHiddenInherited(call.method) ? what + hint : what)
+    }
+    const { handler, isStream } = method
+    if (isStream !== (call.output !== undefined) && (isStream || callable.declaresStreams))
+      return this.refusal('NO_METHOD', kindProblem(call, isStream))
+    const reason = service.guard?.(call)
+    if (reason === undefined) return this.#deadlineError(call, now) ?? handler
+    this.refusedByGuards++
+    return this.#unauthorized(call, { reason })
+  }
+
+  #closedError(service: CallableService, { cannotReportRefusal }: IncomingCall): RpcError | undefined {
+    const admission = service.admission()
+    if (admission === 'running' || (cannotReportRefusal && admission === 'draining')) return undefined
+    const reason = service.reason()
+    const because = reason === undefined || reason === '' ? '' : `: ${reason}`
+    if (admission !== 'unavailable') return this.refusal('DRAINING', `is draining '${service.name}'${because}`)
+    return this.refusal('UNAVAILABLE', `is not currently serving '${service.name}'${because}`)
+  }
+
+  #deadlineError(call: IncomingCall, now: number): RpcError | undefined {
+    if (call.endsAt > now) return undefined
+    return this.refusal('DEADLINE_EXCEEDED', `received ${nameOf(call)} after its deadline`)
+  }
+
+  #unauthorized(call: IncomingCall, { reason }: Denial): RpcError {
+    const { node } = this.#options
+    // The HTTP gateway of released versions looks for ` to '<caller>': 401` in this message, so that phrase must stay.
+    const denied = `node '${node}' does not allow ${nameOf(call)} to '${call.caller.node}'`
+    const message = reason === undefined ? denied : `${denied}: ${reason}`
+    return withoutStack(() => new RpcError('UNAUTHORIZED', message, { executed: 'no', node, reason }))
+  }
+}
+
+function endingOf(call: IncomingCall, thrown: unknown, now: number): Ending {
+  // A handler whose inner call was shed has wasted its work, just like a handler that ran out of time.
+  if (isRpcError(thrown) && (thrown.limit === 'adaptive' || thrown.remote?.code === 'OVERLOADED'))
+    return 'innerCallShed'
+  if (isRpcError(thrown, 'DEADLINE_EXCEEDED')) return 'late'
+  if (Math.abs(now - call.endsAt) < CUT_SHORT_MS) return 'cutShort'
+  return now < call.endsAt ? 'inTime' : 'late'
+}
+
+/** Explains that a streaming method was called for a single value, or the reverse. */
+function kindProblem(call: IncomingCall, isStream: boolean): string {
+  if (isStream)
+    return `answers ${nameOf(call)} with a stream: declare it with stream() in the contract, or call it with streamCb`
+  return `answers ${nameOf(call)} with a single value, not a stream: declare it with method() in the contract, or call it with callCb`
+}
