@@ -1,6 +1,6 @@
 /**
  * The receiving side of a hand-over: the methods through which this node adopts the held events of a leaving node. Every
- * node has these methods, even if it never publishes or subscribes. `hand-over.ts` is the sending side.
+ * node has these methods, even if it never publishes or subscribes. `event-transfer.ts` is the sending side.
  */
 import { captureContext, outsideCalls } from '../base/async-context.js'
 import { invalidArgument } from '../base/errors.js'

@@ -160,7 +160,7 @@ export class Events {
    */
   handOver(ms: number, isUrgent: boolean): Promise<void> {
     this.#publisher.rejectWaiting()
-    return this.#publisher.handOver.run(ms, isUrgent)
+    return this.#publisher.transfer.run(ms, isUrgent)
   }
 
   /** See `ShoalNode.onDeadLetter`. */
@@ -182,18 +182,18 @@ export class Events {
   /** Called when the node rejoins after leaving. Its subscriptions ended together with its services. */
   clear(): void {
     this.#subscribers.clear()
-    this.#publisher.handOver.clear()
+    this.#publisher.transfer.clear()
   }
 
   stats(): EventStats {
-    const { published, unheard, lost, held, malformed, handOver, adoption } = this.#publisher
+    const { published, unheard, lost, held, malformed, transfer, adoption } = this.#publisher
     const { taken, refused } = this.#subscribers
     return {
       published,
       unheard,
       lost,
       held,
-      handedOver: handOver.count,
+      handedOver: transfer.count,
       adopted: adoption.count,
       taken,
       refused,

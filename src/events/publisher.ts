@@ -21,8 +21,8 @@ import { type DeliveryOutcome, deliver, headersOf, type PublishedEvent, storedSi
 import { DropCounter, publicGroupName } from './drop-counter.js'
 import { decodeData, encodeData } from './event-data.js'
 import { DEFAULT_TIMEOUT_MS, type PublishOptions } from './event-options.js'
+import { EventTransfer, type EventTransferParts } from './event-transfer.js'
 import { chooseMember, type MemberChoiceParts } from './group-member.js'
-import { HandOver, type HandOverParts } from './hand-over.js'
 import { awaitedGroups, HandledWait, type WaitOptions } from './handled-wait.js'
 import { HeldEvents } from './held-events.js'
 import { LoopDetector, type LoopDetectorParts } from './loop-detector.js'
@@ -33,7 +33,7 @@ import { type GroupTargets, SubscriptionIndex } from './subscription-index.js'
 import { TurnRequests } from './turn-requests.js'
 import { UnresponsiveNodes } from './unresponsive-nodes.js'
 
-export interface PublisherParts extends LoopDetectorParts, MemberChoiceParts, HandOverParts {
+export interface PublisherParts extends LoopDetectorParts, MemberChoiceParts, EventTransferParts {
   /** Whether the node is neither leaving nor closed. */
   readonly isOpen: () => boolean
   readonly rpc: Pick<Rpc, 'callCb' | 'codec'>
@@ -73,7 +73,7 @@ export class Publisher {
   #hasPublished = false
   readonly deadLetters: DeadLetters
   readonly adoption: Adoption
-  readonly handOver: HandOver
+  readonly transfer: EventTransfer
   published = 0
   unheard = 0
 
@@ -114,7 +114,7 @@ export class Publisher {
       hasDeadLetterHook: () => this.deadLetters.hasHooks,
       hasPublished: () => this.#hasPublished,
     })
-    this.handOver = new HandOver(parts, this.#held)
+    this.transfer = new EventTransfer(parts, this.#held)
   }
 
   /** The number of invalid subscriptions of other nodes that were ignored. */
@@ -176,7 +176,7 @@ export class Publisher {
   close(): Promise<void> | undefined {
     this.#drops.isClosed = true
     this.#held.close()
-    this.handOver.close()
+    this.transfer.close()
     this.#drops.recordDiscarded(this.#backlogs.close().reduce((count, { groups }) => count + groups.length, 0))
     // A dead-letter hook may publish, and its `publish` must still wait for the subscribers to reply.
     const hooks = this.deadLetters.close()

@@ -15,7 +15,7 @@ import type { LeaveHooks } from './leave-hooks.js'
 import type { NodeClock } from './node-clock.js'
 import type { ProvidedServices } from './services/provided-services.js'
 
-export interface HandoverParts {
+export interface RecordHandoverParts {
   readonly clock: NodeClock
   readonly membership: Pick<Membership, 'name' | 'members'>
   readonly registry: Pick<Registry, 'getNodes'>
@@ -47,7 +47,7 @@ const recordsRule: Rule = mustBe(
   (value) => Array.isArray(value) && value.every(isRecord),
 )
 
-export class Handover {
+export class RecordHandover {
   /** The methods that other nodes call. They belong to the built-in module, and their names are part of the wire protocol. */
   readonly methods: object = {
     handOver: (service: string, records: HandoverRecord[]) => this.#hold(service, records),
@@ -56,11 +56,11 @@ export class Handover {
       return this.#held.get(service)?.all(this.#parts.clock.now()) ?? []
     },
   }
-  readonly #parts: HandoverParts
+  readonly #parts: RecordHandoverParts
   /** By the name of the library's service. */
   readonly #held = new Map<string, RecordSet>()
 
-  constructor(parts: HandoverParts) {
+  constructor(parts: RecordHandoverParts) {
     this.#parts = parts
   }
 

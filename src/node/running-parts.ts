@@ -12,7 +12,7 @@ import { Reporter } from './diagnostics/report.js'
 import { StatsHistory } from './diagnostics/stats-history.js'
 import { statsModule } from './diagnostics/stats-service.js'
 import { DrainHooks } from './drain-hooks.js'
-import { Handover } from './handover.js'
+import { RecordHandover } from './handover.js'
 import type { HealthEndpoint } from './health-endpoint.js'
 import { LeaveHooks } from './leave-hooks.js'
 import { createNodeClock, type NodeClock } from './node-clock.js'
@@ -40,7 +40,7 @@ export interface RunningParts {
   readonly nodeClock: NodeClock
   readonly leaveHooks: LeaveHooks
   readonly drainHooks: DrainHooks
-  readonly handover: Handover
+  readonly handover: RecordHandover
   /** The functions through which the command line reads this node's statistics. */
   readonly statsFunctions: object
 }
@@ -93,7 +93,7 @@ export function createRunningParts(parts: StartedParts): RunningParts {
   const { nodeClock, closeClock } = createNodeClock(clock)
   const leaveHooks = new LeaveHooks(nodeClock, onFault)
   const lifecycle = new NodeLifecycle({ ...parts, services, events, metrics, minute, leaveHooks, closeClock })
-  const handover = new Handover({
+  const handover = new RecordHandover({
     ...{ clock: nodeClock, membership, registry, rpc, services, leaveHooks, onFault },
     assertJoined: () => lifecycle.assertJoined(),
   })

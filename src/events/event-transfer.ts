@@ -19,7 +19,7 @@ import { headersOf } from './delivery.js'
 import { decodeData } from './event-data.js'
 import type { HeldEntry, HeldEvents } from './held-events.js'
 
-export interface HandOverParts {
+export interface EventTransferParts {
   readonly rpc: Pick<Rpc, 'callCb' | 'codec'>
   readonly clock: Clock
   readonly random: Random
@@ -54,8 +54,8 @@ const FAILURES_MAX = 3
 const URGENT_TIMEOUTS_MAX = 2
 const BACKOFF_MS = 200
 
-export class HandOver {
-  readonly #parts: HandOverParts
+export class EventTransfer {
+  readonly #parts: EventTransferParts
   readonly #held: HeldEvents
   /** A leaving node runs several hand-overs, which must not each wait for the same stalled member. */
   readonly #timeouts = new Map<string, number>()
@@ -66,7 +66,7 @@ export class HandOver {
   /** The number of events that other nodes have adopted from this node. */
   count = 0
 
-  constructor(parts: HandOverParts, held: HeldEvents) {
+  constructor(parts: EventTransferParts, held: HeldEvents) {
     this.#parts = parts
     this.#held = held
   }
