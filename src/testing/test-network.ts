@@ -311,7 +311,7 @@ export class TestNetwork implements AsyncDisposable {
   #clockOfCaller(): Clock {
     const call = currentCall() as IncomingCall | undefined
     if (call === undefined) return this.#time.clock
-    for (const { loop } of this.#hosts.values()) if (loop.clock.monotonicMs === call.now) return loop.clock
+    for (const { loop } of this.#hosts.values()) if (loop.clock.monotonicMs === call.holder?.now) return loop.clock
     return this.#time.clock
   }
 
