@@ -32,7 +32,7 @@ export interface ClusterLinkOptions {
   readonly bootId: string
   /** How often the service list is compared with that of a random node (anti-entropy). 0 disables the check. */
   readonly recheckIntervalMs: number
-  readonly onService: (event: RegistryEvent) => void
+  readonly onService: (event: RegistryEvent, isCallableAgain: boolean) => void
   /**
    * Runs a task once the current input has been handled. The default is `queueMicrotask`; the simulator has its own
    * queue.
@@ -203,7 +203,7 @@ export class ClusterLink {
           if (effect.type === 'broadcast') membership.broadcast(effect.broadcast)
           else if (effect.type === 'sync') membership.syncWith(effect.node)
           else if (effect.type === 'send') membership.send(effect.node, effect.bytes, effect.mayBeLost)
-          else this.#options.onService(effect.event)
+          else this.#options.onService(effect.event, effect.isCallableAgain === true)
         }
       }
     } finally {

@@ -115,8 +115,8 @@ export function createParts(options: ResolvedOptions, rpcBind: HostPort, runtime
     bootId,
     tags: options.tags,
     recheckIntervalMs: options.recheckIntervalMs,
-    onService: (event) => {
-      if (event.type === 'up') rpc.handleInstance(event.instance.service)
+    onService: (event, isCallableAgain) => {
+      if (event.type === 'up' || isCallableAgain) rpc.handleInstance(event.instance.service)
       feed.publish(event)
       emitter.emit('service', event)
     },

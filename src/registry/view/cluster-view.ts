@@ -391,7 +391,9 @@ export class ClusterView {
     this.#revision++
     if (after !== undefined) {
       this.index.put(after)
-      this.#options.emit({ type: 'event', event: { type: before === undefined ? 'up' : 'update', instance: after } })
+      const event = { type: before === undefined ? 'up' : 'update', instance: after } as const
+      if (before?.weight === 0 && after.weight > 0) this.#options.emit({ type: 'event', event, isCallableAgain: true })
+      else this.#options.emit({ type: 'event', event })
     } else if (before !== undefined) {
       this.#options.emit({ type: 'event', event: { type: 'down', instance: instance ?? before } })
     }
