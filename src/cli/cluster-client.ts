@@ -152,6 +152,7 @@ export class ClusterClient {
     const directory: Directory = {
       candidates: (service, method, selection) =>
         registry.candidates(service, { ...selection, major: undefined, method }, selection.nodes),
+      hasWeightZero: (service, selection) => registry.hasWeightZero(service, { ...selection, major: undefined }),
       announced: (service, method) => registry.announced(service, method),
     }
     return createRpcClient({ ...this.#settings, keys }, { node: this.#name, bootId: this.#bootId }, directory)

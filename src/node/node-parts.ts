@@ -174,22 +174,25 @@ type MajorVersionLimit = (service: string, major: number) => number | undefined
  * Adapts the registry to the interface through which RPC looks up instances, so that neither module imports the other.
  */
 function directoryOf(registry: Registry, majorLimitOf: MajorVersionLimit, ownZone: string | undefined): Directory {
-  const criteria = (service: string, method: string | undefined, given: Selection, now: number): SelectionWish => {
+  const criteria = (service: string, method: string | undefined, given: Selection): SelectionWish => {
     const { version, where, policy, key, localFirst, major, zone } = given
     if (zone === 'only' && ownZone === undefined)
       throw invalidArgument("zone 'only' needs a node with a zone: set the option zone of createNode, or SHOAL_ZONE")
     const limit = major === undefined ? undefined : majorLimitOf(service, major)
     const inZone = zone === 'only' ? ownZone : undefined
     // The fields are listed one by one, because an object spread would add a tenth to the time of a local call.
-    return { version, where, policy, key, localFirst, major: limit, method, now, inZone, isAnyZone: zone === 'any' }
+    return { version, where, policy, key, localFirst, major: limit, method, inZone, isAnyZone: zone === 'any' }
   }
   return {
-    candidates: (service, method, selection, now) =>
-      registry.candidates(service, criteria(service, method, selection, now), selection.nodes),
-    first: (service, method, selection, now) =>
+    candidates: (service, method, selection) =>
+      registry.candidates(service, criteria(service, method, selection), selection.nodes),
+    first: (service, method, selection) =>
       selection.nodes === undefined
-        ? registry.firstCandidate(service, criteria(service, method, selection, now))
+        ? registry.firstCandidate(service, criteria(service, method, selection))
         : undefined,
+    shortlist: (service, method, selection) => registry.shortlist(service, criteria(service, method, selection)),
+    isListed: (service, node) => registry.isListed(service, node),
+    hasWeightZero: (service, selection) => registry.hasWeightZero(service, criteria(service, undefined, selection)),
     hasMethod: (service, method) => registry.hasMethod(service, method),
     announced: (service, method) => registry.announced(service, method),
   }

@@ -1,6 +1,6 @@
 /**
  * Selects the instances of a service that a call may try, in order of preference. This class owns the state that
- * selection keeps between calls: round-robin counters, load measurements and cached candidate lists. The policies
+ * selection keeps between calls: round-robin counters and cached candidate lists. The policies
  * themselves are in `view/selection.ts`.
  */
 import type { AnnouncedMethod } from '../base/service-types.js'
@@ -8,7 +8,6 @@ import type { ServiceEndpoint } from './records/effects.js'
 import type { Instance } from './records/record.js'
 import type { RegistryOptions } from './registry-options.js'
 import type { ClusterView } from './view/cluster-view.js'
-import { LoadTable } from './view/instance-load.js'
 import { MajorMismatchDetector } from './view/major-mismatch.js'
 import {
   firstByPolicy,
@@ -19,6 +18,7 @@ import {
   RoundRobinCounters,
   type SelectionContext,
   type SelectionWish,
+  type Shortlist,
   selectInstances,
 } from './view/selection.js'
 import { ShortlistCache } from './view/shortlist-cache.js'
@@ -42,13 +42,12 @@ export class InstanceSelector {
   /** Separate caches for calls that are restricted to one major version. */
   readonly #shortlistsByMajor = new Map<number, ShortlistCache>()
   readonly #roundRobin = new RoundRobinCounters()
-  readonly #loads = new LoadTable()
 
   constructor(view: ClusterView, options: Pick<RegistryOptions, 'node' | 'random' | 'pending' | 'rttMs'>) {
     const { node, random, pending = () => 0, rttMs = () => undefined } = options
     this.#view = view
     this.majorMismatches = new MajorMismatchDetector(view)
-    this.#shortlists = new ShortlistCache(view, this.#loads)
+    this.#shortlists = new ShortlistCache(view)
     this.#context = {
       random,
       pending,
@@ -79,12 +78,17 @@ export class InstanceSelector {
     return firstByPolicy(this.#shortlistsFor(criteria).get(service, criteria), criteria, this.#context.random)
   }
 
+  /** See `Registry.shortlist`. */
+  shortlist(service: string, criteria: SelectionWish): Shortlist<ServiceEndpoint> {
+    return this.#shortlistsFor(criteria).get(service, criteria)
+  }
+
   #shortlistsFor({ major }: SelectionWish): ShortlistCache {
     if (major === undefined) return this.#shortlists
     let lists = this.#shortlistsByMajor.get(major)
     if (lists !== undefined) return lists
     if (this.#shortlistsByMajor.size >= MAJORS_MAX) this.#shortlistsByMajor.clear()
-    lists = new ShortlistCache(this.#view, this.#loads)
+    lists = new ShortlistCache(this.#view)
     this.#shortlistsByMajor.set(major, lists)
     return lists
   }

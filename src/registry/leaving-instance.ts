@@ -20,6 +20,7 @@ export function withLeavingInstance(
   query: Query,
 ): readonly ServiceEndpoint[] {
   if (query.nodes?.includes(own.node) === false || listed.some(({ local }) => local)) return listed
+  if (own.weight === 0 && query.nodes === undefined) return listed
   const endpoint = query.view.endpoint(own.node, own.version)
   if (endpoint === undefined || !matches(own, query.criteria)) return listed
   const index = indexFor(listed, own.node, query)

@@ -28,7 +28,7 @@ import { type Instance, isName, type MetaRef, RECORD_LIMITS, type ServiceMeta } 
 import { type DropCounts, newDropCounts, type RegistryInspection, type RegistryOptions } from './registry-options.js'
 import { broadcastKey, NOT_FRESH, UpdateReceiver } from './update-receiver.js'
 import { ClusterView } from './view/cluster-view.js'
-import type { SelectionWish } from './view/selection.js'
+import { matches, type SelectionWish, type Shortlist } from './view/selection.js'
 
 const MIB = 1024 * 1024
 const PACKET_BYTES_MIN = 512
@@ -319,7 +319,32 @@ export class Registry implements PayloadHandler {
    * excludes the nodes that have no matching instance.
    */
   candidates(service: string, criteria: SelectionWish, nodes?: readonly string[]): readonly ServiceEndpoint[] {
-    const listed = this.#selector.candidates(service, criteria, nodes)
+    return this.#withLeavingInstance(this.#selector.candidates(service, criteria, nodes), service, criteria, nodes)
+  }
+
+  /** @internal Returns `candidates` in groups, for the load balancer. */
+  shortlist(service: string, criteria: SelectionWish): Shortlist<ServiceEndpoint> {
+    const list = this.#selector.shortlist(service, criteria)
+    if (this.#isOffered === undefined || list.local.length > 0) return list
+    return { ...list, suspected: this.#withLeavingInstance(list.suspected, service, criteria) }
+  }
+
+  /** @internal Whether the node has a running instance of the service. */
+  isListed(service: string, node: string): boolean {
+    return this.#view.index.of(service).has(node)
+  }
+
+  /** @internal Whether a running instance passes the filters, but has weight 0. */
+  hasWeightZero(service: string, criteria: SelectionWish): boolean {
+    return [...this.#view.index.of(service).values()].some((each) => each.weight === 0 && matches(each, criteria))
+  }
+
+  #withLeavingInstance(
+    listed: readonly ServiceEndpoint[],
+    service: string,
+    criteria: SelectionWish,
+    nodes?: readonly string[],
+  ): readonly ServiceEndpoint[] {
     if (this.#isOffered?.(service) !== true) return listed
     const own = this.instancesOf(this.#own.records.node).find((instance) => instance.service === service)
     return own === undefined ? listed : withLeavingInstance(listed, own, { view: this.#view, criteria, nodes })

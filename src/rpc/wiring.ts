@@ -12,12 +12,12 @@ import type { Attempt, CallRequest } from './api/call-request.js'
 import type { CircuitTarget, Directory, PeerEvidence } from './api/directory.js'
 import { CallInstrumentation, type CallSpans } from './calls/call-instrumentation.js'
 import { Calls } from './calls/calls.js'
-import { Circuits } from './calls/circuits.js'
 import type { OutgoingMiddleware } from './calls/outgoing-middleware.js'
 import { Flusher } from './channel/flusher.js'
 import { Peers } from './channel/peers.js'
 import { RpcServer } from './channel/server.js'
 import { type Dial, dialOver, dialSecured } from './channel/socket.js'
+import { UnreachableNodes } from './channel/unreachable-nodes.js'
 import { type CodecChoice, type PayloadCodec, resolveCodec } from './codec/codec.js'
 import type { EventCallParts } from './serving/event-calls.js'
 import { InstrumentedServices } from './serving/instrumented-services.js'
@@ -97,13 +97,10 @@ export function wireRpc(options: RpcOptions): RpcParts {
   const { clock, random, sockets } = options.runtime ?? systemRuntime
   const now = clock.monotonicMs
   const self: Self = { cluster, node, bootId, address: formatHostPort(options.bind), addHeaders: undefined }
-  const circuits = new Circuits()
+  const unreachable = new UnreachableNodes()
   const instrumentation = new CallInstrumentation(now, spans)
   const onOutcome = (request: CallRequest, target: CircuitTarget, error: RpcError | undefined): void => {
-    if (error !== undefined || !circuits.isClear) circuits.recordOutcome(request, target, error, now())
-    // `tally` is set if a failed attempt ends the call, and counts that failure. OVERLOADED is not counted here,
-    // because the call goes on to wait for a concurrency slot.
-    if (error !== undefined && error.code !== 'OVERLOADED') request.tally?.addRejection(error, request.listed)
+    calls.handleOutcome(request, target, error)
     instrumentation.observer?.attempted(request, error)
   }
 
@@ -127,7 +124,11 @@ export function wireRpc(options: RpcOptions): RpcParts {
     random: options.random ?? random,
     dial: dialOf(security, sockets),
     onEvidence: (target, evidence) => {
-      if (evidence !== 'answered') circuits.recordConnectionLost(target, now())
+      if (evidence === 'answered') unreachable.delete(target)
+      else {
+        unreachable.add(target, now())
+        calls.handleUnresponsive(target.node)
+      }
       onEvidence?.(target.node, evidence)
     },
     onOutcome,
@@ -140,7 +141,7 @@ export function wireRpc(options: RpcOptions): RpcParts {
     if (candidate.local && request.forceRemote !== true) return local.attempt(candidate, request, at)
     return peers.attempt(candidate, request, at)
   }
-  const calls = new Calls({ node, directory, attempt, circuits, random, clock, useOutgoing, instrumentation })
+  const calls: Calls = new Calls({ node, directory, attempt, unreachable, random, clock, useOutgoing, instrumentation })
   const expiry =
     security?.kind === 'certificates'
       ? new ExpiryWatch({ clock, validity: () => security.validity, onFault: onFault ?? (() => {}) })

@@ -1,5 +1,5 @@
 import { afterEach, expect, it } from 'vitest'
-import { InstanceLoad } from '../../src/registry/view/instance-load.js'
+import { newLoad } from '../support/rpc-fakes.js'
 import { RpcTestbed, request } from '../support/rpc-transport.js'
 import { serving } from '../support/serving.js'
 
@@ -28,7 +28,7 @@ function atTheEndOfTheStack(use: () => void, ..._padding: readonly unknown[]): n
 }
 
 it('a stack overflow while starting a call fails only that call and leaves the counters at zero', async () => {
-  const load = new InstanceLoad(0).of('echo')
+  const load = newLoad()
   const candidate = { ...(await bed.callee()).candidate, load }
   // With pings this rare, a request is sent only if the call itself schedules the flush.
   const { peers } = bed.caller({ pingMs: 60_000 })

@@ -5,14 +5,21 @@ import { asUnresponsive } from '../../src/rpc/api/call-failure.js'
 import type { CallCbOptions, CallOptions, RemoteOptions } from '../../src/rpc/api/call-options.js'
 import type { Attempt, CallRequest } from '../../src/rpc/api/call-request.js'
 import type { Candidate, Directory } from '../../src/rpc/api/directory.js'
+import { HealthTable } from '../../src/rpc/balancing/health-table.js'
+import type { MethodHealth } from '../../src/rpc/balancing/method-health.js'
 import { CallInstrumentation } from '../../src/rpc/calls/call-instrumentation.js'
 import { Calls, type CallsOptions } from '../../src/rpc/calls/calls.js'
-import { Circuits } from '../../src/rpc/calls/circuits.js'
+import { UnreachableNodes } from '../../src/rpc/channel/unreachable-nodes.js'
 import { runInCall } from '../../src/rpc/serving/current-call.js'
 import { type CallSource, IncomingCall } from '../../src/rpc/serving/incoming-call.js'
 
 export function candidate(node: string, local = false, version?: string): Candidate {
   return { node, bootId: `boot-${node}`, address: `${node}:1`, local, version }
+}
+
+/** The load balancer's measurements of one method on a new instance. */
+export function newLoad(): MethodHealth {
+  return new HealthTable({}).of('users', 'get', 0).targetOf(candidate('n1'), 0).load
 }
 
 export function callRequest(changes: Partial<CallRequest> = {}): CallRequest {
@@ -118,7 +125,7 @@ export function newCaller({
   const clock = { ...systemClock, monotonicMs: now }
   return new Calls({
     node: 'n1',
-    circuits: new Circuits(),
+    unreachable: new UnreachableNodes(),
     random: Math.random,
     clock,
     instrumentation: new CallInstrumentation(now, undefined),

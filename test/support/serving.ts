@@ -2,14 +2,13 @@
 import { type Clock, systemClock } from '../../src/base/clock.js'
 import { Deadlines } from '../../src/base/deadlines.js'
 import type { ShoalError } from '../../src/base/errors.js'
-import { InstanceLoad } from '../../src/registry/view/instance-load.js'
-import type { MethodLoad } from '../../src/registry/view/method-load.js'
 import type { CallRequest, CancelReason, Outcome } from '../../src/rpc/api/call-request.js'
+import type { MethodHealth } from '../../src/rpc/balancing/method-health.js'
 import type { IncomingCall } from '../../src/rpc/serving/incoming-call.js'
 import { LocalCalls, type LocalPassing } from '../../src/rpc/serving/local-calls.js'
 import type { Provided } from '../../src/rpc/serving/provided.js'
 import { Services, type ServicesOptions } from '../../src/rpc/serving/services.js'
-import { callRequest, candidate, HandClock, servedCall } from './rpc-fakes.js'
+import { callRequest, candidate, HandClock, newLoad, servedCall } from './rpc-fakes.js'
 
 export interface ServingOptions
   extends Partial<Omit<Provided, 'methods'>>,
@@ -38,7 +37,7 @@ export class Serving {
   readonly faults: ShoalError[] = []
   readonly services: Services
   /** The load balancer's measurements of the local instance. */
-  readonly load: MethodLoad = new InstanceLoad(0).of(undefined)
+  readonly load: MethodHealth = newLoad()
   readonly #local: LocalCalls
 
   constructor(methods: object, options: ServingOptions = {}) {

@@ -1,14 +1,14 @@
 /**
  * Filters the instances of a service for a call and orders them by the load-balancing policy. The local instance comes
  * first, then the other instances in policy order, and instances on suspected nodes last. The `key` policy is the
- * exception: by default it ranks all instances together, so that every caller picks the same one.
+ * exception: by default it ranks all instances together, so that every caller picks the same one. The health of
+ * instances plays no part here; `rpc/balancing` adds it.
  */
 import satisfies from 'semver/functions/satisfies.js'
 import { RpcError, unreachable } from '../../base/errors.js'
 import { type Random, randomInt, shuffle } from '../../base/random.js'
 import type { SelectionPolicy } from '../../base/service-types.js'
 import type { Instance } from '../records/record.js'
-import { type Choices, chooseByLoad, type Loaded, rankByCalls } from './balancer.js'
 import { majorOf } from './major-mismatch.js'
 
 /** A caller's filters and ordering preferences. */
@@ -27,7 +27,7 @@ export interface SelectionWish {
   readonly inZone?: string | undefined
   /** Makes the default balancer ignore zones. */
   readonly isAnyZone?: boolean | undefined
-  /** The monotonic time in ms, for comparing the load of instances. Default 0. */
+  /** @deprecated The order of the registry does not depend on the time. */
   readonly now?: number | undefined
 }
 
@@ -45,10 +45,28 @@ export interface SelectionContext {
 }
 
 /** The instances that pass the filters, grouped into local, healthy and suspected ones. */
-export interface Shortlist<T> extends Choices<T> {
+export interface Shortlist<T> {
   readonly service: string
+  /** The instance in this process, if there is one and it is preferred. */
+  readonly local: readonly T[]
+  /** The other instances on nodes that are not suspected. */
+  readonly healthy: readonly T[]
+  /** `healthy` split into the caller's zone and all others, if neither part is empty and the call prefers its zone. */
+  readonly zones?: { readonly near: readonly T[]; readonly far: readonly T[] } | undefined
+  /** Whether an instance in `healthy` has a weight other than 1. */
+  readonly isWeighted?: boolean
   /** The instances on nodes that the failure detector suspects. */
   readonly suspected: readonly T[]
+}
+
+export function splitByZone<T extends { readonly zone?: string | undefined }>(
+  instances: readonly T[],
+  ownZone: string | undefined,
+): Shortlist<T>['zones'] {
+  if (ownZone === undefined) return undefined
+  const near = instances.filter(({ zone }) => zone === ownZone)
+  const far = instances.filter(({ zone }) => zone !== ownZone)
+  return near.length === 0 || far.length === 0 ? undefined : { near, far }
 }
 
 /** The instances that pass the filters, in order, as a new array. Throws INVALID_ARGUMENT if `where` throws. */
@@ -90,7 +108,8 @@ export function shortlist(
 export function shortlistKey(criteria: SelectionWish): number | string {
   const { version, inZone } = criteria
   const policy = policyOf(criteria)
-  const grouping = (policy === 'key' ? 4 : policy === 'round-robin' ? 2 : 0) + (prefersLocal(criteria) ? 1 : 0)
+  const order = policy === 'key' ? 8 : policy === 'round-robin' ? 4 : 0
+  const grouping = order + (criteria.isAnyZone === true ? 2 : 0) + (prefersLocal(criteria) ? 1 : 0)
   return version === undefined && inZone === undefined ? grouping : JSON.stringify([grouping, version, inZone])
 }
 
@@ -100,25 +119,13 @@ export function orderByPolicy<T extends Candidate>(
   criteria: SelectionWish,
   context: SelectionContext,
 ): readonly T[] {
-  const { service, local, healthy, suspected } = list
+  const { service, local, healthy, zones, suspected } = list
   const policy = policyOf(criteria)
-  if (policy === undefined && healthy.length > 0) {
-    const first = byLoad(list, criteria, context.random)
-    const rest = local.concat(healthy)
-    rest.splice(rest.indexOf(first), 1)
-    // If the first instance is at its concurrency limit or its circuit is open, the call should not fall back to an
-    // instance that is known to be worse.
-    const better = [first]
-    const worse: T[] = []
-    for (const each of shuffle(rest, context.random)) {
-      if (first.load && each.load?.isWorseThan(first.load, criteria.now ?? 0)) worse.push(each)
-      else better.push(each)
-    }
-    return better.concat(worse, shuffle([...suspected], context.random))
-  }
+  if (policy === undefined && zones !== undefined)
+    return local.concat(...[zones.near, zones.far, suspected].map((group) => shuffle([...group], context.random)))
   // Advance the counter once per call, and use the same value for the healthy and the suspected instances.
   const turn = policy === 'round-robin' ? context.turn(`${service} ${criteria.method ?? ''}`) : 0
-  const parts = { policy: policy ?? 'random', key: criteria.key ?? '', turn, context, now: criteria.now ?? 0 }
+  const parts = { policy: policy ?? 'random', key: criteria.key ?? '', turn, context }
   const rest = healthy.length < 2 ? healthy : sortByPolicy(healthy, parts)
   if (suspected.length > 0) return local.concat(rest, sortByPolicy(suspected, parts))
   if (local.length === 0) return rest
@@ -127,8 +134,8 @@ export function orderByPolicy<T extends Candidate>(
 
 /**
  * A fast path that returns only the first element of `orderByPolicy`, because most calls need no second instance. It
- * supports the default balancer, `random` and `key`. Returns `undefined` for other policies, and if there are only local
- * or suspected instances. The caller must then use `orderByPolicy`.
+ * supports the default order, `random` and `key`. Returns `undefined` for other policies, if there are only local or
+ * suspected instances, and if weights have to be applied. The caller must then use `orderByPolicy`.
  */
 export function firstByPolicy<T extends Candidate>(
   list: Shortlist<T>,
@@ -138,19 +145,16 @@ export function firstByPolicy<T extends Candidate>(
   const { local, healthy } = list
   const policy = policyOf(criteria)
   if (healthy.length === 0) return undefined
-  if (policy === undefined) return byLoad(list, criteria, random)
   if (policy === 'key') return local[0] ?? firstByKey(healthy, criteria.key ?? '')
-  return policy === 'random' ? (local[0] ?? healthy[randomInt(random, healthy.length)]) : undefined
+  if (!hasFastPath(criteria) || list.isWeighted === true) return undefined
+  const group = (policy === undefined ? list.zones?.near : undefined) ?? healthy
+  return local[0] ?? group[randomInt(random, group.length)]
 }
 
 /** Whether `firstByPolicy` supports the policy. */
 export function hasFastPath(criteria: SelectionWish): boolean {
   const policy = policyOf(criteria)
   return policy === undefined || policy === 'random' || policy === 'key'
-}
-
-function byLoad<T extends Loaded>(list: Shortlist<T>, { now = 0, isAnyZone }: SelectionWish, random: Random): T {
-  return chooseByLoad(list, isAnyZone === true, now, random)
 }
 
 /** Whether the instance in this process comes first. */
@@ -224,17 +228,16 @@ interface OrderingInput {
   readonly key: string
   readonly turn: number
   readonly context: SelectionContext
-  readonly now: number
 }
 
-interface Candidate extends Loaded {
+interface Candidate {
   readonly node: string
 }
 
 /** Puts a group of a shortlist in the order of the policy, as a new array. */
 function sortByPolicy<T extends Candidate>(
   instances: readonly T[],
-  { policy, key, turn, context, now }: OrderingInput,
+  { policy, key, turn, context }: OrderingInput,
 ): T[] {
   const { random, pending, rttMs } = context
   if (instances.length < 2) return instances.slice()
@@ -244,7 +247,7 @@ function sortByPolicy<T extends Candidate>(
     case 'round-robin':
       return rotated(instances, turn)
     case 'least-pending':
-      return ranked(shuffle(instances.slice(), random), rankByCalls(instances, { pending, now, random }))
+      return ranked(shuffle(instances.slice(), random), ({ node }) => pending(node))
     case 'nearest':
       return ranked(shuffle(instances.slice(), random), ({ node }) => rttMs(node) ?? Number.POSITIVE_INFINITY)
     case 'key':

@@ -6,10 +6,8 @@
 import type { AnnouncedMethod } from '../../base/service-types.js'
 import type { ServiceEndpoint } from '../records/effects.js'
 import type { Instance } from '../records/record.js'
-import { type Loaded, splitByZone } from './balancer.js'
 import type { ClusterView } from './cluster-view.js'
-import type { LoadTable } from './instance-load.js'
-import { isAccepted, type SelectionWish, type Shortlist, shortlist, shortlistKey } from './selection.js'
+import { isAccepted, type SelectionWish, type Shortlist, shortlist, shortlistKey, splitByZone } from './selection.js'
 
 /**
  * The cache is cleared at this number of methods, of lists, or of instances on all lists, because method names and
@@ -18,10 +16,9 @@ import { isAccepted, type SelectionWish, type Shortlist, shortlist, shortlistKey
 const ENTRIES_MAX = 4_096
 const INSTANCES_MAX = 250_000
 
-/** An endpoint has load measurements only if its service has more than one instance. */
-type LoadedEndpoint = ServiceEndpoint & Loaded & Pick<Instance, 'zone'>
+export type ListedEndpoint = ServiceEndpoint & Pick<Instance, 'zone' | 'weight'> & { readonly isSuspected: boolean }
 
-interface CachedList extends Shortlist<LoadedEndpoint> {
+interface CachedList extends Shortlist<ListedEndpoint> {
   readonly withoutMethod: readonly Instance[]
 }
 
@@ -37,7 +34,6 @@ interface CacheEntry {
 
 export class ShortlistCache {
   readonly #view: ClusterView
-  readonly #loads: LoadTable
   /** By service and method. */
   readonly #entries = new Map<string, Map<string | undefined, CacheEntry>>()
   /** The most recently used entry. Consecutive calls usually go to the same method. */
@@ -47,13 +43,12 @@ export class ShortlistCache {
   #instanceCount = 0
   #revision = -1
 
-  constructor(view: ClusterView, loads: LoadTable) {
+  constructor(view: ClusterView) {
     this.#view = view
-    this.#loads = loads
   }
 
   /** Throws INVALID_ARGUMENT if `where` throws. */
-  get(service: string, criteria: SelectionWish): Shortlist<LoadedEndpoint> {
+  get(service: string, criteria: SelectionWish): Shortlist<ListedEndpoint> {
     const list = this.#cached(service, criteria)
     const { where } = criteria
     if (where === undefined) return list
@@ -66,7 +61,7 @@ export class ShortlistCache {
     )
     if (local.length + healthy.length + suspected.length === 0)
       return this.#build(service, list.withoutMethod, criteria)
-    return { service, local, healthy, suspected, zones: list.zones && splitByZone(healthy, this.#view.zone) }
+    return { ...list, local, healthy, suspected, zones: list.zones && splitByZone(healthy, this.#view.zone) }
   }
 
   /** Returns the list for all criteria except `where`. */
@@ -75,7 +70,9 @@ export class ShortlistCache {
     const key = shortlistKey(criteria)
     let list = lists.get(key)
     if (list === undefined) {
-      list = this.#build(service, [...this.#view.index.of(service).values()], { ...criteria, where: undefined })
+      // An instance with weight 0 gets only the calls that name it in `nodes`, and those calls use no shortlist.
+      const callable = [...this.#view.index.of(service).values()].filter(({ weight }) => weight > 0)
+      list = this.#build(service, callable, { ...criteria, where: undefined })
       lists.set(key, list)
       this.#listCount++
       this.#instanceCount += list.healthy.length + list.suspected.length + list.withoutMethod.length
@@ -118,25 +115,26 @@ export class ShortlistCache {
   }
 
   #build(service: string, listed: readonly Instance[], criteria: SelectionWish): CachedList {
-    const { index, suspects } = this.#view
-    this.#loads.pruneUnlisted(this.#view)
-    const isAlone = index.of(service).size < 2
+    const { suspects } = this.#view
     const { local, healthy, suspected, withoutMethod } = shortlist(listed, criteria, suspects)
-    const endpoints = (instances: readonly Instance[]): readonly LoadedEndpoint[] =>
+    const endpoints = (instances: readonly Instance[]): readonly ListedEndpoint[] =>
       instances.map(endpointOf).filter((endpoint) => endpoint !== undefined)
-    const endpointOf = ({ node, version, zone, methods }: Instance): LoadedEndpoint | undefined => {
+    const endpointOf = ({ node, version, zone, weight }: Instance): ListedEndpoint | undefined => {
       const endpoint = this.#view.endpoint(node, version)
       if (endpoint === undefined) return undefined
-      // A lone instance is not measured, but it is recorded, so that a second instance is recognised as new.
-      const instanceLoad = this.#loads.of(service, endpoint, criteria.now ?? 0)
-      if (isAlone) return endpoint
-      const method = criteria.method !== undefined && methods.includes(criteria.method) ? criteria.method : undefined
       // The fields are listed one by one, because an object spread is much slower.
       const { bootId, address } = endpoint
-      return { node, bootId, address, local: endpoint.local, version, zone, load: instanceLoad.of(method) }
+      return { node, bootId, address, local: endpoint.local, version, zone, weight, isSuspected: suspects.has(node) }
     }
     const others = endpoints(healthy)
-    const zones = splitByZone(others, this.#view.zone)
-    return { service, local: endpoints(local), healthy: others, suspected: endpoints(suspected), zones, withoutMethod }
+    return {
+      service,
+      local: endpoints(local),
+      healthy: others,
+      zones: criteria.isAnyZone === true ? undefined : splitByZone(others, this.#view.zone),
+      isWeighted: others.some(({ weight }) => weight !== 1),
+      suspected: endpoints(suspected),
+      withoutMethod,
+    }
   }
 }

@@ -8,6 +8,12 @@
 import { type FailedAttempt, isRpcError, RpcError } from '../../base/errors.js'
 import type { CallRequest } from './call-request.js'
 
+/**
+ * The reason of a stream cancelled by `itemTimeout`. It counts as a failure of the instance; a cancellation by the
+ * reader does not.
+ */
+export const ITEM_TIMED_OUT: unique symbol = Symbol('item overdue')
+
 /** The call that an error is about. */
 export type FailedCall = Partial<Pick<CallRequest, 'service' | 'method' | 'timeoutMs'>>
 

@@ -3,7 +3,6 @@ import type { InContext } from '../../base/async-context.js'
 import type { RpcError } from '../../base/errors.js'
 import type { CallMetadata } from '../wire/envelope.js'
 import type { ReplyMetadata } from '../wire/reply-metadata.js'
-import type { CallCounter } from './call-counters.js'
 import type { Candidate } from './directory.js'
 
 /** An outgoing call. All attempts of one retry round share this object. */
@@ -21,10 +20,8 @@ export interface CallRequest extends CallMetadata {
   begunAt?: number | undefined
   /** The user's own signal, not one derived from it. */
   readonly signal: AbortSignal | undefined
-  /** Called if the instance refuses a one-way call after its attempt has already resolved. `Routing` sets it. */
+  /** Called if the instance refuses a one-way call after its attempt has already resolved. `Rounds` sets it. */
   onRefused?: ((error: RpcError) => void) | undefined
-  /** Set by `Routing` if a failure of the attempt also ends the call, so that the attempt counts the failure itself. */
-  tally?: CallCounter | undefined
   /** The errors that the contract declares, by code. */
   readonly listed?: object | undefined
   readonly idempotent?: boolean | undefined

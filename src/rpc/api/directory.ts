@@ -14,7 +14,11 @@ export interface Candidate {
   readonly local: boolean
   /** The version of the service, if it is known. */
   readonly version?: string | undefined
-  /** Receives the start and the end of each attempt, for load balancing. */
+  /** Its share of the calls, relative to the other instances. The default is 1. */
+  readonly weight?: number | undefined
+  /** Whether failure detection suspects its node. */
+  readonly isSuspected?: boolean | undefined
+  /** Receives the start and the end of each attempt. The load balancer sets it. */
   readonly load?: CandidateLoad | undefined
 }
 
@@ -22,6 +26,8 @@ export interface Candidate {
 export interface CandidateLoad {
   /** The number of attempts that have begun and not yet ended. */
   pending: number
+  /** The time within which the method is usually answered on any instance, or `undefined` if it is unmeasured. */
+  readonly usualMs?: number | undefined
   /** `isTimed` is false for streams and one-way calls, whose duration says nothing about the instance. */
   began(call: MeasuredCall, now: number, isTimed: boolean): void
   ended(call: MeasuredCall, error: RpcError | undefined, now: () => number): void
@@ -33,6 +39,8 @@ export interface MeasuredCall {
   readonly request: { readonly listed?: object | undefined }
   /** The time window in which the load balancer counts the attempt as active. Set in `began` and read in `ended`. */
   loadWindow: number | undefined
+  /** When the attempt began, if the load balancer times it. */
+  timedFrom?: number | undefined
 }
 
 /** An instance of a service, as passed to the `where` filter. */
@@ -82,6 +90,17 @@ export interface Selection {
   readonly major?: number | undefined
 }
 
+/** The instances of a call in groups, each in any order. */
+export interface Shortlist {
+  /** The instance in this process, if there is one and it is preferred. */
+  readonly local: readonly Candidate[]
+  /** The other instances on nodes that are not suspected. */
+  readonly healthy: readonly Candidate[]
+  /** `healthy` split into the caller's zone and all others, if zones make a difference. */
+  readonly zones?: { readonly near: readonly Candidate[]; readonly far: readonly Candidate[] } | undefined
+  readonly suspected: readonly Candidate[]
+}
+
 export interface Directory {
   /**
    * Returns the running instances that have the method and pass the filters, in the order in which to try them. By
@@ -96,6 +115,15 @@ export interface Directory {
    * does not mean that there is no instance, only that `candidates` must be called.
    */
   first?(service: string, method: string | undefined, selection: Selection, now: number): Candidate | undefined
+  /**
+   * Returns `candidates` in groups, for a call without a policy. The load balancer then chooses by load and zone. Return
+   * the same object for as long as the instances are unchanged.
+   */
+  shortlist?(service: string, method: string, selection: Selection, now: number): Shortlist
+  /** Whether the node has a running instance of the service. The load balancer forgets the other instances. */
+  isListed?(service: string, node: string): boolean
+  /** Whether an instance passes the filters, but is no candidate because it has weight 0. */
+  hasWeightZero?(service: string, selection: Selection): boolean
   /** Whether the service is known to have the method, even if none of its instances is running now. */
   hasMethod?(service: string, method: string): boolean
   /** Returns a sentence that explains why this node knows no other node, or `undefined` if it knows one. */
@@ -115,5 +143,5 @@ export interface Directory {
  */
 export type PeerEvidence = 'refused' | 'reset' | 'silent' | 'answered'
 
-/** The target of a circuit breaker: one run of a node, identified by its name and boot ID. */
+/** The target of an attempt: one run of a node, identified by its name and boot ID. */
 export type CircuitTarget = Pick<Candidate, 'node' | 'bootId' | 'load'>

@@ -8,7 +8,6 @@
 import { invalidArgument, RpcError } from '../../base/errors.js'
 import { nameProblem } from '../../base/names.js'
 import { affinityKeyOf, type KeyedMethod, overridesMethodKey } from '../api/affinity-key.js'
-import type { CallCounter } from '../api/call-counters.js'
 import type { FailedCall } from '../api/call-failure.js'
 import {
   CALL_TIMEOUT_MS,
@@ -115,7 +114,6 @@ export function planCall(
     signal,
     cast,
     onRefused: undefined,
-    tally: undefined,
     listed: contract?.errors,
     forceRemote: options.forceRemote ?? false,
     stream,
@@ -197,19 +195,6 @@ export type MakeCall = (call: Call) => Promise<unknown>
  * the call succeeded. It must not throw.
  */
 export type EndCall = (error: unknown) => void
-
-/** Returns the answer unchanged, and counts the call as failed if the answer rejects. */
-export function countingFailure(
-  answer: Promise<unknown>,
-  call: Call,
-  counter: CallCounter | undefined,
-): Promise<unknown> {
-  if (counter === undefined) return answer
-  return answer.then(undefined, (error: unknown) => {
-    counter.addRejection(error, call.listed)
-    throw error
-  })
-}
 
 /**
  * Calls `end` when the answer settles. If the answer opens a stream, `end` is added to `later` and runs when the stream

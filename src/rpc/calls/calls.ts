@@ -1,7 +1,7 @@
 /**
  * The entry points of all outgoing calls: `callCb`, `callCbAll`, `call`, `remote`, `streamCb` and stubs. Each validates
- * the call (`call.ts`), runs tracing and outgoing middleware, and hands the call to `routing.ts` for a single round or
- * to `retry.ts`. They report invalid arguments by a rejection and never throw, except for `stub`. How an attempt
+ * the call (`call.ts`), runs tracing and outgoing middleware, and hands the call to
+ * `dispatcher.ts`. They report invalid arguments by a rejection and never throw, except for `stub`. How an attempt
  * reaches an instance is up to the `attempt` option.
  */
 import { AbortWatch } from '../../base/abort-watch.js'
@@ -24,19 +24,21 @@ import {
   type StreamCbOptions,
   type StubOptions,
 } from '../api/call-options.js'
-import type { Attempt, Cancellable } from '../api/call-request.js'
+import type { Attempt, CallRequest, Cancellable } from '../api/call-request.js'
 import type { ServiceRef } from '../api/call-types.js'
 import { isContract } from '../api/contract.js'
-import type { Directory } from '../api/directory.js'
+import type { Candidate, CircuitTarget, Directory } from '../api/directory.js'
 import { closeStreams, ignoreStreamErrors, isAsyncIterable } from '../api/user-streams.js'
+import { Balancer } from '../balancing/balancer.js'
 import { currentCall } from '../serving/current-call.js'
 import { type Call, type CallSpec, type EndCall, type MakeCall, type NodeResult, namesOf, planCall } from './call.js'
 import type { CallInstrumentation } from './call-instrumentation.js'
-import type { Circuits } from './circuits.js'
+import { Dispatcher } from './dispatcher.js'
 import { type OutgoingChain, type OutgoingMiddleware, runOutgoing } from './outgoing-middleware.js'
-import { Retrier } from './retry.js'
+import { Backoffs } from './retry.js'
 import { RetryBudget } from './retry-budget.js'
-import { Routing } from './routing.js'
+import { Rounds } from './round.js'
+import { SlotQueue } from './slot-queue.js'
 import { StreamHandle } from './stream-handle.js'
 import { callWithInputStream, ItemStream, MiddlewareItems, type OpenedStream } from './stream-reader.js'
 import { makeStub, type StubInvoke } from './stub.js'
@@ -51,7 +53,12 @@ export interface CallsOptions {
   readonly node: string
   readonly directory: Directory
   readonly attempt: Attempt
-  readonly circuits: Circuits
+  /** The nodes whose connection broke or stopped responding. */
+  readonly unreachable: {
+    has(candidate: Candidate, now: number): boolean
+    count(now: number): number
+    readonly total: number
+  }
   readonly random: Random
   readonly clock: Clock
   readonly useOutgoing?: readonly OutgoingMiddleware[] | undefined
@@ -89,8 +96,10 @@ export class Calls {
   readonly #options: CallsOptions
   readonly #now: () => number
   readonly #budget: RetryBudget
-  readonly #routing: Routing
-  readonly #retrier: Retrier
+  readonly #balancer: Balancer
+  readonly #queue: SlotQueue
+  readonly #backoffs: Backoffs
+  readonly #dispatcher: Dispatcher
   readonly #middleware: OutgoingChain | undefined
   readonly #stubs = new Map<ServiceRef, object>()
   /** Watches the abort signals that users pass, with one listener for each signal. */
@@ -100,7 +109,7 @@ export class Calls {
   #isClosed = false
 
   constructor(options: CallsOptions) {
-    const { directory, attempt, circuits, random, clock, useOutgoing = [] } = options
+    const { directory, attempt, unreachable, random, clock, useOutgoing = [] } = options
     const now = clock.monotonicMs
     const aborts = this.#aborts
     this.#options = options
@@ -110,8 +119,11 @@ export class Calls {
     this.#deadlines = new Deadlines(now, clock)
     this.#waiting = new WaitingCalls({ now, deadlines: this.#deadlines, aborts })
     const parts = { budget: this.#budget, waiting: this.#waiting, clock }
-    this.#routing = new Routing({ ...parts, directory, attempt, circuits, aborts })
-    this.#retrier = new Retrier({ ...parts, round: (call) => this.#routing.run(call), random })
+    this.#balancer = new Balancer({ directory, random, isUnreachable: (each, at) => unreachable.has(each, at) })
+    this.#queue = new SlotQueue(parts)
+    this.#backoffs = new Backoffs({ ...parts, random })
+    const rounds = new Rounds({ ...parts, directory, balancer: this.#balancer, attempt, aborts })
+    this.#dispatcher = new Dispatcher({ ...parts, rounds, queue: this.#queue, backoffs: this.#backoffs, now })
     this.#middleware = useOutgoing.length === 0 ? undefined : { layers: [...useOutgoing], now, waiting: this.#waiting }
   }
 
@@ -126,7 +138,7 @@ export class Calls {
       const now = this.#now()
       const call = planCall(spec, now, CALL_TIMEOUT_MS, this.#options.directory)
       return this.#middleware === undefined && call.input === undefined && this.#options.instrumentation.isIdle
-        ? this.#routing.run(call, this.counters.of(call.service), now)
+        ? this.#dispatcher.run(call, this.counters.of(call.service), undefined, now)
         : this.#withLayers(call, this.#run)
     } catch (error) {
       return rejectUnsent(spec, error)
@@ -144,7 +156,7 @@ export class Calls {
         )
       }
       return this.#withLayers(call, (changed) =>
-        this.#routing.runAll(changed, this.counters.of(changed.service)),
+        this.#dispatcher.runAll(changed, this.counters.of(changed.service)),
       ) as Promise<NodeResult[]>
     })
   }
@@ -196,24 +208,36 @@ export class Calls {
 
   /** An instance of this service has become available, so calls that are waiting for one retry immediately. */
   handleInstance(service: string): void {
-    this.#retrier.handleInstance(service)
+    this.#backoffs.handleInstance(service)
+  }
+
+  /** An attempt has ended. `error` is `undefined` if it succeeded. */
+  handleOutcome(request: CallRequest, target: CircuitTarget, error: RpcError | undefined): void {
+    this.#dispatcher.handleOutcome(request, target, error)
+  }
+
+  /** The connection to this node broke or stopped responding. */
+  handleUnresponsive(node: string): void {
+    this.#queue.handleUnresponsive(node)
   }
 
   /** Whether any call is in its retry backoff or is waiting for a concurrency slot. */
   get isWaiting(): boolean {
-    return this.#retrier.inBackoff() + this.#routing.waiting > 0
+    return this.#backoffs.inBackoff() + this.#queue.size > 0
   }
 
   stats(): CallsStats {
     const { calls: made, failed } = sumOf(this.counters.all())
+    const { health } = this.#balancer
+    const { unreachable } = this.#options
     return {
       calls: { made, failed },
-      retryPauses: this.#retrier.inBackoff(),
-      waitingForPlace: this.#routing.waiting,
+      retryPauses: this.#backoffs.inBackoff(),
+      waitingForPlace: this.#queue.size,
       retriesDenied: this.#budget.denied,
       circuits: {
-        ejected: this.#options.circuits.ejectedCount(this.#now()),
-        ejections: this.#options.circuits.ejections,
+        ejected: health.ejectedCount(this.#now()) + unreachable.count(this.#now()),
+        ejections: health.ejections + unreachable.total,
       },
     }
   }
@@ -228,13 +252,13 @@ export class Calls {
     return planCall(spec, this.#now(), defaultTimeoutMs, this.#options.directory)
   }
 
-  readonly #run: MakeCall = (call) => this.#routing.run(call, this.counters.of(call.service))
+  readonly #run: MakeCall = (call) => this.#dispatcher.run(call, this.counters.of(call.service))
 
   #retry(spec: CallSpec, retry: RetryOptions, defaultTimeoutMs: number): Promise<unknown> {
     return this.#begin(spec, () => {
       const planned = this.#plan(spec, defaultTimeoutMs)
       const policy = retryPolicy(retry)
-      return this.#withLayers(planned, (call) => this.#retrier.run(call, policy, this.counters.of(call.service)))
+      return this.#withLayers(planned, (call) => this.#dispatcher.run(call, this.counters.of(call.service), policy))
     })
   }
 
@@ -273,10 +297,7 @@ export class Calls {
     const answer = await this.#withLayers(planned, async (call) => {
       executed = 'maybe'
       try {
-        const counter = this.counters.of(call.service)
-        const opened =
-          policy === undefined ? this.#routing.run(call, counter) : this.#retrier.run(call, policy, counter)
-        source = (await opened) as AsyncIterator<unknown>
+        source = (await this.#dispatcher.run(call, this.counters.of(call.service), policy)) as AsyncIterator<unknown>
       } catch (error) {
         if (isRpcError(error)) executed = error.executed
         throw error

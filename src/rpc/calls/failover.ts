@@ -9,11 +9,11 @@ import type { AbortWatch } from '../../base/abort-watch.js'
 import { captureContext } from '../../base/async-context.js'
 import { withoutStack } from '../../base/error-values.js'
 import { RpcError } from '../../base/errors.js'
-import { isTransportFailure, rejectCall, type UnresponsiveAttempt, unresponsiveAttemptOf } from '../api/call-failure.js'
+import { isTransportFailure, type UnresponsiveAttempt, unresponsiveAttemptOf } from '../api/call-failure.js'
 import type { Attempt, CallRequest, Cancellable } from '../api/call-request.js'
 import type { Candidate } from '../api/directory.js'
 import { type Call, isCancelled } from './call.js'
-import { AttemptHistory, type FailedTry, isArgumentRefusal, isAtLimit, mayTryAgain } from './retry-rule.js'
+import { AttemptHistory, type FailedTry, isArgumentRefusal, mayRunLocallyInstead, mayTryAgain } from './retry-rule.js'
 
 export interface FailoverOptions {
   readonly attempt: Attempt
@@ -29,9 +29,7 @@ export interface FailoverOptions {
   /** Returns false if the retry budget does not allow a hedged attempt. */
   readonly mayHedge: () => boolean
   /** An instance was slow, unresponsive or unavailable, and an instance that was tried later has run the call. */
-  readonly onOutperformed: (call: Call, loser: Candidate) => void
-  /** Takes over a call that ended its round with OVERLOADED, so that the call can wait for a concurrency slot. */
-  readonly onAtLimit: (call: Call, refusal: RpcError) => Promise<unknown>
+  readonly onOutperformed: (loser: Candidate) => void
 }
 
 /** An attempt that has not been answered yet. */
@@ -70,6 +68,7 @@ export class Failover {
   /** Nodes that may have started to execute the call. */
   readonly #mayHaveRunOn = new Set<string>()
   #hasUnresponsive = false
+  #probed: Candidate | undefined
   /**
    * The error with which the call will fail. Attempts in flight are still awaited, because they determine `executed`.
    */
@@ -107,6 +106,16 @@ export class Failover {
     })
   }
 
+  /** Tries a remote instance for half of the time that is left. After any failure, the local instance gets the call. */
+  probe(remote: Candidate): Promise<unknown> {
+    return new Promise((resolve) => {
+      this.#resolve = resolve
+      this.#probed = remote
+      const deadlineAt = (this.#options.now() + this.#call.deadlineAt) / 2
+      this.#await(this.#register(remote), this.#options.attempt(remote, { ...this.#call, deadlineAt }))
+    })
+  }
+
   cancel(): void {
     this.#controller?.abort(this.#call.signal?.reason)
   }
@@ -137,7 +146,7 @@ export class Failover {
   #handleAnswer(running: RunningAttempt, value: unknown): void {
     if (this.#isSettled) return
     const at = this.#running.indexOf(running)
-    for (const slow of this.#running.slice(0, at)) this.#options.onOutperformed(this.#call, slow.candidate)
+    for (const slow of this.#running.slice(0, at)) this.#options.onOutperformed(slow.candidate)
     this.#blameUnavailable()
     this.#running.splice(at, 1)
     this.#resolve(value)
@@ -173,7 +182,7 @@ export class Failover {
 
   /** An instance has run the call, which shows that the instances that refused it as UNAVAILABLE were at fault. */
   #blameUnavailable(): void {
-    for (const candidate of this.#unavailable.splice(0)) this.#options.onOutperformed(this.#call, candidate)
+    for (const candidate of this.#unavailable.splice(0)) this.#options.onOutperformed(candidate)
   }
 
   #keepUnresponsive(running: RunningAttempt, { answer, cancel }: UnresponsiveAttempt): void {
@@ -195,6 +204,11 @@ export class Failover {
 
   /** Decides what follows an attempt that failed or became unresponsive. Other attempts may still be in flight. */
   #continueAfter(from: Candidate, error: RpcError): void {
+    const local = this.#localFallback(from, error)
+    if (local !== undefined) {
+      this.#startAttempt(local)
+      return
+    }
     if (isTransportFailure(error)) this.#retryableNodes.add(from.node)
     if (isArgumentRefusal(error)) this.#rejectedByVersions.add(from.version)
     else if (!mayTryAgain(error, this.#call)) this.#finalError ??= error
@@ -213,6 +227,13 @@ export class Failover {
       this.#finalError ??= error
     if (this.#running.length === 0 || this.#finalError?.executed === 'yes') this.#fail(this.#finalError ?? error)
     else if (this.#finalError !== undefined) this.#cancelRunning()
+  }
+
+  /** Returns the local instance if it has not been tried, and this failure is due to the call having left it. */
+  #localFallback(from: Candidate, error: RpcError): Candidate | undefined {
+    if (from !== this.#probed && !mayRunLocallyInstead(error, this.#call)) return undefined
+    if (this.#candidates.length === 0) this.#candidates = this.#options.listInstances(this.#call)
+    return this.#candidates.find(({ local, node }) => local && !this.#tried.has(node))
   }
 
   /** Returns the instance to try after this failure, or `undefined` if there is none or the call has ended. */
@@ -280,16 +301,12 @@ export class Failover {
   }
 
   #fail(last: RpcError): void {
-    // Most refusals only send the call to a queue, and capturing their stacks would be much of the cost of an overload.
-    const error = isAtLimit(last) ? withoutStack(() => this.#history.finalError(last)) : this.#history.finalError(last)
-    if (isAtLimit(error) && this.#call.mayWait !== true) {
-      this.#resolve(this.#options.onAtLimit(this.#call, error))
-      this.#stop()
-    } else this.#end(error)
+    // The stack is captured later, where the caller's promise rejects.
+    this.#end(withoutStack(() => this.#history.finalError(last)))
   }
 
   #end(error: unknown): void {
-    this.#resolve(rejectCall(this.#call, error))
+    this.#resolve(Promise.reject(error))
     this.#stop()
   }
 

@@ -7,6 +7,7 @@ import { isNoReplyCode, retryScope } from '../../base/error-codes.js'
 import { type Executed, type FailedAttempt, isRpcError, RpcError } from '../../base/errors.js'
 import { callError, type FailedCall } from '../api/call-failure.js'
 import type { Candidate } from '../api/directory.js'
+import { usesDefaultStrategy } from '../balancing/balancer.js'
 import type { Call } from './call.js'
 
 /** A call that is retried for hours keeps only its newest attempts. */
@@ -32,6 +33,13 @@ export function mayTryAgain(error: RpcError, { idempotent, input }: Pick<Call, '
  */
 export function isArgumentRefusal({ code, executed, cause }: RpcError): boolean {
   return code === 'INVALID_ARGUMENT' && executed === 'no' && cause === undefined
+}
+
+/** Whether a call could not be sent, although it would work on a local instance that the balancer has passed over. */
+export function mayRunLocallyInstead({ code, executed, cause }: RpcError, call: Call): boolean {
+  const isUnsendable =
+    executed === 'no' && (code === 'TOO_LARGE' || (code === 'INVALID_ARGUMENT' && cause !== undefined))
+  return isUnsendable && usesDefaultStrategy(call) && call.selection.localFirst !== false && call.forceRemote !== true
 }
 
 /** Whether the last instance that was tried refused the call because it is at a concurrency limit. */

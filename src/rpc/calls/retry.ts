@@ -1,27 +1,21 @@
 /**
- * Retries a call in rounds, each of which tries the instances of the service again. `retries.unavailable` limits the
+ * Decides whether a call gets another round over its instances, and when. `retries.unavailable` limits the
  * rounds after no instance accepted the call, and `retries.error` limits the rounds after other retryable failures. One
  * deadline covers all rounds.
  *
  * The backoff between rounds is exponential with jitter, and a short timeout shortens it so that all rounds fit. A
  * backoff ends early when an instance of the service appears. If that instance is unavailable too, the extra round is
  * not counted.
- *
- * `p-retry` drives the loop. Its own backoff is turned off, because it knows neither the node's clock nor its
- * instances.
  */
-import pRetry from 'p-retry'
 import type { Clock } from '../../base/clock.js'
 import { retryScope } from '../../base/error-codes.js'
-import { isRpcError, type RpcError } from '../../base/errors.js'
+import type { RpcError } from '../../base/errors.js'
 import { backoffMs, type Random } from '../../base/random.js'
 import { TaskBatcher } from '../../base/task-batcher.js'
-import type { CallCounter } from '../api/call-counters.js'
 import type { RetryPolicy } from '../api/call-options.js'
-import { type Call, countingFailure } from './call.js'
+import type { Call } from './call.js'
 import type { RetryBudget } from './retry-budget.js'
-import { AttemptHistory, mayTryAgain } from './retry-rule.js'
-import { wasGivenUp } from './slot-queue.js'
+import { mayTryAgain } from './retry-rule.js'
 import type { WaitingCalls } from './waiting-calls.js'
 
 /** When the timeout is divided among the backoffs, at most this many rounds are assumed, even for unlimited retries. */
@@ -31,9 +25,7 @@ const DOUBLINGS_MAX = 2
 /** The most calls that may be in backoff at once. Without a bound, they would fill the memory during an outage. */
 const IN_BACKOFF_MAX = 10_000
 
-export interface RetrierOptions {
-  /** Makes one round over the instances. */
-  readonly round: (call: Call) => Promise<unknown>
+export interface BackoffsOptions {
   readonly waiting: WaitingCalls
   readonly budget: RetryBudget
   readonly random: Random
@@ -46,22 +38,14 @@ interface Backoff {
   readonly cutShort: () => void
 }
 
-export class Retrier {
-  readonly #options: RetrierOptions
+export class Backoffs {
+  readonly #options: BackoffsOptions
   readonly #inBackoff = new Set<Backoff>()
   readonly #batches: TaskBatcher
 
-  constructor(options: RetrierOptions) {
+  constructor(options: BackoffsOptions) {
     this.#options = options
     this.#batches = new TaskBatcher(options.clock)
-  }
-
-  /** Makes the first round directly, so that a call that succeeds pays nothing for the retry loop. */
-  run(call: Call, policy: RetryPolicy, counter: CallCounter): Promise<unknown> {
-    counter.calls++
-    return this.#options
-      .round(call)
-      .then(undefined, (error: unknown) => countingFailure(this.#retry(error, call, policy), call, counter))
   }
 
   /** An instance of this service has become available. Its calls end their backoff, oldest first. */
@@ -74,34 +58,13 @@ export class Retrier {
     return this.#inBackoff.size
   }
 
-  async #retry(firstError: unknown, call: Call, policy: RetryPolicy): Promise<unknown> {
-    const rounds = new RetryRounds(call, policy)
-    let waitMs = this.#backoffAfter(firstError, rounds)
-    if (waitMs === undefined) throw firstError
-    const history = new AttemptHistory(call)
-    const round = (number: number): Promise<unknown> =>
-      number === 1 ? Promise.reject(firstError) : this.#options.round(call)
-    return pRetry(round, {
-      retries: Number.POSITIVE_INFINITY,
-      minTimeout: 0,
-      onFailedAttempt: async ({ error, attemptNumber }) => {
-        if (!isRpcError(error)) throw error
-        history.addRound(error)
-        if (attemptNumber > 1) waitMs = this.#backoffAfter(error, rounds)
-        if (waitMs === undefined) throw history.finalError(error)
-        await this.#backOff(rounds, waitMs).catch((end: RpcError) => Promise.reject(history.finalError(end)))
-      },
-    })
-  }
-
-  /** Returns the backoff before the next round in milliseconds, or `undefined` if the call is not retried. */
-  #backoffAfter(error: unknown, rounds: RetryRounds): number | undefined {
-    if (!isRpcError(error) || wasGivenUp(error)) return undefined
+  /** Starts the backoff before the next round, or returns `undefined` if the call is not retried. */
+  after(error: RpcError, rounds: RetryRounds): Promise<void> | undefined {
     const { clock, random, budget } = this.#options
     const now = clock.monotonicMs()
     const waitMs = rounds.backoffAfter(error, now, random)
     if (waitMs === undefined || this.#inBackoff.size >= IN_BACKOFF_MAX) return undefined
-    return reachedNoInstance(error) || budget.tryTake(now) ? waitMs : undefined
+    return reachedNoInstance(error) || budget.tryTake(now) ? this.#backOff(rounds, waitMs) : undefined
   }
 
   /** Waits for the backoff. Rejects if the call times out, is cancelled or is closed first. */
@@ -137,7 +100,7 @@ export class Retrier {
 }
 
 /** Counts the rounds that one call has left, and computes the backoffs between them. */
-class RetryRounds {
+export class RetryRounds {
   readonly call: Call
   /** Whether the last backoff ended early because an instance appeared. */
   isCutShort = false

@@ -8,28 +8,16 @@
  * callee does not announce free slots, so a lane releases calls on two occasions: when one of its instances answers a
  * call of this node, and on a periodic tick, because the calls of other nodes free slots too.
  *
- * Each call runs through this state machine. `SlotQueue.#run` makes all of its transitions.
- *
- *                      released                 OVERLOADED               method limit, in
- *     wait() --> queued --------> sending --------------------> refused ------------------> wait() in the
- *                 | ^                |                             |     a service's lane    method's lane
- *                 | +----------------|-----------------------------+
- *                 |                  |     otherwise: back to its original position
- *                 v                  v
- *              rejected           resolved with the answer, or
- *                                 rejected with any other error
- *
  * A queued call is rejected when it is cancelled, when the node closes, or with OVERLOADED as soon as the lane predicts
  * that the call cannot finish before its deadline. The code calls that last case giving up.
  */
 import type { Clock, Timer } from '../../base/clock.js'
 import { withoutStack } from '../../base/error-values.js'
-import { isRpcError, RpcError } from '../../base/errors.js'
+import { RpcError } from '../../base/errors.js'
 import { TaskBatcher } from '../../base/task-batcher.js'
 import type { CallRequest } from '../api/call-request.js'
 import type { Candidate } from '../api/directory.js'
 import type { Call } from './call.js'
-import { AttemptHistory, isAtLimit } from './retry-rule.js'
 import { ALL_METHODS, type QueuedCall, SlotLane } from './slot-lane.js'
 import type { WaitingCalls } from './waiting-calls.js'
 
@@ -46,30 +34,26 @@ const STALL_MS = 500
 export interface SlotQueueOptions {
   readonly clock: Clock
   readonly waiting: WaitingCalls
-  /** Called with `true` when the first call is queued, and with `false` when the last call leaves the queue. */
-  readonly onBusy: (isBusy: boolean) => void
 }
 
-/** A call that needs a concurrency slot on one of `candidates`. */
-export interface SlotRequest {
+/** The place of a call in its lane. A call that is refused again keeps its ticket, and so its position. */
+export interface Ticket {
   readonly call: Call
-  readonly candidates: readonly Candidate[]
-  /** Tries the instances of the call again. */
-  readonly send: () => Promise<unknown>
+  readonly key: string
+  readonly lane: SlotLane
+  readonly position: number
+  wasRefused: boolean
+  sentAt: number
 }
-
-type CallState =
-  | { readonly name: 'queued'; readonly wasRefused: boolean }
-  | { readonly name: 'sending' }
-  | { readonly name: 'refused'; readonly refusal: RpcError; readonly sentAt: number }
 
 export class SlotQueue {
   readonly #options: SlotQueueOptions
   readonly #lanes = new Map<string, SlotLane>()
   /** Spreads the release of many calls over several turns of the event loop. */
   readonly #batches: TaskBatcher
-  /** The number of calls in the state `queued`. */
+  /** The number of queued calls. */
   size = 0
+  readonly #sizeByService = new Map<string, number>()
   #timer: Timer | undefined
   #tickDueAt = 0
   #lastPosition = 0
@@ -79,9 +63,12 @@ export class SlotQueue {
     this.#batches = new TaskBatcher(options.clock)
   }
 
+  hasCalls(service: string): boolean {
+    return this.size > 0 && this.#sizeByService.has(service)
+  }
+
   /** Whether earlier calls are already queued for these instances. A new call must then queue behind them. */
   hasCallsAhead({ service, method }: Call, candidates: readonly Candidate[]): boolean {
-    if (this.size === 0) return false
     return this.#hasQueued(service, method, candidates) || this.#hasQueued(service, ALL_METHODS, candidates)
   }
 
@@ -90,13 +77,21 @@ export class SlotQueue {
   }
 
   /**
-   * Waits for a slot, sends the call and returns its answer. Rejects with OVERLOADED if the queue is full or the call
-   * cannot finish before its deadline. `refusal` is the error of the call's last attempt, or `undefined` if it has not
-   * been sent.
+   * Returns the ticket of a call that needs a slot. Throws OVERLOADED if the queue is full or the call cannot finish
+   * before its deadline. `refusal` is the error of the call's last attempt, or `undefined` if it has not been sent.
    */
-  wait(request: SlotRequest, refusal?: RpcError): Promise<unknown> {
-    const { call, candidates } = request
+  enter(call: Call, list: () => readonly Candidate[], refusal: RpcError | undefined, held: Ticket | undefined): Ticket {
     const now = this.#options.clock.monotonicMs()
+    if (
+      held !== undefined &&
+      refusal !== undefined &&
+      (held.lane.method !== ALL_METHODS || refusal.limit === undefined)
+    ) {
+      held.lane.handle({ type: 'refused', refusal, sentAt: held.sentAt }, now)
+      held.wasRefused = true
+      return held
+    }
+    const candidates = list()
     // A refusal has a `limit` only if the limit applies to a single method.
     const needsMethodLane =
       refusal === undefined ? this.#hasQueued(call.service, call.method, candidates) : refusal.limit !== undefined
@@ -106,14 +101,24 @@ export class SlotQueue {
     lane.handle({ type: 'arrived', refusal }, now)
     if (this.size >= QUEUED_MAX || !lane.tryAdmit(call, now)) {
       lane.handle({ type: 'gaveUp' }, now)
-      return Promise.reject(refusal === undefined ? tooLateError(call, lane, false) : markGivenUp(refusal))
+      throw refusal ?? tooLateError(call, lane, false)
     }
     this.#lanes.set(key, lane)
     lane.activeCalls++
-    return this.#run(lane, request, refusal).finally(() => {
-      lane.activeCalls--
-      if (lane.activeCalls === 0 && this.#lanes.get(key) === lane) this.#lanes.delete(key)
-    })
+    this.leave(held)
+    return { call, key, lane, position: ++this.#lastPosition, wasRefused: refusal !== undefined, sentAt: now }
+  }
+
+  /** Measures the duration of a call that was released and then answered. */
+  recordAnswer({ lane, call, sentAt }: Ticket): void {
+    lane.handle({ type: 'answered', method: call.method, sentAt }, this.#options.clock.monotonicMs())
+  }
+
+  /** Must be called once when a call does not need its ticket any more. */
+  leave(ticket: Ticket | undefined): void {
+    if (ticket === undefined) return
+    const { lane, key } = ticket
+    if (--lane.activeCalls === 0 && this.#lanes.get(key) === lane) this.#lanes.delete(key)
   }
 
   /**
@@ -125,7 +130,7 @@ export class SlotQueue {
     for (const [key, lane] of this.#lanes) {
       if (lane.service !== service || !lane.nodes.has(node)) continue
       if (lane.method !== ALL_METHODS && lane.method !== method) continue
-      // A call that was never queued provides the first estimate of its method's duration. `#run` measures the others,
+      // A call that was never queued provides the first estimate of its method's duration. `recordAnswer` measures the others,
       // which have `mayWait` set. A stream is measured up to its first item (`begunAt`).
       const ms = (request.begunAt ?? now) - Math.max(triedAt, lane.estimate.validSince)
       if (mayWait !== true && ms > 0 && lane.estimate.durationOf(method).ms === 0)
@@ -145,84 +150,41 @@ export class SlotQueue {
     for (const lane of this.#lanes.values()) if (lane.nodes.has(node)) lane.estimate.handleStall()
   }
 
-  /** Runs the state machine of one call until the call settles. */
-  async #run(lane: SlotLane, request: SlotRequest, firstRefusal: RpcError | undefined): Promise<unknown> {
-    const { call, send } = request
-    const now = this.#options.clock.monotonicMs
-    const position = ++this.#lastPosition
-    // The final error must say whether any attempt may have run. Plain refusals are not recorded, to save memory.
-    let history: AttemptHistory | undefined
-    const record = (error: RpcError): void => {
-      history ??= new AttemptHistory(call)
-      history.addRound(error)
-    }
-    const withHistory = (error: unknown): unknown => {
-      if (history === undefined || !isRpcError(error)) return error
-      record(error)
-      return history.finalError(error)
-    }
-    const fail = (error: unknown): Promise<never> => Promise.reject(withHistory(error))
-    if (firstRefusal !== undefined && firstRefusal.executed !== 'no') record(firstRefusal)
-
-    let state: CallState = { name: 'queued', wasRefused: firstRefusal !== undefined }
-    for (;;) {
-      switch (state.name) {
-        case 'queued':
-          await this.#untilReleased(lane, { call, position, wasRefused: state.wasRefused }).catch(fail)
-          state = { name: 'sending' }
-          break
-        case 'sending': {
-          const sentAt = now()
-          try {
-            const value = await send()
-            lane.handle({ type: 'answered', method: call.method, sentAt }, now())
-            return value
-          } catch (error) {
-            if (!isRpcError(error) || !isAtLimit(error) || now() >= call.deadlineAt) throw withHistory(error)
-            state = { name: 'refused', refusal: error, sentAt }
-          }
-          break
-        }
-        case 'refused': {
-          const { refusal, sentAt } = state
-          if (refusal.executed !== 'no') record(refusal)
-          if (lane.method === ALL_METHODS && refusal.limit !== undefined) return this.wait(request, refusal).catch(fail)
-          lane.handle({ type: 'refused', refusal, sentAt }, now())
-          state = { name: 'queued', wasRefused: true }
-        }
-      }
-    }
-  }
-
   /** Adds a call to its lane. Resolves when the lane releases the call, and rejects if the call ends first. */
-  #untilReleased(lane: SlotLane, entry: Pick<QueuedCall, 'call' | 'position' | 'wasRefused'>): Promise<void> {
-    const { call, wasRefused } = entry
-    const { clock, onBusy, waiting } = this.#options
+  untilReleased(ticket: Ticket): Promise<void> {
+    const { call, lane, position, wasRefused } = ticket
+    const { clock, waiting } = this.#options
     return new Promise((resolve, reject) => {
       const leave = (error?: RpcError): void => {
         wait.resume()
         lane.remove(queued)
-        this.size--
-        if (this.size === 0) {
-          onBusy(false)
-          clock.clearTimer(this.#timer)
-          this.#timer = undefined
-        }
-        if (error !== undefined && wasGivenUp(error)) lane.handle({ type: 'gaveUp' }, clock.monotonicMs())
+        this.#count(call.service, -1)
+        ticket.sentAt = clock.monotonicMs()
+        if (error?.code === 'OVERLOADED') lane.handle({ type: 'gaveUp' }, ticket.sentAt)
         if (error === undefined) resolve()
         else reject(error)
       }
       const onEnd = (error: RpcError): void =>
         leave(error.code === 'DEADLINE_EXCEEDED' ? tooLateError(call, lane, wasRefused) : error)
       const wait = waiting.add(call, { activity: 'it waited for a concurrency slot', onEnd })
-      const queued: QueuedCall = { ...entry, duration: lane.estimate.durationOf(call.method), node: undefined, leave }
+      const duration = lane.estimate.durationOf(call.method)
+      const queued: QueuedCall = { call, position, wasRefused, duration, node: undefined, leave }
       lane.add(queued)
-      this.size++
-      if (this.size === 1) {
-        onBusy(true)
-        this.#scheduleTick()
-      }
+      this.#count(call.service, 1)
     })
+  }
+
+  /** Counts a call that enters or leaves the queue. The timer runs only while a call is queued. */
+  #count(service: string, change: 1 | -1): void {
+    const size = (this.#sizeByService.get(service) ?? 0) + change
+    if (size === 0) this.#sizeByService.delete(service)
+    else this.#sizeByService.set(service, size)
+    this.size += change
+    if (this.size === 1 && change === 1) this.#scheduleTick()
+    else if (this.size === 0) {
+      this.#options.clock.clearTimer(this.#timer)
+      this.#timer = undefined
+    }
   }
 
   #release(lane: SlotLane, count: number): void {
@@ -266,23 +228,11 @@ function keyOf(service: string, method: string, candidates: readonly Candidate[]
   return [service, method, ...nodes.sort()].join('\0')
 }
 
-const GIVEN_UP = new WeakSet<RpcError>()
-
-function markGivenUp(error: RpcError): RpcError {
-  GIVEN_UP.add(error)
-  return error
-}
-
-/** Whether the queue gave the call up. Such a call is not retried, because a retry would have even less time. */
-export function wasGivenUp(error: RpcError): boolean {
-  return GIVEN_UP.has(error)
-}
-
 /** The error of a call that cannot finish in time. It names a node only if this call was itself refused. */
 function tooLateError({ service, method }: Call, { lastRefusal: refusal }: SlotLane, wasRefused: boolean): RpcError {
   const message = `${service}.${method} was rejected because the instances it can use are at their concurrency limit, and it cannot finish before its deadline: ${refusal?.message}`
   const node = wasRefused ? refusal?.node : undefined
   const fields = { executed: 'no', service, method, node, limit: refusal?.limit } as const
   // The stack is captured later, where the caller's promise rejects.
-  return markGivenUp(withoutStack(() => new RpcError('OVERLOADED', message, fields)))
+  return withoutStack(() => new RpcError('OVERLOADED', message, fields))
 }

@@ -8,12 +8,11 @@ import type { AbortWatch } from '../../base/abort-watch.js'
 import { captureContext } from '../../base/async-context.js'
 import type { Expiring } from '../../base/deadlines.js'
 import { type CallErrorCode, isRpcError, RpcError } from '../../base/errors.js'
-import { type FailedCall, namedError } from '../api/call-failure.js'
+import { type FailedCall, ITEM_TIMED_OUT, namedError } from '../api/call-failure.js'
 import type { StreamEndReason } from '../api/call-options.js'
 import type { Cancellable, InputArgument } from '../api/call-request.js'
 import { openStream, unreadFailure } from '../api/user-streams.js'
 import type { Call, EndCall, MakeCall } from './call.js'
-import { ITEM_TIMED_OUT } from './circuits.js'
 import type { WaitingCall, WaitingCalls } from './waiting-calls.js'
 
 export interface ItemStreamOptions {

@@ -52,6 +52,7 @@ export class RemoteAttempt implements MeasuredCall {
   peer: { pending: number } | undefined
   isSettled = false
   loadWindow: number | undefined
+  timedFrom: number | undefined
   readonly target: CircuitTarget
   /** All attempts of one call share this object, so a peer can use it to recognize a retry. */
   readonly request: CallRequest

@@ -219,6 +219,7 @@ class LocalCall implements CallSource, Cancellable, MeasuredCall {
    */
   pendingAtEnd: number | undefined
   loadWindow: number | undefined
+  timedFrom: number | undefined
   readonly #calls: LocalCalls
   #hasBegun = false
   #outcome: Outcome | undefined

@@ -7,8 +7,7 @@ import type { Instance } from '../../../../src/registry/records/record.js'
 import type { Registry } from '../../../../src/registry/registry.js'
 import { ClusterView } from '../../../../src/registry/view/cluster-view.js'
 import type { SelectionWish } from '../../../../src/registry/view/selection.js'
-import { Circuits } from '../../../../src/rpc/calls/circuits.js'
-import { BOOT_1, member, newRegistry, takeBroadcast } from '../../../support/registry-cluster.js'
+import { member, newRegistry, takeBroadcast } from '../../../support/registry-cluster.js'
 
 /** The hash of the released versions. It must never change, or callers of two versions would disagree about a key. */
 function releasedWeight(key: string, node: string): number {
@@ -166,38 +165,4 @@ describe('among 300 instances of two versions in two zones, one of them suspecte
     }
     expect([isCachedAfter(100), isCachedAfter(tooMany)]).toEqual([true, false])
   })
-})
-
-it('circuit breakers look up only the instances on nodes that have failed', () => {
-  const lookedUp = new Set<string>()
-  const candidates = Array.from({ length: 300 }, (_, i) => ({
-    node: `n${i}`,
-    address: '',
-    local: false,
-    get bootId(): string {
-      lookedUp.add(this.node)
-      return BOOT_1
-    },
-  }))
-  const circuits = new Circuits()
-  circuits.recordConnectionLost({ node: 'n5', bootId: BOOT_1 }, 0)
-  circuits.recordAtLimit('users', { node: 'n9', bootId: BOOT_1 }, 0)
-  const lastAt = (now: number) =>
-    circuits
-      .reorder('users', candidates, now)
-      .map(({ node }) => node)
-      .slice(-2)
-  expect([lastAt(1), lastAt(2_000)]).toEqual([
-    ['n5', 'n9'],
-    ['n299', 'n5'],
-  ])
-  expect(lookedUp).toEqual(new Set(['n0', 'n5', 'n9']))
-})
-
-it('circuit breakers admit a first instance unless it is ejected, and admit only one trial call', () => {
-  const on = (node: string) => ({ node, bootId: BOOT_1, address: '', local: false })
-  const circuits = new Circuits()
-  circuits.recordConnectionLost(on('a'), 0)
-  const admits = (node: string, now: number): boolean => circuits.admit('users', on(node), now, now + 1_000)
-  expect([admits('b', 1), admits('a', 1), admits('a', 3_000), admits('a', 3_001)]).toEqual([true, false, true, false])
 })

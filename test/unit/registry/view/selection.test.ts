@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../../src/base/random.js'
 import type { Instance } from '../../../../src/registry/records/record.js'
-import type { Loaded } from '../../../../src/registry/view/balancer.js'
 import {
   firstByPolicy,
   hashOfKey,
@@ -53,7 +52,7 @@ function select(
 describe('the fast path for the first instance', () => {
   const random = seededRandom(5)
   const first = (instances: readonly Instance[], criteria: SelectionWish = {}, suspects: readonly string[] = []) =>
-    firstByPolicy<Instance & Loaded>(shortlist(instances, criteria, new Set(suspects)), criteria, random)?.node
+    firstByPolicy(shortlist(instances, criteria, new Set(suspects)), criteria, random)?.node
 
   it('returns the local instance, or otherwise a uniformly random instance that is not suspected', () => {
     expect(first(eight)).toBe('n3')

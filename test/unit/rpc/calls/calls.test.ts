@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream'
 import { describe, expect, it } from 'vitest'
 import { defineService, method } from '../../../../src/rpc/api/contract.js'
-import { Circuits } from '../../../../src/rpc/calls/circuits.js'
+import { UnreachableNodes } from '../../../../src/rpc/channel/unreachable-nodes.js'
 import {
   candidate,
   directoryOf,
@@ -26,14 +26,14 @@ function setup(script: Record<string, unknown> = {}) {
 describe('callCb', () => {
   it('uses the first choice of the directory, unless that instance is known to be failing', async () => {
     const scripted = new ScriptedAttempt({ a: 'from a', b: 'from b', c: 'from c' })
-    const circuits = new Circuits()
+    const unreachable = new UnreachableNodes()
     const directory = { ...directoryOf({ users: [a, b, c] }), first: () => c }
-    const caller = newCaller({ directory, attempt: scripted.attempt, now: () => 0, circuits })
+    const caller = newCaller({ directory, attempt: scripted.attempt, now: () => 0, unreachable })
     const call = () => caller.callCb('users', 'get', [])
     expect(await call()).toBe('from c')
-    circuits.recordConnectionLost(a, 0)
+    unreachable.add(a, 0)
     expect(await call()).toBe('from c')
-    circuits.recordConnectionLost(c, 0)
+    unreachable.add(c, 0)
     expect(await call()).toBe('from b')
     expect(scripted.tried).toEqual(['c', 'c', 'b'])
   })

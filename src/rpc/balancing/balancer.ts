@@ -1,0 +1,273 @@
+/**
+ * Puts the instances of a call in their final order. No other component reorders them. The directory says which
+ * instances a call may use, and the health records say how each is doing.
+ *
+ * The default strategy prefers the instance in this process, then the caller's zone, then all other instances. An
+ * explicit policy gets its order from the directory, and only weights and unhealthy instances change that order. Calls
+ * with `nodes` or a `key` keep the order of the directory. An unhealthy instance is tried late, but is never left out.
+ */
+import { type Random, shuffle } from '../../base/random.js'
+import type { Candidate, Directory, Selection, Shortlist } from '../api/directory.js'
+import { Chooser, drawIndex, Group, hasWeights, isSuspiciouslyFast, runningTotals, Standing } from './chooser.js'
+import { HealthTable, type MethodTargets, type Target } from './health-table.js'
+import type { InstanceHealth } from './instance-health.js'
+import { MethodHealth } from './method-health.js'
+
+/** A call spills over only to an instance whose load is lower by this factor. */
+const SPILL_FACTOR = 2.25
+/** An instance whose calls spill over still gets a call this often. */
+const SPILL_PAUSE_MS = 500
+/** A difference in latency is measurable if it exceeds this time plus this many deviations. */
+const MEASURABLE_MS = 0.5
+const NOISE_DEVIATIONS = 2
+/** A probe that leaves the local instance needs a timeout of this many times the local latency. */
+const PROBE_TIMEOUT_FACTOR = 8
+
+/** The parts of a call that decide its instances. */
+export interface Query {
+  readonly service: string
+  readonly method: string
+  /** For a call to a module: the service whose nodes are called. Modules themselves are not in the registry. */
+  readonly hostService?: string | undefined
+  readonly selection: Selection
+  readonly deadlineAt: number
+}
+
+export interface BalancerOptions {
+  readonly directory: Directory
+  readonly random: Random
+  readonly isUnreachable: (candidate: Candidate, now: number) => boolean
+}
+
+/** A shortlist with health records. Without zones, all remote instances are `near`. */
+interface Groups {
+  readonly method: MethodTargets
+  readonly local: Target | undefined
+  readonly near: Group
+  readonly far: Group
+  readonly suspected: readonly Target[]
+}
+
+export class Balancer {
+  readonly health: HealthTable
+  readonly #directory: Directory
+  readonly #random: Random
+  readonly #chooser: Chooser
+  readonly #groups = new WeakMap<Shortlist, Groups>()
+
+  constructor({ directory, random, isUnreachable }: BalancerOptions) {
+    this.health = new HealthTable(directory)
+    this.#directory = directory
+    this.#random = random
+    this.#chooser = new Chooser(random, isUnreachable)
+  }
+
+  /** Returns all instances of the call, in the order in which to try them. */
+  order(query: Query, now: number): readonly Candidate[] {
+    const list = this.#shortlist(query, now)
+    if (list === undefined) return this.#orderByPolicy(query, now)
+    if (isEmpty(list)) return []
+    const groups = this.#groupsOf(list, query, now)
+    return this.#withOthers(this.#choose(groups, now), groups, now)
+  }
+
+  /** Returns the first instance of `order`. It usually saves ordering the others, which most calls never need. */
+  first(query: Query, now: number): Candidate | undefined {
+    const list = this.#shortlist(query, now)
+    if (list === undefined) return this.#firstByPolicy(query, now) ?? this.#orderByPolicy(query, now)[0]
+    if (isEmpty(list)) return undefined
+    const groups = this.#groupsOf(list, query, now)
+    // A local instance that is alone is not measured, which keeps local calls cheap.
+    if (list.healthy.length + list.suspected.length === 0) return list.local[0]
+    return this.#choose(groups, now) ?? this.#withOthers(undefined, groups, now)[0]
+  }
+
+  /** Returns a remote instance if this call, whose first instance is the local one, should be a probe. */
+  probeInsteadOf({ load }: Candidate, query: Query, now: number): Candidate | undefined {
+    if (!(load instanceof MethodHealth) || !usesDefaultStrategy(query)) return undefined
+    const latencyMs = load.latencyMs(now)
+    if (query.deadlineAt - now < PROBE_TIMEOUT_FACTOR * latencyMs) return undefined
+    if (!this.health.of(query.service, query.method, now).probes.tryStart(latencyMs, now)) return undefined
+    const list = this.#shortlist(query, now)
+    if (list === undefined) return undefined
+    const { near, far } = this.#groupsOf(list, query, now)
+    const group = this.#random() * (near.targets.length + far.targets.length) < near.targets.length ? near : far
+    return this.#chooser.best(group, Standing.healthy, now)
+  }
+
+  #shortlist(query: Query, now: number): Shortlist | undefined {
+    if (!usesDefaultStrategy(query)) return undefined
+    return this.#directory.shortlist?.(query.service, query.method, query.selection, now)
+  }
+
+  #groupsOf(list: Shortlist, { service, method: name, selection }: Query, now: number): Groups {
+    let groups = this.#groups.get(list)
+    if (groups === undefined) {
+      const method = this.health.of(service, name, now)
+      const targets = (candidates: readonly Candidate[]): Target[] =>
+        candidates.map((each) => method.targetOf(each, now))
+      const { near, far } = list.zones ?? { near: list.healthy, far: [] }
+      const [local] = targets(list.local)
+      const suspected = targets(list.suspected)
+      groups = { method, local, near: new Group(targets(near)), far: new Group(targets(far)), suspected }
+      // A `where` filter makes a new list for each call.
+      if (selection.where === undefined) this.#groups.set(list, groups)
+    }
+    groups.method.refresh(now)
+    return groups
+  }
+
+  /** The first instance of the default strategy, or `undefined` if no instance is better than failing. */
+  #choose(groups: Groups, now: number): Target | undefined {
+    const { local, near, far } = groups
+    const chooser = this.#chooser
+    const standing = local === undefined ? Standing.unavailable : chooser.standingOf(local, now)
+    if (local !== undefined && (standing === Standing.healthy || chooser.keepsCall(local, standing, undefined, now)))
+      return local
+    const own = chooser.choose(near, now)
+    if (own !== undefined) return far.targets.length === 0 ? own : (this.#leaveZone(own, groups, now) ?? own)
+    return (
+      chooser.choose(far, now) ??
+      (standing === Standing.limited ? local : undefined) ??
+      chooser.best(near, Standing.limited, now) ??
+      chooser.best(far, Standing.limited, now)
+    )
+  }
+
+  /**
+   * Returns an instance in another zone if the call should spill over or be a probe. Calls in flight alone cannot show
+   * that a zone is overloaded: a caller does not see the calls of other callers, so other zones always look idle to it.
+   */
+  #leaveZone(own: Target, { method, near, far }: Groups, now: number): Target | undefined {
+    const { load } = own
+    // A trial, or the small share of a limited instance, must reach that instance.
+    if (this.#chooser.standingOf(own, now) !== Standing.healthy) return undefined
+    if (!isQueueing(load, far.targets, now))
+      return method.probes.tryStart(load.latencyMs(now), now)
+        ? this.#chooser.best(far, Standing.healthy, now)
+        : undefined
+    // Without any call, the instance could never show that its queue has gone.
+    if (now - load.calledAt > SPILL_PAUSE_MS) return undefined
+    const other = this.#chooser.choose(far, now)
+    if (other === undefined || this.#chooser.standingOf(other, now) !== Standing.healthy) return other
+    if (isSuspiciouslyFast(other.load) && this.#random() * (near.targets.length + 1) > 1) return undefined
+    return loadRatio(load, other.load, now) > SPILL_FACTOR ? other : undefined
+  }
+
+  /** Appends the other instances to the first: by standing, and within a standing from near to far. */
+  #withOthers(first: Target | undefined, { local, near, far, suspected }: Groups, now: number): Target[] {
+    const ranks: Target[][] = [first === undefined ? [] : [first], [], [], [], [], []]
+    for (const targets of [local === undefined ? [] : [local], near.targets, far.targets, suspected]) {
+      for (const target of shuffle([...targets], this.#random)) {
+        if (target === first) continue
+        const standing = this.#chooser.standingOf(target, now)
+        const rank = standing === Standing.unavailable ? 5 : targets === suspected ? 4 : 1 + standing
+        ranks[rank]?.push(target)
+      }
+    }
+    return ranks.flat()
+  }
+
+  #firstByPolicy(query: Query, now: number): Candidate | undefined {
+    const { service, method, hostService, selection } = query
+    if (selection.nodes !== undefined || hostService !== undefined) return undefined
+    const first = this.#directory.first?.(service, method, selection, now)
+    if (first === undefined) return undefined
+    const target = this.#methodOf(query, now).targetOf(first, now)
+    return isKeyed(selection) || this.#chooser.standingOf(target, now) !== Standing.unavailable ? target : undefined
+  }
+
+  #orderByPolicy(query: Query, now: number): readonly Candidate[] {
+    const { service, hostService, selection } = query
+    const name = hostService === undefined ? query.method : undefined
+    const listed = this.#directory.candidates(hostService ?? service, name, selection, now)
+    const [first] = listed
+    if (first === undefined || selection.nodes !== undefined || (first.local && listed.length === 1)) return listed
+    const method = this.#methodOf(query, now)
+    const targets = this.#byWeight(listed, selection).map((each) => method.targetOf(each, now))
+    if (isKeyed(selection)) return targets
+    const kept: Target[] = []
+    const avoided: Target[] = []
+    const unavailable: Target[] = []
+    for (const target of targets) {
+      const standing = this.#chooser.standingOf(target, now)
+      // Only the instance that would come first can get a trial.
+      if (!this.#isAvoided(target, standing, selection, now)) kept.push(target)
+      else if (kept.length === 0 && standing !== Standing.limited && this.#chooser.tryTrial(target, now))
+        kept.push(target)
+      else (standing === Standing.unavailable ? unavailable : avoided).push(target)
+    }
+    return kept.length === targets.length ? kept : kept.concat(avoided, unavailable)
+  }
+
+  /** Of the explicit policies, only `least-pending` takes handler errors and slow start into account. */
+  #isAvoided({ load, local }: Target, standing: Standing, { policy }: Selection, now: number): boolean {
+    if (standing === Standing.unavailable) return true
+    if (policy !== 'least-pending' || local) return false
+    return standing === Standing.failing || this.#random() >= load.instance.slowStartShare(now)
+  }
+
+  /** Draws a weight, and moves the remote instances with that weight to the front. They keep the order of the policy. */
+  #byWeight(listed: readonly Candidate[], selection: Selection): readonly Candidate[] {
+    const { policy, localFirst = true } = selection
+    if (policy === 'key' || policy === 'nearest' || !hasWeights(listed)) return listed
+    const preferred = listed.filter(({ local }) => local && localFirst)
+    const eligible = listed.filter((each) => each.isSuspected !== true && !preferred.includes(each))
+    const drawn = eligible[drawIndex(runningTotals(eligible), this.#random)]
+    if (drawn === undefined) return listed
+    // A rotation over all instances would favour the instance that follows one with another weight.
+    const chosen = policy === 'least-pending' ? eligible.filter(({ weight }) => weight === drawn.weight) : [drawn]
+    return [...new Set([...preferred, ...chosen, ...listed])]
+  }
+
+  #methodOf({ service, method, hostService }: Query, now: number): MethodTargets {
+    const targets = this.health.of(hostService ?? service, hostService === undefined ? method : undefined, now)
+    targets.refresh(now)
+    return targets
+  }
+}
+
+/** The health record of a candidate. A candidate of a call with `nodes` has none, and neither has a lone local one. */
+export function healthOf({ load }: Pick<Candidate, 'load'>): InstanceHealth | undefined {
+  return load instanceof MethodHealth ? load.instance : undefined
+}
+
+/** Whether the call has affinity to one instance, which it leaves only if that instance is unresponsive or unavailable. */
+export function isKeyed({ policy, nodes }: Selection): boolean {
+  return policy === 'key' && nodes === undefined
+}
+
+export function usesDefaultStrategy({ selection, hostService }: Query): boolean {
+  return selection.policy === undefined && selection.nodes === undefined && hostService === undefined
+}
+
+function isEmpty({ local, healthy, suspected }: Shortlist): boolean {
+  return local.length + healthy.length + suspected.length === 0
+}
+
+/** Whether calls take measurably longer here than in other zones. One fast instance counts only if no other is measured. */
+function isQueueing(own: MethodHealth, far: readonly Target[], now: number): boolean {
+  let measured = 0
+  let faster = 0
+  for (const { load } of far) {
+    if (load.meanMs === undefined) continue
+    measured++
+    if (isMeasurablySlower(own, load, now) && ++faster === 2) return true
+  }
+  return measured === 1 && faster === 1
+}
+
+/** Neither test is met by occasional slow calls, if the other instance has those too. */
+function isMeasurablySlower(own: MethodHealth, other: MethodHealth, now: number): boolean {
+  const otherMs = other.latencyMs(now) + MEASURABLE_MS
+  if (own.floorMs(now) > otherMs + NOISE_DEVIATIONS * other.deviationMs) return true
+  return (own.meanMs ?? 0) > Math.max(otherMs, other.peakMs + MEASURABLE_MS)
+}
+
+/** The load of one instance as a multiple of the load of another. Load is calls in flight times latency. */
+function loadRatio(own: MethodHealth, other: MethodHealth, now: number): number {
+  const calls = (own.inFlight(now) + 1) / (other.inFlight(now) + 1)
+  // An idle instance that has not been measured gets the call, which measures it.
+  if (other.meanMs === undefined) return other.pending === 0 ? Number.POSITIVE_INFINITY : calls
+  return (calls * (own.floorMs(now) + MEASURABLE_MS)) / (other.latencyMs(now) + MEASURABLE_MS)
+}

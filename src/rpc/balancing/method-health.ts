@@ -1,0 +1,168 @@
+/**
+ * Measures one method on one instance from the calls of this node: calls in flight, latency and failure rate. Methods
+ * are measured separately because they are not comparable: a long poll is not a slow lookup, and a broken write says
+ * nothing about reads.
+ */
+import { countsAsInstanceFailure, isNoReplyCode } from '../../base/error-codes.js'
+import type { RpcError } from '../../base/errors.js'
+import { ITEM_TIMED_OUT } from '../api/call-failure.js'
+import type { CandidateLoad, MeasuredCall } from '../api/directory.js'
+import type { InstanceHealth } from './instance-health.js'
+import type { MethodNorm } from './method-norm.js'
+import { Trials } from './trials.js'
+
+/** The weight of the latest call in the failure rate and in the mean latency. */
+const WEIGHT = 0.1
+/** The weight of a latency sample that follows a pause of `STALE_MS`, after which the mean may be out of date. */
+const WEIGHT_AFTER_PAUSE = 0.5
+const STALE_MS = 1_000
+/** Each sample lowers the remembered peak by this factor. */
+const PEAK_DECAY = 0.99
+/** An instance is judged by the quickest of this many calls, so that occasional slow calls do not count against it. */
+const RECENT_CALLS = 5
+/** Calls of a method that usually takes longer, such as a long poll, are not counted as load on other methods. */
+const QUICK_MS = 1_000
+/** At most one call is timed in this time, which saves most clock reads. */
+const SAMPLE_MS = 1
+
+export class MethodHealth implements CandidateLoad {
+  readonly instance: InstanceHealth
+  readonly norm: MethodNorm
+  /** Calls in flight, including open streams. */
+  pending = 0
+  /** The moving average of the latency of answered calls; `undefined` until a call has been timed. */
+  meanMs: number | undefined
+  /** The moving average of the distance between a sample and `meanMs`. */
+  deviationMs = 0
+  /** The highest recent latency of an answered call. */
+  peakMs = 0
+  calledAt = 0
+  readonly #trials = new Trials()
+  #failedShare = 0
+  #hasLastCallFailed = false
+  #samples = 0
+  #sampledAt = 0
+  /** The first call may have to open the connection, so its latency is ignored. */
+  #isFirst = true
+  #timedAt = Number.NEGATIVE_INFINITY
+  readonly #recentMs: number[] = []
+  #quickestRecentMs = 0
+  /** The calls that began since a call last ended, and the time at which `RECENT_CALLS` of them had begun. */
+  #unanswered = 0
+  #unansweredSince = 0
+
+  constructor(instance: InstanceHealth, norm: MethodNorm) {
+    this.instance = instance
+    this.norm = norm
+  }
+
+  get usualMs(): number | undefined {
+    return this.norm.usualMs
+  }
+
+  /** The trials that apply while this method avoids the instance. */
+  get trials(): Trials {
+    return this.instance.isEjected ? this.instance.trials : this.#trials
+  }
+
+  began(call: MeasuredCall, now: number, isTimed: boolean): void {
+    this.calledAt = now
+    this.instance.calledAt = now
+    this.trials.began(call, now)
+    if (isTimed) {
+      if (++this.#unanswered === RECENT_CALLS) this.#unansweredSince = now
+      if (now - this.#timedAt >= SAMPLE_MS) {
+        this.#timedAt = now
+        call.timedFrom = now
+      }
+      if (this.#isQuick()) call.loadWindow = this.instance.addActive(now)
+    }
+    this.pending++
+  }
+
+  ended(call: MeasuredCall, error: RpcError | undefined, now: () => number): void {
+    this.pending--
+    if (call.loadWindow !== undefined) this.instance.removeActive(call.loadWindow)
+    const wasTrial = this.#trials.ended(call, now) || this.instance.trials.ended(call, now)
+    // A refusal, such as OVERLOADED, is not a quick answer.
+    const isRefusal = error?.executed === 'no'
+    this.#unanswered = isRefusal && this.pending > 0 ? Math.max(0, this.#unanswered - 1) : 0
+    const isAnswer = error === undefined || isDeclaredError(error, call)
+    if (call.timedFrom !== undefined && !isRefusal) this.#addSample(call.timedFrom, now(), isAnswer)
+    if (isAnswer) this.#recordAnswer(wasTrial, now)
+    else this.#recordFailure(error, now)
+  }
+
+  #recordAnswer(wasTrial: boolean, now: () => number): void {
+    this.instance.recordAnswer()
+    this.#hasLastCallFailed = false
+    this.#failedShare = wasTrial || this.#failedShare < 0.01 ? 0 : this.#failedShare * (1 - WEIGHT)
+    if (this.#trials.hasBackedOff && this.floorMs(now()) <= this.norm.slowMs) this.#trials.reset()
+  }
+
+  #recordFailure(error: RpcError, now: () => number): void {
+    // If the deadline passed before anything was sent, the instance is not to blame.
+    if (error.code === 'DEADLINE_EXCEEDED' && error.executed === 'no') return
+    if (isMissingAnswer(error)) this.instance.recordNoAnswer(now())
+    else if (countsAsInstanceFailure(error)) this.instance.recordError(this)
+    else return
+    this.#hasLastCallFailed = true
+    this.#failedShare += (1 - this.#failedShare) * WEIGHT
+    this.#trials.postpone(now())
+  }
+
+  #addSample(from: number, now: number, isAnswer: boolean): void {
+    const ms = now - from
+    const wasFirst = this.#isFirst
+    this.#isFirst = false
+    // A call that failed may have done no work, so it can only show that the instance is slow.
+    if (wasFirst || (!isAnswer && ms <= (this.meanMs ?? 0))) return
+    if (this.#recentMs.push(ms) > RECENT_CALLS) this.#recentMs.shift()
+    if (this.#recentMs.length === RECENT_CALLS) this.#quickestRecentMs = Math.min(...this.#recentMs)
+    if (ms > this.norm.slowMs) this.#trials.postpone(now)
+    if (!isAnswer) return
+    // The first samples weigh more, so that the mean does not rest on one call for long.
+    const weight = Math.max(from - this.#sampledAt > STALE_MS ? WEIGHT_AFTER_PAUSE : WEIGHT, 1 / ++this.#samples)
+    const meanMs = this.meanMs ?? ms
+    this.deviationMs += (Math.abs(ms - meanMs) - this.deviationMs) * weight
+    this.meanMs = meanMs + (ms - meanMs) * weight
+    this.peakMs = Math.max(ms, this.peakMs * PEAK_DECAY)
+    this.#sampledAt = now
+  }
+
+  /** A time that each of the latest calls has exceeded, including calls that are still running. */
+  floorMs(now: number): number {
+    if (this.#unanswered < RECENT_CALLS) return this.#quickestRecentMs
+    return Math.max(this.#quickestRecentMs, now - this.#unansweredSince)
+  }
+
+  /** The mean latency, or the floor if the mean has not caught up with it. */
+  latencyMs(now: number): number {
+    return Math.max(this.meanMs ?? 0, this.floorMs(now))
+  }
+
+  /** The recent share of failed calls, from 0 to 1. */
+  get failureRate(): number {
+    return this.#hasLastCallFailed && this.instance.keepsFailing ? 1 : this.#failedShare
+  }
+
+  /** The calls that a new call competes with. Streams and long calls compete only with calls of their own method. */
+  inFlight(now: number): number {
+    return this.instance.activeCalls(now) + (this.#isQuick() ? 0 : this.pending)
+  }
+
+  #isQuick(): boolean {
+    return this.meanMs !== undefined && this.meanMs < QUICK_MS
+  }
+}
+
+/** An error that the contract lists is an answer of a healthy instance. */
+function isDeclaredError({ remote }: RpcError, { request }: MeasuredCall): boolean {
+  return remote?.code !== undefined && request.listed !== undefined && Object.hasOwn(request.listed, remote.code)
+}
+
+/** A stream that ran out of time after its first item counts as answered. */
+function isMissingAnswer({ code, executed, cause }: RpcError): boolean {
+  if (code === 'CANCELLED') return cause === ITEM_TIMED_OUT && executed === 'maybe'
+  return isNoReplyCode(code) && !(code === 'DEADLINE_EXCEEDED' && executed === 'yes')
+}

@@ -1,0 +1,143 @@
+/**
+ * Takes an outgoing call from its first attempt to its answer. This is the only loop of a call:
+ *
+ *     round --answer--> resolved
+ *       |
+ *       +--all instances at their limit--> wait for a slot --> round
+ *       +--retryable, rounds left--------> backoff ----------> round
+ *       +--otherwise--> rejected
+ *
+ * `round.ts` makes a round. `slot-queue.ts` and `retry.ts` decide how long the two waits are. `p-retry` drives the loop,
+ * with its own backoff turned off, because it knows neither the node's clock nor its instances.
+ */
+import pRetry from 'p-retry'
+import { isRpcError, type RpcError } from '../../base/errors.js'
+import type { CallCounter } from '../api/call-counters.js'
+import { callError, rejectCall } from '../api/call-failure.js'
+import type { RetryPolicy } from '../api/call-options.js'
+import type { CallRequest } from '../api/call-request.js'
+import type { Candidate, CircuitTarget } from '../api/directory.js'
+import { healthOf, isKeyed } from '../balancing/balancer.js'
+import type { Call, NodeResult } from './call.js'
+import { type Backoffs, RetryRounds } from './retry.js'
+import type { RetryBudget } from './retry-budget.js'
+import { AttemptHistory, isAtLimit } from './retry-rule.js'
+import type { Rounds } from './round.js'
+import type { SlotQueue, Ticket } from './slot-queue.js'
+
+export interface DispatcherParts {
+  readonly rounds: Rounds
+  readonly queue: SlotQueue
+  readonly backoffs: Backoffs
+  readonly budget: RetryBudget
+  readonly now: () => number
+}
+
+/** Stands in for the error of a round that was not made, because earlier calls are queued for the same instances. */
+const CALLS_AHEAD = new Error('earlier calls are queued')
+
+export class Dispatcher {
+  readonly #parts: DispatcherParts
+
+  constructor(parts: DispatcherParts) {
+    this.#parts = parts
+  }
+
+  /** Resolves with the first answer. Without a `policy`, the call has no retries. `now` saves a clock read. */
+  run(call: Call, counter: CallCounter, policy?: RetryPolicy, now?: number): Promise<unknown> {
+    counter.calls++
+    this.#parts.budget.recordCall()
+    return this.#round(call, (error) => this.#continue(call, counter, policy, error), now)
+  }
+
+  /** Calls all instances in parallel. */
+  runAll(call: Call, counter: CallCounter): Promise<NodeResult[]> {
+    const { rounds } = this.#parts
+    return Promise.all(
+      rounds.allNodes(call).map(async ([node, listed]): Promise<NodeResult> => {
+        counter.calls++
+        const alone = { ...call, selection: { nodes: [node] } }
+        try {
+          const value = await rounds.over(listed, alone, (error) => this.#continue(alone, counter, undefined, error))
+          return { node, ok: true, value }
+        } catch (error) {
+          if (!isRpcError(error)) throw error
+          return { node, ok: false, error: callError(call, error) }
+        }
+      }),
+    )
+  }
+
+  /** An attempt has ended. If its handler ran, the instance probably has a free slot for a queued call. */
+  handleOutcome(request: CallRequest, target: CircuitTarget, error: RpcError | undefined): void {
+    const { queue } = this.#parts
+    if (!queue.hasCalls(request.service) || (error !== undefined && error.executed !== 'yes')) return
+    healthOf(target)?.recordFreeSlot()
+    queue.handleAnswer(request, target.node)
+  }
+
+  /** Makes a round, unless the call would overtake calls that are already queued for the same instances. */
+  #round(call: Call, onFailed: (error: unknown) => Promise<unknown>, now?: number): Promise<unknown> {
+    const { rounds, queue } = this.#parts
+    if (!queue.hasCalls(call.service)) return rounds.start(call, onFailed, now)
+    const listed = rounds.instances(call)
+    if (queue.hasCallsAhead(call, slotCandidates(call, listed))) return onFailed(CALLS_AHEAD)
+    return rounds.over(listed, call, onFailed)
+  }
+
+  /** Continues a call whose first round has failed. */
+  async #continue(call: Call, counter: CallCounter, policy: RetryPolicy | undefined, first: unknown): Promise<unknown> {
+    const { rounds, queue, backoffs, now } = this.#parts
+    const retries = policy === undefined ? undefined : new RetryRounds(call, policy)
+    let history: AttemptHistory | undefined
+    let ticket: Ticket | undefined
+    const record = (error: RpcError): AttemptHistory => {
+      history ??= new AttemptHistory(call)
+      history.addRound(error)
+      return history
+    }
+    const waitForSlot = (refusal: RpcError | undefined): Promise<void> => {
+      // The final error must say whether any attempt may have run. Plain refusals are not recorded, to save memory.
+      if (refusal !== undefined && refusal.executed !== 'no') record(refusal)
+      ticket = queue.enter(call, () => slotCandidates(call, rounds.instances(call)), refusal, ticket)
+      return queue.untilReleased(ticket)
+    }
+    /** Returns the wait before the next round. If it throws or rejects, the call ends. */
+    const waitAfter = (error: unknown): Promise<void> => {
+      if (error === CALLS_AHEAD) return waitForSlot(undefined)
+      if (!isRpcError(error)) throw error
+      if (isAtLimit(error) && (ticket === undefined || now() < call.deadlineAt)) return waitForSlot(error)
+      queue.leave(ticket)
+      ticket = undefined
+      const backoff = retries === undefined ? undefined : backoffs.after(error, retries)
+      if (backoff === undefined) throw error
+      record(error)
+      return backoff
+    }
+    // With `mayWait`, a callee at its limit may keep a call from the queue for a moment instead of refusing it.
+    const round = (): Promise<unknown> =>
+      ticket === undefined ? this.#round(call, rethrow) : rounds.start({ ...call, mayWait: true }, rethrow)
+    try {
+      await waitAfter(first)
+      const onFailedAttempt = ({ error }: { readonly error: unknown }): Promise<void> => waitAfter(error)
+      const value = await pRetry(round, { retries: Number.POSITIVE_INFINITY, minTimeout: 0, onFailedAttempt })
+      if (ticket !== undefined) queue.recordAnswer(ticket)
+      return value
+    } catch (error) {
+      const failure = history !== undefined && isRpcError(error) ? record(error).finalError(error) : error
+      counter.addRejection(failure, call.listed)
+      return await rejectCall(call, failure)
+    } finally {
+      queue.leave(ticket)
+    }
+  }
+}
+
+function rethrow(error: unknown): Promise<never> {
+  return Promise.reject(error)
+}
+
+/** Returns the instances on which a queued call can use a free slot. */
+function slotCandidates({ selection }: Call, candidates: readonly Candidate[]): readonly Candidate[] {
+  return isKeyed(selection) ? candidates.slice(0, 1) : candidates
+}

@@ -1,0 +1,48 @@
+import { RpcError } from '../../base/errors.js'
+import type { Directory, Selection } from '../api/directory.js'
+import type { Call } from './call.js'
+
+const NODES_SHOWN = 8
+
+/**
+ * The error for a call without an instance. It says whether none is known or the options exclude all, and suggests a
+ * fix.
+ */
+export function noInstances({ service, selection, hostService }: Call, directory: Directory, now: number): RpcError {
+  const name = hostService ?? service
+  if (selection.nodes === undefined && directory.hasWeightZero?.(name, selection) === true) {
+    const fix = 'raise a weight with registration.setWeight, or name a node in the option nodes (--node in the CLI)'
+    const message = `every instance of '${name}' that this call could use has weight 0; ${fix}`
+    return new RpcError('NO_INSTANCES', message, { executed: 'no' })
+  }
+  const whyAlone = selection.nodes === undefined ? directory.whyAlone?.() : undefined
+  const hint = otherMajorHint(name, selection, directory, now) ?? whyAlone ?? suggestedFix(selection)
+  return new RpcError('NO_INSTANCES', `${missing(name, selection)}; ${hint}`, { executed: 'no' })
+}
+
+/** A hint about the option `versions`, but only if that option is what excluded the running instances. */
+function otherMajorHint(service: string, selection: Selection, directory: Directory, now: number): string | undefined {
+  const { major, ...anyMajor } = selection
+  if (major === undefined || directory.candidates(service, undefined, anyMajor, now).length === 0) return undefined
+  return `only other major versions are running, and this node has versions: 'major', so the contract needs major version ${major}`
+}
+
+function missing(service: string, { nodes, version, where, zone }: Selection): string {
+  const filters = [
+    ...(zone === 'only' ? [' in the zone of this node'] : []),
+    ...(version === undefined ? [] : [` with a version in '${version}'`]),
+    ...(where === undefined ? [] : [` that 'where' accepts`]),
+  ].join(' and')
+  if (nodes === undefined) return `no running instance of '${service}'${filters} is known`
+  if (nodes.length === 0) return `'nodes' is empty, so no instance of '${service}' can be called`
+  const named = nodes.slice(0, NODES_SHOWN).join(`', '`)
+  const rest = nodes.length > NODES_SHOWN ? ` and ${nodes.length - NODES_SHOWN} more` : ''
+  if (filters === '') return `none of the nodes '${named}'${rest} is known to accept calls`
+  return `no instance of '${service}'${filters} is known on '${named}'${rest}`
+}
+
+function suggestedFix({ nodes, version, where, zone }: Selection): string {
+  if (version !== undefined || where !== undefined || zone === 'only') return 'use getInstances() to list all instances'
+  if (nodes !== undefined) return 'check the names with members(), or omit nodes to call any instance'
+  return 'wait for the service with waitForServices, or check that a node of this cluster provides it'
+}

@@ -1,0 +1,159 @@
+/**
+ * Makes one round of a call over the instances of its service, in the order of the balancer. Most calls succeed on the
+ * first instance. Otherwise `failover.ts` tries the others, and the retry budget limits attempts that would only add load.
+ */
+import type { AbortWatch } from '../../base/abort-watch.js'
+import { type Clock, timerSetter } from '../../base/clock.js'
+import { isRpcError } from '../../base/errors.js'
+import type { Attempt, Cancellable } from '../api/call-request.js'
+import type { Candidate, Directory } from '../api/directory.js'
+import { ignoreStreamErrors } from '../api/user-streams.js'
+import { type Balancer, healthOf, isKeyed } from '../balancing/balancer.js'
+import type { Call } from './call.js'
+import { Failover, type FailoverOptions } from './failover.js'
+import { noInstances } from './no-instances.js'
+import type { RetryBudget } from './retry-budget.js'
+import { type FailedTry, isArgumentRefusal, mayRunLocallyInstead, mayTryAgain } from './retry-rule.js'
+import { lastTryAt } from './slot-lane.js'
+
+export interface RoundsOptions {
+  readonly directory: Directory
+  readonly balancer: Balancer
+  readonly attempt: Attempt
+  readonly budget: RetryBudget
+  readonly clock: Clock
+  /** Watches the signals of users. */
+  readonly aborts: AbortWatch<Cancellable>
+}
+
+/** Receives the error of a round in which no instance answered. Its result becomes the result of the round. */
+type OnFailed = (error: unknown) => Promise<unknown>
+
+const NONE: readonly Candidate[] = []
+
+export class Rounds {
+  readonly #options: RoundsOptions
+  readonly #attempt: Attempt
+  readonly #now: () => number
+  readonly #failover: FailoverOptions
+
+  constructor(options: RoundsOptions) {
+    const { attempt, clock, budget, aborts } = options
+    const now = clock.monotonicMs
+    this.#options = options
+    this.#attempt = attempt
+    this.#now = now
+    this.#failover = {
+      attempt,
+      now,
+      setTimer: timerSetter(clock),
+      aborts,
+      listInstances: (call) => this.instances(call),
+      mayFailOver: (call, failed, next) => this.#mayFailOver(call, failed, next),
+      mayHedge: () => budget.tryTake(now()),
+      onOutperformed: (loser) => healthOf(loser)?.recordNoAnswer(now()),
+    }
+  }
+
+  /** The instances of a call, in the order in which to try them. */
+  instances(call: Call): readonly Candidate[] {
+    return this.#options.balancer.order(call, this.#now())
+  }
+
+  /** Makes a round, and resolves with the first answer. */
+  start(call: Call, onFailed: OnFailed, now: number = this.#now()): Promise<unknown> {
+    const { balancer } = this.#options
+    if (call.hedgeMs !== undefined) return this.over(balancer.order(call, now), call, onFailed)
+    const first = balancer.first(call, now)
+    if (first === undefined) return this.over(NONE, call, onFailed)
+    const probe = first.local && mayBeProbe(call) ? balancer.probeInsteadOf(first, call, now) : undefined
+    if (probe !== undefined) return new Failover(this.#failover, call, [first]).probe(probe).then(undefined, onFailed)
+    return this.#tryFirst(first, call, now).then(undefined, this.#failureHandler(first, NONE, call, onFailed))
+  }
+
+  /** Like `start`, for instances that have already been listed. */
+  over(listed: readonly Candidate[], call: Call, onFailed: OnFailed): Promise<unknown> {
+    const [first] = listed
+    if (first === undefined) {
+      ignoreStreamErrors(call.args)
+      return onFailed(noInstances(call, this.#options.directory, this.#now()))
+    }
+    if (call.hedgeMs === undefined || listed.length === 1)
+      return this.#tryFirst(first, call).then(undefined, this.#failureHandler(first, listed, call, onFailed))
+    return new Failover(this.#failover, call, listed).hedge(call.hedgeMs).then(undefined, onFailed)
+  }
+
+  /** The targets of `callCbAll`. With `nodes` and no filter, an unknown node is included without an instance. */
+  allNodes({ service, selection }: Call): [node: string, listed: readonly Candidate[]][] {
+    const { nodes, version, where, zone } = selection
+    const listed = this.#options.directory.candidates(service, undefined, selection, this.#now())
+    const isNamed = nodes !== undefined && version === undefined && where === undefined && zone !== 'only'
+    const known = new Map(listed.map((candidate) => [candidate.node, [candidate]]))
+    return Array.from(isNamed ? new Set(nodes) : known.keys(), (node) => [node, known.get(node) ?? NONE])
+  }
+
+  /** Returns the rejection handler for the attempt on `first`, which either ends the round or starts a failover. */
+  #failureHandler(first: Candidate, listed: readonly Candidate[], call: Call, onFailed: OnFailed): OnFailed {
+    return (error) => {
+      const isFinal =
+        isRpcError(error) &&
+        !mayTryAgain(error, call) &&
+        !isArgumentRefusal(error) &&
+        !mayRunLocallyInstead(error, call)
+      if (isFinal) return onFailed(error)
+      return new Failover(this.#failover, call, listed).afterFailure(first, error).then(undefined, onFailed)
+    }
+  }
+
+  #tryFirst(first: Candidate, call: Call, now?: number): Promise<unknown> {
+    if (call.cast) call.onRefused = this.#oneWayFailover(call)
+    return this.#attempt(first, call, now)
+  }
+
+  /**
+   * Returns the handler for a one-way call that is refused after it was sent. The handler tries each other instance
+   * once.
+   */
+  #oneWayFailover(call: Call): (error: unknown) => void {
+    let tried: Set<string | undefined> | undefined
+    const refusedBy = new Set<string | undefined>()
+    const failOver = (error: unknown): void => {
+      if (!isRpcError(error) || this.#now() >= call.deadlineAt) return
+      const isOfVersion = isArgumentRefusal(error)
+      if (!isOfVersion && !mayTryAgain(error, { ...call, idempotent: false })) return
+      tried ??= new Set()
+      tried.add(error.node)
+      const listed = this.instances(call)
+      if (isOfVersion) refusedBy.add(listed.find(({ node }) => node === error.node)?.version)
+      const next = listed.find(({ node, version }) => tried?.has(node) === false && !refusedBy.has(version))
+      if (next === undefined) return
+      tried.add(next.node)
+      this.#attempt(next, call).catch(failOver)
+    }
+    return failOver
+  }
+
+  /**
+   * Whether a failed call may fail over to `next`. The attempt uses the retry budget if `next` is also at its
+   * concurrency limit, or if the call may already have run twice. A call with an affinity key waits for its own
+   * instance instead of leaving an overloaded one.
+   */
+  #mayFailOver(call: Call, { from, error, maybeCount }: FailedTry, next: Candidate): boolean {
+    const now = this.#now()
+    if (error.code === 'OVERLOADED') {
+      const isShedding = error.limit === 'adaptive'
+      healthOf(from)?.recordAtLimit(now, isShedding)
+      if (isKeyed(call.selection)) return false
+      const isNextAtLimit = healthOf(next)?.isAtLimit(now) === true
+      // Asking another instance that sheds load, or asking with no time left, would only cost that instance time.
+      if (isShedding) return !isNextAtLimit && now < lastTryAt(call)
+      if (!isNextAtLimit) return true
+    } else if (error.executed === 'no' || maybeCount < 2) return true
+    return this.#options.budget.tryTake(now)
+  }
+}
+
+/** Only a call that can simply be repeated on the local instance may leave that instance as a probe. */
+function mayBeProbe({ idempotent, cast, stream, forceRemote, onReplyMetadata }: Call): boolean {
+  return idempotent && !cast && stream !== true && forceRemote !== true && onReplyMetadata === undefined
+}
