@@ -8,7 +8,7 @@ import { candidate } from './rpc-fakes.js'
 
 export class BalancedCalls {
   at = 100_000
-  readonly unreachable = new Set<string>()
+  readonly unreachable: Set<string> = new Set()
   readonly balancer: Balancer
   #list: Shortlist = { local: [], healthy: [], suspected: [] }
 
@@ -44,7 +44,7 @@ export class BalancedCalls {
   }
 
   /** Starts an attempt, and returns the function that ends it. */
-  begin(node: string, { method = 'get', isTimed = true } = {}): (error?: RpcError) => void {
+  begin(node: string, { method = 'get', isTimed = true }: { method?: string; isTimed?: boolean } = {}): (error?: RpcError) => void {
     const load = this.load(node, method)
     const call: MeasuredCall = { request: {}, loadWindow: undefined }
     load.began(call, this.at, isTimed)

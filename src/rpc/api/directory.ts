@@ -50,6 +50,8 @@ export interface InstanceFacts {
   readonly version: string
   readonly methods: readonly string[]
   readonly meta: Readonly<Record<string, unknown>>
+  /** The option `weight` of `provide`. */
+  readonly weight: number
   readonly address: string
   readonly zone?: string | undefined
   readonly local: boolean

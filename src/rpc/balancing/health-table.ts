@@ -56,7 +56,7 @@ export class MethodTargets {
 }
 
 class ServiceHealth {
-  readonly instances = new Map<string, InstanceHealth>()
+  readonly instances: Map<string, InstanceHealth> = new Map()
   readonly #name: string
   readonly #since: number
   readonly #listing: Listing
