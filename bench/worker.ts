@@ -4,12 +4,19 @@
  */
 import { findRealisticService } from '../harness/realistic-services.js'
 import { sendEvent, serveRequests } from '../harness/serve-requests.js'
-import { createNode, isShoalError, type Middleware, type Registration, type ShoalNode } from '../src/index.js'
+import {
+  type CallOptions,
+  createNode,
+  isShoalError,
+  type Middleware,
+  type Registration,
+  type ShoalNode,
+} from '../src/index.js'
 import { machineMs } from './lib/clock.js'
 import { publishAll, Subscribers, waitForSubscribers } from './lib/event-load.js'
 import { runHeaderLoad } from './lib/header-load.js'
 import { runClosed, runOpen } from './lib/load.js'
-import type { Observation, Started, WorkerOptions, WorkerRequests } from './lib/protocol.js'
+import type { Observation, SingleCall, Started, WorkerOptions, WorkerRequests } from './lib/protocol.js'
 import { provideRealistic } from './lib/realistic.js'
 
 let node: ShoalNode | undefined
@@ -58,13 +65,11 @@ const handlers: WorkerRequests = {
   headerLoad: (load) => runHeaderLoad(started(), load),
   closedLoad: (load) => runClosed(started(), load),
   openLoad: (load) => runOpen(started(), load),
-  async callOnce(service, nodes) {
-    const at = performance.now()
-    try {
-      await started().callCb(service, 'echo', [0], { nodes, idempotent: true, timeout: 20_000 })
-      return { ms: performance.now() - at, error: undefined }
-    } catch (error) {
-      return { ms: performance.now() - at, error: String(error) }
+  callOnce: (service, nodes) => timeCall(service, { nodes, timeout: 20_000 }),
+  async callUntilDelayed(service, count, delayedMs) {
+    for (let made = 1; ; made++) {
+      const call = await timeCall(service, {})
+      if (made >= count || call.ms >= delayedMs || call.error !== undefined) return call
     }
   },
   async waitForInstances(service, count) {
@@ -195,6 +200,16 @@ function spinFor(us: number): void {
 
 function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms))
+}
+
+async function timeCall(service: string, options: CallOptions): Promise<SingleCall> {
+  const at = performance.now()
+  try {
+    await started().callCb(service, 'echo', [0], { ...options, idempotent: true })
+    return { ms: performance.now() - at, error: undefined }
+  } catch (error) {
+    return { ms: performance.now() - at, error: String(error) }
+  }
 }
 
 function started(): ShoalNode {

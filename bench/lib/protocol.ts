@@ -148,6 +148,11 @@ export interface WorkerRequests {
   /** One histogram for each window. */
   openLoad(load: OpenLoad): Promise<readonly Latencies[]>
   callOnce(service: string, nodes: readonly string[]): Promise<SingleCall>
+  /**
+   * Makes up to `count` idempotent calls with default options, one after another. Returns the first call that fails or
+   * takes `delayedMs`, or else the last call.
+   */
+  callUntilDelayed(service: string, count: number, delayedMs: number): Promise<SingleCall>
   /** Waits until exactly `count` instances are listed. Returns false if that takes longer than ten seconds. */
   waitForInstances(service: string, count: number): Promise<boolean>
   /** Enables the node's metrics. */

@@ -7,7 +7,7 @@ import { type Random, randomInt, seededRandom } from '../../src/base/random.js'
 import { machineMs } from '../lib/clock.js'
 import { ProcessCluster } from '../lib/cluster.js'
 import type { Times } from '../lib/propagation.js'
-import type { Latencies } from '../lib/protocol.js'
+import type { Latencies, SingleCall } from '../lib/protocol.js'
 import type { Bench, Suite } from '../lib/suite.js'
 import type { Worker } from '../lib/worker-process.js'
 import { SUMMARY_COLUMN } from '../report/result.js'
@@ -18,6 +18,10 @@ const IN_FLIGHT = 64
 const STEPS_PER_ROUND = 8
 /** Only guards against a hang. With the `wan` profile, a suspicion takes tens of seconds to spread. */
 const LIMIT_MS = 90_000
+/** A call that takes this long has gone to the frozen process. Other calls take less than a millisecond. */
+const DELAYED_MS = 300
+/** Enough calls for the load balancer to choose every provider. */
+const CALLS_PER_NODE = 30
 const CALLS = 'Calls: a small object, no encryption'
 const FAILOVER = 'Failover of an idempotent call'
 const IDLE = 'Cost of an idle process'
@@ -31,7 +35,7 @@ const EVENT_LINES: Readonly<Record<string, string>> = {
 const NOTES = [
   '\nAll processes share this machine, and loopback adds no latency and loses no packets.',
   'A kill is noticed quickly because the operating system closes the connections of the process.',
-  'A frozen process gives no such signal, so a call that was sent to it waits until its connection times out.',
+  'A frozen process gives no such signal, so a call that was sent to it moves on when a ping stays unanswered.',
   "The suite 'peers' measures calls with validation and encryption, and '--help' lists all suites.",
 ]
 
@@ -146,7 +150,7 @@ class Rounds {
     this.#startedAt.delete(victim)
     await Promise.all([
       this.#observe('A process is killed', `dead ${victim.name}`, at),
-      this.#failOver('From a killed process', victim),
+      this.#failOverFromKilled(victim),
     ])
     await this.#addProvider()
   }
@@ -154,10 +158,12 @@ class Rounds {
   async #freeze(): Promise<void> {
     this.#bench.step('freeze')
     const victim = await this.#prepareVictim()
+    // Opens the connections, and shows the caller how long the method usually takes.
+    await this.#callUntilDelayed()
     const at = victim.pause()
     await Promise.all([
       this.#observe('A process freezes, and is suspected', `suspect ${victim.name}`, at),
-      this.#failOver('From a frozen process', victim),
+      this.#failOverFromFrozen(),
     ])
     const observers = this.#cluster.workers
     await scenario.observe(observers, `alive ${victim.name}`, { since: victim.resume(), limitMs: LIMIT_MS })
@@ -177,8 +183,23 @@ class Rounds {
   }
 
   /** Measures a call that tries the victim first and the healthy callee second. */
-  async #failOver(line: string, victim: Worker): Promise<void> {
-    const { ms, error } = await this.#caller.request('callOnce', SERVICE, [victim.name, this.#callee.name])
+  async #failOverFromKilled(victim: Worker): Promise<void> {
+    const call = await this.#caller.request('callOnce', SERVICE, [victim.name, this.#callee.name])
+    this.#recordFailover('From a killed process', call)
+  }
+
+  /** Measures the first call that the load balancer sends to the frozen process. */
+  async #failOverFromFrozen(): Promise<void> {
+    const { ms, error } = await this.#callUntilDelayed()
+    const missed = ms < DELAYED_MS ? 'no call went to that process' : undefined
+    this.#recordFailover('From a frozen process', { ms, error: error ?? missed })
+  }
+
+  #callUntilDelayed(): Promise<SingleCall> {
+    return this.#caller.request('callUntilDelayed', SERVICE, CALLS_PER_NODE * this.#bench.options.nodes, DELAYED_MS)
+  }
+
+  #recordFailover(line: string, { ms, error }: SingleCall): void {
     if (error === undefined) this.#record(FAILOVER, line, 'ms', ms)
     else this.#bench.miss(`${FAILOVER}: ${line}: ${error}`)
   }

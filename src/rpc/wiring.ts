@@ -97,7 +97,7 @@ export function wireRpc(options: RpcOptions): RpcParts {
   const { clock, random, sockets } = options.runtime ?? systemRuntime
   const now = clock.monotonicMs
   const self: Self = { cluster, node, bootId, address: formatHostPort(options.bind), addHeaders: undefined }
-  const unreachable = new UnreachableNodes()
+  const unreachable = new UnreachableNodes((target) => peers.checkReachable(target))
   const instrumentation = new CallInstrumentation(now, spans)
   const onOutcome = (request: CallRequest, target: CircuitTarget, error: RpcError | undefined): void => {
     calls.handleOutcome(request, target, error)
@@ -119,7 +119,7 @@ export function wireRpc(options: RpcOptions): RpcParts {
   const passing = options.local ?? 'reference'
   const address = (): string => self.address
   const local = new LocalCalls({ ...serving, node, address, passing, codec, onOutcome, onFault })
-  const peers = new Peers({
+  const peers: Peers = new Peers({
     ...transport,
     random: options.random ?? random,
     dial: dialOf(security, sockets),
@@ -131,6 +131,7 @@ export function wireRpc(options: RpcOptions): RpcParts {
       }
       onEvidence?.(target.node, evidence)
     },
+    onReachable: (target, isReachable) => (isReachable ? unreachable.delete(target) : unreachable.add(target, now())),
     onOutcome,
     headersFor: ({ headers }) => self.addHeaders?.(headers),
     isBusy: (node) => options.directory.isBusy?.(node) === true,

@@ -64,7 +64,7 @@ export function unresponsive(node: string): {
   const cancel = (): void => {
     isCancelled = true
   }
-  const error = asUnresponsive(failure('CONNECTION_LOST', 'maybe', node), { answer, cancel })
+  const error = asUnresponsive(failure('CONNECTION_LOST', 'maybe', node), { answer, cancel, isEarly: false })
   return { error, answer: settle[0], fail: settle[1], isCancelled: () => isCancelled }
 }
 
@@ -125,7 +125,7 @@ export function newCaller({
   const clock = { ...systemClock, monotonicMs: now }
   return new Calls({
     node: 'n1',
-    unreachable: new UnreachableNodes(),
+    unreachable: new UnreachableNodes(() => {}),
     random: Math.random,
     clock,
     instrumentation: new CallInstrumentation(now, undefined),

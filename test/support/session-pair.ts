@@ -6,6 +6,7 @@ import type { RpcError } from '../../src/base/errors.js'
 import type { CallRequest } from '../../src/rpc/api/call-request.js'
 import { RemoteAttempt } from '../../src/rpc/channel/attempt.js'
 import { type ClientOptions, type ClientOwner, ClientSide } from '../../src/rpc/channel/client-side.js'
+import { AnswerTimes } from '../../src/rpc/channel/early-ping.js'
 import { UNLIMITED_SHARE } from '../../src/rpc/channel/fair-share.js'
 import { type Flushable, Flusher } from '../../src/rpc/channel/flusher.js'
 import { FrameWriter, type FrameWriterOptions } from '../../src/rpc/channel/frame-writer.js'
@@ -137,7 +138,10 @@ export class SessionPair {
       connectionReady() {},
       connectionLeaving() {},
       connectionUnresponsive() {},
+      connectionStalled() {},
+      connectionAnswered() {},
       connectionClosed() {},
+      answerTimes: new AnswerTimes(),
     }
     this.caller = new ClientSide(
       {

@@ -72,6 +72,8 @@ export interface UnresponsiveAttempt {
   readonly answer: Promise<unknown>
   /** Cancels the attempt when its answer is not needed any more. */
   readonly cancel: () => void
+  /** The callee has been unresponsive only briefly. If it stays so, `answer` rejects with another such attempt. */
+  readonly isEarly: boolean
 }
 
 const TRANSPORT = new WeakSet<RpcError>()

@@ -3,7 +3,7 @@ import type { InContext } from '../../base/async-context.js'
 import type { RpcError } from '../../base/errors.js'
 import type { CallMetadata } from '../wire/envelope.js'
 import type { ReplyMetadata } from '../wire/reply-metadata.js'
-import type { Candidate } from './directory.js'
+import type { Candidate, Selection } from './directory.js'
 
 /** An outgoing call. All attempts of one retry round share this object. */
 export interface CallRequest extends CallMetadata {
@@ -25,6 +25,7 @@ export interface CallRequest extends CallMetadata {
   /** The errors that the contract declares, by code. */
   readonly listed?: object | undefined
   readonly idempotent?: boolean | undefined
+  readonly selection?: Selection | undefined
   /** Uses the network even if the instance runs in this process. */
   readonly forceRemote?: boolean | undefined
   /**

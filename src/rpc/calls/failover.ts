@@ -241,6 +241,8 @@ export class Failover {
     const next = this.#nextUntried()
     const failed = { from, error, maybeCount: this.#history.maybeCount }
     if (next === undefined || !this.#options.mayFailOver(this.#call, failed, next)) return undefined
+    // The first instance may only be slow, so an early second attempt counts as a hedge.
+    if (unresponsiveAttemptOf(error)?.isEarly === true && !this.#options.mayHedge()) return undefined
     const ended = this.#endedError(error)
     // An attempt in flight times out by itself. It is left to do so, because the callee's final reply may be on its
     // way.
@@ -255,9 +257,9 @@ export class Failover {
   #nextUntried(): Candidate | undefined {
     // A CPU-bound call can be the reason why its instances are unresponsive, so it must not block more than two of
     // them.
-    if (this.#hasUnresponsive && this.#mayHaveRunOn.size > 1) return undefined
+    const isCapped = this.#hasUnresponsive && this.#mayHaveRunOn.size > 1
     const isEligible = ({ node, version }: Candidate): boolean =>
-      !this.#tried.has(node) && !this.#rejectedByVersions.has(version)
+      !this.#tried.has(node) && !this.#rejectedByVersions.has(version) && (!isCapped || this.#mayHaveRunOn.has(node))
     const listed = this.#candidates.find(isEligible)
     if (listed !== undefined) return listed
     this.#candidates = this.#options.listInstances(this.#call)

@@ -10,6 +10,7 @@ import { type CallRequest, deliverReplyMetadata, withdrawReplyMetadata } from '.
 import type { CircuitTarget, MeasuredCall } from '../api/directory.js'
 import type { ReceivedItems } from '../streams/received-items.js'
 import type { ReplyMetadata } from '../wire/reply-metadata.js'
+import { OVERDUE_FACTOR, OVERDUE_MS_MIN } from './early-ping.js'
 import type { QueuedMessage } from './fragment-queue.js'
 
 /** The current location of an attempt: the queue of a peer, or a connection. It cancels the attempt on request. */
@@ -30,7 +31,10 @@ function ignore(): void {}
 /**
  * Attempts that were detached from an unresponsive callee. This is rare, so it is not worth a field in each attempt.
  */
-const DETACHED = new WeakSet<RemoteAttempt>()
+const DETACHED = new WeakMap<RemoteAttempt, DetachStage>()
+
+/** An attempt is detached at most once after an unanswered early ping, and once more by the keepalive. */
+type DetachStage = 'early' | 'final'
 
 export class RemoteAttempt implements MeasuredCall {
   /** The call ID, assigned by the connection that sends the request. */
@@ -39,6 +43,8 @@ export class RemoteAttempt implements MeasuredCall {
   epoch = -1
   /** The offset of the request body in the write buffer. */
   bodyAt = 0
+  /** The size of the encoded arguments, once they are sent. */
+  payloadBytes = 0
   /** Set if the request is large and was queued to be sent in fragments. */
   queuedMessage: QueuedMessage | undefined
   /** The received items, if the result is a stream. */
@@ -159,25 +165,40 @@ export class RemoteAttempt implements MeasuredCall {
     this.#owner.runBatched(() => this.fail(asTransportFailure(withoutStack(() => new RpcError(code, message, fields)))))
   }
 
+  /** Whether early failover applies: the call is not tied to an instance, and its method has a usual duration. */
+  mayFailOverEarly(): boolean {
+    const { cast, stream, input, selection } = this.request
+    if (cast || stream === true || input !== undefined || this.target.load?.usualMs === undefined) return false
+    return selection?.key === undefined && selection?.nodes === undefined
+  }
+
+  /** Whether early failover applies, and the call has waited much longer than its method usually takes. */
+  isOverdue(now: number): boolean {
+    const waitedMs = now - (this.request.triedAt ?? now)
+    if (waitedMs < OVERDUE_MS_MIN || !this.mayFailOverEarly()) return false
+    return waitedMs >= OVERDUE_FACTOR * (this.target.load?.usualMs ?? 0)
+  }
+
   /**
    * Whether another instance may be tried in parallel. A stream argument rules that out, since it can be read only
    * once.
    */
-  mayDetach(): boolean {
+  mayDetach(stage: DetachStage): boolean {
     const { idempotent, cast, input } = this.request
-    return idempotent === true && !cast && input === undefined && !this.hasBegun && !DETACHED.has(this)
+    if (idempotent !== true || cast || input !== undefined || this.hasBegun) return false
+    return stage === 'early' ? !DETACHED.has(this) : DETACHED.get(this) !== 'final'
   }
 
   /**
    * Rejects now because the callee is unresponsive, so that another instance can be tried. The request stays open, and
    * the error carries a promise of its reply, so a late reply can still be used.
    */
-  detach(message: string): void {
-    DETACHED.add(this)
-    this.#owner.runBatched(() => this.#detach(message))
+  detach(stage: DetachStage, message: string): void {
+    DETACHED.set(this, stage)
+    this.#owner.runBatched(() => this.#detach(stage, message))
   }
 
-  #detach(message: string): void {
+  #detach(stage: DetachStage, message: string): void {
     if (this.isSettled) return
     withdrawReplyMetadata(this.request, this.#replyMetadata)
     const fail = this.#reject
@@ -185,7 +206,7 @@ export class RemoteAttempt implements MeasuredCall {
     lateReply.catch(ignore)
     const fields = { executed: 'maybe', node: this.node } as const
     const error = withoutStack(() => new RpcError('CONNECTION_LOST', message, fields))
-    fail(asUnresponsive(error, { answer: lateReply, cancel: () => this.cancel() }))
+    fail(asUnresponsive(error, { answer: lateReply, cancel: () => this.cancel(), isEarly: stage === 'early' }))
   }
 
   #settle(error: RpcError | undefined): boolean {

@@ -15,11 +15,13 @@ import { ItemPump } from '../streams/item-pump.js'
 import type { Span } from '../wire/bytes.js'
 import { type Credit, decodeErrorHead, decodeGoingAway, voidRequest } from '../wire/envelope.js'
 import { Feature, FrameKind, isLaterId } from '../wire/frame.js'
+import { allowsEarlyFailover } from '../wire/limits.js'
 import { ByteBudget } from '../wire/memory.js'
 import { decodeReplyMetadata } from '../wire/reply-metadata.js'
 import type { AttemptHolder, RemoteAttempt } from './attempt.js'
 import { Channel, type ChannelContext, type ChannelSide, type ChannelStats } from './channel.js'
 import type { CallStreams } from './channel-streams.js'
+import { type AnswerTimes, EarlyPing, LARGE_REQUEST_BYTES, OVERDUE_MS_MIN } from './early-ping.js'
 import { PendingCalls, SentOneWayCalls } from './pending-calls.js'
 import {
   type RequestRefusal,
@@ -45,6 +47,7 @@ export interface ClientOptions extends ChannelContext {
 }
 
 export interface ClientOwner {
+  readonly answerTimes: AnswerTimes
   /** The handshake has finished, or the callee has answered the ping that revalidates an idle connection. */
   connectionReady(connection: ClientSide): void
   /** The callee has sent a going-away frame, so no new call may use the connection. */
@@ -53,6 +56,10 @@ export interface ClientOwner {
    * A ping is unanswered, or the handshake has not finished in `connectMs`. The latter is repeated every `connectMs`.
    */
   connectionUnresponsive(connection: ClientSide): void
+  /** An early ping is unanswered, or a dial that an overdue call waits for has taken as long. */
+  connectionStalled(connection: ClientSide): void
+  /** The callee has sent something after an early ping. */
+  connectionAnswered(connection: ClientSide): void
   connectionClosed(connection: ClientSide, end: ConnectionEnd): void
 }
 
@@ -104,6 +111,10 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
   /** True while new calls wait for the pong that revalidates an idle connection. */
   #isRevalidating = false
   #hasPingTimedOut = false
+  readonly #dialledAt: number
+  #earlyPing: EarlyPing | undefined
+  /** When an early ping was last answered. Calls from before that time are merely slow, and cause no further ping. */
+  #answeredEarlyAt = Number.NEGATIVE_INFINITY
   /** Whether `onAnswer` was already called for the current socket read. */
   #hasReportedAnswer = false
 
@@ -114,13 +125,18 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
     this.#pending = new PendingCalls(limits.outgoingCallsMax)
     const budget = new ByteBudget(limits.receivedBytesMax, memory.received)
     this.lastUsedAt = now()
-    this.#dialReportAt = steadyNow() + limits.connectMs
+    this.#dialledAt = steadyNow()
+    this.#dialReportAt = this.#dialledAt + limits.connectMs
     this.#channel = new Channel(options, { link: dial(address, this, target.node), budget, keepalive: limits }, this)
     this.#requests = new RequestWriter(this.#channel.writer)
   }
 
   get isReady(): boolean {
     return this.#channel.state === 'open' && !this.#isLeaving
+  }
+
+  get isStalled(): boolean {
+    return this.#earlyPing?.isStalled === true
   }
 
   get pendingCount(): number {
@@ -159,6 +175,7 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
       this.#channel.requirePong(this.#options.limits.silenceMs)
     this.lastUsedAt = now
     attempt.holder = this
+    attempt.payloadBytes = payload.length
     this.#pending.add(attempt)
     this.#requests.write(attempt, payload, now, hasStreams ? this.#openStreams(attempt) : undefined)
     if (request.cast) this.#unsentOneWayCalls.push(attempt)
@@ -215,9 +232,22 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
     this.#channel.requirePong(this.#options.limits.probeMs)
   }
 
+  /** Sends an early ping, unless one is outstanding. While the connection is opening, the handshake serves as the ping. */
+  pingEarly(): void {
+    const channel = this.#channel
+    if (this.#earlyPing !== undefined || !channel.isLive()) return
+    const large = this.#pending.list(({ payloadBytes }) => payloadBytes >= LARGE_REQUEST_BYTES)
+    const largeBytes = large.reduce((sum, { payloadBytes }) => sum + payloadBytes, 0)
+    const bytesAhead = Math.max(largeBytes, channel.writer.unsentBytes())
+    this.#earlyPing = new EarlyPing(this.#options.steadyNow(), this.#owner.answerTimes, bytesAhead)
+    if (channel.state === 'open' && !channel.keepalive.isAwaitingPong) channel.ping()
+  }
+
   /** Called when the same process has responded on a newer connection. */
   noteNewerConnectionAnswered(): void {
-    this.#channel.keepalive.noteNewerConnectionAnswered(this.#options.steadyNow())
+    const steadyAt = this.#options.steadyNow()
+    this.#channel.keepalive.noteNewerConnectionAnswered(steadyAt)
+    this.#earlyPing?.noteNewerConnectionAnswered(steadyAt)
   }
 
   /**
@@ -248,7 +278,8 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
       else this.#checkKeepalive(steadyAt, now)
       this.#endIfDrained()
     }
-    const isIdle = channel.state === 'open' && !channel.keepalive.isAwaitingPong
+    if (channel.isLive()) this.#checkEarlyPing(steadyAt, now)
+    const isIdle = channel.state === 'open' && !channel.keepalive.isAwaitingPong && this.#earlyPing === undefined
     return isIdle ? this.#pending.nextDeadlineAt() : now
   }
 
@@ -266,6 +297,7 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
   }
 
   handleOpen(): void {
+    this.#owner.answerTimes.addRoundTrip(this.#options.steadyNow() - this.#dialledAt)
     writeHello(this.#channel.writer, this.#options)
     this.#channel.writer.flush()
   }
@@ -276,6 +308,7 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
     channel.keepalive.noteActivity()
     this.#lastReceivedAt = this.#options.now()
     this.#hasReportedAnswer = false
+    if (this.#earlyPing !== undefined) this.#handleEarlyAnswer(this.#earlyPing)
     channel.read(chunk, length)
     if (!channel.isLive()) return
     if ((!this.wasReady || this.#isRevalidating) && this.isReady) {
@@ -313,12 +346,44 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
     return { message: `no connection to ${node}: ${error?.message ?? 'the peer closed it'}${hint}`, reason }
   }
 
+  #checkEarlyPing(steadyAt: number, now: number): void {
+    const ping = this.#earlyPing
+    if (ping === undefined) {
+      if (this.#needsEarlyPing(now)) this.pingEarly()
+      return
+    }
+    const step = ping.sweep(steadyAt)
+    if (step === 'stalled') this.#owner.connectionStalled(this)
+    else if (step === 'dropped') this.#failOverRepeatable((attempt) => attempt.mayFailOverEarly())
+    if (!ping.isStalled) return
+    for (const attempt of this.#pending.list((each) => each.isOverdue(now) && each.mayDetach('early')))
+      attempt.detach('early', NO_PONG)
+  }
+
+  #needsEarlyPing(now: number): boolean {
+    if (this.#pending.size === 0 || now - this.#lastReceivedAt < OVERDUE_MS_MIN) return false
+    const isNew = ({ request }: RemoteAttempt): boolean => (request.triedAt ?? now) >= this.#answeredEarlyAt
+    return allowsEarlyFailover(this.#options.limits) && this.count((each) => isNew(each) && each.isOverdue(now)) > 0
+  }
+
+  #handleEarlyAnswer({ sentAt }: EarlyPing): void {
+    this.#earlyPing = undefined
+    if (!this.wasReady) return
+    const steadyAt = this.#options.steadyNow()
+    this.#answeredEarlyAt = this.#lastReceivedAt
+    this.#owner.answerTimes.addAnswer(steadyAt - sentAt, steadyAt)
+    this.#owner.connectionAnswered(this)
+  }
+
   #checkKeepalive(steadyAt: number, now: number): void {
     const { keepalive } = this.#channel
-    const step = keepalive.sweep(steadyAt, this.#pending.size > 0)
+    const step = keepalive.sweep(steadyAt, this.#pending.size > 0 || this.#earlyPing !== undefined)
     if (step === 'ping') this.#channel.ping()
-    else if (step === 'unresponsive') this.#owner.connectionUnresponsive(this)
-    else if (step === 'dropped') this.#failOverRepeatable()
+    else if (step === 'unresponsive') {
+      // The newer connection may have opened before the keepalive sent its own ping.
+      if (this.#earlyPing?.isOvertaken === true) keepalive.noteNewerConnectionAnswered(steadyAt)
+      this.#owner.connectionUnresponsive(this)
+    } else if (step === 'dropped') this.#failOverRepeatable(() => true)
     else if (step === 'expired') {
       this.#hasPingTimedOut = true
       this.#detach(() => true)
@@ -336,15 +401,16 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
   }
 
   #detach(isDue: (attempt: RemoteAttempt) => boolean): void {
-    for (const attempt of this.#pending.list((each) => each.mayDetach() && isDue(each))) attempt.detach(NO_PONG)
+    for (const attempt of this.#pending.list((each) => each.mayDetach('final') && isDue(each)))
+      attempt.detach('final', NO_PONG)
   }
 
   /** The callee is healthy, but this connection was silently dropped. Fails over the calls that are safe to repeat. */
-  #failOverRepeatable(): void {
+  #failOverRepeatable(isDue: (attempt: RemoteAttempt) => boolean): void {
     const { writer } = this.#channel
     const mayRepeat = (attempt: RemoteAttempt): boolean =>
       attempt.executedAt(writer.epoch) === 'no' || (attempt.request.idempotent === true && !attempt.hasBegun)
-    for (const attempt of this.#pending.takeAll(mayRepeat)) {
+    for (const attempt of this.#pending.takeAll((each) => mayRepeat(each) && isDue(each))) {
       const executed = attempt.executedAt(writer.epoch)
       this.#withdraw(attempt)
       attempt.failOver(

@@ -1,11 +1,12 @@
 /**
  * Manages the outgoing connections to one peer, that is, one boot of one node at one address. It queues calls until a
- * connection is open, dials a second connection in parallel when the first is unresponsive, and backs off after a
- * failed dial.
+ * connection is open, dials a second connection in parallel when the first is stalled or unresponsive, and backs off
+ * after a failed dial.
  */
 import { backoffMs, type Random } from '../../base/random.js'
 import type { CallRequest } from '../api/call-request.js'
 import type { Candidate, PeerEvidence } from '../api/directory.js'
+import { allowsEarlyFailover } from '../wire/limits.js'
 import type { AttemptHolder, RemoteAttempt } from './attempt.js'
 import {
   type ClientOptions,
@@ -14,6 +15,7 @@ import {
   type ConnectionEnd,
   type ConnectionStats,
 } from './client-side.js'
+import { AnswerTimes } from './early-ping.js'
 
 export type PeerTarget = Pick<Candidate, 'node' | 'bootId' | 'address'>
 
@@ -22,6 +24,8 @@ export interface PeerOptions {
   readonly connection: ClientOptions
   readonly random: Random
   readonly onEvidence: (evidence: PeerEvidence) => void
+  /** Called with false when the connection stalls, and with true when the peer answers a ping or a dial. */
+  readonly onReachable: (isReachable: boolean) => void
   /** Checked before each dial. Returns false if this node has reached its connection limit. */
   readonly mayDial: () => boolean
   readonly onClosed: () => void
@@ -62,14 +66,15 @@ export class Peer implements ClientOwner, AttemptHolder {
   readonly target: PeerTarget
   /** The number of unfinished calls. `Peers` maintains it. */
   pending = 0
+  readonly answerTimes = new AnswerTimes()
   readonly #options: PeerOptions
   readonly #waiting = new Set<RemoteAttempt>()
   #waitingBytes = 0
   #calls = 0
   /** The connection for new calls, open or being dialled. */
   #current: ClientSide | undefined
-  /** The original dial, while `#current` is a second dial that races it. */
-  #firstDial: ClientSide | undefined
+  /** A dial that races `#current`, which is then a later dial or a stalled connection. The first to answer is kept. */
+  #rival: ClientSide | undefined
   /** Unanswered dials are repeated until this time. */
   #keepDiallingUntil = Number.NEGATIVE_INFINITY
   /** Connections that take no new calls and close when their calls end. */
@@ -90,7 +95,7 @@ export class Peer implements ClientOwner, AttemptHolder {
   }
 
   get connectionCount(): number {
-    return this.#draining.size + (this.#current === undefined ? 0 : 1) + (this.#firstDial === undefined ? 0 : 1)
+    return this.#draining.size + (this.#current === undefined ? 0 : 1) + (this.#rival === undefined ? 0 : 1)
   }
 
   /** Counts the calls that the process need not wait for. These include one-way calls to an unresponsive peer. */
@@ -175,6 +180,7 @@ export class Peer implements ClientOwner, AttemptHolder {
     for (const attempt of this.#waiting)
       if (attempt.deadlineAt <= now && this.#dequeue(attempt))
         attempt.refuse('DEADLINE_EXCEEDED', 'no', `no connection to ${attempt.node} before the deadline`)
+    if (this.#waiting.size > 0) this.#checkOverdue(now)
     let nextAt = this.#waiting.size > 0 ? now : Number.POSITIVE_INFINITY
     for (const connection of this.#draining) {
       const at = connection.sweep(now)
@@ -182,11 +188,26 @@ export class Peer implements ClientOwner, AttemptHolder {
         connection.end('CONNECTION_LOST', 'the connection was retired')
       nextAt = Math.min(nextAt, at)
     }
-    for (const connection of [this.#firstDial, this.#current])
+    for (const connection of [this.#rival, this.#current])
       if (connection !== undefined) nextAt = Math.min(nextAt, connection.sweep(now))
     const idleSince = this.idleSince()
     if (idleSince !== undefined && now - idleSince >= this.#options.connection.limits.idleMs) this.retire()
     return nextAt
+  }
+
+  /** Applies early failover to queued calls. They were never sent, so they need not be idempotent. */
+  #checkOverdue(now: number): void {
+    const current = this.#current
+    if (current === undefined || !allowsEarlyFailover(this.#options.connection.limits)) return
+    const isDue = (attempt: RemoteAttempt): boolean => attempt.isOverdue(now) && !this.#failedOver.has(attempt.request)
+    if (current.isStalled) this.#failOverWaiting(isDue)
+    else if ([...this.#waiting].some(isDue)) current.pingEarly()
+  }
+
+  /** Finds out, without a call, whether the peer answers again. `onReachable` reports the answer. */
+  checkReachable(now: number): void {
+    if (this.#current === undefined) this.#dial(now)
+    else if (this.#current.isReady) this.#current.pingEarly()
   }
 
   probe(): void {
@@ -196,8 +217,8 @@ export class Peer implements ClientOwner, AttemptHolder {
 
   /** Stops using the current connection for new calls. Calls in flight continue on it. */
   retire(): void {
-    const retired = [this.#firstDial, this.#current]
-    this.#firstDial = undefined
+    const retired = [this.#rival, this.#current]
+    this.#rival = undefined
     this.#current = undefined
     for (const connection of retired) {
       if (connection === undefined) continue
@@ -224,6 +245,7 @@ export class Peer implements ClientOwner, AttemptHolder {
     this.#failures = 0
     this.#isUnresponsive = false
     this.#pickWinningDial(connection)
+    if (connection === this.#current) this.#options.onReachable(true)
     for (const attempt of [...this.#waiting]) this.#sendSoon(attempt, connection)
   }
 
@@ -246,13 +268,31 @@ export class Peer implements ClientOwner, AttemptHolder {
     this.#dialForWaiting()
   }
 
+  /** A router may have forgotten the connection, so a new one is dialled. Calls use the old one until that succeeds. */
+  connectionStalled(connection: ClientSide): void {
+    if (connection !== this.#current) return
+    this.#options.onReachable(false)
+    if (!connection.wasReady || this.#rival !== undefined || this.#draining.size >= DRAINING_MAX) return
+    if (this.#dial(this.#options.connection.now()) !== undefined) return
+    this.#rival = this.#current
+    this.#current = connection
+  }
+
+  connectionAnswered(connection: ClientSide): void {
+    if (connection !== this.#current) return
+    const rival = this.#rival
+    this.#rival = undefined
+    if (rival !== undefined) this.#abandon(rival)
+    this.#options.onReachable(true)
+  }
+
   connectionUnresponsive(connection: ClientSide): void {
     if (!this.#respondsOnNewerConnection(connection)) {
       this.#isUnresponsive = true
       this.#options.onEvidence('silent')
     }
     if (connection === this.#current) this.#dialInParallel(connection)
-    else if (!connection.wasReady && connection !== this.#firstDial) {
+    else if (!connection.wasReady && connection !== this.#rival) {
       // The dial was retired while calls waited for it. Route them again, because the node may have a new address.
       this.#failOverWaiting()
       connection.end('CONNECTION_LOST', NO_ANSWER)
@@ -263,10 +303,10 @@ export class Peer implements ClientOwner, AttemptHolder {
     const isPeerHealthy = this.#respondsOnNewerConnection(connection)
     this.#draining.delete(connection)
     this.#goneAway.delete(connection)
-    if (this.#firstDial === connection) this.#firstDial = undefined
+    if (this.#rival === connection) this.#rival = undefined
     if (this.#current === connection) {
-      this.#current = this.#firstDial
-      this.#firstDial = undefined
+      this.#current = this.#rival
+      this.#rival = undefined
     }
     if (end.errorCode === 'ECONNREFUSED') this.#options.onEvidence('refused')
     else if (!isPeerHealthy && end.unexpected && (end.wasReady || end.errorCode === 'ECONNRESET'))
@@ -280,7 +320,7 @@ export class Peer implements ClientOwner, AttemptHolder {
   }
 
   #connections(): ClientSide[] {
-    return [this.#current, this.#firstDial, ...this.#draining].filter((connection) => connection !== undefined)
+    return [this.#current, this.#rival, ...this.#draining].filter((connection) => connection !== undefined)
   }
 
   /** Whether the peer responds on a connection that is newer than this one. */
@@ -293,11 +333,13 @@ export class Peer implements ClientOwner, AttemptHolder {
    * unanswered ping must now respond soon, or they count as silently dropped.
    */
   #pickWinningDial(ready: ClientSide): void {
-    const dials = [this.#firstDial, this.#current]
+    const dials = [this.#rival, this.#current]
     if (!dials.includes(ready)) return
-    this.#firstDial = undefined
+    this.#rival = undefined
     this.#current = ready
-    for (const dial of dials) if (dial !== undefined && dial !== ready) this.#abandon(dial)
+    const loser = dials.find((dial) => dial !== ready)
+    if (loser?.wasReady === true) this.#draining.add(loser)
+    else if (loser !== undefined) this.#abandon(loser)
     for (const connection of this.#draining) connection.noteNewerConnectionAnswered()
   }
 
@@ -314,13 +356,13 @@ export class Peer implements ClientOwner, AttemptHolder {
       if (this.#draining.size >= DRAINING_MAX) return
       this.#keepDiallingUntil = at + limits.silenceMs
     } else if (at >= this.#keepDiallingUntil) {
-      this.#firstDial?.end('CONNECTION_LOST', NO_ANSWER)
+      this.#rival?.end('CONNECTION_LOST', NO_ANSWER)
       unresponsive.end('CONNECTION_LOST', NO_ANSWER)
       return
     }
     if (this.#dial(at) !== undefined) return
     if (unresponsive.wasReady) this.#draining.add(unresponsive)
-    else if (this.#firstDial === undefined) this.#firstDial = unresponsive
+    else if (this.#rival === undefined) this.#rival = unresponsive
     else this.#abandon(unresponsive)
   }
 
@@ -369,9 +411,9 @@ export class Peer implements ClientOwner, AttemptHolder {
     this.#refuseWaiting({ code: 'UNREACHABLE', message, reason })
   }
 
-  #failOverWaiting(): void {
+  #failOverWaiting(isDue: (attempt: RemoteAttempt) => boolean = () => true): void {
     for (const attempt of [...this.#waiting])
-      if (this.#dequeue(attempt)) this.#options.runBatched(() => this.#failOver(attempt))
+      if (isDue(attempt) && this.#dequeue(attempt)) this.#options.runBatched(() => this.#failOver(attempt))
   }
 
   /** Lets the call try another instance. If there is none, the call returns to this peer. */

@@ -17,7 +17,7 @@ import { ValueError } from '../codec/values.js'
 import { CLOSE_MS } from '../wire/limits.js'
 import { type AttemptOwner, RemoteAttempt } from './attempt.js'
 import { type ChannelContext, createChannelContext, type Transport } from './channel.js'
-import { Peer, type PeerStats } from './peer.js'
+import { Peer, type PeerStats, type PeerTarget } from './peer.js'
 import { type Dial, dialTcp } from './socket.js'
 import { SweepTimer } from './sweep-timer.js'
 
@@ -32,6 +32,8 @@ export interface PeersOptions extends Transport {
   readonly headersFor?: ((request: CallRequest) => CallRequest['headers']) | undefined
   /** Receives what connections reveal about a peer's health. `answered` is reported at most every 200 ms per peer. */
   readonly onEvidence?: ((target: CircuitTarget, evidence: PeerEvidence) => void) | undefined
+  /** Called with false when the connection to a peer stalls, and with true when the peer answers a ping or a dial. */
+  readonly onReachable?: ((target: PeerTarget, isReachable: boolean) => void) | undefined
 }
 
 export interface PeersStats {
@@ -125,6 +127,13 @@ export class Peers implements AttemptOwner {
     this.#requestSweep()
   }
 
+  /** Pings or dials a peer in the background. `onReachable` reports its answer. */
+  checkReachable(target: PeerTarget): void {
+    if (this.#closing !== undefined) return
+    this.#peerFor(target)?.checkReachable(this.#clock.monotonicMs())
+    this.#requestSweep()
+  }
+
   /** Makes new calls open new connections. Calls in flight continue on the existing ones. */
   renewConnections(): void {
     for (const peer of this.#peers.values()) peer.retire()
@@ -190,8 +199,12 @@ export class Peers implements AttemptOwner {
       return
     }
     const payload = this.#encode(attempt)
-    const peer = payload === undefined ? undefined : this.#peerFor(candidate, attempt)
-    if (payload === undefined || peer === undefined) return
+    if (payload === undefined) return
+    const peer = this.#peerFor(candidate)
+    if (peer === undefined) {
+      attempt.refuse('UNREACHABLE', 'no', `the address '${candidate.address}' is not of the form host:port`)
+      return
+    }
     // This comes before `attempt.peer` is set, so that after a stack overflow either both counters changed or neither.
     candidate.load?.began(attempt, now, stream !== true && !cast)
     attempt.peer = peer
@@ -222,20 +235,18 @@ export class Peers implements AttemptOwner {
     }
   }
 
-  #peerFor(candidate: Candidate, attempt: RemoteAttempt): Peer | undefined {
+  /** Returns `undefined` if the address is malformed. */
+  #peerFor(candidate: PeerTarget): Peer | undefined {
     const { node, bootId, address } = candidate
     const known = this.#last?.target.node === node ? this.#last : this.#peers.get(node)
     this.#last = known
     if (known?.target.address === address && known.target.bootId === bootId) return known
-    return this.#newPeer(candidate, attempt)
+    return this.#newPeer(candidate)
   }
 
-  #newPeer(candidate: Candidate, attempt: RemoteAttempt): Peer | undefined {
+  #newPeer(candidate: PeerTarget): Peer | undefined {
     const hostPort = tryParseHostPort(candidate.address)
-    if (hostPort === undefined) {
-      attempt.refuse('UNREACHABLE', 'no', `the address '${candidate.address}' is not of the form host:port`)
-      return undefined
-    }
+    if (hostPort === undefined) return undefined
     const known = this.#peers.get(candidate.node)
     if (known !== undefined) {
       this.#retired.add(known)
@@ -248,6 +259,7 @@ export class Peers implements AttemptOwner {
       target,
       random: this.#options.random,
       onEvidence,
+      onReachable: (isReachable) => this.#options.onReachable?.(target, isReachable),
       mayDial: () => this.#mayDial(),
       onClosed: () => this.#connectionClosed(),
       runBatched: (work) => this.#sendBatches.run(work),

@@ -1,26 +1,55 @@
-/** Remembers the nodes whose connection broke or stopped responding. Calls try the instances of such a node last. */
-import type { Candidate } from '../api/directory.js'
+/**
+ * Remembers the nodes whose connection broke or stopped responding. Calls try the instances of such a node last until
+ * it answers again. While calls keep asking about the node, it is pinged or dialled in the background, so no call has
+ * to serve as a trial.
+ */
+import type { PeerTarget } from './peer.js'
 
-const UNREACHABLE_MS = 3_000
+/** The time before the first background check. It doubles with each check. */
+const CHECK_MS = 500
+const CHECK_MS_MAX = 4_000
+/** A node that no call has asked about for this long is usually gone, and is no longer counted. */
+const COUNTED_MS = 10_000
 const NODES_MAX = 4_096
 
-type Run = Pick<Candidate, 'node' | 'bootId'>
+type Run = Pick<PeerTarget, 'node' | 'bootId'>
+
+interface Entry {
+  readonly bootId: string
+  backoffMs: number
+  checkAt: number
+}
 
 export class UnreachableNodes {
   /** How often a node has become unreachable. */
   total = 0
-  readonly #nodes = new Map<string, { readonly bootId: string; readonly until: number }>()
+  readonly #check: (target: PeerTarget) => void
+  readonly #nodes = new Map<string, Entry>()
 
-  has({ node, bootId }: Run, now: number): boolean {
-    if (this.#nodes.size === 0) return false
-    const entry = this.#nodes.get(node)
-    return entry?.bootId === bootId && now < entry.until
+  /** `check` contacts a node in the background. Call `delete` if the node answers. */
+  constructor(check: (target: PeerTarget) => void) {
+    this.#check = check
   }
 
-  add(run: Run, now: number): void {
-    if (!this.has(run, now)) this.total++
-    if (this.#nodes.size >= NODES_MAX) this.#nodes.clear()
-    this.#nodes.set(run.node, { bootId: run.bootId, until: now + UNREACHABLE_MS })
+  has(target: PeerTarget, now: number): boolean {
+    if (this.#nodes.size === 0) return false
+    const entry = this.#nodes.get(target.node)
+    if (entry?.bootId !== target.bootId) return false
+    if (now >= entry.checkAt) {
+      entry.backoffMs = Math.min(CHECK_MS_MAX, 2 * entry.backoffMs)
+      entry.checkAt = now + entry.backoffMs
+      this.#check(target)
+    }
+    return true
+  }
+
+  add({ node, bootId }: Run, now: number): void {
+    if (this.#nodes.get(node)?.bootId === bootId) return
+    this.total++
+    this.#nodes.delete(node)
+    const [oldest] = this.#nodes.keys()
+    if (this.#nodes.size >= NODES_MAX && oldest !== undefined) this.#nodes.delete(oldest)
+    this.#nodes.set(node, { bootId, backoffMs: CHECK_MS, checkAt: now + CHECK_MS })
   }
 
   delete({ node }: Run): void {
@@ -28,6 +57,6 @@ export class UnreachableNodes {
   }
 
   count(now: number): number {
-    return [...this.#nodes.values()].filter(({ until }) => now < until).length
+    return [...this.#nodes.values()].filter(({ checkAt }) => now < checkAt + COUNTED_MS).length
   }
 }

@@ -98,6 +98,11 @@ export function resolveRpcLimits(limits: Partial<RpcLimits> | undefined): RpcLim
   return { ...DEFAULTS, ...limits }
 }
 
+/** Early failover would overrule a `pingMs` or `probeMs` that the user has chosen, so it needs the defaults. */
+export function allowsEarlyFailover({ pingMs, probeMs }: RpcLimits): boolean {
+  return pingMs === DEFAULTS.pingMs && probeMs === DEFAULTS.probeMs
+}
+
 /** The maximum number of arguments of a call. They are passed to the handler on the stack. */
 export const ARGUMENTS_MAX = 255
 /** Buffered frames are flushed at once when they reach this size. Fewer bytes wait for the scheduled flush. */

@@ -26,7 +26,7 @@ function setup(script: Record<string, unknown> = {}) {
 describe('callCb', () => {
   it('uses the first choice of the directory, unless that instance is known to be failing', async () => {
     const scripted = new ScriptedAttempt({ a: 'from a', b: 'from b', c: 'from c' })
-    const unreachable = new UnreachableNodes()
+    const unreachable = new UnreachableNodes(() => {})
     const directory = { ...directoryOf({ users: [a, b, c] }), first: () => c }
     const caller = newCaller({ directory, attempt: scripted.attempt, now: () => 0, unreachable })
     const call = () => caller.callCb('users', 'get', [])
