@@ -66,7 +66,7 @@ export class Peer implements ClientOwner, AttemptHolder {
   readonly target: PeerTarget
   /** The number of unfinished calls. `Peers` maintains it. */
   pending = 0
-  readonly answerTimes = new AnswerTimes()
+  readonly answerTimes: AnswerTimes = new AnswerTimes()
   readonly #options: PeerOptions
   readonly #waiting = new Set<RemoteAttempt>()
   #waitingBytes = 0
