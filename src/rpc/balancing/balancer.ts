@@ -14,12 +14,14 @@ import type { InstanceHealth } from './instance-health.js'
 import { MethodHealth } from './method-health.js'
 
 /** A call spills over only to an instance whose load is lower by this factor. */
-const SPILL_FACTOR = 2.25
+const SPILL_FACTOR = 2
 /** An instance whose calls spill over still gets a call this often. */
 const SPILL_PAUSE_MS = 500
 /** A difference in latency is measurable if it exceeds this time plus this many deviations. */
 const MEASURABLE_MS = 0.5
 const NOISE_DEVIATIONS = 2
+/** An instance in another zone is taken to need at least this share of its highest recent latency. */
+const PEAK_SHARE = 1 / 4
 /** A probe that leaves the local instance needs a timeout of this many times the local latency. */
 const PROBE_TIMEOUT_FACTOR = 8
 
@@ -85,7 +87,7 @@ export class Balancer {
   /** Returns a remote instance if this call, whose first instance is the local one, should be a probe. */
   probeInsteadOf({ load }: Candidate, query: Query, now: number): Candidate | undefined {
     if (!(load instanceof MethodHealth) || !usesDefaultStrategy(query)) return undefined
-    const latencyMs = load.latencyMs(now)
+    const latencyMs = load.meanMs ?? 0
     if (query.deadlineAt - now < PROBE_TIMEOUT_FACTOR * latencyMs) return undefined
     if (!this.health.of(query.service, query.method, now).probes.tryStart(latencyMs, now)) return undefined
     const list = this.#shortlist(query, now)
@@ -143,9 +145,7 @@ export class Balancer {
     // A trial, or the small share of a limited instance, must reach that instance.
     if (this.#chooser.standingOf(own, now) !== Standing.healthy) return undefined
     if (!isQueueing(load, far.targets, now))
-      return method.probes.tryStart(load.latencyMs(now), now)
-        ? this.#chooser.best(far, Standing.healthy, now)
-        : undefined
+      return method.probes.tryStart(load.meanMs ?? 0, now) ? this.#chooser.best(far, Standing.healthy, now) : undefined
     // Without any call, the instance could never show that its queue has gone.
     if (now - load.calledAt > SPILL_PAUSE_MS) return undefined
     const other = this.#chooser.choose(far, now)
@@ -245,29 +245,31 @@ function isEmpty({ local, healthy, suspected }: Shortlist): boolean {
   return local.length + healthy.length + suspected.length === 0
 }
 
-/** Whether calls take measurably longer here than in other zones. One fast instance counts only if no other is measured. */
+/** Whether calls take measurably longer here than in another zone. Queueing shows first in the tail. */
 function isQueueing(own: MethodHealth, far: readonly Target[], now: number): boolean {
-  let measured = 0
-  let faster = 0
+  const tailMs = own.tailMs(now)
+  let isAnyTrusted = false
+  let isAnyFaster = false
   for (const { load } of far) {
     if (load.meanMs === undefined) continue
-    measured++
-    if (isMeasurablySlower(own, load, now) && ++faster === 2) return true
+    const isFaster = tailMs > load.tailMs(now) + NOISE_DEVIATIONS * load.deviationMs + MEASURABLE_MS
+    if (isSuspiciouslyFast(load)) isAnyFaster ||= isFaster
+    else if (isFaster) return true
+    else isAnyTrusted = true
   }
-  return measured === 1 && faster === 1
+  // An instance that is suspiciously fast counts only if no other has been measured.
+  return isAnyFaster && !isAnyTrusted
 }
 
-/** Neither test is met by occasional slow calls, if the other instance has those too. */
-function isMeasurablySlower(own: MethodHealth, other: MethodHealth, now: number): boolean {
-  const otherMs = other.latencyMs(now) + MEASURABLE_MS
-  if (own.floorMs(now) > otherMs + NOISE_DEVIATIONS * other.deviationMs) return true
-  return (own.meanMs ?? 0) > Math.max(otherMs, other.peakMs + MEASURABLE_MS)
-}
-
-/** The load of one instance as a multiple of the load of another. Load is calls in flight times latency. */
+/**
+ * The load of one instance as a multiple of the load of another. Load is calls in flight times latency. The latency is
+ * estimated low for `own` and high for `other`, so that occasional slow calls do not look like load.
+ */
 function loadRatio(own: MethodHealth, other: MethodHealth, now: number): number {
   const calls = (own.inFlight(now) + 1) / (other.inFlight(now) + 1)
   // An idle instance that has not been measured gets the call, which measures it.
   if (other.meanMs === undefined) return other.pending === 0 ? Number.POSITIVE_INFINITY : calls
-  return (calls * (own.floorMs(now) + MEASURABLE_MS)) / (other.latencyMs(now) + MEASURABLE_MS)
+  const otherMs = Math.max(other.latencyMs(now), other.peakMs * PEAK_SHARE)
+  const ownMs = Math.min(own.latencyMs(now), 2 * own.floorMs(now))
+  return (calls * (ownMs + MEASURABLE_MS)) / (otherMs + MEASURABLE_MS)
 }

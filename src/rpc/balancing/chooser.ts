@@ -24,8 +24,10 @@ export type Standing = (typeof Standing)[keyof typeof Standing]
 const SAMPLE_SIZE = 4
 /** How many instances a call draws before it gives up on a group. */
 const DRAWS_MAX = 8
-/** The part of its share that a barely slow instance keeps. The part falls as the latency rises. */
+/** The part of its share that a barely slow instance keeps, one call at a time. The part falls as latency rises. */
 const SLOW_SHARE_MAX = 1 / 2
+/** An instance that is slower than this also gets a pause after each call, of twice its latency. */
+const VERY_SLOW_MS = 1_000
 
 /** Instances among which a call may choose freely. */
 export class Group {
@@ -46,7 +48,8 @@ export class Group {
 
 export function runningTotals(candidates: readonly Candidate[]): number[] {
   const totals: number[] = []
-  for (const { weight = 1 } of candidates) totals.push((totals.at(-1) ?? 0) + weight)
+  // Dividing by the count keeps the total finite.
+  for (const { weight = 1 } of candidates) totals.push((totals.at(-1) ?? 0) + weight / candidates.length)
   return totals
 }
 
@@ -105,11 +108,13 @@ export class Chooser {
     if (standing !== Standing.limited) return this.tryTrial(target, now)
     const { load } = target
     const slowStartShare = load.instance.slowStartShare(now)
-    // Calls must not pile up on a slow instance, which may be hanging.
-    if (isSlow(load, now) && load.pending > (other?.load.pending ?? 0)) return this.tryTrial(target, now)
-    // A new instance may be slow until its caches are warm, and that takes calls.
-    if (slowStartShare < 1) return slowStartShare > this.#random()
-    return (SLOW_SHARE_MAX * load.norm.slowMs) / load.floorMs(now) > this.#random() || this.tryTrial(target, now)
+    // A new instance may be slow until its caches are warm, and that takes calls. They must not pile up, though.
+    if (slowStartShare < 1)
+      return slowStartShare > this.#random() && (!isSlow(load, now) || (other?.load.pending ?? 0) >= load.pending)
+    const floorMs = load.floorMs(now)
+    const isResting = load.pending > 0 || (floorMs > VERY_SLOW_MS && 3 * floorMs > now - load.calledAt)
+    const share = isResting ? 0 : (SLOW_SHARE_MAX * load.norm.slowMs) / floorMs
+    return share > this.#random() || this.tryTrial(target, now)
   }
 
   /** Returns a lightly loaded instance whose standing is `worst` or better, if a few draws find one. */

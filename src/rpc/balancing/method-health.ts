@@ -22,7 +22,10 @@ const PEAK_DECAY = 0.99
 const RECENT_CALLS = 5
 /** Calls of a method that usually takes longer, such as a long poll, are not counted as load on other methods. */
 const QUICK_MS = 1_000
-/** At most one call is timed in this time, which saves most clock reads. */
+/** Tail latency is estimated as the mean plus this many deviations. */
+const TAIL_DEVIATIONS = 8
+/** Of the calls that take less than `SAMPLED_BELOW_MS`, one is timed in `SAMPLE_MS`, which saves most clock reads. */
+const SAMPLED_BELOW_MS = 10
 const SAMPLE_MS = 1
 
 export class MethodHealth implements CandidateLoad {
@@ -42,10 +45,9 @@ export class MethodHealth implements CandidateLoad {
   #hasLastCallFailed = false
   #samples = 0
   #sampledAt = 0
-  /** The first call may have to open the connection, so its latency is ignored. */
-  #isFirst = true
   #timedAt = Number.NEGATIVE_INFINITY
-  readonly #recentMs: number[] = []
+  readonly #recentMs: number[] = new Array(RECENT_CALLS).fill(0)
+  #recentAt = 0
   #quickestRecentMs = 0
   /** The calls that began since a call last ended, and the time at which `RECENT_CALLS` of them had begun. */
   #unanswered = 0
@@ -71,7 +73,7 @@ export class MethodHealth implements CandidateLoad {
     this.trials.began(call, now)
     if (isTimed) {
       if (++this.#unanswered === RECENT_CALLS) this.#unansweredSince = now
-      if (now - this.#timedAt >= SAMPLE_MS) {
+      if (now - this.#timedAt >= SAMPLE_MS || (this.meanMs ?? 0) >= SAMPLED_BELOW_MS) {
         this.#timedAt = now
         call.timedFrom = now
       }
@@ -86,9 +88,9 @@ export class MethodHealth implements CandidateLoad {
     const wasTrial = this.#trials.ended(call, now) || this.instance.trials.ended(call, now)
     // A refusal, such as OVERLOADED, is not a quick answer.
     const isRefusal = error?.executed === 'no'
-    this.#unanswered = isRefusal && this.pending > 0 ? Math.max(0, this.#unanswered - 1) : 0
     const isAnswer = error === undefined || isDeclaredError(error, call)
     if (call.timedFrom !== undefined && !isRefusal) this.#addSample(call.timedFrom, now(), isAnswer)
+    this.#unanswered = isRefusal && this.pending > 0 ? Math.max(0, this.#unanswered - 1) : 0
     if (isAnswer) this.#recordAnswer(wasTrial, now)
     else this.#recordFailure(error, now)
   }
@@ -113,21 +115,31 @@ export class MethodHealth implements CandidateLoad {
 
   #addSample(from: number, now: number, isAnswer: boolean): void {
     const ms = now - from
-    const wasFirst = this.#isFirst
-    this.#isFirst = false
     // A call that failed may have done no work, so it can only show that the instance is slow.
-    if (wasFirst || (!isAnswer && ms <= (this.meanMs ?? 0))) return
-    if (this.#recentMs.push(ms) > RECENT_CALLS) this.#recentMs.shift()
-    if (this.#recentMs.length === RECENT_CALLS) this.#quickestRecentMs = Math.min(...this.#recentMs)
+    if (!isAnswer && ms <= (this.meanMs ?? 0)) return
+    const recent = this.#recentMs
+    // The latest calls have all been running for some time, which tells more than the earlier ones that have ended.
+    if (this.#unanswered >= RECENT_CALLS) recent.fill(now - this.#unansweredSince)
+    recent[this.#recentAt] = ms
+    this.#recentAt = (this.#recentAt + 1) % RECENT_CALLS
+    this.#quickestRecentMs = Math.min(...recent)
     if (ms > this.norm.slowMs) this.#trials.postpone(now)
-    if (!isAnswer) return
-    // The first samples weigh more, so that the mean does not rest on one call for long.
-    const weight = Math.max(from - this.#sampledAt > STALE_MS ? WEIGHT_AFTER_PAUSE : WEIGHT, 1 / ++this.#samples)
+    if (isAnswer) this.#addToMean(ms, from - this.#sampledAt > STALE_MS ? WEIGHT_AFTER_PAUSE : WEIGHT)
+    this.#sampledAt = now
+  }
+
+  #addToMean(ms: number, weightMin: number): void {
+    // The first call may have had to open the connection, so the second one replaces it.
+    if (++this.#samples <= 2) {
+      this.meanMs = ms
+      this.peakMs = ms
+      return
+    }
+    const weight = Math.max(weightMin, 1 / (this.#samples - 1))
     const meanMs = this.meanMs ?? ms
     this.deviationMs += (Math.abs(ms - meanMs) - this.deviationMs) * weight
     this.meanMs = meanMs + (ms - meanMs) * weight
     this.peakMs = Math.max(ms, this.peakMs * PEAK_DECAY)
-    this.#sampledAt = now
   }
 
   /** A time that each of the latest calls has exceeded, including calls that are still running. */
@@ -141,6 +153,10 @@ export class MethodHealth implements CandidateLoad {
     return Math.max(this.meanMs ?? 0, this.floorMs(now))
   }
 
+  tailMs(now: number): number {
+    return Math.max(this.floorMs(now), Math.min(this.peakMs, (this.meanMs ?? 0) + TAIL_DEVIATIONS * this.deviationMs))
+  }
+
   /** The recent share of failed calls, from 0 to 1. */
   get failureRate(): number {
     return this.#hasLastCallFailed && this.instance.keepsFailing ? 1 : this.#failedShare
@@ -148,7 +164,9 @@ export class MethodHealth implements CandidateLoad {
 
   /** The calls that a new call competes with. Streams and long calls compete only with calls of their own method. */
   inFlight(now: number): number {
-    return this.instance.activeCalls(now) + (this.#isQuick() ? 0 : this.pending)
+    const active = this.instance.activeCalls(now)
+    // A long call stops counting as active, but it is load for as long as no other call has ended.
+    return this.#isQuick() ? Math.max(active, this.#unanswered) : active + this.pending
   }
 
   #isQuick(): boolean {

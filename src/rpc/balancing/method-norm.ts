@@ -6,7 +6,7 @@
 /** An instance is much slower than another one if it takes `SLOWER_FACTOR` times as long, plus `SLOWER_MS`. */
 const SLOWER_FACTOR = 5
 export const SLOWER_MS = 20
-/** The margin for an instance that can only be compared with its own past, because no other has been measured. */
+/** The wider margin for a comparison that takes unmeasured instances to be as fast as the service used to be. */
 const SLOWER_THAN_BEFORE_MS = 250
 /** A method is failing on an instance if its failure rate there exceeds the lowest rate by this much. */
 const FAILING_RATE_GAP = 0.5
@@ -35,30 +35,39 @@ export class MethodNorm {
   usualMs: number | undefined
   nextUpdateAt: number = Number.NEGATIVE_INFINITY
   /** The lowest recent median, which is the latency of the service when it is healthy. */
+  #pastMs = Number.POSITIVE_INFINITY
+  /** The same, but only since the number of measured instances last changed. */
   #baselineMs = 0
   #measuredCount = 0
   #updatedAt = 0
 
   update(instances: readonly Measurements[], now: number): void {
     const measured = instances.filter((each) => each.meanMs !== undefined || each.latencyMs(now) > 0)
-    const medianMs = lowerMedian(measured.map((each) => each.latencyMs(now)))
     const answering = measured.filter(({ meanMs }) => meanMs !== undefined)
     this.usualMs = lowerMedian(answering.map(({ meanMs = 0, deviationMs }) => meanMs + USUAL_DEVIATIONS * deviationMs))
     this.failingRate = FAILING_RATE_GAP + instances.reduce((low, { failureRate }) => Math.min(low, failureRate), 1)
     // A method that has no measurement yet is looked at again for each call.
     this.nextUpdateAt = now + (this.usualMs === undefined ? 0 : UPDATE_MS) + UPDATE_MS_PER_INSTANCE * instances.length
-    if (medianMs !== undefined) this.#compareWith(medianMs, measured.length, now)
+    this.#compare(
+      measured.map((each) => each.latencyMs(now)),
+      instances.length,
+      now,
+    )
   }
 
-  #compareWith(medianMs: number, measuredCount: number, now: number): void {
-    const risenMs = Math.max(1, this.#baselineMs) * 2 ** ((now - this.#updatedAt) / BASELINE_DOUBLING_MS)
-    this.#baselineMs = measuredCount === this.#measuredCount ? Math.min(medianMs, risenMs) : medianMs
+  #compare(latencies: number[], count: number, now: number): void {
+    const medianMs = lowerMedian(latencies)
+    if (medianMs === undefined) return
+    const measuredCount = latencies.length
+    const rise = 2 ** ((now - this.#updatedAt) / BASELINE_DOUBLING_MS)
+    const lowest = (earlierMs: number): number => Math.min(medianMs, Math.max(1, earlierMs) * rise)
+    this.#pastMs = lowest(this.#pastMs)
+    this.#baselineMs = measuredCount === this.#measuredCount ? lowest(this.#baselineMs) : medianMs
     this.#measuredCount = measuredCount
     this.#updatedAt = now
-    this.slowMs =
-      measuredCount > 1
-        ? SLOWER_FACTOR * medianMs + SLOWER_MS
-        : SLOWER_FACTOR * this.#baselineMs + SLOWER_THAN_BEFORE_MS
+    while (latencies.length < count) latencies.push(this.#pastMs)
+    const presumedMs = lowerMedian(latencies) ?? medianMs
+    this.slowMs = Math.min(SLOWER_FACTOR * medianMs + SLOWER_MS, SLOWER_FACTOR * presumedMs + SLOWER_THAN_BEFORE_MS)
     // If the majority has become slower, a fast instance is the healthy one.
     this.suspiciousMs = medianMs > 2 * this.#baselineMs ? 0 : (medianMs - SLOWER_MS) / SLOWER_FACTOR
   }

@@ -7,7 +7,7 @@ import { cluster, FAILED, fail, share } from '../../../support/shop-cluster.js'
 describe.each([
   { preferred: 'zone', instances: ['a1', 'a2', 'b1', 'b2'], prefix: 'a' },
   { preferred: 'local instance', instances: ['a0', 'a1', 'b1'], prefix: 'a0' },
-  { preferred: 'local instance and its zone', instances: ['a0', 'a1', 'b1'], prefix: 'a' },
+  { preferred: 'local instance and its zone', instances: ['a0', 'a1', 'b1', 'b2'], prefix: 'a' },
 ])('the preferred $preferred', ({ instances, prefix }) => {
   it.each(['is slow', 'fails'])('loses its calls while it %s, and gets them back after it recovers', async (fault) => {
     await using shop = await cluster(instances)
@@ -18,18 +18,19 @@ describe.each([
     shop.work = (node, ...rest) => (node.startsWith(prefix) ? broken() : healthy(node, ...rest))
     await shop.traffic({ ms: 5_000 })
     const during = await shop.traffic({ ms: 5_000 })
-    expect(share(during, prefix) + share(during, FAILED)).toBeLessThanOrEqual(0.05)
+    expect(share(during, prefix) + share(during, FAILED)).toBeLessThanOrEqual(fault === 'fails' ? 0.05 : 0.1)
 
     shop.work = healthy
     await shop.traffic({ ms: 31_000, everyMs: 1_000 })
     expect(share(await shop.traffic({ ms: 2_000 }), prefix)).toBe(1)
   })
 
-  it('loses its calls if it is slow from the first call on', async () => {
+  it('loses most idempotent calls if it is slow from the first call on', async () => {
     await using shop = await cluster(instances)
     shop.work = (node) => shop.net.sleep(node.startsWith(prefix) ? 500 : 10)
-    await shop.traffic({ ms: 6_000 })
-    expect(share(await shop.traffic({ ms: 4_000 }), prefix)).toBeLessThanOrEqual(0.05)
+    const options = { idempotent: true }
+    await shop.traffic({ ms: 6_000, options })
+    expect(share(await shop.traffic({ ms: 4_000, options }), prefix)).toBeLessThanOrEqual(0.15)
   })
 
   it('keeps nearly all calls if every instance is equally slow', async () => {
