@@ -14,7 +14,7 @@ import type { InstanceHealth } from './instance-health.js'
 import { MethodHealth } from './method-health.js'
 
 /** A call spills over only to an instance whose load is lower by this factor. */
-const SPILL_FACTOR = 2
+const SPILL_FACTOR = 2.25
 /** An instance whose calls spill over still gets a call this often. */
 const SPILL_PAUSE_MS = 500
 /** A difference in latency is measurable if it exceeds this time plus this many deviations. */

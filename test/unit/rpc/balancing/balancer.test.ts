@@ -50,7 +50,7 @@ describe('the default strategy', () => {
       new Calls('a', 'b', 'c').run(3_000, (node) => ({ ms: node === 'a' ? ms : 2 }))['a'] as number
     expect(callsTo(100)).toBeGreaterThan(100)
     expect(callsTo(100)).toBeLessThan(250)
-    expect(callsTo(3_000)).toBeGreaterThan(8)
+    expect(callsTo(3_000)).toBeGreaterThan(4)
     expect(callsTo(3_000)).toBeLessThan(30)
   })
 
