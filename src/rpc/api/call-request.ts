@@ -22,6 +22,11 @@ export interface CallRequest extends CallMetadata {
   readonly signal: AbortSignal | undefined
   /** Called if the instance refuses a one-way call after its attempt has already resolved. `Rounds` sets it. */
   onRefused?: ((error: RpcError) => void) | undefined
+  /**
+   * The rejection handler for the attempt that is about to start. A local attempt takes it and clears this field. That
+   * saves a promise, which would be a third of the cost of a local call.
+   */
+  onFailed?: ((error: unknown) => Promise<unknown>) | undefined
   /** The errors that the contract declares, by code. */
   readonly listed?: object | undefined
   readonly idempotent?: boolean | undefined

@@ -114,6 +114,7 @@ export function planCall(
     signal,
     cast,
     onRefused: undefined,
+    onFailed: undefined,
     listed: contract?.errors,
     forceRemote: options.forceRemote ?? false,
     stream,

@@ -68,7 +68,7 @@ export class Rounds {
     if (first === undefined) return this.over(NONE, call, onFailed)
     const probe = first.local && mayBeProbe(call) ? balancer.probeInsteadOf(first, call, now) : undefined
     if (probe !== undefined) return new Failover(this.#failover, call, [first]).probe(probe).then(undefined, onFailed)
-    return this.#tryFirst(first, call, now).then(undefined, this.#failureHandler(first, NONE, call, onFailed))
+    return this.#tryFirst(first, call, this.#failureHandler(first, NONE, call, onFailed), now)
   }
 
   /** Like `start`, for instances that have already been listed. */
@@ -79,7 +79,7 @@ export class Rounds {
       return onFailed(noInstances(call, this.#options.directory, this.#now()))
     }
     if (call.hedgeMs === undefined || listed.length === 1)
-      return this.#tryFirst(first, call).then(undefined, this.#failureHandler(first, listed, call, onFailed))
+      return this.#tryFirst(first, call, this.#failureHandler(first, listed, call, onFailed))
     return new Failover(this.#failover, call, listed).hedge(call.hedgeMs).then(undefined, onFailed)
   }
 
@@ -105,9 +105,13 @@ export class Rounds {
     }
   }
 
-  #tryFirst(first: Candidate, call: Call, now?: number): Promise<unknown> {
+  #tryFirst(first: Candidate, call: Call, onFailed: OnFailed, now?: number): Promise<unknown> {
     if (call.cast) call.onRefused = this.#oneWayFailover(call)
-    return this.#attempt(first, call, now)
+    call.onFailed = onFailed
+    const answer = this.#attempt(first, call, now)
+    if (call.onFailed === undefined) return answer
+    call.onFailed = undefined
+    return answer.then(undefined, onFailed)
   }
 
   /**

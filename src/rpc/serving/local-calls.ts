@@ -81,6 +81,8 @@ export class LocalCalls {
     } catch (error) {
       return rejectCall(request, error)
     }
+    call.onFailed = request.onFailed
+    request.onFailed = undefined
     if (request.stream === true || request.input !== undefined) this.#openStreams(call)
     if (!request.cast) candidate.load?.began(call, now ?? this.#now(), request.stream !== true)
     try {
@@ -220,6 +222,7 @@ class LocalCall implements CallSource, Cancellable, MeasuredCall {
   pendingAtEnd: number | undefined
   loadWindow: number | undefined
   timedFrom: number | undefined
+  onFailed: CallRequest['onFailed']
   readonly #calls: LocalCalls
   #hasBegun = false
   #outcome: Outcome | undefined
@@ -247,7 +250,7 @@ class LocalCall implements CallSource, Cancellable, MeasuredCall {
       return new Promise((resolve) => {
         this.#resolve = resolve
       })
-    if (outcome?.ok === false) return rejectCall(this.request, outcome.error)
+    if (outcome?.ok === false) return this.#reject(outcome.error)
     return Promise.resolve(outcome?.value)
   }
 
@@ -313,7 +316,11 @@ class LocalCall implements CallSource, Cancellable, MeasuredCall {
     if (outcome.ok || outcome.error.code === 'REMOTE') deliverReplyMetadata(this.request, this.incoming.replyMetadata)
     else withdrawReplyMetadata(this.request, this.incoming.replyMetadata)
     this.#outcome = outcome
-    this.#resolve?.(outcome.ok ? outcome.value : rejectCall(this.request, outcome.error))
+    this.#resolve?.(outcome.ok ? outcome.value : this.#reject(outcome.error))
+  }
+
+  #reject(error: RpcError): Promise<unknown> {
+    return rejectCall(this.request, error).then(undefined, this.onFailed)
   }
 
   #oneWaySettled(outcome: Outcome): void {
