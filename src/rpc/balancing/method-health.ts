@@ -22,8 +22,6 @@ const PEAK_DECAY = 0.99
 const RECENT_CALLS = 5
 /** Calls of a method that usually takes longer, such as a long poll, are not counted as load on other methods. */
 const QUICK_MS = 1_000
-/** Tail latency is estimated as the mean plus this many deviations. */
-const TAIL_DEVIATIONS = 8
 /** Of the calls that take less than `SAMPLED_BELOW_MS`, one is timed in `SAMPLE_MS`, which saves most clock reads. */
 const SAMPLED_BELOW_MS = 10
 const SAMPLE_MS = 1
@@ -154,7 +152,7 @@ export class MethodHealth implements CandidateLoad {
   }
 
   tailMs(now: number): number {
-    return Math.max(this.floorMs(now), Math.min(this.peakMs, (this.meanMs ?? 0) + TAIL_DEVIATIONS * this.deviationMs))
+    return Math.max(this.floorMs(now), this.peakMs)
   }
 
   /** The recent share of failed calls, from 0 to 1. */
