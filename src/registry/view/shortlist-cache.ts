@@ -16,7 +16,8 @@ import { isAccepted, type SelectionWish, type Shortlist, shortlist, shortlistKey
 const ENTRIES_MAX = 4_096
 const INSTANCES_MAX = 250_000
 
-export type ListedEndpoint = ServiceEndpoint & Pick<Instance, 'zone' | 'weight'> & { readonly isSuspected: boolean }
+export type ListedEndpoint = ServiceEndpoint &
+  Pick<Instance, 'zone' | 'weight'> & { readonly isSuspected: boolean; readonly isFar: boolean }
 
 interface CachedList extends Shortlist<ListedEndpoint> {
   readonly withoutMethod: readonly Instance[]
@@ -116,6 +117,7 @@ export class ShortlistCache {
 
   #build(service: string, listed: readonly Instance[], criteria: SelectionWish): CachedList {
     const { suspects } = this.#view
+    const ownZone = criteria.isAnyZone === true ? undefined : this.#view.zone
     const { local, healthy, suspected, withoutMethod } = shortlist(listed, criteria, suspects)
     const endpoints = (instances: readonly Instance[]): readonly ListedEndpoint[] =>
       instances.map(endpointOf).filter((endpoint) => endpoint !== undefined)
@@ -124,14 +126,15 @@ export class ShortlistCache {
       if (endpoint === undefined) return undefined
       // The fields are listed one by one, because an object spread is much slower.
       const { bootId, address } = endpoint
-      return { node, bootId, address, local: endpoint.local, version, zone, weight, isSuspected: suspects.has(node) }
+      const [isSuspected, isFar] = [suspects.has(node), ownZone !== undefined && zone !== ownZone]
+      return { node, bootId, address, local: endpoint.local, version, zone, weight, isSuspected, isFar }
     }
     const others = endpoints(healthy)
     return {
       service,
       local: endpoints(local),
       healthy: others,
-      zones: criteria.isAnyZone === true ? undefined : splitByZone(others, this.#view.zone),
+      zones: splitByZone(others, ownZone),
       isWeighted: others.some(({ weight }) => weight !== 1),
       suspected: endpoints(suspected),
       withoutMethod,

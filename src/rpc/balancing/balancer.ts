@@ -22,8 +22,8 @@ const MEASURABLE_MS = 0.5
 const NOISE_DEVIATIONS = 2
 /** An instance in another zone is taken to need at least this share of its highest recent latency. */
 const PEAK_SHARE = 1 / 4
-/** A probe that leaves the local instance needs a timeout of this many times the local latency. */
-const PROBE_TIMEOUT_FACTOR = 8
+/** A probe that leaves the local instance may take this many times the local latency, and half of the call's time. */
+const PROBE_TIMEOUT_FACTOR = 4
 
 /** The parts of a call that decide its instances. */
 export interface Query {
@@ -32,6 +32,11 @@ export interface Query {
   /** For a call to a module: the service whose nodes are called. Modules themselves are not in the registry. */
   readonly hostService?: string | undefined
   readonly selection: Selection
+  readonly deadlineAt: number
+}
+
+interface Probe {
+  readonly remote: Candidate
   readonly deadlineAt: number
 }
 
@@ -67,10 +72,7 @@ export class Balancer {
   /** Returns all instances of the call, in the order in which to try them. */
   order(query: Query, now: number): readonly Candidate[] {
     const list = this.#shortlist(query, now)
-    if (list === undefined) return this.#orderByPolicy(query, now)
-    if (isEmpty(list)) return []
-    const groups = this.#groupsOf(list, query, now)
-    return this.#withOthers(this.#choose(groups, now), groups, now)
+    return list === undefined ? this.#orderByPolicy(query, now) : this.#orderByLoad(list, query, now)
   }
 
   /** Returns the first instance of `order`. It usually saves ordering the others, which most calls never need. */
@@ -85,16 +87,23 @@ export class Balancer {
   }
 
   /** Returns a remote instance if this call, whose first instance is the local one, should be a probe. */
-  probeInsteadOf({ load }: Candidate, query: Query, now: number): Candidate | undefined {
+  probeInsteadOf({ load }: Candidate, query: Query, now: number): Probe | undefined {
     if (!(load instanceof MethodHealth) || !usesDefaultStrategy(query)) return undefined
     const latencyMs = load.meanMs ?? 0
-    if (query.deadlineAt - now < PROBE_TIMEOUT_FACTOR * latencyMs) return undefined
+    if (query.deadlineAt - now < 2 * PROBE_TIMEOUT_FACTOR * latencyMs) return undefined
     if (!this.health.of(query.service, query.method, now).probes.tryStart(latencyMs, now)) return undefined
     const list = this.#shortlist(query, now)
     if (list === undefined) return undefined
     const { near, far } = this.#groupsOf(list, query, now)
     const group = this.#random() * (near.targets.length + far.targets.length) < near.targets.length ? near : far
-    return this.#chooser.best(group, Standing.healthy, now)
+    const remote = this.#chooser.best(group, Standing.healthy, now)
+    return remote === undefined ? undefined : { remote, deadlineAt: now + PROBE_TIMEOUT_FACTOR * latencyMs }
+  }
+
+  #orderByLoad(list: Shortlist, query: Query, now: number): readonly Candidate[] {
+    if (isEmpty(list)) return []
+    const groups = this.#groupsOf(list, query, now)
+    return this.#withOthers(this.#choose(groups, now), groups, now)
   }
 
   #shortlist(query: Query, now: number): Shortlist | undefined {
@@ -172,7 +181,7 @@ export class Balancer {
     const { service, method, hostService, selection } = query
     if (selection.nodes !== undefined || hostService !== undefined) return undefined
     const first = this.#directory.first?.(service, method, selection, now)
-    if (first === undefined) return undefined
+    if (first === undefined || (selection.policy === undefined && first.isFar !== undefined)) return undefined
     const target = this.#methodOf(query, now).targetOf(first, now)
     return isKeyed(selection) || this.#chooser.standingOf(target, now) !== Standing.unavailable ? target : undefined
   }
@@ -183,6 +192,8 @@ export class Balancer {
     const listed = this.#directory.candidates(hostService ?? service, name, selection, now)
     const [first] = listed
     if (first === undefined || selection.nodes !== undefined || (first.local && listed.length === 1)) return listed
+    // A directory that only forwards the candidates of a registry leaves their order open.
+    if (usesDefaultStrategy(query) && first.isFar !== undefined) return this.#orderByLoad(groupsIn(listed), query, now)
     const method = this.#methodOf(query, now)
     const targets = this.#byWeight(listed, selection).map((each) => method.targetOf(each, now))
     if (isKeyed(selection)) return targets
@@ -211,8 +222,8 @@ export class Balancer {
   #byWeight(listed: readonly Candidate[], selection: Selection): readonly Candidate[] {
     const { policy, localFirst = true } = selection
     if (policy === 'key' || policy === 'nearest' || !hasWeights(listed)) return listed
-    const preferred = listed.filter(({ local }) => local && localFirst)
-    const eligible = listed.filter((each) => each.isSuspected !== true && !preferred.includes(each))
+    const preferred = listed.slice(0, localFirst && listed[0]?.local === true ? 1 : 0)
+    const eligible = listed.slice(preferred.length).filter((each) => each.weight !== undefined && !each.isSuspected)
     const drawn = eligible[drawIndex(runningTotals(eligible), this.#random)]
     if (drawn === undefined) return listed
     // A rotation over all instances would favour the instance that follows one with another weight.
@@ -239,6 +250,17 @@ export function isKeyed({ policy, nodes }: Selection): boolean {
 
 export function usesDefaultStrategy({ selection, hostService }: Query): boolean {
   return selection.policy === undefined && selection.nodes === undefined && hostService === undefined
+}
+
+function groupsIn(listed: readonly Candidate[]): Shortlist {
+  const local = listed.slice(0, listed[0]?.local === true ? 1 : 0)
+  const others = listed.slice(local.length)
+  const healthy = others.filter(({ isSuspected }) => isSuspected === false)
+  const zones = {
+    near: healthy.filter(({ isFar }) => isFar !== true),
+    far: healthy.filter(({ isFar }) => isFar === true),
+  }
+  return { local, healthy, zones, suspected: others.filter(({ isSuspected }) => isSuspected !== false) }
 }
 
 function isEmpty({ local, healthy, suspected }: Shortlist): boolean {

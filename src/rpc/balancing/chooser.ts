@@ -67,7 +67,7 @@ export function drawIndex(totals: readonly number[], random: Random): number {
 }
 
 export function hasWeights(candidates: readonly Candidate[]): boolean {
-  return candidates.some(({ weight }) => weight !== candidates[0]?.weight)
+  return candidates.some(({ weight = 1 }) => weight !== (candidates[0]?.weight ?? 1))
 }
 
 export class Chooser {

@@ -13,11 +13,11 @@ import { Trials } from './trials.js'
 
 /** The weight of the latest call in the failure rate and in the mean latency. */
 const WEIGHT = 0.1
-/** The weight of a latency sample that follows a pause of `STALE_MS`, after which the mean may be out of date. */
+/** The weight of a latency sample that follows a pause of `STALE_MS`, after which the measurements may be out of date. */
 const WEIGHT_AFTER_PAUSE = 0.5
 const STALE_MS = 1_000
 /** Each sample lowers the remembered peak by this factor. */
-const PEAK_DECAY = 0.99
+const PEAK_DECAY = 0.998
 /** An instance is judged by the quickest of this many calls, so that occasional slow calls do not count against it. */
 const RECENT_CALLS = 5
 /** Calls of a method that usually takes longer, such as a long poll, are not counted as load on other methods. */
@@ -122,22 +122,22 @@ export class MethodHealth implements CandidateLoad {
     this.#recentAt = (this.#recentAt + 1) % RECENT_CALLS
     this.#quickestRecentMs = Math.min(...recent)
     if (ms > this.norm.slowMs) this.#trials.postpone(now)
-    if (isAnswer) this.#addToMean(ms, from - this.#sampledAt > STALE_MS ? WEIGHT_AFTER_PAUSE : WEIGHT)
+    if (isAnswer) this.#addToMean(ms, from - this.#sampledAt > STALE_MS)
     this.#sampledAt = now
   }
 
-  #addToMean(ms: number, weightMin: number): void {
+  #addToMean(ms: number, isStale: boolean): void {
     // The first call may have had to open the connection, so the second one replaces it.
     if (++this.#samples <= 2) {
       this.meanMs = ms
       this.peakMs = ms
       return
     }
-    const weight = Math.max(weightMin, 1 / (this.#samples - 1))
+    const weight = Math.max(isStale ? WEIGHT_AFTER_PAUSE : WEIGHT, 1 / (this.#samples - 1))
     const meanMs = this.meanMs ?? ms
     this.deviationMs += (Math.abs(ms - meanMs) - this.deviationMs) * weight
     this.meanMs = meanMs + (ms - meanMs) * weight
-    this.peakMs = Math.max(ms, this.peakMs * PEAK_DECAY)
+    this.peakMs = Math.max(ms, this.peakMs * (isStale ? 1 - WEIGHT_AFTER_PAUSE : PEAK_DECAY))
   }
 
   /** A time that each of the latest calls has exceeded, including calls that are still running. */

@@ -106,12 +106,11 @@ export class Failover {
     })
   }
 
-  /** Tries a remote instance for half of the time that is left. After any failure, the local instance gets the call. */
-  probe(remote: Candidate): Promise<unknown> {
+  /** Tries a remote instance until `deadlineAt`. After any failure, the local instance gets the call. */
+  probe(remote: Candidate, deadlineAt: number): Promise<unknown> {
     return new Promise((resolve) => {
       this.#resolve = resolve
       this.#probed = remote
-      const deadlineAt = (this.#options.now() + this.#call.deadlineAt) / 2
       this.#await(this.#register(remote), this.#options.attempt(remote, { ...this.#call, deadlineAt }))
     })
   }
@@ -209,6 +208,8 @@ export class Failover {
       this.#startAttempt(local)
       return
     }
+    // A probe that stalled has handed the call to the local instance, so its late failure does not matter.
+    if (from === this.#probed && this.#running.some(({ candidate }) => candidate.local)) return
     if (isTransportFailure(error)) this.#retryableNodes.add(from.node)
     if (isArgumentRefusal(error)) this.#rejectedByVersions.add(from.version)
     else if (!mayTryAgain(error, this.#call)) this.#finalError ??= error

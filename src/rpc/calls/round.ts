@@ -67,7 +67,8 @@ export class Rounds {
     const first = balancer.first(call, now)
     if (first === undefined) return this.over(NONE, call, onFailed)
     const probe = first.local && mayBeProbe(call) ? balancer.probeInsteadOf(first, call, now) : undefined
-    if (probe !== undefined) return new Failover(this.#failover, call, [first]).probe(probe).then(undefined, onFailed)
+    if (probe !== undefined)
+      return new Failover(this.#failover, call, [first]).probe(probe.remote, probe.deadlineAt).then(undefined, onFailed)
     return this.#tryFirst(first, call, this.#failureHandler(first, NONE, call, onFailed), now)
   }
 

@@ -56,7 +56,9 @@ describe('a call that works on the local instance', () => {
     shop.work = () => shop.net.sleep(50)
     expect(share(await shop.traffic({ ms: 3_000 }), 'a0')).toBe(1)
     expect(probed).toEqual([])
-    expect(share(await shop.traffic({ ms: 3_000, options: { idempotent: true, timeout: 2_000 } }), FAILED)).toBe(0)
+    const startedAt = shop.net.now()
+    expect(share(await shop.traffic({ ms: 3_000, options: { idempotent: true } }), FAILED)).toBe(0)
+    expect(shop.net.now() - startedAt).toBeLessThan(3_500)
     expect(probed.length).toBeGreaterThan(0)
   })
 

@@ -119,3 +119,11 @@ describe('an instance', () => {
     expect([orderAfter(calls, 60_000), calls.order('get', 'orders'), calls.shareOf('a')]).toEqual(['bca', 'bca', 0])
   })
 })
+
+it('keeps the instance of a leaving node, which has no weight, behind the others under a policy', () => {
+  const calls = new BalancedCalls()
+  for (const weight of [1, 5]) {
+    calls.list([{ ...candidate('b'), weight }, candidate('a', true)])
+    expect(calls.order('get', 'users', { policy: 'round-robin' })).toBe('ba')
+  }
+})
