@@ -153,6 +153,25 @@ describe('an unreachable node', () => {
     expect((await net.run(tied)).ms).toBeGreaterThan(7_000)
   })
 
+  it('keeps an idempotent stream for seconds', async () => {
+    await start(0)
+    for (const name of ['a', 'b']) {
+      async function* follow() {
+        yield name
+      }
+      await net.run((await net.node({ name })).provide('feed', { follow }))
+    }
+    await net.settled()
+    const firstItemMs = async (): Promise<number> => {
+      const startedAt = net.now()
+      for await (const _ of web.streamCb('feed', 'follow', [], { idempotent: true, timeout: 8_000 }));
+      return net.now() - startedAt
+    }
+    for (let i = 0; i < 10; i++) await net.run(firstItemMs())
+    net.freeze('a')
+    expect(Math.max(...(await net.run(Promise.all([firstItemMs(), firstItemMs()]))))).toBeGreaterThan(2_000)
+  })
+
   it('gets duplicates only within the retry budget, and the other calls fail over later', async () => {
     await start(2)
     await load(100, 2_000)
