@@ -44,7 +44,10 @@ export class BalancedCalls {
   }
 
   /** Starts an attempt, and returns the function that ends it. */
-  begin(node: string, { method = 'get', isTimed = true }: { method?: string; isTimed?: boolean } = {}): (error?: RpcError) => void {
+  begin(
+    node: string,
+    { method = 'get', isTimed = true }: { method?: string; isTimed?: boolean } = {},
+  ): (error?: RpcError) => void {
     const load = this.load(node, method)
     const call: MeasuredCall = { request: {}, loadWindow: undefined }
     load.began(call, this.at, isTimed)
