@@ -204,9 +204,9 @@ describe('a silently dropped connection', () => {
     expect(later.tookMs).toBeLessThan(100)
     const repeated = await scenario.run(repeatable)
     expect(repeated).toMatchObject({ end: 'b' })
-    expect(repeated.tookMs).toBeLessThan(4_000)
+    expect(repeated.tookMs).toBeLessThan(1_000)
     expect(await scenario.run(single)).toMatchObject({ end: 'CONNECTION_LOST maybe' })
-    expect(scenario.runs).toEqual(['first', 'later', 'repeatable'])
+    expect(scenario.runs).toEqual(['first', 'repeatable', 'later'])
   })
 
   it('is not confused with a short outage, after which each call is answered exactly once', async () => {
