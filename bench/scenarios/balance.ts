@@ -216,7 +216,8 @@ export async function runBalance({ situation, policy, measuredMs, seed }: Balanc
   const sum = counts.reduce((total, count) => total + count, 0)
   const away = calls.filter(({ to, from }) => to !== undefined && zoneOf(to) !== zoneOf(from))
   return {
-    perSecond: answered.length / seconds,
+    // A backlog from before the measurement would make an overloaded policy look faster than the traffic.
+    perSecond: answered.filter(({ at }) => at >= from).length / seconds,
     kept: answered.length / seconds / ((1_000 * before) / WARMUP_MS),
     p50Ms: times[Math.floor(times.length * 0.5)] ?? 0,
     p99Ms: times[Math.floor(times.length * 0.99)] ?? 0,
@@ -265,6 +266,7 @@ interface CallerParts {
 }
 
 interface CallSeen {
+  readonly at: number
   readonly ms: number
   /** The indices of the caller and of the instance. `to` is undefined for a failed call. */
   readonly from: number
@@ -317,7 +319,7 @@ class Caller {
     if (chosen !== undefined) this.#running.set(chosen, (this.#running.get(chosen) ?? 0) + 1)
     const to = await node.callCb<number>('shop', 'get', [workMs], options).catch(() => undefined)
     if (chosen !== undefined) this.#running.set(chosen, (this.#running.get(chosen) ?? 0) - 1)
-    this.calls.push({ ms: network.now() - at, from, to })
+    this.calls.push({ at, ms: network.now() - at, from, to })
   }
 
   #options(): [chosen: string | undefined, options: CallCbOptions] {
