@@ -29,7 +29,7 @@ export class BalancedCalls {
 
   load(node: string, method = 'get', service = 'users'): MethodHealth {
     const listed = this.#list.healthy.find((each) => each.node === node) as Candidate
-    return this.balancer.health.of(service, method, this.at).targetOf(listed, this.at).load
+    return this.balancer.health.of(service, method).targetOf(listed, this.at).load
   }
 
   choose(): string {

@@ -19,7 +19,7 @@ export function candidate(node: string, local = false, version?: string): Candid
 
 /** The load balancer's measurements of one method on a new instance. */
 export function newLoad(): MethodHealth {
-  return new HealthTable({}).of('users', 'get', 0).targetOf(candidate('n1'), 0).load
+  return new HealthTable({}).of('users', 'get').targetOf(candidate('n1'), 0).load
 }
 
 export function callRequest(changes: Partial<CallRequest> = {}): CallRequest {

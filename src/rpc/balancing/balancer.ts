@@ -91,7 +91,7 @@ export class Balancer {
     if (!(load instanceof MethodHealth) || !usesDefaultStrategy(query)) return undefined
     const latencyMs = load.meanMs ?? 0
     if (query.deadlineAt - now < 2 * PROBE_TIMEOUT_FACTOR * latencyMs) return undefined
-    if (!this.health.of(query.service, query.method, now).probes.tryStart(latencyMs, now)) return undefined
+    if (!this.health.of(query.service, query.method).probes.tryStart(latencyMs, now)) return undefined
     const list = this.#shortlist(query, now)
     if (list === undefined) return undefined
     const { near, far } = this.#groupsOf(list, query, now)
@@ -114,9 +114,8 @@ export class Balancer {
   #groupsOf(list: Shortlist, { service, method: name, selection }: Query, now: number): Groups {
     let groups = this.#groups.get(list)
     if (groups === undefined) {
-      const method = this.health.of(service, name, now)
-      const targets = (candidates: readonly Candidate[]): Target[] =>
-        candidates.map((each) => method.targetOf(each, now))
+      const method = this.health.of(service, name)
+      const targets = (candidates: readonly Candidate[]): Target[] => method.targetsOf(candidates, now)
       const { near, far } = list.zones ?? { near: list.healthy, far: [] }
       const [local] = targets(list.local)
       const suspected = targets(list.suspected)
@@ -191,11 +190,12 @@ export class Balancer {
     const name = hostService === undefined ? query.method : undefined
     const listed = this.#directory.candidates(hostService ?? service, name, selection, now)
     const [first] = listed
-    if (first === undefined || selection.nodes !== undefined || (first.local && listed.length === 1)) return listed
+    if (first === undefined || (first.local && listed.length === 1)) return listed
+    if (selection.nodes !== undefined) return listed.map((each) => this.#measured(each, query, now))
     // A directory that only forwards the candidates of a registry leaves their order open.
     if (usesDefaultStrategy(query) && first.isFar !== undefined) return this.#orderByLoad(groupsIn(listed), query, now)
     const method = this.#methodOf(query, now)
-    const targets = this.#byWeight(listed, selection).map((each) => method.targetOf(each, now))
+    const targets = method.targetsOf(this.#byWeight(listed, selection), now)
     if (isKeyed(selection)) return targets
     const kept: Target[] = []
     const avoided: Target[] = []
@@ -231,14 +231,20 @@ export class Balancer {
     return [...new Set([...preferred, ...chosen, ...listed])]
   }
 
+  /** The outcome of a call with `nodes` counts too, unless it goes to a module, which is no instance. */
+  #measured(candidate: Candidate, query: Query, now: number): Candidate {
+    if (this.#directory.isListed?.(query.service, candidate.node) === false) return candidate
+    return this.#methodOf(query, now).targetOf(candidate, now)
+  }
+
   #methodOf({ service, method, hostService }: Query, now: number): MethodTargets {
-    const targets = this.health.of(hostService ?? service, hostService === undefined ? method : undefined, now)
+    const targets = this.health.of(hostService ?? service, hostService === undefined ? method : undefined)
     targets.refresh(now)
     return targets
   }
 }
 
-/** The health record of a candidate. A candidate of a call with `nodes` has none, and neither has a lone local one. */
+/** The health record of a candidate. A module has none, and neither has a lone local instance. */
 export function healthOf({ load }: Pick<Candidate, 'load'>): InstanceHealth | undefined {
   return load instanceof MethodHealth ? load.instance : undefined
 }

@@ -44,6 +44,12 @@ export class MethodTargets {
     return target
   }
 
+  /** Like `targetOf`, for a list of all instances that a call may use. */
+  targetsOf(candidates: readonly Candidate[], now: number): Target[] {
+    this.#service.listedSince ??= now
+    return candidates.map((each) => this.targetOf(each, now))
+  }
+
   /** Brings `norm` up to date, if that is due. */
   refresh(now: number): void {
     if (now < this.norm.nextUpdateAt) return
@@ -57,16 +63,16 @@ export class MethodTargets {
 
 class ServiceHealth {
   readonly instances: Map<string, InstanceHealth> = new Map()
+  /** When a call first listed the instances. A call that looks at only one instance cannot show which ones are new. */
+  listedSince: number | undefined
   readonly #name: string
-  readonly #since: number
   readonly #listing: Listing
   readonly #onEjected: () => void
   readonly #methods = new Map<string | undefined, MethodTargets>()
   #pruneAt = 0
 
-  constructor(name: string, since: number, listing: Listing, onEjected: () => void) {
+  constructor(name: string, listing: Listing, onEjected: () => void) {
     this.#name = name
-    this.#since = since
     this.#listing = listing
     this.#onEjected = onEjected
   }
@@ -86,7 +92,12 @@ class ServiceHealth {
   instanceOf(node: string, bootId: string, isLocal: boolean, now: number): InstanceHealth {
     const known = this.instances.get(node)
     if (known?.bootId === bootId) return known
-    const health = new InstanceHealth(bootId, now, !isLocal && now - this.#since >= SLOW_START_MS, this.#onEjected)
+    const health = new InstanceHealth(
+      bootId,
+      now,
+      !isLocal && now - (this.listedSince ?? now) >= SLOW_START_MS,
+      this.#onEjected,
+    )
     this.instances.set(node, health)
     return health
   }
@@ -112,11 +123,11 @@ export class HealthTable {
     this.#listing = listing
   }
 
-  of(service: string, method: string | undefined, now: number): MethodTargets {
+  of(service: string, method: string | undefined): MethodTargets {
     let health = this.#services.get(service)
     if (health === undefined) {
       if (this.#services.size >= SERVICES_MAX) this.#services.clear()
-      health = new ServiceHealth(service, now, this.#listing, () => this.ejections++)
+      health = new ServiceHealth(service, this.#listing, () => this.ejections++)
       this.#services.set(service, health)
     }
     return health.methodOf(method)

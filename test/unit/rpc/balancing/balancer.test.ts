@@ -148,6 +148,14 @@ describe('a new instance', () => {
     expect(calls.shareOf('d')).toBe(1)
   })
 
+  it('is not confused with an instance that calls with `nodes` have merely not used', () => {
+    const calls = new Calls('a')
+    calls.order('get', 'users', { nodes: ['a'] })
+    calls.at += 20_000
+    calls.list(listOf('a', 'b'))
+    expect(calls.run(100, () => ({ ms: 1 }))).toEqual({ a: 50, b: 50 })
+  })
+
   it('shares the calls evenly with the others if all instances are new', () => {
     const calls = new Calls('a')
     calls.run(1, () => ({ ms: 10_000 }))
