@@ -6,12 +6,15 @@
  * explicit policy gets its order from the directory, and only weights and unhealthy instances change that order. Calls
  * with `nodes` or a `key` keep the order of the directory. An unhealthy instance is tried late, but is never left out.
  */
+
+import type { RpcError } from '../../base/errors.js'
 import { type Random, shuffle } from '../../base/random.js'
+import type { CallRequest } from '../api/call-request.js'
 import type { Candidate, Directory, Selection, Shortlist } from '../api/directory.js'
 import { Chooser, drawIndex, Group, hasWeights, isSuspiciouslyFast, runningTotals, Standing } from './chooser.js'
 import { HealthTable, type MethodTargets, type Target } from './health-table.js'
 import type { InstanceHealth } from './instance-health.js'
-import { MethodHealth } from './method-health.js'
+import { isDeclaredError, MethodHealth } from './method-health.js'
 
 /** A call spills over only to an instance whose load is lower by this factor. */
 const SPILL_FACTOR = 2.25
@@ -81,9 +84,15 @@ export class Balancer {
     if (list === undefined) return this.#firstByPolicy(query, now) ?? this.#orderByPolicy(query, now)[0]
     if (isEmpty(list)) return undefined
     const groups = this.#groupsOf(list, query, now)
-    // A local instance that is alone is not measured, which keeps local calls cheap.
-    if (list.healthy.length + list.suspected.length === 0) return list.local[0]
+    if (list.healthy.length + list.suspected.length === 0) return loneLocal(list.local[0], groups.local)
     return this.#choose(groups, now) ?? this.#withOthers(undefined, groups, now)[0]
+  }
+
+  /** Records the failure of an attempt on a local instance that was not being measured. */
+  recordLocalFailure(request: CallRequest, local: Candidate, error: RpcError, now: number): void {
+    if (this.#directory.isListed?.(request.service, local.node) === false || isDeclaredError(error, { request })) return
+    const { load } = this.health.of(request.service, request.method).targetOf(local, now)
+    load.recordFailure(error, () => now)
   }
 
   /** Returns a remote instance if this call, whose first instance is the local one, should be a probe. */
@@ -190,7 +199,8 @@ export class Balancer {
     const name = hostService === undefined ? query.method : undefined
     const listed = this.#directory.candidates(hostService ?? service, name, selection, now)
     const [first] = listed
-    if (first === undefined || (first.local && listed.length === 1)) return listed
+    if (first === undefined) return listed
+    if (first.local && listed.length === 1) return [loneLocal(first, this.#measured(first, query, now))]
     if (selection.nodes !== undefined) return listed.map((each) => this.#measured(each, query, now))
     // A directory that only forwards the candidates of a registry leaves their order open.
     if (usesDefaultStrategy(query) && first.isFar !== undefined) return this.#orderByLoad(groupsIn(listed), query, now)
@@ -244,7 +254,7 @@ export class Balancer {
   }
 }
 
-/** The health record of a candidate. A module has none, and neither has a lone local instance. */
+/** The health record of a candidate. A module has none, and usually neither has a lone local instance. */
 export function healthOf({ load }: Pick<Candidate, 'load'>): InstanceHealth | undefined {
   return load instanceof MethodHealth ? load.instance : undefined
 }
@@ -256,6 +266,11 @@ export function isKeyed({ policy, nodes }: Selection): boolean {
 
 export function usesDefaultStrategy({ selection, hostService }: Query): boolean {
   return selection.policy === undefined && selection.nodes === undefined && hostService === undefined
+}
+
+/** A local instance that is alone is measured only from a failure until its next answer, which keeps local calls cheap. */
+function loneLocal<T extends Candidate | undefined>(plain: T, measured: Candidate | undefined): T | Candidate {
+  return measured !== undefined && healthOf(measured)?.hasFailedSinceLastAnswer === true ? measured : plain
 }
 
 function groupsIn(listed: readonly Candidate[]): Shortlist {

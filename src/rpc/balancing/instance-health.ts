@@ -41,6 +41,10 @@ export class InstanceHealth {
     this.#onEjected = onEjected
   }
 
+  get hasFailedSinceLastAnswer(): boolean {
+    return this.#failures > 0
+  }
+
   /** Whether calls fail here regardless of their method. */
   get keepsFailing(): boolean {
     return this.#failures >= FAILURES_MAX

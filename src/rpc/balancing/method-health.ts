@@ -90,7 +90,7 @@ export class MethodHealth implements CandidateLoad {
     if (call.timedFrom !== undefined && !isRefusal) this.#addSample(call.timedFrom, now(), isAnswer)
     this.#unanswered = isRefusal && this.pending > 0 ? Math.max(0, this.#unanswered - 1) : 0
     if (isAnswer) this.#recordAnswer(wasTrial, now)
-    else this.#recordFailure(error, now)
+    else this.recordFailure(error, now)
   }
 
   #recordAnswer(wasTrial: boolean, now: () => number): void {
@@ -100,7 +100,7 @@ export class MethodHealth implements CandidateLoad {
     if (this.#trials.hasBackedOff && this.floorMs(now()) <= this.norm.slowMs) this.#trials.reset()
   }
 
-  #recordFailure(error: RpcError, now: () => number): void {
+  recordFailure(error: RpcError, now: () => number): void {
     // If the deadline passed before anything was sent, the instance is not to blame.
     if (error.code === 'DEADLINE_EXCEEDED' && error.executed === 'no') return
     if (isMissingAnswer(error)) this.instance.recordNoAnswer(now())
@@ -173,7 +173,7 @@ export class MethodHealth implements CandidateLoad {
 }
 
 /** An error that the contract lists is an answer of a healthy instance. */
-function isDeclaredError({ remote }: RpcError, { request }: MeasuredCall): boolean {
+export function isDeclaredError({ remote }: RpcError, { request }: Pick<MeasuredCall, 'request'>): boolean {
   return remote?.code !== undefined && request.listed !== undefined && Object.hasOwn(request.listed, remote.code)
 }
 

@@ -213,6 +213,8 @@ export class Calls {
 
   /** An attempt has ended. `error` is `undefined` if it succeeded. */
   handleOutcome(request: CallRequest, target: CircuitTarget, error: RpcError | undefined): void {
+    if (error !== undefined && isUnmeasuredLocal(target))
+      this.#balancer.recordLocalFailure(request, target, error, this.#now())
     this.#dispatcher.handleOutcome(request, target, error)
   }
 
@@ -351,6 +353,10 @@ export class Calls {
       executed: 'no',
     })
   }
+}
+
+function isUnmeasuredLocal(target: CircuitTarget): target is Candidate {
+  return target.load === undefined && 'local' in target && target.local === true
 }
 
 /** Normalizes the `retry` option of `callCb` and `streamCb`. Returns `undefined` if the call is not retried. */
