@@ -3,40 +3,24 @@
  * instances a call may use, and the health records say how each is doing.
  *
  * The default strategy prefers the instance in this process, then the caller's zone, then all other instances. An
- * explicit policy gets its order from the directory, and only weights and unhealthy instances change that order. Calls
- * with `nodes` or a `key` keep the order of the directory. An unhealthy instance is tried late, but is never left out.
+ * explicit policy gets its order from the directory, and `policy-order.ts` adjusts that order. Calls with
+ * `nodes` or a `key` keep the order of the directory. An unhealthy instance is tried late, but is never left out.
  */
 
 import type { RpcError } from '../../base/errors.js'
 import { type Random, shuffle } from '../../base/random.js'
 import type { CallRequest } from '../api/call-request.js'
-import type { Candidate, Directory, Selection, Shortlist } from '../api/directory.js'
-import { Chooser, drawIndex, Group, hasWeights, isSuspiciouslyFast, runningTotals, Standing } from './chooser.js'
+import type { Candidate, Directory, Shortlist } from '../api/directory.js'
+import { Chooser, Group, Standing } from './chooser.js'
 import { HealthTable, type MethodTargets, type Target } from './health-table.js'
 import type { InstanceHealth } from './instance-health.js'
 import { isDeclaredError, MethodHealth } from './method-health.js'
+import { PolicyOrder } from './policy-order.js'
+import { isKeyed, type Query, usesDefaultStrategy } from './query.js'
+import { leaveZone, type Zones } from './spill-over.js'
 
-/** A call spills over only to an instance whose load is lower by this factor. */
-const SPILL_FACTOR = 2.25
-/** An instance whose calls spill over still gets a call this often. */
-const SPILL_PAUSE_MS = 500
-/** A difference in latency is measurable if it exceeds this time plus this many deviations. */
-const MEASURABLE_MS = 0.5
-const NOISE_DEVIATIONS = 2
-/** An instance in another zone is taken to need at least this share of its highest recent latency. */
-const PEAK_SHARE = 1 / 4
 /** A probe that leaves the local instance may take this many times the local latency, and half of the call's time. */
 const PROBE_TIMEOUT_FACTOR = 4
-
-/** The parts of a call that decide its instances. */
-export interface Query {
-  readonly service: string
-  readonly method: string
-  /** For a call to a module: the service whose nodes are called. Modules themselves are not in the registry. */
-  readonly hostService?: string | undefined
-  readonly selection: Selection
-  readonly deadlineAt: number
-}
 
 interface Probe {
   readonly remote: Candidate
@@ -49,12 +33,9 @@ export interface BalancerOptions {
   readonly isUnreachable: (candidate: Candidate, now: number) => boolean
 }
 
-/** A shortlist with health records. Without zones, all remote instances are `near`. */
-interface Groups {
-  readonly method: MethodTargets
+/** A shortlist with health records. */
+interface Groups extends Zones {
   readonly local: Target | undefined
-  readonly near: Group
-  readonly far: Group
   readonly suspected: readonly Target[]
 }
 
@@ -63,6 +44,7 @@ export class Balancer {
   readonly #directory: Directory
   readonly #random: Random
   readonly #chooser: Chooser
+  readonly #policies: PolicyOrder
   readonly #groups = new WeakMap<Shortlist, Groups>()
 
   constructor({ directory, random, isUnreachable }: BalancerOptions) {
@@ -70,6 +52,7 @@ export class Balancer {
     this.#directory = directory
     this.#random = random
     this.#chooser = new Chooser(random, isUnreachable)
+    this.#policies = new PolicyOrder(this.#chooser, random)
   }
 
   /** Returns all instances of the call, in the order in which to try them. */
@@ -144,31 +127,14 @@ export class Balancer {
     if (local !== undefined && (standing === Standing.healthy || chooser.keepsCall(local, standing, undefined, now)))
       return local
     const own = chooser.choose(near, now)
-    if (own !== undefined) return far.targets.length === 0 ? own : (this.#leaveZone(own, groups, now) ?? own)
+    if (own !== undefined)
+      return far.targets.length === 0 ? own : (leaveZone(own, groups, chooser, this.#random, now) ?? own)
     return (
       chooser.choose(far, now) ??
       (standing === Standing.limited ? local : undefined) ??
       chooser.best(near, Standing.limited, now) ??
       chooser.best(far, Standing.limited, now)
     )
-  }
-
-  /**
-   * Returns an instance in another zone if the call should spill over or be a probe. Calls in flight alone cannot show
-   * that a zone is overloaded: a caller does not see the calls of other callers, so other zones always look idle to it.
-   */
-  #leaveZone(own: Target, { method, near, far }: Groups, now: number): Target | undefined {
-    const { load } = own
-    // A trial, or the small share of a limited instance, must reach that instance.
-    if (this.#chooser.standingOf(own, now) !== Standing.healthy) return undefined
-    if (!isQueueing(load, far.targets, now))
-      return method.probes.tryStart(load.meanMs ?? 0, now) ? this.#chooser.best(far, Standing.healthy, now) : undefined
-    // Without any call, the instance could never show that its queue has gone.
-    if (now - load.calledAt > SPILL_PAUSE_MS) return undefined
-    const other = this.#chooser.choose(far, now)
-    if (other === undefined || this.#chooser.standingOf(other, now) !== Standing.healthy) return other
-    if (isSuspiciouslyFast(other.load) && this.#random() * (near.targets.length + 1) > 1) return undefined
-    return loadRatio(load, other.load, now) > SPILL_FACTOR ? other : undefined
   }
 
   /** Appends the other instances to the first: by standing, and within a standing from near to far. */
@@ -204,41 +170,7 @@ export class Balancer {
     if (selection.nodes !== undefined) return listed.map((each) => this.#measured(each, query, now))
     // A directory that only forwards the candidates of a registry leaves their order open.
     if (usesDefaultStrategy(query) && first.isFar !== undefined) return this.#orderByLoad(groupsIn(listed), query, now)
-    const method = this.#methodOf(query, now)
-    const targets = method.targetsOf(this.#byWeight(listed, selection), now)
-    if (isKeyed(selection)) return targets
-    const kept: Target[] = []
-    const avoided: Target[] = []
-    const unavailable: Target[] = []
-    for (const target of targets) {
-      const standing = this.#chooser.standingOf(target, now)
-      // Only the instance that would come first can get a trial.
-      if (!this.#isAvoided(target, standing, selection, now)) kept.push(target)
-      else if (kept.length === 0 && standing !== Standing.limited && this.#chooser.tryTrial(target, now))
-        kept.push(target)
-      else (standing === Standing.unavailable ? unavailable : avoided).push(target)
-    }
-    return kept.length === targets.length ? kept : kept.concat(avoided, unavailable)
-  }
-
-  /** Of the explicit policies, only `least-pending` takes handler errors and slow start into account. */
-  #isAvoided({ load, local }: Target, standing: Standing, { policy }: Selection, now: number): boolean {
-    if (standing === Standing.unavailable) return true
-    if (policy !== 'least-pending' || local) return false
-    return standing === Standing.failing || this.#random() >= load.instance.slowStartShare(now)
-  }
-
-  /** Draws a weight, and moves the remote instances with that weight to the front. They keep the order of the policy. */
-  #byWeight(listed: readonly Candidate[], selection: Selection): readonly Candidate[] {
-    const { policy, localFirst = true } = selection
-    if (policy === 'key' || policy === 'nearest' || !hasWeights(listed)) return listed
-    const preferred = listed.slice(0, localFirst && listed[0]?.local === true ? 1 : 0)
-    const eligible = listed.slice(preferred.length).filter((each) => each.weight !== undefined && !each.isSuspected)
-    const drawn = eligible[drawIndex(runningTotals(eligible), this.#random)]
-    if (drawn === undefined) return listed
-    // A rotation over all instances would favour the instance that follows one with another weight.
-    const chosen = policy === 'least-pending' ? eligible.filter(({ weight }) => weight === drawn.weight) : [drawn]
-    return [...new Set([...preferred, ...chosen, ...listed])]
+    return this.#policies.order(listed, this.#methodOf(query, now), selection, now)
   }
 
   /** The outcome of a call with `nodes` counts too, unless it goes to a module, which is no instance. */
@@ -259,15 +191,6 @@ export function healthOf({ load }: Pick<Candidate, 'load'>): InstanceHealth | un
   return load instanceof MethodHealth ? load.instance : undefined
 }
 
-/** Whether the call has affinity to one instance, which it leaves only if that instance is unresponsive or unavailable. */
-export function isKeyed({ policy, nodes }: Selection): boolean {
-  return policy === 'key' && nodes === undefined
-}
-
-export function usesDefaultStrategy({ selection, hostService }: Query): boolean {
-  return selection.policy === undefined && selection.nodes === undefined && hostService === undefined
-}
-
 /** A local instance that is alone is measured only from a failure until its next answer, which keeps local calls cheap. */
 function loneLocal<T extends Candidate | undefined>(plain: T, measured: Candidate | undefined): T | Candidate {
   return measured !== undefined && healthOf(measured)?.hasFailedSinceLastAnswer === true ? measured : plain
@@ -286,33 +209,4 @@ function groupsIn(listed: readonly Candidate[]): Shortlist {
 
 function isEmpty({ local, healthy, suspected }: Shortlist): boolean {
   return local.length + healthy.length + suspected.length === 0
-}
-
-/** Whether calls take measurably longer here than in another zone. Queueing shows first in the tail. */
-function isQueueing(own: MethodHealth, far: readonly Target[], now: number): boolean {
-  const tailMs = own.tailMs(now)
-  let isAnyTrusted = false
-  let isAnyFaster = false
-  for (const { load } of far) {
-    if (load.meanMs === undefined) continue
-    const isFaster = tailMs > load.tailMs(now) + NOISE_DEVIATIONS * load.deviationMs + MEASURABLE_MS
-    if (isSuspiciouslyFast(load)) isAnyFaster ||= isFaster
-    else if (isFaster) return true
-    else isAnyTrusted = true
-  }
-  // An instance that is suspiciously fast counts only if no other has been measured.
-  return isAnyFaster && !isAnyTrusted
-}
-
-/**
- * The load of one instance as a multiple of the load of another. Load is calls in flight times latency. The latency is
- * estimated low for `own` and high for `other`, so that occasional slow calls do not look like load.
- */
-function loadRatio(own: MethodHealth, other: MethodHealth, now: number): number {
-  const calls = (own.inFlight(now) + 1) / (other.inFlight(now) + 1)
-  // An idle instance that has not been measured gets the call, which measures it.
-  if (other.meanMs === undefined) return other.pending === 0 ? Number.POSITIVE_INFINITY : calls
-  const otherMs = Math.max(other.latencyMs(now), other.peakMs * PEAK_SHARE)
-  const ownMs = Math.min(own.latencyMs(now), 2 * own.floorMs(now))
-  return (calls * (ownMs + MEASURABLE_MS)) / (otherMs + MEASURABLE_MS)
 }

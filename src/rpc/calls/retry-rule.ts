@@ -7,7 +7,7 @@ import { isNoReplyCode, retryScope } from '../../base/error-codes.js'
 import { type Executed, type FailedAttempt, isRpcError, RpcError } from '../../base/errors.js'
 import { callError, type FailedCall } from '../api/call-failure.js'
 import type { Candidate } from '../api/directory.js'
-import { usesDefaultStrategy } from '../balancing/balancer.js'
+import { usesDefaultStrategy } from '../balancing/query.js'
 import type { Call } from './call.js'
 
 /** A call that is retried for hours keeps only its newest attempts. */

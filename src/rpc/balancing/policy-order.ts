@@ -1,0 +1,53 @@
+/** Adjusts the order that an explicit policy gets from the directory. Only weights and unhealthy instances change it. */
+import type { Random } from '../../base/random.js'
+import type { Candidate, Selection } from '../api/directory.js'
+import { type Chooser, drawIndex, hasWeights, runningTotals, Standing } from './chooser.js'
+import type { MethodTargets, Target } from './health-table.js'
+import { isKeyed } from './query.js'
+
+export class PolicyOrder {
+  readonly #chooser: Chooser
+  readonly #random: Random
+
+  constructor(chooser: Chooser, random: Random) {
+    this.#chooser = chooser
+    this.#random = random
+  }
+
+  order(listed: readonly Candidate[], method: MethodTargets, selection: Selection, now: number): readonly Candidate[] {
+    const targets = method.targetsOf(this.#byWeight(listed, selection), now)
+    if (isKeyed(selection)) return targets
+    const kept: Target[] = []
+    const avoided: Target[] = []
+    const unavailable: Target[] = []
+    for (const target of targets) {
+      const standing = this.#chooser.standingOf(target, now)
+      // Only the instance that would come first can get a trial.
+      if (!this.#isAvoided(target, standing, selection, now)) kept.push(target)
+      else if (kept.length === 0 && standing !== Standing.limited && this.#chooser.tryTrial(target, now))
+        kept.push(target)
+      else (standing === Standing.unavailable ? unavailable : avoided).push(target)
+    }
+    return kept.length === targets.length ? kept : kept.concat(avoided, unavailable)
+  }
+
+  /** Of the explicit policies, only `least-pending` takes handler errors and slow start into account. */
+  #isAvoided({ load, local }: Target, standing: Standing, { policy }: Selection, now: number): boolean {
+    if (standing === Standing.unavailable) return true
+    if (policy !== 'least-pending' || local) return false
+    return standing === Standing.failing || this.#random() >= load.instance.slowStartShare(now)
+  }
+
+  /** Draws a weight, and moves the remote instances with that weight to the front. They keep the order of the policy. */
+  #byWeight(listed: readonly Candidate[], selection: Selection): readonly Candidate[] {
+    const { policy, localFirst = true } = selection
+    if (policy === 'key' || policy === 'nearest' || !hasWeights(listed)) return listed
+    const preferred = listed.slice(0, localFirst && listed[0]?.local === true ? 1 : 0)
+    const eligible = listed.slice(preferred.length).filter((each) => each.weight !== undefined && !each.isSuspected)
+    const drawn = eligible[drawIndex(runningTotals(eligible), this.#random)]
+    if (drawn === undefined) return listed
+    // A rotation over all instances would favour the instance that follows one with another weight.
+    const chosen = policy === 'least-pending' ? eligible.filter(({ weight }) => weight === drawn.weight) : [drawn]
+    return [...new Set([...preferred, ...chosen, ...listed])]
+  }
+}

@@ -1,0 +1,75 @@
+/** Decides when a call of the default strategy leaves the caller's zone although the zone has a usable instance. */
+import type { Random } from '../../base/random.js'
+import { type Chooser, type Group, isSuspiciouslyFast, Standing } from './chooser.js'
+import type { MethodTargets, Target } from './health-table.js'
+import type { MethodHealth } from './method-health.js'
+
+/** A call spills over only to an instance whose load is lower by this factor. */
+const SPILL_FACTOR = 2.25
+/** An instance whose calls spill over still gets a call this often. */
+const SPILL_PAUSE_MS = 500
+/** A difference in latency is measurable if it exceeds this time plus this many deviations. */
+const MEASURABLE_MS = 0.5
+const NOISE_DEVIATIONS = 2
+/** An instance in another zone is taken to need at least this share of its highest recent latency. */
+const PEAK_SHARE = 1 / 4
+
+/** The remote instances of one method. Without zones, all of them are `near`. */
+export interface Zones {
+  readonly method: MethodTargets
+  readonly near: Group
+  readonly far: Group
+}
+
+/**
+ * Returns an instance in another zone if the call should spill over or be a probe. Calls in flight alone cannot show
+ * that a zone is overloaded: a caller does not see the calls of other callers, so other zones always look idle to it.
+ */
+export function leaveZone(
+  own: Target,
+  { method, near, far }: Zones,
+  chooser: Chooser,
+  random: Random,
+  now: number,
+): Target | undefined {
+  const { load } = own
+  // A trial, or the small share of a limited instance, must reach that instance.
+  if (chooser.standingOf(own, now) !== Standing.healthy) return undefined
+  if (!isQueueing(load, far.targets, now))
+    return method.probes.tryStart(load.meanMs ?? 0, now) ? chooser.best(far, Standing.healthy, now) : undefined
+  // Without any call, the instance could never show that its queue has gone.
+  if (now - load.calledAt > SPILL_PAUSE_MS) return undefined
+  const other = chooser.choose(far, now)
+  if (other === undefined || chooser.standingOf(other, now) !== Standing.healthy) return other
+  if (isSuspiciouslyFast(other.load) && random() * (near.targets.length + 1) > 1) return undefined
+  return loadRatio(load, other.load, now) > SPILL_FACTOR ? other : undefined
+}
+
+/** Whether calls take measurably longer here than in another zone. Queueing shows first in the tail. */
+function isQueueing(own: MethodHealth, far: readonly Target[], now: number): boolean {
+  const tailMs = own.tailMs(now)
+  let isAnyTrusted = false
+  let isAnyFaster = false
+  for (const { load } of far) {
+    if (load.meanMs === undefined) continue
+    const isFaster = tailMs > load.tailMs(now) + NOISE_DEVIATIONS * load.deviationMs + MEASURABLE_MS
+    if (isSuspiciouslyFast(load)) isAnyFaster ||= isFaster
+    else if (isFaster) return true
+    else isAnyTrusted = true
+  }
+  // An instance that is suspiciously fast counts only if no other has been measured.
+  return isAnyFaster && !isAnyTrusted
+}
+
+/**
+ * The load of one instance as a multiple of the load of another. Load is calls in flight times latency. The latency is
+ * estimated low for `own` and high for `other`, so that occasional slow calls do not look like load.
+ */
+function loadRatio(own: MethodHealth, other: MethodHealth, now: number): number {
+  const calls = (own.inFlight(now) + 1) / (other.inFlight(now) + 1)
+  // An idle instance that has not been measured gets the call, which measures it.
+  if (other.meanMs === undefined) return other.pending === 0 ? Number.POSITIVE_INFINITY : calls
+  const otherMs = Math.max(other.latencyMs(now), other.peakMs * PEAK_SHARE)
+  const ownMs = Math.min(own.latencyMs(now), 2 * own.floorMs(now))
+  return (calls * (ownMs + MEASURABLE_MS)) / (otherMs + MEASURABLE_MS)
+}
