@@ -17,7 +17,7 @@ import type { InstanceHealth } from './instance-health.js'
 import { isDeclaredError, MethodHealth } from './method-health.js'
 import { PolicyOrder } from './policy-order.js'
 import { isKeyed, type Query, usesDefaultStrategy } from './query.js'
-import { leaveZone, type Zones } from './spill-over.js'
+import { SpillOver, type Zones } from './spill-over.js'
 
 /** A probe that leaves the local instance may take this many times the local latency, and half of the call's time. */
 const PROBE_TIMEOUT_FACTOR = 4
@@ -45,6 +45,7 @@ export class Balancer {
   readonly #random: Random
   readonly #chooser: Chooser
   readonly #policies: PolicyOrder
+  readonly #spillOver: SpillOver
   readonly #groups = new WeakMap<Shortlist, Groups>()
 
   constructor({ directory, random, isUnreachable }: BalancerOptions) {
@@ -53,6 +54,7 @@ export class Balancer {
     this.#random = random
     this.#chooser = new Chooser(random, isUnreachable)
     this.#policies = new PolicyOrder(this.#chooser, random)
+    this.#spillOver = new SpillOver(this.#chooser, random)
   }
 
   /** Returns all instances of the call, in the order in which to try them. */
@@ -127,8 +129,7 @@ export class Balancer {
     if (local !== undefined && (standing === Standing.healthy || chooser.keepsCall(local, standing, undefined, now)))
       return local
     const own = chooser.choose(near, now)
-    if (own !== undefined)
-      return far.targets.length === 0 ? own : (leaveZone(own, groups, chooser, this.#random, now) ?? own)
+    if (own !== undefined) return far.targets.length === 0 ? own : (this.#spillOver.leaveZone(own, groups, now) ?? own)
     return (
       chooser.choose(far, now) ??
       (standing === Standing.limited ? local : undefined) ??

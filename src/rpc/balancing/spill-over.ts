@@ -21,28 +21,32 @@ export interface Zones {
   readonly far: Group
 }
 
-/**
- * Returns an instance in another zone if the call should spill over or be a probe. Calls in flight alone cannot show
- * that a zone is overloaded: a caller does not see the calls of other callers, so other zones always look idle to it.
- */
-export function leaveZone(
-  own: Target,
-  { method, near, far }: Zones,
-  chooser: Chooser,
-  random: Random,
-  now: number,
-): Target | undefined {
-  const { load } = own
-  // A trial, or the small share of a limited instance, must reach that instance.
-  if (chooser.standingOf(own, now) !== Standing.healthy) return undefined
-  if (!isQueueing(load, far.targets, now))
-    return method.probes.tryStart(load.meanMs ?? 0, now) ? chooser.best(far, Standing.healthy, now) : undefined
-  // Without any call, the instance could never show that its queue has gone.
-  if (now - load.calledAt > SPILL_PAUSE_MS) return undefined
-  const other = chooser.choose(far, now)
-  if (other === undefined || chooser.standingOf(other, now) !== Standing.healthy) return other
-  if (isSuspiciouslyFast(other.load) && random() * (near.targets.length + 1) > 1) return undefined
-  return loadRatio(load, other.load, now) > SPILL_FACTOR ? other : undefined
+export class SpillOver {
+  readonly #chooser: Chooser
+  readonly #random: Random
+
+  constructor(chooser: Chooser, random: Random) {
+    this.#chooser = chooser
+    this.#random = random
+  }
+
+  /**
+   * Returns an instance in another zone if the call should spill over or be a probe. Calls in flight alone cannot show
+   * that a zone is overloaded: a caller does not see the calls of other callers, so other zones always look idle to it.
+   */
+  leaveZone(own: Target, { method, near, far }: Zones, now: number): Target | undefined {
+    const { load } = own
+    // A trial, or the small share of a limited instance, must reach that instance.
+    if (this.#chooser.standingOf(own, now) !== Standing.healthy) return undefined
+    if (!isQueueing(load, far.targets, now))
+      return method.probes.tryStart(load.meanMs ?? 0, now) ? this.#chooser.best(far, Standing.healthy, now) : undefined
+    // Without any call, the instance could never show that its queue has gone.
+    if (now - load.calledAt > SPILL_PAUSE_MS) return undefined
+    const other = this.#chooser.choose(far, now)
+    if (other === undefined || this.#chooser.standingOf(other, now) !== Standing.healthy) return other
+    if (isSuspiciouslyFast(other.load) && this.#random() * (near.targets.length + 1) > 1) return undefined
+    return loadRatio(load, other.load, now) > SPILL_FACTOR ? other : undefined
+  }
 }
 
 /** Whether calls take measurably longer here than in another zone. Queueing shows first in the tail. */
