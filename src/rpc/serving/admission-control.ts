@@ -36,7 +36,7 @@ export class AdmissionControl {
       this.#shed(call, service, `waited ${Math.round(waitedMs)} ms for the event loop`)
     const drop: AdmissionQueueOptions['drop'] = (call, service) =>
       reject(call, service, this.refusal('CANCELLED', `dropped ${nameOf(call)}, which was cancelled before it started`))
-    this.queue = new AdmissionQueue({ ...options, server, shed, drop, load: this.load })
+    this.queue = new AdmissionQueue({ ...options, server, reject, shed, drop, load: this.load })
   }
 
   /** Takes a slot for the call and returns its handler. Returns `undefined` if the call has been queued or refused. */

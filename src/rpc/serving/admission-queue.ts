@@ -37,6 +37,8 @@ const LOOP_WAIT_MS_MIN = 20
 
 export interface AdmissionQueueOptions {
   readonly server: CallServer
+  /** Refuses a call that has waited for a concurrency slot in vain. */
+  readonly reject: (call: IncomingCall, service: CallableService, refusal: RpcError) => void
   /** Refuses a call that has waited too long for the event loop. */
   readonly shed: (call: IncomingCall, service: CallableService, waitedMs: number) => void
   /** Refuses a call that was cancelled while it waited for the event loop. */
@@ -108,10 +110,8 @@ export class AdmissionQueue {
   refuse(call: IncomingCall): void {
     this.#leave(call, ({ service, slot }) => {
       const now = this.#options.now()
-      if (slot !== undefined) {
-        service.counter.addRefusal(slot.refusal)
-        call.settle({ ok: false, error: slot.refusal })
-      } else if (now >= Math.min(call.deadlineAt, this.#shedAt(call, now))) {
+      if (slot !== undefined) this.#options.reject(call, service, slot.refusal)
+      else if (now >= Math.min(call.deadlineAt, this.#shedAt(call, now))) {
         this.#loopBudget.recordShed(call.timeoutMs, now)
         this.#options.shed(call, service, now - (call.endsAt - call.timeoutMs))
       } else this.#options.drop(call, service)

@@ -62,6 +62,20 @@ describe('a call that works on the local instance', () => {
     expect(probed.length).toBeGreaterThan(0)
   })
 
+  it.each([150, 199, 250])('runs once on the local instance after a probe that fails in %i ms', async (ms) => {
+    await using shop = await cluster(['a0', 'a1'])
+    const runs: string[] = []
+    shop.work = async (node) => {
+      runs.push(node)
+      await shop.net.sleep(node === 'a0' ? 50 : ms)
+      if (node === 'a1') fail()
+    }
+    const answers = await shop.traffic({ ms: 3_000, options: { idempotent: true } })
+    expect(answers).toEqual(Array(60).fill('a0'))
+    expect(runs.filter((node) => node === 'a0')).toHaveLength(60)
+    expect(runs).toContain('a1')
+  })
+
   it('stays local if its arguments cannot be sent, even while the local instance is slow', async () => {
     await using shop = await cluster(['a0', 'a1'])
     await shop.traffic({ ms: 500 })

@@ -154,6 +154,17 @@ describe('a service with one concurrency slot and several callers', () => {
     await net.run(Promise.all(burst))
   })
 
+  it('counts a queued one-way call as refused when its wait ends without a slot', async () => {
+    const [web, shop] = (await scene('web', 'shop')) as [ShoalNode, ShoalNode]
+    const done: unknown[] = []
+    await shop.provide('one', worker(done, 3_600_000), { maxInFlight: 1 })
+    await net.settled()
+    await net.run(Promise.all(numbers(3).map((item) => web.callCb('one', 'work', [item], { timeout: 0 }))))
+    await net.advance(120_000)
+    expect(shop.inspect().rpc.handlers.refused).toBe(3 - done.length)
+    expect(done.length).toBeLessThan(3)
+  })
+
   it('runs all one-way calls of a burst, because their callers cannot retry them', async () => {
     const [web, shop] = (await scene('web', 'shop')) as [ShoalNode, ShoalNode]
     const done: unknown[] = []
