@@ -209,6 +209,15 @@ describe('a silently dropped connection', () => {
     expect(scenario.runs).toEqual(['first', 'repeatable', 'later'])
   })
 
+  it('is not replaced early if the user has chosen a longer pingMs', async () => {
+    const scenario = await Scenario.with(['b'], { limits: { pingMs: 5_000 } })
+    await scenario.run(scenario.call('who', ['first']))
+    scenario.dropConnections(0)
+    const repeated = await scenario.run(scenario.call('who', ['repeatable'], { idempotent: true }))
+    expect(repeated).toMatchObject({ end: 'b' })
+    expect(repeated.tookMs).toBeGreaterThan(5_000)
+  })
+
   it('is not confused with a short outage, after which each call is answered exactly once', async () => {
     const scenario = await Scenario.with(['b'])
     await scenario.run(scenario.call('who', ['first']))
