@@ -27,6 +27,8 @@ const leaf = fc.oneof(
 )
 const rareLeaf = fc.oneof(
   fc.bigInt(),
+  fc.tuple(fc.bigInt(-2n, 2n), fc.bigInt(0n, 66n), fc.bigInt(-1n, 1n)).map(([sign, bits, off]) => (sign << bits) + off),
+  fc.constantFrom(`\ufeff${'b'.repeat(60)}`, `${'é'.repeat(20)}\ud800`, `${'r'.repeat(40)}\ufffd`, new URL('a:b')),
   fc.float64Array({ maxLength: 4 }),
   fc.constantFrom<unknown>(() => 1, Symbol('s'), new Error('e'), new (class Account {})(), Object.create(null)),
 )
@@ -41,11 +43,28 @@ const similarObjects = (value: fc.Arbitrary<unknown>): fc.Arbitrary<unknown> =>
   fc
     .uniqueArray(fc.constantFrom('id', 'name', 'n', 'tags', 'is', 'nick', 'a b', 'constructor'), { maxLength: 4 })
     .chain((keys) => fc.record(Object.fromEntries(keys.map((each) => [each, value]))))
+class Entity {
+  readonly id: unknown
+  constructor(id: unknown) {
+    this.id = id
+  }
+  toJSON(): unknown {
+    return this.id
+  }
+}
+/** Each function wraps a value in an object that is not sent by its own keys. */
+const wrappers = fc.constantFrom<(inner: unknown) => unknown>(
+  (inner) => new Entity(inner),
+  (inner) => ({ id: 1, toJSON: () => inner }),
+  (inner) => Object.defineProperty({ id: 1 }, 'toJSON', { value: () => inner }),
+  (inner) => Object.assign(new Set([inner]), { toJSON: () => 1 }),
+  (inner) => Object.assign(new RangeError('e', { cause: inner }), { code: 'E', data: inner }),
+)
 const { value } = fc.letrec<{ value: unknown }>((tie) => ({
   value: fc.oneof(
     { maxDepth: 5, depthSize: 'small' },
     { weight: 8, arbitrary: leaf },
-    { weight: 1, arbitrary: rareLeaf },
+    { weight: 2, arbitrary: rareLeaf },
     { weight: 4, arbitrary: fc.array(tie('value'), { maxLength: 20 }) },
     { weight: 6, arbitrary: similarObjects(tie('value')) },
     { weight: 2, arbitrary: fc.dictionary(key, tie('value'), { maxKeys: 20, noNullPrototype: true }) },
@@ -54,6 +73,7 @@ const { value } = fc.letrec<{ value: unknown }>((tie) => ({
       arbitrary: fc.array(fc.tuple(tie('value'), tie('value')), { maxLength: 4 }).map((entries) => new Map(entries)),
     },
     { weight: 1, arbitrary: fc.array(tie('value'), { maxLength: 4 }).map((items) => new Set(items)) },
+    { weight: 2, arbitrary: fc.tuple(wrappers, tie('value')).map(([wrap, inner]) => wrap(inner)) },
   ),
 }))
 

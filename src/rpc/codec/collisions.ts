@@ -7,6 +7,8 @@
  * ordinary numbers are still accepted.
  */
 
+/** The hash collisions allowed in all maps and sets of one payload: about 50 ms of work, or 3,700 colliding numbers. */
+export const COLLISIONS_MAX = 2_097_152
 /** Ordinary data puts fewer than this many numbers into one bucket. */
 const ORDINARY_PER_BUCKET = 64
 /** V8's hash for numbers that are not 32-bit integers, as the factor, addend and shift of each round. */

@@ -1,10 +1,11 @@
 /**
- * The MessagePack extension types for JavaScript values that MessagePack lacks, and the encoding of those that contain
- * no other values. Valid dates use the standard timestamp type. The type numbers and layouts are part of the wire
- * protocol and must never change.
+ * The MessagePack extension types for JavaScript values that MessagePack lacks, and their encodings. Valid dates use
+ * the standard timestamp type. The type numbers and layouts are part of the wire protocol and must never change.
  */
 import { decodeTimestampExtension } from '@msgpack/msgpack'
+import { errorFromParts } from '../../base/error-values.js'
 import { DATE_BYTES, EXTENSION_BYTES, type ExtensionRules } from '../../base/msgpack-scan.js'
+import { countCollisions } from './collisions.js'
 
 export const Extension = {
   timestamp: -1,
@@ -67,6 +68,21 @@ export function decodeLeaf(type: number, bytes: Uint8Array): unknown {
     default:
       throw new Error(`unknown extension type ${type}`)
   }
+}
+
+/** Estimates the hash collisions that `fromItems` would cause. Check the result against `COLLISIONS_MAX` first. */
+export function collisionsOf(type: number, items: readonly unknown[]): number {
+  return type === Extension.error ? 0 : countCollisions(items, type === Extension.map ? 2 : 1)
+}
+
+/** Builds a map, a set or an error from the array in its extension. Throws a plain Error if the array is malformed. */
+export function fromItems(type: number, items: readonly unknown[]): unknown {
+  if (type === Extension.error) return errorFromParts(items)
+  if (type === Extension.set) return new Set(items)
+  if (items.length % 2 !== 0) throw new Error('a map has a key without a value')
+  const map = new Map<unknown, unknown>()
+  for (let i = 0; i < items.length; i += 2) map.set(items[i], items[i + 1])
+  return map
 }
 
 export function encodeBigInt(value: bigint): Uint8Array {

@@ -18,7 +18,7 @@ afterEach(() => {
 
 describe('a long string', () => {
   it('is encoded without counting its bytes first if it fits into the buffer', () => {
-    const writer = new PlainWriter(BYTES_MAX)
+    const writer = new PlainWriter(BYTES_MAX, reference)
     const byteLength = vi.spyOn(Buffer, 'byteLength')
     expect(writer.tryWrite('x'.repeat(65_536))).toHaveLength(5 + 65_536)
     expect(writer.tryWrite('é'.repeat(200))).toHaveLength(3 + 400)
@@ -28,7 +28,7 @@ describe('a long string', () => {
   it.each(CHARACTERS)('of %s gets the shortest header on both sides of each header size', (character) => {
     for (const size of [255, 256, 65_535, 65_536]) {
       const text = character.repeat(20) + 'a'.repeat(size - 20 * Buffer.byteLength(character))
-      const writer = new PlainWriter(BYTES_MAX)
+      const writer = new PlainWriter(BYTES_MAX, reference)
       expect(encodesLikeReference(writer, [text, 'next']), `${size} bytes, new buffer`).toBe(true)
       expect(encodesLikeReference(writer, [text, 'next']), `${size} bytes, grown buffer`).toBe(true)
     }
@@ -36,15 +36,15 @@ describe('a long string', () => {
 
   it.each(CHARACTERS)('of %s is not truncated when it ends near the end of the buffer', (character) => {
     const text = character.repeat(200)
-    const fittingBytes = new PlainWriter(BYTES_MAX).bytes.length - Buffer.byteLength(text)
+    const fittingBytes = new PlainWriter(BYTES_MAX, reference).bytes.length - Buffer.byteLength(text)
     for (let padding = fittingBytes - 20; padding < fittingBytes + 10; padding++) {
       const value = [new Uint8Array(padding), text, 'next']
-      expect(encodesLikeReference(new PlainWriter(BYTES_MAX), value), `after ${padding} bytes`).toBe(true)
+      expect(encodesLikeReference(new PlainWriter(BYTES_MAX, reference), value), `after ${padding} bytes`).toBe(true)
     }
   })
 
   it('is left to the reference codec if its bytes exceed the limit although its characters do not', () => {
-    expect(new PlainWriter(1_000).tryWrite('€'.repeat(400))).toBeUndefined()
-    expect(new PlainWriter(5_000).tryWrite('€'.repeat(2_000))).toBeUndefined()
+    expect(new PlainWriter(1_000, reference).tryWrite('€'.repeat(400))).toBeUndefined()
+    expect(new PlainWriter(5_000, reference).tryWrite('€'.repeat(2_000))).toBeUndefined()
   })
 })
