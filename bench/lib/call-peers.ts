@@ -113,6 +113,13 @@ export function callPeers(library: string, runId: string): readonly CallPeer[] {
       launch: () => node('http/http.mjs'),
     },
     {
+      name: 'JSON over TLS',
+      needs: {},
+      parts: { production: 'all' },
+      features: { ...jsonOverTls, metrics: 'none', discovery: 'none' },
+      launch: () => node('json-tls/json-tls.mjs'),
+    },
+    {
       name: 'erpc',
       needs: {
         program: { command: 'erl', versionArgs: ['-noshell', '-eval', ERLANG_VERSION], debian: 'erlang-base' },

@@ -4,7 +4,8 @@
  * failed)`. The loops use callbacks, so that a peer without promises does not pay for them.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { newHeaders, newOrder } from './production.mjs'
+import { invalidOrders, newOrders } from './orders.mjs'
+import { newHeaders } from './production.mjs'
 import { serveCommands } from './program.mjs'
 import { runStream } from './streams.mjs'
 
@@ -16,30 +17,31 @@ const ERRORS_MAX = 100
  */
 const LOCAL_BURST = 1_024
 
+/** Each function returns the values that the calls of a measurement send in rotation. */
 const PAYLOADS = {
-  order: newOrder,
-  small: () => ({ id: 1, name: 'alice', tags: ['a', 'b'], n: 3.14 }),
-  string: () => ({ text: 'x'.repeat(65_536) }),
+  order: newOrders,
+  small: () => [{ id: 1, name: 'alice', tags: ['a', 'b'], n: 3.14 }],
+  string: () => [{ text: 'x'.repeat(65_536) }],
   /** 16 MiB minus room for an envelope. */
-  bulk: () => Buffer.alloc(16_777_216 - 4_096, 7),
+  bulk: () => [Buffer.alloc(16_777_216 - 4_096, 7)],
 }
 
 /**
  * The optional `connectLocal` resolves to a function that calls the program's own service. The `local` measurement
  * times each such call, and `localRate` only counts them. `besideBulk` times small calls while the same connection
  * carries large values. `streams.mjs` describes `streams`. A peer that only moves bytes sets `isRaw`.
+ * `format` names the representation of orders, as `orders.mjs` describes.
  */
-export function runCallPeer({ serve, connect, connectLocal, streams, isRaw = false }) {
+export function runCallPeer({ serve, connect, connectLocal, streams, isRaw = false, format = 'json' }) {
   let call
   const payloads = new Map()
   /** Creates and verifies each payload once, so that the turns of a measurement spend their time on calls. */
-  const payloadOf = async (name) => {
+  const payloadsOf = async (name) => {
     if (!payloads.has(name)) {
-      const value = PAYLOADS[name]()
-      const payload = isRaw ? bytesOf(name, value) : value
-      await checkEcho(call, payload)
-      if (name === 'order' && !isRaw) await checkValidation(call)
-      payloads.set(name, payload)
+      const values = PAYLOADS[name](format).map((value) => (isRaw ? bytesOf(name, value) : value))
+      for (const value of values) await checkEcho(call, value)
+      if (name === 'order' && !isRaw) await checkValidation(call, format)
+      payloads.set(name, values)
     }
     return payloads.get(name)
   }
@@ -51,11 +53,11 @@ export function runCallPeer({ serve, connect, connectLocal, streams, isRaw = fal
     },
     calls: async ({ what, inFlight, ms, warmupMs }) => {
       const local = what.startsWith('local')
-      const payload = await payloadOf(local || what === 'besideBulk' ? 'small' : what)
-      const loop = { call: local ? await connectLocal() : call, payload, burst: local ? LOCAL_BURST : Infinity }
+      const values = await payloadsOf(local || what === 'besideBulk' ? 'small' : what)
+      const loop = { call: local ? await connectLocal() : call, values, burst: local ? LOCAL_BURST : Infinity }
       const isTimed = inFlight === 1 && what !== 'localRate'
       const run = isTimed ? runSequential : (counted) => runParallel(counted, inFlight)
-      const bulk = what === 'besideBulk' ? await payloadOf('bulk') : undefined
+      const [bulk] = what === 'besideBulk' ? await payloadsOf('bulk') : []
       const stop = bulk === undefined ? () => {} : repeat(() => callOnce(call, bulk))
       if (warmupMs > 0) await run({ ...loop, ms: warmupMs })
       const figures = await run({ ...loop, ms })
@@ -96,23 +98,31 @@ async function checkEcho(call, payload) {
   const value = await callOnce(call, payload)
   const isSame = Buffer.isBuffer(payload)
     ? Buffer.compare(payload, value) === 0
-    : isDeepStrictEqual(JSON.parse(JSON.stringify(value)), payload)
+    : isDeepStrictEqual(comparable(value), comparable(payload))
   if (!isSame) throw new Error('the echo differs from what was sent')
 }
 
+/** Removes undefined properties, which stand for the absent fields of Protocol Buffers. */
+function comparable(value) {
+  if (Array.isArray(value)) return value.map(comparable)
+  if (typeof value !== 'object' || value === null || value instanceof Date) return value
+  const entries = Object.entries(value).filter(([, item]) => item !== undefined)
+  return Object.fromEntries(entries.map(([key, item]) => [key, comparable(item)]))
+}
+
 /** Verifies that the server validates orders, down to the last item. */
-async function checkValidation(call) {
-  const order = newOrder()
-  order.items.at(-1).quantity = -1
-  const isAccepted = await callOnce(call, order).then(
-    () => true,
-    () => false,
-  )
-  if (isAccepted) throw new Error('the server accepted an order with a negative quantity')
+async function checkValidation(call, format) {
+  for (const [fault, order] of invalidOrders(format)) {
+    const isAccepted = await callOnce(call, order).then(
+      () => true,
+      () => false,
+    )
+    if (isAccepted) throw new Error(`the server accepted an order with ${fault}`)
+  }
 }
 
 /** Makes one call at a time, and times each call. */
-function runSequential({ call, payload, burst, ms }) {
+function runSequential({ call, values, burst, ms }) {
   const samples = new Float64Array(Math.min(SAMPLES_MAX, Math.ceil(ms * 2_000)))
   const startedAt = performance.now()
   const endAt = startedAt + ms
@@ -122,7 +132,7 @@ function runSequential({ call, payload, burst, ms }) {
     const sentAt = new Float64Array(1)
     const next = () => {
       sentAt[0] = performance.now()
-      call(payload, resolved, failed)
+      call(values[calls % values.length], resolved, failed)
     }
     const goOn = (now) => {
       if (now >= endAt || calls === samples.length || errors >= ERRORS_MAX) finish(now)
@@ -148,7 +158,7 @@ function runSequential({ call, payload, burst, ms }) {
 }
 
 /** Keeps `inFlight` calls running. They are only counted, because reading the clock would cost as much as a call. */
-function runParallel({ call, payload, burst, ms }, inFlight) {
+function runParallel({ call, values, burst, ms }, inFlight) {
   const startedAt = performance.now()
   const endAt = startedAt + ms
   return new Promise((resolve) => {
@@ -156,7 +166,8 @@ function runParallel({ call, payload, burst, ms }, inFlight) {
     let errors = 0
     let open = inFlight
     let stopped = false
-    const next = () => call(payload, resolved, failed)
+    let sent = 0
+    const next = () => call(values[sent++ % values.length], resolved, failed)
     const goOn = () => {
       if (((calls + errors) & 63) === 0) stopped = performance.now() >= endAt || errors >= ERRORS_MAX
       if (!stopped && calls % burst === 0) setImmediate(next)

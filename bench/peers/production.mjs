@@ -1,70 +1,14 @@
 /**
- * The production profile, which is the headline of the `peers` suite. Each call sends an order of 2 KB with a request
- * ID and a trace header over an encrypted connection. The server validates the order, reads both headers and returns
- * the order. Both sides record metrics. This file holds the parts that all peers share.
+ * The production profile, which is the headline of the `peers` suite. Each call sends one of the orders in `orders.mjs`
+ * with a request ID and a trace header over an encrypted connection. The server validates the order, reads both headers
+ * and returns the order. Both sides record metrics. This file holds the headers and keys that all peers share.
  */
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { z } from 'zod'
 
 /** The deadline of each call, for peers that support one. It is the default of a shoal stub. */
 export const TIMEOUT_MS = 15_000
-
-const Address = z.object({
-  name: z.string(),
-  street: z.string(),
-  city: z.string(),
-  postalCode: z.string(),
-  country: z.string().length(2),
-})
-
-export const Order = z.object({
-  id: z.string().min(1),
-  status: z.enum(['draft', 'placed', 'paid', 'shipped']),
-  createdAt: z.string(),
-  customer: z.object({ id: z.number().int(), name: z.string(), email: z.string(), isVerified: z.boolean() }),
-  shipping: Address,
-  billing: Address,
-  items: z
-    .array(
-      z.object({
-        sku: z.string(),
-        title: z.string(),
-        quantity: z.number().int().positive(),
-        price: z.number().nonnegative(),
-        tags: z.array(z.string()),
-      }),
-    )
-    .min(1),
-  currency: z.string().length(3),
-  total: z.number().nonnegative(),
-  note: z.string().optional(),
-})
-
-const PRODUCTS = ['Espresso cup, porcelain', 'Coffee grinder with steel burrs', 'Paper filters, pack of 100']
-
-export function newOrder() {
-  const address = { name: 'Alice Example', street: '12 Harbour Street', city: 'Lisbon', postalCode: '1100-148' }
-  return {
-    id: '0b9f6c1e-5d0a-4c57-9a3e-7f2d8b41c6aa',
-    status: 'placed',
-    createdAt: '2026-03-14T09:26:53.589Z',
-    customer: { id: 48_213, name: 'Alice Example', email: 'alice@example.com', isVerified: true },
-    shipping: { ...address, country: 'PT' },
-    billing: { ...address, country: 'PT' },
-    items: Array.from({ length: 13 }, (_, i) => ({
-      sku: `SKU-${104_200 + i * 37}`,
-      title: PRODUCTS[i % PRODUCTS.length],
-      quantity: 1 + (i % 4),
-      price: (499 + i * 125) / 100,
-      tags: ['kitchen', i % 2 === 0 ? 'sale' : 'new'],
-    })),
-    currency: 'EUR',
-    total: 394.69,
-    note: 'Please ring twice, and leave the parcel with a neighbour if nobody is at home.',
-  }
-}
 
 let calls = 0
 

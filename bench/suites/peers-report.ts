@@ -14,10 +14,12 @@ export function productionNotes(peers: readonly CallPeer[]): string[] {
     features === undefined ? [] : [[name, ...FEATURES.map((feature) => features[feature])]],
   )
   return [
-    '\nIn the production profile, each call sends an order of 2 KB with a new request ID and trace header. The server',
-    'validates the order and returns it. The peers do the following work for each call:\n',
+    '\nIn the production profile, each call sends one of eight orders, of 2 KB on average, with a new request ID and trace',
+    'header. The orders contain dates, nulls, non-ASCII text and a 64-bit ID. The server validates the order and returns',
+    'it. The peers do the following work for each call:\n',
     renderTable(['', ...FEATURES], rows),
     '\nOnly built-in metrics are turned on. NATS sends each message through its broker. The HTTP server has no framework.',
+    'JSON over TLS is hand-written code on a bare socket, without reconnection, failover or flow control.',
     'Raw TCP echoes as many bytes without reading them, so it is a limit and not an alternative.',
   ]
 }
@@ -27,7 +29,7 @@ export const MINIMAL_NOTE: string =
 
 export function placementNote(core: number | undefined): string {
   return core === undefined
-    ? '\nThe processes are not pinned to a core. The targets apply to one core, so they are not checked.'
+    ? '\nThe processes are not pinned to a core. The targets apply to one core, so --check skips them.'
     : '\nClient, server and any broker share one core, so the results show the total CPU cost of a call.'
 }
 

@@ -10,9 +10,12 @@ import { promisify } from 'node:util'
 import grpc from '@grpc/grpc-js'
 import { loadSync } from '@grpc/proto-loader'
 import { runCallPeer } from '../calls.mjs'
-import { isProduction, newHeaders, Order, readPem, requireHeaders, TIMEOUT_MS } from '../production.mjs'
+import { orderSchema } from '../orders.mjs'
+import { isProduction, newHeaders, readPem, requireHeaders, TIMEOUT_MS } from '../production.mjs'
 
-const { Bench } = grpc.loadPackageDefinition(loadSync(fileURLToPath(new URL('echo.proto', import.meta.url)))).bench
+const PROTO = fileURLToPath(new URL('echo.proto', import.meta.url))
+const { Bench } = grpc.loadPackageDefinition(loadSync(PROTO, { longs: String, arrays: true })).bench
+const Order = orderSchema('protobuf')
 
 /**
  * These options turn off work that the measurement does not need. grpc-js sets TCP_NODELAY itself, and a larger HTTP/2
@@ -39,6 +42,7 @@ function newMetadata() {
 }
 
 runCallPeer({
+  format: 'protobuf',
   serve: async () => {
     const server = new grpc.Server(OPTIONS)
     server.addService(Bench.service, { echo, place })

@@ -12,12 +12,14 @@ import { Readable } from 'node:stream'
 import { setImmediate } from 'node:timers/promises'
 import { Pool } from 'undici'
 import { runCallPeer } from '../calls.mjs'
-import { isProduction, newHeaders, Order, readPem, requireHeaders, TIMEOUT_MS } from '../production.mjs'
+import { orderSchema } from '../orders.mjs'
+import { isProduction, newHeaders, readPem, requireHeaders, TIMEOUT_MS } from '../production.mjs'
 import { CHUNK_BYTES, newChunk } from '../streams.mjs'
 
 /** Connections stay open while the other peers take their turns. */
 const KEEP_ALIVE_MS = 600_000
 const JSON_TYPE = 'application/json'
+const Order = orderSchema('json')
 let pool
 
 /**

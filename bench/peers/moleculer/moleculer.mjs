@@ -7,10 +7,12 @@
  */
 import moleculer from 'moleculer'
 import { runCallPeer } from '../calls.mjs'
+import { DATE_PATTERN, ID_PATTERN } from '../orders.mjs'
 import { isProduction, newHeaders, requireHeaders, sharedKey, TIMEOUT_MS } from '../production.mjs'
 
 const { Middlewares, ServiceBroker } = moleculer
 
+const DATE = { type: 'string', pattern: DATE_PATTERN }
 const ADDRESS = {
   $$type: 'object',
   name: 'string',
@@ -20,14 +22,22 @@ const ADDRESS = {
   country: 'string|length:2',
 }
 
-/** The rules of the zod schema in `production.mjs`, for fastest-validator. */
+/** The rules of the zod schema in `orders.mjs`, for fastest-validator. */
 const ORDER = {
-  id: 'string|min:1',
+  id: { type: 'string', pattern: ID_PATTERN },
   status: { type: 'enum', values: ['draft', 'placed', 'paid', 'shipped'] },
-  createdAt: 'string',
-  customer: { $$type: 'object', id: 'number|integer', name: 'string', email: 'string', isVerified: 'boolean' },
+  createdAt: DATE,
+  paidAt: { ...DATE, nullable: true },
+  customer: {
+    $$type: 'object',
+    id: 'string|min:1',
+    name: 'string',
+    email: 'string',
+    birthDate: { ...DATE, nullable: true },
+    isVerified: 'boolean',
+  },
   shipping: ADDRESS,
-  billing: ADDRESS,
+  billing: { ...ADDRESS, $$type: 'object|nullable' },
   items: {
     type: 'array',
     min: 1,
@@ -42,7 +52,7 @@ const ORDER = {
   },
   currency: 'string|length:3',
   total: 'number|min:0',
-  note: 'string|optional',
+  note: 'string|nullable',
 }
 
 function place({ params, headers }) {

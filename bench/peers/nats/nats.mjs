@@ -9,7 +9,10 @@ import { spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { connect, headers } from '@nats-io/transport-node'
 import { runCallPeer } from '../calls.mjs'
-import { isProduction, newHeaders, Order, pemPath, requireHeaders, TIMEOUT_MS } from '../production.mjs'
+import { orderSchema } from '../orders.mjs'
+import { isProduction, newHeaders, pemPath, requireHeaders, TIMEOUT_MS } from '../production.mjs'
+
+const Order = orderSchema('json')
 
 /** Starts the broker on a free port, and reads the port from the broker's log. */
 function startBroker() {

@@ -1,6 +1,7 @@
 /** The shoal peer. It uses only the public API: the nodes discover each other, and calls are routed by service name. */
 import { runCallPeer } from '../calls.mjs'
-import { isProduction, newHeaders, Order, requireHeaders, sharedKey } from '../production.mjs'
+import { orderSchema } from '../orders.mjs'
+import { isProduction, newHeaders, requireHeaders, sharedKey } from '../production.mjs'
 import { newChunk, newObject } from '../streams.mjs'
 
 const { createNode, currentCall, defineService, method } = await import(process.env.BENCH_SHOAL_ENTRY)
@@ -8,7 +9,7 @@ const cluster = process.env.BENCH_SHOAL_CLUSTER
 let caller
 let provided = false
 
-const Orders = defineService('orders', { version: '1.0.0' }, { place: method({ input: Order }) })
+const Orders = defineService('orders', { version: '1.0.0' }, { place: method({ input: orderSchema('native') }) })
 
 function place(order) {
   const { headers } = currentCall()
@@ -42,6 +43,7 @@ async function countOf(items) {
 }
 
 runCallPeer({
+  format: 'native',
   serve: async (count) => {
     const addresses = []
     for (let i = 0; i < count; i++) {
