@@ -1,19 +1,19 @@
 /**
- * The entry point of `npm run bench`. It runs suites, measures a running cluster, compares two results, or redraws the
- * charts of the docs.
+ * The entry point of `npm run bench`. It runs suites, measures a running cluster, compares two results, or updates the
+ * results in the docs.
  *
- * The exit code is 0 on success, 1 if a check failed or a comparison found a regression, 2 for a usage error, and 130
- * after an interrupt. An interrupted run still saves what it has measured.
+ * The exit code is 0 on success, 2 for a usage error, and 130 after an interrupt. It is 1 after a failure, a regression
+ * in a comparison, or a missed target with `--check`. An interrupted run still saves what it has measured.
  */
 
 import { ProcessOwner, removeStaleFolders } from '../harness/process.js'
 import { type BenchOptions, type Command, parseCommandLine } from './lib/options.js'
-import { readResult, writeDocsCharts, writeResult } from './lib/output.js'
+import { publishResult, readResult, writeDocsCharts, writeResult } from './lib/output.js'
 import { runSuites } from './lib/run-suites.js'
 import type { Suite } from './lib/suite.js'
 import { COMPARE_DEFAULTS, compareResults, renderComparison } from './report/compare.js'
 import { renderTerminal } from './report/terminal.js'
-import { DEFAULT_SUITE, helpText, SUITE_NAMES, suitesNamed, unusedFlags } from './suites/catalog.js'
+import { DEFAULT_SUITE, helpText, replacementNotes, SUITE_NAMES, suitesNamed, unusedFlags } from './suites/catalog.js'
 import { probeSuite } from './suites/probe.js'
 
 const REPEATED_SIGNAL_MS = 1_000
@@ -29,9 +29,13 @@ async function main(args: readonly string[]): Promise<number> {
       const written = await writeDocsCharts(await Promise.all(command.files.map(readResult)))
       return print(`Written: ${written.join(' ')}`, 0)
     }
+    case 'publish':
+      return print(`Written: ${(await publishResult(await readResult(command.file))).join(' ')}`, 0)
     case 'probe':
     case 'run': {
       const suites = command.do === 'probe' ? [probeSuite(command)] : suitesNamed(command.suites)
+      if (command.do === 'run')
+        for (const note of replacementNotes(command.suites)) process.stderr.write(`Note: ${note}\n`)
       for (const warning of unusedFlags(command.flags, suites)) process.stderr.write(`Warning: ${warning}\n`)
       return run(suites, command.options, command.json)
     }

@@ -6,25 +6,15 @@ import { unreachable } from '../src/base/errors.js'
 import type { Job, JobResult, SimRequests } from './lib/job.js'
 import { runBalance } from './scenarios/balance.js'
 import { runGrowth } from './scenarios/growth.js'
-import { runInterval, runThreshold } from './scenarios/lifeguard.js'
-import { runBoot, runIdle } from './scenarios/sim.js'
 
 async function answer(job: Job): Promise<JobResult> {
   switch (job.kind) {
-    case 'boot':
-      return { kind: 'boot', metrics: runBoot(job) }
-    case 'quiet':
-      return { kind: 'quiet', metrics: runIdle(job) }
     case 'growth':
       return { kind: 'growth', metrics: runGrowth(job.run) }
     case 'mass-start':
       return { kind: 'mass-start', metrics: runMassEvent(job.run) }
     case 'balance':
       return { kind: 'balance', metrics: await runBalance(job.run) }
-    case 'interval':
-      return { kind: 'interval', metrics: runInterval(job.run) }
-    case 'threshold':
-      return { kind: 'threshold', metrics: runThreshold(job.run) }
     default:
       return unreachable(job)
   }

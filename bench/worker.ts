@@ -14,7 +14,6 @@ import {
 } from '../src/index.js'
 import { machineMs } from './lib/clock.js'
 import { publishAll, Subscribers, waitForSubscribers } from './lib/event-load.js'
-import { runHeaderLoad } from './lib/header-load.js'
 import { runClosed, runOpen } from './lib/load.js'
 import type { Observation, SingleCall, Started, WorkerOptions, WorkerRequests } from './lib/protocol.js'
 import { provideRealistic } from './lib/realistic.js'
@@ -58,11 +57,6 @@ const handlers: WorkerRequests = {
       bytesReceived: packetBytesReceived,
     }
   },
-  async cpuUs() {
-    const { user, system } = process.cpuUsage()
-    return user + system
-  },
-  headerLoad: (load) => runHeaderLoad(started(), load),
   closedLoad: (load) => runClosed(started(), load),
   openLoad: (load) => runOpen(started(), load),
   callOnce: (service, nodes) => timeCall(service, { nodes, timeout: 20_000 }),

@@ -6,9 +6,6 @@ import { PEER_HELP, type PeerOptions, parsePeerOptions } from './peer-options.js
 
 export type Profile = 'lan' | 'wan' | 'local'
 
-/** How much of the Lifeguard paper's parameter grid is run. */
-export type GridName = 'small' | '24' | '96' | 'full'
-
 export interface BenchOptions {
   readonly quick: boolean
   /** The number of processes in a real cluster. */
@@ -26,8 +23,8 @@ export interface BenchOptions {
   readonly handicapUs: number
   /** Ignores the time budgets, so that nothing is skipped. */
   readonly patient: boolean
-  /** The parameter grid of the Lifeguard experiments. */
-  readonly grid: GridName
+  /** Whether a missed target fails the run. */
+  readonly check: boolean
   readonly jobs: number
   readonly overload: OverloadOptions
   readonly peers: PeerOptions
@@ -37,6 +34,7 @@ export type Command =
   | { readonly do: 'help' }
   | ({ readonly do: 'run'; readonly suites: readonly string[] } & Measuring)
   | ({ readonly do: 'probe'; readonly seeds: readonly string[]; readonly cluster: string } & Measuring)
+  | { readonly do: 'publish'; readonly file: string }
   | { readonly do: 'charts'; readonly files: readonly string[] }
   | {
       readonly do: 'compare'
@@ -58,6 +56,7 @@ export const OPTIONS_HELP: string = `Options:
   --quick            use smaller clusters, shorter measurements and fewer repeats
   --repeats N        repeat each measurement N times, however long that takes (default up to 5; --quick up to 2)
   --patient          skip nothing when a suite takes longer than planned
+  --check            exit with 1 if a result misses one of the project's performance targets
   --nodes N          number of processes in a real cluster (default 30; --quick 10; at most ${NODES_MAX})
   --simulated N      number of nodes in a simulated cluster (a mass start of 1,000 takes hours)
   --profile P        failure detection profile of real processes: lan, wan or local (default lan)
@@ -67,8 +66,6 @@ export const OPTIONS_HELP: string = `Options:
   --handicap-us N    add N us of CPU time to every handler, to check that --compare detects it
 
 Options of one suite:
-  --sub 24|96        lifeguard: runs per detector (default 24; --quick 1)
-  --full             lifeguard: run the paper's whole grid
   --system A,B       overload: shoal, http (default both)
   --handler A,B      overload: cpu, await-cpu, pool (default all)
   --load N,N         overload: multiples of the capacity (default 1.3,3,10; --quick 3)
@@ -82,6 +79,8 @@ npm run bench -- --compare a.json b.json [--margin 10]
                      compare two results, with confidence intervals; exits with 1 if a metric regressed
 npm run bench -- --charts a.json [b.json ...]
                      redraw the charts in docs/images from results of the peers suite
+npm run bench -- --publish a.json
+                     copy a result to docs/images, and update the charts and the tables of the README and the docs
 npm run bench -- --seeds host:port,... [--cluster NAME] [--repeats N]
                      measure a running cluster (NAME defaults to SHOAL_CLUSTER; keys come from SHOAL_KEYS)
 `
@@ -104,7 +103,7 @@ export function parseCommandLine(
       repeats: { type: 'string' },
       rounds: { type: 'string' }, // Another name for --repeats.
       'handicap-us': { type: 'string' },
-      sub: { type: 'string' },
+      sub: { type: 'string' }, // An option of a removed suite.
       jobs: { type: 'string' },
       system: { type: 'string' },
       handler: { type: 'string' },
@@ -118,11 +117,13 @@ export function parseCommandLine(
       seconds: { type: 'string' },
       install: { type: 'boolean' },
       unpinned: { type: 'boolean' },
+      publish: { type: 'string' },
       margin: { type: 'string' },
       seeds: { type: 'string' },
       cluster: { type: 'string' },
       quick: { type: 'boolean', default: false },
-      full: { type: 'boolean', default: false },
+      full: { type: 'boolean', default: false }, // An option of a removed suite.
+      check: { type: 'boolean', default: false },
       json: { type: 'boolean', default: false },
       patient: { type: 'boolean', default: false },
       compare: { type: 'boolean', default: false },
@@ -138,6 +139,7 @@ export function parseCommandLine(
     if (before === undefined || after === undefined || more.length > 0) throw new Error('--compare takes two files')
     return { do: 'compare', files: [before, after], margin: integer('margin', values.margin, 10, 0) / 100, json }
   }
+  if (values.publish !== undefined) return { do: 'publish', file: values.publish }
   if (values.charts) {
     if (positionals.length === 0) throw new Error('--charts takes one or more result files')
     return { do: 'charts', files: positionals }
@@ -157,7 +159,7 @@ export function parseCommandLine(
     explicit: { ...(givenRepeats !== undefined && { repeats }), ...(values.simulated !== undefined && { simulated }) },
     handicapUs: integer('handicap-us', values['handicap-us'], 0, 0),
     patient: values.patient,
-    grid: checkGrid(values.full ? 'full' : values.sub, quick ? 'small' : '24'),
+    check: values.check,
     jobs: integer('jobs', values.jobs, availableParallelism()),
     overload: parseOverloadOptions(values, quick),
     peers: parsePeerOptions(values),
@@ -168,8 +170,7 @@ export function parseCommandLine(
     return { do: 'probe', seeds: values.seeds.split(',').map((seed) => seed.trim()), cluster, ...measuring }
   }
   const named = values.peers ? ['peers', ...positionals] : positionals
-  const defaults = [...standard(quick), ...(values.full || values.sub !== undefined ? ['lifeguard'] : [])]
-  return { do: 'run', suites: named.length === 0 ? defaults : checkSuites(named, known), ...measuring }
+  return { do: 'run', suites: named.length === 0 ? standard(quick) : checkSuites(named, known), ...measuring }
 }
 
 /** Returns the value of `--repeats` if the command line gave one, and otherwise the measurement's own default. */
@@ -203,10 +204,4 @@ function integer(name: string, text: string | undefined, fallback: number, min =
 function checkProfile(text: string): Profile {
   if (text === 'lan' || text === 'wan' || text === 'local') return text
   throw new Error(`--profile ${text} must be lan, wan or local`)
-}
-
-function checkGrid(text: string | undefined, fallback: GridName): GridName {
-  if (text === undefined) return fallback
-  if (text === '24' || text === '96' || text === 'full') return text
-  throw new Error(`--sub ${text} must be 24 or 96`)
 }

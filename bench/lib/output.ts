@@ -1,13 +1,17 @@
-/** Saves a result as JSON, HTML and Markdown files, reads saved results, and saves the charts of the docs. */
+/** Saves a result as JSON, HTML and Markdown files, reads saved results, and updates the results in the docs. */
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join, relative, resolve } from 'node:path'
 import { docsCharts } from '../report/docs-charts.js'
+import { DOCS_PAGES, withCurrentTables } from '../report/docs-tables.js'
 import { renderHtml } from '../report/html.js'
 import { renderMarkdown } from '../report/markdown.js'
+import { publishedJson } from '../report/published.js'
 import { parseResult, type Result } from '../report/result.js'
 
 const FOLDER = resolve(import.meta.dirname, '../results')
-const IMAGES = resolve(import.meta.dirname, '../../docs/images')
+export const ROOT: string = resolve(import.meta.dirname, '../..')
+const IMAGES = join(ROOT, 'docs/images')
+export const PUBLISHED_FILE: string = join(IMAGES, 'bench-results.json')
 
 /** Returns the paths of the written files, relative to the working directory. */
 export async function writeResult(result: Result): Promise<string[]> {
@@ -23,6 +27,18 @@ export async function writeResult(result: Result): Promise<string[]> {
 /** Writes each chart for which the results contain data, and returns the paths like `writeResult()`. */
 export function writeDocsCharts(results: readonly Result[]): Promise<string[]> {
   return writeFiles(docsCharts(results).map(({ file, svg }) => [join(IMAGES, file), svg]))
+}
+
+/** Saves the raw result beside the charts, and derives the charts and the tables of the docs from the saved copy. */
+export async function publishResult(result: Result): Promise<string[]> {
+  const json = publishedJson(result)
+  const published = parseResult(json, PUBLISHED_FILE)
+  const files: [path: string, text: string][] = [[PUBLISHED_FILE, json]]
+  for (const page of DOCS_PAGES) {
+    const path = join(ROOT, page)
+    files.push([path, withCurrentTables(page, await readFile(path, 'utf8'), published)])
+  }
+  return [...(await writeFiles(files)), ...(await writeDocsCharts([published]))]
 }
 
 async function writeFiles(files: readonly (readonly [path: string, text: string])[]): Promise<string[]> {

@@ -19,10 +19,7 @@ export interface PoolOptions {
   readonly isOverdue: (job: Job) => boolean
 }
 
-/**
- * A thousand simulated nodes need more than the default heap. The `scale` suite rejects sizes that exceed the machine's
- * memory.
- */
+/** A thousand simulated nodes need more than the default heap. */
 const HEAP_MIB = Math.floor((0.9 * totalmem()) / 2 ** 20)
 
 const OVERDUE_POLL_MS = 1_000

@@ -3,7 +3,6 @@
 export type ProgramName =
   | 'worker'
   | 'sim-worker'
-  | 'restart-worker'
   | 'gateway-worker'
   | 'overload-worker'
   | 'socket-io-worker'

@@ -51,16 +51,6 @@ export type CallShape =
   | { readonly kind: 'bytes'; readonly bytes: number }
   | { readonly kind: 'stream'; readonly items: number; readonly bytes: number }
 
-export type HeaderPath = 'callCb' | 'callCb with headers' | 'stub' | 'stub with headers'
-
-/** A fixed number of small calls, for measuring the CPU time of headers. */
-export interface HeaderLoad {
-  readonly service: string
-  readonly path: HeaderPath
-  readonly calls: number
-  readonly inFlight: number
-}
-
 /** Open-loop load: calls start at a fixed rate, whether or not earlier calls have returned. */
 export interface OpenLoad {
   readonly service: string
@@ -141,9 +131,6 @@ export interface WorkerRequests {
   /** Waits until the gossip queues stay empty. Returns false if that takes longer than `limitMs`. */
   waitForIdleGossip(limitMs: number): Promise<boolean>
   usage(): Promise<Usage>
-  /** The user and system CPU time of the process so far, in microseconds. */
-  cpuUs(): Promise<number>
-  headerLoad(load: HeaderLoad): Promise<void>
   closedLoad(load: ClosedLoad): Promise<Latencies>
   /** One histogram for each window. */
   openLoad(load: OpenLoad): Promise<readonly Latencies[]>

@@ -52,6 +52,7 @@ export async function runSuites(
     const bench: Bench = {
       ...collected,
       miss,
+      missTarget: (what) => (options.check ? miss(what) : undefined),
       options,
       owner,
       program,

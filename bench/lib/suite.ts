@@ -48,8 +48,10 @@ export interface Bench {
   readonly atEnd: (finish: () => void | Promise<void>) => void
   readonly record: (value: Sample) => void
   readonly chart: (chart: Omit<Chart, 'suite'>) => void
-  /** Reports a failed check or a missed target. The run continues, but exits with code 1. */
+  /** Reports a failure, such as a failed call. The run continues, but exits with code 1. */
   readonly miss: (what: string) => void
+  /** Reports a missed performance target. It counts as a failure with `--check`, and is ignored otherwise. */
+  readonly missTarget: (what: string) => void
   readonly note: (line: string) => void
   /** Runs one part of the suite. If the part throws, the error is reported as a miss and the suite continues. */
   readonly attempt: (what: string, part: () => Promise<void>) => Promise<void>

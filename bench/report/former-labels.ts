@@ -17,6 +17,7 @@ const REPLACEMENTS: readonly (readonly [former: RegExp, current: string])[] = [
   [/^Views of processes that lived$/, 'Events about live processes'],
   [/honest callers$/, 'legitimate callers'],
   [/\bheard\b/, 'received'],
+  [/ \(target: at (most|least) [\d.]+\)$/, ''],
 ]
 
 export function withCurrentLabels<M extends Readonly<Record<'suite' | 'table' | 'row' | 'column', string>>>(

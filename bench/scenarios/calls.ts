@@ -5,7 +5,6 @@
 import { type ClusterParts, ProcessCluster } from '../lib/cluster.js'
 import type { CallShape, ClosedLoad, Latencies, SingleCall } from '../lib/protocol.js'
 import type { Worker } from '../lib/worker-process.js'
-import { type HeaderCost, measureHeaderCosts } from './header-costs.js'
 
 export interface CallsOptions {
   readonly rounds: number
@@ -14,8 +13,6 @@ export interface CallsOptions {
   readonly warmupMs: number
   /** The length of one open-loop window. There is one window per round. */
   readonly windowMs: number
-  /** How many turns each variant of the header measurement gets in one round. */
-  readonly headerTurns: number
   readonly isOverBudget: () => boolean
 }
 
@@ -23,7 +20,6 @@ export interface CallsSink {
   readonly step: (what: string) => void
   readonly attempt: (what: string, part: () => Promise<void>) => Promise<void>
   readonly closed: (row: ClosedRow, latencies: Latencies) => void
-  readonly headerCosts: (costs: readonly HeaderCost[]) => void
   readonly single: (row: string, call: SingleCall) => void
   readonly open: (row: string, latencies: Latencies) => void
 }
@@ -82,7 +78,6 @@ export async function runCalls(parts: ClusterParts, options: CallsOptions, sink:
   try {
     sink.step('start of the processes')
     const workers = await startWorkers(cluster, encrypted)
-    await sink.attempt('headers', () => headerCosts(workers, options, sink))
     await closedLoops(workers, options, sink)
     await sink.attempt('failover', () => failover(cluster, workers, options, sink))
     await sink.attempt('open loops', () => openLoops(cluster, workers, options, sink))
@@ -121,15 +116,6 @@ async function startWorkers(cluster: ProcessCluster, encrypted: ProcessCluster):
   ]
   if ((await Promise.all(seen)).includes(false)) throw new Error('the caller does not see the services')
   return { caller, callee, refuser, encrypted: safe, measured }
-}
-
-/** This runs first, before streams and large values have changed how V8 optimizes the path of a small call. */
-async function headerCosts({ caller, callee }: Workers, options: CallsOptions, sink: CallsSink): Promise<void> {
-  const pair = { caller, callee, service: 'calm' }
-  sink.step('cost of headers')
-  await measureHeaderCosts(pair, options.headerTurns) // warm-up
-  for (let round = 0; round < options.rounds && (round === 0 || !options.isOverBudget()); round++)
-    sink.headerCosts(await measureHeaderCosts(pair, options.headerTurns))
 }
 
 async function closedLoops(workers: Workers, options: CallsOptions, sink: CallsSink): Promise<void> {

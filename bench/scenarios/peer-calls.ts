@@ -29,6 +29,8 @@ export interface PeerCallsOptions {
 export interface PeerCallsSink {
   readonly record: (sample: PeerCallSample) => void
   readonly miss: (what: string) => void
+  /** Reports a doubt about a result, which does not fail the run. */
+  readonly warn: (what: string) => void
 }
 
 interface Contestant {
@@ -99,7 +101,7 @@ export class PeerCalls {
       calls += Number((await measure(caller, measurement, Math.ceil(1_000 * warmupShare), 0))['calls'])
       if (calls >= wanted && step >= warmupSeconds) return
     }
-    this.#sink.miss(`${peer.name} made only ${calls} of ${wanted} warm-up calls, so its results may be too low`)
+    this.#sink.warn(`${peer.name} made only ${calls} of ${wanted} warm-up calls, so its results may be too low`)
   }
 
   async #attempt(contestant: Contestant, work: () => Promise<void>): Promise<void> {

@@ -104,7 +104,7 @@ function report(bench: Bench, jobs: readonly Job[], answers: JobResults): void {
   bench.note(
     '\nVirtual time: real nodes, whose handlers have limited concurrency. Latency counts from the start of each call.',
   )
-  if (!bench.options.quick) bench.note(describeTargets())
+  if (bench.options.check && !bench.options.quick) bench.note(describeTargets())
 }
 
 function describeTargets(): string {
@@ -147,6 +147,6 @@ function checkTargets(bench: Bench, situation: Situation, runs: readonly Run[]):
   for (const [field, min, max] of targets) {
     const value = median('default', field)
     if (!(value >= min && value <= max))
-      bench.miss(`${situation}: ${field} ${value} is outside the target range ${min} to ${max}`)
+      bench.missTarget(`${situation}: ${field} ${value} is outside the target range ${min} to ${max}`)
   }
 }

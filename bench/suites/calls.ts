@@ -6,12 +6,11 @@ import { summarize } from '../lib/statistics.js'
 import type { Bench, Suite } from '../lib/suite.js'
 import type { Line } from '../report/result.js'
 import { type CallsOptions, CLOSED_ROWS, type ClosedRow, OPEN_RATE, runCalls } from '../scenarios/calls.js'
-import { HEADER_VARIANTS, HEADERS_IN_FLIGHT, type HeaderCost } from '../scenarios/header-costs.js'
 
 export const callsSuite: Suite = {
   name: 'calls',
-  description: 'real processes: latency and throughput of calls, headers, failover, streams, payloads, churn',
-  plan: ({ quick, repeats }) => ({ steps: repeats * (CLOSED_ROWS.length + 2) + 5, seconds: quick ? 30 : 140 }),
+  description: 'real processes: latency and throughput of calls, failover, streams, payloads, churn',
+  plan: ({ quick, repeats }) => ({ steps: repeats * (CLOSED_ROWS.length + 2) + 4, seconds: quick ? 30 : 140 }),
   run: runCallsSuite,
 }
 
@@ -21,7 +20,6 @@ const TABLES: Readonly<Record<ClosedRow['table'], string>> = {
   payloads: 'Closed loops, remote, one call at a time, by the bytes echoed',
 }
 const OPEN_TABLE = `Open loops, ${OPEN_RATE} calls/s, latency from when a call was due`
-const HEADERS_TABLE = `CPU time of caller and callee per call, ${HEADERS_IN_FLIGHT} calls in flight`
 const COLUMNS: readonly (readonly [column: string, percentile: number])[] = [
   ['p50', 50],
   ['p99', 99],
@@ -36,13 +34,12 @@ async function runCallsSuite(bench: Bench): Promise<void> {
     rounds: options.repeats,
     failovers: repeatsOr(options, options.quick ? 1 : options.repeats),
     ...(options.quick
-      ? { durationMs: 150, warmupMs: 80, windowMs: 1_000, headerTurns: 3 }
-      : { durationMs: 350, warmupMs: 100, windowMs: 2_500, headerTurns: 11 }),
+      ? { durationMs: 150, warmupMs: 80, windowMs: 1_000 }
+      : { durationMs: 350, warmupMs: 100, windowMs: 2_500 }),
     isOverBudget: isLate,
   }
   const closed = new Map<ClosedRow, Latencies[]>()
   const open = new Map<string, Latencies[]>()
-  const headerCosts: HeaderCost[] = []
   bench.atEnd(() => {
     drawClosed(bench, closed)
     const lines = [...open].map(([row, rounds]) => distribution(row, rounds))
@@ -55,10 +52,6 @@ async function runCallsSuite(bench: Bench): Promise<void> {
       closed.set(row, [...(closed.get(row) ?? []), latencies])
       recordClosed(bench, row, latencies)
     },
-    headerCosts: (costs) => {
-      headerCosts.push(...costs)
-      for (const cost of costs) recordHeaderCost(bench, cost)
-    },
     single: (row, { ms, error }) => {
       if (error === undefined)
         bench.record({ table: 'Failover', row, column: 'took', unit: 'ms', better: 'lower', value: ms })
@@ -70,35 +63,12 @@ async function runCallsSuite(bench: Bench): Promise<void> {
       bench.record({ table: OPEN_TABLE, row, column: 'failed', unit: '', better: 'lower', value: latencies.errors })
     },
   })
-  // A quick run ends before V8 has optimized the calls, so its ratios are only shown.
-  if (!options.quick) for (const miss of missedHeaderTargets(headerCosts)) bench.miss(miss)
   bench.note(
     '\nClosed loops slow down when the callee stalls, which hides tail latency. Open loops measure from the scheduled',
   )
   bench.note(
     'time of each call (no coordinated omission) and include failed calls. The failover runs use idempotent calls.',
   )
-}
-
-function recordHeaderCost({ record }: Bench, { variant, us, ratio }: HeaderCost): void {
-  const { title, baseline } = variant
-  const row = baseline === undefined ? title : `${title} (target: ${baseline.target} times)`
-  const cell = { table: HEADERS_TABLE, row, better: 'lower' } as const
-  record({ ...cell, column: 'CPU time', unit: 'us', value: us })
-  if (ratio !== undefined) record({ ...cell, column: 'x no headers', unit: '', value: ratio })
-}
-
-/** Describes each variant whose median ratio over all rounds is above its target. */
-export function missedHeaderTargets(costs: readonly HeaderCost[]): string[] {
-  return HEADER_VARIANTS.flatMap(({ title, path, baseline }) => {
-    const ratios = costs.flatMap(({ variant, ratio }) => (variant.path === path && ratio !== undefined ? [ratio] : []))
-    if (baseline === undefined || ratios.length === 0) return []
-    const { median } = summarize(ratios)
-    if (median <= baseline.target) return []
-    return [
-      `${title}: ${median.toFixed(2)} times the CPU time of a call without headers; the target is ${baseline.target}`,
-    ]
-  })
 }
 
 function recordClosed(bench: Bench, row: ClosedRow, latencies: Latencies): void {

@@ -1,11 +1,10 @@
 /**
- * The `growth` and `scale` suites. They simulate clusters of several sizes at several packet loss rates, and report
+ * The `growth` suite. It simulates clusters of several sizes at several packet loss rates, and reports
  * convergence times and false deaths.
  */
-import { totalmem } from 'node:os'
 import { type JobResults, resultsOf, runBenchJobs } from '../lib/bench-jobs.js'
 import type { Job } from '../lib/job.js'
-import { type BenchOptions, repeatsOr, seedsOr } from '../lib/options.js'
+import { type BenchOptions, repeatsOr } from '../lib/options.js'
 import { PropagationTimes } from '../lib/propagation.js'
 import { summarize } from '../lib/statistics.js'
 import type { Bench, Suite } from '../lib/suite.js'
@@ -45,30 +44,6 @@ export const growthSuite: Suite = {
   run: (bench) => runSizes(bench, growthRuns(bench.options)),
 }
 
-export const scaleSuite: Suite = {
-  name: 'scale',
-  description: 'simulated: like growth, with 2,000 and 5,000 nodes if memory allows (takes hours)',
-  plan: (options) => ({ steps: scaleRuns(options).length, seconds: 10_000 }),
-  run: runScale,
-}
-
-/** The approximate memory of one member entry. Every node holds an entry for every other node. */
-const BYTES_PER_MEMBER_ENTRY = 1_500
-
-async function runScale(bench: Bench): Promise<void> {
-  const runs = scaleRuns(bench.options)
-  const needGb = ({ nodes }: Pick<GrowthRun, 'nodes'>): number => (BYTES_PER_MEMBER_ENTRY * nodes * nodes) / 1e9
-  const haveGb = (0.9 * totalmem()) / 1e9
-  for (const nodes of new Set(runs.filter((run) => needGb(run) > haveGb).map((run) => run.nodes))) {
-    const need = needGb({ nodes })
-    bench.miss(`${nodes} nodes need about ${need.toFixed(0)} GB of memory, but ${haveGb.toFixed(0)} GB are available`)
-  }
-  await runSizes(
-    bench,
-    runs.filter((run) => needGb(run) <= haveGb),
-  )
-}
-
 function growthRuns(options: BenchOptions): GrowthRun[] {
   const { quick, seed, repeats, explicit } = options
   const run = (nodes: number, lossRate: number, i: number): GrowthRun => {
@@ -98,15 +73,6 @@ function partsOf(nodes: number, lossRate: number): Pick<GrowthRun, 'failureDetec
   const isStormy = nodes * nodes * (FAILED_PROBES[lossRate] ?? 1) > STORM
   const failureDetection = !isStormy && (lossRate === 0 || nodes < NO_FAILURE_DETECTION_FROM)
   return { failureDetection, partition: isSmall, coldStart: isSmall }
-}
-
-function scaleRuns(options: BenchOptions): GrowthRun[] {
-  const sizes = options.explicit.simulated === undefined ? [2_000, 5_000] : [Math.max(NODES_MIN, options.simulated)]
-  return seedsOr(options, 1).flatMap((seed) =>
-    sizes.flatMap((nodes) =>
-      LOSS_RATES.map((lossRate) => ({ seed, lifeCycles: 1, kills: 1, nodes, lossRate, ...partsOf(nodes, lossRate) })),
-    ),
-  )
 }
 
 function jobOf(run: GrowthRun): Job {

@@ -4,6 +4,7 @@
  */
 
 import type { ManagedProcess } from '../../harness/process.js'
+import { summarize } from '../lib/statistics.js'
 import type { Bench, Suite } from '../lib/suite.js'
 import type { NestRequests, NestTransport } from '../nestjs-worker.js'
 
@@ -11,6 +12,8 @@ import type { NestRequests, NestTransport } from '../nestjs-worker.js'
 const WARM_UP_REQUESTS = 50_000
 /** Limits the warm-up on a slow machine. */
 const WARM_UP_ROUNDS_MAX = 15
+/** The target for the CPU time of a request, as a multiple of that over Nest's TCP transport. */
+const CPU_RATIO_MAX = 1.2
 const TURN_MS = 500
 const LOADS = [
   { name: 'one at a time', inFlight: 1 },
@@ -44,15 +47,25 @@ export const nestjsSuite: Suite = {
 async function runNestjs(bench: Bench): Promise<void> {
   bench.step('starting and warming up')
   const [shoal, tcp] = await Promise.all([startPair(bench, 'shoal'), startPair(bench, 'tcp')])
+  const cpuRatios = new Map<Load, number[]>(LOADS.map((load) => [load, []]))
   try {
     for (let repeat = 0; repeat < bench.options.repeats; repeat++) {
       bench.step(`repeat ${repeat + 1}`)
-      for (const load of LOADS) record(bench, load, await measure(shoal, load), await measure(tcp, load))
+      for (const [load, ratios] of cpuRatios) {
+        const [own, other] = [await measure(shoal, load), await measure(tcp, load)]
+        record(bench, load, own, other)
+        ratios.push(own.cpuUs / other.cpuUs)
+      }
     }
   } finally {
     await Promise.all([shoal, tcp].flatMap(({ server, client }) => [server.kill(), client.kill()]))
   }
-  bench.note('CPU time is the sum of the client and the server. The target is a ratio of at most 1.')
+  bench.note('CPU time is the sum of the client and the server.')
+  for (const [{ name }, ratios] of cpuRatios) {
+    const { median } = summarize(ratios)
+    if (median > CPU_RATIO_MAX)
+      bench.missTarget(`${name}: the ratio of CPU times is ${median.toFixed(2)} (target: at most ${CPU_RATIO_MAX})`)
+  }
 }
 
 async function startPair(bench: Bench, transport: NestTransport): Promise<Pair> {

@@ -116,9 +116,9 @@ function record(bench: Bench, result: CellResult): void {
   for (const [outcome, count] of result.outcomes) detail(outcomes, outcome, '', 'neither', count)
 
   const doubts = doubtsAbout(result)
-  for (const doubt of doubts) bench.note(`Unreliable: ${title}: ${doubt}. The targets are not checked.`)
+  for (const doubt of doubts) bench.note(`Unreliable: ${title}: ${doubt}. --check skips this cell.`)
   const missed = cell.system === 'shoal' && doubts.length === 0 ? missedTargets(result) : []
-  if (missed.length > 0) bench.miss(`${title}: ${missed.join('; ')}`)
+  if (missed.length > 0) bench.missTarget(`${title}: ${missed.join('; ')}`)
 }
 
 function columnOf({ system, load }: Cell): string {
@@ -144,8 +144,11 @@ Goodput counts the answers that arrive in time, from ${timeout} after the overlo
 Final goodput covers the last ${FINAL_WINDOW_MS / 1_000} s of the overload. Capacity comes from the measured service time of the handlers.
 CPU-bound handlers block the event loop with Atomics.wait instead of spinning, so they do not compete for cores.
 p50 and p99 are the latency of answered calls. Send delay is the p99 of how late the callers began their calls.
-A failed node:http request counts as 'maybe' if it was written to a connection.
-Targets for shoal: goodput of at least ${TARGETS.goodput} %, 'maybe' under ${TARGETS.maybe} %, and ${TARGETS.recovered} % answered after the drop.`)
+A failed node:http request counts as 'maybe' if it was written to a connection.`)
+  if (options.check)
+    note(
+      `Targets for shoal: goodput of at least ${TARGETS.goodput} %, 'maybe' under ${TARGETS.maybe} %, and ${TARGETS.recovered} % answered after the drop.`,
+    )
   if (callerLibrary !== undefined) note(`The shoal callers use ${callerLibrary}.`)
   if (instanceLibrary !== undefined) note(`The shoal instances use ${instanceLibrary}.`)
 }

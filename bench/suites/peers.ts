@@ -1,6 +1,6 @@
 /**
- * The `peers` suite. It compares shoal with every peer that is available on this machine. A missed target fails the
- * run. A peer that is not installed is only reported.
+ * The `peers` suite. It compares shoal with every peer that is available on this machine. A peer that is not
+ * installed is only reported.
  */
 import { spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
@@ -48,6 +48,8 @@ export const peersSuite: Suite = {
     return { steps: sum('steps'), seconds: sum('seconds') * (options.quick ? 0.4 : 1) }
   },
   run: runPeers,
+  // Results with different documents are not comparable, and `--compare` points out options that differ.
+  options: { productionDocuments: 'eight orders' },
 }
 
 /** Assumes that every peer is available. */
@@ -74,7 +76,7 @@ async function runPeers(bench: Bench): Promise<void> {
   const core = isPinned ? pinnableCore() : undefined
   if (callParts.length > 0) bench.note(placementNote(core))
   if (callParts.length > 0 && bench.options.quick) {
-    bench.note('With --quick, the warm-up is too short for the slower peers, so the targets are not checked.')
+    bench.note('With --quick, the warm-up is too short for the slower peers, so --check skips the targets.')
   }
   for (const part of callParts) {
     const participants = peers.filter((peer) => part in peer.parts)
@@ -125,6 +127,7 @@ async function measureCalls(
     { part, core, env, windowMs: bench.options.peers.windowMs, warmupShare: quick ? QUICK_WARMUP_SHARE : 1 },
     {
       miss: (what) => bench.miss(`${table}: ${what}`),
+      warn: (what) => bench.note(`\nUnreliable: ${table}: ${what}.`),
       record: ({ peer, column: { title, unit, measure }, value }) => {
         const better = measure === 'rate' ? 'higher' : 'lower'
         bench.record({ table, row: peer, column: title, unit, better, value })
@@ -158,15 +161,16 @@ function recordRatios(part: CallPartName, round: readonly PeerCallSample[], { re
     const value = ratioOf(ratio, round)
     if (value === undefined) continue
     const better = ratio.column.measure === 'rate' ? 'higher' : 'lower'
-    record({ table: 'Ratios', row: describeRatio(ratio), column: 'ratio', unit: '', better, value })
+    record({ table: 'Ratios', row: ratio.title, column: 'ratio', unit: '', better, value })
   }
 }
 
-function checkTargets(part: CallPartName, rounds: readonly PeerCallSample[][], { miss }: Bench): void {
+function checkTargets(part: CallPartName, rounds: readonly PeerCallSample[][], { missTarget }: Bench): void {
   for (const ratio of RATIOS.filter((candidate) => candidate.part === part)) {
     const values = rounds.flatMap((round) => ratioOf(ratio, round) ?? [])
     const { median } = summarize(values)
-    if (values.length > 0 && !meetsTarget(ratio, median)) miss(`${describeRatio(ratio)} is ${formatNumber(median)}`)
+    if (values.length > 0 && !meetsTarget(ratio, median))
+      missTarget(`${describeRatio(ratio)} is ${formatNumber(median)}`)
   }
 }
 

@@ -14,8 +14,7 @@ it('the overload suite runs only the selected cell of each system and accounts f
     owner.release(),
   )
 
-  // A busy machine may make shoal miss its targets, but nothing else may fail.
-  expect(result.misses.filter((miss) => !/^overload: shoal 2x.*\(target/.test(miss))).toEqual([])
+  expect(result.misses).toEqual([])
   const goodput = result.figures.filter(({ table }) => table.startsWith('Goodput'))
   expect(goodput.map(({ row, column }) => `${column}, ${row}`)).toEqual([
     'shoal 2x, 2 callers, 1 instance, pool of 5 connections',

@@ -8,6 +8,7 @@ import { PeerCalls } from '../scenarios/peer-calls.js'
 async function compare(answers: Readonly<Record<string, Report>>) {
   const warmupCalls: Record<string, number> = {}
   const misses: string[] = []
+  const warnings: string[] = []
   const start = ({ command: name }: Launch) => ({
     end: async () => {},
     request: async (command: Report) => {
@@ -18,14 +19,14 @@ async function compare(answers: Readonly<Record<string, Report>>) {
   const calls = new PeerCalls(
     { start } as unknown as PeerProcesses,
     { part: 'fan-out', windowMs: 500, warmupShare: 1, core: undefined, env: {} },
-    { record: () => {}, miss: (what) => misses.push(what) },
+    { record: () => {}, miss: (what) => misses.push(what), warn: (what) => warnings.push(what) },
   )
   for (const name of Object.keys(answers)) {
     const peer: CallPeer = { name, needs: {}, parts: { 'fan-out': 'all' }, launch: () => ({ command: name, args: [] }) }
     await calls.add(peer)
   }
   const order = async (round: number) => (await calls.runRound(round)).map(({ peer }) => peer)
-  return { warmupCalls, misses, order }
+  return { warmupCalls, misses, warnings, order }
 }
 
 it('a slow peer warms up for 20,000 calls, and a fast peer for three seconds', async () => {
@@ -34,9 +35,10 @@ it('a slow peer warms up for 20,000 calls, and a fast peer for three seconds', a
   expect(misses).toEqual([])
 })
 
-it('a peer that is too slow to finish its warm-up is reported', async () => {
-  const { misses } = await compare({ slow: { calls: 10 } })
-  expect(misses).toEqual([expect.stringContaining('slow made only 400 of 20000 warm-up calls')])
+it('a peer that is too slow to finish its warm-up causes a warning, but no failure', async () => {
+  const { misses, warnings } = await compare({ slow: { calls: 10 } })
+  expect(misses).toEqual([])
+  expect(warnings).toEqual([expect.stringContaining('slow made only 400 of 20000 warm-up calls')])
 })
 
 it('the peers take turns in a rotating order, without a peer whose calls fail', async () => {

@@ -12,19 +12,22 @@ import { peersSuite } from '../suites/peers.js'
 const SILENT = { install: false, log: () => {} }
 
 it('measures the production profile and large values, and prints what each peer does', async () => {
-  const args = ['--only', 'production,large', '--with', 'shoal', '--quick', '--repeats', '1', '--seconds', '0.02']
+  const args = ['--only', 'production,large', '--with', 'tls', '--quick', '--repeats', '1', '--seconds', '0.02']
   const command = parseCommandLine(['peers', '--unpinned', ...args], ['peers'], () => [])
   if (command.do !== 'run') throw new Error('no run')
   const owner = new ProcessOwner()
   const result = await runSuites([peersSuite], command.options, owner, new AbortController().signal)
   await owner.stop()
 
-  // A slow machine may not finish the warm-up.
-  expect(result.misses.filter((miss) => !miss.includes('warm-up calls'))).toEqual([])
+  expect(result.misses).toEqual([])
   expect(Object.fromEntries(tablesOf(result.figures, 'peers').map(({ title, rows }) => [title, rows]))).toEqual({
-    'Production profile': ['shoal', 'raw TCP'],
+    'Production profile': ['shoal', 'JSON over TLS', 'raw TCP'],
     'Large values': ['shoal', 'raw TCP'],
-    Ratios: [expect.stringMatching(/16 MiB.*raw TCP/), expect.stringMatching(/beside 16 MiB.*at most 5/)],
+    Ratios: [
+      expect.stringMatching(/against JSON over TLS$/),
+      expect.stringMatching(/16 MiB.*raw TCP/),
+      expect.stringMatching(/beside 16 MiB.*when quiet/),
+    ],
   })
   expect(result.figures.filter(({ values }) => !values.every((value) => value > 0))).toEqual([])
   expect(result.suites[0]?.notes.join('\n')).toMatch(/^shoal +MessagePack +zod +TLS 1.3 +counters/m)

@@ -86,7 +86,7 @@ it('a saved result with former labels is read with the current labels', () => {
     ...KEY,
     suite: 'crowd',
     table: '100 nodes, until all know all',
-    row: 'cut off: dead',
+    row: 'cut off: dead (target: at most 1.25)',
     column: 'heard',
   }
   const saved = JSON.stringify(benchResult({ figures: [{ ...former, unit: '', values: [1] }] }))

@@ -4,7 +4,7 @@ import { ProcessOwner } from '../../harness/process.js'
 import { type BenchOptions, hasTimeBudget, parseCommandLine, seedsOr } from '../lib/options.js'
 import { runSuites } from '../lib/run-suites.js'
 import type { Bench, Suite } from '../lib/suite.js'
-import { DEFAULT_SUITE, helpText, SUITE_NAMES, suitesNamed, unusedFlags } from '../suites/catalog.js'
+import { DEFAULT_SUITE, helpText, replacementNotes, SUITE_NAMES, suitesNamed, unusedFlags } from '../suites/catalog.js'
 
 const CELL = { table: 't', row: 'r', column: 'c', unit: 'ms', better: 'lower' } as const
 
@@ -39,6 +39,18 @@ it('a failing suite is reported and keeps its metrics, and the next suite runs',
     [true, ['all well']],
   ])
   expect(result.complete).toBe(true)
+})
+
+it.each([
+  { args: [], misses: ['first: a call failed'] },
+  { args: ['--check'], misses: ['first: too slow', 'first: a call failed'] },
+])('a missed target counts only with --check, and a failure always counts: $args', async ({ args, misses }) => {
+  const slow = suite('first', async ({ miss, missTarget }) => {
+    missTarget('too slow')
+    miss('a call failed')
+  })
+  const result = await runSuites([slow], optionsOf(...args), new ProcessOwner(), new AbortController().signal)
+  expect(result.misses).toEqual(misses)
 })
 
 it('a failing scenario is reported, and the rest of its suite runs', async () => {
@@ -98,19 +110,20 @@ function selectedBy(...args: string[]): string[] {
   return suitesNamed(command.suites).map(({ name }) => name)
 }
 
-it('runs only the summary by default, and adds lifeguard if its grid is chosen', () => {
+it('runs only the summary by default, and accepts the options of a removed suite with a warning', () => {
   expect(selectedBy()).toEqual(['summary'])
-  expect(selectedBy('--sub', '96')).toEqual(['summary', 'lifeguard'])
+  expect(selectedBy('--sub', '96', '--full')).toEqual(['summary'])
+  expect(unusedFlags(['sub'], suitesNamed(['lifeguard']))).toEqual(['--sub has no effect on growth'])
 })
 
-it('accepts unlisted suites and other names for suites and options, but omits them from the help', () => {
-  expect(selectedBy('crowd', 'edge', 'scale', 'registry', 'sim')).toEqual([
-    'gateway',
-    'mass-start',
-    'scale',
-    'registry',
-    'sim',
-  ])
+it('the name of a removed suite selects the nearest remaining suite once, with a note', () => {
+  const removed = ['flood', 'import', 'lifeguard', 'registry', 'restarts', 'scale', 'selection', 'sim', 'stops']
+  expect(selectedBy(...removed)).toEqual(['convergence', 'calls', 'overload', 'balance', 'growth', 'sizing'])
+  expect(replacementNotes(['calls', 'sim'])).toEqual(["the suite 'sim' has been removed, so 'growth' runs instead"])
+})
+
+it('accepts other names for suites and options, but omits them from the help', () => {
+  expect(selectedBy('crowd', 'edge')).toEqual(['gateway', 'mass-start'])
   expect(selectedBy('--peers', '--only', 'calls')).toEqual(['peers'])
   expect(optionsOf('--rounds', '7')).toEqual(optionsOf('--repeats', '7'))
   expect(helpText()).not.toMatch(/^ +(crowd|edge|scale|registry|sim|--rounds)\b/m)

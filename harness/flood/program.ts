@@ -1,9 +1,9 @@
 /**
- * The program for flood tests and the `flood` suite. Each process plays one role: the node under attack (`listen`), a
- * legitimate caller (`call`), the attacker (`flood`), or a server that discards a flood (`sink`).
+ * The program for flood tests. Each process plays one role: the node under attack (`listen`), a legitimate caller
+ * (`call`), or the attacker (`flood`).
  */
 
-import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
+import { connect, type Socket } from 'node:net'
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks'
 import { seededRandom } from '../../src/base/random.js'
 import { currentCall, Rpc } from '../../src/rpc/index.js'
@@ -66,7 +66,6 @@ const held: Socket[] = []
 
 export interface FloodRequests {
   listen(): Promise<number>
-  sink(): Promise<number>
   memory(): Promise<VictimState>
   call(port: number, concurrency: number): void
   report(): CallerReport
@@ -75,7 +74,7 @@ export interface FloodRequests {
   leave(): void
 }
 
-serveRequests({ listen, sink, memory, call, report, stop, flood, leave } satisfies FloodRequests)
+serveRequests({ listen, memory, call, report, stop, flood, leave } satisfies FloodRequests)
 
 /** Closes the connections that the attacker has kept open. */
 function leave(): void {
@@ -102,13 +101,6 @@ async function listen(): Promise<number> {
   const methods = { echo: (value: unknown) => value, big: () => big, hold, endless, vast }
   rpc.services.provide(FLOOD.service, { methods, admission: () => 'running' })
   return (await rpc.listen()).port
-}
-
-/** Starts a server that reads everything and never replies. */
-async function sink(): Promise<number> {
-  const server = createServer((socket) => socket.on('error', () => {}).resume())
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
-  return (server.address() as AddressInfo).port
 }
 
 async function memory(): Promise<VictimState> {

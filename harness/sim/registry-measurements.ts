@@ -1,5 +1,5 @@
 /**
- * Measures the registry in a simulated cluster, for tests and benchmarks: how long a status change takes to spread, how
+ * Measures the registry in a simulated cluster: how long a status change takes to spread, how
  * long the repair of a lost update takes, and what rechecks cost in an idle cluster.
  */
 import { Cluster, type ClusterOptions } from './cluster.js'

@@ -1,7 +1,4 @@
-/**
- * The shared body of the flood tests: a flooded node must keep serving a legitimate caller with bounded memory. The
- * `flood` benchmark suite measures the effect on latency.
- */
+/** The shared body of the flood tests: a flooded node must keep serving a legitimate caller with bounded memory. */
 
 import { expect } from 'vitest'
 import type { FloodRequests, VictimState } from '../../harness/flood/program.js'

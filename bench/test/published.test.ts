@@ -1,0 +1,57 @@
+/** Tests the committed copy of a result, and how its values reach the tables of the docs. */
+import { expect, it } from 'vitest'
+import { withCurrentTables } from '../report/docs-tables.js'
+import { publishedJson } from '../report/published.js'
+import { type Metric, parseResult } from '../report/result.js'
+import { benchResult } from './sample-result.js'
+
+const COLUMNS = ['64 in flight', 'one at a time, median', 'one at a time, p99']
+const FIGURES = ['shoal', 'Moleculer', 'NATS', 'grpc-js', 'HTTP'].flatMap((row, i) =>
+  COLUMNS.map((column, j): Metric => {
+    const values = [1, (1_234.5678 * (i + 1)) / 10 ** j, 99_999]
+    return { suite: 'peers', table: 'Production profile', row, column, unit: '', better: 'lower', values }
+  }),
+)
+const PAGE = `| Production profile | shoal | NATS | Moleculer | HTTP (undici) | grpc-js |
+|---|--:|--:|--:|--:|--:|
+| Calls per second, 64 in flight | 0 | 0 | 0 | 0 | 0 |
+| Median latency, one call at a time (µs) | 0 | 0 | 0 | 0 | 0 |
+| p99 latency (µs) | 0 | 0 | 0 | 0 | 0 |
+`
+
+it('the published copy keeps all samples and the versions, but no text that can name the machine', () => {
+  const notes = ['* NATS: nats-server 2.9', '* HTTP is NOT MEASURED: ENOTFOUND private.example', 'Uses /home/private.']
+  const json = publishedJson(
+    benchResult({
+      figures: FIGURES,
+      options: { nodes: 30, overload: { callerLibrary: '/home/private' } },
+      suites: [{ name: 'peers', seconds: 1, complete: true, notes, ownTables: false }],
+      misses: ['peers: HTTP failed: at /home/private/http.mjs'],
+    }),
+  )
+  expect(json).not.toContain('private')
+  const { figures, suites, misses } = parseResult(json, 'published')
+  expect(figures).toHaveLength(FIGURES.length)
+  expect(figures[0]?.values).toEqual([1, 1_234.6, 99_999])
+  expect([suites[0]?.notes, misses]).toEqual([['* NATS: nats-server 2.9'], ['peers: a check failed']])
+})
+
+it("the README's table gets the rounded median of each peer in that peer's column", () => {
+  expect(
+    withCurrentTables('README.md', PAGE, benchResult({ figures: FIGURES }))
+      .split('\n')
+      .slice(2),
+  ).toEqual([
+    '| Calls per second, 64 in flight | 1,230 | 3,700 | 2,470 | 6,170 | 4,940 |',
+    '| Median latency, one call at a time (µs) | 123 | 370 | 247 | 617 | 494 |',
+    '| p99 latency (µs) | 12 | 37 | 25 | 62 | 49 |',
+    '',
+  ])
+})
+
+it('a missing metric or row is an error, so that no table keeps an outdated value', () => {
+  const partial = benchResult({ figures: FIGURES.filter(({ row }) => row !== 'NATS') })
+  expect(() => withCurrentTables('README.md', PAGE, partial)).toThrow(/no metric .*NATS/)
+  const reworded = PAGE.replace('p99 latency', 'Tail latency')
+  expect(() => withCurrentTables('README.md', reworded, benchResult({ figures: FIGURES }))).toThrow("no row 'p99")
+})
