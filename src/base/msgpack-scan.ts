@@ -200,6 +200,8 @@ export class MsgpackScan {
   /** Whether V8 may treat the key at offset `at` as an array index. */
   #mayBeIndex(at: number): boolean {
     const type = this.#bytes[at] ?? 0
+    // An extension may stand for any string.
+    if ((type >= 0xc7 && type <= 0xc9) || (type >= 0xd4 && type <= 0xd8)) return true
     const width = type >= 0xd9 && type <= 0xdb ? sizeWidth(type) : 0
     if (width === 0 && (type < 0xa0 || type >= 0xc0)) return false
     const start = at + 1 + width

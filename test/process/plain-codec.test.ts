@@ -1,6 +1,6 @@
 /**
- * Tests the codec in separate processes: with code generation disabled, and for the effect of large values on the
- * allocator.
+ * Tests the codec in separate processes: with code generation disabled, for the memory that decoded strings retain,
+ * and for the effect of large values on the allocator.
  */
 import { execFile } from 'node:child_process'
 import { rm } from 'node:fs/promises'
@@ -31,6 +31,27 @@ it('a frequent object shape is encoded and decoded correctly when code generatio
     console.log(same, made)`
   const args = ['--input-type=module', '--disallow-code-generation-from-strings', '--eval', body]
   expect((await run(process.execPath, args)).stdout).toBe('3000 EvalError\n')
+})
+
+it.each([
+  ['Latin-1', 'é'],
+  ['UTF-16', 'я'],
+])('a bundled string in %s that the application keeps does not keep its message in memory', async (_name, letter) => {
+  const body = `
+    import { PlainCodec } from ${JSON.stringify(pathToFileURL(program.file).href)}
+    const codec = new PlainCodec()
+    const usedBytes = () => { gc(); gc(); const { heapUsed, external } = process.memoryUsage(); return heapUsed + external }
+    const bytesPerString = [5, 12, 13, 30].map((length) => {
+      const value = { filler: '${letter}'.repeat(900), kept: '${letter}'.repeat(length) }
+      const payload = codec.encodeBundled(value, 'v').slice()
+      const before = usedBytes()
+      const kept = Array.from({ length: 10_000 }, () => codec.decode(payload.slice()).kept)
+      return payload[0] === 0xc1 ? (usedBytes() - before) / kept.length : 'not bundled'
+    })
+    console.log(JSON.stringify(bytesPerString))`
+  const { stdout } = await run(process.execPath, ['--input-type=module', '--expose-gc', '--eval', body])
+  // A string that keeps its segment takes more than 900 bytes.
+  for (const bytes of JSON.parse(stdout) as number[]) expect(bytes).toBeLessThan(200)
 })
 
 const header = (process.report.getReport() as { header: { glibcVersionRuntime?: string } }).header

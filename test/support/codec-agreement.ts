@@ -5,6 +5,7 @@
 import fc from 'fast-check'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type Random, randomInt, seededRandom } from '../../src/base/random.js'
+import { isBundled } from '../../src/rpc/codec/bundle.js'
 import { MsgpackCodec, type PayloadCodec, PlainCodec } from '../../src/rpc/codec/codec.js'
 
 const seed = Number(process.env['SEED'] ?? Math.floor(Math.random() * 2 ** 31))
@@ -90,6 +91,15 @@ function outcome(use: () => unknown): { value?: unknown; refused?: string } {
 const encoded = (by: PayloadCodec, each: unknown): { value?: unknown; refused?: string } =>
   outcome(() => Buffer.from(by.encode(each, 'args')).toString('latin1'))
 
+const bundled = (by: PlainCodec, each: unknown): { value?: unknown; refused?: string } =>
+  outcome(() => by.encodeBundled(each, 'args').slice())
+
+/** Puts the value behind a string that is long enough to start a bundle, in Latin-1 or in UTF-16. */
+function bundledSample(each: unknown, index: number): { value?: unknown } {
+  const first = index % 2 === 0 ? 'é'.repeat(90) : 'я'.repeat(90)
+  return bundled(new PlainCodec(limits), [first, new Uint8Array(85), each, { id: 'short', name: 'more than a slice' }])
+}
+
 function encodeAlike(one: unknown, other: unknown): boolean {
   const [a, b] = [encoded(reference, one), encoded(reference, other)]
   return a.value === b.value && a.refused === b.refused
@@ -127,34 +137,60 @@ export function codecsAgree(scale: number): void {
       fc.assert(fc.property(value, check), { numRuns: 600 * scale, seed })
     })
 
-    it('decodes and refuses corrupted payloads like the reference codec', () => {
-      const random = seededRandom(seed)
-      const samples = fc
-        .sample(value, { numRuns: Math.min(600, 600 * scale), seed })
-        .map((each) => encoded(reference, each).value)
-        .filter((bytes) => typeof bytes === 'string')
-        .map((bytes) => Buffer.from(bytes, 'latin1'))
-      const tally = { read: 0, refused: 0 }
-      let codec = new PlainCodec(limits, learnEvery)
-      for (let i = 0; i < 25_000 * scale; i++) {
-        if (i % 500 === 0) codec = new PlainCodec(limits, learnEvery)
-        const bytes = corrupt(samples[randomInt(random, samples.length)] ?? Buffer.alloc(0), random)
-        const ours = outcome(
-          i % 2 === 0 ? () => codec.decode(bytes) : () => codec.decodePart(withPadding(bytes), 3, 3 + bytes.length),
-        )
-        const theirs = outcome(() => reference.decode(bytes))
-        if (theirs.refused === undefined) tally.read++
-        else tally.refused++
-        // `expect` and deep comparisons would take most of the time, so they run only to report a difference.
-        if (theirs.refused?.startsWith('PayloadError') === false) expect.fail(theirs.refused)
-        if (ours.refused === theirs.refused && (ours.refused !== undefined || encodeAlike(ours.value, theirs.value)))
-          continue
-        const hex = Buffer.from(bytes).toString('hex')
-        expect({ ...ours, hex }).toStrictEqual({ ...theirs, hex })
+    it('preserves with bundled strings what the reference codec preserves, and refuses the same values', () => {
+      const codec = new PlainCodec(limits, learnEvery)
+      let padding = 0
+      let bundledCount = 0
+      const check = (sent: unknown): void => {
+        codec.giveAway(codec.encode(1, 'v'))
+        for (const each of [sent, [new Uint8Array(3_300 + (padding++ % 790)), sent, 'after it']]) {
+          const theirs = encoded(reference, each)
+          const ours = bundled(codec, each)
+          if (theirs.refused !== undefined) expect(ours).toStrictEqual(theirs)
+          else if (isBundled(ours.value as Uint8Array, 0)) bundledCount++
+          if (theirs.value === undefined) continue
+          const expected = reference.decode(Buffer.from(theirs.value as string, 'latin1'))
+          for (const decoder of [codec, reference])
+            expect(encoded(reference, decoder.decode(ours.value as Uint8Array))).toEqual(encoded(reference, expected))
+        }
       }
-      expect(tally.read).toBeGreaterThan(600 * scale)
-      expect(tally.refused).toBeGreaterThan(600 * scale)
+      fc.assert(fc.property(value, check), { numRuns: 600 * scale, seed })
+      expect(bundledCount).toBeGreaterThan(200 * scale)
     })
+
+    it.each(['without', 'with'])(
+      'decodes and refuses corrupted payloads %s bundles like the reference codec',
+      (kind) => {
+        const random = seededRandom(seed)
+        const samples = fc
+          .sample(value, { numRuns: Math.min(600, 600 * scale), seed })
+          .map((each, i) =>
+            kind === 'with' ? bundledSample(each, i) : outcome(() => reference.encode(each, 'v').slice()),
+          )
+          .map((sample) => sample.value)
+          .filter((bytes) => bytes instanceof Uint8Array)
+        const tally = { read: 0, refused: 0 }
+        let codec = new PlainCodec(limits, learnEvery)
+        for (let i = 0; i < 25_000 * scale; i++) {
+          if (i % 500 === 0) codec = new PlainCodec(limits, learnEvery)
+          const bytes = corrupt(samples[randomInt(random, samples.length)] ?? Buffer.alloc(0), random)
+          const ours = outcome(
+            i % 2 === 0 ? () => codec.decode(bytes) : () => codec.decodePart(withPadding(bytes), 3, 3 + bytes.length),
+          )
+          const theirs = outcome(() => reference.decode(bytes))
+          if (theirs.refused === undefined) tally.read++
+          else tally.refused++
+          // `expect` and deep comparisons would take most of the time, so they run only to report a difference.
+          if (theirs.refused?.startsWith('PayloadError') === false) expect.fail(theirs.refused)
+          if (ours.refused === theirs.refused && (ours.refused !== undefined || encodeAlike(ours.value, theirs.value)))
+            continue
+          const hex = Buffer.from(bytes).toString('hex')
+          expect({ ...ours, hex }).toStrictEqual({ ...theirs, hex })
+        }
+        expect(tally.read).toBeGreaterThan(600 * scale)
+        expect(tally.refused).toBeGreaterThan(600 * scale)
+      },
+    )
   })
 }
 
@@ -167,7 +203,7 @@ function withPadding(bytes: Uint8Array): Uint8Array {
 
 /** Randomly deletes, inserts and overwrites bytes. */
 function corrupt(sample: Uint8Array, random: Random): Uint8Array {
-  const bytes = [...sample.subarray(0, 400)]
+  const bytes = [...sample.subarray(0, 600)]
   for (let edits = randomInt(random, 5); edits > 0; edits--) {
     const at = randomInt(random, bytes.length + 1)
     const kind = randomInt(random, 4)

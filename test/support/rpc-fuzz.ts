@@ -5,7 +5,7 @@ import { Counters } from '../../src/base/counters.js'
 import { type Random, randomInt, seededRandom } from '../../src/base/random.js'
 import type { ClientSide } from '../../src/rpc/channel/client-side.js'
 import type { ServerSide } from '../../src/rpc/channel/server-side.js'
-import { MsgpackCodec } from '../../src/rpc/codec/codec.js'
+import { PlainCodec } from '../../src/rpc/codec/codec.js'
 import { ByteWriter } from '../../src/rpc/wire/bytes.js'
 import { encodeErrorHead, encodeRequestHead, NO_HEADERS } from '../../src/rpc/wire/envelope.js'
 import { FrameKind } from '../../src/rpc/wire/frame.js'
@@ -16,7 +16,9 @@ import { ScriptedServices } from './scripted-services.js'
 import { rawFrame, SessionPair } from './session-pair.js'
 
 const seed = Number(process.env['SEED'] ?? Math.floor(Math.random() * 2 ** 31))
-const codec = new MsgpackCodec()
+const codec = new PlainCodec()
+/** The long string makes the codec bundle it and the strings after it. */
+const bundledPayload = codec.encodeBundled(['x'.repeat(96), { name: 'Zoë' }], 'args').slice()
 const memory = new Memory(resolveRpcLimits({}))
 
 export function fuzzConnections(count: number): void {
@@ -111,11 +113,14 @@ const helloBody = body((writer) =>
     expectedBootId: 'b2',
   }),
 )
-const requestBody = body((writer) => {
-  const names = { service: 's', method: 'm' }
-  encodeRequestHead(writer, { cast: false, ttlMs: 9, methodId: 0, names, headers: NO_HEADERS })
-  writer.raw(codec.encode([1, { a: 2 }], 'args'))
-})
+const requestWith = (payload: Uint8Array): Uint8Array =>
+  body((writer) => {
+    const names = { service: 's', method: 'm' }
+    encodeRequestHead(writer, { cast: false, ttlMs: 9, methodId: 0, names, headers: NO_HEADERS })
+    writer.raw(payload)
+  })
+const requestBody = requestWith(codec.encode([1, { a: 2 }], 'args'))
+const bundledRequestBody = requestWith(bundledPayload)
 const welcomeBody = body((writer) =>
   encodeWelcome(writer, { protocol: 1, features: 0, frameBytesMax: FRAME_BYTES_MAX, node: 'n2', bootId: 'b2' }),
 )
@@ -138,14 +143,14 @@ function callerStream(random: Random): Uint8Array {
     [FrameKind.request, requestBody],
     [FrameKind.cancel, new Uint8Array(0)],
     [FrameKind.ping, new Uint8Array(0)],
-    [FrameKind.request, requestBody],
+    [FrameKind.request, bundledRequestBody],
   ] as const
   return damagedFrames([[FrameKind.hello, helloBody], ...rest.slice(randomInt(random, 4))], random)
 }
 
 function calleeStream(random: Random): Uint8Array {
   const rest = [
-    [FrameKind.reply, codec.encode(1, 'result').slice()],
+    [FrameKind.reply, random() < 0.5 ? bundledPayload : codec.encode(1, 'result').slice()],
     [FrameKind.error, errorBody],
     [FrameKind.goingAway, Uint8Array.of(1, 0, 0, 0)],
     [FrameKind.pong, new Uint8Array(0)],
@@ -169,9 +174,9 @@ function callee(counters: Counters, onCall: () => void): ServerSide {
     if (call.args.length % 2 === 0) settle({ ok: true, value: call.args })
   })
   const calleeLimits = { frameBytesMax: 65_536, incomingCallsMax: 2 }
-  return new SessionPair({ callee: { counters, services, memory }, calleeLimits }).callee
+  return new SessionPair({ callee: { counters, services, memory, codec }, calleeLimits }).callee
 }
 
 function caller(counters: Counters): ClientSide {
-  return new SessionPair({ caller: { counters, memory }, callerLimits: { frameBytesMax: 65_536 } }).caller
+  return new SessionPair({ caller: { counters, memory, codec }, callerLimits: { frameBytesMax: 65_536 } }).caller
 }

@@ -23,6 +23,8 @@ export const Extension = {
   typedArray: 6,
   /** UTF-16 code units, little-endian: for strings that UTF-8 would change. */
   text16: 7,
+  /** The length of a bundled string in one or two bytes, big-endian. See `bundle.ts`. */
+  bundled: 8,
   // The following types are sent only to peers that announce `Feature.buffers`.
   /** A URL as text. */
   url: 126,
@@ -39,6 +41,7 @@ const URL_BYTES = 440
 export const EXTENSION_RULES: ExtensionRules = {
   decodedBytes(type, firstByte) {
     if (type === Extension.timestamp) return DATE_BYTES
+    if (type === Extension.bundled) return 0
     if (type === Extension.buffer) return EXTENSION_BYTES
     if (type === Extension.url) return URL_BYTES
     if (type < Extension.constant || type > Extension.text16) return undefined

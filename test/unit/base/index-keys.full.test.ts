@@ -19,7 +19,7 @@ describe.each([
     const values = listOf(RECORDS, () => record)
     const bytes = Uint8Array.from(codec.encode(values, 'args'))
     const taken = bytesPerRecord(() => codec.decode(bytes))
-    const counted = codec.decodedBytes(bytes.length) / RECORDS
+    const counted = codec.decodedBytes() / RECORDS
     expect(taken).toBeLessThan(BYTES_PER_RECORD_MAX)
     expect(counted).toBeGreaterThan(0.5 * taken)
     expect(counted).toBeLessThan(3 * taken)

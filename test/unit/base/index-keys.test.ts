@@ -25,7 +25,7 @@ describe.each([
   ])('get the same memory estimate for every encoding of the key: %s', (_what, key, isIndex) => {
     const bytes = Uint8Array.of(0x81, ...key, 0x35)
     codec.decode(bytes)
-    expect(codec.decodedBytes(bytes.length)).toBe(isIndex ? 248 : 88)
+    expect(codec.decodedBytes()).toBe(isIndex ? 248 : 88)
   })
 
   it.each<[string, object]>([
