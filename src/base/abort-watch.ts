@@ -2,6 +2,7 @@
  * Watches the abort signals that users pass to calls. Calls that share a signal share one listener, which is removed
  * when the last of them finishes. A signal may live as long as the process, so it must not retain finished calls.
  */
+import { LightSignal } from './light-signal.js'
 
 export class AbortWatch<T> {
   readonly #onAbort: (call: T) => void
@@ -11,12 +12,16 @@ export class AbortWatch<T> {
     this.#onAbort = onAbort
   }
 
-  /** Number of signals that are watched. */
+  /** Number of signals that are watched. A `LightSignal` keeps its own list of calls, and is not counted. */
   get size(): number {
     return this.#watched.size
   }
 
   add(signal: AbortSignal, call: T): void {
+    if (signal instanceof LightSignal) {
+      signal.watch(call, this.#onAbort)
+      return
+    }
     const entry = this.#watched.get(signal)
     if (entry !== undefined) {
       entry.calls.add(call)
@@ -31,6 +36,10 @@ export class AbortWatch<T> {
   }
 
   remove(signal: AbortSignal, call: T): void {
+    if (signal instanceof LightSignal) {
+      signal.unwatch(call, this.#onAbort)
+      return
+    }
     const entry = this.#watched.get(signal)
     if (entry === undefined) return
     entry.calls.delete(call)

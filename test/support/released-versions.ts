@@ -8,6 +8,7 @@ import { promisify } from 'node:util'
 import { build } from 'tsup'
 import type * as http from '../../src/http/index.js'
 import type * as current from '../../src/index.js'
+import type * as nestjs from '../../src/nestjs/index.js'
 import type * as once from '../../src/once/index.js'
 import type * as socketIo from '../../src/socket-io/index.js'
 
@@ -51,6 +52,11 @@ export function importReleaseWithAddOns(commit: string): Promise<ShoalWithAddOns
 /** Like `importRelease`, with `shoal/http` in the same bundle. */
 export function importReleaseWithGateway(commit: string): Promise<Shoal & Pick<typeof http, 'createEdge'>> {
   return importEntryPoints(commit, ['src', 'src/http'])
+}
+
+/** Like `importRelease`, with `shoal/nestjs` in the same bundle. The first release does not have that add-on. */
+export function importReleaseWithNest(commit: string): Promise<Shoal & typeof nestjs> {
+  return importEntryPoints(commit, ['src', 'src/nestjs'])
 }
 
 async function importEntryPoints<Exports>(commit: string, entryPoints: readonly string[]): Promise<Exports> {

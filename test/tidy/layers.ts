@@ -313,6 +313,7 @@ export const STATELESS_UTILITIES: readonly string[] = [
   'async-context',
   'clock',
   'errors',
+  'light-signal',
   'names',
   'options',
   'promises',

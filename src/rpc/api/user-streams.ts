@@ -158,21 +158,23 @@ const VALUES_MAX = 1_000
 
 /** Visits the value if it is a stream, or else the streams in its plain objects and arrays. Never throws. */
 function eachStream(root: unknown, visit: (stream: AsyncIterable<unknown>) => void): void {
-  const found = new Set([root])
+  if (typeof root !== 'object') return
+  const found = new Set<unknown>().add(root)
   try {
     for (const value of found) {
       if (isAsyncIterable(value)) visit(value)
-      else if (isPlain(value)) for (const inner of innerOf(value, VALUES_MAX - found.size)) found.add(inner)
+      else if (isPlain(value)) addInner(value, found)
     }
   } catch {
     // A getter in the user's value threw.
   }
 }
 
-function innerOf(value: object, countMax: number): unknown[] {
-  if (countMax <= 0 || (Array.isArray(value) && typeof value[0] === 'number')) return []
+function addInner(value: object, found: Set<unknown>): void {
+  const countMax = VALUES_MAX - found.size
+  if (countMax <= 0 || (Array.isArray(value) && typeof value[0] === 'number')) return
   const inner: unknown[] = Array.isArray(value) ? value : Object.values(value)
-  return inner.slice(0, countMax).filter((one) => typeof one === 'object')
+  for (let at = 0; at < inner.length && at < countMax; at++) if (typeof inner[at] === 'object') found.add(inner[at])
 }
 
 function isPlain(value: unknown): value is object {

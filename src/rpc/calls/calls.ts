@@ -279,7 +279,7 @@ export class Calls {
       isClosed: () => this.#isClosed,
       deadlines: this.#deadlines,
       open: (signal) => {
-        const checked: CallSpec = { service, method, args, options: { ...options, signal }, stream: true }
+        const checked: CallSpec = { service, method, args, options: withSignal(options, signal), stream: true }
         return this.#begin(spec, () => this.#openStream(checked, retry))
       },
     })
@@ -353,6 +353,13 @@ export class Calls {
       executed: 'no',
     })
   }
+}
+
+/** V8 copies an object many times faster if no property is added after the spread. */
+function withSignal(options: CallOptions | undefined, signal: AbortSignal): CallOptions {
+  const copy = { signal, ...options }
+  copy.signal = signal
+  return copy
 }
 
 function isUnmeasuredLocal(target: CircuitTarget): target is Candidate {

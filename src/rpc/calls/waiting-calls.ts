@@ -52,7 +52,7 @@ export class WaitingCalls {
 
   close(): void {
     this.#isClosed = true
-    for (const entry of this.#parts.deadlines.stop()) if (entry instanceof WaitingCall) entry.close()
+    for (const entry of this.#parts.deadlines.stop()) entry.close?.()
   }
 }
 

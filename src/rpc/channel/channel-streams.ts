@@ -14,6 +14,7 @@ import type { Span } from '../wire/bytes.js'
 import { type Credit, decodeCredit, encodeCredit } from '../wire/envelope.js'
 import { FrameKind } from '../wire/frame.js'
 import type { ByteBudget } from '../wire/memory.js'
+import { CallTable } from './call-table.js'
 import type { FairShare } from './fair-share.js'
 import type { FrameWriter } from './frame-writer.js'
 
@@ -68,7 +69,7 @@ export interface CallStreamOptions {
 export class ChannelStreams<C> {
   readonly #options: ChannelStreamsOptions
   readonly #owner: StreamOwner<C>
-  readonly #calls = new Map<number, CallStreams<C>>()
+  readonly #calls = new CallTable<CallStreams<C>>()
   /** The largest message that the peer accepts. */
   frameBytesMax = 0
 

@@ -124,8 +124,7 @@ export class HandlerRunner {
     const refuse = (problem: Problem): Error => this.#invalidResult(call, 'an item', problem)
     const check = schema === undefined ? undefined : (item: unknown) => checkItem(schema, item, refuse)
     const pump = new ItemPump({ iterator: openStream(items), sink, check })
-    call.onCancelled = () => pump.stop()
-    call.onDrain = () => pump.prefetch()
+    call.pump = pump
     if (call.isCancelled()) pump.stop()
     await pump.run()
     call.noteStreamEnd()

@@ -151,10 +151,8 @@ export class IncomingCall implements MiddlewareContext, ParentCall, Expiring {
   // Written by `HandlerRunner`.
   /** Once the result stream has sent an item, it is too late for reply metadata. */
   hasSentItem = false
-  /** Stops the stream that the handler returned. */
-  onCancelled: (() => void) | undefined
-  /** Wakes the stream that the handler returned, if the handler reads `drainSignal`. */
-  onDrain: (() => void) | undefined
+  /** Sends the stream that the handler returned. A cancellation stops it, and `drainSignal` wakes it. */
+  pump: { stop(): void; prefetch(): void } | undefined
   /** An error that shoal threw for this call, such as a schema violation. Middleware sees it like any other error. */
   verdict: RpcError | undefined
 
@@ -234,7 +232,7 @@ export class IncomingCall implements MiddlewareContext, ParentCall, Expiring {
   get drainSignal(): AbortSignal {
     if (this.#drainSignal === undefined) {
       this.#drainSignal = (this.provided?.drain ?? new DrainNotifier('')).open()
-      this.#drainSignal.signal.addEventListener('abort', () => this.onDrain?.())
+      this.#drainSignal.signal.addEventListener('abort', () => this.pump?.prefetch())
     }
     if (this.#isFinished) this.#drainSignal.release()
     return this.#drainSignal.signal
@@ -305,7 +303,7 @@ export class IncomingCall implements MiddlewareContext, ParentCall, Expiring {
     // The caller may have reached the deadline before this node did. Later nested calls must have no time left either.
     if (reason === 'deadline') this.endsAt = Math.min(this.endsAt, this.now())
     this.#inContext?.(() => this.#controller?.abort(this.#reasonOf(reason)))
-    this.onCancelled?.()
+    this.pump?.stop()
     // Nested calls need no cancellation at the deadline, because their own deadline is never later.
     if (this.#nested !== undefined && reason !== 'deadline') for (const call of [...this.#nested]) call.cancel()
   }

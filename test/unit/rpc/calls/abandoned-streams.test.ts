@@ -1,5 +1,6 @@
 /** A stream ends when its reader has been garbage-collected, and only then. */
 import { AsyncLocalStorage } from 'node:async_hooks'
+import { getEventListeners } from 'node:events'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
@@ -94,4 +95,14 @@ describe.each(['local', 'remote'])('a %s stream', (where) => {
     await collectUntil(() => reader.deref() === undefined)
     requests.disable()
   })
+})
+
+it('a stream that has just started releases its signal when its node closes', async () => {
+  const caller = await net.node({ name: 'closing' })
+  await net.settled()
+  const { signal } = new AbortController()
+  await caller.streamCb('feed', 'follow', ['closing', false], { signal }).next()
+  expect(getEventListeners(signal, 'abort')).toHaveLength(1)
+  await net.run(caller.close())
+  expect(getEventListeners(signal, 'abort')).toHaveLength(0)
 })

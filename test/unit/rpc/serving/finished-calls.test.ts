@@ -26,9 +26,10 @@ function oldGenerationBytes(): number {
 }
 
 it.each([
-  { condition: 'metrics are enabled', hasMetrics: true, isAsync: false },
-  { condition: 'the handler is async', hasMetrics: false, isAsync: true },
-])('the arguments of finished calls stay out of the old generation if $condition', async ({ hasMetrics, isAsync }) => {
+  { condition: 'metrics are enabled', hasMetrics: true, method: 'store' },
+  { condition: 'the handler is async', hasMetrics: false, method: 'storeLater' },
+  { condition: 'the result is a short stream', hasMetrics: false, method: 'stream' },
+])('the arguments of finished calls stay out of the old generation if $condition', async ({ hasMetrics, method }) => {
   const net = createTestNetwork({ seed: 1 })
   onTestFinished(() => net.close())
   const provider = await net.node()
@@ -39,11 +40,20 @@ it.each([
     new Promise((resolve) => {
       if (waiting.push(resolve) === IN_FLIGHT) for (const release of waiting.splice(0)) release()
     })
-  await provider.provide('lists', { store: () => (isAsync ? untilAllArrived() : undefined) })
+  await provider.provide('lists', {
+    store: () => {},
+    storeLater: untilAllArrived,
+    async *stream() {
+      yield await untilAllArrived()
+    },
+  })
   await net.settled()
+  const callOnce = async (): Promise<void> => {
+    if (method !== 'stream') await caller.callCb('lists', method, [NUMBERS])
+    else for await (const _ of caller.streamCb('lists', method, [[...NUMBERS]]));
+  }
   const callMany = async (calls: number): Promise<void> => {
-    for (let made = 0; made < calls; made += IN_FLIGHT)
-      await Promise.all(Array.from({ length: IN_FLIGHT }, () => caller.callCb('lists', 'store', [NUMBERS])))
+    for (let made = 0; made < calls; made += IN_FLIGHT) await Promise.all(Array.from({ length: IN_FLIGHT }, callOnce))
   }
   await callMany(IN_FLIGHT)
   gc()
