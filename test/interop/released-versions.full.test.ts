@@ -84,6 +84,15 @@ describe.each(RELEASES)('release $commit', ({ commit, hasEvents, knowsLimits }) 
       await until('the service is removed', () => web.getNodes('shop').length === 0, EVENTUALLY)
     })
 
+    it('exchanges values that are larger than the initial window for fragments', async () => {
+      const { shop, web } = await start()
+      await shop.provide('shop', { echo: (text: string) => text })
+      await web.waitForServices(['shop'], PATIENT)
+      const texts = ['a', 'b', 'c'].map((letter) => letter.repeat(3_000_000))
+      const echoes = await Promise.all(texts.map((text) => web.callCb('shop', 'echo', [text], PATIENT)))
+      expect(echoes.map((echo, i) => echo === texts[i])).toEqual([true, true, true])
+    })
+
     it('exchanges results, errors and streams with this version', async () => {
       const { shop, web } = await start()
       const details = { code: 'SOLD_OUT', data: { left: 0 } }

@@ -6,6 +6,8 @@ import { creditBody, SessionPair } from '../support/session-pair.js'
 
 const seed = Number(process.env['SEED'] ?? Math.floor(Math.random() * 2 ** 31))
 
+const LARGE = new Uint8Array(300_000)
+
 const KINDS = [
   FrameKind.streamItem,
   FrameKind.streamEnd,
@@ -14,11 +16,12 @@ const KINDS = [
   FrameKind.request,
   FrameKind.reply,
   FrameKind.error,
+  FrameKind.fragmentAck,
   77,
 ]
 
 function forgedBody(random: Random): Uint8Array {
-  switch (randomInt(random, 5)) {
+  switch (randomInt(random, 6)) {
     case 0:
       return new Uint8Array(0)
     case 1:
@@ -27,6 +30,8 @@ function forgedBody(random: Random): Uint8Array {
       return creditBody(randomInt(random, 2 ** 21), randomInt(random, 2 ** 31))
     case 3:
       return new Uint8Array(1_024 + randomInt(random, 3_000)).fill(randomInt(random, 256))
+    case 4:
+      return Uint8Array.of(randomInt(random, 4), 0, 0, 0)
     default:
       return Uint8Array.from({ length: randomInt(random, 30) }, () => randomInt(random, 256))
   }
@@ -37,13 +42,14 @@ it(`random stream frames and fragments cause no exception and leak no memory (SE
   const reasons: Record<string, number> = {}
   let survived = 0
   for (let round = 0; round < 3_000; round++) {
-    const limits = { frameBytesMax: 40_000, streamsMax: 3 }
+    const limits = { frameBytesMax: round % 10 === 0 ? 400_000 : 40_000, streamsMax: 3 }
     const pair = new SessionPair({ callerLimits: limits, calleeLimits: limits })
     pair.handshake()
     const input = findInput([(async function* () {})()])
     pair.startStream({ args: input?.others ?? [], input })
     pair.arrived.at(-1)?.call.output?.send(round)
-    pair.start()
+    // In some rounds the acknowledgements meet a window that is in use.
+    pair.start(round % 10 === 0 ? { args: [LARGE] } : {})
     pair.answer()
     for (let i = randomInt(random, 30); i > 0; i--) {
       const kind = KINDS[randomInt(random, KINDS.length)] ?? 0
@@ -71,6 +77,7 @@ it(`random stream frames and fragments cause no exception and leak no memory (SE
     'late-piece',
     'bad-item',
     'bad-credit',
+    'bad-fragment-ack',
     'credit-overflow',
     'item-beyond-credit',
     'piece-too-small',

@@ -97,7 +97,8 @@ export class ManualLink implements Link {
 export function writerTo(link: Link, options: Partial<FrameWriterOptions> = {}): FrameWriter {
   const noCallbacks = { onFlushed() {}, onDrained() {}, onPeerRead() {} }
   const parts = { flusher: new Flusher(), slabs: new Slabs(), codec: {}, isLive: () => true }
-  return new FrameWriter({ link, ...parts, ...noCallbacks, ...options }, 0)
+  const input = { isInputPaused: () => false, steadyNow: () => 0 }
+  return new FrameWriter({ link, ...parts, ...input, ...noCallbacks, ...options }, 0)
 }
 
 export interface PairOptions {

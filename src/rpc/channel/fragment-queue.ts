@@ -41,7 +41,12 @@ function unsentBytes({ fragments, rest, sentCount }: QueuedMessage): number {
   return bytes
 }
 
-export type WriteFragment = (message: QueuedMessage, fragment: Uint8Array) => void
+export interface FragmentOutlet {
+  hasRoom(): boolean
+  /** A full window holds back all fragments but the last of a message, so small messages are still sent. */
+  isWindowFull(): boolean
+  write(message: QueuedMessage, fragment: Uint8Array): void
+}
 
 /**
  * How many messages may be partly sent at a time. The receiver buffers all of them, and they must fit into its limit.
@@ -100,12 +105,12 @@ export class FragmentQueue {
     this.bytes = 0
   }
 
-  /** Writes fragments round-robin until `hasRoom` returns false or no lane may send. */
-  take(hasRoom: () => boolean, write: WriteFragment): void {
+  /** Writes fragments round-robin until the outlet has no room or no lane may send. */
+  take(outlet: FragmentOutlet): void {
     let blockedLanes = 0
-    for (let node = this.#rotation.first; node !== undefined && hasRoom(); node = this.#rotation.first) {
+    for (let node = this.#rotation.first; node !== undefined && outlet.hasRoom(); node = this.#rotation.first) {
       if (blockedLanes >= this.#rotation.size) return
-      if (this.#takeTurn(node.value, write)) blockedLanes = 0
+      if (this.#takeTurn(node.value, outlet)) blockedLanes = 0
       else blockedLanes++
       if (node.value.messages.length === 0) this.#remove(node)
       else this.#rotation.moveToEnd(node)
@@ -119,9 +124,9 @@ export class FragmentQueue {
 
   /**
    * Writes one fragment, or several small messages up to that size. Returns false if the lane has to wait because
-   * `OPEN_MESSAGES_MAX` messages are partly sent.
+   * the window is full or `OPEN_MESSAGES_MAX` messages are partly sent.
    */
-  #takeTurn(lane: Lane, write: WriteFragment): boolean {
+  #takeTurn(lane: Lane, outlet: FragmentOutlet): boolean {
     let left = FRAGMENT_BYTES
     for (let message = lane.messages[0]; message !== undefined; message = lane.messages[0]) {
       if (left <= 0) break
@@ -129,6 +134,7 @@ export class FragmentQueue {
       // If the peer does not support fragments, a large message stays whole and needs a turn of its own.
       if (fragment.length > left && left < FRAGMENT_BYTES) break
       const isLast = message.sentCount === fragmentCount(message) - 1
+      if (!isLast && outlet.isWindowFull()) return left < FRAGMENT_BYTES
       if (message.sentCount === 0 && !isLast) {
         if (this.#open >= OPEN_MESSAGES_MAX) return left < FRAGMENT_BYTES
         this.#open++
@@ -141,7 +147,7 @@ export class FragmentQueue {
       message.sentCount++
       this.bytes -= fragment.length
       left -= Math.max(1, fragment.length)
-      write(message, fragment)
+      outlet.write(message, fragment)
     }
     return true
   }

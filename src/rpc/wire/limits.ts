@@ -37,8 +37,9 @@ const DEFAULTS = {
    */
   decodedBytesNodeMax: 1_073_741_824,
   /**
-   * A connection is closed when its peer reads nothing for this long, or for a sixth of it while twice `unsentBytesMax`
-   * of replies wait. It is also closed when the caller leaves a message incomplete and a ping unanswered for this long.
+   * A connection is closed when its peer reads nothing, or acknowledges no fragment, for this long, or for a sixth of it
+   * while twice `unsentBytesMax` of replies wait. It is also closed when the caller leaves a message incomplete and a
+   * ping unanswered for this long.
    */
   stallMs: 30_000,
   /** Calls in flight on one outgoing connection. */

@@ -78,6 +78,11 @@ describe('a stream on a connection', () => {
 
 describe('a fragmented request', () => {
   const long = { args: [new Uint8Array(5 * FRAGMENT_BYTES)] }
+  /** Delivers a fragment, and its acknowledgement. */
+  const exchange = (pair: SessionPair): void => {
+    pair.deliver()
+    pair.answer()
+  }
 
   it('is overtaken by small requests, even for the same method', () => {
     const pair = connectedPair()
@@ -86,7 +91,7 @@ describe('a fragmented request', () => {
     pair.start()
     pair.deliver()
     pair.start()
-    for (let i = 0; i < 6; i++) pair.deliver()
+    for (let i = 0; i < 6; i++) exchange(pair)
     expect(pair.arrived.map(({ call }) => call.args[0])).toEqual([1, 1, expect.any(Uint8Array)])
     // The spare buffer is released when no large message has arrived for a while.
     pair.callee.sweep(0)
@@ -112,7 +117,7 @@ describe('a fragmented request', () => {
     const call = pair.start(long)
     pair.deliver()
     const other = pair.start(long)
-    for (let i = 0; i < 12 && pair.arrived.length < 1; i++) pair.deliver()
+    for (let i = 0; i < 12 && pair.arrived.length < 1; i++) exchange(pair)
     pair.caller.handleClose(undefined)
     expect([outcomeOf(call), outcomeOf(other)]).toEqual(['CONNECTION_LOST maybe', 'CONNECTION_LOST no'])
   })
@@ -126,7 +131,7 @@ describe('a fragmented request', () => {
     pair.callee.goAway()
     pair.answer()
     expect([outcomeOf(first), outcomeOf(second)]).toEqual(['pending', 'pending'])
-    for (let i = 0; i < 6; i++) pair.deliver()
+    for (let i = 0; i < 6; i++) exchange(pair)
     pair.answer()
     expect([outcomeOf(first), outcomeOf(second)]).toEqual(['UNAVAILABLE no', 'pending'])
   })

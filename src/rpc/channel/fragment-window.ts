@@ -1,0 +1,72 @@
+/**
+ * Limits how many fragments may be on their way to the peer. The kernel accepts megabytes, and a small frame that is
+ * written after them has to wait until the peer has read them all. The peer therefore acknowledges each fragment that
+ * has `MORE_FLAG`, and the rest of a large message waits in the `FragmentQueue`, where small frames overtake it.
+ *
+ * The window follows the round trip of the fragments, like that of TCP Vegas. It doubles in each round trip while the
+ * fragments meet no queue, so that it can fill a high-latency link, and it shrinks slowly while they do.
+ *
+ * The class has no clock. The times passed to it must exclude the time in which this process was stalled.
+ */
+
+/** The initial and smallest window. One fragment travels while the peer reads the other. */
+export const WINDOW_FRAGMENTS_MIN = 2
+/** The largest window, 32 MiB. */
+export const WINDOW_FRAGMENTS_MAX = 512
+/** With a round trip below this, the peer's CPU limits the throughput, and a larger window would only add delay. */
+const LOW_LATENCY_MS = 0.5
+/** A fragment has waited in a queue if its round trip exceeds the shortest one by this factor. */
+const QUEUED_FACTOR = 1.5
+/** How much each such fragment shrinks the window. It is small, so that one pause of the peer costs little. */
+const SHRINK_FRAGMENTS = 0.25
+
+export class FragmentWindow {
+  #size = WINDOW_FRAGMENTS_MIN
+  #sentCount = 0
+  #acknowledgedCount = 0
+  /** When each unacknowledged fragment was sent, by its sequence number. Those beyond the window have no entry. */
+  readonly #sentAt = new Map<number, number>()
+  #shortestRttMs = 0
+  /** Since when a message has waited for an acknowledgement. */
+  #blockedSince: number | undefined
+
+  get unacknowledged(): number {
+    return this.#sentCount - this.#acknowledgedCount
+  }
+
+  get isFull(): boolean {
+    return this.unacknowledged + 1 > this.#size
+  }
+
+  noteSent(now: number): void {
+    if (!this.isFull) this.#sentAt.set(this.#sentCount, now)
+    this.#sentCount++
+  }
+
+  /** Acknowledges the `count` oldest fragments. Returns false, and changes nothing, if the count is impossible. */
+  handleAck(count: number, now: number): boolean {
+    if (count === 0 || count > this.unacknowledged) return false
+    this.#blockedSince = undefined
+    for (let i = 0; i < count; i++) {
+      const sentAt = this.#sentAt.get(this.#acknowledgedCount)
+      this.#sentAt.delete(this.#acknowledgedCount++)
+      if (sentAt !== undefined) this.#resize(now - sentAt)
+    }
+    return true
+  }
+
+  /** Must be called regularly. Returns how long messages have waited without any acknowledgement arriving. */
+  blockedMs(now: number, hasWaitingMessages: boolean): number {
+    this.#blockedSince = hasWaitingMessages && this.isFull ? (this.#blockedSince ?? now) : undefined
+    return now - (this.#blockedSince ?? now)
+  }
+
+  #resize(rttMs: number): void {
+    // The smallest window builds no queue of its own, so a longer round trip then means that the link has changed.
+    this.#shortestRttMs = this.#size === WINDOW_FRAGMENTS_MIN ? rttMs : Math.min(this.#shortestRttMs, rttMs)
+    const isWorthGrowing = rttMs >= LOW_LATENCY_MS && rttMs <= this.#shortestRttMs * QUEUED_FACTOR
+    this.#size = isWorthGrowing
+      ? Math.min(WINDOW_FRAGMENTS_MAX, this.#size + 1)
+      : Math.max(WINDOW_FRAGMENTS_MIN, this.#size - SHRINK_FRAGMENTS)
+  }
+}
