@@ -6,7 +6,7 @@ import type { Counters } from '../../base/counters.js'
 import { RpcError } from '../../base/errors.js'
 import { messageOf } from '../../base/names.js'
 import type { StreamEndReason } from '../api/call-options.js'
-import { decodePart, type PayloadCodec, PayloadError } from '../codec/codec.js'
+import { codecForPeer, decodePart, type PayloadCodec, PayloadError } from '../codec/codec.js'
 import { ItemSender } from '../streams/item-sender.js'
 import { ReceivedItems } from '../streams/received-items.js'
 import { type InitialWindow, windowFor } from '../streams/stream-window.js'
@@ -94,7 +94,16 @@ export class ChannelStreams<C> {
   open(id: number, call: C, { sends, window, isGranted, onStopped }: CallStreamOptions): CallStreams<C> {
     const { writer, codec, onWritten, share, budget, decodedMemory, now } = this.#options
     const { frameBytesMax } = this
-    const sent = sends ? new ItemSender({ id, outlet: writer, codec, frameBytesMax, onWritten, share }) : undefined
+    const sent = sends
+      ? new ItemSender({
+          id,
+          outlet: writer,
+          codec: codecForPeer(codec, writer.sendsBundles),
+          frameBytesMax,
+          onWritten,
+          share,
+        })
+      : undefined
     const path = { now, ping: () => this.#write(FrameKind.ping, id) }
     const grant = (credit: Credit): void => this.#grant(id, credit)
     const received =

@@ -131,6 +131,10 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
     this.#requests = new RequestWriter(this.#channel.writer)
   }
 
+  get sendsBundles(): boolean {
+    return this.#channel.writer.sendsBundles
+  }
+
   get isReady(): boolean {
     return this.#channel.state === 'open' && !this.#isLeaving
   }

@@ -130,6 +130,14 @@ export class Peer implements ClientOwner, AttemptHolder {
     }
   }
 
+  /**
+   * Whether a payload for `target` may have bundled strings. A queued call may be sent on a later connection, and only
+   * the boot ID ensures that this connection leads to the same process.
+   */
+  acceptsBundles({ bootId }: PeerTarget): boolean {
+    return bootId !== '' && bootId === this.target.bootId && this.#current?.sendsBundles === true
+  }
+
   /** Sends the call, queues it until the connection is open, or refuses it. */
   send(attempt: RemoteAttempt, payload: Uint8Array, now: number): void {
     this.#calls++

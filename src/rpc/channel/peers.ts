@@ -13,6 +13,7 @@ import { TaskBatcher } from '../../base/task-batcher.js'
 import type { Attempt, CallRequest } from '../api/call-request.js'
 import type { Candidate, CircuitTarget, PeerEvidence } from '../api/directory.js'
 import { closeStreams } from '../api/user-streams.js'
+import { codecForPeer } from '../codec/codec.js'
 import { ValueError } from '../codec/values.js'
 import { CLOSE_MS } from '../wire/limits.js'
 import { type AttemptOwner, RemoteAttempt } from './attempt.js'
@@ -198,7 +199,7 @@ export class Peers implements AttemptOwner {
       this.#refuse(attempt)
       return
     }
-    const payload = this.#encode(attempt)
+    const payload = this.#encode(attempt, candidate)
     if (payload === undefined) return
     const peer = this.#peerFor(candidate)
     if (peer === undefined) {
@@ -225,9 +226,11 @@ export class Peers implements AttemptOwner {
     else attempt.refuse('DEADLINE_EXCEEDED', 'no', 'the deadline had passed before the call was sent')
   }
 
-  #encode(attempt: RemoteAttempt): Uint8Array | undefined {
+  /** Each attempt is encoded for its own target, so a failover or a hedge may go to a node of another version. */
+  #encode(attempt: RemoteAttempt, target: PeerTarget): Uint8Array | undefined {
     try {
-      return this.#options.codec.encode(attempt.request.args, 'args')
+      const acceptsBundles = this.#knownPeer(target.node)?.acceptsBundles(target) === true
+      return codecForPeer(this.#options.codec, acceptsBundles).encode(attempt.request.args, 'args')
     } catch (error) {
       closeStreams(attempt.request.args)
       attempt.fail(encodingError(attempt, error))
@@ -235,11 +238,15 @@ export class Peers implements AttemptOwner {
     }
   }
 
+  #knownPeer(node: string): Peer | undefined {
+    if (this.#last?.target.node !== node) this.#last = this.#peers.get(node)
+    return this.#last
+  }
+
   /** Returns `undefined` if the address is malformed. */
   #peerFor(candidate: PeerTarget): Peer | undefined {
     const { node, bootId, address } = candidate
-    const known = this.#last?.target.node === node ? this.#last : this.#peers.get(node)
-    this.#last = known
+    const known = this.#knownPeer(node)
     if (known?.target.address === address && known.target.bootId === bootId) return known
     return this.#newPeer(candidate)
   }

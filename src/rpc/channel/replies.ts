@@ -7,7 +7,7 @@ import type { RemoteFailure, RpcError } from '../../base/errors.js'
 import { messageOf } from '../../base/names.js'
 import type { Outcome } from '../api/call-request.js'
 import { closeStreams } from '../api/user-streams.js'
-import type { PayloadCodec } from '../codec/codec.js'
+import { codecForPeer, type PayloadCodec } from '../codec/codec.js'
 import { detailsToPayload, refusalToPayload, remoteFailureToPayload } from '../codec/remote-payload.js'
 import { ValueError } from '../codec/values.js'
 import { type ErrorHead, encodeErrorHead, encodeGoingAway } from '../wire/envelope.js'
@@ -77,7 +77,7 @@ export class ReplyWriter {
   #result(id: number, value: unknown): void {
     let payload: Uint8Array
     try {
-      payload = this.#codec.encode(value, 'result')
+      payload = codecForPeer(this.#codec, this.#writer.sendsBundles).encode(value, 'result')
     } catch (error) {
       closeStreams(value)
       this.#encodingFailed(id, error)

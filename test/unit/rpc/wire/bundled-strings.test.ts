@@ -1,0 +1,73 @@
+/** Bundled strings are sent only to peers that accept them. */
+import { afterEach, expect, it, vi } from 'vitest'
+import { isBundled } from '../../../../src/rpc/codec/bundle.js'
+import { type CodecChoice, PlainCodec } from '../../../../src/rpc/codec/codec.js'
+import { Feature, OWN_FEATURES, PREAMBLE_BYTES } from '../../../../src/rpc/wire/frame.js'
+import { createTestNetwork } from '../../../../src/testing/index.js'
+import { oldHello, oldWelcome, SessionPair } from '../../../support/session-pair.js'
+
+const TEXT = 'Съешь же ещё этих мягких французских булок. '.repeat(5)
+
+const json: CodecChoice = {
+  name: 'json',
+  encode: (value) => Buffer.from(JSON.stringify(value)),
+  decode: (bytes) => JSON.parse(Buffer.from(bytes).toString()),
+}
+
+afterEach(() => {
+  vi.restoreAllMocks()
+})
+
+it.each<[string, CodecChoice, CodecChoice, string[]]>([
+  ['the default codec', 'plain', 'plain', ['result', 'args', 'result', 'args', 'item']],
+  ["a caller with the codec 'msgpack'", 'msgpack', 'plain', ['result', 'result', 'item']],
+  ["a callee with the codec 'msgpack'", 'plain', 'msgpack', ['args', 'args']],
+  ['a custom codec', json, json, []],
+])('text arrives with %s, and is bundled only after the handshake', async (_what, calling, serving, expected) => {
+  const encodeBundled = vi.spyOn(PlainCodec.prototype, 'encodeBundled')
+  const net = createTestNetwork()
+  try {
+    const caller = await net.node({ rpc: { codec: calling } })
+    const callee = await net.node({ rpc: { codec: serving } })
+    await callee.provide('texts', {
+      echo: (text: string) => text,
+      async *feed(text: string) {
+        yield text
+      },
+    })
+    await net.settled()
+    const arrived = [await caller.callCb('texts', 'echo', [TEXT]), await caller.callCb('texts', 'echo', [TEXT])]
+    for await (const item of caller.streamCb('texts', 'feed', [TEXT])) arrived.push(item)
+    expect(arrived).toEqual([TEXT, TEXT, TEXT])
+    const withText = encodeBundled.mock.calls.filter(([value]) => String(value) === TEXT)
+    expect(withText.map(([, root]) => root)).toEqual(expected)
+  } finally {
+    await net.close()
+  }
+})
+
+function resultIsBundled(pair: SessionPair): boolean {
+  pair.start()
+  pair.deliver()
+  pair.arrived[0]?.settle({ ok: true, value: TEXT })
+  return isBundled(pair.calleeLink.take(), PREAMBLE_BYTES)
+}
+
+it.each([
+  [OWN_FEATURES, true],
+  [OWN_FEATURES & ~Feature.bundledStrings, false],
+])('a result for a caller with the features %i is bundled: %s', (features, expected) => {
+  const pair = new SessionPair({ callee: { codec: new PlainCodec() } })
+  pair.caller.handleOpen()
+  pair.callerLink.take()
+  pair.sendToCallee(oldHello(features))
+  pair.calleeLink.take()
+  pair.answer(oldWelcome(features))
+  expect([resultIsBundled(pair), pair.caller.sendsBundles]).toEqual([expected, expected])
+})
+
+it('a result is not bundled for a caller with a lowered size limit', () => {
+  const pair = new SessionPair({ callee: { codec: new PlainCodec() }, callerLimits: { frameBytesMax: 65_536 } })
+  pair.handshake()
+  expect([resultIsBundled(pair), pair.arrived.length]).toEqual([false, 1])
+})
