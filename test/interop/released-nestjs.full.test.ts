@@ -34,7 +34,8 @@ for (const { commit } of RELEASES.slice(1)) {
       )
       await apps.serve(app, { strategy: new serving.ShoalServer({ node: server }) })
       await web.waitForServices(['shop'])
-      client = apps.add(new calling.ShoalClient({ node: web }))
+      // The timeout is long, so that only unsubscribing can cancel a handler.
+      client = apps.add(new calling.ShoalClient({ node: web, call: { timeout: 3_600_000 } }))
     })
     afterAll(() => apps.close())
 
