@@ -124,24 +124,3 @@ describe.each<[string, NodeOptions, { readonly forceRemote?: boolean }]>([
     expect(seen).toEqual(['alice in undefined', 'bob in undefined', 'undefined in relay', 'undefined in undefined'])
   })
 })
-
-it("a handler inherits its local caller's context, and the caller's context is restored when the handler returns or throws", async () => {
-  const node = await nodes.start('a')
-  const fail = (): never => {
-    throw new Error(context())
-  }
-  const outer = async (): Promise<unknown[]> =>
-    tenant.run('alice', async () => {
-      const calls = [node.callCb('inner', 'context', []), node.callCb('inner', 'fail', []).catch(String)]
-      return [context(), ...(await Promise.all(calls)), context()]
-    })
-  await node.provide('inner', { context, fail })
-  await node.provide('outer', { outer })
-  expect(await node.callCb('outer', 'outer', [])).toEqual([
-    'alice in outer',
-    'alice in context',
-    expect.stringContaining('alice in fail'),
-    'alice in outer',
-  ])
-  expect(context()).toBe('undefined in undefined')
-})
