@@ -6,6 +6,8 @@
  * The window follows the round trip of the fragments, like that of TCP Vegas. It doubles in each round trip while the
  * fragments meet no queue, so that it can fill a high-latency link, and it shrinks slowly while they do.
  *
+ * Waiting for acknowledgements costs throughput, so the window applies only while small messages share the connection.
+ *
  * The class has no clock. The times passed to it must exclude the time in which this process was stalled.
  */
 
@@ -15,18 +17,26 @@ export const WINDOW_FRAGMENTS_MIN = 2
 export const WINDOW_FRAGMENTS_MAX = 512
 /** With a round trip below this, the peer's CPU limits the throughput, and a larger window would only add delay. */
 const LOW_LATENCY_MS = 0.5
-/** A fragment has waited in a queue if its round trip exceeds the shortest one by this factor. */
-const QUEUED_FACTOR = 1.5
+/**
+ * A fragment has waited in a queue if its round trip exceeds the shortest one by this factor. A lower factor would
+ * mistake the jitter of busy hosts for a queue.
+ */
+const QUEUED_FACTOR = 3
 /** How much each such fragment shrinks the window. It is small, so that one pause of the peer costs little. */
 const SHRINK_FRAGMENTS = 0.25
+/** The window applies for this long after a small message. */
+const SHARED_MS = 1_000
 
 export class FragmentWindow {
   #size = WINDOW_FRAGMENTS_MIN
   #sentCount = 0
   #acknowledgedCount = 0
-  /** When each unacknowledged fragment was sent, by its sequence number. Those beyond the window have no entry. */
+  /** When each unacknowledged fragment was sent, by its sequence number. Only those within the window are timed. */
   readonly #sentAt = new Map<number, number>()
   #shortestRttMs = 0
+  /** Whether a small message was sent since the last sweep. A new connection is assumed to carry some. */
+  #hasSmallMessage = true
+  #sharedUntil: number | undefined
   /** Since when a message has waited for an acknowledgement. */
   #blockedSince: number | undefined
 
@@ -35,11 +45,16 @@ export class FragmentWindow {
   }
 
   get isFull(): boolean {
-    return this.unacknowledged + 1 > this.#size
+    return this.#isShared() && this.unacknowledged + 1 > this.#size
+  }
+
+  /** This only sets a flag, which the next sweep evaluates. */
+  noteSmallMessage(): void {
+    this.#hasSmallMessage = true
   }
 
   noteSent(now: number): void {
-    if (!this.isFull) this.#sentAt.set(this.#sentCount, now)
+    if (this.#isShared() && !this.isFull) this.#sentAt.set(this.#sentCount, now)
     this.#sentCount++
   }
 
@@ -47,6 +62,8 @@ export class FragmentWindow {
   handleAck(count: number, now: number): boolean {
     if (count === 0 || count > this.unacknowledged) return false
     this.#blockedSince = undefined
+    // The window is lifted here and not in a sweep, because only an acknowledgement resumes the sending.
+    if (this.#sharedUntil !== undefined && now >= this.#sharedUntil) this.#sharedUntil = undefined
     for (let i = 0; i < count; i++) {
       const sentAt = this.#sentAt.get(this.#acknowledgedCount)
       this.#sentAt.delete(this.#acknowledgedCount++)
@@ -56,9 +73,15 @@ export class FragmentWindow {
   }
 
   /** Must be called regularly. Returns how long messages have waited without any acknowledgement arriving. */
-  blockedMs(now: number, hasWaitingMessages: boolean): number {
+  sweep(now: number, hasWaitingMessages: boolean): number {
+    if (this.#hasSmallMessage) this.#sharedUntil = now + SHARED_MS
+    this.#hasSmallMessage = false
     this.#blockedSince = hasWaitingMessages && this.isFull ? (this.#blockedSince ?? now) : undefined
     return now - (this.#blockedSince ?? now)
+  }
+
+  #isShared(): boolean {
+    return this.#hasSmallMessage || this.#sharedUntil !== undefined
   }
 
   #resize(rttMs: number): void {

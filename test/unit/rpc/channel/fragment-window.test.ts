@@ -117,13 +117,13 @@ describe.each(['request', 'reply'])('a large %s', (kind) => {
   const send = (scene: Scene, bytes: number) => (kind === 'request' ? scene.call(bytes, 0) : scene.call(0, bytes))
   const idealMs = ({ rttMs, bytesPerMs }: Path, bytes: number): number => rttMs + bytes / bytesPerMs
 
-  it('delays small calls on a slow link by a few fragments, and still fills the link', () => {
+  it('delays small calls on a slow link by a fraction of its size, and still fills the link', () => {
     const scene = new Scene({ rttMs: 2, bytesPerMs: 10_000 })
-    const large = send(scene, 4 * MIB)
+    const large = send(scene, 8 * MIB)
     const latencies: number[] = []
     while (large.outcome === undefined) latencies.push(scene.finish(scene.call(0, 0)))
-    expect(Math.max(...latencies)).toBeLessThan(idealMs(scene.path, 8 * FRAGMENT_BYTES))
-    expect(idealMs(scene.path, 4 * MIB) / scene.pair.now).toBeGreaterThan(0.9)
+    expect(Math.max(...latencies)).toBeLessThan(idealMs(scene.path, 16 * FRAGMENT_BYTES))
+    expect(idealMs(scene.path, 8 * MIB) / scene.pair.now).toBeGreaterThan(0.9)
   })
 
   it.each([1, 50])('fills a link with a round trip of %d ms once the window has grown', (rttMs) => {
@@ -217,6 +217,19 @@ describe('a full window', () => {
     expect(fragmentsFrom(pair.callerLink)).toBe(1)
   })
 
+  it('is lifted a second after the last small message, and applies again after the next one', () => {
+    const pair = connectedPair()
+    pair.start(large)
+    pair.caller.sweep(0)
+    expect(fragmentsFrom(pair.callerLink)).toBe(2)
+    pair.now = 1_000
+    pair.forgeAnswer(FrameKind.fragmentAck, 0, ackBody(1))
+    expect(fragmentsFrom(pair.callerLink)).toBe(14)
+    pair.start(large)
+    pair.start()
+    expect(fragmentsFrom(pair.callerLink)).toBe(0)
+  })
+
   it('fails the calls after stallMs if the callee answers pings but acknowledges nothing', () => {
     const pair = connectedPair()
     const call = pair.start(large)
@@ -239,6 +252,9 @@ describe('a full window', () => {
     for (; pair.now <= 100_000 && pair.calleeLink.isOpen; pair.now += 20_000) {
       fragmentsFrom(pair.calleeLink)
       pair.callee.sweep(pair.now)
+      pair.start()
+      pair.deliver()
+      pair.arrived.at(-1)?.settle({ ok: true, value: 'small' })
       if (isAcknowledging) pair.forge(FrameKind.fragmentAck, 0, ackBody(1))
     }
     expect(pair.counters.snapshot()).toEqual(counters)
