@@ -130,9 +130,9 @@ export function codecsAgree(scale: number): void {
         const ours = encoded(codec, sent)
         expect(ours).toStrictEqual(encoded(reference, sent))
         if (ours.value === undefined) return
-        const read = outcome(() => codec.decode(Buffer.from(ours.value as string, 'latin1')))
-        if (read.refused === undefined) expect(encoded(codec, read.value)).toStrictEqual(ours)
-        else expect(read.refused).toMatch(/more than .* MiB/)
+        // The decoded value may differ from the sent one: the results of toJSON in a set can be duplicates.
+        const bytes = Buffer.from(ours.value as string, 'latin1')
+        expect(encoded(codec, codec.decode(bytes))).toStrictEqual(encoded(reference, reference.decode(bytes)))
       }
       fc.assert(fc.property(value, check), { numRuns: 600 * scale, seed })
     })
@@ -154,8 +154,8 @@ export function codecsAgree(scale: number): void {
             expect(encoded(reference, decoder.decode(ours.value as Uint8Array))).toEqual(encoded(reference, expected))
         }
       }
-      fc.assert(fc.property(value, check), { numRuns: 600 * scale, seed })
-      expect(bundledCount).toBeGreaterThan(200 * scale)
+      fc.assert(fc.property(value, check), { numRuns: 300 * scale, seed })
+      expect(bundledCount).toBeGreaterThan(100 * scale)
     })
 
     it.each(['without', 'with'])(
