@@ -95,6 +95,8 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
   readonly #sentOneWayCalls = new SentOneWayCalls()
   /** One-way calls whose requests have not reached the socket yet. */
   #unsentOneWayCalls: RemoteAttempt[] = []
+  /** Whether a one-way call has been written since the callee last owed no acknowledgement. */
+  #hasOneWayCallAtRisk = false
   /** The largest message that the callee accepts. */
   #frameBytesMax = 0
   #canStream = false
@@ -141,6 +143,14 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
 
   get isStalled(): boolean {
     return this.#earlyPing?.isStalled === true
+  }
+
+  /**
+   * Whether closing now could lose one-way calls that have already resolved. An acknowledgement that reaches a closed
+   * socket resets the connection, which discards what the callee has not read yet.
+   */
+  get isDeliveringOneWayCalls(): boolean {
+    return this.#hasOneWayCallAtRisk && this.#channel.isLive()
   }
 
   get pendingCount(): number {
@@ -315,6 +325,7 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
     if (this.#earlyPing !== undefined) this.#handleEarlyAnswer(this.#earlyPing)
     channel.read(chunk, length)
     if (!channel.isLive()) return
+    this.#hasOneWayCallAtRisk &&= channel.writer.awaitsAcks
     if ((!this.wasReady || this.#isRevalidating) && this.isReady) {
       this.wasReady = true
       this.#isRevalidating = false
@@ -451,6 +462,7 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
       if (call.queuedMessage?.isSent === false) this.#unsentOneWayCalls.push(call)
       else if (this.#pending.take(call.id) === call) {
         this.#sentOneWayCalls.add(call)
+        this.#hasOneWayCallAtRisk = this.#channel.writer.awaitsAcks
         call.succeed(undefined)
       }
     }

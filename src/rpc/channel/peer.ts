@@ -106,6 +106,11 @@ export class Peer implements ClientOwner, AttemptHolder {
     return this.#connections().reduce((sum, connection) => sum + connection.count(isUnawaited), waiting)
   }
 
+  /** Whether the process should wait for one-way calls that have resolved. It does not wait for an unresponsive peer. */
+  isDeliveringOneWayCalls(): boolean {
+    return !this.#isUnresponsive && this.#connections().some((connection) => connection.isDeliveringOneWayCalls)
+  }
+
   /** When the current connection was last used, or `undefined` if there is none or calls still need it. */
   idleSince(): number | undefined {
     const current = this.#current

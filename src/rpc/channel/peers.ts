@@ -110,8 +110,9 @@ export class Peers implements AttemptOwner {
 
   /** Whether any calls are in flight that the process should wait for. */
   isCalling(): boolean {
-    const unawaited = this.#all().reduce((sum, peer) => sum + peer.countUnawaited(), 0)
-    return this.#inFlight + this.#streams > unawaited
+    const peers = this.#all()
+    const unawaited = peers.reduce((sum, peer) => sum + peer.countUnawaited(), 0)
+    return this.#inFlight + this.#streams > unawaited || peers.some((peer) => peer.isDeliveringOneWayCalls())
   }
 
   pending(node: string): number {
