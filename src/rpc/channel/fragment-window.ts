@@ -7,6 +7,7 @@
  * fragments meet no queue, so that it can fill a high-latency link, and it shrinks slowly while they do.
  *
  * Waiting for acknowledgements costs throughput, so the window applies only while small messages share the connection.
+ * It is also lifted while no acknowledgement arrives, so that the kernel buffers a message for a stalled peer.
  *
  * The class has no clock. The times passed to it must exclude the time in which this process was stalled.
  */
@@ -26,6 +27,8 @@ const QUEUED_FACTOR = 3
 const SHRINK_FRAGMENTS = 0.25
 /** The window applies for this long after a small message. */
 const SHARED_MS = 1_000
+/** The window is lifted when a message has waited this long for an acknowledgement. */
+const BLOCKED_MS_MAX = 1_000
 
 export class FragmentWindow {
   #size = WINDOW_FRAGMENTS_MIN
@@ -39,13 +42,14 @@ export class FragmentWindow {
   #sharedUntil: number | undefined
   /** Since when a message has waited for an acknowledgement. */
   #blockedSince: number | undefined
+  #isLifted = false
 
   get unacknowledged(): number {
     return this.#sentCount - this.#acknowledgedCount
   }
 
   get isFull(): boolean {
-    return this.#isShared() && this.unacknowledged + 1 > this.#size
+    return this.#applies() && this.unacknowledged + 1 > this.#size
   }
 
   /** This only sets a flag, which the next sweep evaluates. */
@@ -54,7 +58,7 @@ export class FragmentWindow {
   }
 
   noteSent(now: number): void {
-    if (this.#isShared() && !this.isFull) this.#sentAt.set(this.#sentCount, now)
+    if (this.#applies() && !this.isFull) this.#sentAt.set(this.#sentCount, now)
     this.#sentCount++
   }
 
@@ -62,7 +66,8 @@ export class FragmentWindow {
   handleAck(count: number, now: number): boolean {
     if (count === 0 || count > this.unacknowledged) return false
     this.#blockedSince = undefined
-    // The window is lifted here and not in a sweep, because only an acknowledgement resumes the sending.
+    this.#isLifted = false
+    // Sharing ends here and not in a sweep, because an acknowledgement resumes the sending.
     if (this.#sharedUntil !== undefined && now >= this.#sharedUntil) this.#sharedUntil = undefined
     for (let i = 0; i < count; i++) {
       const sentAt = this.#sentAt.get(this.#acknowledgedCount)
@@ -72,16 +77,18 @@ export class FragmentWindow {
     return true
   }
 
-  /** Must be called regularly. Returns how long messages have waited without any acknowledgement arriving. */
-  sweep(now: number, hasWaitingMessages: boolean): number {
+  /** Must be called regularly. Returns true if it has lifted the window, so that sending can resume. */
+  sweep(now: number, hasWaitingMessages: boolean): boolean {
     if (this.#hasSmallMessage) this.#sharedUntil = now + SHARED_MS
     this.#hasSmallMessage = false
     this.#blockedSince = hasWaitingMessages && this.isFull ? (this.#blockedSince ?? now) : undefined
-    return now - (this.#blockedSince ?? now)
+    if (now - (this.#blockedSince ?? now) < BLOCKED_MS_MAX) return false
+    this.#isLifted = true
+    return true
   }
 
-  #isShared(): boolean {
-    return this.#hasSmallMessage || this.#sharedUntil !== undefined
+  #applies(): boolean {
+    return !this.#isLifted && (this.#hasSmallMessage || this.#sharedUntil !== undefined)
   }
 
   #resize(rttMs: number): void {

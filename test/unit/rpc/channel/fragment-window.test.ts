@@ -230,34 +230,29 @@ describe('a full window', () => {
     expect(fragmentsFrom(pair.callerLink)).toBe(0)
   })
 
-  it('fails the calls after stallMs if the callee answers pings but acknowledges nothing', () => {
+  it('is lifted for a callee that acknowledges nothing, and applies again after an acknowledgement', () => {
     const pair = connectedPair()
-    const call = pair.start(large)
-    while (pair.callerLink.isOpen && pair.now < 60_000) {
-      fragmentsFrom(pair.callerLink)
-      pair.callerLink.sent++
-      pair.forgeAnswer(FrameKind.pong, 0)
-      pair.caller.sweep(pair.now)
-      pair.now += 1_000
-    }
-    pair.caller.handleClose(undefined)
-    expect([pair.now, outcomeOf(call)]).toEqual([32_000, 'CONNECTION_LOST no'])
+    pair.start(large)
+    expect(fragmentsFrom(pair.callerLink)).toBe(2)
+    for (; pair.now <= 2_000; pair.now += 500) pair.caller.sweep(pair.now)
+    const rest = fragmentsFrom(pair.callerLink)
+    expect(rest).toBeGreaterThan(10)
+    pair.forgeAnswer(FrameKind.fragmentAck, 0, ackBody(rest))
+    pair.start()
+    pair.start(large)
+    expect(fragmentsFrom(pair.callerLink)).toBeLessThanOrEqual(4)
   })
 
-  it.each([
-    ['closes the connection of a caller that acknowledges nothing', false, { 'caller-stalled': 1 }],
-    ['keeps the connection of a caller that acknowledges slowly', true, {}],
-  ])('%s', (_name, isAcknowledging, counters) => {
+  it('leaves the reply for a stalled caller to the kernel, and keeps the connection', () => {
     const pair = pairWithLargeReply()
-    for (; pair.now <= 100_000 && pair.calleeLink.isOpen; pair.now += 20_000) {
-      fragmentsFrom(pair.calleeLink)
+    let fragments = 0
+    for (; pair.now <= 100_000; pair.now += 1_000) {
       pair.callee.sweep(pair.now)
-      pair.start()
-      pair.deliver()
-      pair.arrived.at(-1)?.settle({ ok: true, value: 'small' })
-      if (isAcknowledging) pair.forge(FrameKind.fragmentAck, 0, ackBody(1))
+      fragments += fragmentsFrom(pair.calleeLink)
     }
-    expect(pair.counters.snapshot()).toEqual(counters)
+    expect(fragments).toBeGreaterThan(10)
+    expect(pair.counters.snapshot()).toEqual({})
+    expect(pair.calleeLink.isOpen).toBe(true)
   })
 
   it('does not hold back a callee that stops reading because too many replies are waiting', () => {
