@@ -2,6 +2,7 @@
  * The worker program of most suites. It runs one node, handles the requests of the benchmark, and reports timestamped
  * membership and service events.
  */
+import { readSync } from 'node:fs'
 import { findRealisticService } from '../harness/realistic-services.js'
 import { sendEvent, serveRequests } from '../harness/serve-requests.js'
 import {
@@ -80,6 +81,9 @@ const handlers: WorkerRequests = {
   async block(blockedMs, periodMs) {
     clearInterval(blocking)
     if (blockedMs > 0) blocking = setInterval(() => spinFor(blockedMs * 1e3), periodMs)
+  },
+  async freeze() {
+    setImmediate(() => readSync(0, new Uint8Array(1)))
   },
   async subscribe(plan) {
     subscribers ??= new Subscribers(started())

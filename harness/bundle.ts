@@ -18,7 +18,8 @@ const codeBySource = new Map<string, string>()
 export async function bundle(source: string, into?: string): Promise<Bundle> {
   const folder = into ?? (await mkdtemp(join(tmpdir(), 'shoal-program-')))
   const file = join(folder, 'program.mjs')
-  await symlink(join(ROOT, 'node_modules'), join(folder, 'node_modules'))
+  // Windows lets every user create a junction, but not a symbolic link. Other systems ignore the type.
+  await symlink(join(ROOT, 'node_modules'), join(folder, 'node_modules'), 'junction')
   const known = codeBySource.get(source)
   if (known === undefined) {
     await make(source, folder)

@@ -30,6 +30,8 @@ export interface ForkSettings {
   readonly execArgv?: readonly string[]
   /** A command prefix that replaces itself with Node.js, such as `nsenter` or `taskset`. */
   readonly wrapper?: readonly string[]
+  /** Default `ignore`. */
+  readonly stdin?: 'pipe' | 'ignore'
   /** Default `pipe`, which collects the output in `ManagedProcess.stderr`. */
   readonly stderr?: 'pipe' | 'inherit'
 }
@@ -167,10 +169,10 @@ export class ProcessOwner {
   /** Starts a Node.js program with an IPC channel. */
   fork<Requests extends RequestTable = RequestTable>(
     file: string,
-    { name = file, args = [], execArgv = [], wrapper = [], stderr = 'pipe' }: ForkSettings = {},
+    { name = file, args = [], execArgv = [], wrapper = [], stdin = 'ignore', stderr = 'pipe' }: ForkSettings = {},
   ): ManagedProcess<Requests> {
     const [command = process.execPath, ...rest] = [...wrapper, process.execPath, ...execArgv, file, ...args]
-    return this.spawn(command, rest, { name, stdio: ['ignore', 'ignore', stderr, 'ipc'] })
+    return this.spawn(command, rest, { name, stdio: [stdin, 'ignore', stderr, 'ipc'] })
   }
 
   /** Bundles a program, given by its path from the project root, and returns the path of the bundle. */

@@ -25,7 +25,7 @@ export function networkMissing(...tools: readonly string[]): string | undefined 
   ]
   const { error, status, stderr } = spawnSync('unshare', ['-n', 'sh', '-ec', probe.join('\n')], { encoding: 'utf8' })
   if (error === undefined && status === 0) return undefined
-  const reason = `root, unshare, ${['ip', 'nft', ...tools].join(', ')} are needed: ${error?.message ?? stderr.trim()}`
+  const reason = `Linux, root, unshare, ${['ip', 'nft', ...tools].join(', ')} are needed: ${error?.message ?? stderr.trim()}`
   process.stderr.write(`\n!!! tests in network namespaces are skipped: ${reason}\n\n`)
   return reason
 }

@@ -84,6 +84,7 @@ export function callPeers(library: string, runId: string): readonly CallPeer[] {
       name: 'NATS',
       needs: {
         nodeMajor: 22,
+        linux: true, // The broker is started through `setpriv`.
         npm: { folder: 'nats', packages: ['@nats-io/transport-node'] },
         program: { command: 'nats-server', versionArgs: ['--version'], debian: 'nats-server' },
       },

@@ -43,7 +43,7 @@ export class ProcessCluster {
     this.#parts = parts
   }
 
-  /** The workers that are running and not suspended. */
+  /** The workers that are running and not frozen. */
   get workers(): Worker[] {
     return [...this.#workers].filter((worker) => worker.isResponsive)
   }

@@ -3,7 +3,7 @@
  * file, Debian packages are installed only on request, and programs are compiled. A peer that cannot be prepared is
  * reported with the reason.
  */
-import { execFile } from 'node:child_process'
+import { exec, execFile } from 'node:child_process'
 import { existsSync, mkdirSync, readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
@@ -13,6 +13,8 @@ export const PEERS_FOLDER: string = resolve(import.meta.dirname, '../peers')
 const INSTALL_TIMEOUT_MS = 600_000
 
 export interface PeerRequirements {
+  /** Set if the peer runs only on Linux. Debian packages imply this requirement. */
+  readonly linux?: true
   /** The oldest major version of Node.js that the peer's packages support. */
   readonly nodeMajor?: number
   /** The folder that holds the peer's package.json, and the packages whose versions are printed. */
@@ -40,7 +42,8 @@ export interface InstallOptions {
 }
 
 export async function prepare(needs: PeerRequirements, options: InstallOptions): Promise<Readiness> {
-  const { nodeMajor = 0, npm, program, debian, build } = needs
+  const { linux, nodeMajor = 0, npm, program, debian, build } = needs
+  if ((linux || debian !== undefined) && process.platform !== 'linux') return { ready: false, reason: 'it needs Linux' }
   if (Number.parseInt(process.versions.node, 10) < nodeMajor) {
     return { ready: false, reason: `it needs Node.js ${nodeMajor} or newer, but this is ${process.versions.node}` }
   }
@@ -64,7 +67,8 @@ async function prepareNpm({ folder, packages }: NonNullable<PeerRequirements['np
   const isComplete = existsSync(join(cwd, 'node_modules/.package-lock.json'))
   if (!isComplete || packages.some((name) => versionOf(name) !== dependencies[name])) {
     log(`npm ci in bench/peers/${folder} (${packages.join(', ')})`)
-    await run('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund'], { cwd, timeout: INSTALL_TIMEOUT_MS })
+    // On Windows, npm is a batch file, which only a shell can start.
+    await promisify(exec)('npm ci --ignore-scripts --no-audit --no-fund', { cwd, timeout: INSTALL_TIMEOUT_MS })
   }
   return packages.map((name) => `${name} ${versionOf(name)}`)
 }

@@ -146,6 +146,8 @@ export interface WorkerRequests {
   enableMetrics(): Promise<void>
   /** Blocks the event loop for `blockedMs` in every period from now on. A `blockedMs` of 0 stops the blocking. */
   block(blockedMs: number, periodMs: number): Promise<void>
+  /** Replies, and then blocks the event loop without using the CPU, until stdin delivers a byte or closes. */
+  freeze(): Promise<void>
   subscribe(plan: SubscriberPlan): Promise<void>
   /** Returns the latencies from scheduled publish to handler, for the events received since the previous request. */
   takeReceived(): Promise<Pick<Latencies, 'count' | 'percentiles'>>

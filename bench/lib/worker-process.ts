@@ -1,4 +1,4 @@
-/** A worker process of a benchmark. It adds timestamps for signals and a log of observations to the process harness. */
+/** A worker process of a benchmark. It adds freezing, timestamps and a log of observations to the process harness. */
 import type { ManagedProcess, ProcessOwner } from '../../harness/process.js'
 import type { ArgsOf, ResultOf } from '../../harness/serve-requests.js'
 import { machineMs } from './clock.js'
@@ -24,11 +24,17 @@ export class Worker<Requests extends Closable = WorkerRequests> {
   readonly name: string
   readonly #process: ManagedProcess<Requests>
   readonly #log = new EventLog<Observation>()
-  #isPaused = false
+  #isFrozen = false
 
   constructor({ file, name, owner, wrapper: enter = [] }: WorkerLaunch) {
     this.name = name
-    this.#process = owner.fork(file, { name, wrapper: enter, execArgv: [NO_INSECURE_WARNING], stderr: 'inherit' })
+    this.#process = owner.fork(file, {
+      name,
+      wrapper: enter,
+      execArgv: [NO_INSECURE_WARNING],
+      stdin: 'pipe',
+      stderr: 'inherit',
+    })
     this.#process.onEvent<readonly Observation[]>((batch) => this.#log.add(batch))
   }
 
@@ -36,9 +42,9 @@ export class Worker<Requests extends Closable = WorkerRequests> {
     return this.#log.events
   }
 
-  /** False if the process has exited or is suspended by SIGSTOP. */
+  /** False if the process has exited or is frozen. */
   get isResponsive(): boolean {
-    return this.#process.isRunning && !this.#isPaused
+    return this.#process.isRunning && !this.#isFrozen
   }
 
   request<Name extends keyof Requests & string>(
@@ -61,20 +67,29 @@ export class Worker<Requests extends Closable = WorkerRequests> {
     return this.#log.timeOf((event) => event.what === what && event.at >= since, deadlineAt)
   }
 
-  /** Sends SIGKILL. Like `pause()` and `resume()`, it returns the time just before the signal. */
+  /** Kills the process. Like `freeze()` and `resume()`, it returns the time just before the action. */
   kill(): number {
-    return this.#signal('SIGKILL')
+    const at = machineMs()
+    this.#process.signal('SIGKILL')
+    return at
   }
 
-  /** Sends SIGSTOP. The process keeps its sockets open, but does not run. */
-  pause(): number {
-    this.#isPaused = true
-    return this.#signal('SIGSTOP')
+  /**
+   * The process keeps its sockets open, but runs no code until `resume()`. To other nodes this looks like SIGSTOP, which
+   * Windows does not have.
+   */
+  async freeze(this: Worker): Promise<number> {
+    const at = machineMs()
+    this.#isFrozen = true
+    await this.request('freeze')
+    return at
   }
 
   resume(): number {
-    this.#isPaused = false
-    return this.#signal('SIGCONT')
+    const at = machineMs()
+    if (this.#isFrozen) this.#process.child.stdin?.write('\n')
+    this.#isFrozen = false
+    return at
   }
 
   /** Asks the worker to exit, and kills it if it has not exited after five seconds. */
@@ -83,11 +98,5 @@ export class Worker<Requests extends Closable = WorkerRequests> {
     // The worker may exit before it replies.
     this.#process.request('close', ...([] as ArgsOf<Requests['close']>)).catch(() => this.kill())
     await this.#process.killAfter(EXIT_TIMEOUT_MS)
-  }
-
-  #signal(signal: NodeJS.Signals): number {
-    const at = machineMs()
-    this.#process.signal(signal)
-    return at
   }
 }

@@ -9,6 +9,7 @@ const SUITES: ReadonlyMap<string, string> = new Map([
 const REPLACEMENTS: readonly (readonly [former: RegExp, current: string])[] = [
   [/until all know all$/, 'until convergence'],
   [/^cut off/, 'host unreachable'],
+  [/^SIGSTOP/, 'freeze'],
   [/^sightings$/, 'dead events'],
   [/ is silent:/, ' is frozen:'],
   [/stands still/, 'is blocked for'],

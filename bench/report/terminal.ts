@@ -22,10 +22,12 @@ function renderSummary(result: Result): string[] {
 }
 
 export function headline({ environment, complete }: Result): string {
-  const { node, cpu, cores, commit, loadBefore } = environment
+  const { node, cpu, cores, commit, loadBefore, platform } = environment
   const shared = loadBefore > 1 ? ' (above 1: the machine is busy, so the results are preliminary)' : ''
   const cut = complete ? '' : '\nINTERRUPTED: the results are partial'
-  return `Node ${node} on ${cores} x ${cpu}, commit ${commit}, load before ${loadBefore}${shared}${cut}`
+  // Windows has no load average, and Node.js always reports 0 there.
+  const load = platform.startsWith('win32') ? '' : `, load before ${loadBefore}${shared}`
+  return `Node ${node} on ${cores} x ${cpu}, commit ${commit}${load}${cut}`
 }
 
 /** Formats the median, followed by the range if there was more than one repeat. */

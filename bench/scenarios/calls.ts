@@ -177,7 +177,7 @@ async function failover(
         throw new Error('the caller does not see the victim')
       await caller.request('callOnce', 'remote', [victim.name])
       if (how === 'dead') victim.kill()
-      else victim.pause()
+      else await victim.freeze()
       const nodes = [victim.name, callee.name]
       sink.single(`first candidate is ${how}: first call`, await caller.request('callOnce', 'remote', nodes))
       sink.single(`first candidate is ${how}: next call`, await caller.request('callOnce', 'remote', nodes))

@@ -171,16 +171,16 @@ export async function kill(
 }
 
 /**
- * Suspends a process until all others suspect it, and for at least `STOPPED_MS`. Then resumes the process and waits
+ * Freezes a process until all others suspect it, and for at least `STOPPED_MS`. Then resumes the process and waits
  * until all others see it alive.
  */
-export async function stopAndResume(cluster: ProcessCluster, random: Random, sink: ConvergenceSink): Promise<void> {
+export async function freezeAndResume(cluster: ProcessCluster, random: Random, sink: ConvergenceSink): Promise<void> {
   const victim = pickVictim(cluster, random)
   await new Promise((resolve) => setTimeout(resolve, SETTLED_MS))
-  await measureEvent(cluster, 'SIGSTOP', sink, async () => {
-    const at = victim.pause()
+  await measureEvent(cluster, 'freeze', sink, async () => {
+    const at = await victim.freeze()
     const limits = { since: at, limitMs: DEATH_LIMIT_MS }
-    sink.propagation('SIGSTOP: suspected', since(at, await observe(cluster.workers, `suspect ${victim.name}`, limits)))
+    sink.propagation('freeze: suspected', since(at, await observe(cluster.workers, `suspect ${victim.name}`, limits)))
     await new Promise((resolve) => setTimeout(resolve, Math.max(0, at + STOPPED_MS - machineMs())))
   })
   await measureEvent(cluster, 'resume', sink, async (observers) => {

@@ -324,7 +324,7 @@ class Growth {
     const name = cluster.nameOf(index)
     let resumedAt = 0
     this.#measureEvent(
-      'SIGSTOP: suspected',
+      'freeze: suspected',
       (seen) => isMember(seen, 'suspect', name),
       () => {
         resumedAt = cluster.now + STALL_MS

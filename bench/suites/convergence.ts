@@ -25,7 +25,7 @@ const UPDATE_ROWS = [
 ]
 const FAILURE_ROWS = [
   'kill -9: dead',
-  'SIGSTOP: suspected',
+  'freeze: suspected',
   'resume: alive again',
   'host unreachable: dead',
   'partition: other half dead',
@@ -75,7 +75,7 @@ async function runConvergence(bench: Bench): Promise<void> {
       if (i > 0 && bench.isOverBudget()) break
       const onVictim = (name: string): void => void killed.add(name)
       await bench.attempt('kill', () => scenario.kill(cluster, random, sink, onVictim))
-      await bench.attempt('SIGSTOP', () => scenario.stopAndResume(cluster, random, sink))
+      await bench.attempt('freeze', () => scenario.freezeAndResume(cluster, random, sink))
     }
     const value = scenario.falseDeaths(cluster.workers, killed)
     bench.record({ table: 'False deaths', row: 'dead events', column: 'all', unit: '', better: 'lower', value })

@@ -6,6 +6,7 @@ import { spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { CertificateAuthority } from '../../harness/certificates.js'
 import { type CallPeer, callPeers } from '../lib/call-peers.js'
 import { PeerProcesses } from '../lib/line-process.js'
@@ -67,7 +68,9 @@ function clustersFor(repeats: number): number {
 
 async function runPeers(bench: Bench): Promise<void> {
   const { parts, isPinned } = bench.options.peers
-  const [library, runId] = [await bench.program('library'), randomBytes(6).toString('hex')]
+  // The peer programs pass this value to `import()`, which does not accept a Windows path.
+  const library = pathToFileURL(await bench.program('library')).href
+  const runId = randomBytes(6).toString('hex')
   const callParts = parts.filter((part) => part !== 'membership')
   const candidates = callPeers(library, runId).filter((peer) => callParts.some((part) => part in peer.parts))
   bench.note(`\nVersions, on Node.js ${process.versions.node}:`)

@@ -1,6 +1,6 @@
 /**
  * The `starts` suite. It measures a mass start of real processes with different amounts of CPU time available.
- * Afterwards it suspends all processes, lets half of them leave, and heals a partition. It has no targets for these
+ * Afterwards it freezes all processes, lets half of them leave, and heals a partition. It has no targets for these
  * times, only a limit that guards against a hang.
  */
 import { availableParallelism } from 'node:os'
@@ -19,8 +19,9 @@ interface Machine {
   readonly busyLoops: number
 }
 
+const ONE_CORE: Machine = { row: 'start on one core', settings: { enter: ['taskset', '-c', '0'] }, busyLoops: 0 }
 const MACHINES: readonly Machine[] = [
-  { row: 'start on one core', settings: { enter: ['taskset', '-c', '0'] }, busyLoops: 0 },
+  ...(process.platform === 'linux' ? [ONE_CORE] : []),
   { row: 'start beside a busy loop for each core', settings: {}, busyLoops: availableParallelism() },
   { row: 'start on all cores', settings: {}, busyLoops: 0 },
 ]
@@ -47,13 +48,14 @@ async function runStarts(bench: Bench): Promise<void> {
       await bench.attempt(machine.row, async () => {
         await start(bench, cluster, machine)
         if (left > 1 || machine !== MACHINES.at(-1)) return
-        await suspendAll(bench, cluster)
+        await freezeAll(bench, cluster)
         await halfLeave(bench, cluster)
       })
       for (const worker of cluster.workers) worker.kill()
       await cluster.stop()
     }
   }
+  if (!MACHINES.includes(ONE_CORE)) bench.note('\nSTART ON ONE CORE NOT MEASURED: it needs Linux.')
   const missing = networkMissing()
   if (missing === undefined) await bench.attempt('partition', () => healPartition(bench, parts))
   else bench.note(`\nPARTITION NOT MEASURED: ${missing}`)
@@ -84,13 +86,13 @@ async function start(bench: Bench, cluster: ProcessCluster, { row, settings, bus
   if (alone.length > 0) bench.miss(`${row}: ${alone.length} processes reported JOIN_FAILED`)
 }
 
-async function suspendAll(bench: Bench, cluster: ProcessCluster): Promise<void> {
+async function freezeAll(bench: Bench, cluster: ProcessCluster): Promise<void> {
   const row = 'all stopped for 30 s'
   bench.step(row)
   await pause(SETTLED_MS)
   const { workers } = cluster
   const before = meanPackets(await cluster.usage())
-  for (const worker of workers) worker.pause()
+  await Promise.all(workers.map((worker) => worker.freeze()))
   await pause(STOPPED_MS)
   const at = machineMs()
   for (const worker of workers) worker.resume()

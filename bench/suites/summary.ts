@@ -160,7 +160,7 @@ class Rounds {
     const victim = await this.#prepareVictim()
     // Opens the connections, and shows the caller how long the method usually takes.
     await this.#callUntilDelayed()
-    const at = victim.pause()
+    const at = await victim.freeze()
     await Promise.all([
       this.#observe('A process freezes, and is suspected', `suspect ${victim.name}`, at),
       this.#failOverFromFrozen(),

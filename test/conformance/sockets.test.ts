@@ -91,14 +91,14 @@ describe.each(Object.entries(IMPLEMENTATIONS))('sockets %s', (_name, make) => {
   it('apply backpressure to a fast writer, and emit drain when the reader catches up', async () => {
     const [socket, other] = await pair()
     other.pause()
+    // Socket buffers differ between operating systems. The first write fits any buffer, and the others go on until it is full.
+    socket.write(Buffer.alloc(1 << 12, 1))
     const block = Buffer.alloc(1 << 20, 1)
-    let blocks = 0
-    while (socket.write(block) && blocks < 64) blocks++
-    for (; blocks < 16; blocks++) socket.write(block)
-    await until(
-      'the writer is blocked',
-      () => socket.writableLength > 0 && socket.bytesWritten - socket.writableLength > 0,
-    )
+    await until('the writer is blocked', () => {
+      socket.write(block)
+      return socket.writableLength > 8 * block.length
+    })
+    expect(socket.bytesWritten).toBeGreaterThan(socket.writableLength)
     expect(socket.writableNeedDrain).toBe(true)
     const drained = once(socket, 'drain')
     other.resume()
@@ -120,7 +120,8 @@ describe.each(Object.entries(IMPLEMENTATIONS))('sockets %s', (_name, make) => {
   it('close the peer when one side is destroyed', async () => {
     const [socket, other] = await pair()
     other.resume()
-    const closed = once(other, 'close')
+    // The peer may see a reset, on which `once()` would reject.
+    const closed = new Promise((resolve) => other.once('close', resolve))
     socket.destroy()
     await closed
   })

@@ -1,8 +1,9 @@
 /** The reference pages list every metric, every command and every option of a command. */
-import { readdirSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { describe, expect, it, vi } from 'vitest'
 import { runCommand } from '../../src/cli/command-line.js'
 import { INSTRUMENTS, type Instrument, prometheusName } from '../../src/metrics/instruments.js'
+import { projectFiles } from '../support/project-files.js'
 import { recordingScreen } from '../support/recording-screen.js'
 
 const read = (page: string): string => readFileSync(new URL(`../../docs/reference/${page}`, import.meta.url), 'utf8')
@@ -38,9 +39,9 @@ const optionsInPage = (section: string): string[] => (section.match(/^\| `--[^|]
 /** The metrics that add-ons pass to `node.measure`, as their source code defines them. */
 function addOnMetrics(): Instrument[] {
   const definition = /name: '(?<name>shoal\.[\w.]+)',\s*kind: '(?<kind>\w+)'(,\s*unit: '(?<unit>\w+)')?/g
-  return readdirSync('src', { recursive: true, encoding: 'utf8' })
-    .filter((path) => path.endsWith('.ts') && !path.startsWith('metrics'))
-    .flatMap((path) => [...readFileSync(`src/${path}`, 'utf8').matchAll(definition)])
+  return projectFiles('src', '.ts')
+    .filter((path) => !path.startsWith('src/metrics/'))
+    .flatMap((path) => [...readFileSync(path, 'utf8').matchAll(definition)])
     .map(({ groups }) => groups as unknown as Instrument)
 }
 

@@ -1,13 +1,12 @@
 /** Checks the files in `examples/deploy` and the recipes of the guide against what a node needs, because users copy them. */
 import { spawnSync } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
 import { LEAVE_TIMEOUT_MS } from '../../src/node/node-lifecycle.js'
 import { resolveOptions } from '../../src/node/resolve-options.js'
 import { STOP_HOOK_MS } from '../../src/node/services/service-runner.js'
 import { DEPLOY_FOLDER, parseDeployFile as parse, type Yaml } from '../support/deployment-files.js'
+import { temporaryFile } from '../support/temporary-file.js'
 
 const GOSSIP_PORT = 7_946
 const CALLS_PORT = 7_947
@@ -171,7 +170,7 @@ describe('the compose file', () => {
     const args = [
       ...prefix,
       '--env-file',
-      '/dev/null',
+      temporaryFile(''),
       '-f',
       `${DEPLOY_FOLDER}compose.yaml`,
       'config',
@@ -194,11 +193,8 @@ describe('the deployment guide', () => {
     )
 
   it.skipIf(spawnSync('systemd-analyze', ['--version']).status !== 0)('has a unit that systemd accepts', () => {
-    const folder = mkdtempSync(join(tmpdir(), 'shoal-unit-'))
-    const file = join(folder, 'shop.service')
-    writeFileSync(file, block('ini').replaceAll('/usr/bin/node', process.execPath))
+    const file = temporaryFile(block('ini').replaceAll('/usr/bin/node', process.execPath), 'shop.service')
     const { stderr } = spawnSync('systemd-analyze', ['verify', '--man=no', file], { encoding: 'utf8' })
-    rmSync(folder, { recursive: true })
     expect(block('ini')).toContain('[Service]')
     expect(stderr.split('\n').filter((line) => line.includes('shop.service'))).toEqual([])
   })

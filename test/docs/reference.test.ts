@@ -1,5 +1,5 @@
 /** The reference pages list every option and every error, fault and warning code, and they agree with the source code. */
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import ts from 'typescript'
 import { describe, expect, it } from 'vitest'
@@ -10,6 +10,7 @@ import { NODE_VARIABLES } from '../../src/node/known-variables.js'
 import { mayTryAgain } from '../../src/rpc/calls/retry-rule.js'
 import { FrameKind } from '../../src/rpc/wire/frame.js'
 import { manualPages } from '../support/code-blocks.js'
+import { projectFiles } from '../support/project-files.js'
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 const CONFIGURATION = 'docs/reference/configuration.md'
@@ -44,7 +45,8 @@ const rowNames = (text: string): string[] => rows(text).flatMap(([first = '']) =
  * type `Rules<Options>`, so the properties of an options type are exactly the names that are accepted at run time.
  */
 function createTypeReader(types: Readonly<Record<string, string>>): (name: string) => string[] {
-  const path = `${ROOT}documented-types.ts`
+  // TypeScript asks its host for paths with forward slashes, even on Windows.
+  const path = `${ROOT}documented-types.ts`.replaceAll('\\', '/')
   const text = [
     "import type * as shoal from './src/index.js'",
     "import type * as errors from './src/base/errors.js'",
@@ -104,9 +106,7 @@ const TYPES = {
 }
 const namesOf: (name: keyof typeof TYPES) => string[] = createTypeReader(TYPES)
 
-const SOURCE_FILES = readdirSync(`${ROOT}src`, { recursive: true, encoding: 'utf8' }).filter((path) =>
-  path.endsWith('.ts'),
-)
+const SOURCE_FILES = projectFiles('src', '.ts').map((path) => path.slice('src/'.length))
 
 describe('the configuration reference', () => {
   it.each<[keyof typeof TYPES, string]>([

@@ -14,8 +14,8 @@ afterAll(() => built?.remove())
 it('can be required where Node.js cannot require ES modules', async () => {
   const source = `for (const name of ['', '/membership', '/registry', '/rpc', '/swim', '/testing']) require('shoal' + name)
 console.log('done')`
-  const through = ['env', 'NODE_OPTIONS=--no-experimental-require-module']
-  expect(await built.run('cjs', source, { through })).toMatchObject({ code: 0, stdout: 'done\n', stderr: '' })
+  const env = { NODE_OPTIONS: '--no-experimental-require-module' }
+  expect(await built.run('cjs', source, { env })).toMatchObject({ code: 0, stdout: 'done\n', stderr: '' })
 })
 
 /**
@@ -49,7 +49,9 @@ it('runs swim 0.6 programs with only the import changed, and all survivors detec
     run(2, 'mjs', "import Swim from 'shoal/swim'"),
   ])
   const survivor = { code: 0, stdout: 'lost info\n', stderr: '' }
-  expect(results).toMatchObject([survivor, survivor, { signal: 'SIGKILL', stdout: '', stderr: '' }])
+  // Windows has no signals, so a process that kills itself has only an exit code.
+  const killed = process.platform === 'win32' ? { code: 1 } : { signal: 'SIGKILL' }
+  expect(results).toMatchObject([survivor, survivor, { ...killed, stdout: '', stderr: '' }])
 })
 
 /** Loopback addresses that were free a moment ago. */

@@ -19,6 +19,8 @@ export interface RunOptions {
   readonly limitMs?: number
   /** A wrapper command, with its arguments, that runs the program. */
   readonly through?: readonly string[]
+  /** Additional environment variables. */
+  readonly env?: Readonly<Record<string, string>>
 }
 
 export class BuiltPackage {
@@ -35,7 +37,8 @@ export class BuiltPackage {
     const home = join(folder, 'node_modules/shoal')
     await mkdir(home, { recursive: true })
     await copyFile(join(root, 'package.json'), join(home, 'package.json'))
-    await symlink(join(root, 'node_modules'), join(home, 'node_modules'))
+    // Windows lets every user create a junction, but not a symbolic link. Other systems ignore the type.
+    await symlink(join(root, 'node_modules'), join(home, 'node_modules'), 'junction')
     await cp(join(root, 'dist'), join(home, 'dist'), { recursive: true })
     return new BuiltPackage(folder)
   }
@@ -44,11 +47,11 @@ export class BuiltPackage {
   async run(
     extension: 'cjs' | 'mjs',
     source: string,
-    { through = [], ...limits }: RunOptions = {},
+    { through = [], ...options }: RunOptions = {},
   ): Promise<ProgramResult> {
     const file = join(this.#folder, `program-${++this.#programs}.${extension}`)
     await writeFile(file, source)
-    return this.#spawn([...through, process.execPath, file], limits)
+    return this.#spawn([...through, process.execPath, file], options)
   }
 
   /** Runs the package's CLI with additional environment variables. */
@@ -66,10 +69,7 @@ export class BuiltPackage {
     return join(this.#folder, 'node_modules/shoal')
   }
 
-  #spawn(
-    [command = '', ...args]: readonly string[],
-    { limitMs = 90_000, env }: RunOptions & { readonly env?: Readonly<Record<string, string>> },
-  ): Promise<ProgramResult> {
+  #spawn([command = '', ...args]: readonly string[], { limitMs = 90_000, env }: RunOptions): Promise<ProgramResult> {
     return new Promise((done, reject) => {
       const child = spawn(command, args, {
         stdio: ['ignore', 'pipe', 'pipe'],

@@ -1,11 +1,9 @@
 /** The TypeScript of a Markdown page: each fenced block by itself, with where it stands and how it is marked. */
-import { readdirSync } from 'node:fs'
+import { projectFiles } from './project-files.js'
 
 /** The README and the pages of the manual, as paths from the root of the repository. */
 export function manualPages(): string[] {
-  const docs = readdirSync(new URL('../../docs', import.meta.url), { recursive: true, encoding: 'utf8' })
-  const pages = docs.filter((path) => path.endsWith('.md')).map((path) => `docs/${path}`)
-  return ['README.md', ...pages.sort()]
+  return ['README.md', ...projectFiles('docs', '.md')]
 }
 
 export interface CodeBlock {

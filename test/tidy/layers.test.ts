@@ -1,17 +1,15 @@
 /** Enforces the architecture that `layers.ts` describes. Biome checks the other rules of style. */
-import { readdirSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
+import { projectFiles } from '../support/project-files.js'
 import { checkAddOns, checkCycles, checkFolders, checkPurity, parse, parseImports, type Source } from './checks.js'
 import { EFFECTIVELY_PURE, SHELLS, STATELESS_UTILITIES } from './layers.js'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
 
 function read(folder: string, parser: typeof parse): Source[] {
-  return readdirSync(`${root}${folder}`, { recursive: true, encoding: 'utf8' })
-    .filter((name) => name.endsWith('.ts') && !name.includes('node_modules'))
-    .sort()
-    .map((name) => parser(`${folder}/${name}`, readFileSync(`${root}${folder}/${name}`, 'utf8')))
+  return projectFiles(folder, '.ts').map((path) => parser(path, readFileSync(`${root}${path}`, 'utf8')))
 }
 
 const sources = read('src', parse)
