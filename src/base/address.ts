@@ -148,6 +148,11 @@ function compressZeroes(groups: readonly string[]): string {
   return `${before}::${after}`
 }
 
+/** Explains why a bind can fail with EACCES. */
+export const RESERVED_PORTS: string =
+  'ports below 1024 require privileges, and Windows reserves some port ranges, which ' +
+  "'netsh interface ipv4 show excludedportrange protocol=udp' (or protocol=tcp) lists"
+
 const ADVICE: Readonly<Record<string, string>> = {
   EADDRINUSE:
     'the port is in use: stop the process that listens there, or set another port; port 0 picks a free one, ' +
@@ -155,8 +160,7 @@ const ADVICE: Readonly<Record<string, string>> = {
   EADDRNOTAVAIL: 'this machine does not have that address: use one of its own addresses, or 0.0.0.0 for all interfaces',
   ENOTFOUND: 'the name does not resolve: check the host name and the DNS server, or use an IP address',
   EAI_AGAIN: 'the name server did not answer: check the DNS configuration, or use an IP address',
-  EACCES:
-    'permission denied: set another port; ports below 1024 require privileges, and Windows reserves some port ranges',
+  EACCES: `permission denied: set another port; ${RESERVED_PORTS}`,
 }
 
 /**

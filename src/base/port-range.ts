@@ -2,7 +2,14 @@
  * Addresses with a range of ports, such as `0.0.0.0:7946-7961`. A range lets several processes on one host share a
  * configuration: each process listens on the lowest port that is free.
  */
-import { addressProblem, explainBindError, formatHostPort, type HostPort, tryParseHostPort } from './address.js'
+import {
+  addressProblem,
+  explainBindError,
+  formatHostPort,
+  type HostPort,
+  RESERVED_PORTS,
+  tryParseHostPort,
+} from './address.js'
 import { invalidOption } from './errors.js'
 
 export interface HostPortRange extends HostPort {
@@ -71,8 +78,21 @@ export function addressesIn({ host, port, lastPort = port }: HostPortRange): Hos
 }
 
 /**
- * Calls `bind` with each port in turn until one is not in use. Rejects with the code of the socket's error, and with a
- * message that names `option` and the fix.
+ * Whether a bind failed because of its port, so that another port may work. EACCES is the error for a privileged port,
+ * and on Windows for a port that Hyper-V, WSL 2 or Docker Desktop has reserved.
+ */
+export function isPortUnavailable(error: unknown): boolean {
+  const code = codeOf(error)
+  return code === 'EADDRINUSE' || code === 'EACCES'
+}
+
+function codeOf(error: unknown): unknown {
+  return (error as { readonly code?: unknown } | undefined)?.code
+}
+
+/**
+ * Calls `bind` with each port in turn until one is neither in use nor reserved. Rejects with the code of the socket's
+ * error, and with a message that names `option` and the fix.
  */
 export async function bindFirstFree<Bound>(
   option: string,
@@ -80,18 +100,33 @@ export async function bindFirstFree<Bound>(
   bind: (address: HostPort) => Promise<Bound>,
 ): Promise<Bound> {
   const addresses = addressesIn(range)
-  let cause: unknown
+  const errors: unknown[] = []
   for (const address of addresses) {
     try {
       return await bind(address)
     } catch (error) {
-      const isInUse = (error as { readonly code?: unknown } | undefined)?.code === 'EADDRINUSE'
-      if (!isInUse || addresses.length === 1) throw explainBindError(option, address, error)
-      cause = error
+      if (!isPortUnavailable(error) || addresses.length === 1) throw explainBindError(option, address, error)
+      errors.push(error)
     }
   }
-  const message =
-    `${option} '${formatRange(range)}' cannot be used (EADDRINUSE): all ${addresses.length} ports are in use: ` +
-    'widen the range; it needs a port for each process, including the old and the new processes during a reload'
-  throw Object.assign(new Error(message, { cause }), { code: 'EADDRINUSE' })
+  throw exhaustedRangeError(`${option} '${formatRange(range)}'`, errors)
+}
+
+/** `errors` holds the error of each port of the range. */
+function exhaustedRangeError(subject: string, errors: readonly unknown[]): Error {
+  const inUse = errors.filter((error) => codeOf(error) === 'EADDRINUSE')
+  const denied = errors.length - inUse.length
+  const taken =
+    denied === 0
+      ? `all ${errors.length} ports are in use`
+      : `its ports are in use (${inUse.length}) or reserved (${denied})`
+  const [code, advice] =
+    inUse.length === 0
+      ? ['EACCES', `permission was denied for all ${denied} ports: set another range; ${RESERVED_PORTS}`]
+      : [
+          'EADDRINUSE',
+          `${taken}: widen the range; it needs a port for each process, including the old and the new processes during a reload`,
+        ]
+  const cause = inUse.at(-1) ?? errors.at(-1)
+  return Object.assign(new Error(`${subject} cannot be used (${code}): ${advice}`, { cause }), { code })
 }

@@ -2,7 +2,13 @@
  * Binds the UDP and TCP gossip sockets to one port, finds the address to advertise, and resolves the related options.
  */
 import type { HostPort } from '../base/address.js'
-import { bindFirstFree, checkAdvertisedPort, type HostPortRange, parseBind } from '../base/port-range.js'
+import {
+  bindFirstFree,
+  checkAdvertisedPort,
+  type HostPortRange,
+  isPortUnavailable,
+  parseBind,
+} from '../base/port-range.js'
 import type { Runtime } from '../base/runtime.js'
 import { type ResolvedAddress, resolveAdvertise, resolveBind } from './advertise/resolve.js'
 import { resolveSwimConfig, type SwimConfig, versionsFor } from './core/config.js'
@@ -17,8 +23,12 @@ import { hostsOfSeeds } from './seeds/seed-lookup.js'
 
 export const DEFAULT_PORT = 7_946
 const DEFAULT_BIND = `0.0.0.0:${DEFAULT_PORT}`
-/** With port 0, how many free TCP ports are tried until one is free for UDP too. */
-const BIND_TRIES = 16
+/** With port 0, how many ports are tried until one is free for both TCP and UDP. */
+const BIND_TRIES = 32
+/** The dynamic ports of RFC 6335, which are assigned to no service. */
+const DYNAMIC_PORTS = { first: 49_152, count: 16_384 }
+/** The distance between two tries. It is odd, so no port is tried twice, and 16 steps cross all dynamic ports. */
+const PORT_STEP = 1_021
 
 export interface Bound {
   readonly udp: UdpTransport
@@ -67,18 +77,26 @@ export async function bindAll(options: MembershipOptions, { clock, sockets }: Ru
   }
 }
 
-/** UDP and TCP share a port. With port 0, tries free TCP ports until one is free for UDP too. */
+/**
+ * UDP and TCP share a port. With port 0, the OS picks a TCP port, which may be unavailable for UDP. Asking the OS again
+ * would not help on Windows, which hands out ports in ascending order and reserves them in blocks of 100 for each
+ * protocol. The further tries are therefore far apart.
+ */
 async function bindBoth(
-  { host, port }: HostPort,
+  { host, port: requested }: HostPort,
   streamOptions: StreamOptions,
 ): Promise<{ udp: UdpTransport; streams: StreamTransport }> {
+  let port = requested
   for (let attempt = 1; ; attempt++) {
-    const streams = await StreamTransport.bind({ host, port }, streamOptions)
+    let streams: StreamTransport | undefined
     try {
-      return { udp: await UdpTransport.bind({ host, port: streams.port }, streamOptions.sockets), streams }
+      streams = await StreamTransport.bind({ host, port }, streamOptions)
+      port = streams.port
+      return { udp: await UdpTransport.bind({ host, port }, streamOptions.sockets), streams }
     } catch (error) {
-      await streams.close()
-      if (port !== 0 || attempt === BIND_TRIES) throw error
+      await streams?.close()
+      if (requested !== 0 || !isPortUnavailable(error) || attempt === BIND_TRIES) throw error
+      port = DYNAMIC_PORTS.first + ((port + PORT_STEP) % DYNAMIC_PORTS.count)
     }
   }
 }

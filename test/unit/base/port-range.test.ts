@@ -28,9 +28,26 @@ describe('parseBind', () => {
   })
 })
 
-it('bindFirstFree stops at an error other than EADDRINUSE', async () => {
-  const bind = ({ port }: { readonly port: number }): Promise<never> =>
-    Promise.reject(Object.assign(new Error('failed'), { code: port === 80 ? 'EADDRINUSE' : 'EACCES' }))
-  const bound = bindFirstFree('bind', { host: 'web', port: 80, lastPort: 90 }, bind)
-  await expect(bound).rejects.toMatchObject({ code: 'EACCES', message: expect.stringContaining("'web:81'") })
+describe('bindFirstFree', () => {
+  /** Binds the ports from 80 to `lastPort`. The first ports fail with these codes. */
+  const bindWith = (codes: readonly string[], lastPort: number): Promise<number> =>
+    bindFirstFree('bind', { host: 'web', port: 80, lastPort }, async ({ port }) => {
+      const code = codes[port - 80]
+      if (code !== undefined) throw Object.assign(new Error('failed'), { code })
+      return port
+    })
+
+  it('skips ports that are in use or reserved', async () => {
+    expect(await bindWith(['EACCES', 'EADDRINUSE', 'EACCES'], 90)).toBe(83)
+  })
+
+  it.each([
+    ['an error that no other port avoids', ['EADDRINUSE', 'EADDRNOTAVAIL'], 90, 'EADDRNOTAVAIL', "'web:81'"],
+    ['a single port that is reserved', ['EACCES'], 80, 'EACCES', 'Windows reserves some port ranges'],
+    ['a range that is reserved', ['EACCES', 'EACCES'], 81, 'EACCES', 'denied for all 2 ports: set another range'],
+    ['a range that is in use', ['EADDRINUSE', 'EADDRINUSE'], 81, 'EADDRINUSE', 'all 2 ports are in use'],
+    ['a range that is partly reserved', ['EADDRINUSE', 'EACCES'], 81, 'EADDRINUSE', 'in use (1) or reserved (1)'],
+  ])('explains %s', async (_what, codes, lastPort, code, text) => {
+    await expect(bindWith(codes, lastPort)).rejects.toMatchObject({ code, message: expect.stringContaining(text) })
+  })
 })
