@@ -6,6 +6,14 @@ import { type Finding, type Problem, toFindings } from './finding.js'
 import { noDescriptorsMessage } from './processes.js'
 import { answerOf, isClosedEarly, isLive, lacksDescriptors, type Probe, type Snapshot } from './snapshot.js'
 
+const LOCAL_NETWORK_PERMISSION =
+  'macOS 15 and later also report this error (EHOSTUNREACH) if your terminal or editor may not use the local network: ' +
+  'allow it in System Settings > Privacy & Security > Local Network, and restart it'
+
+function unreachableCause(at: string): string {
+  return `${at} is unreachable over TCP: check that the machine is running, and allow TCP and UDP to this port in firewalls`
+}
+
 /** Maps the reason of a failed state exchange to its likely cause and fix. */
 const CAUSES: readonly (readonly [readonly Probe['reason'][], (at: string, cluster: string) => string])[] = [
   [['EMFILE', 'ENFILE'], () => "this command has no file descriptors left: raise 'ulimit -n' in this shell"],
@@ -13,11 +21,8 @@ const CAUSES: readonly (readonly [readonly Probe['reason'][], (at: string, clust
     ['ECONNREFUSED'],
     (at) => `nothing is listening at ${at}: start the node, or correct the address to match the node's 'bind' option`,
   ],
-  [
-    ['connect-timeout', 'ETIMEDOUT', 'EHOSTUNREACH', 'ENETUNREACH'],
-    (at) =>
-      `${at} is unreachable over TCP: check that the machine is running, and allow TCP and UDP to this port in firewalls`,
-  ],
+  [['connect-timeout', 'ETIMEDOUT', 'ENETUNREACH'], unreachableCause],
+  [['EHOSTUNREACH'], (at) => `${unreachableCause(at)}. ${LOCAL_NETWORK_PERMISSION}`],
   [
     ['closed-early'],
     (at, cluster) =>

@@ -51,6 +51,14 @@ it('reports no failure for a healthy cluster', () => {
   expect(failures()).toEqual([])
 })
 
+it("explains macOS's Local Network permission for EHOSTUNREACH, but not for a timeout", () => {
+  const unreachable = (reason: string): Partial<Probe> => ({ error: reason, reason, own: undefined, members: [] })
+  const hint = expect.stringContaining('Privacy & Security > Local Network')
+  expect(failures({ b: unreachable('EHOSTUNREACH') })).toContainEqual(hint)
+  expect(failures({ b: { ...unreachable('EHOSTUNREACH'), seed: '10.0.0.2', listed: undefined } })).toContainEqual(hint)
+  expect(failures({ b: unreachable('connect-timeout') })).not.toContainEqual(hint)
+})
+
 it('omits the descriptors check if no node reports its file descriptors', () => {
   const report = { served: [], made: [], deaths: [], lost: [], loopBusy: 0, stalls: [], expiring: [] }
   const checks = (of: string): string[] =>
