@@ -4,6 +4,7 @@
  */
 import type { Socket as UdpSocket } from 'node:dgram'
 import type { Server, Socket, TcpNetConnectOpts } from 'node:net'
+import { performance } from 'node:perf_hooks'
 import type { HostPort } from './address.js'
 import { type Clock, systemClock } from './clock.js'
 import type { Random } from './random.js'
@@ -26,6 +27,17 @@ export interface Runtime {
   readonly random: Random
   /** Undefined if the node uses real sockets. */
   readonly sockets: Sockets | undefined
+  /** Returns the total time for which the event loop has waited for events. Absent in a test network. */
+  readonly loopIdleMs?: () => number
 }
 
-export const systemRuntime: Runtime = { clock: systemClock, random: Math.random, sockets: undefined }
+/** Returns 0 on a runtime that does not measure the idle time. */
+function loopIdleMs(): number {
+  try {
+    return performance.eventLoopUtilization().idle
+  } catch {
+    return 0
+  }
+}
+
+export const systemRuntime: Runtime = { clock: systemClock, random: Math.random, sockets: undefined, loopIdleMs }

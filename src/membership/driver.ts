@@ -29,6 +29,7 @@ export interface DriverOptions {
   readonly onReport: (report: Report) => void
   /** Whether to accept packets and streams from this address. Default: all. */
   readonly isAllowed: ((host: string) => boolean) | undefined
+  readonly loopIdleMs?: (() => number) | undefined
 }
 
 /** A timer that fires later than this counts as a stall. */
@@ -59,7 +60,11 @@ export class Driver {
   constructor(options: DriverOptions) {
     this.#options = options
     const { clock, udp } = options
-    this.#stalls = new StallReporter((notice) => options.onReport({ type: 'notice', notice }))
+    this.#stalls = new StallReporter(
+      (notice) => options.onReport({ type: 'notice', notice }),
+      clock.monotonicMs(),
+      options.loopIdleMs,
+    )
     this.#stallRule = {
       clock,
       lateMs: LATE_MS,

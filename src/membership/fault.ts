@@ -10,6 +10,10 @@ import { explainResults } from './seeds/seed.js'
 export function faultOf(notice: Notice, latestCall?: string, gcMs?: number): MembershipFault | undefined {
   switch (notice.kind) {
     case 'stalled': {
+      if (notice.isSuspended) {
+        const message = `this node did not run for ${notice.ms} ms: the machine probably slept, or the process was suspended or got no CPU time`
+        return fault('STALLED', message, { reason: 'suspended' })
+      }
       const reason =
         latestCall === undefined ? 'it had not served any call' : `the last call that it started was ${latestCall}`
       const { ms, laggedMs } = notice
@@ -99,6 +103,8 @@ const OTHER_KEYS = {
 
 function explainOwnAddress({ problem, address, now }: Notice & { readonly kind: 'own-address' }): string {
   if (problem === 'found') return `this node has found its address: it now advertises ${now}`
+  if (problem === 'offline')
+    return `this machine no longer has the address ${address}, and has no route to the members on other hosts: this node is unreachable until the network returns, even from this machine`
   if (now !== undefined) {
     const reason =
       problem === 'elsewhere'

@@ -85,6 +85,7 @@ export class Membership {
       envelope: bound.envelope,
       onReport: (report) => this.#handleReport(report),
       isAllowed: bound.isAllowed,
+      loopIdleMs: runtime.loopIdleMs,
     })
     this.#advertised = new AdvertisedAddress({
       ...bound,
@@ -92,8 +93,10 @@ export class Membership {
       isConfigured: options.advertise !== undefined,
       isRealNetwork: runtime.sockets === undefined,
       peers: () => this.#livePeers(),
+      dead: () => this.members().filter(({ state }) => state === 'dead'),
       seeds: () => this.#seeds.results,
       onMoved: ({ host }) => this.#driver.input((swim, now) => swim.moveTo(ipToBytes(host) ?? EMPTY_BYTES, now)),
+      announceMove: (to) => this.#driver.input((swim, now) => swim.announceMove(to, now)),
       onNotice: (notice) => this.#notice(notice),
       onNetwork: () => this.#seeds.retryNow(),
     })

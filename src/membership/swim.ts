@@ -181,6 +181,12 @@ export class Swim {
     this.#finishInput(now)
   }
 
+  /** Sends the last change of address directly to these addresses. */
+  announceMove(targets: readonly HostPort[], now: number): void {
+    this.#parts.conflict.announceMove(targets)
+    this.#finishInput(now)
+  }
+
   /** Gossips a user message that this node has written. */
   broadcast({ key, bytes, isRepeat = false, isRelayed = false }: Broadcast, now: number): void {
     const { load, gossip } = this.#parts

@@ -33,7 +33,7 @@ export const LONG_VIRTUAL_TIME: string[] = ['test/sim/**/*.test.ts', 'test/{unit
 export const MOSTLY_WAITING: string[] = [
   'test/interop/serf*.full.test.ts',
   'test/integration/{cli-keys,doctor-responses,http-stalled-client}.full.test.ts',
-  'test/namespaces/{black-hole,delay,doctor,host-faults,one-way,partition}.full.test.ts',
+  'test/namespaces/{black-hole,delay,doctor,host-faults,laptop,one-way,partition}.full.test.ts',
   'test/process/{once,pm2,slow-seed}.full.test.ts',
 ]
 

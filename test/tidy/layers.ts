@@ -101,6 +101,7 @@ export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
   'src/http/stream-replies.ts': ['node'],
   'src/http/transfer.ts': [],
   'src/membership/advertise/follow.ts': [],
+  'src/membership/advertise/host-history.ts': [],
   'src/membership/advertise/interfaces.ts': ['node'],
   'src/membership/advertise/resolve.ts': ['node'],
   'src/membership/binding.ts': [],

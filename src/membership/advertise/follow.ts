@@ -1,12 +1,21 @@
 /**
  * Keeps the advertised address correct while the node runs. Unless the user has configured the address, it follows the
- * host's address. A node that starts before its network advertises a placeholder until the real address is known.
+ * host's address. A node that starts before its network advertises a placeholder until the real address is known. A
+ * cluster that runs on one host, such as a laptop, moves to the loopback address while that host has no network.
  */
 import { formatHostPort, type HostPort, tryParseHostPort } from '../../base/address.js'
 import type { Clock, Timer } from '../../base/clock.js'
 import type { JoinResult, Notice } from '../core/effects.js'
 import type { Member } from '../core/member.js'
-import { hasNetwork, isLocalAddress, isLoopback, isWildcard, sourceAddressFor } from './interfaces.js'
+import { HostHistory } from './host-history.js'
+import {
+  addressOnDefaultRoute,
+  hasNetwork,
+  isLoopback,
+  isWildcard,
+  localAddresses,
+  sourceAddressFor,
+} from './interfaces.js'
 import { type ResolvedAddress, reaches } from './resolve.js'
 
 export interface AdvertisedAddressOptions {
@@ -21,12 +30,19 @@ export interface AdvertisedAddressOptions {
   readonly isRealNetwork: boolean
   /** Returns the other live members. */
   readonly peers: () => readonly Member[]
+  /** Returns the members that have been declared dead. */
+  readonly dead: () => readonly Member[]
   readonly seeds: () => readonly JoinResult[]
   readonly onMoved: (to: HostPort) => void
+  /** Sends the latest change of address directly to these addresses. */
+  readonly announceMove: (to: readonly HostPort[]) => void
   readonly onNotice: (notice: Notice) => void
   /** Called when the host has gained a network through which it may reach its seeds. */
   readonly onNetwork: () => void
 }
+
+/** The maximum number of members on this host that are notified of a move directly. Gossip reaches the others. */
+const NOTIFIED_MAX = 64
 
 export class AdvertisedAddress {
   readonly #options: AdvertisedAddressOptions
@@ -86,6 +102,19 @@ export class AdvertisedAddress {
     this.#options.onMoved(this.#address)
   }
 
+  /**
+   * Gossip cannot reach the members on this host that are listed at an address that the host has lost, and they cannot
+   * reach this node. They still listen on the same ports, so the move is sent there.
+   */
+  #notifyLocalMembers(history: HostHistory): void {
+    const { peers, dead, announceMove } = this.#options
+    const ports = [...peers(), ...dead()].flatMap(({ address }) => {
+      const at = tryParseHostPort(address)
+      return at !== undefined && history.hasLost(at.host) ? [at.port] : []
+    })
+    announceMove([...new Set(ports)].slice(0, NOTIFIED_MAX).map((port) => ({ host: this.#address.host, port })))
+  }
+
   #startMonitor(): AddressMonitor {
     const { clock, bind, isConfigured, peers, seeds, onNotice, onNetwork } = this.#options
     const hostsOf = (list: readonly { readonly address: string }[]): readonly string[] =>
@@ -97,11 +126,14 @@ export class AdvertisedAddress {
       peers: () => hostsOf(peers()),
       seeds: () => hostsOf(seeds()),
       isAnswered: () => peers().some(({ udpReachable }) => udpReachable === true),
+      localAddresses,
       tryAddressTowards: sourceAddressFor,
+      tryDefaultAddress: () => addressOnDefaultRoute(bind.host).catch(() => undefined),
       onMoved: (host) => {
         this.#moveTo(host)
         if (peers().length === 0) onNetwork()
       },
+      afterMove: (history) => this.#notifyLocalMembers(history),
       onNotice,
     })
   }
@@ -159,11 +191,19 @@ export interface AddressMonitorOptions {
   readonly seeds: () => readonly string[]
   /** Whether any other live member answers over UDP. */
   readonly isAnswered: () => boolean
+  /** Returns the addresses that the host has now. */
+  readonly localAddresses: () => readonly string[]
+  /** Returns the host's address on the default route, if there is such a route. */
+  readonly tryDefaultAddress: () => Promise<string | undefined>
   /** Returns the local source address of the route to the first reachable one of these hosts. */
   readonly tryAddressTowards: (hosts: readonly string[]) => Promise<string | undefined>
   readonly onMoved: (host: string) => void
+  /** Called after the notice of a move, whose listener updates the RPC address in this node's tags. */
+  readonly afterMove: (history: HostHistory) => void
   readonly onNotice: (notice: Notice) => void
 }
+
+type MoveCause = 'gone' | 'elsewhere' | 'found'
 
 const INTERVAL_MS = 3_000
 /** The maximum number of hosts whose route is looked up in one check. */
@@ -181,8 +221,9 @@ const LOOPBACK_INTERVAL_MS = 20_000
 export class AddressMonitor {
   readonly #options: AddressMonitorOptions
   readonly #timer: Timer
-  /** True if the host has ever had the advertised address. If not, the address may belong to a port mapping. */
-  #wasLocal: boolean
+  readonly #history = new HostHistory()
+  /** The address that the host has lost, while the loopback address is advertised in its place. */
+  #replaced: string | undefined
   /** The address whose problem was last reported, so that it is reported only once. */
   #reportedAddress: string | undefined
   #closed = false
@@ -190,7 +231,7 @@ export class AddressMonitor {
   constructor(options: AddressMonitorOptions) {
     this.#options = options
     const { host } = options.advertised()
-    this.#wasLocal = isLocalAddress(host)
+    this.#history.handleAddresses(options.localAddresses())
     const intervalMs = isLoopback(host) ? LOOPBACK_INTERVAL_MS : INTERVAL_MS
     this.#timer = options.clock.setInterval(() => void this.#check(), intervalMs)
   }
@@ -201,11 +242,12 @@ export class AddressMonitor {
    */
   explains(notice: Notice): boolean {
     if (notice.kind !== 'udp-blocked') return false
-    const { advertised, follows, isAnswered } = this.#options
+    const { advertised, follows, isAnswered, localAddresses } = this.#options
     const { host } = advertised()
     const peer = tryParseHostPort(notice.address)?.host ?? ''
     if (isLoopback(host)) return !isLoopback(peer)
-    if (this.#wasLocal && !isLocalAddress(host)) return true
+    this.#history.handleAddresses(localAddresses())
+    if (this.#history.hasLost(host)) return true
     if (!follows || isAnswered()) return false
     void this.#checkRouteTo(peer, notice)
     return true
@@ -217,31 +259,56 @@ export class AddressMonitor {
   }
 
   async #check(): Promise<void> {
-    const { advertised, follows, peers, isAnswered } = this.#options
+    const { advertised, follows, peers, isAnswered, localAddresses } = this.#options
+    const history = this.#history
     const { host } = advertised()
-    if (isLoopback(host)) {
+    if (isLoopback(host) && this.#replaced === undefined) {
       if (peers().some((peer) => !isLoopback(peer))) this.#report('loopback')
       return
     }
-    const isLocal = isLocalAddress(host)
-    if (!follows && this.#wasLocal && !isLocal) this.#report('gone')
-    this.#wasLocal ||= isLocal
-    if (follows && !(isLocal && isAnswered())) await this.#follow(host, isLocal ? 'elsewhere' : 'gone')
+    history.handleAddresses(localAddresses())
+    if (history.has(host)) this.#reportedAddress = undefined
+    if (!follows) {
+      // An address that the host has never had may belong to a port mapping.
+      if (history.hasLost(host)) this.#report('gone')
+      return
+    }
+    if (!history.hasMetOtherHosts) history.handlePeers(peers())
+    if (this.#replaced !== undefined) await this.#follow(host, 'found')
+    else if (!history.has(host)) await this.#follow(host, 'gone')
+    else if (!isAnswered()) await this.#follow(host, 'elsewhere')
+  }
+
+  async #follow(host: string, cause: MoveCause): Promise<void> {
+    const to = (await this.#routedAddress(host)) ?? (await this.#addressWithoutRoute(host, cause))
+    if (host !== this.#options.advertised().host || to === host) return
+    if (to !== undefined) this.#move(to, cause)
+    else if (cause === 'gone') this.#report('offline')
   }
 
   /**
-   * Switches to an address that has a route to the peers. Its interface may come up later than others, such as Docker's
-   * bridge.
+   * Returns an address that has a route to the peers or seeds, preferably `host`. Its interface may come up later than
+   * others, such as Docker's bridge.
    */
-  async #follow(host: string, problem: 'gone' | 'elsewhere'): Promise<void> {
+  async #routedAddress(host: string): Promise<string | undefined> {
     const { peers, seeds, tryAddressTowards } = this.#options
     let first: string | undefined
     for (const other of [...peers(), ...seeds()].slice(0, HOSTS_MAX)) {
       const found = await tryAddressTowards([other])
-      if (found === host) return
+      if (found === host) return host
       first ??= found
     }
-    if (first !== undefined && host === this.#options.advertised().host) this.#move(first, problem)
+    return first
+  }
+
+  /**
+   * Returns the address to use if no route leads to a peer or seed. A node that has met other hosts keeps its address,
+   * because those hosts would receive the loopback address as soon as the network returns.
+   */
+  async #addressWithoutRoute(host: string, cause: MoveCause): Promise<string | undefined> {
+    if (cause === 'elsewhere' || (cause === 'gone' && this.#history.hasMetOtherHosts)) return undefined
+    if (this.#replaced !== undefined && this.#history.has(this.#replaced)) return this.#replaced
+    return (await this.#options.tryDefaultAddress()) ?? (host.includes(':') ? '::1' : '127.0.0.1')
   }
 
   /**
@@ -255,18 +322,20 @@ export class AddressMonitor {
     else this.#move(found, 'elsewhere')
   }
 
-  #move(to: string, problem: 'gone' | 'elsewhere'): void {
+  #move(to: string, problem: MoveCause): void {
     if (this.#closed) return
-    const { advertised, onMoved, onNotice } = this.#options
+    const { advertised, onMoved, afterMove, onNotice } = this.#options
     const { host, port } = advertised()
+    this.#replaced = isLoopback(to) ? host : undefined
     onMoved(to)
     const [address, now] = [formatHostPort({ host, port }), formatHostPort({ host: to, port })]
     onNotice({ kind: 'own-address', problem, address, now })
+    afterMove(this.#history)
   }
 
-  #report(problem: 'loopback' | 'gone'): void {
+  #report(problem: 'loopback' | 'gone' | 'offline'): void {
     const address = formatHostPort(this.#options.advertised())
-    if (this.#reportedAddress === address) return
+    if (this.#closed || this.#reportedAddress === address) return
     this.#reportedAddress = address
     this.#options.onNotice({ kind: 'own-address', problem, address, now: undefined })
   }

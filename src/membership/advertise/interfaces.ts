@@ -6,7 +6,6 @@
 import { networkInterfaces } from 'node:os'
 import { canonicalHost, ipToBytes } from '../../base/address.js'
 import { ShoalError } from '../../base/errors.js'
-import { builtinModule } from '../../base/platform.js'
 import { routeSourceAddress } from '../net/udp-transport.js'
 
 type Family = 'IPv4' | 'IPv6'
@@ -14,9 +13,15 @@ type Family = 'IPv4' | 'IPv6'
 interface InterfaceAddress {
   readonly device: string
   readonly address: string
+  /** True if the interface has no hardware address, as is the case for a VPN. */
+  readonly isTunnel: boolean
 }
 
 const PEERS_MAX = 16
+
+/** These addresses are reserved for documentation (RFC 5737 and RFC 3849), so only a default route leads to them. */
+const DOCUMENTATION_HOSTS: Readonly<Record<Family, string>> = { IPv4: '203.0.113.1', IPv6: '2001:db8::1' }
+const NO_HARDWARE_ADDRESS = '00:00:00:00:00:00'
 
 const WILDCARDS: ReadonlySet<string> = new Set(['0.0.0.0', '::', ''])
 
@@ -34,11 +39,11 @@ export function isLoopback(host: string): boolean {
  * accepts only IPv4.
  */
 export async function ownAddress(wildcard: string, peers: readonly string[]): Promise<string | undefined> {
-  const families: readonly Family[] = wildcard === '::' ? ['IPv6', 'IPv4'] : ['IPv4']
+  const families = familiesOf(wildcard)
   const found = await sourceAddressFor(peers.filter((peer) => families.includes(familyOf(peer))))
   if (found !== undefined) return found
   for (const family of families) {
-    const chosen = bestOf(interfaceAddresses(family), defaultDevice(family))
+    const chosen = bestOf(interfaceAddresses(family), await defaultRouteSource(family))
     if (chosen !== undefined) return chosen
   }
   if (!lacksIPv4()) return undefined
@@ -46,6 +51,16 @@ export async function ownAddress(wildcard: string, peers: readonly string[]): Pr
     'INVALID_OPTION',
     `bound to ${wildcard}, which accepts IPv4 only, and this machine has only IPv6: set 'bind' to [::] and its port, as in [::]:7946`,
   )
+}
+
+/** Like `ownAddress` without peers, but returns undefined unless the host has a default route. */
+export async function addressOnDefaultRoute(wildcard: string): Promise<string | undefined> {
+  for (const family of familiesOf(wildcard)) {
+    const source = await defaultRouteSource(family)
+    const chosen = source === undefined ? undefined : bestOf(interfaceAddresses(family), source)
+    if (chosen !== undefined) return chosen
+  }
+  return undefined
 }
 
 /** Returns true if this host has an address that other hosts may be able to reach. */
@@ -71,22 +86,33 @@ export async function sourceAddressFor(peers: readonly string[]): Promise<string
  * Returns true if this host has the address. The interfaces are read every time, because they change while a node runs.
  */
 export function isLocalAddress(host: string): boolean {
-  if (isLoopback(host)) return true
+  return isLoopback(host) || localAddresses().includes(host)
+}
+
+/** Returns the addresses of all interfaces that are up, or an empty list if they cannot be read. */
+export function localAddresses(): readonly string[] {
   try {
-    return Object.values(networkInterfaces()).some((addresses) =>
-      addresses?.some(({ address }) => canonicalHost(address) === host),
-    )
+    return Object.values(networkInterfaces()).flatMap((list = []) => list.map(({ address }) => canonicalHost(address)))
   } catch {
-    return false // Some sandboxes forbid this call. At worst, the node contacts itself.
+    return [] // Some sandboxes forbid this call. At worst, the node contacts itself.
   }
+}
+
+function familiesOf(wildcard: string): readonly Family[] {
+  return wildcard === '::' ? ['IPv6', 'IPv4'] : ['IPv4']
 }
 
 function familyOf(host: string): Family {
   return host.includes(':') ? 'IPv6' : 'IPv4'
 }
 
-/** Prefers the interface of the default route, and then private addresses. Link-local addresses come last. */
-function bestOf(usable: readonly InterfaceAddress[], device: string | undefined): string | undefined {
+/**
+ * Prefers the interface of the default route, which has the address `routeSource`, and then private addresses.
+ * Link-local addresses come last. A VPN that takes over the default route is not preferred, because the nodes of the
+ * local network cannot reach its address.
+ */
+export function bestOf(usable: readonly InterfaceAddress[], routeSource: string | undefined): string | undefined {
+  const device = usable.find(({ address, isTunnel }) => address === routeSource && !isTunnel)?.device
   const rank = (each: InterfaceAddress): number =>
     (each.device === device ? 0 : 4) + (isPrivate(each.address) ? 0 : each.address.startsWith('169.254.') ? 2 : 1)
   return usable.toSorted((a, b) => rank(a) - rank(b))[0]?.address
@@ -96,7 +122,7 @@ function interfaceAddresses(wanted: Family): InterfaceAddress[] {
   return Object.entries(networkInterfaces()).flatMap(([device, addresses = []]) =>
     addresses
       .filter(({ address, internal, family }) => !internal && family === wanted && !address.startsWith('fe80'))
-      .map(({ address }) => ({ device, address: canonicalHost(address) })),
+      .map(({ address, mac }) => ({ device, address: canonicalHost(address), isTunnel: mac === NO_HARDWARE_ADDRESS })),
   )
 }
 
@@ -106,29 +132,7 @@ function isPrivate(host: string): boolean {
   return a === 10 || (a === 172 && b >= 16 && b < 32) || (a === 192 && b === 168) || (a === 100 && (b & 0xc0) === 64)
 }
 
-/** Returns the interface of the default route. This works only on Linux. */
-function defaultDevice(family: Family): string | undefined {
-  const file = family === 'IPv4' ? '/proc/net/route' : '/proc/net/ipv6_route'
-  try {
-    return defaultDeviceIn(builtinModule('node:fs').readFileSync(file, 'latin1'), family)
-  } catch {
-    return undefined
-  }
-}
-
-/**
- * Returns the interface of the default route with the lowest metric. Metrics are decimal for IPv4 and hexadecimal for
- * IPv6.
- */
-export function defaultDeviceIn(table: string, family: Family): string | undefined {
-  const routes = table.split('\n').map((line) => line.trim().split(/\s+/))
-  const found =
-    family === 'IPv4'
-      ? routes
-          .filter(([, target, , , , , , mask]) => target === '00000000' && mask === '00000000')
-          .map(([device, , , , , , metric]) => ({ device, metric: Number(metric) }))
-      : routes
-          .filter(([target = '', length]) => /^0{32}$/.test(target) && length === '00')
-          .map((fields) => ({ device: fields[9], metric: Number.parseInt(fields[5] ?? '', 16) }))
-  return found.filter(({ device }) => device !== 'lo').toSorted((a, b) => a.metric - b.metric)[0]?.device
+/** Returns the local source address of the default route, or undefined if there is none. Nothing is sent. */
+function defaultRouteSource(family: Family): Promise<string | undefined> {
+  return sourceAddressFor([DOCUMENTATION_HOSTS[family]])
 }

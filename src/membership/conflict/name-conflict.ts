@@ -12,7 +12,7 @@
  *
  * `test/sim/name-conflicts.test.ts` covers restarts and duplicates.
  */
-import { formatHostPort } from '../../base/address.js'
+import { formatHostPort, type HostPort } from '../../base/address.js'
 import { endpointOf, isSameAddress } from '../core/member.js'
 import type { SwimContext } from '../state/context.js'
 import type { LocalNode } from '../state/local-node.js'
@@ -116,6 +116,17 @@ export class NameConflict {
     const claim = { ...local.toAlive(), incarnation: this.#context.self.incarnation + 1 }
     local.setAddress(addr)
     this.#retire(claim, REPEAT_MS, now)
+  }
+
+  /** Sends the messages of the last `moveTo` directly to members that gossip cannot reach. */
+  announceMove(targets: readonly HostPort[]): void {
+    const { self, outbound } = this.#context
+    if (this.#retired === undefined || self.leaving) return
+    const { incarnation } = this.#retired.claim
+    for (const to of targets) {
+      outbound.sendBare(to, { type: 'dead', node: self.name, incarnation, from: self.name })
+      outbound.sendBare(to, this.#parts.local.toAlive())
+    }
   }
 
   /** Looks for this node's name in the member list of a push/pull. */

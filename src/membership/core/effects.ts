@@ -26,9 +26,10 @@ export type Notice =
   | { readonly kind: 'hook-failed'; readonly hook: 'admitMember' | 'admitMerge'; readonly cause: unknown }
   /**
    * The event loop was blocked for `ms` without a break. With `laggedMs`, the loop kept running but was slow for that
-   * long, and `ms` is the longest single pause in that time.
+   * long, and `ms` is the longest single pause in that time. With `isSuspended`, the whole process did not run, so no
+   * code of the application is to blame.
    */
-  | { readonly kind: 'stalled'; readonly ms: number; readonly laggedMs?: number }
+  | { readonly kind: 'stalled'; readonly ms: number; readonly laggedMs?: number; readonly isSuspended?: true }
   /** The gossip socket reported an error and stays open. Reported once for each code. */
   | { readonly kind: 'socket-error'; readonly code: string; readonly reason: string }
   /** A node of this cluster has other keys, or only one of the two has any. */
@@ -47,7 +48,7 @@ export type Notice =
    */
   | {
       readonly kind: 'own-address'
-      readonly problem: 'loopback' | 'gone' | 'elsewhere' | 'missing' | 'found'
+      readonly problem: 'loopback' | 'gone' | 'offline' | 'elsewhere' | 'missing' | 'found'
       readonly address: string
       readonly now: string | undefined
       /** Describes the missing address or interface. */

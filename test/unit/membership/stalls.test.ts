@@ -14,12 +14,19 @@ let network: MemoryNetwork
 const hosts = new Map<string, MemoryHost>()
 /** The total time for which the node has been stalled. */
 let lostMs: number
+/** The part of `lostMs` that the event loop spent waiting for events. */
+let sleptMs: number
 let node: ShoalNode
 let faults: Error[]
 
 function start(name: string, ip: string, clock: Clock = pace.clock): Promise<ShoalNode> {
   const host = new MemoryHost(network, hosts, ip)
-  const runtime = { clock, random: seededRandom(1), sockets: host }
+  const runtime = {
+    clock,
+    random: seededRandom(1),
+    sockets: host,
+    loopIdleMs: () => pace.clock.monotonicMs() + sleptMs,
+  }
   const options = { name, cluster: 'test', bind: `${ip}:7946`, rpc: { advertise: ip }, seeds: ['10.0.0.1:7946'] }
   return startNode(options, runtime)
 }
@@ -28,6 +35,7 @@ beforeEach(async () => {
   pace = new VirtualTime()
   network = new MemoryNetwork(pace.clock, new SimulatedLinks({ latencyMs: 0, jitterMs: 0, loss: 0 }, seededRandom(1)))
   lostMs = 0
+  sleptMs = 0
   node = await start('a', '10.0.0.1', { ...pace.clock, monotonicMs: () => pace.clock.monotonicMs() + lostMs })
   faults = []
   node.on('fault', (error) => faults.push(error))
@@ -56,6 +64,23 @@ it('a stall is reported with its duration and the last call that started before 
   await pace.advance(5_000)
   const message = 'the event loop was blocked for 9000 ms; the last call that it started was reports.compute'
   expect(faults).toMatchObject([{ code: 'STALLED', message }])
+})
+
+it.each([
+  ['while the event loop is idle', 20_000, 20_000],
+  ['while code is running', 8 * 3_600_000, 0],
+])('a sleep of the machine that begins %s is not blamed on the last call', async (_when, ms, idleMs) => {
+  await node.provide('reports', { list: () => [] })
+  await node.callCb('reports', 'list', [])
+  lostMs += ms
+  sleptMs += idleMs
+  await pace.advance(5_000)
+  const message = expect.stringContaining('the machine probably slept')
+  expect(faults).toMatchObject([{ code: 'STALLED', reason: 'suspended', message }])
+  expect(faults[0]?.message).not.toContain('reports.list')
+  lostMs += 9_000
+  await pace.advance(5_000)
+  expect(faults[1]?.message).toContain('the last call that it started was reports.list')
 })
 
 it('a stall that begins right after the gossip timer has fired is reported too', async () => {

@@ -6,6 +6,12 @@ import type { Alive, Dead, PacketMessage } from '../../../../src/membership/wire
 import { VirtualTime } from '../../../../src/testing/virtual-time.js'
 import { SwimHarness } from '../../../support/swim-harness.js'
 
+const UNCHANGING_HOST = {
+  localAddresses: () => ['127.0.0.1', '172.17.0.1', '10.0.0.9', '10.1.0.9'],
+  tryDefaultAddress: async () => undefined,
+  afterMove: () => {},
+}
+
 it.each(['alive', 'suspect'] as const)('a member that lists a node as %s accepts its new address at once', (held) => {
   const mover = new SwimHarness({ tags: { _b: 'boot' } })
   mover.settleWith('peer')
@@ -36,6 +42,7 @@ it('a loopback address is reported once when a remote member joins, and is not r
   const notices: Notice[] = []
   const peers = ['127.0.0.1']
   const monitor = new AddressMonitor({
+    ...UNCHANGING_HOST,
     clock: pace.clock,
     advertised: () => ({ host: '127.0.1.1', port: 7_946 }),
     follows: false,
@@ -64,6 +71,7 @@ it('a node without peers switches to an address with a route to a seed as soon a
   let host = '172.17.0.1'
   const routes = new Map<string, string>()
   const monitor = new AddressMonitor({
+    ...UNCHANGING_HOST,
     clock: pace.clock,
     advertised: () => ({ host, port: 7_946 }),
     follows: true,
@@ -98,6 +106,7 @@ it.each([
   const notices: Notice[] = []
   let host = '172.17.0.1'
   const monitor = new AddressMonitor({
+    ...UNCHANGING_HOST,
     clock: pace.clock,
     advertised: () => ({ host, port: 7_946 }),
     follows: true,

@@ -1,23 +1,21 @@
-/** Choosing the address to advertise, from Linux routing tables and from the route to a peer. */
+/** Choosing the address to advertise, from the default route and from the route to a peer. */
 import { expect, it } from 'vitest'
-import { defaultDeviceIn, ownAddress } from '../../../../src/membership/advertise/interfaces.js'
+import { bestOf, ownAddress } from '../../../../src/membership/advertise/interfaces.js'
 
-const V4 = `Iface	Destination	Gateway 	Flags	RefCnt	Use	Metric	Mask		MTU	Window	IRTT
-docker0	000011AC	00000000	0001	0	0	0	0000FFFF	0	0	0
-wlan0	00000000	0101A8C0	0003	0	0	600	00000000	0	0	0
-eth0	00000000	0100140A	0003	0	0	100	00000000	0	0	0
-tun0	00000000	0100080A	0003	0	0	0	00000080	0	0	0
-`
-const ANY = '0'.repeat(32)
-const V6 = `fd000000000000000000000000000000 40 ${ANY} 00 ${ANY} 00000100 00000001 00000000 00000001 docker0
-${ANY} 00 ${ANY} 00 fe800000000000000000000000000001 00000400 00000001 00000000 00000003 eth0
-${ANY} 00 ${ANY} 00 ${ANY} ffffffff 00000001 00000000 00200200 lo
-`
+const INTERFACES = [
+  { device: 'bridge', address: '172.17.0.1', isTunnel: false },
+  { device: 'ethernet', address: '198.51.100.7', isTunnel: false },
+  { device: 'ethernet', address: '10.20.0.7', isTunnel: false },
+  { device: 'vpn', address: '10.8.0.2', isTunnel: true },
+]
 
-it('chooses the default route with the lowest metric, for IPv4 and IPv6', () => {
-  expect(defaultDeviceIn(V4, 'IPv4')).toBe('eth0')
-  expect(defaultDeviceIn(V6, 'IPv6')).toBe('eth0')
-  expect(defaultDeviceIn('', 'IPv4')).toBeUndefined()
+it('prefers a private address on the interface of the default route', () => {
+  expect(bestOf(INTERFACES, '198.51.100.7')).toBe('10.20.0.7')
+  expect(bestOf(INTERFACES, undefined)).toBe('172.17.0.1')
+})
+
+it('does not prefer a VPN that has taken over the default route', () => {
+  expect(bestOf(INTERFACES.slice(1), '10.8.0.2')).toBe('10.20.0.7')
 })
 
 it('does not advertise a loopback address because of a peer on the same host', async ({ skip }) => {

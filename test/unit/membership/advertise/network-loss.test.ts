@@ -1,0 +1,82 @@
+/** The address that a node advertises after its host has lost or changed its network. Runs in virtual time. */
+import { afterEach, beforeEach, expect, it } from 'vitest'
+import { AddressMonitor } from '../../../../src/membership/advertise/follow.js'
+import { faultOf } from '../../../../src/membership/fault.js'
+import { VirtualTime } from '../../../../src/testing/virtual-time.js'
+
+const [LOOPBACK, HOME, OFFICE, BRIDGE] = ['127.0.0.1', '192.168.1.20', '10.0.0.20', '172.17.0.1']
+
+let pace: VirtualTime
+let monitor: AddressMonitor
+let advertised: string
+let addresses: string[]
+let defaultAddress: string | undefined
+let peers: string[]
+let faults: string[]
+
+beforeEach(async () => {
+  pace = new VirtualTime()
+  advertised = HOME
+  peers = [HOME, BRIDGE, LOOPBACK]
+  faults = []
+  addresses = [LOOPBACK, BRIDGE, HOME]
+  monitor = new AddressMonitor({
+    clock: pace.clock,
+    advertised: () => ({ host: advertised, port: 7_946 }),
+    follows: true,
+    peers: () => peers,
+    seeds: () => [LOOPBACK],
+    isAnswered: () => true,
+    localAddresses: () => addresses,
+    tryAddressTowards: async () => undefined,
+    tryDefaultAddress: async () => defaultAddress,
+    onMoved: (host) => {
+      advertised = host
+    },
+    afterMove: () => {},
+    onNotice: (notice) => faults.push(faultOf(notice)?.message ?? ''),
+  })
+  await pace.advance(10_000)
+})
+afterEach(() => {
+  monitor.close()
+  pace.close()
+})
+
+/** Gives the host this network address, or none, and returns the address that the node advertises a minute later. */
+async function connect(address: string | undefined, hasDefaultRoute = true): Promise<string> {
+  addresses = [LOOPBACK, BRIDGE, ...(address === undefined ? [] : [address])]
+  defaultAddress = hasDefaultRoute ? address : undefined
+  await pace.advance(60_000)
+  return advertised
+}
+
+it('a cluster on one host uses the loopback address while the host has no network', async () => {
+  expect([await connect(undefined), await connect(OFFICE)]).toEqual([LOOPBACK, OFFICE])
+  expect(faults).toEqual([
+    `this machine no longer has the address ${HOME}:7946: this node now advertises ${LOOPBACK}:7946`,
+    `this node has found its address: it now advertises ${OFFICE}:7946`,
+  ])
+})
+
+it('a cluster on one host moves straight to the address of a new network', async () => {
+  expect([await connect(OFFICE), faults.length]).toEqual([OFFICE, 1])
+})
+
+it('a node returns to its previous address in a network without a default route', async () => {
+  expect([await connect(undefined), await connect(HOME, false)]).toEqual([LOOPBACK, HOME])
+})
+
+it('a node that has met another host keeps its address, and reports each outage once', async () => {
+  peers = ['192.168.1.30']
+  await connect(HOME)
+  peers = [] // The other host has been declared dead.
+  expect([await connect(undefined), await connect(HOME), await connect(undefined)]).toEqual([HOME, HOME, HOME])
+  expect(faults).toEqual(Array(2).fill(expect.stringContaining('has no route to the members on other hosts')))
+})
+
+it('a node keeps its address while the interfaces cannot be read', async () => {
+  addresses = []
+  await pace.advance(60_000)
+  expect([advertised, faults]).toEqual([HOME, []])
+})
