@@ -1,4 +1,5 @@
 /** The error that a failed command throws, and the exit codes by which scripts can tell the kinds of failure apart. */
+import { sanitize } from './text.js'
 
 export const EXIT_CODES = {
   /** The command failed or found a problem, such as a failed call or a service without instances. */
@@ -12,8 +13,9 @@ export const EXIT_CODES = {
 export class CliError extends Error {
   readonly exitCode: number
 
-  constructor(kind: keyof typeof EXIT_CODES, message: string) {
-    super(message)
+  /** A line break within one of the `lines` is escaped, because the text may come from the network. */
+  constructor(kind: keyof typeof EXIT_CODES, ...lines: string[]) {
+    super(lines.map(sanitize).join('\n'))
     this.name = 'CliError'
     this.exitCode = EXIT_CODES[kind]
   }

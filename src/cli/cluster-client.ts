@@ -42,7 +42,8 @@ export class ClusterClient {
     this.#settings = settings
     this.#name = callerName(settings)
     this.gossip = new GossipClient(settings.cluster, settings.keys)
-    this.#registry = createRegistry(this.#name, this.#bootId)
+    // A registry ignores the records that carry its own name, and `--name` may be the name of a node.
+    this.#registry = createRegistry(randomName(), this.#bootId)
   }
 
   /**
@@ -67,8 +68,8 @@ export class ClusterClient {
       apply()
       return client
     } catch {
-      const hint = 'run shoal doctor to find the cause'
-      throw new CliError('unreachable', `no seed answered\n  ${reasons.join('\n  ')}\n${hint}`)
+      const hint = `to find the cause, ${settings.suggest('doctor')}`
+      throw new CliError('unreachable', 'no seed answered', ...reasons.map((reason) => `  ${reason}`), hint)
     }
   }
 
@@ -166,7 +167,11 @@ export function createRegistry(node: string, bootId: string): Registry {
 }
 
 export function callerName({ name }: Settings): string {
-  return name ?? `shoal-cli-${randomBytes(4).toString('hex')}`
+  return name ?? randomName()
+}
+
+function randomName(): string {
+  return `shoal-cli-${randomBytes(4).toString('hex')}`
 }
 
 export async function findSeeds({ seeds, timeoutMs }: Settings): ReturnType<SeedLookup['find']> {

@@ -16,7 +16,16 @@ import { watch } from './commands/watch.js'
 import type { Context } from './control-client.js'
 import { withEnvFiles } from './env-file.js'
 import type { Screen } from './screen.js'
-import { type ParsedOptions, parseTimeout, rawOption, rawValues, resolveSettings, type Settings } from './settings.js'
+import {
+  type ParsedOptions,
+  parseTimeout,
+  rawOption,
+  rawValues,
+  resolveSettings,
+  type Settings,
+  suggestFor,
+} from './settings.js'
+import { decodeEscapes, quoteJson } from './suggestion.js'
 import { sanitize } from './text.js'
 
 const ENVIRONMENT_HELP = `  SHOAL_SEEDS, SHOAL_CLUSTER  Defaults for --seed and --cluster
@@ -31,7 +40,7 @@ const EXIT_CODE_HELP = '  0 success, 1 the command failed or found a problem, 2 
 
 /** Runs one command line. Throws a CliError for a usage error or a failed command. */
 export async function runCommand(words: readonly string[], env: Environment, screen: Screen): Promise<void> {
-  const argv = withEnvAlias(words)
+  const argv = withEnvAlias(words.map(decodeEscapes))
   const cli = cac('shoal')
   defineOptions(cli)
   const invocation = createInvocation(argv, env, screen)
@@ -50,16 +59,18 @@ export async function runCommand(words: readonly string[], env: Environment, scr
       const [unknown] = cli.args
       if (cli.options['help'] === true || cli.options['version'] === true) return
       if (unknown !== undefined)
-        throw new CliError('usage', `unknown command '${unknown}'; run shoal --help to list the commands`)
+        throw new CliError('usage', `unknown command '${unknown}'; to list the commands, run: npx shoal --help`)
       cli.outputHelp()
       throw new CliError('usage', 'no command was given')
     }
+    // Arguments that start with a dash, such as negative numbers, follow `--`.
+    cli.args = [...cli.args, ...cli.options['--']]
     await cli.runMatchedCommand()
   } catch (error) {
     if (error instanceof Error && error.name === 'CACError')
       throw new CliError(
         'usage',
-        `${redactKeys(error.message, cli)}; run shoal ${cli.matchedCommandName ?? ''} --help for usage`,
+        `${redactKeys(error.message, cli)}; for usage, run: npx shoal ${cli.matchedCommandName ?? ''} --help`,
       )
     throw error
   }
@@ -182,21 +193,21 @@ function defineCommands(cli: CAC, { argv, env, screen, settingsOf, withClient }:
   cli
     .command('call <service.method> [...args]', 'Call a method; each argument is a JSON value')
     .option('--node <name>', 'Send the call to this node')
-    .example(`  $ shoal call users.get '"42"'`)
-    .example('  $ shoal call stock.add -- -5')
+    .example(`  npx shoal call users.get ${quoteJson('"42"', process.platform)}`)
+    .example('  npx shoal call stock.add "--" -5')
     .action((target: string, values: readonly unknown[], parsed: ParsedOptions) => {
-      const call = parseCall(target, [...values.map(String), ...(parsed['--'] as string[])])
+      const call = parseCall(target, values.map(String))
       const node = rawOption('node', parsed, argv)
-      return withClient(parsed, (client, { timeoutMs }) =>
-        makeCall(client, screen, { ...call, node, timeoutMs: parsed['timeout'] === undefined ? 30_000 : timeoutMs }),
-      )
+      return withClient(parsed, (client, settings) => {
+        const timeoutMs = parsed['timeout'] === undefined ? 30_000 : settings.timeoutMs
+        return makeCall(client, screen, { ...call, node, timeoutMs, json: settings.json })
+      })
     })
   cli
     .command('publish <event> [data]', 'Publish an event; the data is a JSON value')
-    .example(`  $ shoal publish orders.placed '{"id":"42"}'`)
+    .example(`  npx shoal publish orders.placed ${quoteJson('{"id":"42"}', process.platform)}`)
     .action(async (event: string, data: unknown, parsed: ParsedOptions) => {
-      const text = data ?? (parsed['--'] as string[])[0]
-      const value = text === undefined ? undefined : parseValue(String(text))
+      const value = data === undefined ? undefined : parseValue(String(data))
       const { publishEvent } = await import('./commands/publish.js')
       return withClient(parsed, (client, settings) => {
         const handledMs = parsed['timeout'] === undefined ? 30_000 : settings.timeoutMs
@@ -205,7 +216,7 @@ function defineCommands(cli: CAC, { argv, env, screen, settingsOf, withClient }:
     })
   cli
     .command('listen <pattern>', 'Print matching events; * matches one part of a name, ** one or more')
-    .example(`  $ shoal listen 'orders.*'`)
+    .example('  npx shoal listen "orders.*"')
     .action(async (pattern: string, parsed: ParsedOptions) => {
       const { listen } = await import('./commands/listen.js')
       return withClient(parsed, (client, settings) => listen(client, screen, { ...settings, pattern }))
@@ -233,7 +244,7 @@ function defineCommands(cli: CAC, { argv, env, screen, settingsOf, withClient }:
     .action(async (parsed: ParsedOptions) => {
       const calls = parseCount('calls', parsed['calls'] ?? 200)
       const { bench } = await import('./commands/bench.js')
-      return withClient(parsed, (client, { json, timeoutMs }) => bench(client, screen, { json, timeoutMs, calls }))
+      return withClient(parsed, (client, settings) => bench(client, screen, { ...settings, calls }))
     })
   cli.command('doctor', 'Diagnose problems in the cluster and suggest fixes').action(async (parsed: ParsedOptions) => {
     const settings = settingsOf(parsed)
@@ -245,10 +256,13 @@ function defineCommands(cli: CAC, { argv, env, screen, settingsOf, withClient }:
     .action(async (file: string | undefined, parsed: ParsedOptions) => {
       const { findEnvFile, up } = await import('./commands/up.js')
       const procfile = String(file ?? 'Procfile')
-      const variables = env(findEnvFile(procfile))
+      const defaultFile = findEnvFile(procfile)
+      const variables = env(defaultFile)
+      const given = rawValues('env', argv)
+      const envFiles = given.length > 0 || defaultFile === undefined ? given : [defaultFile]
       // The processes read the key file themselves, relative to their own working directory.
       const { cluster } = resolveSettings(parsed, argv, { ...variables, SHOAL_KEYS_FILE: undefined })
-      return up({ file: procfile, cluster, env: variables }, screen)
+      return up({ file: procfile, cluster, env: variables, envFiles }, screen)
     })
 }
 
@@ -290,8 +304,8 @@ function defineOperationalCommands(cli: CAC, { argv, env, screen, settingsOf, wi
       .command(`${name} [node] [service]`, description)
       .option('--local', 'Instead of naming the node, use the node on this machine; see also SHOAL_BIND and SHOAL_NAME')
       .option('--pid <pid>', 'With --local, use the node of this process')
-      .example(`  $ shoal ${name} api-1`)
-      .example(`  $ shoal ${name} --local`)
+      .example(`  npx shoal ${name} api-1`)
+      .example(`  npx shoal ${name} --local`)
   /** Like `withAction`, for a command whose node is either named or found with `--local`. */
   const withTarget = async (
     parsed: ParsedOptions,
@@ -304,7 +318,9 @@ function defineOperationalCommands(cli: CAC, { argv, env, screen, settingsOf, wi
     const { client, node: found } = await findLocalNode(settings, env(), pid)
     try {
       if (screen.signal.aborted) throw new CliError('failed', 'interrupted')
-      await use({ client, screen, settings }, found)
+      // The node may have been found through SHOAL_BIND, which a command with a node name does not read.
+      const suggest = suggestFor([`--seed=${client.source.address}`, ...argv])
+      await use({ client, screen, settings: { ...settings, suggest } }, found)
     } finally {
       await client.close()
     }
@@ -349,7 +365,7 @@ function defineOperationalCommands(cli: CAC, { argv, env, screen, settingsOf, wi
     })
   cli
     .command('completion <bash|zsh|fish>', 'Print a shell completion script')
-    .example('  $ source <(shoal completion bash)')
+    .example('  source <(shoal completion bash)')
     .action(async (shell: string) => {
       const { completionScript } = await import('./commands/completion.js')
       screen.print(completionScript(shell))

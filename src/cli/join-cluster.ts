@@ -8,6 +8,7 @@ import { NODE_MODULE } from '../node/diagnostics/stats-service.js'
 import type { NodeOptions } from '../node/options.js'
 import type { ShoalNode } from '../node/shoal-node.js'
 import type { Middleware } from '../rpc/index.js'
+import { CliError } from './cli-error.js'
 import type { ClusterClient } from './cluster-client.js'
 import { readTls } from './rpc-client.js'
 import type { Settings } from './settings.js'
@@ -22,11 +23,16 @@ const declineHandOvers: Middleware = ({ service, method }, next) => {
   return service === NODE_MODULE && method === 'handOver' ? false : next()
 }
 
-/** Joins the cluster through the node that has already answered. */
+/** Joins the cluster through the node that has already answered. Throws a CliError if a live node has the name. */
 export async function joinCluster(
-  { source }: ClusterClient,
+  { source, live }: ClusterClient,
   { cluster, keys, name, tls }: Settings,
 ): Promise<ShoalNode> {
+  if (live.some((member) => member.name === name))
+    throw new CliError(
+      'usage',
+      `this command joins the cluster, and a node named '${name}' is already running: choose another name with --name or SHOAL_CERT_NAME, and with mTLS use a certificate for that name`,
+    )
   const host = tryParseHostPort(source.address)?.host ?? ''
   const options: NodeOptions = {
     ...{ cluster, seeds: [source.address], requireSeed: true, use: [declineHandOvers] },

@@ -23,7 +23,8 @@ const screen: Screen = {
   paint: (style, text) => styleText(style, text),
   write: (text) => stdout.write(text),
   print: (line) => stdout.write(`${line}\n`),
-  note: (line) => stderr.write(`${line}\n`),
+  note: (line) => stderr.write(`${sanitize(line)}\n`),
+  input: () => process.stdin,
   signal: interrupt.signal,
 }
 
@@ -32,8 +33,9 @@ const screen: Screen = {
 const changesNodes = process.argv.some((word) => ['drain', 'resume', 'forget', 'rotate'].includes(word))
 stdout.on('error', () => changesNodes || process.exit(0))
 let signalledAt: number | undefined
-// SIGHUP means that the terminal was closed. It is handled so that `up` does not leave orphaned processes.
-for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
+// SIGHUP means that the terminal was closed. It is handled so that `up` does not leave orphaned processes, as is
+// SIGBREAK, which Windows sends for Ctrl-Break.
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGBREAK'] as const) {
   process.on(signal, () => {
     // Under npx, one Ctrl-C may be delivered twice. Only a later signal forces an immediate exit.
     signalledAt ??= systemClock.monotonicMs()
@@ -43,8 +45,8 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
 }
 
 runCommand(process.argv.slice(2), process.env, screen).catch((error: unknown) => {
-  const lines = messageOf(error, String(error)).split('\n')
-  if (!interrupt.signal.aborted) for (const line of lines) screen.note(sanitize(line))
+  const lines = error instanceof CliError ? error.message.split('\n') : [messageOf(error, String(error))]
+  if (!interrupt.signal.aborted) for (const line of lines) screen.note(line)
   process.exitCode =
     error instanceof CliError ? error.exitCode : isInvalidOption(error) ? EXIT_CODES.usage : EXIT_CODES.failed
 })

@@ -13,6 +13,8 @@ export interface Screen {
   readonly write: (text: string) => void
   readonly print: (line: string) => void
   readonly note: (line: string) => void
+  /** Opens stdin, for a command that reads what the user types. */
+  readonly input?: () => NodeJS.ReadableStream
   /** Aborted by Ctrl-C. */
   readonly signal: AbortSignal
 }

@@ -3,6 +3,7 @@
  * the environment variables, which nodes also read. Encryption keys come only from the environment, because other users
  * of a machine can see command-line arguments.
  */
+import { statSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import { utf8Encode } from '../base/bytes.js'
 import { NAME_BYTES_MAX } from '../base/names.js'
@@ -10,6 +11,7 @@ import { splitSeeds } from '../membership/seeds/seed-list.js'
 import { type Environment, listFrom, settingFrom } from '../node/environment.js'
 import { keysFrom } from '../node/environment-keys.js'
 import { CliError } from './cli-error.js'
+import { createSuggest, type Option, type Suggest } from './suggestion.js'
 
 export interface Settings {
   readonly cluster: string
@@ -26,6 +28,8 @@ export interface Settings {
   /** Proves to nodes with the option `operators` that this caller may change them. */
   readonly operatorToken?: string | undefined
   readonly json: boolean
+  /** Suggests another command that reaches the same cluster. */
+  readonly suggest: Suggest
 }
 
 /** Options as the argument parser returns them. */
@@ -56,6 +60,28 @@ export function resolveSettings(parsed: ParsedOptions, argv: readonly string[], 
     headers: parseHeaders([...(settingFrom(env, 'SHOAL_HEADERS')?.split('\n') ?? []), ...rawValues('header', argv)]),
     operatorToken: listFrom(env, 'SHOAL_OPERATOR_TOKENS')?.[0],
     json: parsed['json'] === true,
+    suggest: suggestFor(argv),
+  }
+}
+
+/**
+ * Suggests commands with the connection options of `argv`. Headers and PEM text may be secrets, and a pipe cannot be read
+ * again, so the user is asked to add those options.
+ */
+export function suggestFor(argv: readonly string[]): Suggest {
+  const given = (...names: string[]): Option[] =>
+    names.flatMap((name) => rawValues(name, argv).map((value): Option => [name, value]))
+  const files = given('env', 'cert', 'cert-key', 'ca')
+  const withheld = [...files.filter(([, path]) => !isRegularFile(path)), ...given('header')]
+  const repeated = [...given('cluster', 'seed', 'name'), ...files.filter((option) => !withheld.includes(option))]
+  return createSuggest(repeated, [...new Set(withheld.map(([name]) => name))])
+}
+
+function isRegularFile(path: string): boolean {
+  try {
+    return !path.startsWith('/dev/') && statSync(path).isFile()
+  } catch {
+    return false // The value is PEM text, or the file is missing.
   }
 }
 

@@ -17,6 +17,8 @@ export interface NodeLogParts {
   readonly node: string
   readonly cluster: string
   readonly countInstances: (service: string) => number
+  /** `shoal up` shows the logs of all nodes together, where each join would appear once for every node. */
+  readonly sharesTerminal?: boolean
 }
 
 interface RateLimit {
@@ -92,7 +94,8 @@ export class NodeLog {
     const [level, what] = MEMBER_RECORDS[type]
     const event = `member.${type}`
     const fields = { event, member: member.name, address: member.address }
-    this.#write(event, level, `member '${member.name}' ${what}`, fields)
+    const isRoutine = this.#parts.sharesTerminal === true && (type === 'join' || type === 'leave')
+    this.#write(event, isRoutine ? 'debug' : level, `member '${member.name}' ${what}`, fields)
   }
 
   handleService({ type, instance }: RegistryEvent): void {

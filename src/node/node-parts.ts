@@ -28,6 +28,7 @@ import { LogWriter } from './logger.js'
 import { NodeLog } from './node-log.js'
 import type { ResolvedOptions } from './resolve-options.js'
 import { StartupFaultBuffer } from './startup-fault-buffer.js'
+import { terseIfConsole } from './terse-console.js'
 
 /**
  * The events of a node, for `node.on`. `member` reports a membership change, and `service` a change of a service
@@ -128,13 +129,14 @@ export function createParts(options: ResolvedOptions, rpcBind: HostPort, runtime
 
 /** The log is a `fault` listener, so a fault that is logged does not also become a process warning. */
 function attachLog(
-  { logger, name: node, cluster }: ResolvedOptions,
+  { logger, name: node, cluster, sharesTerminal }: ResolvedOptions,
   emitter: Emitter<NodeEvents>,
   clock: Clock,
   countInstances: (service: string) => number,
 ): NodeLog | undefined {
   if (logger === undefined) return undefined
-  const log = new NodeLog({ writer: new LogWriter(logger, warnOfLoggerFailure), clock, node, cluster, countInstances })
+  const writer = new LogWriter(sharesTerminal ? terseIfConsole(logger) : logger, warnOfLoggerFailure)
+  const log = new NodeLog({ writer, clock, node, cluster, countInstances, sharesTerminal })
   emitter.on('fault', (error) => log.handleFault(error))
   emitter.on('member', (event) => log.handleMember(event))
   emitter.on('service', (event) => log.handleService(event))

@@ -66,6 +66,8 @@ export interface ResolvedOptions extends Omit<NodeOptions, 'advertise' | 'keys' 
   /** The option `health.metrics`. */
   readonly servesMetrics: boolean
   readonly recheckIntervalMs: number
+  /** Whether the node logs to the terminal of `shoal up`, together with the other nodes. */
+  readonly sharesTerminal: boolean
 }
 
 export interface OptionSources {
@@ -218,6 +220,7 @@ export function resolveOptions(given: NodeOptions, sources: OptionSources): Reso
     recheckIntervalMs: options.recheckInterval ?? RECHECK_MS.default,
     exposeStacks: rpc?.exposeStacks ?? false,
     maxOutgoingConnections: rpc?.maxOutgoingConnections ?? defaultOutgoingConnections(),
+    sharesTerminal: options.logger !== undefined && settingFrom(sources.env, UP_NODE_VARIABLE) !== undefined,
     servesMetrics: health?.metrics ?? false,
     healthServices: (health?.services ?? []).map(nameOf),
   }

@@ -82,7 +82,7 @@ it('publish fails if the event is lost before other subscribers have answered', 
 it('publish fails if a group has not handled the event in time, and says that another node has adopted it', async () => {
   node.on('fault', () => {})
   await node.subscribe('orders.placed', () => new Promise(() => {}), { group: 'mailer', retries: 1 })
-  const client = { source: { address: node.address } }
+  const client = { source: { address: node.address }, live: [] }
   const settings = { cluster: 'shop', event: 'orders.placed', data: 1, handledMs: 1 }
   await expect(publishEvent(client as never, recordingScreen(), settings as never)).rejects.toMatchObject({
     ...{ message: expect.stringContaining('another node keeps trying'), exitCode: 1 },

@@ -16,8 +16,8 @@ async function commands(): Promise<string[][]> {
   const sections = (await readFile(PAGE, 'utf8')).split(/^## /m)
   const text = sections.filter((section) => /^(Inspecting a cluster|Access control)\n/.test(section)).join('')
   return Array.from(text.matchAll(/(?<=^|^\| `)npx shoal [^`\n]+/gm), ([line]) => {
-    const words = line.matchAll(/'([^']*)'|(\S+)/g)
-    return Array.from(words, ([, quoted, bare = '']) => quoted ?? bare).slice(2)
+    const words = line.matchAll(/(['"])(.*?)\1|(\S+)/g)
+    return Array.from(words, ([, , quoted, bare = '']) => quoted ?? bare).slice(2)
   })
 }
 

@@ -6,6 +6,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { type AddressInfo, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
+import { PassThrough } from 'node:stream'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { type Bundle, bundle } from '../../harness/bundle.js'
 import { runCommand } from '../../src/cli/command-line.js'
@@ -49,6 +50,18 @@ it('forms one cluster, keeps running when a process fails, and stops all process
   expect(screen.notes).toContain('bad     | exited with code 3')
 })
 
+it('shows one line for each important record of `logger: console`, and no joins', async () => {
+  const screen = recordingScreen()
+  onTestFinished(screen.interrupt)
+  const running = up(`a: "${process.execPath}" "${program.file}" --log\n`.repeat(3), screen)
+  const seeThree = (): string[] => screen.printed.filter((line) => line.endsWith('sees three'))
+  await until('all see each other', () => seeThree().length === 3, { within: 25_000 })
+  screen.interrupt()
+  await running
+  expect(screen.printed).toContain("a.1 | service 'plain' is up on 'a.1'")
+  expect(screen.printed.filter((line) => /joined the cluster|event:/.test(line))).toEqual([])
+})
+
 it('reads a Procfile with a BOM or in UTF-16, and explains an invalid Procfile', async () => {
   for (const encoding of ['utf8', 'utf16le'] as const) {
     const screen = recordingScreen()
@@ -66,12 +79,62 @@ it('stops the program when its shell, whose pid was printed, is killed', async (
   onTestFinished(screen.interrupt)
   const running = up(`web: ${WAITING}; true`, screen)
   await until('it runs', () => screen.printed.includes('web | runs'))
-  const pid = Number(/\(pid (\d+),/.exec(screen.notes.join())?.[1])
+  const pid = Number(/\(shell pid (\d+),/.exec(screen.notes.join())?.[1])
   expect(pid).toBeGreaterThan(1)
   process.kill(pid, 'SIGTERM')
   await expect(running).rejects.toThrow('failed: web')
   expect(screen.printed).toEqual(['web | runs', 'web | has left'])
 })
+
+/** Prints its pid. It ignores SIGTERM if it has the argument `stubborn`. */
+const PID_PRINTER = `"${process.execPath}" -e "if (process.argv[1]) process.on('SIGTERM', () => {}); console.log(process.pid); setTimeout(() => {}, 120000)"`
+
+/** A zombie counts as exited, because the init process of a container may never collect it. */
+function isRunning(pid: number): boolean {
+  return /^\s*[^Z\s]/.test(spawnSync('ps', ['-o', 'stat=', '-p', String(pid)], { encoding: 'utf8' }).stdout)
+}
+
+it('prints the pid of the program, and restarts a running or a failed process without the others', async () => {
+  const typed = new PassThrough()
+  const screen = { ...recordingScreen(), input: () => typed }
+  onTestFinished(screen.interrupt)
+  const running = up(`a: ${PID_PRINTER}\na: cd . && X=1 ${PID_PRINTER} 2>&1\nb: ${PID_PRINTER}`, screen)
+  const pidsOf = (label: string): number[] =>
+    screen.printed.filter((line) => line.startsWith(label)).map((line) => Number(line.split('|')[1]))
+  await until('all processes run', () => screen.printed.length === 3)
+  for (const pid of pidsOf('')) expect(screen.notes.join()).toContain(`(pid ${pid},`)
+  typed.write('restart c\r\nrestart a.2\r\n')
+  await until('a.2 has restarted', () => pidsOf('a.2').length === 2)
+  expect(screen.notes).toContain('To restart a process, type restart and one of these names: a.1, a.2, b')
+  expect(['a.1', 'a.2', 'b'].flatMap(pidsOf).map(isRunning)).toEqual([true, false, true, true])
+  process.kill(pidsOf('b')[0] ?? Number.NaN, 'SIGKILL')
+  await until('b has exited', () => screen.notes.includes('b   | was terminated by SIGKILL'))
+  typed.end('restart b\n')
+  await until('b has restarted', () => pidsOf('b').length === 2)
+  screen.interrupt()
+  await running
+  expect(pidsOf('').map(isRunning)).toEqual([false, false, false, false, false])
+})
+
+it('kills descendants that ignore SIGTERM, even if they are detached or their output is redirected', async () => {
+  const log = join(folder, 'pids')
+  await writeFile(log, '')
+  await writeFile(
+    join(folder, 'parent.cjs'),
+    "require('child_process').spawn(process.env.CHILD, { shell: true, detached: true, stdio: 'inherit' })",
+  )
+  const stubborn = `${PID_PRINTER} stubborn >>pids 2>&1`
+  await writeFile(join(folder, 'child.sh'), stubborn)
+  const screen = recordingScreen()
+  onTestFinished(screen.interrupt)
+  const running = up(`a: ${stubborn}; true\nb: CHILD='sh child.sh' "${process.execPath}" parent.cjs`, screen)
+  const pids = (): number[] => readFileSync(log, 'utf8').match(/\d+/g)?.map(Number) ?? []
+  await until('both run', () => pids().length === 2)
+  screen.interrupt()
+  await running
+  await until('both have exited', () => !pids().some(isRunning))
+  expect(screen.notes).toContain('a | did not stop within 20 s, and is killed')
+}, 90_000)
 
 it('stops a process that a command started in the background', async () => {
   const log = join(folder, 'log')

@@ -94,7 +94,7 @@ describe('the shoal executable', () => {
   it('exits with 2 for a usage error, 3 for an unreachable seed and 0 for --help', async () => {
     expect(await shoal.cli(['member'])).toMatchObject({
       code: 2,
-      stderr: "unknown command 'member'; run shoal --help to list the commands\n",
+      stderr: "unknown command 'member'; to list the commands, run: npx shoal --help\n",
     })
     const closed = await refusingAddress()
     expect(await shoal.cli(['members', '--seed', closed, '--timeout', '20'])).toMatchObject({

@@ -30,6 +30,7 @@ export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
   'src/cli/cluster-poller.ts': ['node'],
   'src/cli/command-line.ts': ['process'],
   'src/cli/commands/bench.ts': [],
+  'src/cli/commands/call.ts': ['node'],
   'src/cli/commands/completion.ts': ['process'],
   'src/cli/commands/doctor.ts': ['node'],
   'src/cli/commands/drain.ts': ['timers'],
@@ -42,7 +43,7 @@ export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
   'src/cli/commands/resume.ts': [],
   'src/cli/commands/top.ts': ['node'],
   'src/cli/commands/ui.ts': [],
-  'src/cli/commands/up.ts': ['node', 'process', 'timers'],
+  'src/cli/commands/up.ts': ['node', 'process'],
   'src/cli/commands/wait.ts': ['timers'],
   'src/cli/commands/watch.ts': ['clock', 'node'],
   'src/cli/control-client.ts': ['node'],
@@ -53,12 +54,15 @@ export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
   'src/cli/keys/rotation-client.ts': [],
   'src/cli/local-node.ts': [],
   'src/cli/main.ts': ['env', 'node', 'process'],
-  'src/cli/port-reservations.ts': ['node', 'sockets'],
-  'src/cli/procfile.ts': [],
   'src/cli/rpc-client.ts': ['node'],
   'src/cli/settings.ts': ['node'],
   'src/cli/stats-board.ts': [],
   'src/cli/ui/page-server.ts': ['node', 'sockets'],
+  'src/cli/up/launch.ts': ['node'],
+  'src/cli/up/port-reservations.ts': ['node', 'sockets'],
+  'src/cli/up/process-tree.ts': ['env', 'node', 'process', 'timers'],
+  'src/cli/up/procfile.ts': [],
+  'src/cli/up/supervised-process.ts': ['node', 'process', 'timers'],
   'src/events/adoption.ts': [],
   'src/events/dead-letters.ts': [],
   'src/events/delivery.ts': [],
@@ -150,6 +154,7 @@ export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
   'src/node/nest-shutdown-hooks.ts': ['process', 'timers'],
   'src/node/node-lifecycle.ts': [],
   'src/node/node-parts.ts': ['node'],
+  'src/node/terse-console.ts': ['log'],
   'src/node/operators.ts': ['node'],
   'src/node/process-environment.ts': ['env', 'process'],
   'src/node/process-shutdown.ts': ['global', 'timers'],
@@ -353,7 +358,7 @@ export function folderOf(path: string): string {
     .split('/')
     .slice(1, -1)
     .join('/')
-    .replace(/^cli\/(commands|doctor|keys)$/, 'cli')
+    .replace(/^cli\/(commands|doctor|keys|up)$/, 'cli')
     .replace(/^node\/diagnostics$/, 'node')
 }
 

@@ -10,10 +10,12 @@ import type { Rpc } from '../../rpc/index.js'
 import { CliError } from '../cli-error.js'
 import type { ClusterClient } from '../cluster-client.js'
 import type { Screen } from '../screen.js'
+import type { Suggest } from '../suggestion.js'
 import { formatTable, jsonLine, printTable } from '../text.js'
 
 export interface BenchSettings {
   readonly json: boolean
+  readonly suggest: Suggest
   readonly timeoutMs: number
   /** The number of sequential calls to each node. As many concurrent calls follow. */
   readonly calls: number
@@ -58,7 +60,7 @@ export async function bench(client: ClusterClient, screen: Screen, settings: Ben
   if (failed.length > 0)
     throw new CliError(
       'failed',
-      `${failed.length} of ${measured.length} nodes cannot be called; run shoal doctor to find the cause`,
+      `${failed.length} of ${measured.length} nodes cannot be called; to find the cause, ${settings.suggest('doctor')}`,
     )
 }
 
@@ -92,7 +94,7 @@ function describe({ answered, p50Ms, p99Ms, callsPerSecond }: Summary, nodes: nu
 export async function measureCalls(
   caller: Pick<Rpc, 'callCb'>,
   node: string,
-  { calls, timeoutMs, signal }: Omit<BenchSettings, 'json'> & { readonly signal: AbortSignal },
+  { calls, timeoutMs, signal }: Omit<BenchSettings, 'json' | 'suggest'> & { readonly signal: AbortSignal },
 ): Promise<Measurement> {
   const call = (): Promise<string> =>
     errorCodeOf(caller.callCb(NODE_MODULE, NO_METHOD, [], { nodes: [node], timeout: timeoutMs }))

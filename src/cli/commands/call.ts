@@ -1,8 +1,10 @@
 /** The `call` command makes one RPC call and prints the result as JSON. For a stream, it prints one line per item. */
+import { platform } from 'node:os'
 import { isRpcError, type RpcError } from '../../base/errors.js'
 import { CliError } from '../cli-error.js'
 import type { ClusterClient } from '../cluster-client.js'
 import type { Screen } from '../screen.js'
+import { quoteJson } from '../suggestion.js'
 import { jsonLine } from '../text.js'
 import { otherServicesHint } from './services.js'
 
@@ -28,15 +30,20 @@ export function parseValue(value: string): unknown {
   } catch {
     throw new CliError(
       'usage',
-      `the argument ${value} is not valid JSON: a string needs its own quotes, as in '"${value}"'`,
+      `the argument ${value} is not valid JSON: a string needs its own quotes, as in ${asString(value)}`,
     )
   }
   for (const [token] of value.matchAll(/"(?:[^"\\]|\\.)*"|-?\d[\d.eE+-]*/g)) {
     if (token.startsWith('"') || isExact(token)) continue
     const changed = `the number ${token} would be rounded, because JavaScript keeps about 16 digits`
-    throw new CliError('usage', `${changed}: pass it as a string, as in '"${token}"'`)
+    throw new CliError('usage', `${changed}: pass it as a string, as in ${asString(token)}`)
   }
   return parsed
+}
+
+/** Returns the command-line argument that passes this text as a string. */
+function asString(text: string): string {
+  return quoteJson(JSON.stringify(text), platform())
 }
 
 /** Whether this JSON number can be parsed without losing digits. */
@@ -53,38 +60,49 @@ export interface CallSettings {
   readonly timeoutMs: number
   /** If set, the call is sent only to this node. */
   readonly node: string | undefined
+  /** Whether a failure is also printed as JSON. */
+  readonly json: boolean
 }
 
+/** Throws a CliError if the call fails. */
 export async function makeCall(
   client: ClusterClient,
   screen: Screen,
-  { service, method, args, timeoutMs, node }: ParsedCall & CallSettings,
+  { service, method, args, timeoutMs, node, json }: ParsedCall & CallSettings,
 ): Promise<void> {
   const rpc = await client.rpc()
   const options = { timeout: timeoutMs, signal: screen.signal, ...(node === undefined ? {} : { nodes: [node] }) }
   const methods = methodsOf(service, client)
+  let isStream = false
   try {
-    screen.print(jsonLine(await rpc.callCb(service, method, args, options)))
+    try {
+      screen.print(jsonLine(await rpc.callCb(service, method, args, options)))
+    } catch (error) {
+      // If the service advertises the method but refuses it as a unary call, it is a streaming method.
+      isStream = isRpcError(error, 'NO_METHOD') && methods.includes(method)
+      if (!isStream) throw error
+      for await (const item of rpc.streamCb(service, method, args, options)) screen.print(jsonLine(item))
+    }
   } catch (error) {
     if (!isRpcError(error)) throw error
-    // The service advertises the method but refuses it as a unary call, so it is a streaming method.
-    if (error.code === 'NO_METHOD' && methods.includes(method))
-      await readStream(rpc.streamCb(service, method, args, options), screen)
-    else
-      throw new CliError(
-        'failed',
-        explain(error, methods) + (error.code === 'NO_INSTANCES' ? otherServicesHint(service, client) : ''),
-      )
+    if (isStream && screen.signal.aborted) return
+    if (json) screen.print(jsonLine({ error: describeError(error) }))
+    const hint = error.code === 'NO_INSTANCES' ? otherServicesHint(service, client) : ''
+    throw new CliError('failed', explain(error, isStream ? [] : methods) + hint, ...detailsOf(error))
   }
 }
 
-async function readStream(items: AsyncIterable<unknown>, screen: Screen): Promise<void> {
-  try {
-    for await (const item of items) screen.print(jsonLine(item))
-  } catch (error) {
-    if (!isRpcError(error)) throw error
-    if (!screen.signal.aborted) throw new CliError('failed', explain(error, []))
-  }
+/** The JSON form of a failure has the field names of `RpcError`. */
+function describeError({ code, message, executed, node, reason, remote, data }: RpcError): object {
+  return { code, message, executed, node, reason, remote, data }
+}
+
+/** Returns the code and the data of the error that the handler threw. */
+function detailsOf({ remote }: RpcError): string[] {
+  return [
+    ...(remote?.code === undefined ? [] : [`  code: ${remote.code}`]),
+    ...(remote?.data === undefined ? [] : [`  data: ${jsonLine(remote.data)}`]),
+  ]
 }
 
 function methodsOf(service: string, client: ClusterClient): string[] {

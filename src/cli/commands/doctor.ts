@@ -36,7 +36,7 @@ export async function runDoctor(settings: Settings, screen: Screen): Promise<voi
 async function findConfirmed(settings: Settings, signal: AbortSignal): Promise<readonly Finding[]> {
   const runChecks = async (): Promise<Finding[]> => {
     const { probes, instances } = await collect(settings)
-    return diagnose(probes, settings.cluster, instances)
+    return diagnose(probes, settings.cluster, instances, settings.suggest)
   }
   const first = await runChecks()
   if (first.every(({ ok, recheckKey }) => ok || recheckKey === undefined)) return first

@@ -40,17 +40,17 @@ export async function drain(action: Context, target: DrainTarget, waitMs: number
   }
   const failurePrefix = started.error === undefined ? 'the drain started, but then a request failed with' : undefined
   const state = printState(action, target, result, failurePrefix)
-  const resumeCommand = `shoal resume ${node}${service === undefined ? '' : ` ${service}`}`
+  const howToEnd = `to end the drain, ${settings.suggest('resume', node, ...(service === undefined ? [] : [service]))}`
   const isDrained = service === undefined ? state.drained : servicesOf(state, service).every(({ drained }) => drained)
   if (!isDrained || (all && state.background === 'active'))
     throw new CliError('failed', `${nameOf(target)} was resumed while the drain was in progress`)
   const running = describeRunning(state, target)
   if (running !== undefined) {
-    const message = `${nameOf(target)} stays drained, with ${running} still running; run '${resumeCommand}' to end the drain`
+    const message = `${nameOf(target)} stays drained, with ${running} still running; ${howToEnd}`
     if (screen.signal.aborted) screen.note(sanitize(message)) // After Ctrl-C, main.ts prints no error.
     throw new CliError('failed', message)
   }
-  screen.note(sanitize(`drained until '${resumeCommand}' or a restart`))
+  screen.note(sanitize(`drained until it is resumed or restarted; ${howToEnd}`))
   if (service !== undefined) return
   const background =
     state.background === 'active' || state.background === undefined
@@ -79,9 +79,11 @@ export function printState(
   if (error !== undefined) {
     if (settings.json) screen.print(jsonLine({ node, error }))
     const outcome =
-      error.executed === 'maybe' ? 'the change may have been applied; check with shoal services' : 'nothing was changed'
+      error.executed === 'maybe'
+        ? `(the change may have been applied); to check, ${settings.suggest('services')}`
+        : '(nothing was changed)'
     const failure = formatFailure(error)
-    const message = failurePrefix === undefined ? `${failure} (${outcome})` : `${failurePrefix} ${failure}`
+    const message = failurePrefix === undefined ? `${failure} ${outcome}` : `${failurePrefix} ${failure}`
     throw new CliError('failed', `${node}: ${message}`)
   }
   const services = servicesOf(value, target.service)

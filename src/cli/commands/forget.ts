@@ -20,7 +20,7 @@ export async function forget(action: Context, member: string): Promise<void> {
   screen.note(sanitize(asking))
   const before = await mapNodes(nodes, (node) => callControl(connection, node, ['memberState', member]))
   const isListedLive = client.members.some((each) => each.name === member && isLive(each))
-  const objection = refusalOf(member, before, isListedLive) ?? (await probeMember(action, member))
+  const objection = refusalOf(action, member, before, isListedLive) ?? (await probeMember(action, member))
   const refusal = screen.signal.aborted ? 'interrupted' : objection
   if (refusal !== undefined) {
     printResults(action, member, before, undefined)
@@ -33,12 +33,18 @@ export async function forget(action: Context, member: string): Promise<void> {
   screen.note(sanitize(`'${member}' is forgotten; a process of that name can join again`))
 }
 
-function refusalOf(member: string, seen: readonly StateResult[], isListedLive: boolean): string | undefined {
+function refusalOf(
+  { settings }: Context,
+  member: string,
+  seen: readonly StateResult[],
+  isListedLive: boolean,
+): string | undefined {
   if (isListedLive || seen.some(({ value }) => value === 'alive' || value === 'suspect'))
     return `'${member}' is alive or suspect; stop its process, and wait until it is dead or has left`
   const unanswered = seen.filter(({ error }) => error !== undefined).map(({ node }) => node)
   if (unanswered.length > 0) return `${formatNames(unanswered)} did not report whether '${member}' is alive`
-  return seen.every(({ value }) => value === null) ? `no node lists '${member}'; see shoal members` : undefined
+  if (seen.some(({ value }) => value !== null)) return undefined
+  return `no node lists '${member}'; to list the members, ${settings.suggest('members')}`
 }
 
 /**
@@ -51,7 +57,7 @@ async function probeMember({ client, settings }: Context, member: string): Promi
   const response = at && (await client.gossip.fetchState(at, settings.timeoutMs).catch(() => undefined))
   const own = response?.members.find((each) => each.name === member && each.address === address)
   if (own === undefined || !isLive(own)) return undefined
-  return `'${member}' is still running at ${address}, partitioned from the other nodes; stop its process, or see shoal doctor`
+  return `'${member}' is still running at ${address}, partitioned from the other nodes; stop its process, or ${settings.suggest('doctor')}`
 }
 
 function printResults(

@@ -33,6 +33,7 @@ interface Rotation {
   /** All keys that this command knows, by fingerprint. */
   readonly knownKeys: ReadonlyMap<string, string>
   readonly ignoresDead: boolean
+  readonly suggest: Settings['suggest']
   /** The latest key state of each node. */
   survey: Survey
   readonly rounds: Round[]
@@ -71,7 +72,18 @@ export async function rotateKeys(settings: Settings, screen: Screen, options: Ke
   const oldKeys = keepsOld ? [] : keys.filter((key) => key !== newKey).map(fingerprintOf)
   const knownKeys = new Map(keys.map((key) => [fingerprintOf(key), key]))
   const client = new RotationClient(settings, keys)
-  const rotation: Rotation = { client, screen, newKey, oldKeys, knownKeys, ignoresDead, survey: [], rounds: [] }
+  const { suggest } = settings
+  const rotation: Rotation = {
+    client,
+    screen,
+    newKey,
+    oldKeys,
+    knownKeys,
+    ignoresDead,
+    suggest,
+    survey: [],
+    rounds: [],
+  }
   const removal = oldKeys.length === 0 ? '' : `, and removing ${oldKeys.join(', ')}`
   screen.note(`switching all nodes to the key ${fingerprintOf(newKey)}${removal}`)
   const stopReason = await runRounds(rotation).finally(() => client.close())
@@ -82,12 +94,13 @@ export async function rotateKeys(settings: Settings, screen: Screen, options: Ke
   if (stopReason !== undefined) {
     const state = rounds.length === 0 ? 'nothing was changed' : 'run the same command again to finish'
     if (screen.signal.aborted) screen.note(`interrupted; ${state}`)
-    throw new CliError('failed', `stopped: ${stopReason}\n${state}`)
+    throw new CliError('failed', `stopped: ${stopReason}`, state)
   }
   const next = keepsOld
     ? 'next: set SHOAL_KEYS to the new key in your deployment, then run this again without --keep-old'
     : 'set SHOAL_KEYS to the new key in your deployment and in this shell: a process that starts with the old key cannot join'
-  screen.note(`the new key is in use on ${pluralize(survey.length, 'node')}\n${next}`)
+  screen.note(`the new key is in use on ${pluralize(survey.length, 'node')}`)
+  screen.note(next)
   if (!done)
     throw new CliError(
       'failed',
@@ -97,7 +110,7 @@ export async function rotateKeys(settings: Settings, screen: Screen, options: Ke
 
 /** Resolves with undefined when the rotation is complete, and otherwise with the reason why it stopped. */
 async function runRounds(rotation: Rotation): Promise<string | undefined> {
-  const { client, screen, newKey, oldKeys, ignoresDead, rounds } = rotation
+  const { client, screen, newKey, oldKeys, ignoresDead, suggest, rounds } = rotation
   let resurveys = 0
   let isSettled = false
   while (rounds.length < ROUNDS_MAX) {
@@ -105,9 +118,9 @@ async function runRounds(rotation: Rotation): Promise<string | undefined> {
       rotation.survey = await client.survey()
     } catch (error) {
       if (rounds.length === 0) throw error
-      return messageOf(error, 'no node answers')
+      return messageOf(error, 'no node answers').replace(/\n\s*/g, '; ')
     }
-    const step = nextRotationStep(rotation.survey, { newKey: fingerprintOf(newKey), oldKeys, ignoresDead })
+    const step = nextRotationStep(rotation.survey, { newKey: fingerprintOf(newKey), oldKeys, ignoresDead }, suggest)
     if (step.type === 'done') return undefined
     if (screen.signal.aborted) return 'interrupted'
     if (!('nodes' in step)) {
@@ -190,7 +203,8 @@ function newKeyOf(given: readonly string[]): string {
   if (given.length !== 1)
     throw new CliError(
       'usage',
-      "set SHOAL_NEW_KEY to exactly one new key: generate it with 'openssl rand -base64 32', and store it safely",
+      'set SHOAL_NEW_KEY to exactly one new key, and store that key safely',
+      `to generate a key, run: node -p "require('crypto').randomBytes(32).toString('base64')"`,
     )
   try {
     return new Keyring(given).list()[0] ?? ''

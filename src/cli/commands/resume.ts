@@ -16,5 +16,9 @@ export async function resume(action: Context, target: DrainTarget): Promise<void
   for (const each of servicesOf(state, service))
     if (each.status !== 'running') screen.note(sanitize(`'${each.service}' is ${each.status}: ${reason}`))
   if (state.drained)
-    screen.note(sanitize(`the rest of ${node} stays drained, and not ready, until 'shoal resume ${node}'`))
+    screen.note(
+      sanitize(
+        `the rest of ${node} stays drained and not ready; to end that drain, ${settings.suggest('resume', node)}`,
+      ),
+    )
 }

@@ -1,10 +1,8 @@
 /**
  * The `up` command runs the processes of a Procfile as a local cluster. Each process gets its own port, and the
- * addresses of all processes as seeds. A process that exits is not restarted and does not stop the others, so you can
- * kill one to see how the cluster reacts.
+ * addresses of all processes as seeds. A process that exits does not stop the others, and is restarted only on request,
+ * so you can kill one to see how the cluster reacts.
  */
-import { spawn } from 'node:child_process'
-import { once, setMaxListeners } from 'node:events'
 import { statSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { createInterface } from 'node:readline'
@@ -12,24 +10,30 @@ import { describe } from '../../base/names.js'
 import { type Environment, settingFrom } from '../../node/environment.js'
 import { UP_NODE_VARIABLE } from '../../node/known-variables.js'
 import { CliError } from '../cli-error.js'
-import { PORT_MAX, PortReservations } from '../port-reservations.js'
-import { type ProcfileEntry, readProcfile, withoutKeys } from '../procfile.js'
 import type { Screen } from '../screen.js'
-import { GOSSIP_PORT } from '../settings.js'
+import { GOSSIP_PORT, suggestFor } from '../settings.js'
 import { padTo, sanitize } from '../text.js'
+import { PORT_MAX, PortReservations } from '../up/port-reservations.js'
+import { isBackgroundJob } from '../up/process-tree.js'
+import { type ProcfileEntry, readProcfile } from '../up/procfile.js'
+import { SupervisedProcess } from '../up/supervised-process.js'
 
 export interface UpSettings {
   readonly file: string
   /** The empty string if no cluster name was given. */
   readonly cluster: string
   readonly env: Environment
+  /** The files that `env` was read from. */
+  readonly envFiles: readonly string[]
+}
+
+interface Line extends Pick<ProcfileEntry, 'label' | 'name'> {
+  readonly supervised: SupervisedProcess
 }
 
 const HOST = '127.0.0.1'
 const WEB_PORT = 3_000
 const HEALTH_PORT = 9_000
-/** The grace period between SIGTERM and SIGKILL. It is longer than a node needs to leave and run its stop hooks. */
-const STOP_GRACE_MS = 20_000
 /**
  * These settings of a deployment do not fit a local cluster: the processes would share a port and a file, and the first
  * process would find no seed. Empty variables count as unset, and a process that loads `.env` itself keeps them empty.
@@ -50,25 +54,63 @@ export async function up(settings: UpSettings, screen: Screen): Promise<void> {
   const ports = new PortReservations()
   try {
     const environments = await environmentsOf(entries, settings, ports, screen)
-    const { SHOAL_CLUSTER: cluster, SHOAL_SEEDS: seeds } = environments[0] ?? {}
-    screen.note(
-      sanitize(
-        `Press Ctrl-C to stop all processes. To list the nodes, run: npx shoal members --cluster ${cluster} --seed ${seeds}`,
-      ),
-    )
+    if (screen.signal.aborted) return
+    const suggest = suggestFor([
+      `--cluster=${environments[0]?.['SHOAL_CLUSTER']}`,
+      `--seed=${seedRangeOf(environments)}`,
+      ...settings.envFiles.map((file) => `--env=${file}`),
+    ])
+    screen.note(`To list the nodes, ${suggest('members')}`)
     const width = Math.max(...entries.map(({ label }) => label.length))
-    setMaxListeners(process.getMaxListeners() + entries.length, screen.signal, process)
-    const failures = await Promise.all(
-      entries.map(({ label, command }, at) => {
-        const options = { label: `${padTo(label, width)} |`, cwd: dirname(settings.file), env: environments[at] ?? {} }
-        return run(command, options, screen)
-      }),
-    )
-    const failed = entries.filter((_, at) => failures[at]).map(({ label }) => label)
+    const lines = entries.map(({ label, name, command }, at) => {
+      const options = { command, prefix: `${padTo(label, width)} |`, cwd: dirname(settings.file) }
+      return { label, name, supervised: new SupervisedProcess({ ...options, env: environments[at] ?? {} }, screen) }
+    })
+    await supervise(lines, screen)
+    const failed = lines.filter(({ supervised }) => supervised.hasFailed).map(({ label }) => label)
     if (failed.length > 0) throw new CliError('failed', `failed: ${failed.join(', ')}`)
   } finally {
     await ports.release()
   }
+}
+
+/** Starts the processes, and handles Ctrl-C and typed commands until no process is running. */
+async function supervise(lines: readonly Line[], screen: Screen): Promise<void> {
+  const processes = lines.map(({ supervised }) => supervised)
+  const stop = (): void => {
+    screen.note('Stopping all processes. Press Ctrl-C again to kill them.')
+    for (const each of processes) each.stop()
+  }
+  const kill = (): void => {
+    for (const each of processes) each.kill()
+  }
+  const input = screen.input === undefined || isBackgroundJob() ? undefined : createInterface({ input: screen.input() })
+  input?.on('line', (text) => handleInput(text.trim(), lines, screen))
+  input?.on('error', () => input.close()) // The processes keep running without the input.
+  const restart = input === undefined ? '' : ` To restart one process, type: restart ${lines[0]?.label}`
+  screen.note(`Press Ctrl-C to stop all processes.${restart}`)
+  screen.signal.addEventListener('abort', stop)
+  process.on('exit', kill)
+  try {
+    for (const each of processes) each.start()
+    while (processes.some(({ running }) => running !== undefined))
+      await Promise.all(processes.map(({ running }) => running))
+  } finally {
+    input?.close()
+    screen.signal.removeEventListener('abort', stop)
+    process.off('exit', kill)
+  }
+}
+
+/** Handles `restart users.1`, or `restart users` for all instances. Other input is not repeated, as it may be a secret. */
+function handleInput(text: string, lines: readonly Line[], screen: Screen): void {
+  if (text === '' || screen.signal.aborted) return
+  const wanted = /^restart\s+(\S+)$/.exec(text)?.[1]
+  const chosen = lines.filter(({ name }) => name === wanted || name.replace(/\.\d+$/, '') === wanted)
+  const labels = (some: readonly Line[]): string => some.map(({ label }) => label).join(', ')
+  if (chosen.length === 0) screen.note(`To restart a process, type restart and one of these names: ${labels(lines)}`)
+  else screen.note(`Restarting ${labels(chosen)}`)
+  for (const { supervised } of chosen) supervised.start()
 }
 
 /** Reserves the ports, and returns the environment of each process. */
@@ -96,6 +138,12 @@ async function environmentsOf(
   return environments
 }
 
+/** The processes have consecutive ports, so one range lists them all. */
+function seedRangeOf(environments: readonly Environment[]): string {
+  const [first, ...others] = environments.map((env) => env['SHOAL_BIND']?.slice(`${HOST}:`.length))
+  return `${HOST}:${[first, ...others.slice(-1)].join('-')}`
+}
+
 /** Adapts the settings of a deployment to a cluster on loopback. A variable that is not set stays unset. */
 function withLocalSettings(env: Environment): Environment {
   const { SHOAL_ADVERTISE: _gossip, SHOAL_RPC_ADVERTISE: _calls, ...kept } = env
@@ -112,69 +160,4 @@ function basePortFrom(env: Environment): number | undefined {
   if (text === undefined || text === '') return undefined
   if (/^\d+$/.test(text) && Number(text) <= PORT_MAX) return Number(text) || undefined
   throw new CliError('usage', `PORT must be a port number up to ${PORT_MAX}, got ${describe(text)}`)
-}
-
-/**
- * Replaces `$PORT` and `$PS` as foreman does, which also works in single quotes and on Windows. A variable that the
- * command assigns itself is left to the shell.
- */
-function expand(command: string, env: Environment): string {
-  return command.replace(/(?<![\\$])\$(PORT|PS)\b/g, (text, name: string) =>
-    new RegExp(`(?<![\\w$])${name}=(?!"?\\$${name}\\b)|\\b(for|read) ${name}\\b`).test(command)
-      ? text
-      : (env[name] ?? text),
-  )
-}
-
-interface ProcessOptions {
-  readonly label: string
-  readonly cwd: string
-  readonly env: Environment
-}
-
-/** Runs one process and prefixes its output. Resolves with true if it failed before it was asked to stop. */
-async function run(command: string, { label, cwd, env }: ProcessOptions, screen: Screen): Promise<boolean> {
-  if (screen.signal.aborted) return false
-  // In its own process group, the child gets a signal only from this command and not also from the terminal. The signal
-  // also reaches the processes that the child's shell has started.
-  const hasGroup = process.platform !== 'win32'
-  // The standard input stays open, because watchers such as those of esbuild and Tailwind exit when it ends.
-  const child = spawn(expand(command, env), { shell: true, detached: hasGroup, cwd, env, stdio: 'pipe' })
-  const send = (signal: NodeJS.Signals): void => {
-    try {
-      if (child.pid !== undefined) process.kill(hasGroup ? -child.pid : child.pid, signal)
-    } catch {
-      // The process has already exited.
-    }
-  }
-  const kill = (): void => send('SIGKILL')
-  let timer: NodeJS.Timeout | undefined
-  const stop = (): void => {
-    send('SIGTERM')
-    timer = setTimeout(kill, STOP_GRACE_MS)
-  }
-  const signalGroup = (signal: NodeJS.Signals): void => {
-    if (hasGroup && !screen.signal.aborted) send(signal)
-  }
-  // The printed pid may belong to a shell, which does not forward signals, so a fatal signal is repeated for its group.
-  child.on('exit', (_code, signal) => signal !== null && signalGroup(signal))
-  screen.signal.addEventListener('abort', stop)
-  process.on('exit', kill)
-  const addresses = ['SHOAL_BIND', 'SHOAL_HEALTH_BIND', 'PORT']
-    .filter((name) => env[name])
-    .map((name) => `${name}=${env[name]}`)
-  screen.note(sanitize(`${label} ${withoutKeys(command)} (pid ${child.pid}, ${addresses.join(', ')})`))
-  for (const input of [child.stdout, child.stderr])
-    createInterface({ input }).on('line', (line) => screen.print(`${label} ${line}`))
-  try {
-    const [code, signal] = await once(child, 'close')
-    // Stop any background processes that the command started. After a signal, the exit listener has already done so.
-    if (signal === null) signalGroup('SIGTERM')
-    screen.note(`${label} ${code === null ? `was terminated by ${signal}` : `exited with code ${code}`}`)
-    return code !== 0 && !screen.signal.aborted
-  } finally {
-    clearTimeout(timer)
-    screen.signal.removeEventListener('abort', stop)
-    process.off('exit', kill)
-  }
 }

@@ -5,7 +5,7 @@ import type { Member } from '../../membership/index.js'
 import { TAG_BOOT_ID } from '../../membership/wire/tags.js'
 import type { ClusterClient } from '../cluster-client.js'
 import type { Screen } from '../screen.js'
-import { jsonLine, printLogLine } from '../text.js'
+import { jsonLine, printLogLine, sanitize } from '../text.js'
 import { describeMember } from './members.js'
 import { describeInstance } from './services.js'
 
@@ -23,7 +23,9 @@ export interface Change {
 
 export async function watch(client: ClusterClient, screen: Screen, json: boolean): Promise<void> {
   const { source, live } = client
-  screen.note(`watching ${live.length} nodes through ${source.name} at ${source.address}; press Ctrl-C to stop`)
+  screen.note(
+    sanitize(`watching ${live.length} nodes through ${source.name} at ${source.address}; press Ctrl-C to stop`),
+  )
   client.serviceEvents()
   for await (const changes of pollChanges(client, screen.signal)) {
     const at = new Date()

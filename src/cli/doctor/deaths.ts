@@ -5,6 +5,7 @@
 import type { Member } from '../../membership/index.js'
 import { TAG_BOOT_ID } from '../../membership/wire/tags.js'
 import type { Death } from '../../node/diagnostics/death-log.js'
+import type { Suggest } from '../suggestion.js'
 import { passed } from './coverage.js'
 import { type Finding, formatSpan, groupBy, type Problem, quoteNames, toFindings } from './finding.js'
 import type { InstanceLoss } from './services.js'
@@ -14,7 +15,7 @@ const FIX = 'read the end of its log, check for an out-of-memory kill, and start
 const ADDRESS_HINT =
   ". No node ever reached it at that address: if it is running, set its 'advertise' option to an address that other nodes can reach"
 
-export function deathFindings(snapshot: Snapshot, lost: readonly InstanceLoss[]): Finding[] {
+export function deathFindings(snapshot: Snapshot, lost: readonly InstanceLoss[], suggest: Suggest): Finding[] {
   const reported = groupBy(
     snapshot.reports.flatMap(({ report }) => report.deaths),
     ({ node }) => node,
@@ -27,14 +28,14 @@ export function deathFindings(snapshot: Snapshot, lost: readonly InstanceLoss[])
   const earlier = [...snapshot.members.values()].filter(({ name, state }) => state === 'dead' && !isRecent.has(name))
   const problems = [
     ...snapshot.justCrashed.map(crashProblem),
-    ...recent.flatMap((death) => deathProblem(death, snapshot, lost) ?? []),
+    ...recent.flatMap((death) => deathProblem(death, snapshot, lost, suggest) ?? []),
   ]
   // Any node reports the deaths of all nodes. Without a report, a node that has died and restarted goes unnoticed.
   const ok = passed(snapshot, {
     covers: () => snapshot.reports.length > 0,
     text: (node) => `no ${node} has died in the last ${formatSpan(RECENT_MS)}`,
   })
-  return toFindings('deaths', [...problems, ...earlierDeathsNote(earlier, snapshot)], ok)
+  return toFindings('deaths', [...problems, ...earlierDeathsNote(earlier, snapshot, suggest)], ok)
 }
 
 /** Merges the reports of several nodes about one death, which they all learn of at almost the same time. */
@@ -55,6 +56,7 @@ function deathProblem(
   { node, bootId, agoMs, before, wasReached }: Death,
   snapshot: Snapshot,
   lostAnywhere: readonly InstanceLoss[],
+  suggest: Suggest,
 ): Problem | undefined {
   const member = snapshot.members.get(node)
   // Other checks report a process that was declared dead but is only stalled or partitioned.
@@ -68,15 +70,19 @@ function deathProblem(
   if (isReplaced)
     return { text: `${died}, and another node has replaced it: check its log for the cause`, remark: true }
   const services = lost.length === 0 ? '' : ` with ${quoteNames(lost.map(({ service }) => service))}`
-  const fix = `${FIX}; if it is permanently gone, run 'shoal forget ${node}'${wasReached ? '' : ADDRESS_HINT}`
+  const fix = `${FIX}${wasReached ? '' : ADDRESS_HINT}. If it is permanently gone, ${suggest('forget', node)}`
   return { text: `${died} at ${member.address}${services}: ${fix}` }
 }
 
-function earlierDeathsNote(dead: readonly Member[], { reports, present }: Snapshot): Problem[] {
+function earlierDeathsNote(dead: readonly Member[], { reports, present }: Snapshot, suggest: Suggest): Problem[] {
   const names = dead.map(({ name }) => name).filter((name) => !present.has(name))
-  if (names.length === 0) return []
+  const [first] = names
+  if (first === undefined) return []
   const when = reports.length === 0 ? 'dead since an unknown time' : 'died earlier'
   return [
-    { text: `${when}: ${quoteNames(names)}; run 'shoal forget' to remove them from the member list`, remark: true },
+    {
+      text: `${when}: ${quoteNames(names)}; to remove '${first}' from the member list, ${suggest('forget', first)}`,
+      remark: true,
+    },
   ]
 }

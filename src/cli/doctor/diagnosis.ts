@@ -3,6 +3,7 @@
  * fix. The checks are pure functions, so that every problem can be unit tested.
  */
 import type { Instance } from '../../registry/index.js'
+import { createSuggest, type Suggest } from '../suggestion.js'
 import { accessFindings } from './access.js'
 import { addressFindings, seedFindings } from './addresses.js'
 import { callFindings } from './calls.js'
@@ -14,7 +15,12 @@ import { type Probe, snapshotOf } from './snapshot.js'
 import { udpFindings } from './udp.js'
 import { nameFindings, viewFindings, zoneFindings } from './views.js'
 
-export function diagnose(probes: readonly Probe[], cluster: string, instances: readonly Instance[] = []): Finding[] {
+export function diagnose(
+  probes: readonly Probe[],
+  cluster: string,
+  instances: readonly Instance[] = [],
+  suggest: Suggest = createSuggest(),
+): Finding[] {
   const snapshot = snapshotOf(probes, instances, Math.max(0, ...probes.map(({ statsAt }) => statsAt)))
   if (snapshot.answered.length === 0) return seedFindings(snapshot, cluster)
   const lost = lostInstances(snapshot)
@@ -24,8 +30,8 @@ export function diagnose(probes: readonly Probe[], cluster: string, instances: r
     ...udpFindings(snapshot),
     ...nameFindings(snapshot),
     ...viewFindings(snapshot),
-    ...deathFindings(snapshot, lost),
-    ...serviceFindings(snapshot, lost),
+    ...deathFindings(snapshot, lost, suggest),
+    ...serviceFindings(snapshot, lost, suggest),
     ...callFindings(snapshot),
     ...accessFindings(snapshot),
     ...processFindings(snapshot),

@@ -33,7 +33,7 @@ const FIXES: Readonly<Record<string, string>> = {
   NOT_PROVIDED: 'Call a node that provides the service',
   NO_METHOD: 'Deploy a version that has the method, or correct its name',
   UNAVAILABLE: 'Fix the cause given in the message, or start another instance',
-  DRAINING: "Start another instance, or end the drain with 'shoal resume'",
+  DRAINING: 'Start another instance, or resume the drained node',
   UNREACHABLE: 'Check that the called node is running, and that its RPC port is open to this caller',
   CONNECTION_LOST: 'Check whether the called node crashed or stalled, and check the network between the nodes',
   TOO_LARGE: 'Send less data per call, or use a stream',

@@ -5,6 +5,7 @@
 import type { LostInstance } from '../../node/diagnostics/death-log.js'
 import { isBuiltIn } from '../../node/services/built-in.js'
 import type { Instance } from '../../registry/index.js'
+import type { Suggest } from '../suggestion.js'
 import { type Finding, formatSpan, groupBy, type Problem, quoteNames, toFindings } from './finding.js'
 import { clip } from './responses.js'
 import { RECENT_MS, type Snapshot } from './snapshot.js'
@@ -40,14 +41,18 @@ export function lostInstances({ reports, instances, members }: Snapshot): Instan
     .sort((a, b) => a.agoMs - b.agoMs)
 }
 
-export function serviceFindings(snapshot: Snapshot, lostAnywhere: readonly InstanceLoss[]): Finding[] {
+export function serviceFindings(
+  snapshot: Snapshot,
+  lostAnywhere: readonly InstanceLoss[],
+  suggest: Suggest,
+): Finding[] {
   const names = new Set([...snapshot.instances, ...lostAnywhere].map(({ service }) => service))
   const services = [...names].filter((name) => !isBuiltIn(name)).sort()
   const problems = services.flatMap((service) => {
     const listed = snapshot.instances.filter((instance) => instance.service === service)
     const lost = lostAnywhere.filter((instance) => instance.service === service && !instance.isReplaced)
     const failed = failedInstanceProblems(listed)
-    const missing = missingInstanceProblems({ service, listed, lost }, snapshot)
+    const missing = missingInstanceProblems({ service, listed, lost }, snapshot, suggest)
     // Notes (`remark`) are omitted if the service has failed instances, which are already reported.
     return [...failed, ...missing.filter(({ remark }) => !remark || failed.length === 0)]
   })
@@ -90,7 +95,11 @@ interface Service {
   readonly lost: readonly InstanceLoss[]
 }
 
-function missingInstanceProblems({ service, listed, lost }: Service, { members, present, at }: Snapshot): Problem[] {
+function missingInstanceProblems(
+  { service, listed, lost }: Service,
+  { members, present, at }: Snapshot,
+  suggest: Suggest,
+): Problem[] {
   const running = listed.filter(isRunning).length
   const stuck = listed.filter(({ status, statusAt }) => status === 'starting' && at - statusAt > STARTING_MS)
   const dead = lost.filter(({ hasDied, agoMs }) => hasDied && (running === 0 || agoMs < RECENT_MS))
@@ -127,7 +136,8 @@ function missingInstanceProblems({ service, listed, lost }: Service, { members, 
   if (causes.length === 0) return []
   const count =
     running > 0 && ended.length === 0 ? `'${service}' runs on ${running} of ${listed.length} nodes` : summary
-  const fix = idle.some(({ status }) => status === 'draining') ? ". Run 'shoal resume' to end the drain" : ''
+  const drained = idle.find(({ status }) => status === 'draining')?.node
+  const fix = drained === undefined ? '' : `. To end the drain of '${drained}', ${suggest('resume', drained)}`
   return [{ text: `${count}: ${causes.join('; ')}${fix}`, remark: true }]
 }
 

@@ -5,6 +5,7 @@
  */
 import type { KeyState } from '../../node/diagnostics/control.js'
 import type { NodeResult } from '../control-client.js'
+import { createSuggest, type Suggest } from '../suggestion.js'
 import { formatNames } from '../text.js'
 
 /** All keys are given as fingerprints. */
@@ -24,6 +25,7 @@ export type RotationStep =
 export function nextRotationStep(
   survey: readonly NodeResult<KeyState>[],
   { newKey, oldKeys, ignoresDead }: RotationGoal,
+  suggest: Suggest = createSuggest(),
 ): RotationStep {
   const failed = survey.filter(({ error }) => error !== undefined)
   if (failed.length > 0) {
@@ -50,8 +52,9 @@ export function nextRotationStep(
   const round = rounds.find(({ nodes }) => nodes.length > 0)
   if (round === undefined) return { type: 'done' }
   const dead = ignoresDead ? [] : unasked('dead')
-  if (dead.length === 0) return round
-  const fix = 'if they are permanently gone, run shoal forget NODE or pass --ignore-dead'
+  const [first] = dead
+  if (first === undefined) return round
+  const fix = `if they are permanently gone, pass --ignore-dead or forget each of them; to forget '${first}', ${suggest('forget', first)}`
   return {
     type: 'stop',
     reason: `dead members may only be frozen or partitioned, and would be locked out: ${formatNames(dead)}; ${fix}`,

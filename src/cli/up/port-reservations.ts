@@ -10,7 +10,7 @@ import { createSocket, type Socket } from 'node:dgram'
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { networkInterfaces } from 'node:os'
-import { CliError } from './cli-error.js'
+import { CliError } from '../cli-error.js'
 
 export const PORT_MAX = 65_535
 const LOCK_DISTANCE = 10_000
