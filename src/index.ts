@@ -92,6 +92,7 @@ export {
   type Authorize,
   type AuthorizeVerdict,
   addReplyMetadata,
+  type BroadcastStub,
   type CallCbOptions,
   type CallContext,
   type CallerIdentity,

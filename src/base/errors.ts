@@ -85,7 +85,7 @@ export class ShoalError extends Error {
 
 /** The error when `waitForServices` times out. */
 export class WaitTimeoutError extends ShoalError {
-  /** The services that had too few instances. */
+  /** The services that had too few instances. It is empty if a wait of `shoal/testing` timed out. */
   readonly missing: readonly string[]
 
   constructor(missing: readonly string[], timeoutMs: number, cause?: string) {
@@ -238,8 +238,24 @@ export function isUserMadeRpcError(error: unknown): error is RpcError {
 }
 
 /**
- * Checks whether a value is an error from shoal, optionally with the given code. Unlike `instanceof`, it also
- * recognizes errors from another copy of the package.
+ * The error that shoal creates for a code. If other operations use a code of calls or of membership faults too, the
+ * fields of `RpcError` or `MembershipFault` are optional.
+ */
+type ErrorWithCode<Code extends ErrorCode> = Code extends 'WAIT_TIMEOUT'
+  ? WaitTimeoutError
+  : Code extends CallErrorCode
+    ? Code extends NodeErrorCode
+      ? ShoalError & Partial<Omit<RpcError, keyof ShoalError>>
+      : RpcError
+    : Code extends MembershipFaultCode
+      ? Code extends NodeErrorCode | RpcFaultCode
+        ? ShoalError & Partial<Omit<MembershipFault, keyof ShoalError>>
+        : MembershipFault
+      : ShoalError
+
+/**
+ * Checks whether a value is an error from shoal with the given code, and narrows its type to the fields of that code.
+ * Unlike `instanceof`, it also recognizes errors from another copy of the package.
  *
  * @example
  * ```ts
@@ -247,10 +263,16 @@ export function isUserMadeRpcError(error: unknown): error is RpcError {
  *   await node.waitForServices(['users'], { timeout: 5_000 })
  * } catch (error) {
  *   if (!isShoalError(error, 'WAIT_TIMEOUT')) throw error
- *   console.warn('starting without the users service')
+ *   console.warn('starting without', error.missing)
  * }
  * ```
  */
+export function isShoalError<Code extends ErrorCode>(
+  error: unknown,
+  code: Code,
+): error is ErrorWithCode<Code> & { readonly code: Code }
+/** Checks whether a value is an error from shoal, even from another copy of the package. */
+export function isShoalError(error: unknown, code?: ErrorCode): error is ShoalError
 export function isShoalError(error: unknown, code?: ErrorCode): error is ShoalError {
   return isBranded(error, SHOAL) && (code === undefined || (error as ShoalError).code === code)
 }

@@ -22,6 +22,8 @@ import type {
   Answer,
   AnyApi,
   ApiStub,
+  BroadcastStub,
+  BroadcastStubOptions,
   CallCbOptions,
   CallOptions,
   Contract,
@@ -162,7 +164,23 @@ export class ShoalNode implements AsyncDisposable {
    */
   stub<C extends Contract>(service: C, options?: StubOptions): ContractStub<C>
   stub<Api extends object = AnyApi>(service: string, options?: StubOptions): ApiStub<Api>
-  stub(service: ServiceRef, options?: StubOptions): object {
+  /**
+   * Returns a client whose methods call every running instance in parallel. A call resolves with one result or error
+   * per instance, or with `[]` if there are no instances. The default timeout is 15 s, and calls are not retried.
+   *
+   * @example
+   * ```ts
+   * for (const result of await node.stub(Users, { all: true }).get('42')) {
+   *   console.log(result.node, result.ok ? result.value : result.error.code)
+   * }
+   * ```
+   */
+  stub<C extends Contract>(service: C, options: BroadcastStubOptions): BroadcastStub<C>
+  stub<Api extends object = AnyApi>(service: string, options: BroadcastStubOptions): BroadcastStub<Api>
+  // The compiler reports errors against the last overload, and `ReturnType` uses it, so it must be the ordinary stub.
+  /** Returns a client for a service that may be given by its name or by its contract. */
+  stub<Api extends object = AnyApi>(service: ServiceRef, options?: StubOptions): ApiStub<Api>
+  stub(service: ServiceRef, options?: StubOptions | BroadcastStubOptions): object {
     return this.#rpc.stub(service, options)
   }
 

@@ -2,6 +2,7 @@
 
 export { type CallCounter as Tally, type CallCounts, sumOf } from './api/call-counters.js'
 export type {
+  BroadcastStubOptions,
   CallCbOptions,
   CallOptions,
   ModuleCallOptions,
@@ -41,7 +42,7 @@ export type { StandardSchemaV1 } from './api/schemas.js'
 export type { NodeResult } from './calls/call.js'
 export type { CallObserver, CallSpans, CallTrace } from './calls/call-instrumentation.js'
 export type { OutgoingContext, OutgoingMiddleware } from './calls/outgoing-middleware.js'
-export type { AnyApi, ApiStub, ContractStub } from './calls/stub.js'
+export type { AnyApi, ApiStub, BroadcastStub, ContractStub } from './calls/stub.js'
 export type { CodecChoice, PayloadCodec } from './codec/codec.js'
 export { Rpc, type RpcStats } from './rpc.js'
 export { addReplyMetadata } from './serving/add-reply-metadata.js'

@@ -8,7 +8,7 @@ import { invalidOption } from '../base/errors.js'
 import { TIMER_MS_MAX } from '../base/options.js'
 import { within } from '../base/promises.js'
 import type { CallCounters } from './api/call-counters.js'
-import type { StubOptions } from './api/call-options.js'
+import type { BroadcastStubOptions, StubOptions } from './api/call-options.js'
 import type { ServiceRef } from './api/call-types.js'
 import type { Contract } from './api/contract.js'
 import type { CallObserver } from './calls/call-instrumentation.js'
@@ -175,8 +175,8 @@ export class Rpc {
   /** Returns a stub for a service. Stubs without options are cached. Throws INVALID_ARGUMENT. */
   stub<C extends Contract>(service: C, options?: StubOptions): ContractStub<C>
   stub<Api extends object = AnyApi>(service: string, options?: StubOptions): ApiStub<Api>
-  stub(service: ServiceRef, options?: StubOptions): object
-  stub(service: ServiceRef, options?: StubOptions): object {
+  stub(service: ServiceRef, options?: StubOptions | BroadcastStubOptions): object
+  stub(service: ServiceRef, options?: StubOptions | BroadcastStubOptions): object {
     return this.#parts.calls.stub(service, options)
   }
 

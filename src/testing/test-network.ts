@@ -254,7 +254,7 @@ export class TestNetwork implements AsyncDisposable {
       throw invalidInput(`until needs a function that returns true or false, got ${typeof condition}`)
     const limitMs = checkLimit('until', limit)
     if (await this.#time.until(condition, limitMs)) return
-    throw new ShoalError('WAIT_TIMEOUT', `the condition of 'until' was not true within ${limitMs} ms of network time`)
+    throw waitTimeout(`the condition of 'until' was not true within ${limitMs} ms of network time`)
   }
 
   /**
@@ -274,7 +274,7 @@ export class TestNetwork implements AsyncDisposable {
       return difference === undefined
     }
     if (await this.#time.until(agree, limitMs)) return
-    throw new ShoalError('WAIT_TIMEOUT', `the nodes did not agree within ${limitMs} ms: ${difference ?? ''}`)
+    throw waitTimeout(`the nodes did not agree within ${limitMs} ms: ${difference ?? ''}`)
   }
 
   stats(): TestNetworkStats {
@@ -304,7 +304,7 @@ export class TestNetwork implements AsyncDisposable {
     }
     work.then(settle, settle)
     if (await this.#time.until(() => isSettled, limitMs)) return work
-    throw new ShoalError('WAIT_TIMEOUT', `the promise was not settled within ${limitMs} ms of network time`)
+    throw waitTimeout(`the promise was not settled within ${limitMs} ms of network time`)
   }
 
   /** The clock of the node whose handler is running. Outside a handler, the clock of the network. */
@@ -352,4 +352,9 @@ function thawBeforeShutdown({ node, host }: NodeEntry): void {
     host.loop.thaw()
     return close()
   }
+}
+
+/** Every WAIT_TIMEOUT has the field `missing`. The waits of a test network are not for services, so it is empty. */
+function waitTimeout(message: string): ShoalError {
+  return Object.assign(new ShoalError('WAIT_TIMEOUT', message), { missing: [] })
 }

@@ -86,7 +86,7 @@ const TYPES = {
   event: 'Options<typeof shoal.event, 0>',
   provide: "Options<Node['provide'], 2>",
   healthCheck: "Keys<Extract<shoal.ProvideOptions['healthCheck'], { check: unknown }>>",
-  calls: `Exclude<Options<Node['stub'], 1> | Options<Node['callCb' | 'callCbAll' | 'call' | 'remote' | 'streamCb'], 3>, 'retries'> | \`retries.\${Keys<shoal.StubOptions['retries']>}\``,
+  calls: `Options<Node['stub'], 1> | Options<Node['callCb' | 'callCbAll' | 'call' | 'remote' | 'streamCb'], 3> | \`retries.\${Keys<Exclude<shoal.StubOptions['retries'], number>>}\``,
   publish: 'Keys<shoal.ReceiptOptions>',
   subscribe: "Options<Node['subscribe'], 2>",
   shutdown: "Options<Node['shutdown' | 'leave'], 0>",

@@ -1,7 +1,17 @@
 /** Checked by `tsc --noEmit`: the errors that a contract declares, for handlers and callers. */
 import { expectTypeOf } from 'vitest'
 import { z } from 'zod'
-import { type Contract, defineService, isRpcError, method, type RpcError } from '../../src/index.js'
+import {
+  type Contract,
+  defineService,
+  type ErrorCode,
+  type Executed,
+  isRpcError,
+  isShoalError,
+  method,
+  type RpcError,
+  type ShoalError,
+} from '../../src/index.js'
 
 const Orders = defineService(
   'orders',
@@ -19,3 +29,26 @@ declare const error: unknown
 if (isRpcError(error, Orders.errors.NO_ORDER)) expectTypeOf(error.remote.data).toEqualTypeOf<{ id: string }>()
 if (isRpcError(error, Orders.errors.SOLD_OUT)) expectTypeOf(error.remote.data).toEqualTypeOf<number>()
 if (isRpcError(error, 'REMOTE')) expectTypeOf(error).toEqualTypeOf<RpcError>()
+
+// `isShoalError` narrows to the fields of the code.
+if (isShoalError(error, 'WAIT_TIMEOUT')) expectTypeOf(error.missing).toEqualTypeOf<readonly string[]>()
+if (isShoalError(error, 'DEADLINE_EXCEEDED')) expectTypeOf(error.executed).toEqualTypeOf<Executed>()
+if (isShoalError(error, 'REMOTE')) expectTypeOf(error).toExtend<RpcError>()
+if (isShoalError(error, 'UDP_BLOCKED')) expectTypeOf(error.peer).toEqualTypeOf<string | undefined>()
+if (isShoalError(error, 'JOIN_FAILED')) expectTypeOf(error.peer).toEqualTypeOf<string | undefined>()
+if (isShoalError(error, 'CLOSED')) expectTypeOf(error.executed).toEqualTypeOf<Executed | undefined>()
+if (isShoalError(error, 'EVENT_LOST')) expectTypeOf(error.code).toEqualTypeOf<'EVENT_LOST'>()
+// @ts-expect-error only WAIT_TIMEOUT has this field
+if (isShoalError(error, 'INVALID_OPTION')) void error.missing
+// @ts-expect-error not a code
+isShoalError(error, 'NO_ORDER')
+
+declare const anyCode: ErrorCode
+declare const optionalCode: ErrorCode | undefined
+if (isShoalError(error)) expectTypeOf(error).toEqualTypeOf<ShoalError>()
+if (isShoalError(error, anyCode)) expectTypeOf(error).toExtend<ShoalError>()
+if (isShoalError(error, optionalCode)) expectTypeOf(error).toEqualTypeOf<ShoalError>()
+
+// An error with another code keeps its type.
+declare const known: ShoalError
+if (!isShoalError(known, 'INVALID_OPTION')) expectTypeOf(known).toEqualTypeOf<ShoalError>()

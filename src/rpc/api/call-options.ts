@@ -37,7 +37,7 @@ export interface CallOptions extends Omit<Selection, 'major'> {
    * otherwise.
    *
    * A call made inside a handler never outlasts that handler's deadline, unless it is made inside `detached`. A timeout
-   * of `0` is the same as `oneWay: true`.
+   * of `0` does not remove the limit. It makes the call one-way, as `oneWay: true` does, and a stub warns about it.
    */
   readonly timeout?: number | undefined
   /**
@@ -74,13 +74,20 @@ export interface CallOptions extends Omit<Selection, 'major'> {
 /** Controls the retries of a call after it has failed on every instance. */
 export interface RetryOptions {
   /**
-   * The maximum number of retry rounds. Each round tries the instances again.
+   * The maximum number of retry rounds. Each round tries the instances again. An error that the handler throws is never
+   * retried, and a call that may have run is retried only if it is idempotent.
+   *
+   * A number, such as `retries: 3`, limits all retries of the call together. An object sets two separate limits:
    *
    * - `unavailable` applies when no instance could accept the call. The default is 5.
    * - `error` applies after other failures, and only if the call did not run or is idempotent and may have run. The
    *   default is 0.
    */
-  readonly retries?: { readonly unavailable?: number | undefined; readonly error?: number | undefined } | undefined
+  readonly retries?:
+    | { readonly unavailable?: number | undefined; readonly error?: number | undefined }
+    // The intersection lets programs read `retries.unavailable` without first checking for a number.
+    | (number & { readonly unavailable?: undefined; readonly error?: undefined })
+    | undefined
   /**
    * The maximum backoff before the first retry, in milliseconds. The default is 1,000. The maximum is twice this value
    * before the second retry, and four times this value from the third retry on. Each backoff is random, between 10% and
@@ -121,7 +128,8 @@ export interface StreamOptions extends RemoteOptions {
    * for a call through a stub and 30,000 for a stream.
    *
    * For a stream, the timeout runs until the last item and includes the time that the reader takes. Only a stream
-   * accepts `Infinity` for no limit.
+   * accepts `Infinity` for no limit. A timeout of `0` does not remove the limit: it makes the call one-way and causes a
+   * warning. Use `oneWay: true` for one-way calls.
    */
   readonly timeout?: number | undefined
   /**
@@ -138,6 +146,14 @@ export interface StubOptions extends StreamOptions {
    * instance is available.
    */
   readonly declare?: readonly string[] | undefined
+  /** With `true`, each call goes to every instance, and `stub` returns a `BroadcastStub`. The default is `false`. */
+  readonly all?: false | undefined
+}
+
+/** Options of a `stub` that calls every instance. */
+export interface BroadcastStubOptions extends CallOptions, Pick<StubOptions, 'declare'> {
+  /** Sends each call to all running instances in parallel. The call resolves with one result or error per instance. */
+  readonly all: true
 }
 
 /** Options of `streamCb`. */
@@ -198,8 +214,9 @@ const CALL: Rules<CallOptions> = {
   hedge: ms(1),
   headers: unchecked, // Validated by `mergeHeaders`.
 }
+const separateCounts = fields({ unavailable: count, error: count })
 const RETRY: Rules<RetryOptions> = {
-  retries: fields<RetryOptions['retries'] & object>({ unavailable: count, error: count }),
+  retries: (value, name) => (typeof value === 'object' ? separateCounts : count)(value, name),
   retryDelay: or(null, ms(1)),
 }
 const STREAM: Rules<StreamOptions> = { ...CALL, ...RETRY, itemTimeout: or(null, itemTimeoutRule) }
@@ -229,7 +246,7 @@ const RULES: { readonly [Owner in EntryPoint]: Rules<OptionsByEntryPoint[Owner]>
     onReplyMetadata: callable,
     onEnd: callable,
   }),
-  stub: { ...STREAM, declare: unchecked }, // `makeStub` validates `declare`.
+  stub: { ...STREAM, declare: unchecked, all: unchecked }, // `makeStub` validates `declare` and `all`.
   $with: withoutPrototype(STREAM),
 }
 
@@ -238,10 +255,17 @@ export function checkCallOptions(of: EntryPoint, given: CallOptions): CallOption
   return checkOptions<CallOptions>(of, given, RULES[of], invalidArgument)
 }
 
-const NAME_RULES = { stub: namesOnly(RULES.stub), $with: namesOnly(RULES.$with) }
+type StubFunction = 'stub' | '$with' | 'stub with all: true' | '$with on a stub with all: true'
+
+const NAME_RULES: Readonly<Record<StubFunction, Rules<object>>> = {
+  stub: namesOnly(RULES.stub),
+  $with: namesOnly(RULES.$with),
+  'stub with all: true': namesOnly({ ...CALL, declare: unchecked, all: unchecked }),
+  '$with on a stub with all: true': namesOnly(CALL),
+}
 
 /** Validates only the option names. The values of a stub's options are validated by each call, which then rejects. */
-export function checkOptionNames(of: 'stub' | '$with', given: object): void {
+export function checkOptionNames(of: StubFunction, given: object): void {
   checkOptions(of, given, NAME_RULES[of], invalidArgument)
 }
 
@@ -281,12 +305,18 @@ export function oneWayTimeout(options: CallOptions, methodTimeout: number | unde
 export interface RetryPolicy {
   readonly unavailable: number
   readonly error: number
+  /** The limit for both kinds of retry together. */
+  readonly total: number
   readonly delayMs: number
 }
 
 /** Fills in the defaults of validated retry options. */
 export function retryPolicy({ retries, retryDelay }: RetryOptions): RetryPolicy {
-  return { unavailable: retries?.unavailable ?? 5, error: retries?.error ?? 0, delayMs: retryDelay ?? 1_000 }
+  const delayMs = retryDelay ?? 1_000
+  if (typeof retries === 'number') return { unavailable: retries, error: retries, total: retries, delayMs }
+  const unavailable = retries?.unavailable ?? 5
+  const error = retries?.error ?? 0
+  return { unavailable, error, total: unavailable + error, delayMs }
 }
 
 export function checkName(what: string, name: unknown, service?: string): string {

@@ -243,7 +243,8 @@ export interface MethodOptions<Args extends readonly unknown[] = readonly unknow
    */
   readonly idempotent?: boolean | undefined
   /**
-   * The timeout in milliseconds for calls that do not set their own. With `0`, calls that use the contract are one-way.
+   * The timeout in milliseconds for calls that do not set their own. With `0`, calls that use the contract are one-way,
+   * and a stub warns about such a call unless the call has the option `oneWay: true`.
    */
   readonly timeout?: number | undefined
   /**

@@ -12,6 +12,7 @@ import type { Random } from '../../base/random.js'
 import { CallCounters, sumOf } from '../api/call-counters.js'
 import { rejectCall } from '../api/call-failure.js'
 import {
+  type BroadcastStubOptions,
   CALL_TIMEOUT_MS,
   type CallCbOptions,
   type CallOptions,
@@ -43,6 +44,7 @@ import { StreamHandle } from './stream-handle.js'
 import { callWithInputStream, ItemStream, MiddlewareItems, type OpenedStream } from './stream-reader.js'
 import { makeStub, type StubInvoke } from './stub.js'
 import { WaitingCalls } from './waiting-calls.js'
+import { ZeroTimeoutWarning } from './zero-timeout-warning.js'
 
 /**
  * Bounds the cache of stubs, because service names may come from HTTP clients. Further stubs are created on each use.
@@ -106,6 +108,7 @@ export class Calls {
   readonly #aborts = new AbortWatch<Cancellable>((each) => each.cancel())
   readonly #deadlines: Deadlines
   readonly #waiting: WaitingCalls
+  readonly #zeroTimeout = new ZeroTimeoutWarning()
   #isClosed = false
 
   constructor(options: CallsOptions) {
@@ -147,18 +150,7 @@ export class Calls {
 
   /** Calls all instances in parallel with the same deadline. The results are in the order of the directory. */
   readonly callCbAll: CallFunction<CallOptions, Promise<NodeResult[]>> = (service, method, args, options) => {
-    const spec: CallSpec = { service, method, args, options, entryPoint: 'callCbAll' }
-    return this.#begin(spec, () => {
-      const call = this.#plan(spec)
-      if (call.input !== undefined) {
-        throw invalidArgument(
-          'callCbAll cannot send a stream argument, which can be read only once: use a stub or callCb to call one instance',
-        )
-      }
-      return this.#withLayers(call, (changed) =>
-        this.#dispatcher.runAll(changed, this.counters.of(changed.service)),
-      ) as Promise<NodeResult[]>
-    })
+    return this.#callAll({ service, method, args, options, entryPoint: 'callCbAll' }, CALL_TIMEOUT_MS)
   }
 
   /**
@@ -191,13 +183,22 @@ export class Calls {
   }
 
   /** Returns a stub for a service. Stubs without options are cached. Throws INVALID_ARGUMENT. */
-  stub(service: ServiceRef, options: StubOptions | undefined): object {
+  stub(service: ServiceRef, options: StubOptions | BroadcastStubOptions | undefined): object {
     const known = options === undefined ? this.#stubs.get(service) : undefined
     if (known !== undefined) return known
     const invoke: StubInvoke = {
       hasMethod: (name, method) => this.#options.directory.hasMethod?.(name, method) === true,
       call: (method, args, given) =>
-        this.#retry({ service, method, args, options: given, entryPoint: '$with' }, given, REMOTE_TIMEOUT_MS),
+        this.#retry(
+          { service, method, args, options: given, entryPoint: '$with', isStub: true },
+          given,
+          REMOTE_TIMEOUT_MS,
+        ),
+      callAll: (method, args, given) =>
+        this.#callAll(
+          { service, method, args, options: given, entryPoint: 'callCbAll', isStub: true },
+          REMOTE_TIMEOUT_MS,
+        ),
       stream: (method, args, given) =>
         this.#stream({ service, method, args, options: given, entryPoint: '$with' }, given),
     }
@@ -251,7 +252,9 @@ export class Calls {
   }
 
   #plan(spec: CallSpec, defaultTimeoutMs: number = CALL_TIMEOUT_MS): Call {
-    return planCall(spec, this.#now(), defaultTimeoutMs, this.#options.directory)
+    const call = planCall(spec, this.#now(), defaultTimeoutMs, this.#options.directory)
+    if (call.cast && spec.isStub === true) this.#zeroTimeout.handleOneWayCall(call, spec.options)
+    return call
   }
 
   readonly #run: MakeCall = (call) => this.#dispatcher.run(call, this.counters.of(call.service))
@@ -261,6 +264,22 @@ export class Calls {
       const planned = this.#plan(spec, defaultTimeoutMs)
       const policy = retryPolicy(retry)
       return this.#withLayers(planned, (call) => this.#dispatcher.run(call, this.counters.of(call.service), policy))
+    })
+  }
+
+  #callAll(spec: CallSpec, defaultTimeoutMs: number): Promise<NodeResult[]> {
+    return this.#begin(spec, () => {
+      const call = this.#plan(spec, defaultTimeoutMs)
+      if (call.input !== undefined) {
+        throw invalidArgument(
+          spec.isStub === true
+            ? 'a stub with all: true cannot send a stream argument, which can be read only once: use a stub without that option'
+            : 'callCbAll cannot send a stream argument, which can be read only once: use a stub or callCb to call one instance',
+        )
+      }
+      return this.#withLayers(call, (changed) =>
+        this.#dispatcher.runAll(changed, this.counters.of(changed.service)),
+      ) as Promise<NodeResult[]>
     })
   }
 

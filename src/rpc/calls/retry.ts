@@ -1,7 +1,7 @@
 /**
  * Decides whether a call gets another round over its instances, and when. `retries.unavailable` limits the
- * rounds after no instance accepted the call, and `retries.error` limits the rounds after other retryable failures. One
- * deadline covers all rounds.
+ * rounds after no instance accepted the call, and `retries.error` limits the rounds after other retryable failures. A
+ * number as `retries` limits both kinds together. One deadline covers all rounds.
  *
  * The backoff between rounds is exponential with jitter, and a short timeout shortens it so that all rounds fit. A
  * backoff ends early when an instance of the service appears. If that instance is unavailable too, the extra round is
@@ -108,14 +108,16 @@ export class RetryRounds {
   readonly #plannedRounds: number
   #unavailableLeft: number
   #errorLeft: number
+  #totalLeft: number
   #backoffs = 0
 
-  constructor(call: Call, { unavailable, error, delayMs }: RetryPolicy) {
+  constructor(call: Call, { unavailable, error, total, delayMs }: RetryPolicy) {
     this.call = call
     this.#delayMs = delayMs
-    this.#plannedRounds = Math.min(unavailable + error, PLANNED_ROUNDS_MAX)
+    this.#plannedRounds = Math.min(total, PLANNED_ROUNDS_MAX)
     this.#unavailableLeft = unavailable
     this.#errorLeft = error
+    this.#totalLeft = total
   }
 
   /** Uses up one round and returns the backoff before it, or `undefined` if this failure ends the call. */
@@ -132,7 +134,9 @@ export class RetryRounds {
     const jitter = error.code === 'NO_INSTANCES' ? (): number => 1 : random
     const waitMs = Math.max(1, backoffMs(before, this.#delayMs, longestMs, jitter))
     if (now + waitMs >= deadlineAt) return undefined
-    if (isUnavailable(error)) return isUncounted || this.#unavailableLeft-- > 0 ? waitMs : undefined
+    if (isUncounted) return waitMs
+    if (this.#totalLeft-- <= 0) return undefined
+    if (isUnavailable(error)) return this.#unavailableLeft-- > 0 ? waitMs : undefined
     return mayTryAgain(error, this.call) && this.#errorLeft-- > 0 ? waitMs : undefined
   }
 }

@@ -6,10 +6,17 @@
  */
 import { invalidArgument } from '../../base/errors.js'
 import { describe } from '../../base/names.js'
-import { checkOptionNames, type StreamOptions, type StubOptions } from '../api/call-options.js'
+import { checkValue, flag } from '../../base/options.js'
+import {
+  type BroadcastStubOptions,
+  type CallOptions,
+  checkOptionNames,
+  type StreamOptions,
+  type StubOptions,
+} from '../api/call-options.js'
 import type { ServiceRef } from '../api/call-types.js'
 import { type Contract, contractStreams, isContract, methodNameProblem, type ServiceClient } from '../api/contract.js'
-import { serviceName } from './call.js'
+import { type NodeResult, serviceName } from './call.js'
 
 /**
  * Bounds the methods that a proxy caches, because names may come from HTTP clients. Further methods are created on each
@@ -40,7 +47,7 @@ const PROBED_BY_FRAMEWORKS: ReadonlySet<string> = new Set([
   ...['lift', 'getReader'],
 ])
 
-interface WithOptions<Stub> {
+interface WithOptions<Stub, Options = StreamOptions> {
   /**
    * Returns a copy of the stub that makes its calls with these options. Options that you omit are inherited.
    *
@@ -49,7 +56,7 @@ interface WithOptions<Stub> {
    * await users.$with({ timeout: 500 }).get('42')
    * ```
    */
-  $with(options: StreamOptions): Stub
+  $with(options: Options): Stub
 }
 
 /** A typed client for a service, as returned by `node.stub(contract)`. */
@@ -59,6 +66,23 @@ export type ContractStub<C extends Contract> = ServiceClient<C> & WithOptions<Co
 export type ApiStub<Api extends object> = WithOptions<ApiStub<Api>> & {
   readonly [Name in keyof Api]: Api[Name] extends (...args: infer Args) => infer Result
     ? (...args: Args) => Promise<Awaited<Result>>
+    : never
+}
+
+/**
+ * A client that calls every instance of a service, as returned by `node.stub(service, { all: true })`. `Service` is the
+ * type of a contract, or an interface with the methods of the service. Streaming methods are not included.
+ */
+export type BroadcastStub<Service extends object> = WithOptions<BroadcastStub<Service>, CallOptions> &
+  BroadcastMethods<Service extends Contract ? Omit<ServiceClient<Service>, StreamNames<Service>> : Service>
+
+type StreamNames<C extends Contract> = {
+  [Name in keyof C['methods']]: C['methods'][Name]['kind'] extends 'stream' ? Name : never
+}[keyof C['methods']]
+
+type BroadcastMethods<Api> = {
+  readonly [Name in keyof Api]: Api[Name] extends (...args: infer Args) => infer Result
+    ? (...args: Args) => Promise<NodeResult<Awaited<Result>>[]>
     : never
 }
 
@@ -72,6 +96,7 @@ export interface StubInvoke {
   /** Whether the service is known to have the method, even if none of its instances is running now. */
   hasMethod(service: string, method: string): boolean
   call(method: string, args: readonly unknown[], options: StreamOptions): Promise<unknown>
+  callAll(method: string, args: readonly unknown[], options: CallOptions): Promise<NodeResult[]>
   stream(method: string, args: readonly unknown[], options: StreamOptions): AsyncGenerator<unknown, void, undefined>
 }
 
@@ -79,10 +104,11 @@ type StubMethod = (...args: unknown[]) => unknown
 type StubTarget = Record<string | symbol, unknown>
 
 /** Creates a stub. Throws INVALID_ARGUMENT for an invalid name or option. */
-export function makeStub(service: ServiceRef, options: StubOptions, invoke: StubInvoke): object {
+export function makeStub(service: ServiceRef, options: StubOptions | BroadcastStubOptions, invoke: StubInvoke): object {
   const name = serviceName(service)
-  checkOptionNames('stub', options)
-  const { declare, ...given } = options
+  checkOptionNames(options.all === true ? 'stub with all: true' : 'stub', options)
+  const { declare, all = false, ...given } = options
+  checkValue('all', all, flag, invalidArgument)
   if (declare !== undefined && !Array.isArray(declare))
     throw invalidArgument(
       `'declare' for '${name}' must be an array of method names such as ['get'], got ${describe(declare)}`,
@@ -90,9 +116,9 @@ export function makeStub(service: ServiceRef, options: StubOptions, invoke: Stub
   const declared = declare?.map((method) => checkDeclared(name, service, method))
   const known = declared ?? (isContract(service) ? Object.keys(service.methods) : undefined)
   // As documented for `declare`, calls then fail immediately while no instance is available.
-  const defaults: StreamOptions = declare === undefined ? given : { retries: { unavailable: 0 }, ...given }
+  const defaults: StreamOptions = declare === undefined || all ? given : { retries: { unavailable: 0 }, ...given }
   const streams: ReadonlySet<string> = new Set(isContract(service) ? contractStreams(service) : [])
-  const shape: StubShape = { name, known: known && new Set(known), streams, invoke, printable: printable(name) }
+  const shape: StubShape = { name, known: known && new Set(known), streams, all, invoke, printable: printable(name) }
   const handler = new StubHandler(shape, defaults)
   return known === undefined ? handler.proxy() : handler.complete({})
 }
@@ -103,6 +129,8 @@ interface StubShape {
   /** The fixed set of methods, or `undefined` if any name is a method. */
   readonly known: ReadonlySet<string> | undefined
   readonly streams: ReadonlySet<string>
+  /** Whether each call goes to every instance. */
+  readonly all: boolean
   readonly invoke: StubInvoke
   readonly printable: Printable
 }
@@ -232,7 +260,9 @@ class StubHandler implements ProxyHandler<StubTarget> {
     if (key === this.#firstName) return this.#first as StubMethod
     const shape = this.#shape
     const options = this.#options
-    if (key === '$with') return (more) => new StubHandler(shape, withOptions(options, more as StreamOptions)).proxy()
+    if (key === '$with')
+      return (more) => new StubHandler(shape, withOptions(shape, options, more as StreamOptions)).proxy()
+    if (shape.all) return (...args) => shape.invoke.callAll(key, args, options)
     return shape.streams.has(key)
       ? (...args) => shape.invoke.stream(key, args, options)
       : (...args) => shape.invoke.call(key, args, options)
@@ -243,8 +273,8 @@ function isProbedByFrameworks(name: string): boolean {
   return PROBED_BY_FRAMEWORKS.has(name) || name.startsWith('@@') || name.startsWith('__')
 }
 
-function withOptions(defaults: StreamOptions, options: StreamOptions): StreamOptions {
-  checkOptionNames('$with', options)
+function withOptions({ all }: StubShape, defaults: StreamOptions, options: StreamOptions): StreamOptions {
+  checkOptionNames(all ? '$with on a stub with all: true' : '$with', options)
   if (options.oneWay === undefined) return { ...defaults, ...options }
   // `oneWay` replaces the inherited options that would contradict it. A timeout of 0 also means a one-way call.
   const { timeout, hedge, ...compatible } = defaults

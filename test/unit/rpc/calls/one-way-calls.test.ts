@@ -1,5 +1,5 @@
 /** The call option `oneWay`, on every calling function, and its conflicts with other options. */
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { type CallOptions, defineService, method, type ShoalNode, stream } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 import { rejection } from '../../../support/rpc-fakes.js'
@@ -18,8 +18,13 @@ const oneWay = { oneWay: true }
 let net: TestNetwork
 let web: ShoalNode
 let entries: string[]
+let warnings: string[]
 
 beforeEach(async () => {
+  warnings = []
+  vi.spyOn(process, 'emitWarning').mockImplementation((message, options) => {
+    if ((options as { code?: string } | undefined)?.code === 'SHOAL_ZERO_TIMEOUT') warnings.push(String(message))
+  })
   net = createTestNetwork({ seed: 1 })
   web = await net.node({ name: 'web' })
   const provider = await net.node({ name: 'provider' })
@@ -31,7 +36,10 @@ beforeEach(async () => {
   await provider.provide(Audit, { record, notify: record, async *tail() {} })
   await net.settled()
 })
-afterEach(() => net.close())
+afterEach(() => {
+  vi.restoreAllMocks()
+  return net.close()
+})
 
 describe('oneWay: true', () => {
   it.each<[string, () => Promise<unknown>]>([
@@ -60,6 +68,44 @@ describe('oneWay: true', () => {
     expect(await rejection(web.stub(Audit, oneWay).tail().next())).toMatchObject(expected)
     async function* upload() {}
     expect(await rejection(web.callCb('audit', 'record', [upload()], oneWay))).toMatchObject(expected)
+  })
+})
+
+describe('timeout: 0', () => {
+  const zero = { timeout: 0 }
+  const ofStub = 'audit.record has timeout: 0 in the options of its stub'
+
+  it.each<[string, () => Promise<unknown>, string]>([
+    ['the options of a stub', () => web.stub(Audit, zero).record('a'), ofStub],
+    ['$with', () => web.stub(Audit).$with(zero).record('a'), ofStub],
+    ['a stub without a contract', () => web.stub<{ record(entry: string): void }>('audit', zero).record('a'), ofStub],
+    ['a stub with all: true', () => web.stub(Audit, { all: true, ...zero }).record('a'), ofStub],
+    ['the contract', () => web.stub(Audit).notify('a'), 'audit.notify has timeout: 0 in its contract'],
+  ])('in %s warns once, names oneWay, and still makes the calls', async (_, call, source) => {
+    await call()
+    await call()
+    await net.advance(100)
+    expect(entries).toEqual(['a', 'a'])
+    expect(warnings).toEqual([expect.stringContaining(source)])
+    expect(warnings[0]).toContain('pass oneWay: true')
+  })
+
+  it('does not warn on the calls by name', async () => {
+    await web.callCb(Audit, 'record', ['a'], zero)
+    await web.callCb(Audit, 'notify', ['a'], { retry: true })
+    await web.callCbAll('audit', 'record', ['a'], zero)
+    await web.remote('audit', 'record', ['a'], zero)
+    await web.call('audit', 'record', ['a'], { ...zero, nodes: ['provider'] })
+    expect(warnings).toEqual([])
+  })
+
+  it('does not warn on a stub if the call has the option oneWay or a timeout of its own', async () => {
+    await web.stub(Audit, oneWay).record('a')
+    await web.stub(Audit, oneWay).notify('a')
+    await web.stub(Audit, { ...zero, ...oneWay }).record('a')
+    await web.stub(Audit, { oneWay: false }).notify('a')
+    await web.stub(Audit, zero).$with({ timeout: 500 }).notify('a')
+    expect(warnings).toEqual([])
   })
 })
 

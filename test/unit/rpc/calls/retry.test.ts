@@ -144,12 +144,39 @@ describe('remote', () => {
     [{ retries: { unavailable: -1 } }, /retries.unavailable must be a whole number/],
     [{ retries: { error: 1.5 } }, /retries.error must be a whole number/],
     [{ retries: { error: Number.NaN } }, /got NaN/],
-    [{ retries: 3 as never }, /options of retries must be an object, got 3/],
+    [{ retries: -1 }, /retries must be a whole number from 0, got -1/],
+    [{ retries: '3' as never }, /retries must be a whole number from 0, got '3'/],
     [{ retryDelay: 0 }, /retryDelay must be a number of ms from 1/],
     [{ retryDelay: FOREVER }, /got Infinity/],
   ])('refuses %j', async (options, message) => {
     const error = await rejection(setup(['found']).remote(options))
     expect([error.code, error.message]).toEqual(['INVALID_ARGUMENT', expect.stringMatching(message)])
+  })
+})
+
+describe('a number as retries', () => {
+  const draining = failure('DRAINING', 'no')
+
+  it.each<[string, readonly Step[], RemoteOptions, number]>([
+    ['makes three more rounds while there is no instance', [none], {}, 4],
+    ['repeats an idempotent call that may have run three times', [lost], { idempotent: true }, 4],
+    ['counts both kinds of failure together', [draining, draining, lost], { idempotent: true }, 4],
+    ['does not repeat a non-idempotent call that may have run', [lost], {}, 1],
+    ['stops retrying a non-idempotent call as soon as it may have run', [draining, lost], {}, 2],
+    ['does not repeat a call whose handler threw', [failure('REMOTE', 'yes')], { idempotent: true }, 1],
+    ['makes one round if it is 0', [none], { retries: 0 }, 1],
+  ])('%s', async (_, steps, options, rounds) => {
+    const { at, caller } = setup(steps)
+    const { get } = caller.stub('users', { retries: 3, ...options }) as { get(): Promise<unknown> }
+    const failed = rejection(get())
+    await vi.advanceTimersByTimeAsync(15_000)
+    expect([at.length, (await failed).attempts.length]).toEqual([rounds, rounds])
+  })
+
+  it('spreads the retries over a short timeout', async () => {
+    const { at, failed } = setup([none])
+    await failed(1_000, { retries: 3, timeout: 400 })
+    expect(at).toEqual([0, 100, 200, 300])
   })
 })
 
