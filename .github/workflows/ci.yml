@@ -34,9 +34,35 @@ jobs:
           persist-credentials: false
       - name: Trust the checkout, which belongs to another user than the container's root
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      # With micromamba, .ci/run also installs kube-apiserver, etcd, Deno and Bun.
+      # With micromamba, .ci/run also installs kube-apiserver, etcd, Deno, Bun and the Windows build of Node.js.
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
       - name: Run all checks
         run: bash .ci/run
+
+  # The full tests need Linux, so these jobs run the commands that a new user tries first.
+  platforms:
+    name: ${{ matrix.name }}
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - name: macOS
+            runner: macos-latest
+          - name: Windows
+            runner: windows-latest
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 24
+      - run: npm ci
+      - run: npm run demo
+      - run: npm test
+      - run: npm run bench
