@@ -23,6 +23,7 @@ import {
   rawValues,
   resolveSettings,
   type Settings,
+  sameNameWarning,
   suggestFor,
 } from './settings.js'
 import { decodeEscapes, quoteJson } from './suggestion.js'
@@ -165,6 +166,8 @@ function createInvocation(argv: readonly string[], processEnv: Environment, scre
   const withClient: Invocation['withClient'] = async (parsed, use) => {
     const settings = settingsOf(parsed)
     const client = await ClusterClient.connect(settings)
+    const warning = sameNameWarning(settings, client.live)
+    if (warning !== undefined) screen.note(warning)
     try {
       await use(client, settings)
     } finally {

@@ -12,6 +12,7 @@ import { type Environment, listFrom, settingFrom } from '../node/environment.js'
 import { keysFrom } from '../node/environment-keys.js'
 import { CliError } from './cli-error.js'
 import { createSuggest, type Option, type Suggest } from './suggestion.js'
+import { sanitize } from './text.js'
 
 export interface Settings {
   readonly cluster: string
@@ -75,6 +76,13 @@ export function suggestFor(argv: readonly string[]): Suggest {
   const withheld = [...files.filter(([, path]) => !isRegularFile(path)), ...given('header')]
   const repeated = [...given('cluster', 'seed', 'name'), ...files.filter((option) => !withheld.includes(option))]
   return createSuggest(repeated, [...new Set(withheld.map(([name]) => name))])
+}
+
+/** Returns a warning if the command has the name of one of these nodes. */
+export function sameNameWarning({ name }: Settings, nodes: readonly { readonly name: string }[]): string | undefined {
+  if (!nodes.some((node) => node.name === name)) return undefined
+  const fix = 'choose another name with --name or SHOAL_CERT_NAME, and with mTLS use a certificate for that name'
+  return sanitize(`warning: this command has the name of the node '${name}', so that node refuses its calls: ${fix}`)
 }
 
 function isRegularFile(path: string): boolean {

@@ -67,12 +67,16 @@ it('call shows the code and data of an error, and keeps its text on one line', a
   })
 })
 
-it('a command with the name of a node reaches that node, or refuses to join under that name', async () => {
+it('a command with the name of a node lists its services, and explains why it cannot call it or join', async () => {
   const api = await cluster.start('api')
   await api.provide('numbers', { negate: (value: number) => -value })
-  expect(await cluster.shoal('call numbers.negate --name api -- -5')).toMatchObject({ code: 0, out: '5' })
-  for (const command of ['inspect api', 'services numbers', 'drain api', 'resume api'])
-    expect(await cluster.shoal(`${command} --name api`), command).toMatchObject({ code: 0 })
+  expect(await cluster.shoal('call numbers.negate --name ops -- -5')).toEqual({ code: 0, out: '5', err: '' })
+  expect(await cluster.shoal('services numbers --name api')).toMatchObject({ code: 0 })
+  for (const command of ['call numbers.negate 1', 'inspect api', 'drain api', 'doctor'])
+    expect(await cluster.shoal(`${command} --name api`), command).toMatchObject({
+      code: 1,
+      err: expect.stringContaining("this command has the name of the node 'api', so that node refuses its calls"),
+    })
   for (const command of ['publish a.b', 'listen a.b'])
     expect(await cluster.shoal(`${command} --name api`)).toMatchObject({
       code: 2,

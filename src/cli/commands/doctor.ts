@@ -5,7 +5,7 @@ import { collect } from '../doctor/collect.js'
 import { diagnose } from '../doctor/diagnosis.js'
 import { confirmFindings, type Finding, limitFindings } from '../doctor/finding.js'
 import type { Screen } from '../screen.js'
-import type { Settings } from '../settings.js'
+import { type Settings, sameNameWarning } from '../settings.js'
 import { jsonLine, pluralize, sanitize } from '../text.js'
 
 /**
@@ -15,7 +15,7 @@ const RECHECK_DELAY_MS = 1_000
 
 /** Throws a CliError if a check fails. Notes do not count as failures. */
 export async function runDoctor(settings: Settings, screen: Screen): Promise<void> {
-  const findings = await findConfirmed(settings, screen.signal)
+  const findings = await findConfirmed(settings, screen)
   for (const { check, ok, remark, text } of limitFindings(findings)) {
     const mark =
       remark === true ? screen.paint('yellow', 'note') : screen.paint(ok ? 'green' : 'red', ok ? 'ok  ' : 'FAIL')
@@ -33,9 +33,14 @@ export async function runDoctor(settings: Settings, screen: Screen): Promise<voi
 }
 
 /** Checks the cluster, and checks it again if a problem may be transient. All findings come from the last check. */
-async function findConfirmed(settings: Settings, signal: AbortSignal): Promise<readonly Finding[]> {
+async function findConfirmed(settings: Settings, { signal, note }: Screen): Promise<readonly Finding[]> {
   const runChecks = async (): Promise<Finding[]> => {
     const { probes, instances } = await collect(settings)
+    const warning = sameNameWarning(
+      settings,
+      probes.flatMap(({ own }) => own ?? []),
+    )
+    if (warning !== undefined) note(warning)
     return diagnose(probes, settings.cluster, instances, settings.suggest)
   }
   const first = await runChecks()
