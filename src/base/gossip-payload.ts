@@ -13,7 +13,7 @@ export interface Broadcast {
    * while all members are fetching the full state anyway.
    */
   readonly isRepeat?: boolean
-  /** True if the message passes on another node's update. It is then gossiped like a received message. */
+  /** @internal True if the message passes on another node's update. It is then gossiped like a received message. */
   readonly isRelayed?: boolean
 }
 
@@ -31,6 +31,7 @@ export interface PartialExchange {
 }
 
 export interface PayloadHandler {
+  /** @internal */
   readonly partial?: PartialExchange
   /**
    * Handles a user message that arrived by gossip or over TCP. It must not throw, and returns `fresh: false` for

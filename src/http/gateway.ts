@@ -155,11 +155,11 @@ export function createGateway<Context = unknown>(
   return { listener: listenerOf(handle), fastify, hono, fetch: fetchOf(handle), openapi }
 }
 
-/** An alias of {@link createGateway}. */
+/** @deprecated Use {@link createGateway}. */
 export const createEdge: typeof createGateway = createGateway
-/** An alias of {@link Gateway}. */
+/** @deprecated Use {@link Gateway}. */
 export type Edge = Gateway
-/** An alias of {@link GatewayOptions}. */
+/** @deprecated Use {@link GatewayOptions}. */
 export type EdgeOptions<Context = unknown> = GatewayOptions<Context>
 
 function createRequestHandler(node: ShoalNode, routes: readonly Route[], options: GatewayOptions): RequestHandler {

@@ -24,6 +24,8 @@ export class Swim {
   readonly #drops: Partial<Record<DropReason, number>> = {}
   /** When this node finished leaving. Undefined unless it has left and has not rejoined. */
   #leftAt: number | undefined
+  /** The time of the latest input, for the methods whose `now` may be omitted. */
+  #inputAt = 0
 
   constructor(options: SwimOptions, now: number)
   /** @internal A simulator may supply other components. */
@@ -117,7 +119,7 @@ export class Swim {
   }
 
   /** Starts a join with the node at this address. A `joined` effect with the returned id reports the result. */
-  join(to: HostPort, now: number): number {
+  join(to: HostPort, now: number = this.#inputAt): number {
     this.#parts.conflict.handleJoin()
     return this.#parts.sync.join(to, now)
   }
@@ -131,7 +133,7 @@ export class Swim {
    * Starts an exchange with a member, because user state may be missing. Skipped while the state is fetched in bulk
    * anyway.
    */
-  syncWith(name: string, now: number): void {
+  syncWith(name: string, now: number = this.#inputAt): void {
     if (this.#context.load.mode(now) !== 'bulk') this.#parts.sync.fetchUserState(name)
   }
 
@@ -140,7 +142,11 @@ export class Swim {
    * an error. With `mayBeLost`, the message is sent over UDP if possible, which costs a tenth as much, and is dropped
    * in a mass start.
    */
-  send(name: string, payload: Uint8Array, now: number, mayBeLost: boolean = false): void {
+  send(name: string, payload: Uint8Array, now: number, mayBeLost?: boolean): void
+  /** @deprecated Pass the current time as the third argument. */
+  send(name: string, payload: Uint8Array, mayBeLost?: boolean): void
+  send(name: string, payload: Uint8Array, now: number | boolean = false, mayBeLost: boolean = false): void {
+    if (typeof now === 'boolean') [now, mayBeLost] = [this.#inputAt, now]
     const { load, members, self, outbound } = this.#context
     if (mayBeLost && load.mode(now) !== 'normal') return
     const entry = members.get(name)
@@ -327,6 +333,7 @@ export class Swim {
   }
 
   #finishInput(now: number): void {
+    this.#inputAt = now
     const { load, timers } = this.#context
     this.#dispatchChanges(now)
     // Lag is normally measured at gossip rounds. Those are rare in bulk mode, so any late timer counts then.

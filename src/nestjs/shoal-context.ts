@@ -2,7 +2,7 @@
 import { BaseRpcContext } from '@nestjs/microservices'
 import type { CallContext, EventDelivery } from '../index.js'
 
-type ContextArguments = [call: CallContext, pattern: string, delivery: EventDelivery | undefined]
+type ContextArguments = [call: CallContext, pattern: string, delivery?: EventDelivery | undefined]
 
 /** The context of the current call or event, which a Nest handler receives through `@Ctx()`. */
 export class ShoalContext extends BaseRpcContext<ContextArguments> {

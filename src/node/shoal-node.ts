@@ -86,7 +86,7 @@ export class ShoalNode implements AsyncDisposable {
   readonly #rpc: Rpc
   #hasEmittedShutdown = false
 
-  /** Use `createNode`. */
+  /** @internal Use `createNode`. */
   constructor(parts: StartedParts) {
     this.#parts = { ...parts, ...createRunningParts(parts) }
     const { options, membership, rpc, nodeClock, handover, statsFunctions } = this.#parts

@@ -14,7 +14,7 @@ export interface QuorumOptions {
    * those nodes, so that only one side of a network partition runs the work. By default there is no quorum.
    */
   readonly quorum?: number
-  /** Another name for `quorum`. */
+  /** @deprecated Use `quorum`. If both are given, they must be equal. */
   readonly atLeast?: number
 }
 

@@ -36,7 +36,7 @@ const PACKET_BYTES_MIN = 512
 const NEW_MEMBER_FRACTION = 1 / 8
 
 export class Registry implements PayloadHandler {
-  /** Fetches and serves the changes to one node's records. */
+  /** @internal Fetches and serves the changes to one node's records. */
   readonly partial: PartialExchange = {
     request: (peer) => this.#recordFetcher.takeRequest(peer),
     reply: (request) => (kindOf(request) === 'want' ? this.#answerWant(request) : undefined),

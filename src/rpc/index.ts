@@ -1,6 +1,6 @@
 /** The entry point of the RPC module. Other modules import only from this file. */
 
-export { type CallCounter as Tally, type CallCounts, sumOf } from './api/call-counters.js'
+export { type CallCounts, type ServiceCounts as Tally, sumOf } from './api/call-counters.js'
 export type {
   BroadcastStubOptions,
   CallCbOptions,
@@ -49,17 +49,22 @@ export { addReplyMetadata } from './serving/add-reply-metadata.js'
 export type { Authorize, AuthorizeVerdict } from './serving/authorization.js'
 export type { CallContext, MiddlewareContext } from './serving/call-context.js'
 export { Load } from './serving/capacity.js'
-export { currentCall, detached, outsideRequest } from './serving/current-call.js'
+export { currentCall, detached } from './serving/current-call.js'
 export type { Startable } from './serving/event-calls.js'
-export type { IncomingCall } from './serving/incoming-call.js'
 export type { ServeTrace } from './serving/instrumented-services.js'
 export type { LocalPassing } from './serving/local-calls.js'
 export { methodNames } from './serving/methods.js'
 export type { Middleware } from './serving/middleware.js'
 export type { Admission, HandlersStats, Provided } from './serving/provided.js'
+export type { ServedCall as IncomingCall } from './serving/served-call.js'
 export type { RpcTlsOptions } from './tls/certificates.js'
 export { noticeOf } from './tls/expiry-watch.js'
 export { mergeHeaders, tryAddHeader, tryHeadersBytes } from './wire/headers.js'
 export type { CallerIdentity, PeerCertificate } from './wire/hello.js'
 export type { ReplyMetadata } from './wire/reply-metadata.js'
 export type { RpcOptions } from './wiring.js'
+
+// The exports below are for the other modules of shoal.
+
+/** @internal */
+export { outsideRequest } from './serving/current-call.js'

@@ -7,20 +7,30 @@ import type { Timer } from '../base/clock.js'
 import { invalidOption } from '../base/errors.js'
 import { TIMER_MS_MAX } from '../base/options.js'
 import { within } from '../base/promises.js'
-import type { CallCounters } from './api/call-counters.js'
-import type { BroadcastStubOptions, StubOptions } from './api/call-options.js'
+import type { CountsByService } from './api/call-counters.js'
+import type {
+  BroadcastStubOptions,
+  CallCbOptions,
+  CallOptions,
+  ModuleCallOptions,
+  RemoteOptions,
+  StreamCbOptions,
+  StubOptions,
+} from './api/call-options.js'
 import type { ServiceRef } from './api/call-types.js'
 import type { Contract } from './api/contract.js'
+import type { NodeResult } from './calls/call.js'
 import type { CallObserver } from './calls/call-instrumentation.js'
-import type { Calls, CallsStats } from './calls/calls.js'
+import type { CallFunction, CallsStats } from './calls/calls.js'
 import type { AnyApi, ApiStub, ContractStub } from './calls/stub.js'
 import type { PeersStats } from './channel/peers.js'
 import type { RpcServerStats } from './channel/server.js'
 import type { PayloadCodec } from './codec/codec.js'
+import type { CallContext } from './serving/call-context.js'
 import { type Startable, type StartedCall, startCall } from './serving/event-calls.js'
 import type { ServedListener } from './serving/instrumented-services.js'
-import type { HandlersStats } from './serving/provided.js'
-import type { Services } from './serving/services.js'
+import type { HandlersStats, Provided } from './serving/provided.js'
+import type { ServiceTable } from './serving/service-table.js'
 import type { RpcTlsOptions, TlsValidity } from './tls/certificates.js'
 import type { Expiring } from './tls/expiry-watch.js'
 import { type AddHeaders, type RpcOptions, type RpcParts, wireRpc } from './wiring.js'
@@ -33,13 +43,13 @@ const DRAIN_POLL_MS = 25
 const REVOCATION_GRACE_MS = 5_000
 
 export class Rpc {
-  /** The calling functions: see `Calls`. */
-  readonly callCb: Calls['callCb']
-  readonly remote: Calls['remote']
-  readonly callCbAll: Calls['callCbAll']
-  readonly call: Calls['call']
-  readonly streamCb: Calls['streamCb']
-  readonly services: Services
+  /** The calling functions work like the methods of a node that have the same names. */
+  readonly callCb: CallFunction<CallCbOptions, Promise<unknown>>
+  readonly remote: CallFunction<RemoteOptions, Promise<unknown>>
+  readonly callCbAll: CallFunction<CallOptions, Promise<NodeResult[]>>
+  readonly call: CallFunction<ModuleCallOptions, Promise<unknown>>
+  readonly streamCb: CallFunction<StreamCbOptions, AsyncGenerator<unknown, void, undefined>>
+  readonly services: ServiceTable
   readonly #bind: HostPort
   readonly #parts: RpcParts
   #closing: Promise<void> | undefined
@@ -78,8 +88,11 @@ export class Rpc {
   }
 
   /** Runs a local function as an incoming call. See `startCall`. */
-  start(startable: Startable, call: StartedCall): boolean {
-    return startCall(this.#parts.serving, startable, call)
+  start(startable: Startable, call: StartedCall): boolean
+  /** @deprecated Use `start(startable, { args, from })`. */
+  start(startable: Startable, args: readonly unknown[], from: CallContext): boolean
+  start(startable: Startable, call: StartedCall | readonly unknown[], from?: CallContext): boolean {
+    return startCall(this.#parts.serving, startable, (from === undefined ? call : { args: call, from }) as StartedCall)
   }
 
   /** How arguments and results are encoded. */
@@ -110,12 +123,12 @@ export class Rpc {
   }
 
   /** The counters of outgoing calls. `services.counters` has the counters of incoming calls. */
-  get counters(): CallCounters {
+  get counters(): CountsByService {
     return this.#parts.calls.counters
   }
 
-  /** An alias of `counters`. */
-  get tallies(): CallCounters {
+  /** @deprecated Use `counters`. */
+  get tallies(): CountsByService {
     return this.counters
   }
 
@@ -256,6 +269,46 @@ export class Rpc {
   close(): Promise<void> {
     this.#closing ??= this.#close()
     return this.#closing
+  }
+
+  /** @deprecated Use `services.provide`. */
+  provide(service: string, provided: Provided): void {
+    this.services.provide(service, provided)
+  }
+
+  /** @deprecated Use `services.expose`. */
+  expose(module: string, functions: object): void {
+    this.services.expose(module, functions)
+  }
+
+  /** @deprecated Use `services.remove`. */
+  remove(name: string): boolean {
+    return this.services.remove(name)
+  }
+
+  /** @deprecated Use `services.running`. */
+  running(service: string): number {
+    return this.services.running(service)
+  }
+
+  /** @deprecated Use `services.idle`. */
+  idle(service: string): Promise<void> {
+    return this.services.idle(service)
+  }
+
+  /** @deprecated Use `services.overdueOf`. */
+  overdue(service: string): number {
+    return this.services.overdueOf(service)
+  }
+
+  /** @deprecated Use `services.setDraining`. */
+  setDraining(isDraining: boolean, service?: string): void {
+    this.services.setDraining(isDraining, service)
+  }
+
+  /** @deprecated Use `services.latestCall`. */
+  get latestCall(): string | undefined {
+    return this.services.latestCall
   }
 
   async #close(): Promise<void> {

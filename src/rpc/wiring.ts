@@ -22,7 +22,8 @@ import { type CodecChoice, type PayloadCodec, resolveCodec } from './codec/codec
 import type { EventCallParts } from './serving/event-calls.js'
 import { InstrumentedServices } from './serving/instrumented-services.js'
 import { LocalCalls, type LocalPassing } from './serving/local-calls.js'
-import { Services, type ServicesOptions } from './serving/services.js'
+import type { ServingOptions } from './serving/service-table.js'
+import { Services } from './serving/services.js'
 import { CertificateSecurity } from './tls/certificate-security.js'
 import type { RpcTlsOptions } from './tls/certificates.js'
 import type { ChannelSecurity } from './tls/channel-security.js'
@@ -31,8 +32,7 @@ import { KeySecurity } from './tls/key-security.js'
 import { type RpcLimits, resolveRpcLimits } from './wire/limits.js'
 import { Memory } from './wire/memory.js'
 
-export interface RpcOptions
-  extends Pick<ServicesOptions, 'authorize' | 'exposeStacks' | 'loadShedding' | 'onFault' | 'use'> {
+export interface RpcOptions extends ServingOptions {
   readonly cluster: string
   readonly node: string
   readonly bootId: string

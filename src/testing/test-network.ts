@@ -87,7 +87,7 @@ export class TestNetwork implements AsyncDisposable {
   #unnamed = 0
   #closed: Promise<void> | undefined
 
-  /** Use `createTestNetwork`. */
+  /** @internal Use `createTestNetwork`. */
   constructor(options: ResolvedNetworkOptions) {
     const { seed, latencyMs, jitterMs, loss, time } = options
     this.#options = options

@@ -10,6 +10,8 @@ import { createAdapter } from '../../src/socket-io/index.js'
 const PAGE = readFileSync(new URL('../../docs/reference/add-ons.md', import.meta.url), 'utf8')
 /** Each function rejects an unknown option before it uses the node. */
 const NO_NODE = undefined as unknown as ShoalNode
+/** These options are accepted, but the manual uses their current names. */
+const DEPRECATED = ['atLeast']
 const UNKNOWN = { zzz: 1 } as never
 const UNKNOWN_IN_ROUTE = { route: 'GET /b', zzz: 1 } as never
 
@@ -27,7 +29,10 @@ async function acceptedOptions(passUnknownOption: () => unknown): Promise<string
     .catch((reason: unknown) => reason)
   expect(error).toMatchObject({ code: 'INVALID_ARGUMENT', message: expect.stringContaining('zzz') })
   const [list = ''] = /\w+(?:, \w+)*$/.exec((error as Error).message) ?? []
-  return list.split(', ').sort()
+  return list
+    .split(', ')
+    .filter((name) => !DEPRECATED.includes(name))
+    .sort()
 }
 
 describe('the reference of the add-ons', () => {

@@ -39,7 +39,7 @@ export class Registration implements AsyncDisposable {
   /** Set by `stop`. */
   #stopped: Promise<void> | undefined
 
-  /** Use `node.provide`. */
+  /** @internal Use `node.provide`. */
   constructor(parts: ServiceRunnerParts) {
     this.service = parts.service
     this.#parts = parts
@@ -55,7 +55,11 @@ export class Registration implements AsyncDisposable {
     return this.#runner.state.admin
   }
 
-  /** Whether calls are admitted now. */
+  /**
+   * Whether calls are admitted now.
+   * @deprecated Only the node needs this method. Use `status`.
+   * @hidden
+   */
   admission(): Admission {
     const { status } = this.#runner
     if (status === 'draining') return this.#runner.isTerminated ? 'drained' : 'draining'
@@ -67,6 +71,7 @@ export class Registration implements AsyncDisposable {
     return this.#runner.reason
   }
 
+  /** The state of the service, as in `node.health()`. */
   health(): ServiceHealth {
     const overdue = this.#parts.rpc.services.overdueOf(this.service)
     const health = { status: this.status, adminStatus: this.adminStatus, reason: this.reason() }
@@ -76,6 +81,8 @@ export class Registration implements AsyncDisposable {
   /**
    * Runs the start hook, unless the service is paused, and waits until the service is running. `node.provide` calls
    * this once. Rejects with SERVICE_FAILED if the service does not start within `startTimeout`, including retries.
+   * @deprecated `node.provide` has already called this method. Use `resume` to start a paused service.
+   * @hidden
    */
   async begin(): Promise<void> {
     const { clock, startTimeoutMs } = this.#parts
@@ -187,13 +194,19 @@ export class Registration implements AsyncDisposable {
     return this.#stopped
   }
 
-  /** Removes the service immediately, without running hooks. */
+  /**
+   * Removes the service immediately, without running hooks.
+   * @deprecated Only the node needs this method. Use `stop`.
+   * @hidden
+   */
   remove(): void {
     this.#runner.withdraw()
   }
 
   /**
    * Called by the node when it leaves or closes. Runs the stop hook, and ignores later state changes. Never rejects.
+   * @deprecated Only the node needs this method. Use `stop`, or `node.shutdown` for the whole node.
+   * @hidden
    */
   shutDown(): Promise<void> {
     this.#isLeaving = true

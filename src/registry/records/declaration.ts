@@ -5,6 +5,7 @@
 import valid from 'semver/functions/valid.js'
 import { invalidInput, ShoalError } from '../../base/errors.js'
 import { checkValue } from '../../base/options.js'
+import type { AnnouncedMethod } from '../../base/service-types.js'
 import { DEFAULT_WEIGHT, metaWithWeight, WEIGHT_KEY, weightRule } from './call-weight.js'
 import { copyPlainData } from './plain-data.js'
 import {
@@ -25,7 +26,7 @@ export interface ServiceDeclaration {
   /** A semver version, such as `1.2.0`; default `''`, which no range matches. */
   readonly version?: string | undefined
   readonly methods?: readonly string[] | undefined
-  readonly announced?: RegistryRecord['announced']
+  readonly announced?: ReadonlyMap<string, AnnouncedMethod> | undefined
   readonly meta?: ServiceMeta | undefined
   /** The weight for load balancing. Default 1. */
   readonly weight?: number | undefined

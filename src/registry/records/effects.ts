@@ -22,8 +22,12 @@ export type RegistryEffect =
   | { readonly type: 'sync'; readonly node: string }
   /** Send these bytes to this member only, over TCP, or over UDP if `mayBeLost` is set. */
   | { readonly type: 'send'; readonly node: string; readonly bytes: Uint8Array; readonly mayBeLost?: true }
-  /** `isCallableAgain` marks an update in which the weight of the instance rose from 0. */
-  | { readonly type: 'event'; readonly event: RegistryEvent; readonly isCallableAgain?: true }
+  | {
+      readonly type: 'event'
+      readonly event: RegistryEvent
+      /** @internal Marks an update in which the weight of the instance rose from 0. */
+      readonly isCallableAgain?: true
+    }
 
 /**
  * A member as the membership layer sees it. The state is `gone` once the member has been removed from the member list.

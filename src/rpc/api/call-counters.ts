@@ -33,12 +33,33 @@ export interface LastFailure {
 
 export type Failure = Pick<RpcError, 'code' | 'message'> & { readonly node?: string | undefined }
 
-export class CallCounter implements CallCounts {
+/** The public view of a `CallCounter`. */
+export interface ServiceCounts extends CallCounts {
+  readonly service: string
+  calls: number
+  failed: number
+  refused: number
+  /** The latest failure or refusal for each error code. */
+  readonly byCode: Map<CallErrorCode, LastFailure>
+  /** @deprecated Only shoal counts calls. @hidden */
+  addFailure(failure: Failure): void
+  /** @deprecated Only shoal counts calls. @hidden */
+  addRefusal(failure: Failure): void
+  /** @deprecated Only shoal counts calls. @hidden */
+  addRejection(error: unknown, declaredErrors: object | undefined): void
+}
+
+/** The call counts of a node, by service. */
+export interface CountsByService {
+  of(service: string): ServiceCounts
+  all(): ServiceCounts[]
+}
+
+export class CallCounter implements ServiceCounts {
   readonly service: string
   calls = 0
   failed = 0
   refused = 0
-  /** The latest failure or refusal for each error code. */
   readonly byCode: Map<CallErrorCode, LastFailure> = new Map()
   readonly #now: () => number
 
@@ -71,7 +92,7 @@ export class CallCounter implements CallCounts {
   }
 }
 
-export class CallCounters {
+export class CallCounters implements CountsByService {
   readonly #now: () => number
   readonly #services = new Map<string, CallCounter>()
   /** Caches the last lookup, because most calls are for the same service as the call before. */

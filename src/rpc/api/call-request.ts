@@ -3,6 +3,7 @@ import type { InContext } from '../../base/async-context.js'
 import type { RpcError } from '../../base/errors.js'
 import type { CallMetadata } from '../wire/envelope.js'
 import type { ReplyMetadata } from '../wire/reply-metadata.js'
+import type { ServiceCounts } from './call-counters.js'
 import type { Candidate, Selection } from './directory.js'
 
 /** An outgoing call. All attempts of one retry round share this object. */
@@ -25,11 +26,15 @@ export interface CallRequest extends CallMetadata {
   /**
    * The rejection handler for the attempt that is about to start. A local attempt takes it and clears this field. That
    * saves a promise, which would be a third of the cost of a local call.
+   * @internal
    */
   onFailed?: ((error: unknown) => Promise<unknown>) | undefined
+  /** @deprecated It is never set. Use `rpc.counters.of(service)`. @hidden */
+  tally?: ServiceCounts | undefined
   /** The errors that the contract declares, by code. */
   readonly listed?: object | undefined
   readonly idempotent?: boolean | undefined
+  /** @internal */
   readonly selection?: Selection | undefined
   /** Uses the network even if the instance runs in this process. */
   readonly forceRemote?: boolean | undefined
@@ -80,7 +85,7 @@ export function nameOf({ service, method }: Pick<CallRequest, 'service' | 'metho
 
 /** An incoming call, as seen by the nested calls that its handler makes. */
 export interface ParentCall {
-  /** Whether the parent's method sheds new calls under overload, so that its inner calls need not be shed. */
+  /** @internal Whether the parent's method sheds new calls under overload, so that its inner calls need not be shed. */
   readonly shedsNewCalls?: boolean
   isCancelled(): boolean
   /** The nested calls that are cancelled together with this call. */

@@ -18,7 +18,10 @@ export interface Candidate {
   readonly weight?: number | undefined
   /** Whether failure detection suspects its node. */
   readonly isSuspected?: boolean | undefined
-  /** Whether it runs outside the zone that the call prefers. If this is set, the load balancer may choose by load. */
+  /**
+   * Whether it runs outside the zone that the call prefers. If this is set, the load balancer may choose by load.
+   * @internal
+   */
   readonly isFar?: boolean | undefined
   /** Receives the start and the end of each attempt. The load balancer sets it. */
   readonly load?: CandidateLoad | undefined
@@ -28,7 +31,10 @@ export interface Candidate {
 export interface CandidateLoad {
   /** The number of attempts that have begun and not yet ended. */
   pending: number
-  /** The time within which the method is usually answered on any instance, or `undefined` if it is unmeasured. */
+  /**
+   * The time within which the method is usually answered on any instance, or `undefined` if it is unmeasured.
+   * @internal
+   */
   readonly usualMs?: number | undefined
   /** `isTimed` is false for streams and one-way calls, whose duration says nothing about the instance. */
   began(call: MeasuredCall, now: number, isTimed: boolean): void
@@ -41,7 +47,7 @@ export interface MeasuredCall {
   readonly request: { readonly listed?: object | undefined }
   /** The time window in which the load balancer counts the attempt as active. Set in `began` and read in `ended`. */
   loadWindow: number | undefined
-  /** When the attempt began, if the load balancer times it. */
+  /** @internal When the attempt began, if the load balancer times it. */
   timedFrom?: number | undefined
 }
 
@@ -122,11 +128,15 @@ export interface Directory {
   /**
    * Returns `candidates` in groups, for a call without a policy. The load balancer then chooses by load and zone. Return
    * the same object for as long as the instances are unchanged.
+   * @internal
    */
   shortlist?(service: string, method: string, selection: Selection, now: number): Shortlist
-  /** Whether the node has a running instance of the service. The load balancer forgets the other instances. */
+  /**
+   * Whether the node has a running instance of the service. The load balancer forgets the other instances.
+   * @internal
+   */
   isListed?(service: string, node: string): boolean
-  /** Whether an instance passes the filters, but is no candidate because it has weight 0. */
+  /** @internal Whether an instance passes the filters, but is no candidate because it has weight 0. */
   hasWeightZero?(service: string, selection: Selection): boolean
   /** Whether the service is known to have the method, even if none of its instances is running now. */
   hasMethod?(service: string, method: string): boolean

@@ -86,7 +86,7 @@ export interface CallsStats {
   readonly circuits: { readonly ejected: number; readonly ejections: number }
 }
 
-type CallFunction<Options, Answer> = (
+export type CallFunction<Options, Answer> = (
   service: ServiceRef,
   method: string,
   args: readonly unknown[],

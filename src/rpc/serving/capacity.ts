@@ -50,6 +50,11 @@ export class MethodSlotsTable {
   }
 }
 
+/** A caller whose share of the slots is counted. */
+interface SlotUser {
+  at(load: Load): { count: number }
+}
+
 /** Counts the running and queued calls of a service, of a method with a fixed limit, or of the whole node. */
 export class Load {
   count = 0
@@ -63,12 +68,12 @@ export class Load {
   #idle: Promise<void> | undefined
   #resolve: (() => void) | undefined
 
-  add(caller?: CallerSlots): void {
+  add(caller?: SlotUser): void {
     this.count++
     if (caller !== undefined) caller.at(this).count++
   }
 
-  remove(caller?: CallerSlots): void {
+  remove(caller?: SlotUser): void {
     this.count--
     if (caller !== undefined) caller.at(this).count--
     this.onFree?.()

@@ -4,7 +4,7 @@
  * call keeps its code. Handlers that outlive their call are tracked by `services.ts`.
  */
 import { withoutStack } from '../../base/error-values.js'
-import { isRpcError, RpcError, type ShoalError } from '../../base/errors.js'
+import { isRpcError, RpcError } from '../../base/errors.js'
 import { describe } from '../../base/names.js'
 import { whenSettled } from '../../base/promises.js'
 import { type ItemSink, nameOf, type Outcome } from '../api/call-request.js'
@@ -16,18 +16,10 @@ import type { IncomingCall } from './incoming-call.js'
 import type { AnyFunction } from './methods.js'
 import { runMiddleware } from './middleware.js'
 import type { CallableService } from './provided.js'
+import type { ServingOptions } from './service-table.js'
 
-export interface HandlerRunnerOptions {
+export interface HandlerRunnerOptions extends Pick<ServingOptions, 'exposeStacks' | 'onFault'> {
   readonly node: string
-  /**
-   * Sends the stack of a thrown error to the caller. The default is false, because a stack reveals local file paths.
-   */
-  readonly exposeStacks?: boolean | undefined
-  /**
-   * Reports a failed one-way call, whose caller never sees the error, a likely bug in a handler, once for each source
-   * location, and a result that does not match its schema.
-   */
-  readonly onFault?: ((error: ShoalError) => void) | undefined
 }
 
 export class HandlerRunner {

@@ -9,21 +9,15 @@ import { isThenable } from '../../base/promises.js'
 import { CallCounters, isDeclared, sumOf } from '../api/call-counters.js'
 import { type CancelReason, nameOf } from '../api/call-request.js'
 import { AdmissionControl, type AdmissionOptions } from './admission-control.js'
-import { Authorization, type Authorize, type Denial } from './authorization.js'
+import { Authorization, type Denial } from './authorization.js'
 import { runInCall } from './current-call.js'
 import { HandlerRunner, type HandlerRunnerOptions } from './handler-runner.js'
 import type { CallOwner, CallServer, IncomingCall } from './incoming-call.js'
 import type { AnyFunction } from './methods.js'
-import type { Middleware } from './middleware.js'
 import { type CallableService, callableService, type HandlersStats, type Provided } from './provided.js'
+import type { ServiceTable, ServingOptions } from './service-table.js'
 
-export interface ServicesOptions extends HandlerRunnerOptions, AdmissionOptions {
-  /** Middleware for every incoming call. It runs outside the middleware of the service. */
-  readonly use?: readonly Middleware[] | undefined
-  readonly authorize?: Authorize | undefined
-  /** `false` turns load shedding off for all services. Default true. */
-  readonly loadShedding?: boolean | undefined
-}
+export interface ServicesOptions extends ServingOptions, HandlerRunnerOptions, AdmissionOptions {}
 
 /** How long a drain waits for a stream whose reader has gone. */
 const UNREAD_GRACE_MS = 1_000
@@ -40,7 +34,7 @@ interface Overdue {
   reportedAt: number
 }
 
-export class Services implements CallServer, CallOwner {
+export class Services implements ServiceTable, CallServer, CallOwner {
   readonly counters: CallCounters
   readonly now: () => number
   readonly #options: ServicesOptions
@@ -59,7 +53,6 @@ export class Services implements CallServer, CallOwner {
   /** Only the names of the latest call are kept, because the call itself would keep its arguments in memory. */
   #latestService = ''
   #latestMethod = ''
-  /** The number of calls that were refused. */
   refused = 0
 
   constructor(options: ServicesOptions) {
@@ -72,7 +65,6 @@ export class Services implements CallServer, CallOwner {
     this.#admission = new AdmissionControl(options, this, this.#reject.bind(this))
   }
 
-  /** Makes a service callable. Throws INVALID_ARGUMENT, and changes nothing, if its name is invalid or taken. */
   provide(service: string, provided: Provided): void {
     this.#checkNew('service', service, provided.methods)
     const { use, loadShedding } = this.#options
@@ -80,7 +72,6 @@ export class Services implements CallServer, CallOwner {
     this.#services.set(service, callableService(service, settings, this.counters.of(service), use))
   }
 
-  /** Makes the functions of a module callable on this node, without announcing the module. Throws like `provide`. */
   expose(module: string, functions: object, settings: Pick<Provided, 'loadShedding' | 'guard'> = {}): void {
     this.#checkNew('module', module, functions)
     this.provide(module, { methods: functions, admission: () => 'running', ...settings })
@@ -99,20 +90,14 @@ export class Services implements CallServer, CallOwner {
     })
   }
 
-  /** Removes a service or module and lets its running calls continue. Returns false if there is none with this name. */
   remove(name: string): boolean {
     return this.#services.delete(name)
   }
 
-  /** Resolves when the service has no running or queued call. Never rejects. */
   idle(name: string): Promise<void> {
     return this.#services.get(name)?.load.idle() ?? Promise.resolve()
   }
 
-  /**
-   * Whether the named service, or else any service, has a running or queued call. Streams without a reader do not
-   * count.
-   */
   isBusy(name?: string): boolean {
     const service = name === undefined ? undefined : this.#services.get(name)
     const load = name === undefined ? this.#admission.load : service?.load
@@ -128,12 +113,10 @@ export class Services implements CallServer, CallOwner {
     return this.#services.get(name)?.load.count ?? 0
   }
 
-  /** The number of handlers that are still running long after their calls ended. `running` does not count them. */
   overdueOf(name: string): number {
     return this.#overdue.get(name)?.count ?? 0
   }
 
-  /** Aborts or resets `drainSignal` for the named service, or else for all services and modules. */
   setDraining(isDraining: boolean, name?: string): void {
     for (const service of this.#services.values()) {
       if (name !== undefined && service.name !== name) continue
@@ -142,9 +125,12 @@ export class Services implements CallServer, CallOwner {
     }
   }
 
-  /** The call whose handler was started last, as `service.method`. */
   get latestCall(): string | undefined {
     return this.#latestService === '' ? undefined : `${this.#latestService}.${this.#latestMethod}`
+  }
+
+  get tallies(): CallCounters {
+    return this.counters
   }
 
   get inFlight(): number {

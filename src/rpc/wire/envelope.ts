@@ -46,7 +46,7 @@ export interface CallMetadata {
   readonly headers: Readonly<Record<string, string>> | undefined
   /** A service at its concurrency limit may queue the call briefly instead of refusing it. */
   readonly mayWait?: boolean | undefined
-  /** The call was made by a handler, whose work would be wasted if the call were shed. */
+  /** @internal The call was made by a handler, whose work would be wasted if the call were shed. */
   readonly isInner?: boolean | undefined
 }
 

@@ -59,6 +59,21 @@ it('during a mass start, a node starts no other push/pull and sends no best-effo
   expect(h.exchanges).toHaveLength(1)
 })
 
+it('without `now`, `syncWith` and `send` use the time of the latest input', () => {
+  const h = massStart()
+  h.clear()
+  h.swim.syncWith('n3')
+  h.swim.send('n3', EMPTY_BYTES, true)
+  h.collect()
+  expect([...h.exchanges, ...h.packets]).toEqual([])
+  h.advance(60_000)
+  h.clear()
+  h.swim.syncWith('n3')
+  h.swim.send('n3', EMPTY_BYTES)
+  h.collect()
+  expect(h.exchanges.map(({ expectReply }) => expectReply)).toEqual([true, false])
+})
+
 it('fetched members are gossiped only if the cluster has a memberlist node, which does no bulk sync', () => {
   const gossiped = (h: SwimHarness): boolean => {
     const reply = h.pushNode('fetched', WIRE_STATE.alive, 1, SHOAL.meta)
