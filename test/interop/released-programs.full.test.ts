@@ -1,0 +1,183 @@
+/** Programs that were written for a released version still compile and run with the built package. */
+import { execFile } from 'node:child_process'
+import { readdirSync, readFileSync } from 'node:fs'
+import { mkdir, rename, symlink, writeFile } from 'node:fs/promises'
+import { dirname, join, resolve } from 'node:path'
+import { promisify } from 'node:util'
+import ts from 'typescript'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { ApiComparison } from '../support/api-comparison.js'
+import { BuiltPackage } from '../support/built-package.js'
+import { type CodeBlock, codeBlocks } from '../support/code-blocks.js'
+import { isInHistory, RELEASES } from '../support/released-versions.js'
+
+const ROOT = resolve(import.meta.dirname, '../..')
+const COMMITS = RELEASES.map(({ commit }) => commit)
+const COMPILER_OPTIONS = {
+  target: 'ES2023',
+  lib: ['ES2023', 'ES2024.String', 'ESNext.Disposable'],
+  module: 'NodeNext',
+  types: ['node'],
+  strict: true,
+  noUncheckedIndexedAccess: true,
+  exactOptionalPropertyTypes: true,
+  experimentalDecorators: true,
+  skipLibCheck: true,
+  noEmit: true,
+}
+const ONLY_FOR_INFERENCE = ["shoal: Stream.'~types'.handlerItem is missing", "shoal: Stream.'~types'.item is missing"]
+/** An implementation of `Directory` may still ignore the fourth argument. Only a caller must pass it. */
+const DIRECTORY_TIME = [
+  'shoal/rpc: Directory.candidates no longer accepts 3 arguments',
+  'shoal/rpc: Directory.first no longer accepts 3 arguments',
+]
+const CALL_STATE = 'shoal/rpc: IncomingCall.state became read-only'
+/** The differences that remain. The changelog lists those that a program can notice. */
+const KNOWN_DIFFERENCES: Readonly<Record<string, readonly string[]>> = {
+  '854cc6f': [...DIRECTORY_TIME, ...ONLY_FOR_INFERENCE],
+  '86b4625': [
+    'shoal/membership: Effect.stays is missing',
+    // This concerns only `unwatch` effects.
+    'shoal/membership: Swim.drain()<>.id became optional',
+    ...DIRECTORY_TIME,
+    'shoal/rpc: Rpc(options).spans.served(trace).error is missing',
+    'shoal/rpc: Rpc(options).spans.served(trace).result is missing',
+    'shoal/rpc: Rpc(options).spans.served(trace).stream is missing',
+    ...ONLY_FOR_INFERENCE,
+  ],
+  '229a40d': ['shoal/membership: untilBindable(machine).problemOf()<>.mayPass is missing', CALL_STATE],
+  '633f2f7': [CALL_STATE],
+}
+const run = promisify(execFile)
+
+/** The entry points of a release, each with its path below `src` or `dist`, without an extension. */
+function entryPointsOf(folder: string): { readonly name: string; readonly path: string }[] {
+  const { exports } = JSON.parse(readFileSync(join(folder, 'released-package.json'), 'utf8'))
+  return Object.entries<{ readonly import?: { readonly default: string } }>(exports).flatMap(([name, target]) =>
+    target.import === undefined
+      ? []
+      : [{ name: name.replace('.', 'shoal'), path: target.import.default.replace(/^\.\/dist\/|\.js$/g, '') }],
+  )
+}
+
+function blocksOf(folder: string): CodeBlock[] {
+  const docs = readdirSync(join(folder, 'docs'), { recursive: true, encoding: 'utf8' }).map((path) => `docs/${path}`)
+  // The code in the architecture page of the first release is a sketch.
+  const pages = ['README.md', ...docs.filter((path) => path.endsWith('.md') && path !== 'docs/architecture.md').sort()]
+  return pages.flatMap((page) => codeBlocks(page, readFileSync(join(folder, page), 'utf8')))
+}
+
+function fileOf({ at }: CodeBlock): string {
+  return `${at.replace(/\W/g, '-')}.mts`
+}
+
+/**
+ * Extracts a release into a project that has the built package installed. Its source moves to `released-src`, and `src`
+ * forwards to the built package, because the examples import the entry points by relative paths.
+ */
+async function extract(commit: string, folder: string): Promise<void> {
+  const paths = ['src', 'docs', 'examples', 'README.md', 'package.json', 'test/support/guide-globals.ts']
+  await mkdir(folder)
+  await run('git', ['archive', '--output', join(folder, 'release.tar'), commit, ...paths], { cwd: ROOT })
+  await run('tar', ['-xf', 'release.tar'], { cwd: folder })
+  await rename(join(folder, 'src'), join(folder, 'released-src'))
+  await rename(join(folder, 'package.json'), join(folder, 'released-package.json'))
+  await symlink(join(ROOT, 'node_modules'), join(folder, 'node_modules'), 'junction')
+  await writeFile(join(folder, 'package.json'), '{ "type": "module" }')
+  const include = ['*.mts', 'examples', 'test']
+  await writeFile(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions: COMPILER_OPTIONS, include }))
+  for (const { name, path } of entryPointsOf(folder)) {
+    await mkdir(dirname(join(folder, 'src', path)), { recursive: true })
+    await writeFile(join(folder, 'src', `${path}.ts`), `export * from '${name}'\n`)
+  }
+  for (const block of blocksOf(folder)) await writeFile(join(folder, fileOf(block)), `${block.code}\nexport {}\n`)
+}
+
+function programOf(files: readonly string[]): ts.Program {
+  const { options } = ts.convertCompilerOptionsFromJson(COMPILER_OPTIONS, ROOT)
+  return ts.createProgram(files, options)
+}
+
+describe.skipIf(!COMMITS.every(isInHistory))('programs for released versions', () => {
+  let built: BuiltPackage
+  let program: ts.Program
+  const folderOf = (commit: string): string => join(built.folder, commit)
+  const modulesOf = (commit: string): { name: string; earlier: string; current: string }[] =>
+    entryPointsOf(folderOf(commit)).map(({ name, path }) => ({
+      name,
+      earlier: join(folderOf(commit), 'released-src', `${path}.ts`),
+      current: join(ROOT, 'dist', `${path}.d.ts`),
+    }))
+
+  beforeAll(async () => {
+    built = await BuiltPackage.make()
+    await Promise.all(COMMITS.map((commit) => extract(commit, folderOf(commit))))
+    program = programOf(COMMITS.flatMap(modulesOf).flatMap(({ earlier, current }) => [earlier, current]))
+  })
+  afterAll(() => built.remove())
+
+  describe.each(COMMITS)('%s', (commit) => {
+    it('finds every export and member in the current declarations', () => {
+      const comparison = new ApiComparison(program)
+      for (const { name, earlier, current } of modulesOf(commit)) comparison.add(name, earlier, current)
+      expect(comparison.problems()).toEqual(KNOWN_DIFFERENCES[commit] ?? [])
+      expect(comparison.compared).toBeGreaterThan(1_000)
+    })
+
+    it('compiles the code of its manual and its examples', async () => {
+      const cwd = folderOf(commit)
+      await writeFile(join(cwd, 'wrong.mts'), "import { createNode } from 'shoal'\ncreateNode({ clutter: 'shop' })")
+      const compiler = join(ROOT, 'node_modules/tsc/bin/tsc')
+      const { stdout } = await run(process.execPath, [compiler, '--pretty', 'false'], { cwd }).catch((error) => error)
+      expect(stdout.trim().split('\n')).toEqual([expect.stringMatching(/^wrong\.mts.*'clutter' does not exist/)])
+      expect(blocksOf(cwd).length).toBeGreaterThan(15)
+    })
+
+    it('runs the programs of its manual', async () => {
+      const cwd = folderOf(commit)
+      const programs = blocksOf(cwd).filter(({ runs }) => runs)
+      expect(programs.length).toBeGreaterThan(3)
+      const steps = programs.map((block) => `console.log('${block.at}')\nawait import('./${fileOf(block)}')\n`)
+      await writeFile(join(cwd, 'all.mjs'), `${steps.join('')}console.log('done')\n`)
+      const args = ['--import', import.meta.resolve('tsx'), 'all.mjs']
+      const { stdout } = await run(process.execPath, args, { cwd, timeout: 120_000, killSignal: 'SIGKILL' })
+      expect(stdout).toMatch(/^done$/m)
+    })
+  })
+
+  // The other modules of the source import from these files too, so an export that is meant for them needs `@internal`.
+  it.each(['membership', 'registry', 'rpc'])('shoal/%s declares no export that the releases lack', (name) => {
+    const comparison = new ApiComparison(program)
+    const modules = COMMITS.flatMap(modulesOf).filter((module) => module.name === `shoal/${name}`)
+    const namesIn = (files: string[]) => new Set(files.flatMap((file) => [...comparison.exportsOf(file).keys()]))
+    expect(namesIn(modules.map(({ current }) => current))).toEqual(namesIn(modules.map(({ earlier }) => earlier)))
+  })
+
+  it('reports each kind of incompatible change', async () => {
+    const [earlier, current] = [join(built.folder, 'earlier.mts'), join(built.folder, 'current.mts')]
+    await writeFile(
+      earlier,
+      `export class Gone {}
+      export class Value {}
+      export declare function open(options: { a?: 1; mode: 'x' | 'y' }): Promise<{ b: 1; c: 1; d: 1; e(f: 1): void }>`,
+    )
+    await writeFile(
+      current,
+      `export interface Value {}
+      export declare function open(options: { a: 1; mode: 'x'; g: 1 }): Promise<{ readonly c: 1; d?: 1; e(): void }>`,
+    )
+    const comparison = new ApiComparison(programOf([earlier, current]))
+    comparison.add('m', earlier, current)
+    expect(comparison.problems()).toEqual([
+      'm: Gone is missing',
+      'm: Value is no longer a value',
+      'm: open()<>.b is missing',
+      'm: open()<>.c became read-only',
+      'm: open()<>.d became optional',
+      'm: open()<>.e no longer accepts 1 arguments',
+      'm: open(options).a became required',
+      'm: open(options).g is new and required',
+      'm: open(options).mode lacks "y"',
+    ])
+  })
+})
