@@ -187,7 +187,7 @@ export class Swim {
     this.#finishInput(now)
   }
 
-  /** Sends the last change of address directly to these addresses. */
+  /** @internal Sends the last change of address directly to these addresses. */
   announceMove(targets: readonly HostPort[], now: number): void {
     this.#parts.conflict.announceMove(targets)
     this.#finishInput(now)

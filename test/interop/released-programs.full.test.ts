@@ -146,11 +146,17 @@ describe.skipIf(!COMMITS.every(isInHistory))('programs for released versions', (
   })
 
   // The other modules of the source import from these files too, so an export that is meant for them needs `@internal`.
-  it.each(['membership', 'registry', 'rpc'])('shoal/%s declares no export that the releases lack', (name) => {
+  it.each<[string, string[]]>([
+    ['membership', []],
+    ['registry', []],
+    ['rpc', ['BroadcastStub', 'BroadcastStubOptions']],
+  ])('shoal/%s adds only the intended exports to those of the releases', (name, intended) => {
     const comparison = new ApiComparison(program)
     const modules = COMMITS.flatMap(modulesOf).filter((module) => module.name === `shoal/${name}`)
     const namesIn = (files: string[]) => new Set(files.flatMap((file) => [...comparison.exportsOf(file).keys()]))
-    expect(namesIn(modules.map(({ current }) => current))).toEqual(namesIn(modules.map(({ earlier }) => earlier)))
+    expect(namesIn(modules.map(({ current }) => current))).toEqual(
+      new Set([...namesIn(modules.map(({ earlier }) => earlier)), ...intended]),
+    )
   })
 
   it('reports each kind of incompatible change', async () => {
