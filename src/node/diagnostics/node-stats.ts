@@ -3,6 +3,7 @@ import type { Clock } from '../../base/clock.js'
 import { type CallCounts, type Rpc, sumOf, type Tally } from '../../rpc/index.js'
 import { VERSION } from '../version.js'
 import { type LoopTimes, loopTimes, loopUtilization, memoryUsage } from './process-usage.js'
+import type { Traffic } from './traffic.js'
 
 /** The name of the built-in module that serves the CLI. Calls to this module are excluded from all stats. */
 export const NODE_MODULE = 'shoal.node'
@@ -39,6 +40,8 @@ export interface NodeStats {
   readonly memoryBytes?: number
   /** Memory usage as a fraction of the heap limit or the container limit, whichever is higher (0 to 1). */
   readonly memoryUsed?: number
+  /** Present if the reader of the stats stream asked for it. */
+  readonly traffic?: Traffic
 }
 
 export interface CounterSources {

@@ -4,6 +4,9 @@ const PER_OCTAVE = 8
 /** Each octave doubles the duration, so the buckets range from one microsecond to about half an hour. */
 const OCTAVES = 31
 
+/** The buckets of a histogram that are not empty. This type is part of the wire protocol. */
+export type DurationBuckets = readonly (readonly [index: number, count: number])[]
+
 export class Percentiles {
   readonly #counts = new Uint32Array(PER_OCTAVE * OCTAVES)
   #total = 0
@@ -24,6 +27,26 @@ export class Percentiles {
       return count > 0 && remaining <= 0
     })
     return 2 ** ((index + 0.5) / PER_OCTAVE) / 1_000
+  }
+
+  buckets(): DurationBuckets {
+    const buckets: [number, number][] = []
+    this.#counts.forEach((count, index) => {
+      if (count > 0) buckets.push([index, count])
+    })
+    return buckets
+  }
+
+  /** Adds the buckets of another histogram. Invalid buckets are skipped, because they come from the network. */
+  merge(buckets: DurationBuckets): void {
+    for (const bucket of buckets) {
+      if (!Array.isArray(bucket)) continue
+      const [index, count] = bucket
+      const before = Number.isInteger(index) ? this.#counts[index] : undefined
+      if (before === undefined || !Number.isInteger(count) || count < 0 || before + count >= 2 ** 32) continue
+      this.#counts[index] = before + count
+      this.#total += count
+    }
   }
 
   clear(): void {

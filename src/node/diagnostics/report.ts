@@ -8,6 +8,7 @@ import type { ControlAccess } from '../operators.js'
 import { type Death, DeathLog, type DeathLogSources, type LostInstance } from './death-log.js'
 import { type DescriptorUsage, descriptorUsage, memoryUsage } from './process-usage.js'
 import type { FailingCalls, StatsHistory } from './stats-history.js'
+import type { GroupBacklog } from './traffic.js'
 
 const STALLS_MAX = 60
 const FAILING_MAX = 100
@@ -31,6 +32,8 @@ export interface NodeReport {
   readonly expiring: readonly { readonly part: string; readonly endsAt: number }[]
   /** What decides who may drain the node or change its keys. Released versions do not report this. */
   readonly control?: ControlAccess
+  /** The consumer groups with members or waiting events on this node. Released versions do not report this. */
+  readonly groups?: readonly GroupBacklog[]
 }
 
 export interface ReportSources extends DeathLogSources {

@@ -1,0 +1,92 @@
+/**
+ * The traffic of one node by service, method and consumer group. A reader of the stats stream asks for it with
+ * `figures(intervalMs, { traffic: true })`, and finds it in the field `traffic` of each item. Released versions ignore
+ * the request. The field names are part of the wire protocol.
+ */
+import type { DurationBuckets } from './percentiles.js'
+
+/** The second argument of `figures`. */
+export interface StatsRequest {
+  readonly traffic?: boolean
+}
+
+/** The maximum number of rows in each list of `Traffic`. */
+export const TRAFFIC_ROWS_MAX = 200
+
+/**
+ * The code that handles or makes a call. `process` stands for everything outside services and consumer groups: the HTTP
+ * gateway, jobs, timers, and subscribers without a group. Its name is the empty string.
+ */
+export interface Party {
+  readonly kind: 'service' | 'group' | 'process'
+  readonly name: string
+}
+
+export interface Durations {
+  readonly sumMs: number
+  /** Merge buckets and read quantiles with `Percentiles`. Their counts add up to the number of timed calls. */
+  readonly buckets: DurationBuckets
+}
+
+/** The calls of one method, or the runs of one event handler, that ended in the interval. */
+export interface ServedTraffic {
+  readonly by: Party
+  /** The method, or the subscription pattern of an event handler. */
+  readonly method: string
+  /** Includes failed calls, and excludes refused calls. */
+  readonly count: number
+  /** Calls that failed or timed out. Cancellations and errors that the contract declares do not count. */
+  readonly failed: number
+  /** How many of `failed` are due to a downstream call that failed or took most of the time. */
+  readonly passedOn: number
+  readonly refused: number
+  /** Streams, long polls and refused calls are not timed. */
+  readonly latency: Durations
+  /** The part of `latency` in which the handler was not waiting for a shoal call or for `publish`. */
+  readonly own: Durations
+}
+
+/** The calls to one method, or the events of one name for one group, that ended in the interval. */
+export interface EdgeTraffic {
+  readonly from: Party
+  /** A service for calls. For events it is a group, or `process` for subscribers without a group on any node. */
+  readonly to: Party
+  /** The method, or the name of the event. */
+  readonly method: string
+  /** A call counts once, however many attempts it took. */
+  readonly count: number
+  /** Includes calls that were refused, timed out or found no instance, and events that the group did not accept. */
+  readonly failed: number
+  /** For events, the duration of `publish`. Streams and long polls are not timed. */
+  readonly latency: Durations
+}
+
+/** A consumer group that has members on this node, or for which this node holds events. */
+export interface GroupBacklog {
+  readonly group: string
+  /** The patterns of the members on this node, and the names of the events held here. At most ten are listed. */
+  readonly events: readonly string[]
+  /** The number of subscriptions on this node. */
+  readonly members: number
+  /** The events that this node holds as their publisher, and that no member is handling now. */
+  readonly held: number
+  /** How many of `held` match no member in the cluster, as far as this node knows. */
+  readonly heldWithoutMember: number
+  /** The events that have arrived on this node, and whose handler has not started. */
+  readonly queued: number
+  /** The handlers that are running on this node. */
+  readonly running: number
+  /** The time until this node gives up the first of `heldWithoutMember`, or `null` if there are none. */
+  readonly expiresInMs: number | null
+}
+
+export interface Traffic {
+  /** The length of the interval. Divide counts by it to get rates. */
+  readonly forMs: number
+  readonly served: readonly ServedTraffic[]
+  readonly edges: readonly EdgeTraffic[]
+  /** The state at the end of the interval, with the largest backlog first. */
+  readonly groups: readonly GroupBacklog[]
+  /** The number of calls and events that are in no row, because a list was full. */
+  readonly omitted: number
+}
