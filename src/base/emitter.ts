@@ -47,6 +47,10 @@ export class Emitter<Events extends { readonly fault: Error }> {
     this.#listeners.get(name)?.delete(listener as Listener<never>)
   }
 
+  hasListeners(name: keyof Events): boolean {
+    return (this.#listeners.get(name)?.size ?? 0) > 0
+  }
+
   /**
    * Adds another internal hook like `onFault`. Internal hooks do not count as listeners, so a fault without user
    * listeners is still unhandled.

@@ -1,7 +1,9 @@
 /** Reports the held events that this node gives up: each one to the dead-letter hooks, and all of them as a fault. */
+
 import { captureContext, outsideCalls } from '../base/async-context.js'
 import type { Clock } from '../base/clock.js'
-import { asError, ShoalError } from '../base/errors.js'
+import { asError, type ShoalError } from '../base/errors.js'
+import { createFault } from '../base/faults.js'
 import { within } from '../base/promises.js'
 import type { PayloadCodec } from '../rpc/index.js'
 import { headersOf } from './delivery.js'
@@ -89,7 +91,7 @@ export class DeadLetters {
     return within(idle, CLOSE_WAIT_MS, this.#parts.clock).then(() => {
       if (this.#running === 0) return
       const problem = `${this.#running} calls of an onDeadLetter hook were still running ${CLOSE_WAIT_MS} ms after the node began to close`
-      this.#parts.onFault(new ShoalError('HOOK_FAILED', problem))
+      this.#parts.onFault(createFault('HOOK_FAILED', 'dead-letter-timeout', problem))
     })
   }
 
@@ -112,7 +114,7 @@ export class DeadLetters {
     if (now - this.#reportedAt < FAULT_INTERVAL_MS) return
     this.#reportedAt = now
     const message = `an onDeadLetter hook failed for the event '${event}' (${id}): ${asError(cause).message}`
-    this.#parts.onFault(new ShoalError('HOOK_FAILED', message, { cause }))
+    this.#parts.onFault(createFault('HOOK_FAILED', 'dead-letter', message, cause))
   }
 }
 

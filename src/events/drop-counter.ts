@@ -2,7 +2,9 @@
  * Counts events that did not reach a subscriber and reports them as EVENT_LOST faults. Faults are limited to one per
  * minute for each node and group.
  */
-import { ShoalError } from '../base/errors.js'
+
+import type { ShoalError } from '../base/errors.js'
+import { createFault } from '../base/faults.js'
 import { NO_GROUP } from './pattern-tree.js'
 import type { Missed } from './receipt.js'
 
@@ -71,7 +73,7 @@ export class DropCounter {
       previous === undefined || previous.suppressed === 0
         ? ''
         : `; ${previous.suppressed} more were lost since the previous report`
-    this.#parts.onFault(new ShoalError('EVENT_LOST', message + more, { reason }))
+    this.#parts.onFault(createFault('EVENT_LOST', reason, message + more))
   }
 }
 

@@ -66,6 +66,8 @@ export type PublishInSpan = <Result>(
 interface EventsParts extends Omit<PublisherParts, 'rpc'>, Omit<SubscribersParts, 'rpc'> {
   readonly rpc: PublisherParts['rpc'] & SubscribersParts['rpc']
   readonly publishInSpan?: PublishInSpan | undefined
+  /** A lower bound for the timeouts of `publish` and `subscribe`. Default 0. */
+  readonly timeoutMsMin?: number | undefined
   /** Serves these methods of the built-in service while the node has no subscribers, and announces nothing. */
   readonly provideFallback: (methods: object) => void
 }
@@ -73,6 +75,7 @@ interface EventsParts extends Omit<PublisherParts, 'rpc'>, Omit<SubscribersParts
 export class Events {
   readonly #publishInSpan: PublishInSpan
   readonly #now: () => number
+  readonly #timeoutMsMin: number
   readonly #publisher: Publisher
   readonly #subscribers: Subscribers
 
@@ -80,12 +83,18 @@ export class Events {
     this.#publishInSpan = parts.publishInSpan ?? ((_event, headers, send) => send(headers))
     this.#publisher = new Publisher(parts, (event, group) => this.#subscribers.hasMember(event, group))
     this.#now = parts.clock.monotonicMs
+    this.#timeoutMsMin = parts.timeoutMsMin ?? 0
     const { canAdopt, adopt } = this.#publisher.adoption
     parts.provideFallback({ canAdopt, adopt })
     this.#subscribers = new Subscribers({
       ...parts,
       provide: (methods, meta) => parts.provide({ ...methods, canAdopt, adopt }, meta),
     })
+  }
+
+  #withLongTimeout(options: Partial<ReceiptOptions>): Partial<ReceiptOptions> {
+    const timeout = this.#timeoutMsMin
+    return timeout > (options.timeout ?? 0) ? { ...options, timeout } : options
   }
 
   /** See `ShoalNode.publish`. */
@@ -98,7 +107,12 @@ export class Events {
     const { announcing } = this.#subscribers
     if (announcing !== undefined) await announcing
     const receipt = await this.#publishInSpan(event, options.headers, (headers) =>
-      this.#publisher.publish({ event, data: checked, neededGroups, options: { ...options, headers } }),
+      this.#publisher.publish({
+        event,
+        data: checked,
+        neededGroups,
+        options: { ...this.#withLongTimeout(options), headers },
+      }),
     )
     return options.receipt === true ? receipt : receipt.taken
   }
@@ -116,11 +130,12 @@ export class Events {
       throw invalidArgument(`the handler of '${event}' must be a function, got ${describe(handler)}; call ${usage}`)
     }
     const settings = checkSubscribe(options)
+    const timeoutMs = Math.max(settings.timeoutMs, this.#timeoutMsMin)
     const given = handler as DeliveryHandler
     const handle = options.validate === true ? withValidation(ref, given) : given
     const run = { service: EVENTS_SERVICE, method: event, handler: handle, load: new Load() }
     const slots = new FairSlots(run.load, settings.maxInFlight, this.#now)
-    const subscriber = { pattern: event, ...run, ...settings, slots }
+    const subscriber = { pattern: event, ...run, ...settings, timeoutMs, slots }
     await this.#subscribers.add(subscriber)
     const stop = (): Promise<void> => this.#subscribers.stop(subscriber)
     return { event, group: options.group, stop, [Symbol.asyncDispose]: stop }

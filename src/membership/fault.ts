@@ -1,5 +1,7 @@
 /** Turns the notices of the membership module into the faults (background errors and warnings) that users see. */
+
 import { MembershipFault, type MembershipFaultCode, unreachable } from '../base/errors.js'
+import type { FaultReasons } from '../base/faults.js'
 import type { Notice } from './core/effects.js'
 import { explainResults } from './seeds/seed.js'
 
@@ -21,7 +23,7 @@ export function faultOf(notice: Notice, latestCall?: string, gcMs?: number): Mem
         laggedMs === undefined
           ? `the event loop was blocked for ${ms} ms${causeOf(ms, gcMs)}`
           : `sustained event-loop lag: the longest single pause was ${ms} ms, but the event loop was slow for ${laggedMs} ms${causeOfLag(laggedMs, gcMs)}`
-      return fault('STALLED', `${what}; ${reason}`, { reason: laggedMs === undefined ? reason : 'sustained-lag' })
+      return fault('STALLED', `${what}; ${reason}`, { reason: laggedMs === undefined ? 'pause' : 'sustained-lag' })
     }
     case 'udp-blocked': {
       const { member, address, local } = notice
@@ -45,7 +47,10 @@ export function faultOf(notice: Notice, latestCall?: string, gcMs?: number): Mem
     case 'merge-refused':
       return fault('MERGE_REFUSED', `the join request from ${notice.peer} was refused: ${notice.reason}`, notice)
     case 'hook-failed':
-      return fault('HOOK_FAILED', `the hook ${notice.hook} failed, so the node was refused`, { cause: notice.cause })
+      return fault('HOOK_FAILED', `the hook ${notice.hook} failed, so the node was refused`, {
+        reason: notice.hook === 'admitMember' ? 'admit-member' : 'admit-merge',
+        cause: notice.cause,
+      })
     case 'socket-error':
       return fault('SOCKET_ERROR', `the gossip socket reported ${notice.code}: ${notice.reason}`, notice)
     case 'seeds-silent': {
@@ -62,7 +67,10 @@ export function faultOf(notice: Notice, latestCall?: string, gcMs?: number): Mem
     }
     case 'own-address':
       if (notice.problem === 'missing') return missingAddress(notice.reason ?? '', notice.address)
-      return fault('OWN_ADDRESS', explainOwnAddress(notice), { local: notice.now ?? notice.address })
+      return fault('OWN_ADDRESS', explainOwnAddress(notice), {
+        local: notice.now ?? notice.address,
+        reason: notice.problem,
+      })
     case 'snapshot':
       return fault('SNAPSHOT_FAILED', `snapshot ${notice.path}: ${notice.reason}`, { reason: notice.reason })
     case 'foreign-self':
@@ -91,7 +99,7 @@ function causeOfLag(laggedMs: number, gcMs: number | undefined): string {
  */
 export function missingAddress(missing: string, placeholder: string): MembershipFault {
   const message = `${missing}. Until that changes, this node advertises ${placeholder}`
-  return fault('OWN_ADDRESS', message, { local: placeholder, reason: missing })
+  return fault('OWN_ADDRESS', message, { local: placeholder, reason: 'missing' })
 }
 
 const OTHER_KEYS = {
@@ -126,6 +134,11 @@ interface Fields {
   readonly cause?: unknown
 }
 
-function fault(code: MembershipFaultCode, message: string, fields: Fields): MembershipFault {
+/** A code that covers several causes needs one of its reasons. */
+function fault<Code extends MembershipFaultCode>(
+  code: Code,
+  message: string,
+  fields: Fields & (Code extends keyof FaultReasons ? { readonly reason: FaultReasons[Code] } : unknown),
+): MembershipFault {
   return new MembershipFault(code, message, fields)
 }

@@ -39,6 +39,8 @@ export function toProviderError(payload: unknown): Error {
   if (isWrittenByUser && executed === 'no' && (code === 'UNAVAILABLE' || code === 'OVERLOADED'))
     return new PublicRpcError(code, text, { ...(fields as Partial<RpcErrorFields>), executed })
   const error = new Error(text)
+  // Nest has already logged an unknown exception, and a stack trace would only point to this function.
+  error.stack = `Error: ${text}`
   // Nest's other transports send an error as JSON, which includes its `status` and `response` but not always its
   // message.
   const data = plainData(isError ? Object.assign({ message }, payload) : payload)

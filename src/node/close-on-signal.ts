@@ -4,8 +4,11 @@
  */
 import type { Server } from 'node:net'
 import { constants } from 'node:os'
-import { invalidInput } from '../base/errors.js'
-import { checkOptions, type Rules, unchecked, waitLimit } from '../base/options.js'
+import { systemClock } from '../base/clock.js'
+import { asError, invalidInput } from '../base/errors.js'
+import { createFault } from '../base/faults.js'
+import { callable, checkOptions, type Rules, unchecked, waitLimit } from '../base/options.js'
+import { within } from '../base/promises.js'
 import { runsUnderFileWatcher } from './file-watcher.js'
 import { deferNestShutdownHooks } from './nest-shutdown-hooks.js'
 import { ignoreDuplicateSignals, processShutdown, runStep } from './process-shutdown.js'
@@ -35,6 +38,12 @@ export interface CloseOnSignalOptions extends LeaveOptions {
    * effect with `NODE_ENV=production`.
    */
   readonly watchDrain?: number
+  /**
+   * The application's last step, such as flushing spans or logs. It runs after the node has closed, and the process
+   * waits up to 10 s for it. If the function throws or takes longer, the node emits a `fault` and the shutdown
+   * continues.
+   */
+  readonly afterClose?: () => unknown
 }
 
 const OPTIONS: Rules<CloseOnSignalOptions> = {
@@ -43,6 +52,7 @@ const OPTIONS: Rules<CloseOnSignalOptions> = {
   server: unchecked,
   delay: waitLimit,
   watchDrain: waitLimit,
+  afterClose: callable,
 }
 
 /** Windows never sends SIGTERM. It sends SIGBREAK for Ctrl-Break, and SIGHUP when the console is closed. */
@@ -56,12 +66,13 @@ const DEFAULT_SIGNALS: readonly NodeJS.Signals[] =
 const KUBERNETES_DELAY_MS = 5_000
 
 const WATCH_DRAIN_MS = 250
+const AFTER_CLOSE_MS = 10_000
 
 /**
  * Shuts a node down gracefully when the process receives a termination signal. First `server`, if given, finishes its
- * requests. Then the node drains its services, leaves the cluster and closes. Finally the process exits by the same
- * signal, unless `exit` is false. The hooks of NestJS's `enableShutdownHooks()` run after the node has left, and
- * before it closes.
+ * requests. Then the node drains its services, leaves the cluster and closes, and `afterClose` runs. Finally the
+ * process exits by the same signal, unless `exit` is false. The hooks of NestJS's `enableShutdownHooks()` run after the
+ * node has left, and before it closes.
  *
  * The default signals are SIGTERM and SIGINT, and on Windows also SIGBREAK and SIGHUP. Further signals within half a
  * second count as duplicates. A later signal terminates the process immediately.
@@ -88,7 +99,7 @@ export function closeOnSignal(
 ): () => void {
   const [signals, options] = isOptions(given) ? [DEFAULT_SIGNALS, given] : [given, others]
   checkSignals(signals)
-  const { exit = true, server, ...limits } = checkOptions('closeOnSignal', options, OPTIONS)
+  const { exit = true, server, afterClose, ...limits } = checkOptions('closeOnSignal', options, OPTIONS)
   const webServer = server === undefined ? undefined : new WebServer(server)
   const stopWebServer = async (times: StopTimes): Promise<void> => {
     const onDelayEnd = (): void => node.emitShutdown?.() // a node from an older copy of this package lacks the method
@@ -119,7 +130,12 @@ export function closeOnSignal(
     const answered = runStep('answer', Promise.resolve(), () => stopWebServer(times))
     // `leave` fails only if the node is already closed.
     const left = runStep('leave', answered, () => node.leave({ drain: times.drainMs }).catch(() => {}))
-    void runStep('close', left, () => node.close()).then(() => {
+    // `afterClose` is part of this step, so that older copies of this package in the process wait for it too.
+    const close = async (): Promise<void> => {
+      await node.close()
+      if (afterClose !== undefined) await runAfterClose(node, afterClose)
+    }
+    void runStep('close', left, close).then(() => {
       if (processShutdown.mustExit) return end(signal)
       off()
       processShutdown.signal = undefined
@@ -131,6 +147,23 @@ export function closeOnSignal(
   // because it may be a replacement for a closed node.
   if (processShutdown.signal !== undefined && processShutdown.mustExit) onSignal(processShutdown.signal)
   return off
+}
+
+/** Never rejects: a failure is reported as a fault. */
+async function runAfterClose(node: ShoalNode, afterClose: () => unknown): Promise<void> {
+  const finished = Promise.resolve()
+    .then(afterClose)
+    .then(() => true)
+  try {
+    if (await within(finished, AFTER_CLOSE_MS, systemClock)) return
+    const message = `the afterClose function of closeOnSignal did not finish within ${AFTER_CLOSE_MS} ms`
+    node.report(createFault('SERVICE_FAILED', 'after-close-timeout', message))
+  } catch (cause) {
+    const message = `the afterClose function of closeOnSignal failed: ${asError(cause).message}`
+    node.report(createFault('SERVICE_FAILED', 'after-close-failed', message, cause))
+  }
+  // Node.js prints a process warning asynchronously, so the process must not exit in this turn.
+  await new Promise((resolve) => setImmediate(resolve))
 }
 
 function isOptions(given: readonly NodeJS.Signals[] | CloseOnSignalOptions): given is CloseOnSignalOptions {
@@ -181,8 +214,11 @@ const EXIT_FALLBACK_MS = 100
  */
 function terminateProcess(signal: NodeJS.Signals): void {
   processShutdown.hasCopies = false // other listeners must not ignore this signal as a duplicate
-  setTimeout(() => process.exit(128 + constants.signals[signal]), EXIT_FALLBACK_MS)
+  const exitCode = 128 + constants.signals[signal]
+  // Windows has no signals. There, `process.kill` would end the process with the exit code 1, like a crash.
+  if (process.platform === 'win32') process.exit(exitCode)
+  setTimeout(() => process.exit(exitCode), EXIT_FALLBACK_MS)
   try {
     process.kill(process.pid, signal)
-  } catch {} // Windows cannot send SIGHUP or SIGBREAK
+  } catch {} // A sandbox can forbid signals, in which case the timer ends the process.
 }

@@ -2,7 +2,9 @@
  * The drain of a node's background work, which an operator starts with `shoal drain --all`: runs the hooks that
  * libraries have registered with `node.onDrain`, and tracks whether they have finished.
  */
-import { asError, ShoalError } from '../base/errors.js'
+
+import { asError } from '../base/errors.js'
+import { createFault } from '../base/faults.js'
 import { outsideRequest } from '../rpc/index.js'
 
 /** The argument of a {@link DrainHook}. */
@@ -61,7 +63,9 @@ export class DrainHooks {
     try {
       await outsideRequest(() => hook({ signal: drain.resumed.signal }))
     } catch (cause) {
-      this.#onFault(new ShoalError('SERVICE_FAILED', `an onDrain hook failed: ${asError(cause).message}`, { cause }))
+      this.#onFault(
+        createFault('SERVICE_FAILED', 'drain-hook-failed', `an onDrain hook failed: ${asError(cause).message}`, cause),
+      )
     } finally {
       drain.unfinishedHooks--
     }

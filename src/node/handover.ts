@@ -3,7 +3,9 @@
  * even if it has not loaded the library. A holder announces itself with a marker service, and hands its records over
  * again when it leaves. A node that holds nothing has no timer, no service and no leave hook.
  */
-import { asError, isShoalError, ShoalError } from '../base/errors.js'
+
+import { asError, isShoalError } from '../base/errors.js'
+import { createFault } from '../base/faults.js'
 import { NAME_BYTES_MAX, nameProblem } from '../base/names.js'
 import { checkValue, mustBe, type Rule } from '../base/options.js'
 import { type Membership, TAG_BOOT_ID } from '../membership/index.js'
@@ -87,7 +89,7 @@ export class RecordHandover {
     // Other failures are normal: the other nodes may be leaving too, or may run an older version.
     if (copies === 0 && refusal !== undefined) {
       const message = `no node accepted the records of '${service}'; the authorize hooks must allow calls to that service`
-      onFault(new ShoalError('SERVICE_FAILED', message, { cause: refusal }))
+      onFault(createFault('SERVICE_FAILED', 'records-unauthorized', message, refusal))
     }
     return copies
   }
@@ -136,7 +138,7 @@ export class RecordHandover {
     const count = this.#held.size - (this.#held.has(ONCE_SERVICE) ? 1 : 0)
     if (held === undefined && service !== ONCE_SERVICE && count >= SERVICES_MAX) {
       const message = `the records of '${service}' were refused, because a node holds records for at most ${SERVICES_MAX} services`
-      this.#parts.onFault(new ShoalError('SERVICE_FAILED', message))
+      this.#parts.onFault(createFault('SERVICE_FAILED', 'records-refused', message))
       return false
     }
     const set = held ?? new RecordSet()
@@ -149,7 +151,7 @@ export class RecordHandover {
     const dropped = set.add(checkValue('records', records, recordsRule), this.#parts.clock.now())
     if (dropped === 0) return
     const message = `the records of '${service}' exceed ${SET_SIZE_MAX} characters, so ${dropped} of them were dropped early; hand over fewer records, or shorten their time to live`
-    this.#parts.onFault(new ShoalError('SERVICE_FAILED', message))
+    this.#parts.onFault(createFault('SERVICE_FAILED', 'records-dropped', message))
   }
 
   /** The library may not be loaded in this process, so the node itself reports that the records were not accepted. */
@@ -157,7 +159,7 @@ export class RecordHandover {
     if (records.length === 0 || (await this.send(service, records)) > 0) return
     const effect = service === ONCE_SERVICE ? 'jobs that have already run may run again' : 'they may be lost'
     const message = `this node could not hand over the records of '${service}', because no other node accepted them before it left, so ${effect}; keep another node running during a deploy`
-    this.#parts.onFault(new ShoalError('SERVICE_FAILED', message))
+    this.#parts.onFault(createFault('SERVICE_FAILED', 'records-not-handed-over', message))
   }
 
   /** Announces this node as a holder until the last record expires, or until the node leaves and passes them on. */
@@ -181,7 +183,7 @@ export class RecordHandover {
       if (await clock.sleep(Math.ceil(last.ttl), { signal: leaving.signal })) continue
       if (!leaving.signal.aborted) {
         const message = `this node was closed without leaving, so its copy of the records of '${service}' is lost; call 'shutdown' instead of 'close'`
-        onFault(new ShoalError('SERVICE_FAILED', message))
+        onFault(createFault('SERVICE_FAILED', 'records-lost', message))
       }
       return // after a leave or close, the node removes the marker together with its other services
     }

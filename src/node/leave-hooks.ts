@@ -2,7 +2,9 @@
  * The hand-over step of `leave`: runs the hooks that libraries have registered with `node.onLeave`, within a time
  * limit.
  */
-import { asError, ShoalError } from '../base/errors.js'
+
+import { asError } from '../base/errors.js'
+import { createFault } from '../base/faults.js'
 import { outsideRequest } from '../rpc/index.js'
 import type { NodeClock } from './node-clock.js'
 
@@ -47,9 +49,10 @@ export class LeaveHooks {
   async run(limitMs: number): Promise<readonly Promise<unknown>[]> {
     const step = new AbortController()
     const background: Promise<unknown>[] = []
-    const report = (problem: string, cause?: unknown): void =>
-      this.#onFault(new ShoalError('SERVICE_FAILED', `an onLeave hook ${problem}`, { cause }))
-    const reportFailure = (cause: unknown): void => report(`failed: ${asError(cause).message}`, cause)
+    const report = (reason: 'leave-hook-failed' | 'leave-hook-timeout', problem: string, cause?: unknown): void =>
+      this.#onFault(createFault('SERVICE_FAILED', reason, `an onLeave hook ${problem}`, cause))
+    const reportFailure = (cause: unknown): void =>
+      report('leave-hook-failed', `failed: ${asError(cause).message}`, cause)
     const context: LeaveContext = {
       signal: step.signal,
       waitUntil: (work) => void background.push(Promise.resolve(work).catch(reportFailure)),
@@ -61,7 +64,10 @@ export class LeaveHooks {
       ),
     )
     if (await this.wait(running, limitMs))
-      report(`did not finish within ${limitMs} ms, which is half of 'drain'; raise 'drain', or use waitUntil`)
+      report(
+        'leave-hook-timeout',
+        `did not finish within ${limitMs} ms, which is half of 'drain'; raise 'drain', or use waitUntil`,
+      )
     outsideRequest(() => step.abort())
     return background
   }

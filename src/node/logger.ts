@@ -73,13 +73,14 @@ export class LogWriter {
   }
 }
 
-function escapeLine(text: string): string {
+/** Shortens a text, and escapes the characters that could start a new line or control a terminal. */
+export function escapeLine(text: string): string {
   const shortened = text.length > TEXT_LENGTH_MAX ? `${text.slice(0, TEXT_LENGTH_MAX)}…` : text
   return shortened.replace(UNPRINTABLE, escapeCharacter)
 }
 
 /** Keeps the line breaks, but indents every further line, so that no line can pass for a log record of its own. */
-function escapeStack(stack: string): string {
+export function escapeStack(stack: string): string {
   const lines = stack.slice(0, TEXT_LENGTH_MAX).split('\n')
   return lines.map((line) => escapeLine(line.trim())).join('\n    ')
 }

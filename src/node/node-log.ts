@@ -2,12 +2,15 @@
  * Decides what a node writes to its `logger`: the message, fields and level for each fault and each change in the
  * cluster.
  */
+
 import type { Clock } from '../base/clock.js'
+import type { UnexpectedError } from '../base/error-places.js'
 import { isShoalError, MembershipFault } from '../base/errors.js'
 import { messageOf } from '../base/names.js'
 import { TokenBucket } from '../base/token-bucket.js'
 import type { MemberEvent, MemberEventType } from '../membership/index.js'
 import type { RegistryEvent } from '../registry/index.js'
+import { headlineOf, stackOf } from './handler-error-text.js'
 import type { LogLevel, LogWriter, OptionalFields } from './logger.js'
 import { isBuiltIn } from './services/built-in.js'
 
@@ -84,10 +87,17 @@ export class NodeLog {
     const { member, peer } = error instanceof MembershipFault ? error : { member: undefined, peer: undefined }
     // The stack of an error that shoal created says nothing about the application.
     const stack = code === 'FAULT' ? error.stack : cause?.stack
-    const fields = { event: 'fault', code, member, peer, cause: cause?.message, stack }
+    const reason = isShoalError(error) ? error.reason : undefined
+    const fields = { event: 'fault', code, reason, member, peer, cause: cause?.message, stack }
     // Each route of the HTTP gateway has its own rate limit, so that failing routes do not hide each other.
     const kind = isShoalError(error, 'REQUEST_FAILED') ? `${code} ${error.reason}` : code
     this.#write(kind, ERROR_CODES.has(code) ? 'error' : 'warn', messageOf(error, 'no error message'), fields)
+  }
+
+  handleUnexpectedError(error: UnexpectedError): void {
+    const { service, method } = error
+    const event = 'handler.error'
+    this.#write(event, 'warn', headlineOf(error), { event, service, method, stack: stackOf(error) })
   }
 
   handleMember({ type, member }: MemberEvent): void {

@@ -2,6 +2,7 @@
  * Creates and connects the components of a node that need no open socket: the event emitter, the registry, RPC, and the
  * link that connects them to membership. `create-node.ts` then opens the sockets.
  */
+
 import type { HostPort } from '../base/address.js'
 import type { Clock } from '../base/clock.js'
 import { Emitter } from '../base/emitter.js'
@@ -22,11 +23,13 @@ import {
 } from '../registry/index.js'
 import { type CallContext, type Directory, outsideRequest, Rpc, type RpcOptions, type Selection } from '../rpc/index.js'
 import { ClusterLink } from './cluster-link.js'
-import { warnOfFault, warnOfLoggerFailure } from './fault-warnings.js'
+import { callTimeoutMsMinOf, rpcLimitsOf } from './debug-profile.js'
+import { warnOfFault, warnOfHandlerError, warnOfLoggerFailure } from './fault-warnings.js'
 import { authorizeHandover } from './handover.js'
 import { LogWriter } from './logger.js'
 import { NodeLog } from './node-log.js'
 import type { ResolvedOptions } from './resolve-options.js'
+import { isBuiltIn } from './services/built-in.js'
 import { StartupFaultBuffer } from './startup-fault-buffer.js'
 import { terseIfConsole } from './terse-console.js'
 
@@ -102,9 +105,17 @@ export function createParts(options: ResolvedOptions, rpcBind: HostPort, runtime
       ...directoryOf(registry, majorLimitOf, options.zone),
       whyAlone: () => attached.link?.whyAlone(),
       isBusy: (node) => attached.link?.isBusy(node) === true,
+      timeoutMsMin: callTimeoutMsMinOf(options),
     },
     onEvidence: (node, evidence) => attached.link?.handleEvidence(node, evidence),
     onFault: (error) => faults.report(error),
+    onUnexpectedError: (error) => {
+      // The methods of the built-in services throw to reject invalid input from other nodes.
+      if (isBuiltIn(error.service) && !error.isEvent) return
+      if (error.isFault && emitter.hasListeners('fault')) return
+      if (log === undefined) warnOfHandlerError(error)
+      else log.handleUnexpectedError(error)
+    },
   })
   const link = new ClusterLink({
     clock,
@@ -159,7 +170,7 @@ function rpcOptions(
     options.authorize === undefined ? undefined : authorizeHandover(authorizeEvents(options.authorize, ownIdentity))
   const rawKeys = keys === undefined ? undefined : new Keyring(keys).keys
   const { tls, codec } = rpc ?? {}
-  const limits = { outgoingConnectionsMax: options.maxOutgoingConnections }
+  const limits = { ...rpcLimitsOf(options), outgoingConnectionsMax: options.maxOutgoingConnections }
   return {
     ...{ cluster, node, keys: rawKeys, tls, codec, limits, local },
     ...{ exposeStacks, use, useOutgoing, authorize, loadShedding },

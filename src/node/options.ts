@@ -52,7 +52,11 @@ export interface NodeOptions extends AdmissionHooks {
   readonly snapshot?: string
   /** Reject with JOIN_FAILED if no seed and no member of the snapshot answers within 3 s. Default `SHOAL_REQUIRE_SEED`, or false. */
   readonly requireSeed?: boolean
-  /** The gossip timing preset for your kind of network: `lan`, `wan` or `local`. Default `SHOAL_PROFILE`, or `lan`. */
+  /**
+   * The gossip timing preset for your kind of network: `lan`, `wan` or `local`. During development, `debug` keeps a
+   * process and its calls alive while it is paused at a breakpoint, by raising timeouts to 24 hours. Default
+   * `SHOAL_PROFILE`, or `lan`.
+   */
   readonly profile?: Profile
   /**
    * Use `serf` to join a cluster of Serf agents, or `[min, max, current]` for the delegate protocol versions of another

@@ -216,7 +216,7 @@ export function resolveOptions(given: NodeOptions, sources: OptionSources): Reso
     rpcAdvertise: rpc?.advertise ?? undefined,
     healthBind: health === undefined ? undefined : resolveHealthBind(health.bind),
     compress: options.compress ?? false,
-    loadShedding: options.loadShedding ?? true,
+    loadShedding: options.loadShedding ?? options.profile !== 'debug',
     recheckIntervalMs: options.recheckInterval ?? RECHECK_MS.default,
     exposeStacks: rpc?.exposeStacks ?? false,
     maxOutgoingConnections: rpc?.maxOutgoingConnections ?? defaultOutgoingConnections(),

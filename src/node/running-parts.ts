@@ -2,11 +2,13 @@
  * Creates the components of a node that need its open sockets: provided services, pub/sub events, metrics, diagnostics
  * and the life cycle. `ShoalNode` delegates to these components.
  */
+
 import { setStallAwareTimeout } from '../base/stall.js'
 import { EVENTS_SERVICE, Events } from '../events/index.js'
 import { type Membership, TAG_BOOT_ID } from '../membership/index.js'
 import { NodeMetrics } from '../metrics/node-metrics.js'
 import type { ServiceSource } from '../registry/index.js'
+import { timeoutMsMinOf } from './debug-profile.js'
 import { memoryUsage } from './diagnostics/process-usage.js'
 import { Reporter } from './diagnostics/report.js'
 import { StatsHistory } from './diagnostics/stats-history.js'
@@ -49,14 +51,16 @@ export function createRunningParts(parts: StartedParts): RunningParts {
   const { clock, random, options, membership, registry, rpc, link, emitter, feed, spans } = parts
   const onFault = (error: Error): void => emitter.emit('fault', error)
   const stopsInParallel = options.stopHooks === 'parallel'
-  const services = new ProvidedServices({ clock, registry, rpc, flush: () => link.flush(), onFault, stopsInParallel })
+  const timeoutMsMin = timeoutMsMinOf(options)
+  const flush = (): void => link.flush()
+  const services = new ProvidedServices({ clock, registry, rpc, flush, onFault, stopsInParallel, timeoutMsMin })
   const source: ServiceSource = {
     countInstances: (service) => registry.countInstances(service),
     getInstances: (service) => registry.getInstances(service),
     subscribe: (listener) => feed.subscribe(listener),
   }
   const events: Events = new Events({
-    ...{ node: options.name, rpc, random, clock, publishInSpan: spans?.published, onFault },
+    ...{ node: options.name, rpc, random, clock, publishInSpan: spans?.published, onFault, timeoutMsMin },
     registry: { ...source, isSuspect: (node) => registry.isSuspect(node) },
     isOpen: () => lifecycle.phase === 'open',
     listPeers: () =>

@@ -6,6 +6,7 @@
  */
 
 import { isShoalError } from '../base/errors.js'
+import type { FaultReasons } from '../base/faults.js'
 import { reportTakeover } from './interruptions.js'
 import type { Lease } from './lease.js'
 import { countGrants, isConflict, REPLY_TIMEOUT_MS, type Reply } from './lease-client.js'
@@ -33,7 +34,12 @@ export type AcquisitionResult =
   /** Another run holds the ID or has finished it. `lease` is the lease of that run. */
   | { readonly name: 'taken'; readonly lease: Lease }
   /** This node may not run the ID, and possibly no other node runs it. The reason is reported as `NOT_RUN`. */
-  | { readonly name: 'denied'; readonly reason: string; readonly cause?: Error | undefined }
+  | {
+      readonly name: 'denied'
+      readonly kind: FaultReasons['NOT_RUN']
+      readonly reason: string
+      readonly cause?: Error | undefined
+    }
   /** The lease is not needed any more, and there is nothing to report. */
   | { readonly name: 'cancelled' }
 
@@ -121,7 +127,8 @@ export class Acquisition {
   async #claim(): Promise<State> {
     const { clock, roster, options, isLeaving, isAbandoned } = this.#parts
     if (isLeaving()) return { name: 'cancelled' }
-    if (isAbandoned()) return options.retry ? { name: 'cancelled' } : { name: 'denied', reason: TOO_LATE }
+    if (isAbandoned())
+      return options.retry ? { name: 'cancelled' } : { name: 'denied', kind: 'too-late', reason: TOO_LATE }
     this.#round++
     const participants = roster.participants()
     const { grants, replaced, conflict, arbiter, cause } = await this.#sendClaims(participants)
@@ -140,10 +147,10 @@ export class Acquisition {
     if (isIsolated) {
       if (clock.now() - this.#connectedAt < ISOLATION_LIMIT_MS) return withdraw(this.#backoff())
       const reason = `too few nodes that use shoal/once responded: ${cause?.message}`
-      return withdraw({ name: 'denied', reason, cause })
+      return withdraw({ name: 'denied', kind: 'no-quorum', reason, cause })
     }
     const reason = roster.whyNoQuorum(grants.length, options.quorum)
-    if (reason !== undefined) return withdraw({ name: 'denied', reason, cause })
+    if (reason !== undefined) return withdraw({ name: 'denied', kind: 'no-quorum', reason, cause })
     if (this.#parts.isDrained()) return withdraw(this.#yieldToOthers())
     return isLeaving() || isAbandoned() ? withdraw({ name: 'claiming' }) : { name: 'confirming', grants }
   }
@@ -183,14 +190,18 @@ export class Acquisition {
     const noQuorum = options.quorum === undefined ? undefined : roster.whyNoQuorum(countGrants(replies), options.quorum)
     if (noQuorum !== undefined) {
       const cause = replies.find((reply) => reply instanceof Error)
-      return { name: 'withdrawing', grants, next: { name: 'denied', reason: noQuorum, cause } }
+      return { name: 'withdrawing', grants, next: { name: 'denied', kind: 'no-quorum', reason: noQuorum, cause } }
     }
     // Without `retry`, competitors that saw the confirmed lease have given up. The work therefore starts even if this
     // node has just begun to leave, and a run that is skipped must be reported.
     const mustLeave = options.retry ? isLeaving() : hasLeft()
     if (!mustLeave && !isAbandoned()) return { name: 'acquired', run: startRun(grants, sentAt) }
-    const reason = mustLeave ? LEAVING : TOO_LATE
-    return { name: 'withdrawing', grants, next: options.retry ? { name: 'cancelled' } : { name: 'denied', reason } }
+    const [kind, reason] = mustLeave ? (['leaving', LEAVING] as const) : (['too-late', TOO_LATE] as const)
+    return {
+      name: 'withdrawing',
+      grants,
+      next: options.retry ? { name: 'cancelled' } : { name: 'denied', kind, reason },
+    }
   }
 
   /**
@@ -273,7 +284,8 @@ export class Acquisition {
    * one more round before it reports the ID as not run.
    */
   #yieldToOthers(): State {
-    if (this.#hasYielded && !this.#parts.options.retry) return { name: 'denied', reason: 'this node is drained' }
+    if (this.#hasYielded && !this.#parts.options.retry)
+      return { name: 'denied', kind: 'drained', reason: 'this node is drained' }
     this.#hasYielded = true
     return { name: 'waiting', ms: POLL_MS }
   }

@@ -4,7 +4,9 @@
  * nodes have handed over. Every participant has an `Arbiter`, because any of them may stand in for an unresponsive
  * older one.
  */
-import { invalidArgument, ShoalError } from '../base/errors.js'
+
+import { invalidArgument } from '../base/errors.js'
+import { createFault } from '../base/faults.js'
 import { detached } from '../rpc/index.js'
 import { InterruptionMonitor } from './interruptions.js'
 import { hasSameOwner, isLease, isWorkerId, type Lease, ONCE_SERVICE } from './lease.js'
@@ -36,7 +38,7 @@ export class Arbiter {
     this.#parts = parts
     this.#table = new LeaseTable(
       ({ node, boot }) => parts.roster.member(node)?.bootId !== boot,
-      () => parts.node.report(new ShoalError('SERVICE_FAILED', OVERFLOW)),
+      () => parts.node.report(createFault('SERVICE_FAILED', 'run-ids-dropped', OVERFLOW)),
     )
     this.#monitor = new InterruptionMonitor(parts, this.#table)
   }
@@ -60,7 +62,7 @@ export class Arbiter {
     this.#parts.log.record(lease)
     if (this.#inheritance === 'failed' && lease.phase === 'asks' && !isWorkerId(lease.id)) {
       this.#inheritance = 'reported'
-      this.#parts.node.report(new ShoalError('SERVICE_FAILED', NOT_INHERITED))
+      this.#parts.node.report(createFault('SERVICE_FAILED', 'run-ids-unreadable', NOT_INHERITED))
     }
     const isTakeover = lease.phase === 'asks' && previous?.again === true && !hasSameOwner(previous, lease)
     return isTakeover && !isWorkerId(lease.id) ? { replaced: previous } : null

@@ -3,7 +3,7 @@
  * arbiter, or by the node that takes the run over before that arbiter has noticed the loss. If the last
  * participant leaves, it reports its unfinished runs itself.
  */
-import { ShoalError } from '../base/errors.js'
+import { createFault } from '../base/faults.js'
 import { hasSameOwner, isInterrupted, isWorkerId, type Lease, type LeaseOwner } from './lease.js'
 import { FREE_TTL_MS, type OnceParts } from './lease-client.js'
 import type { LeaseTable } from './lease-table.js'
@@ -16,11 +16,16 @@ const REPORT_DELAY_MS = 3_000
 const ARBITER_STEP = 0.25
 
 /** Workers are not reported, because it is normal for a worker to move to another node. */
-export function reportInterruption({ node, log }: OnceParts, { id, again }: LeaseOwner, what: string): void {
+export function reportInterruption(
+  { node, log }: OnceParts,
+  { id, again }: LeaseOwner,
+  outcome: 'aborted' | 'lost',
+  what: string,
+): void {
   if (isWorkerId(id)) return
   if (!again) log.countMissed(id)
   const next = again ? '; a node that calls runOnce with this ID runs it again' : ''
-  node.report(new ShoalError(again ? 'RUN_INTERRUPTED' : 'NOT_RUN', `'${id}' ${what}${next}`))
+  node.report(createFault(again ? 'RUN_INTERRUPTED' : 'NOT_RUN', outcome, `'${id}' ${what}${next}`))
 }
 
 /** Whether no other participant is left to repeat or report the runs of this node. */
@@ -33,7 +38,7 @@ export function reportNoSuccessor({ node, log }: OnceParts, { id, again }: Lease
   if (!again || isWorkerId(id)) return
   log.countMissed(id)
   const message = `'${id}' was interrupted on node '${node.name}', and no other node uses shoal/once yet to run it again`
-  node.report(new ShoalError('NOT_RUN', message))
+  node.report(createFault('NOT_RUN', 'not-repeated', message))
 }
 
 /** Reports the run as lost, and returns the lease that records this outcome. */
@@ -43,7 +48,7 @@ function reportLoss(parts: OnceParts, lease: Lease): Lease {
   const lost: Lease = { ...lease, ...end, outcome: 'lost', step: lease.step + ARBITER_STEP }
   parts.log.record(lost)
   parts.log.countOutcome(lost.id, 'lost')
-  reportInterruption(parts, lease, what)
+  reportInterruption(parts, lease, 'lost', what)
   return lost
 }
 
@@ -97,7 +102,7 @@ export class InterruptionMonitor {
     const { node, log } = this.#parts
     log.countMissed(lease.id)
     const message = `'${lease.id}' was ${outcome} on node '${lease.node}', and no node has called runOnce to run it again`
-    node.report(new ShoalError('NOT_RUN', message))
+    node.report(createFault('NOT_RUN', 'not-repeated', message))
     return { ...lease, step: lease.step + ARBITER_STEP }
   }
 }

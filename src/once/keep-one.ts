@@ -1,5 +1,7 @@
 /** Leader election: keeps one instance of a long-running worker active somewhere in the cluster. */
-import { asError, ShoalError } from '../base/errors.js'
+
+import { asError } from '../base/errors.js'
+import { createFault } from '../base/faults.js'
 import { checkOptions, checkValue, ms, type Rules } from '../base/options.js'
 import type { ShoalNode } from '../index.js'
 import { WORKER_HEALTHY_MS } from './job-log.js'
@@ -67,8 +69,8 @@ export async function keepOne(
   checkValue('name', name, idRule)
   const quorum = quorumOf(checkOptions('keepOne', options, OPTIONS))
   const participant = participantOf(node)
-  const report = (message: string, cause: unknown): void =>
-    node.report(new ShoalError('SERVICE_FAILED', message, { cause }))
+  const report = (reason: 'worker-failed' | 'election-failed', message: string, cause: unknown): void =>
+    node.report(createFault('SERVICE_FAILED', reason, message, cause))
   let run: Run | undefined
   const stopping = new AbortController()
   const isStopped = (): boolean => stopping.signal.aborted
@@ -96,7 +98,11 @@ export async function keepOne(
     backoffMs = Math.min(BACKOFF_MS_MAX, Math.max(2 * backoffMs, isReleasing ? TAKEOVER_MS : BACKOFF_MS))
     const what = thrown === undefined ? 'returned' : `failed: ${asError(thrown.error).message}`
     const unless = isReleasing ? ' unless another node takes over' : ''
-    report(`the work of keepOne '${name}' ${what}; restarting it in ${backoffMs} ms${unless}`, thrown?.error)
+    report(
+      'worker-failed',
+      `the work of keepOne '${name}' ${what}; restarting it in ${backoffMs} ms${unless}`,
+      thrown?.error,
+    )
     return 'failed'
   }
 
@@ -117,7 +123,7 @@ export async function keepOne(
   async function campaign(): Promise<void> {
     while (!isStopped()) {
       const result = await participant.acquire(WORKER_ID_PREFIX + name, request).catch((cause: unknown) => {
-        report(`keepOne '${name}' cannot join the election: ${asError(cause).message}`, cause)
+        report('election-failed', `keepOne '${name}' cannot join the election: ${asError(cause).message}`, cause)
       })
       run = result?.name === 'acquired' ? result.run : undefined
       const outcome = run === undefined || isStopped() ? undefined : await supervise(run)

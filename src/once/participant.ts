@@ -5,7 +5,9 @@
  * acquiring a lease (`acquisition.ts`), renewing and releasing it (`run.ts`), and granting and replicating leases
  * (`arbiter.ts`). README.md has the design and the state diagrams.
  */
-import { isShoalError, ShoalError } from '../base/errors.js'
+
+import { isShoalError } from '../base/errors.js'
+import { createFault } from '../base/faults.js'
 import type { LeaveContext, ShoalNode } from '../index.js'
 import { detached } from '../rpc/index.js'
 import { Acquisition, type AcquisitionResult } from './acquisition.js'
@@ -145,7 +147,7 @@ export class Participant {
       if (result.name === 'denied' && result.reason !== request.lastDenial) {
         request.lastDenial = result.reason
         log.countMissed(id)
-        node.report(new ShoalError('NOT_RUN', `'${id}' was not run here: ${result.reason}`, { cause: result.cause }))
+        node.report(createFault('NOT_RUN', result.kind, `'${id}' was not run here: ${result.reason}`, result.cause))
       }
       return result
     })
@@ -228,7 +230,7 @@ export class Participant {
   async #transfer(leases: readonly Lease[]): Promise<void> {
     if ((await transferLeases(this.#parts, leases)) || !this.#mustReportTransfer) return
     this.#mustReportTransfer = false
-    this.#parts.node.report(new ShoalError('SERVICE_FAILED', NOT_HANDED_OVER))
+    this.#parts.node.report(createFault('SERVICE_FAILED', 'run-ids-not-handed-over', NOT_HANDED_OVER))
   }
 
   #isStartingJob(): boolean {

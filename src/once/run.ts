@@ -86,7 +86,7 @@ export class Run {
     this.#isReportedLost = true
     log.countOutcome(owner.id, 'lost')
     const what = `may not have finished: it was still running on node '${node.name}' when 'drain' ran out`
-    reportInterruption(this.#parts, owner, what)
+    reportInterruption(this.#parts, owner, 'lost', what)
     reportNoSuccessor(this.#parts, owner)
   }
 
@@ -101,7 +101,7 @@ export class Run {
     if (outcome !== undefined && !this.#isReportedLost) log.countOutcome(owner.id, outcome)
     if (isInterrupted(outcome) && !this.#isReportedLost) {
       const why = this.signal.aborted ? `: ${this.signal.reason.message}` : ''
-      reportInterruption(this.#parts, owner, `was ${outcome} on node '${node.name}' before it finished${why}`)
+      reportInterruption(this.#parts, owner, outcome, `was ${outcome} on node '${node.name}' before it finished${why}`)
       if (this.signal.reason?.message === LEAVING && isLastParticipant(this.#parts))
         reportNoSuccessor(this.#parts, owner)
     }

@@ -2,7 +2,7 @@
  * Reports a run that keeps the lock of a `noOverlap` task for so long that scheduled times are skipped. The run's own
  * node knows of every skipped time. Because its event loop may be blocked, the nodes that find the lock taken count too.
  */
-import { ShoalError } from '../base/errors.js'
+import { createFault } from '../base/faults.js'
 import type { ShoalNode } from '../index.js'
 import type { JobLog } from './job-log.js'
 
@@ -53,6 +53,6 @@ export class SkippedTimes {
     streak.reportAt = 2 * streak.times
     this.#log.countMissed(key)
     const message = `'${task}' has skipped ${streak.times} scheduled times in a row, because it has noOverlap and an earlier run on node '${owner}' has not ended; if that run hangs, restart that node and give the task a timeout`
-    this.#node.report(new ShoalError('NOT_RUN', message))
+    this.#node.report(createFault('NOT_RUN', 'overlap', message))
   }
 }

@@ -51,6 +51,8 @@ export interface RpcOptions extends ServingOptions {
   readonly tls?: RpcTlsOptions | undefined
   /** @internal Replaces the system's clock and sockets, for tests. */
   readonly runtime?: Runtime | undefined
+  /** @internal Reports the first unexpected error of a handler from each place in the source code. */
+  readonly onUnexpectedError?: ServicesOptions['onUnexpectedError']
   /** Middleware around every call that this node makes. */
   readonly useOutgoing?: readonly OutgoingMiddleware[] | undefined
   /** Creates tracing spans for outgoing and incoming calls. */
@@ -93,7 +95,7 @@ export interface RpcParts {
 
 export function wireRpc(options: RpcOptions): RpcParts {
   const { cluster, node, bootId, directory, exposeStacks, use, useOutgoing, spans, authorize } = options
-  const { onFault, onEvidence, loadShedding } = options
+  const { onFault, onUnexpectedError, onEvidence, loadShedding } = options
   const { clock, random, sockets } = options.runtime ?? systemRuntime
   const now = clock.monotonicMs
   const self: Self = { cluster, node, bootId, address: formatHostPort(options.bind), addHeaders: undefined }
@@ -105,7 +107,10 @@ export function wireRpc(options: RpcOptions): RpcParts {
   }
 
   const deadlines = new Deadlines(now, clock)
-  const services = new Services({ node, now, clock, deadlines, exposeStacks, use, authorize, loadShedding, onFault })
+  const services = new Services({
+    ...{ node, now, clock, deadlines, exposeStacks, use, authorize, loadShedding },
+    ...{ onFault, onUnexpectedError },
+  })
   const instrumented = new InstrumentedServices({ services, now, inSpan: spans?.served })
   const serving = { services: instrumented, deadlines, now, clock }
 

@@ -5,8 +5,10 @@
  * A node opens one stream to a server when it first sends a command to that server. Replies return on the same stream,
  * so a node that is leaving, or not yet registered, can still send commands and receive replies.
  */
+
 import { captureContext, outsideCalls } from '../base/async-context.js'
-import { asError, invalidArgument, isShoalError, ShoalError } from '../base/errors.js'
+import { asError, invalidArgument, isShoalError } from '../base/errors.js'
+import { createFault } from '../base/faults.js'
 import type { Registration, ShoalNode } from '../index.js'
 import { type CallContext, currentCall } from '../rpc/index.js'
 import { BUFFER_BYTES_MAX, Link } from './link.js'
@@ -245,8 +247,11 @@ export class Servers {
     return this.#report(reason, `a Socket.IO message was not sent to other servers: ${why}`)
   }
 
-  #report(kind: string, message: string): Error {
-    const error = new ShoalError(kind === 'waiting' ? 'SERVICE_FAILED' : 'EVENT_LOST', message)
+  #report(kind: 'waiting' | 'full' | 'unsendable', message: string): Error {
+    const error =
+      kind === 'waiting'
+        ? createFault('SERVICE_FAILED', 'socket-io-unreachable', message)
+        : createFault('EVENT_LOST', `socket-io-${kind}`, message)
     if (Date.now() - (this.#reportedAt.get(kind) ?? 0) < FAULT_INTERVAL_MS) return error
     this.#reportedAt.set(kind, Date.now())
     this.#node.report(error)

@@ -50,6 +50,7 @@ function createTypeReader(types: Readonly<Record<string, string>>): (name: strin
   const text = [
     "import type * as shoal from './src/index.js'",
     "import type * as errors from './src/base/errors.js'",
+    "import type { FaultReasons } from './src/base/faults.js'",
     'type Keys<T> = T extends unknown ? Extract<keyof T, string> : never',
     'type Options<F extends (...args: never[]) => unknown, At extends number> = Keys<NonNullable<Parameters<F>[At]>>',
     'type NodeOptions = NonNullable<Parameters<typeof shoal.createNode>[0]>',
@@ -100,6 +101,7 @@ const TYPES = {
   callCodes: 'errors.CallErrorCode',
   operationCodes: 'errors.NodeErrorCode',
   faultCodes: 'errors.MembershipFaultCode | errors.RpcFaultCode',
+  reasons: `{ [Code in keyof FaultReasons]: \`\${Code} \${Exclude<FaultReasons[Code], \`cast-\${string}\`>}\` }[keyof FaultReasons]`,
   allCodes: 'errors.ErrorCode',
   nodeEvents: 'Keys<shoal.NodeEvents>',
   memberEventTypes: "shoal.NodeEvents['member']['type']",
@@ -202,6 +204,18 @@ describe('the error reference', () => {
 
   it('has a row for every fault code', () => {
     expect(missingFrom('## Fault codes', [...namesOf('faultCodes'), 'NOT_RUN', 'RUN_INTERRUPTED'])).toEqual([])
+  })
+
+  it('has one row for every reason of a fault, and for no other reason', () => {
+    const table = rows(section(ERRORS, '## Fault reasons')).slice(1)
+    const documented = table.map(([code, reason]) => `${code} ${reason}`.replaceAll('`', ''))
+    expect(documented.sort()).toEqual(sorted([...namesOf('reasons'), 'CALLER_REFUSED cast-*']))
+  })
+
+  it('is complete, because no source file bypasses createFault for a code that has reasons', () => {
+    const codes = sorted(namesOf('reasons').map((each) => each.split(' ')[0] ?? '')).join('|')
+    const bypass = new RegExp(`new (ShoalError|MembershipFault)\\([^,]*'(${codes})'`)
+    expect(SOURCE_FILES.filter((path) => bypass.test(read(`src/${path}`)))).toEqual([])
   })
 
   it('has a row for every code that exists, and for no other code', () => {

@@ -162,3 +162,70 @@ process.on('exit', () => say('listeners ' + process.listenerCount('SIGTERM')))
   expect({ code, signal }).toEqual({ code: 0, signal: null })
   expect(stdout.match(/listeners \d/g)).toEqual(['listeners 0', 'listeners 0'])
 })
+
+const LAST_STEP = `${PROLOGUE}
+const later = () => new Promise((resolve) => setTimeout(resolve, 20))
+await node.provide('jobs', {}, { stop: () => say('stop hook') })
+`
+const linesOf = (stdout: string): string[] => stdout.split('\n').filter((line) => line !== 'leave' && line !== '')
+
+it('afterClose runs when the node is closed, and the process waits for the last step of every node', async () => {
+  const { signal, stdout, stderr } = await run(
+    `${LAST_STEP}
+closeOnSignal(observer)
+closeOnSignal(node, {
+  afterClose: async () => {
+    say(await node.callCb('jobs', 'any', []).catch((error) => error.code))
+    await later()
+    say('flushed')
+  },
+})
+process.kill(process.pid, 'SIGTERM')
+`,
+  )
+  expect({ signal, stderr }).toEqual({ signal: 'SIGTERM', stderr: '' })
+  expect(linesOf(stdout)).toEqual(['stop hook', 'CLOSED', 'flushed'])
+})
+
+it('an error of afterClose is printed with its stack, and the process still exits by the signal', async () => {
+  const { signal, stderr } = await run(
+    `${LAST_STEP}
+closeOnSignal(node, { afterClose: function flushSpans() { throw new Error('no collector') } })
+process.kill(process.pid, 'SIGTERM')
+`,
+  )
+  expect(signal).toBe('SIGTERM')
+  expect(stderr).toMatch(/SHOAL_SERVICE_FAILED.*afterClose.*no collector.*at flushSpans/s)
+})
+
+it('an afterClose that hangs is reported as a fault, and the process still exits by the signal', async () => {
+  const { signal, stdout } = await run(
+    `${LAST_STEP}
+node.on('fault', (fault) => fault.code === 'SERVICE_FAILED' && say(fault.reason))
+closeOnSignal(observer)
+closeOnSignal(node, { afterClose: () => new Promise(() => {}) })
+process.kill(process.pid, 'SIGTERM')
+`,
+  )
+  expect({ signal, lines: linesOf(stdout) }).toEqual({ signal: 'SIGTERM', lines: ['stop hook', 'after-close-timeout'] })
+}, 30_000)
+
+it('a later second signal ends the process while afterClose is still running', async () => {
+  const { signal, stderr } = await run(
+    `${LAST_STEP}
+closeOnSignal(node, { afterClose: () => new Promise(() => setInterval(() => process.kill(process.pid, 'SIGINT'), 20)) })
+process.kill(process.pid, 'SIGTERM')
+`,
+  )
+  expect({ signal, stderr }).toEqual({ signal: 'SIGINT', stderr: '' })
+})
+
+it('where the platform is Windows, the process exits with the code 130 after Ctrl-C', async () => {
+  const { code, signal } = await run(
+    `${LAST_STEP}
+closeOnSignal(node, { afterClose: () => Object.defineProperty(process, 'platform', { value: 'win32' }) })
+process.emit('SIGINT', 'SIGINT')
+`,
+  )
+  expect({ code, signal }).toEqual({ code: 130, signal: null })
+})

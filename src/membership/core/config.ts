@@ -1,5 +1,5 @@
 /**
- * The tunable values of the protocol. The three profiles have memberlist's defaults, and `resolveSwimConfig` applies
+ * The tunable values of the protocol. The profiles are based on memberlist's defaults, and `resolveSwimConfig` applies
  * and validates a user's changes.
  *
  * The `local` profile keeps a `retransmitMult` of 4. With memberlist's value of 2, a small cluster transmits a
@@ -8,7 +8,7 @@
 import { invalidOption, ShoalError } from '../../base/errors.js'
 import { checkNames } from '../../base/options.js'
 
-export type Profile = 'lan' | 'wan' | 'local'
+export type Profile = 'lan' | 'wan' | 'local' | 'debug'
 
 export interface SwimConfig {
   /** One member is probed in each interval. The interval grows while this node's local health score is poor. */
@@ -83,18 +83,23 @@ const SHARED = {
   vsn: [1, 5, 2, 0, 0, 0],
 } as const
 
-/** memberlist's DefaultLANConfig, DefaultWANConfig and DefaultLocalConfig. */
+const LAN: SwimConfig = {
+  ...SHARED,
+  probeIntervalMs: 1_000,
+  probeTimeoutMs: 500,
+  gossipIntervalMs: 200,
+  gossipNodes: 3,
+  gossipToTheDeadMs: 30_000,
+  pushPullIntervalMs: 30_000,
+  streamTimeoutMs: 10_000,
+}
+
+/**
+ * memberlist's DefaultLANConfig, DefaultWANConfig and DefaultLocalConfig. With `debug`, a process stays a member while
+ * it is paused at a breakpoint.
+ */
 export const PROFILES: Readonly<Record<Profile, SwimConfig>> = {
-  lan: {
-    ...SHARED,
-    probeIntervalMs: 1_000,
-    probeTimeoutMs: 500,
-    gossipIntervalMs: 200,
-    gossipNodes: 3,
-    gossipToTheDeadMs: 30_000,
-    pushPullIntervalMs: 30_000,
-    streamTimeoutMs: 10_000,
-  },
+  lan: LAN,
   wan: {
     ...SHARED,
     suspicionMult: 6,
@@ -118,6 +123,7 @@ export const PROFILES: Readonly<Record<Profile, SwimConfig>> = {
     pushPullIntervalMs: 15_000,
     streamTimeoutMs: 1_000,
   },
+  debug: { ...LAN, busyMs: 24 * 3_600_000 },
 }
 
 /**
@@ -166,7 +172,7 @@ const WHOLE: ReadonlySet<Tunable> = new Set([
 export function resolveSwimConfig(profile: Profile, changes: Partial<SwimConfig> = {}): SwimConfig {
   const base = Object.hasOwn(PROFILES, profile) ? PROFILES[profile] : undefined
   if (base === undefined)
-    throw new ShoalError('INVALID_OPTION', `profile '${profile}' is invalid: use one of lan, wan, local`)
+    throw new ShoalError('INVALID_OPTION', `profile '${profile}' is invalid: use one of lan, wan, local, debug`)
   checkNames('tuning', changes, TUNABLE, invalidOption)
   const config = { ...base, ...changes }
   for (const [key, value] of Object.entries(config)) {

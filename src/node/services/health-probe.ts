@@ -99,7 +99,14 @@ export class HealthProbe {
     }
     try {
       const what = `the health check of '${service}'`
-      const result = await runServiceHook({ hook: check, what, timeoutMs: options.timeout, clock, signal })
+      const result = await runServiceHook({
+        hook: check,
+        what,
+        reason: 'unhealthy',
+        timeoutMs: options.timeout,
+        clock,
+        signal,
+      })
       return result === false ? 'the health check returned false' : undefined
     } catch (error) {
       return asError(error).message

@@ -99,6 +99,8 @@ export interface ProvidedServicesParts {
   readonly onFault: (error: Error) => void
   /** Whether all stop hooks start together when the node leaves. */
   readonly stopsInParallel: boolean
+  /** A lower bound for `startTimeout`. Default 0. */
+  readonly timeoutMsMin?: number
 }
 
 /** Monotonic instants that limit the stop of all services. */
@@ -150,8 +152,8 @@ export class ProvidedServices {
   /** See `ShoalNode.provide`. */
   async provide(service: ServiceRef, impl: object, options: ProvideOptions): Promise<Registration> {
     checkOptions('provide', options, OPTION_RULES)
-    const { start, stop, startTimeout: startTimeoutMs = START_TIMEOUT_MS, healthCheck } = options
-    const { clock, registry, rpc, flush, onFault } = this.#parts
+    const { start, stop, startTimeout = START_TIMEOUT_MS, healthCheck } = options
+    const { clock, registry, rpc, flush, onFault, timeoutMsMin = 0 } = this.#parts
     const contract = isContract(service) ? service : undefined
     const name = contract?.name ?? (service as string)
     const registration: Registration = new Registration({
@@ -163,7 +165,7 @@ export class ProvidedServices {
       onFault,
       start,
       stop: stop === undefined ? undefined : this.#unfinished.track(stop),
-      startTimeoutMs,
+      startTimeoutMs: Math.max(startTimeout, timeoutMsMin),
       healthCheck: healthCheck === undefined ? undefined : resolveHealthCheck(healthCheck),
       paused: options.paused === true,
       isDrained: () => this.isDrained(name),

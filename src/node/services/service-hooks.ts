@@ -4,8 +4,10 @@
  * A cancelled start hook gets 5 s to finish, so that it does not overlap with the next run. If a start hook succeeds
  * after it has timed out, the stop hook runs to undo its work.
  */
+
 import type { Clock, Timer } from '../../base/clock.js'
-import { asError, ShoalError } from '../../base/errors.js'
+import { asError } from '../../base/errors.js'
+import { createFault } from '../../base/faults.js'
 import { setStallAwareTimeout } from '../../base/stall.js'
 
 export interface ServiceHooksParts {
@@ -46,7 +48,9 @@ export class ServiceHooks {
     this.#cancel = () => {
       if (isCancelled) return
       isCancelled = true
-      cancelled.abort(new ShoalError('SERVICE_FAILED', `the start of service '${service}' was cancelled`))
+      cancelled.abort(
+        createFault('SERVICE_FAILED', 'start-cancelled', `the start of service '${service}' was cancelled`),
+      )
       timer = clock.setTimeout(() => abandoned.abort(), CANCEL_GRACE_MS)
     }
     const hook: ServiceHook = async ({ signal }) => {
@@ -57,7 +61,8 @@ export class ServiceHooks {
       if (signal.aborted && this.#starts === runNumber) await this.stop()
     }
     try {
-      await runServiceHook({ hook, what: `the start hook of '${service}'`, timeoutMs, clock, signal: abandoned.signal })
+      const what = `the start hook of '${service}'`
+      await runServiceHook({ hook, what, reason: 'start-timeout', timeoutMs, clock, signal: abandoned.signal })
       return true
     } catch (thrown) {
       if (isCancelled) return false
@@ -79,7 +84,7 @@ export class ServiceHooks {
     if (hook === undefined) return
     const timeoutMs = Math.max(0, Math.min(stopTimeoutMs, Math.ceil(this.#endsAt - clock.monotonicMs())))
     try {
-      await runServiceHook({ hook, what: `the stop hook of '${service}'`, timeoutMs, clock })
+      await runServiceHook({ hook, what: `the stop hook of '${service}'`, reason: 'stop-timeout', timeoutMs, clock })
     } catch (thrown) {
       onFault(asError(thrown))
     }
@@ -104,6 +109,8 @@ export interface HookRun {
   readonly hook: ServiceHook
   /** Names the hook in error messages. */
   readonly what: string
+  /** The `reason` of the error if the hook does not finish. */
+  readonly reason: 'start-timeout' | 'stop-timeout' | 'unhealthy'
   readonly timeoutMs: number
   readonly clock: Clock
   /** Cancels the hook: aborts the signal that it was given, and stops waiting. */
@@ -114,12 +121,12 @@ export interface HookRun {
  * Resolves with the hook's result. Rejects with the hook's error, or with SERVICE_FAILED if it times out or is
  * cancelled.
  */
-export async function runServiceHook({ hook, what, timeoutMs, clock, signal }: HookRun): Promise<unknown> {
+export async function runServiceHook({ hook, what, reason, timeoutMs, clock, signal }: HookRun): Promise<unknown> {
   const controller = new AbortController()
   let giveUp = (_why: string): void => {}
   const timedOut = new Promise<never>((_, reject) => {
     giveUp = (why) => {
-      const error = new ShoalError('SERVICE_FAILED', `${what} ${why}`)
+      const error = createFault('SERVICE_FAILED', reason, `${what} ${why}`)
       controller.abort(error)
       reject(error)
     }

@@ -4,8 +4,10 @@
  * the registry lists the service and whether the RPC layer admits calls. A service is always delisted before its stop
  * hook runs. A command may come from a handler, so each command leaves that handler's async context.
  */
+
 import type { Clock, Timer } from '../../base/clock.js'
-import { asError, ShoalError } from '../../base/errors.js'
+import { asError, type ShoalError } from '../../base/errors.js'
+import { createFault } from '../../base/faults.js'
 import {
   firstStep,
   type LifecycleInput,
@@ -157,9 +159,12 @@ export class ServiceRunner {
 
   startError(what: string): ShoalError {
     const detail = this.#startError === undefined ? '' : `: ${this.#startError.message}`
-    return new ShoalError('SERVICE_FAILED', `service '${this.#parts.service}' ${what}${detail}`, {
-      cause: this.#startError,
-    })
+    return createFault(
+      'SERVICE_FAILED',
+      'start-failed',
+      `service '${this.#parts.service}' ${what}${detail}`,
+      this.#startError,
+    )
   }
 
   /** Removes the service from the registry and the RPC layer immediately, without running hooks. */
@@ -305,7 +310,7 @@ export class ServiceRunner {
     this.#unhealthyReason = detail
     if (health === 'unhealthy') {
       const message = `service '${this.#parts.service}' is unhealthy: ${detail ?? 'its health check failed'}`
-      this.#parts.onFault(new ShoalError('SERVICE_FAILED', message))
+      this.#parts.onFault(createFault('SERVICE_FAILED', 'unhealthy', message))
     }
     this.#report(health, detail)
   }

@@ -144,6 +144,8 @@ export interface Directory {
   whyAlone?(): string | undefined
   /** Whether `node` is unresponsive while its OS still accepts connections. Such a node may still answer. */
   isBusy?(node: string): boolean
+  /** @internal Returns a lower bound for the timeouts of the calls to a service. A bound above 0 turns hedging off. */
+  readonly timeoutMsMin?: ((service: string) => number) | undefined
   /**
    * Returns the settings that the instances announce for a method, such as its timeout, for calls without a contract.
    * Returns `undefined` if any instance announces none.

@@ -292,7 +292,12 @@ export class Calls {
       signal: () =>
         (options === undefined || entryPoint === undefined ? options : checkCallOptions(entryPoint, options))?.signal,
       aborts: this.#aborts,
-      itemTimeoutMs: () => options?.itemTimeout ?? this.#itemTimeout(service, method),
+      itemTimeoutMs: () => {
+        const ms = options?.itemTimeout ?? this.#itemTimeout(service, method)
+        return ms === undefined
+          ? ms
+          : Math.max(ms, this.#options.directory.timeoutMsMin?.(namesOf(spec).service ?? '') ?? 0)
+      },
       onEnd: options?.onEnd,
       now: this.#now,
       isClosed: () => this.#isClosed,

@@ -3,14 +3,16 @@
  * many connections, so until its first frame is complete a connection costs only its socket and a few bytes.
  * `RpcServer` limits the number and the age of these connections, and `ServerSide` validates the hello.
  */
+
 import { concatBytes, EMPTY_BYTES } from '../../base/bytes.js'
 import type { Counters } from '../../base/counters.js'
-import { ShoalError } from '../../base/errors.js'
+import type { ShoalError } from '../../base/errors.js'
+import { createFault } from '../../base/faults.js'
 import type { LinkedList } from '../../base/linked-list.js'
 import type { PendingConnection } from '../tls/secure-acceptor.js'
 import { readU32 } from '../wire/bytes.js'
 import { FrameKind, HEAD_BYTES, LENGTH_BYTES } from '../wire/frame.js'
-import { beginsTls, type Refusal } from '../wire/hello.js'
+import { beginsTls, type ExpectedReason, type Refusal } from '../wire/hello.js'
 import { HELLO_BYTES_MAX } from '../wire/limits.js'
 
 export interface HelloOptions {
@@ -76,7 +78,9 @@ const FAULT_INTERVAL_MS = 60_000
  * Reasons that occur in healthy clusters and cause no `fault`: a call meant for this node before its restart, a load
  * balancer's health check, and a connection attempt that lost the race against a parallel one.
  */
-const EXPECTED_REASONS: ReadonlySet<string> = new Set(['wrong-boot', 'tls-nothing-said', 'tls-given-up'])
+function isExpected(reason: Refusal['reason']): reason is ExpectedReason {
+  return reason === 'wrong-boot' || reason === 'tls-nothing-said' || reason === 'tls-given-up'
+}
 
 export interface RefusalReporterOptions {
   readonly counters: Counters
@@ -105,12 +109,12 @@ export class RefusalReporter {
   /** Reports a refusal that was already counted. */
   report({ reason, message }: Refusal, address: string): void {
     const { counters, now, onFault } = this.#options
-    if (onFault === undefined || EXPECTED_REASONS.has(reason)) return
+    if (onFault === undefined || isExpected(reason)) return
     const lastReport = this.#lastReports.get(reason)
     if (lastReport !== undefined && now() - lastReport.at < FAULT_INTERVAL_MS) return
     const count = counters.get(reason)
     this.#lastReports.set(reason, { at: now(), count })
     const more = lastReport === undefined ? '' : `, ${count - lastReport.count} times since the last report`
-    onFault(new ShoalError('CALLER_REFUSED', `a caller at ${address} was refused (${reason}): ${message}${more}`))
+    onFault(createFault('CALLER_REFUSED', reason, `a caller at ${address} was refused (${reason}): ${message}${more}`))
   }
 }

@@ -2,8 +2,10 @@
  * Asks the user's `authorize` hook about each incoming call, after admission and before any middleware. Only `true`
  * allows the call; any other result, or a failure of the hook, refuses it.
  */
+
 import { captureContext } from '../../base/async-context.js'
-import { ShoalError } from '../../base/errors.js'
+import type { ShoalError } from '../../base/errors.js'
+import { createFault } from '../../base/faults.js'
 import { messageOf } from '../../base/names.js'
 import { isThenable } from '../../base/promises.js'
 import type { CallContext } from './call-context.js'
@@ -86,7 +88,7 @@ export class Authorization {
       this.#reportedAt = now()
       const why = messageOf(cause, 'no reason given')
       const message = `authorize failed for ${service}.${method}, so the call was refused: ${why}`
-      onFailed?.(new ShoalError('HOOK_FAILED', message, { cause }))
+      onFailed?.(createFault('HOOK_FAILED', 'authorize', message, cause))
     }
     return { reason: undefined }
   }

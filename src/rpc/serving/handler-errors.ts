@@ -1,9 +1,7 @@
 /**
  * Inspects the values that handlers throw. `remoteFailure` extracts the name, message, code and data that the caller
- * receives. `tryRefusal` recognizes a deliberate refusal, and `BugReports` recognizes programming errors, which are
- * reported on the provider. All of them accept any value, even one whose getters throw.
+ * receives. `tryRefusal` recognizes a deliberate refusal. Both accept any value, even one whose getters throw.
  */
-import { isNativeError } from 'node:util/types'
 import { isRpcError, isUserMadeRpcError, type RemoteFailure } from '../../base/errors.js'
 import { describe } from '../../base/names.js'
 
@@ -55,7 +53,7 @@ export function tryRefusal(thrown: unknown): { readonly code: 'UNAVAILABLE'; rea
 }
 
 /** Returns the result of `read`, or `undefined` if a getter or proxy of the thrown value throws. */
-function tryOrUndefined<T>(read: () => T): T | undefined {
+export function tryOrUndefined<T>(read: () => T): T | undefined {
   try {
     return read()
   } catch {
@@ -87,43 +85,4 @@ export function tryText(from: unknown, key: string): string | undefined {
 
 function clip(text: string): string {
   return text.length > TEXT_LENGTH_MAX ? `${text.slice(0, TEXT_LENGTH_MAX)}…` : text
-}
-
-/** The most source locations for which bugs are reported. */
-const LOCATIONS_MAX = 100
-const LOCATION_LENGTH_MAX = 512
-
-const BUG_CLASSES: ReadonlySet<unknown> = new Set([
-  'TypeError',
-  'ReferenceError',
-  'RangeError',
-  'SyntaxError',
-  'AssertionError',
-])
-
-export class BugReports {
-  readonly #locations = new Set<string>()
-
-  /** Whether the thrown value looks like a bug from a source location that has not been reported yet. Never throws. */
-  isNew(thrown: unknown): boolean {
-    const { size } = this.#locations
-    if (size >= LOCATIONS_MAX) return false
-    return tryOrUndefined(() => looksLikeBug(thrown) && size < this.#locations.add(locationOf(thrown)).size) === true
-  }
-}
-
-/**
- * An error with a cause or a custom code is deliberate. For example, `fetch` throws such a TypeError on a network
- * failure.
- */
-function looksLikeBug(thrown: unknown): thrown is Error {
-  if (!isNativeError(thrown) || thrown.cause !== undefined || !BUG_CLASSES.has(thrown.constructor.name)) return false
-  const { code } = thrown as { readonly code?: unknown }
-  return code === undefined || String(code).startsWith('ERR_')
-}
-
-/** Returns the top stack frame, or the message if the error has no stack. */
-function locationOf({ stack, message }: Error): string {
-  const line = /^ {4}at .*$/m.exec(String(stack))
-  return (line?.[0] ?? message).slice(0, LOCATION_LENGTH_MAX)
 }

@@ -3,28 +3,36 @@
  * returns. An error from the user's code becomes REMOTE, unless it is a refusal. An error that shoal created for this
  * call keeps its code. Handlers that outlive their call are tracked by `services.ts`.
  */
+
+import { ErrorPlaces, type UnexpectedError } from '../../base/error-places.js'
 import { withoutStack } from '../../base/error-values.js'
-import { isRpcError, RpcError } from '../../base/errors.js'
+import { declaredCode, isRpcError, RpcError } from '../../base/errors.js'
+import type { FaultReasons } from '../../base/faults.js'
 import { describe } from '../../base/names.js'
 import { whenSettled } from '../../base/promises.js'
+import { isDeclared } from '../api/call-counters.js'
 import { type ItemSink, nameOf, type Outcome } from '../api/call-request.js'
 import { checkArguments, checkItem, type MethodSchemas, type Problem } from '../api/schemas.js'
 import { closeStreams, isAsyncIterable, openStream, withErrorsIgnored } from '../api/user-streams.js'
 import { ItemPump } from '../streams/item-pump.js'
-import { BugReports, remoteFailure, tryRefusal, tryText } from './handler-errors.js'
+import { remoteFailure, tryRefusal, tryText } from './handler-errors.js'
 import type { IncomingCall } from './incoming-call.js'
 import type { AnyFunction } from './methods.js'
 import { runMiddleware } from './middleware.js'
 import type { CallableService } from './provided.js'
 import type { ServingOptions } from './service-table.js'
+import { framesOf, isCancellation, looksLikeBug, placeOf, tracesOf } from './unexpected-errors.js'
 
 export interface HandlerRunnerOptions extends Pick<ServingOptions, 'exposeStacks' | 'onFault'> {
   readonly node: string
+  /** Reports the first unexpected error from each place in the source code. */
+  readonly onUnexpectedError?: ((error: UnexpectedError) => void) | undefined
 }
 
 export class HandlerRunner {
   readonly #options: HandlerRunnerOptions
-  readonly #bugs = new BugReports()
+  readonly #bugPlaces = new ErrorPlaces()
+  readonly #errorPlaces = new ErrorPlaces()
 
   constructor(options: HandlerRunnerOptions) {
     this.#options = options
@@ -77,11 +85,33 @@ export class HandlerRunner {
     const remote = remoteFailure(thrown, exposeStacks === true)
     const why = tryText(thrown, 'message') ?? remote.message
     const message = `${nameOf(call)} on '${node}' failed: ${why}`
-    const make = (cause?: unknown): RpcError =>
-      new RpcError('REMOTE', message, { executed: 'yes', node, remote, cause })
-    if (this.#bugs.isNew(thrown) || call.cast) onFault?.(make(thrown))
+    const make = (cause?: unknown, reason?: FaultReasons['REMOTE']): RpcError =>
+      new RpcError('REMOTE', message, { executed: 'yes', node, remote, cause, reason })
     // The error needs no stack, because the caller captures its own.
-    return { ok: false, error: withoutStack(() => this.#deadlineError(call, why) ?? make()) }
+    const error = withoutStack(() => this.#deadlineError(call, why) ?? make())
+    const reason = this.#faultReason(call, thrown)
+    if (reason !== undefined) onFault?.(make(thrown, reason))
+    if (!this.#errorPlaces.isFull && isUnexpected(call, thrown, error))
+      this.#reportUnexpected(call, thrown, reason !== undefined)
+    return { ok: false, error }
+  }
+
+  /** Returns `undefined` if the failure is not a fault. */
+  #faultReason(call: IncomingCall, thrown: unknown): FaultReasons['REMOTE'] | undefined {
+    if (call.cast) return call.eventHandler === undefined ? 'one-way-failed' : 'event-failed'
+    if (this.#bugPlaces.isFull || !looksLikeBug(thrown)) return undefined
+    return this.#bugPlaces.tryAdd(placeOf(framesOf(thrown), nameOf(call))) ? 'handler-bug' : undefined
+  }
+
+  #reportUnexpected(call: IncomingCall, thrown: unknown, isFault: boolean): void {
+    const frames = framesOf(thrown)
+    // Without a stack trace, the provider knows no more than the caller.
+    if (frames.length === 0 && !call.cast) return
+    const place = placeOf(frames, nameOf(call))
+    if (!this.#errorPlaces.tryAdd(place)) return
+    const traces = tracesOf(thrown)
+    const { service, method, eventHandler } = call
+    this.#options.onUnexpectedError?.({ service, method, isEvent: eventHandler !== undefined, place, traces, isFault })
   }
 
   /**
@@ -150,9 +180,10 @@ export class HandlerRunner {
     const { node, onFault } = this.#options
     const message = `${what} of ${nameOf(call)} on '${node}' does not conform to its contract: ${text}`
     const remote = { name: 'ContractError', message, data: { issues } }
-    const error = this.#asOwnError(call, new RpcError('REMOTE', message, { executed: 'yes', node, remote }))
-    onFault?.(error)
-    return error
+    const make = (reason?: FaultReasons['REMOTE']): RpcError =>
+      new RpcError('REMOTE', message, { executed: 'yes', node, remote, reason })
+    onFault?.(make('invalid-result'))
+    return this.#asOwnError(call, make())
   }
 
   /** Marks an error as created by shoal, so that `failure` does not wrap it in a REMOTE error. */
@@ -160,6 +191,13 @@ export class HandlerRunner {
     call.verdict = error
     return error
   }
+}
+
+/** `error` is what the caller receives. After a call has ended, its handler is expected to fail, but not with a bug. */
+function isUnexpected(call: IncomingCall, thrown: unknown, error: RpcError): boolean {
+  if (isDeclared(thrown) || declaredCode(error, call.provided?.errors) !== undefined) return false
+  if (call.isCancelled() || error.code === 'DEADLINE_EXCEEDED') return looksLikeBug(thrown)
+  return !isCancellation(thrown)
 }
 
 /**

@@ -3,7 +3,9 @@
  * the handler and the outcome. Remote calls, local calls and events all come through `serve`. The source of a call
  * enforces its deadline and reports it through `ended`.
  */
-import { declaredCode, invalidInput, type RpcError, ShoalError } from '../../base/errors.js'
+
+import { declaredCode, invalidInput, type RpcError } from '../../base/errors.js'
+import { createFault } from '../../base/faults.js'
 import { describe, nameProblem } from '../../base/names.js'
 import { isThenable } from '../../base/promises.js'
 import { CallCounters, isDeclared, sumOf } from '../api/call-counters.js'
@@ -310,7 +312,7 @@ export class Services implements ServiceTable, CallServer, CallOwner {
     const message =
       `the handler of ${nameOf(call)} is still running ${OVERDUE_MS / 1_000} s after its call ended; ` +
       'make the handler return when currentCall().signal is aborted'
-    this.#options.onFault?.(new ShoalError('SERVICE_FAILED', message))
+    this.#options.onFault?.(createFault('SERVICE_FAILED', 'handler-overdue', message))
   }
 
   #checkNew(kind: 'service' | 'module', name: string, functions: unknown): void {

@@ -128,7 +128,7 @@ export class CertificateSecurity implements ChannelSecurity {
 
 // These refusals cross the wire as text. Released versions of `shoal doctor` search them for the phrases "your
 // certificate", "certificate" and "TLS", and so does `reasonOfRefusalText`. Keep those phrases.
-const REVOKED = { reason: 'tls-untrusted', message: 'your certificate is revoked' }
+const REVOKED: Refusal = { reason: 'tls-untrusted', message: 'your certificate is revoked' }
 const NOT_SIGNED_BY_CA =
   'certificate is not accepted, because no CA in ca signed it; on Bun, ca must also contain the intermediate CAs'
 

@@ -22,12 +22,12 @@ export interface ChannelSecurity {
 /** Both ends run this package, so no older version is needed. */
 export const TLS_VERSION = { minVersion: 'TLSv1.3', maxVersion: 'TLSv1.3' } as const
 
-type Explanation = readonly [pattern: RegExp, reason: string, message: string]
+type Explanation<Reason extends string = string> = readonly [pattern: RegExp, reason: Reason, message: string]
 
 const NO_KEY = 'the nodes have no key in common, belong to different clusters, or only one of them uses certificates'
 
 /** Errors on the callee's side. */
-const CALLEE_ERRORS: readonly Explanation[] = [
+const CALLEE_ERRORS: readonly Explanation<Refusal['reason']>[] = [
   [/WRONG_VERSION_NUMBER|HTTP_REQUEST|HTTPS_PROXY|PACKET_LENGTH/, 'tls-plaintext', 'the caller does not use TLS'],
   [/NO_SUITABLE_SIGNATURE|NO_SHARED_CIPHER|NO_CERTIFICATE_SET/, 'tls-wrong-key', NO_KEY],
   [/BINDER|DECRYPT|BAD_PSK/, 'tls-wrong-key', 'the caller names a key that it does not have'],
@@ -70,11 +70,14 @@ export function calleeHandshakeFault(code: string | undefined): Refusal {
 }
 
 /** Explains a failed handshake on the caller. Returns `undefined` for an error that is not related to TLS. */
-export function callerHandshakeFault(code: string | undefined, kind: ChannelSecurity['kind']): Refusal | undefined {
+export function callerHandshakeFault(
+  code: string | undefined,
+  kind: ChannelSecurity['kind'],
+): Refusal<string> | undefined {
   return explain(kind === 'keys' ? KEY_CALLER_ERRORS : CALLER_ERRORS, code)
 }
 
-function explain(table: readonly Explanation[], code = ''): Refusal | undefined {
+function explain<Reason extends string>(table: readonly Explanation<Reason>[], code = ''): Refusal<Reason> | undefined {
   const found = table.find(([pattern]) => pattern.test(code))
   if (found === undefined) return undefined
   const [, reason, message] = found

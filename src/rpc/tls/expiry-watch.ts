@@ -2,8 +2,10 @@
  * Emits a `fault` ahead of the expiry of a certificate or revocation list. Without a valid certificate no new
  * connection can be opened, so calls start failing as the existing connections close.
  */
+
 import type { Clock, Timer } from '../../base/clock.js'
-import { ShoalError } from '../../base/errors.js'
+import type { ShoalError } from '../../base/errors.js'
+import { createFault } from '../../base/faults.js'
 import type { TlsValidity } from './certificates.js'
 
 interface ExpiryWatchOptions {
@@ -83,6 +85,6 @@ export class ExpiryWatch {
     const [what, consequence] = MESSAGE_PARTS[part]
     const when = `${isExpired ? 'expired' : 'expires'} on ${new Date(endsAt).toISOString()}`
     const message = `${what} of rpc.tls (${part}) ${when}: renew it and pass it to setTls, because ${consequence}`
-    this.#options.onFault(new ShoalError('TLS_EXPIRES', message))
+    this.#options.onFault(createFault('TLS_EXPIRES', part, message))
   }
 }

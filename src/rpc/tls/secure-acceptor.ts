@@ -107,8 +107,8 @@ export class SecureAcceptor {
       const isLate = now >= deadlineAt
       if (!isLate && socket.bytesRead <= handshakeBytesMax) continue
       const [reason, limit] = isLate
-        ? ['tls-timeout', `longer than ${helloMs} ms`]
-        : ['tls-too-long', `more than ${handshakeBytesMax} bytes`]
+        ? (['tls-timeout', `longer than ${helloMs} ms`] as const)
+        : (['tls-too-long', `more than ${handshakeBytesMax} bytes`] as const)
       if (this.#take(address)) onRefused({ reason, message: `its TLS handshake took ${limit}` }, address)
       socket.destroy()
     }

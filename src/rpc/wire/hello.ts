@@ -3,6 +3,7 @@
  * the callee answers with a welcome. This file has their encoding, the rules for accepting a hello, and the types that
  * describe a caller. The expected node lets a caller notice that another node has taken over an address.
  */
+import type { FaultReasons } from '../../base/faults.js'
 import { ByteReader, type ByteWriter, type Span } from './bytes.js'
 
 /** `SHRP`, read as a little-endian u32. */
@@ -95,7 +96,7 @@ function decodeFields<T>(reader: ByteReader, fields: Fields<T>): T | undefined {
 /** Why this node rejects the caller; `undefined` if it accepts it. */
 export function helloMismatch(hello: Hello, self: RpcIdentity, codec: string): Refusal | undefined {
   const { node, bootId } = self
-  const refusal = (reason: string, message: string): Refusal => ({ reason, message })
+  const refusal = (reason: Refusal['reason'], message: string): Refusal => ({ reason, message })
   if (hello.cluster !== self.cluster)
     return refusal(
       'wrong-cluster',
@@ -171,9 +172,13 @@ export interface ConnectionProof {
   readonly isTrusted: () => boolean
 }
 
-export interface Refusal {
+/** The reasons for a refusal that occur in healthy clusters. */
+export type ExpectedReason = 'wrong-boot' | 'tls-nothing-said' | 'tls-given-up'
+
+/** By default, the refusal of a caller by this node. */
+export interface Refusal<Reason extends string = FaultReasons['CALLER_REFUSED'] | ExpectedReason> {
   /** The drop reason under which the refusal is counted. */
-  readonly reason: string
+  readonly reason: Reason
   /** The explanation for the caller. */
   readonly message: string
 }

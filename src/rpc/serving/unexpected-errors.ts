@@ -1,0 +1,71 @@
+/**
+ * Decides which errors of handlers the provider reports, and finds the place in the source code that threw each one, so
+ * that a place is reported only once. Every function accepts any thrown value, even one whose getters throw.
+ */
+
+import { isNativeError } from 'node:util/types'
+import type { UnexpectedError } from '../../base/error-places.js'
+import { isShoalError } from '../../base/errors.js'
+import { remoteFailure, tryOrUndefined, tryText } from './handler-errors.js'
+
+const FRAMES_MAX = 30
+const FRAME_LENGTH_MAX = 512
+
+const FRAME = /^ {4}at .*$/gm
+/** A frame of a built-in function has no line number. */
+const HAS_LINE = /:\d+\)?$/
+const OUTSIDE_APPLICATION = /[ (]node:|[\\/]node_modules[\\/]/
+
+const BUG_CLASSES: ReadonlySet<unknown> = new Set([
+  'TypeError',
+  'ReferenceError',
+  'RangeError',
+  'SyntaxError',
+  'AssertionError',
+])
+
+/** Returns the lines of a stack trace. Lines of the message are left out, because a caller may have written them. */
+export function framesOf(thrown: unknown): string[] {
+  const trace = tryOrUndefined(() => {
+    const { stack, message } = thrown as Error
+    if (typeof stack !== 'string') return undefined
+    const at = typeof message === 'string' ? stack.indexOf(`: ${message}\n`) : -1
+    if (at >= 0) return stack.slice(at + message.length + 2)
+    return stack.endsWith(`: ${message}`) ? undefined : stack
+  })
+  return (trace?.match(FRAME) ?? []).slice(0, FRAMES_MAX).map((frame) => frame.slice(0, FRAME_LENGTH_MAX))
+}
+
+/** Describes a thrown value and its cause. */
+export function tracesOf(thrown: unknown): UnexpectedError['traces'] {
+  const cause = tryOrUndefined(() => (thrown as Error).cause)
+  return (cause === undefined ? [thrown] : [thrown, cause]).map((each) => {
+    const message = tryText(each, 'message') ?? remoteFailure(each, false).message
+    return { text: `${tryText(each, 'name') ?? 'Error'}: ${message}`, frames: framesOf(each) }
+  })
+}
+
+/** Returns the innermost frame of the application. If there is none, the name of the method stands in for the place. */
+export function placeOf(frames: readonly string[], method: string): string {
+  const frame = frames.find((each) => HAS_LINE.test(each) && !OUTSIDE_APPLICATION.test(each))
+  return frame ?? `${method} ${frames[0] ?? ''}`
+}
+
+/**
+ * An error with a cause or a custom code is deliberate. For example, `fetch` throws such a TypeError on a network
+ * failure.
+ */
+export function looksLikeBug(thrown: unknown): boolean {
+  const isBug = tryOrUndefined(() => {
+    if (!isNativeError(thrown) || thrown.cause !== undefined || !BUG_CLASSES.has(thrown.constructor.name)) return false
+    const { code } = thrown as { readonly code?: unknown }
+    return code === undefined || String(code).startsWith('ERR_')
+  })
+  return isBug === true
+}
+
+/** Whether the error only says that work was stopped: by an abort signal, a drain, or the closing of the node. */
+export function isCancellation(thrown: unknown): boolean {
+  if (tryText(thrown, 'name') === 'AbortError') return true
+  return tryOrUndefined(() => isShoalError(thrown, 'CANCELLED') || isShoalError(thrown, 'CLOSED')) === true
+}
