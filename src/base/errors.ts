@@ -5,6 +5,7 @@
  */
 
 import type { CallErrorCode, Executed } from './error-codes.js'
+import type { FaultReasons } from './fault-reasons.js'
 import type { SchemaFault } from './schema-faults.js'
 
 export type { CallErrorCode, Executed }
@@ -254,6 +255,14 @@ type ErrorWithCode<Code extends ErrorCode> = Code extends 'WAIT_TIMEOUT'
       : ShoalError
 
 /**
+ * Editors suggest the listed reasons. Other strings remain valid, because libraries and later versions can add reasons.
+ * The optional property only keeps TypeScript from simplifying the union to `string`.
+ */
+type ReasonOf<Code extends ErrorCode> = Code extends keyof FaultReasons
+  ? { readonly reason?: FaultReasons[Code] | (string & { readonly '~other'?: never }) | undefined }
+  : unknown
+
+/**
  * Checks whether a value is an error from shoal with the given code, and narrows its type to the fields of that code.
  * Unlike `instanceof`, it also recognizes errors from another copy of the package.
  *
@@ -270,7 +279,7 @@ type ErrorWithCode<Code extends ErrorCode> = Code extends 'WAIT_TIMEOUT'
 export function isShoalError<Code extends ErrorCode>(
   error: unknown,
   code: Code,
-): error is ErrorWithCode<Code> & { readonly code: Code }
+): error is ErrorWithCode<Code> & ReasonOf<Code> & { readonly code: Code }
 /** Checks whether a value is an error from shoal, even from another copy of the package. */
 export function isShoalError(error: unknown, code?: ErrorCode): error is ShoalError
 export function isShoalError(error: unknown, code?: ErrorCode): error is ShoalError {

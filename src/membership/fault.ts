@@ -1,7 +1,7 @@
 /** Turns the notices of the membership module into the faults (background errors and warnings) that users see. */
 
 import { MembershipFault, type MembershipFaultCode, unreachable } from '../base/errors.js'
-import type { FaultReasons } from '../base/faults.js'
+import type { FaultReasons } from '../base/fault-reasons.js'
 import type { Notice } from './core/effects.js'
 import { explainResults } from './seeds/seed.js'
 

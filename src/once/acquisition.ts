@@ -6,7 +6,7 @@
  */
 
 import { isShoalError } from '../base/errors.js'
-import type { FaultReasons } from '../base/faults.js'
+import type { FaultReasons } from '../base/fault-reasons.js'
 import { reportTakeover } from './interruptions.js'
 import type { Lease } from './lease.js'
 import { countGrants, isConflict, REPLY_TIMEOUT_MS, type Reply } from './lease-client.js'

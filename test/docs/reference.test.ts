@@ -50,7 +50,7 @@ function createTypeReader(types: Readonly<Record<string, string>>): (name: strin
   const text = [
     "import type * as shoal from './src/index.js'",
     "import type * as errors from './src/base/errors.js'",
-    "import type { FaultReasons } from './src/base/faults.js'",
+    "import type { FaultReasons } from './src/base/fault-reasons.js'",
     'type Keys<T> = T extends unknown ? Extract<keyof T, string> : never',
     'type Options<F extends (...args: never[]) => unknown, At extends number> = Keys<NonNullable<Parameters<F>[At]>>',
     'type NodeOptions = NonNullable<Parameters<typeof shoal.createNode>[0]>',

@@ -321,6 +321,7 @@ export const STATELESS_UTILITIES: readonly string[] = [
   'async-context',
   'clock',
   'errors',
+  'fault-reasons',
   'faults',
   'light-signal',
   'names',

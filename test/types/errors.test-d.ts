@@ -38,6 +38,10 @@ if (isShoalError(error, 'UDP_BLOCKED')) expectTypeOf(error.peer).toEqualTypeOf<s
 if (isShoalError(error, 'JOIN_FAILED')) expectTypeOf(error.peer).toEqualTypeOf<string | undefined>()
 if (isShoalError(error, 'CLOSED')) expectTypeOf(error.executed).toEqualTypeOf<Executed | undefined>()
 if (isShoalError(error, 'EVENT_LOST')) expectTypeOf(error.code).toEqualTypeOf<'EVENT_LOST'>()
+if (isShoalError(error, 'TLS_EXPIRES')) {
+  expectTypeOf<Extract<typeof error.reason, 'cert' | 'ca' | 'crl' | 'pause'>>().toEqualTypeOf<'cert' | 'ca' | 'crl'>()
+  void (error.reason === 'a reason of a later version')
+}
 // @ts-expect-error only WAIT_TIMEOUT has this field
 if (isShoalError(error, 'INVALID_OPTION')) void error.missing
 // @ts-expect-error not a code

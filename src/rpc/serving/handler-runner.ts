@@ -6,8 +6,10 @@
 
 import { ErrorPlaces, type UnexpectedError } from '../../base/error-places.js'
 import { withoutStack } from '../../base/error-values.js'
+
 import { declaredCode, isRpcError, RpcError } from '../../base/errors.js'
-import type { FaultReasons } from '../../base/faults.js'
+import type { FaultReasons } from '../../base/fault-reasons.js'
+
 import { describe } from '../../base/names.js'
 import { whenSettled } from '../../base/promises.js'
 import { isDeclared } from '../api/call-counters.js'

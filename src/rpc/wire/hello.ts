@@ -3,7 +3,7 @@
  * the callee answers with a welcome. This file has their encoding, the rules for accepting a hello, and the types that
  * describe a caller. The expected node lets a caller notice that another node has taken over an address.
  */
-import type { FaultReasons } from '../../base/faults.js'
+import type { FaultReasons } from '../../base/fault-reasons.js'
 import { ByteReader, type ByteWriter, type Span } from './bytes.js'
 
 /** `SHRP`, read as a little-endian u32. */
