@@ -5,6 +5,7 @@
 import { formatHostPort, type HostPort } from '../base/address.js'
 import type { Clock } from '../base/clock.js'
 import { Deadlines } from '../base/deadlines.js'
+import type { UnexpectedError } from '../base/error-places.js'
 import type { RpcError } from '../base/errors.js'
 import type { Random } from '../base/random.js'
 import { type Runtime, type Sockets, systemRuntime } from '../base/runtime.js'
@@ -52,7 +53,7 @@ export interface RpcOptions extends ServingOptions {
   /** @internal Replaces the system's clock and sockets, for tests. */
   readonly runtime?: Runtime | undefined
   /** @internal Reports the first unexpected error of a handler from each place in the source code. */
-  readonly onUnexpectedError?: ServicesOptions['onUnexpectedError']
+  readonly onUnexpectedError?: ((error: UnexpectedError) => void) | undefined
   /** Middleware around every call that this node makes. */
   readonly useOutgoing?: readonly OutgoingMiddleware[] | undefined
   /** Creates tracing spans for outgoing and incoming calls. */
