@@ -40,7 +40,7 @@ const warnedPlaces = new ErrorPlaces()
 
 export function warnOfHandlerError(error: UnexpectedError): void {
   if (!warnedPlaces.tryAdd(error.place)) return
-  const message = `${escapeLine(headlineOf(error))}. This warning appears once for each place in the source code: list an expected error in the contract, or set the option 'logger' to log these errors instead`
+  const message = `${escapeLine(headlineOf(error))}. This warning appears once for each place in the source code: list an expected error in the contract or give it a code, or set the option 'logger' to log these errors instead`
   process.emitWarning(message, { code: 'SHOAL_HANDLER_ERROR', detail: stackOf(error) })
 }
 

@@ -185,7 +185,7 @@ const b = await cjs.createNode({ ...options, name: 'cjs', seeds: [a.address], re
 const Greeter = cjs.defineService('greeter', { version: '1.0.0' }, { greet: cjs.method(), refuse: cjs.method() })
 const handlers = (name) => ({
   greet: (to) => name + ' greets ' + to + ' of ' + parts.currentCall()?.caller.node,
-  refuse: () => { throw new Error('refused by ' + name) },
+  refuse: () => { throw Object.assign(new Error('refused by ' + name), { code: 'REFUSED' }) },
 })
 await a.provide(Greeter, handlers('esm'))
 await b.provide(Greeter, handlers('cjs'))

@@ -102,6 +102,18 @@ for (let i = 0; i < 5; i++) await call('get', ['\\u001b[2J\\n    at forged (/app
   expect(warnings[0]!.length).toBeLessThan(5_000)
 })
 
+it('takes an error with a code as deliberate only if the application created it', async () => {
+  const { warnings } = await run(`
+const { readFileSync } = await import('node:fs')
+await provide('users', {
+  own() { throw Object.assign(new Error('no user'), { code: 'NO_USER' }) },
+  system() { readFileSync('no such file') },
+})
+await call('own')
+await call('system')`)
+  expect(warnings).toEqual([expect.stringMatching(/users\.system.*ENOENT/s)])
+})
+
 it('prints at most 100 places', async () => {
   const { warnings } = await run(`
 await provide('users', { get(line) { throw Object.assign(new Error('x'), { stack: 'Error: x\\n    at get (/app/users.js:' + line + ':1)' }) } })

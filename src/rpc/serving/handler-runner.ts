@@ -23,7 +23,7 @@ import type { AnyFunction } from './methods.js'
 import { runMiddleware } from './middleware.js'
 import type { CallableService } from './provided.js'
 import type { ServingOptions } from './service-table.js'
-import { framesOf, isCancellation, looksLikeBug, placeOf, tracesOf } from './unexpected-errors.js'
+import { framesOf, hasOwnCode, isCancellation, looksLikeBug, placeOf, tracesOf } from './unexpected-errors.js'
 
 export interface HandlerRunnerOptions extends Pick<ServingOptions, 'exposeStacks' | 'onFault'> {
   readonly node: string
@@ -107,8 +107,8 @@ export class HandlerRunner {
 
   #reportUnexpected(call: IncomingCall, thrown: unknown, isFault: boolean): void {
     const frames = framesOf(thrown)
-    // Without a stack trace, the provider knows no more than the caller.
-    if (frames.length === 0 && !call.cast) return
+    // A caller that waits learns all that there is to know about these errors.
+    if (!call.cast && (frames.length === 0 || hasOwnCode(thrown, frames))) return
     const place = placeOf(frames, nameOf(call))
     if (!this.#errorPlaces.tryAdd(place)) return
     const traces = tracesOf(thrown)

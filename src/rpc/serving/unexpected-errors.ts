@@ -64,6 +64,16 @@ export function looksLikeBug(thrown: unknown): boolean {
   return isBug === true
 }
 
+/**
+ * Whether the application created the error and gave it a code, as services without a contract do for their callers.
+ * The errors of Node.js and of libraries have codes too, but their first frame is outside the application.
+ */
+export function hasOwnCode(thrown: unknown, frames: readonly string[]): boolean {
+  if (tryOrUndefined(() => (thrown as { readonly code?: unknown }).code) === undefined) return false
+  const first = frames.find((each) => HAS_LINE.test(each))
+  return first !== undefined && !OUTSIDE_APPLICATION.test(first) && !looksLikeBug(thrown)
+}
+
 /** Whether the error only says that work was stopped: by an abort signal, a drain, or the closing of the node. */
 export function isCancellation(thrown: unknown): boolean {
   if (tryText(thrown, 'name') === 'AbortError') return true
