@@ -6,10 +6,18 @@ import { systemClock } from '../base/clock.js'
 import { isRpcError } from '../base/errors.js'
 import type { Member } from '../membership/index.js'
 import { NODE_MODULE, type NodeStats } from '../node/diagnostics/stats-service.js'
+import type { StatsRequest } from '../node/diagnostics/traffic.js'
 import type { Rpc } from '../rpc/index.js'
 import type { ClusterClient } from './cluster-client.js'
 import { connectionBudget, DESCRIPTORS_SHORTAGE, isDescriptorShortage } from './descriptors.js'
 import { pluralize } from './text.js'
+import {
+  newestWithin,
+  TRAFFIC_BYTES_MAX,
+  TRAFFIC_WINDOW_MS,
+  type TrafficSample,
+  tryParseTraffic,
+} from './traffic-samples.js'
 
 /** A node with its latest stats, or with the reason why there are none. */
 export interface NodeRow {
@@ -23,6 +31,8 @@ export interface NodeRow {
   readonly missing: string | undefined
   /** The samples of the last minute, oldest first. */
   readonly samples?: readonly StatsSample[]
+  /** The traffic of about the last ten seconds, oldest first. Undefined if the node reports none. */
+  readonly traffic?: readonly TrafficSample[] | undefined
 }
 
 export interface StatsSample {
@@ -44,6 +54,14 @@ interface Subscription {
   updatedAt: number
   isOpen: boolean
   samples: readonly StoredSample[]
+  traffic: readonly (TrafficSample & Pick<StoredSample, 'at'>)[]
+}
+
+export interface BoardOptions {
+  /** Selects the nodes. The default is all nodes. */
+  readonly isWanted?: (member: Member) => boolean
+  /** Whether nodes also measure their traffic by service and method. The default is true. */
+  readonly traffic?: boolean
 }
 
 const INTERVAL_MS = 1_000
@@ -74,6 +92,7 @@ export class StatsBoard {
   readonly #rpc: Rpc
   readonly #signal: AbortSignal
   readonly #isWanted: (member: Member) => boolean
+  readonly #request: StatsRequest
   readonly #subscriptions = new Map<string, Subscription>()
   /** Each open subscription needs a connection. */
   readonly #openMax = connectionBudget()
@@ -85,20 +104,22 @@ export class StatsBoard {
   /** When the latest subscription to a new node started. */
   lastStartedAt: number = systemClock.monotonicMs()
 
-  private constructor(client: ClusterClient, rpc: Rpc, signal: AbortSignal, isWanted: (member: Member) => boolean) {
+  private constructor(
+    client: ClusterClient,
+    rpc: Rpc,
+    signal: AbortSignal,
+    { isWanted = () => true, traffic = true }: BoardOptions,
+  ) {
     this.#isWanted = isWanted
+    this.#request = { traffic }
     this.#client = client
     this.#rpc = rpc
     this.#signal = signal
   }
 
   /** Subscribes to the live nodes that are wanted, by default all. The streams close when the signal is aborted. */
-  static async open(
-    client: ClusterClient,
-    signal: AbortSignal,
-    isWanted: (member: Member) => boolean = () => true,
-  ): Promise<StatsBoard> {
-    const board = new StatsBoard(client, await client.rpc(), signal, isWanted)
+  static async open(client: ClusterClient, signal: AbortSignal, options: BoardOptions = {}): Promise<StatsBoard> {
+    const board = new StatsBoard(client, await client.rpc(), signal, options)
     board.rows()
     return board
   }
@@ -119,6 +140,7 @@ export class StatsBoard {
     }
     for (const [name, { isOpen, updatedAt }] of this.#subscriptions)
       if (!live.has(name) && !isOpen && now - updatedAt > HISTORY_MS) this.#subscriptions.delete(name)
+    for (const subscription of this.#subscriptions.values()) this.#trimTraffic(subscription, now)
     return this.#client.members.filter(this.#isWanted).flatMap(({ name, state }) => {
       if (state === 'left') return []
       const subscription = this.#subscriptions.get(name)
@@ -129,8 +151,19 @@ export class StatsBoard {
         ...{ name, state, stats: isUnresponsive ? undefined : stats },
         missing: missing ?? (isUnresponsive ? 'SILENT' : undefined),
         samples: samples.filter(({ ageMs }) => ageMs < HISTORY_MS),
+        traffic: subscription?.traffic.length === 0 ? undefined : subscription?.traffic,
       }
     })
+  }
+
+  /** The memory that the traffic of one node may take. */
+  #trafficShare(): number {
+    return TRAFFIC_BYTES_MAX / Math.max(1, this.#subscriptions.size)
+  }
+
+  #trimTraffic(subscription: Subscription, now: number): void {
+    const recent = subscription.traffic.filter(({ at }) => now - at < TRAFFIC_WINDOW_MS)
+    subscription.traffic = newestWithin(recent, this.#trafficShare())
   }
 
   #startQueued(): void {
@@ -143,7 +176,7 @@ export class StatsBoard {
   #subscribe(name: string, now: number): void {
     if (!this.#subscriptions.has(name)) this.lastStartedAt = now
     const { missing, samples = [] } = this.#subscriptions.get(name) ?? {}
-    const subscription: Subscription = { stats: undefined, missing, updatedAt: now, isOpen: true, samples }
+    const subscription: Subscription = { stats: undefined, missing, updatedAt: now, isOpen: true, samples, traffic: [] }
     this.#subscriptions.set(name, subscription)
     this.#starting.set(subscription, now)
     this.#openCount++
@@ -164,12 +197,15 @@ export class StatsBoard {
   async #read(name: string, subscription: Subscription): Promise<void> {
     const options = { nodes: [name], timeout: Number.POSITIVE_INFINITY, signal: this.#signal }
     try {
-      for await (const response of this.#rpc.streamCb(NODE_MODULE, 'figures', [INTERVAL_MS], options)) {
+      for await (const response of this.#rpc.streamCb(NODE_MODULE, 'figures', [INTERVAL_MS, this.#request], options)) {
         const [stats, at] = [parseStats(response), systemClock.monotonicMs()]
         // The first sample after a stall covers the whole stall.
         const spanMs = Math.max(INTERVAL_MS, at - subscription.updatedAt)
         if (stats !== undefined)
           subscription.samples = [...subscription.samples, { at, spanMs, stats }].slice(-SAMPLES_MAX)
+        const traffic = tryParseTraffic(Object(response).traffic, this.#trafficShare())
+        if (traffic !== undefined) subscription.traffic = [...subscription.traffic, { ...traffic, at }]
+        this.#trimTraffic(subscription, at)
         subscription.stats = stats
         subscription.missing = stats === undefined ? 'GARBLED' : undefined
         subscription.updatedAt = at

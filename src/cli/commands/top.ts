@@ -53,7 +53,7 @@ const STYLES = { bad: 'red', odd: 'yellow', off: undefined, good: undefined } as
 
 /** Throws a CliError for an invalid filter. */
 export async function top(client: ClusterClient, screen: Screen, json: boolean, filter: MemberFilter): Promise<void> {
-  const board = await StatsBoard.open(client, screen.signal, resolveFilter(filter))
+  const board = await StatsBoard.open(client, screen.signal, { isWanted: resolveFilter(filter), traffic: false })
   if (screen.isTerminal && !json) return runInteractive(screen, client, board)
   const isOverdue = (): boolean => systemClock.monotonicMs() >= board.lastStartedAt + FIRST_STATS_TIMEOUT_MS
   let rows = board.rows()

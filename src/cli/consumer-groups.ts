@@ -1,0 +1,21 @@
+/** Reads the consumer groups from the subscription lists that nodes announce. */
+import { EVENTS_SERVICE, parseSubscriptions } from '../events/announcement.js'
+import { NO_GROUP } from '../events/pattern-tree.js'
+import type { Instance } from '../registry/index.js'
+import { groupBy } from './doctor/finding.js'
+
+export interface GroupMembership {
+  readonly group: string
+  /** The patterns to which the node subscribes in this group. */
+  readonly events: readonly string[]
+}
+
+/** Returns the groups of the instance's node if the instance is `shoal.events`, and otherwise nothing. */
+export function groupsOf({ service, meta }: Instance): GroupMembership[] {
+  if (service !== EVENTS_SERVICE) return []
+  const grouped = parseSubscriptions({ ...meta }).subscriptions.filter(({ group }) => group !== NO_GROUP)
+  return groupBy(grouped, ({ group }) => group).map((entries) => ({
+    group: entries[0].group,
+    events: entries.map(({ pattern }) => pattern),
+  }))
+}

@@ -1,0 +1,101 @@
+/** Builds the service map that `ui` draws and `top` lists, from the state of the cluster and the rows of `StatsBoard`. */
+import type { Member } from '../membership/index.js'
+import { TAG_ZONE } from '../membership/wire/tags.js'
+import type { Instance } from '../registry/index.js'
+import { groupBy } from './doctor/finding.js'
+import type { LostInstances } from './lost-instances.js'
+import { graphOf, type ServiceGraph, type Vertex } from './service-graph.js'
+import type { MapEdge, MapInstance, MapVertex, ServiceMapView, TrafficStats } from './service-map-view.js'
+import type { NodeRow } from './stats-board.js'
+import { type Measured, summarize } from './traffic-summary.js'
+import { type Judgement, judge } from './verdicts.js'
+
+export interface ServiceMapInput {
+  readonly members: readonly Member[]
+  readonly instances: readonly Instance[]
+  readonly rows: readonly NodeRow[]
+  readonly losses?: Pick<LostInstances, 'instances'>
+}
+
+/** The most methods that are listed for one vertex or edge. */
+const METHODS_MAX = 200
+const HEALTHY: Judgement = { verdict: 'healthy', reason: '' }
+
+export function serviceMapOf({ members, instances, rows, losses }: ServiceMapInput): ServiceMapView {
+  const graph = graphOf(rows, instances, losses?.instances ?? [])
+  const { judgements, affected } = judge(graph)
+  const zones = new Map(members.map(({ name, tags }) => [name, tags[TAG_ZONE]]))
+  const vertices = graph.vertices.map((vertex) => vertexView(vertex, judgements.get(vertex) ?? HEALTHY, graph, zones))
+  const edges = graph.edges.map(
+    (edge): MapEdge => ({
+      ...{ id: edge.id, from: edge.from.id, to: edge.to.id, kind: edge.to.kind === 'service' ? 'call' : 'event' },
+      names: [...new Set(edge.measured.map(({ row }) => row.method))].sort().slice(0, METHODS_MAX),
+      stats: statsOf(edge.measured),
+      isAffected: affected.has(edge),
+    }),
+  )
+  const lacksTraffic = ({ state, stats, missing, traffic }: NodeRow): boolean =>
+    state !== 'dead' && traffic === undefined && (stats ?? missing) !== undefined
+  return {
+    vertices: vertices.sort(ascending(({ id }) => id)),
+    edges: edges.sort(ascending(({ id }) => id)),
+    nodesWithoutTraffic: rows.filter(lacksTraffic).length,
+    isTruncated: graph.isTruncated || vertices.some(({ methods }) => methods.length === METHODS_MAX),
+  }
+}
+
+function vertexView(
+  vertex: Vertex,
+  { verdict, reason, methods: slowMethods = [], nodes: slowNodes }: Judgement,
+  { nodes }: ServiceGraph,
+  zones: ReadonlyMap<string, string | undefined>,
+): MapVertex {
+  const { id, kind, name } = vertex
+  // An event for several groups is on several edges, and a row must count once.
+  const measured = kind === 'process' ? [...new Set(vertex.outgoing.flatMap((edge) => edge.measured))] : vertex.served
+  const reports = (node: string): boolean => nodes.get(node)?.traffic !== undefined
+  const isMeasured = measured.length > 0 || [...vertex.instances.keys()].some(reports)
+  const byNode = new Map(groupBy(measured, ({ node }) => node).map((rows) => [rows[0].node, rows]))
+  const byMethod = new Map(groupBy(vertex.served, ({ row }) => row.method).map((rows) => [rows[0].row.method, rows]))
+  const causeNodes = new Set(slowNodes)
+  const instances = [...vertex.instances].map(([node, { status, version, weight }]): MapInstance => {
+    const row = nodes.get(node)
+    const isSuspect = status === 'running' && row?.state === 'suspect'
+    return {
+      ...{ node, status: isSuspect ? 'suspect' : status, version: version || null, weight: weight ?? null },
+      zone: zones.get(node) ?? null,
+      stats: reports(node) && status !== 'lost' ? statsOf(byNode.get(node) ?? []) : null,
+      isCause: causeNodes.has(node),
+    }
+  })
+  const methods = [...new Set([...slowMethods, ...byMethod.keys(), ...vertex.methods])]
+    .slice(0, METHODS_MAX)
+    .map((method) => ({
+      name: method,
+      stats: isMeasured ? statsOf(byMethod.get(method) ?? []) : null,
+      isCause: slowMethods.includes(method),
+    }))
+  return {
+    ...{ id, kind, name, verdict, reason, stats: isMeasured ? statsOf(measured) : null },
+    methods: methods.sort(ascending((method) => method.name)),
+    instances: instances.sort(ascending(({ node }) => node)),
+    backlog: kind === 'group' ? vertex.backlog : null,
+  }
+}
+
+function statsOf(measured: readonly Measured[]): TrafficStats {
+  const { calls, perSecond, failed, refused, latency, own } = summarize(measured)
+  const rounded = (value: number): number => Math.round(100 * value) / 100
+  const time = (ms: number | undefined): number | null => (ms === undefined ? null : rounded(ms))
+  return {
+    perSecond: rounded(perSecond),
+    failedPercent: rounded((100 * failed) / Math.max(1, calls)),
+    refusedPercent: rounded((100 * refused) / Math.max(1, calls)),
+    ...{ meanMs: time(latency?.meanMs), p50Ms: time(latency?.p50Ms), p99Ms: time(latency?.p99Ms) },
+    ownMs: time(own?.meanMs),
+  }
+}
+
+function ascending<Item>(keyOf: (item: Item) => string): (a: Item, b: Item) => number {
+  return (a, b) => (keyOf(a) < keyOf(b) ? -1 : 1)
+}

@@ -1,0 +1,82 @@
+/** Adds up traffic rows from any number of nodes and seconds, and compares the totals with thresholds. */
+import { Percentiles } from '../node/diagnostics/percentiles.js'
+import type { FlatDurations, TrafficRow } from './traffic-samples.js'
+
+/** A row with the node that reported it. */
+export interface Measured {
+  readonly row: TrafficRow
+  readonly node: string
+  /** The time that all samples of the node cover together. */
+  readonly windowMs: number
+}
+
+export interface Summary {
+  /** Includes the failed and the refused calls. */
+  readonly calls: number
+  readonly perSecond: number
+  readonly failed: number
+  readonly passedOn: number
+  readonly refused: number
+  /** Undefined if no call was timed. */
+  readonly latency: Timing | undefined
+  readonly own: Timing | undefined
+}
+
+export interface Timing {
+  readonly count: number
+  readonly meanMs: number
+  readonly p50Ms: number
+  readonly p99Ms: number
+  /** The duration that the slowest tenth of the calls, and at least three calls, have reached. Otherwise it is 0. */
+  readonly tailMs: number
+}
+
+/** The thresholds are absolute, because the trouble may have begun before the command started. */
+const SLOW_TAIL_MS = 250
+const SLOW_MEDIAN_MS = 500
+/** Fewer calls than this may be chance, such as one pause of the garbage collector. */
+export const CALLS_MIN = 3
+const FAILING_SHARE = 0.05
+
+export function summarize(measured: readonly Measured[]): Summary {
+  const sum = (read: (each: Measured) => number): number => measured.reduce((total, each) => total + read(each), 0)
+  return {
+    calls: sum(({ row }) => row.count + row.refused),
+    perSecond: sum(({ row, windowMs }) => (1_000 * (row.count + row.refused)) / windowMs),
+    failed: sum(({ row }) => row.failed),
+    passedOn: sum(({ row }) => row.passedOn),
+    refused: sum(({ row }) => row.refused),
+    latency: timingOf(measured.map(({ row }) => row.latency)),
+    own: timingOf(measured.map(({ row }) => row.own)),
+  }
+}
+
+/** Returns how long the slow calls take, or undefined if too few calls are slow. */
+export function slowMsOf(timing: Timing | undefined): number | undefined {
+  if (timing === undefined || (timing.tailMs < SLOW_TAIL_MS && timing.p50Ms < SLOW_MEDIAN_MS)) return undefined
+  return timing.p50Ms >= SLOW_TAIL_MS ? timing.meanMs : timing.tailMs
+}
+
+/** Whether `count` failures among `calls` are more than chance. */
+export function isSignificant(count: number, calls: number, share: number = FAILING_SHARE): boolean {
+  return count >= CALLS_MIN ? count >= share * calls : count > 1 && count === calls
+}
+
+const histogram = new Percentiles()
+
+function timingOf(all: readonly FlatDurations[]): Timing | undefined {
+  let [count, sumMs] = [0, 0]
+  histogram.clear()
+  for (const durations of all) {
+    sumMs += durations.sumMs
+    for (let at = 0; at < durations.buckets.length; at += 2) {
+      const bucket = [durations.buckets[at] ?? 0, durations.buckets[at + 1] ?? 0] as const
+      histogram.merge([bucket])
+      count += bucket[1]
+    }
+  }
+  if (count === 0) return undefined
+  const at = (fraction: number): number => histogram.quantile(fraction) ?? 0
+  const tailMs = count < CALLS_MIN ? 0 : at(1 - (Math.max(CALLS_MIN, Math.ceil(count / 10)) - 0.5) / count)
+  return { count, meanMs: sumMs / count, p50Ms: at(0.5), p99Ms: at(0.99), tailMs }
+}
