@@ -2,6 +2,7 @@
  * Sorts the instances and the traffic rows of all nodes into a graph of services, consumer groups and processes.
  * shoal's own services are left out. `verdicts.ts` judges the graph, and `service-map.ts` turns it into a view.
  */
+import { patternProblem } from '../events/event-name.js'
 import { NO_GROUP, PatternTree } from '../events/pattern-tree.js'
 import type { Party } from '../node/diagnostics/traffic.js'
 import { isBuiltIn } from '../node/services/built-in.js'
@@ -138,7 +139,9 @@ class GraphBuilder {
     if (to.kind !== 'process') return void this.vertex(to.kind, to.name)?.served.push(measured)
     const process = this.#processOf(measured.node)
     const key = JSON.stringify([pattern, process])
-    if (this.#listenerKeys.has(key) || !this.#hasRoom(this.#listenerKeys, VERTICES_MAX)) return
+    // An invalid pattern could make matching expensive.
+    if (this.#listenerKeys.has(key) || patternProblem(pattern) !== undefined) return
+    if (!this.#hasRoom(this.#listenerKeys, VERTICES_MAX)) return
     this.#listenerKeys.add(key)
     this.#listeners.add({ pattern, group: NO_GROUP, process })
   }

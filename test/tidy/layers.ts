@@ -240,6 +240,7 @@ export const FOLDER_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   base: [],
   cli: [
     'cli/ui',
+    'events',
     'membership',
     'membership/net',
     'membership/seeds',
