@@ -17,6 +17,12 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.rpc_method }} is being called, but its service has no running instance"
+      - alert: ShoalGroupWithoutMember
+        expr: sum by (messaging_consumer_group_name) (shoal_events_without_member) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value | humanize }} events wait for the consumer group {{ $labels.messaging_consumer_group_name }}, which has no member"
       - alert: ShoalOverloaded
         expr: >
           sum by (rpc_method) (rate(rpc_client_call_duration_seconds_count{rpc_status_code="OVERLOADED"}[5m]))

@@ -7,6 +7,9 @@ import { utf8Encode } from './bytes.js'
 /** The wire has one byte for the length of a name. */
 export const NAME_BYTES_MAX = 255
 
+/** The built-in service through which a node receives events. */
+export const EVENTS_SERVICE = 'shoal.events'
+
 /** Returns why a name is invalid, such as "must not be empty", or undefined if it is valid. */
 export function nameProblem(name: unknown): string | undefined {
   if (typeof name !== 'string') return `must be a string, got ${describe(name)}`

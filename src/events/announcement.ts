@@ -9,7 +9,7 @@ import type { ServiceMeta } from '../registry/index.js'
 import { patternProblem } from './event-name.js'
 import { NO_GROUP, type PatternEntry } from './pattern-tree.js'
 
-export const EVENTS_SERVICE = 'shoal.events'
+export { EVENTS_SERVICE } from '../base/names.js'
 
 /** The maximum number of distinct pairs of pattern and group that one node can announce. */
 const SUBSCRIPTIONS_MAX = 10_000

@@ -64,6 +64,10 @@ export class Backlogs {
     return backlog !== undefined && backlog.queue.size > 0 && !backlog.isAnswering
   }
 
+  *queued(): Generator<QueuedEvent> {
+    for (const { queue } of this.#byNode.values()) for (const { value } of queue) yield value
+  }
+
   /** Queues an event, or returns false if the queue of its node is full. The bytes are copied. */
   tryAdd(event: QueuedEvent): boolean {
     const backlog = this.#byNode.get(event.node) ?? emptyBacklog()

@@ -4,7 +4,15 @@
  */
 import { invalidArgument } from '../base/errors.js'
 import { describe } from '../base/names.js'
-import { type Contract, type ContractEvent, checkEventData, isContract, Load } from '../rpc/index.js'
+import {
+  type Contract,
+  type ContractEvent,
+  checkEventData,
+  type EndedWork,
+  isContract,
+  Load,
+  type Rpc,
+} from '../rpc/index.js'
 import { EVENTS_SERVICE } from './announcement.js'
 import type { DeadLetterHook } from './dead-letters.js'
 import { eventNameProblem, patternProblem } from './event-name.js'
@@ -17,6 +25,8 @@ import {
 } from './event-options.js'
 import { withValidation } from './event-validation.js'
 import { FairSlots } from './fair-slots.js'
+import { type GroupBacklog, sumByGroup } from './group-backlogs.js'
+import { NO_GROUP } from './pattern-tree.js'
 import { Publisher, type PublisherParts } from './publisher.js'
 import type { Receipt } from './receipt.js'
 import { type DeliveryHandler, Subscribers, type SubscribersParts, type Subscription } from './subscribers.js'
@@ -63,8 +73,16 @@ export type PublishInSpan = <Result>(
   send: (headers: PublishOptions['headers']) => Promise<Result>,
 ) => Promise<Result>
 
+/** Observes events for the service map. The group of subscribers without a group is the empty string. */
+export interface EventListener {
+  /** Called for each group that a published event was meant for. */
+  published(event: string, group: string, work: EndedWork): void
+  /** A subscriber at its concurrency limit has refused an event that its publisher does not keep. */
+  refused(pattern: string, group: string): void
+}
+
 interface EventsParts extends Omit<PublisherParts, 'rpc'>, Omit<SubscribersParts, 'rpc'> {
-  readonly rpc: PublisherParts['rpc'] & SubscribersParts['rpc']
+  readonly rpc: PublisherParts['rpc'] & SubscribersParts['rpc'] & Pick<Rpc, 'watch'>
   readonly publishInSpan?: PublishInSpan | undefined
   /** A lower bound for the timeouts of `publish` and `subscribe`. Default 0. */
   readonly timeoutMsMin?: number | undefined
@@ -78,10 +96,13 @@ export class Events {
   readonly #timeoutMsMin: number
   readonly #publisher: Publisher
   readonly #subscribers: Subscribers
+  readonly #rpc: EventsParts['rpc']
+  #listener: EventListener | undefined
 
   constructor(parts: EventsParts) {
     this.#publishInSpan = parts.publishInSpan ?? ((_event, headers, send) => send(headers))
     this.#publisher = new Publisher(parts, (event, group) => this.#subscribers.hasMember(event, group))
+    this.#rpc = parts.rpc
     this.#now = parts.clock.monotonicMs
     this.#timeoutMsMin = parts.timeoutMsMin ?? 0
     const { canAdopt, adopt } = this.#publisher.adoption
@@ -106,7 +127,8 @@ export class Events {
     // Waiting until new local subscribers are announced gets them the event even if `subscribe` was not awaited.
     const { announcing } = this.#subscribers
     if (announcing !== undefined) await announcing
-    const receipt = await this.#publishInSpan(event, options.headers, (headers) =>
+    const end = this.#listener === undefined ? undefined : this.#rpc.watch.begin()
+    const publishing = this.#publishInSpan(event, options.headers, (headers) =>
       this.#publisher.publish({
         event,
         data: checked,
@@ -114,7 +136,46 @@ export class Events {
         options: { ...this.#withLongTimeout(options), headers },
       }),
     )
+    if (end !== undefined) {
+      publishing.then(
+        (receipt) => this.#reportReceipt(event, receipt, end(undefined)),
+        (error: unknown) => this.#reportRejection(event, neededGroups, end(error)),
+      )
+    }
+    const receipt = await publishing
     return options.receipt === true ? receipt : receipt.taken
+  }
+
+  #reportReceipt(event: string, { taken, groups, missed }: Receipt, work: EndedWork): void {
+    const accepted = taken > groups.length ? [...groups, NO_GROUP] : groups
+    const failed = new Set(missed.map(({ group = NO_GROUP }) => group))
+    for (const group of new Set([...accepted, ...failed]))
+      this.#listener?.published(event, group, { ...work, isFailed: failed.has(group) })
+  }
+
+  #reportRejection(event: string, neededGroups: readonly string[] | undefined, work: EndedWork): void {
+    for (const group of new Set([...this.#publisher.groupsOf(event), ...(neededGroups ?? [])]))
+      this.#listener?.published(event, group, work)
+  }
+
+  /** Reports to the listener until the returned function is called. There is one listener at a time. */
+  listen(listener: EventListener): () => void {
+    this.#listener = listener
+    this.#subscribers.onBusy = ({ pattern, group }) => listener.refused(pattern, group)
+    return () => {
+      this.#listener = undefined
+      this.#subscribers.onBusy = undefined
+    }
+  }
+
+  /** Returns the consumer groups that have members or waiting events on this node. */
+  groups(): GroupBacklog[] {
+    return sumByGroup([...this.#subscribers.backlogParts(), ...this.#publisher.backlogParts()])
+  }
+
+  /** The number of event handlers that are running. */
+  get running(): number {
+    return this.#subscribers.running
   }
 
   /** See `ShoalNode.subscribe`. */

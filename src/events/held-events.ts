@@ -99,6 +99,13 @@ export interface DeliveryProgress {
   readonly emptyMs: number
 }
 
+interface WaitingEvents {
+  readonly event: string
+  readonly group: string
+  readonly count: number
+  readonly keptMs: number
+}
+
 interface GroupQueue {
   readonly key: string
   readonly event: string
@@ -136,6 +143,17 @@ export class HeldEvents {
   /** The held events, oldest first. */
   get entries(): ReadonlySet<HeldEntry> {
     return this.#all
+  }
+
+  /** Lists the events that no member is handling now, with the time for which they are kept without a member. */
+  *waiting(): Generator<WaitingEvents> {
+    const now = this.#parts.clock.monotonicMs()
+    for (const { event, group, waiting, lastSeenAt } of this.#queues.values()) {
+      const keptMs = Math.max(0, lastSeenAt + EMPTY_GROUP_RETENTION_MS - now)
+      if (waiting.size > 0) yield { event, group, count: waiting.size, keptMs }
+    }
+    for (const { event, group } of this.#backoffs.keys())
+      yield { event, group, count: 1, keptMs: EMPTY_GROUP_RETENTION_MS }
   }
 
   hasCapacity(count: number, bytesEach: number): boolean {

@@ -22,6 +22,7 @@ import { DropCounter, publicGroupName } from './drop-counter.js'
 import { decodeData, encodeData } from './event-data.js'
 import { DEFAULT_TIMEOUT_MS, type PublishOptions } from './event-options.js'
 import { EventTransfer, type EventTransferParts } from './event-transfer.js'
+import type { BacklogPart } from './group-backlogs.js'
 import { chooseMember, type MemberChoiceParts } from './group-member.js'
 import { awaitedGroups, HandledWait, type WaitOptions } from './handled-wait.js'
 import { HeldEvents } from './held-events.js'
@@ -129,6 +130,25 @@ export class Publisher {
   /** The number of held events. */
   get held(): number {
     return this.#held.entries.size
+  }
+
+  /** Returns the groups whose subscriptions match the event. */
+  groupsOf(event: string): string[] {
+    return [...this.#index.match(event).keys()]
+  }
+
+  /** Lists the events that wait on this node for consumer groups. */
+  *backlogParts(): Generator<BacklogPart> {
+    let targets: ReadonlyMap<string, GroupTargets> | undefined
+    let matched: string | undefined
+    for (const { event, group, count, keptMs } of this.#held.waiting()) {
+      if (event !== matched) targets = this.#index.match(event)
+      matched = event
+      if (targets?.get(group)?.nodes.length) yield { group, event, held: count }
+      else yield { group, event, held: count, heldWithoutMember: count, expiresInMs: keptMs }
+    }
+    for (const { event, groups } of this.#backlogs.queued())
+      for (const group of groups) if (group !== NO_GROUP) yield { group, event, held: 1 }
   }
 
   /**

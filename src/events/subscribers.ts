@@ -18,6 +18,7 @@ import { type AnnouncedSubscription, encodeSubscriptions } from './announcement.
 import type { DeliveryReply } from './delivery.js'
 import { eventNameProblem } from './event-name.js'
 import type { FairSlots } from './fair-slots.js'
+import type { BacklogPart } from './group-backlogs.js'
 import { isCausedByEvent } from './loop-detector.js'
 import { NO_GROUP, PatternTree } from './pattern-tree.js'
 import { type SubscriptionHint, withHint } from './subscription-hint.js'
@@ -81,6 +82,7 @@ interface IncomingEvent {
 }
 
 export interface Subscriber extends AnnouncedSubscription, Startable {
+  readonly group: string
   readonly maxInFlight: number
   readonly slots: FairSlots
 }
@@ -96,12 +98,15 @@ export class Subscribers {
   /** The latest announcement, until the registry has been updated. Never rejects. */
   #latestAnnouncement: Promise<void> | undefined
   #queued = 0
+  readonly #queuedByGroup = new Map<string, number>()
   #version = 0
   #isLeaving = false
   #areGroupsPaused = false
   #hintTimer: Timer | undefined
   taken = 0
   refused = 0
+  /** Receives each subscriber that is too busy for an event which its publisher does not keep. */
+  onBusy: ((subscriber: Subscriber) => void) | undefined
 
   constructor(parts: SubscribersParts) {
     this.#parts = parts
@@ -154,6 +159,20 @@ export class Subscribers {
   /** Whether this node has a member of the group that matches the event. */
   hasMember(event: string, group: string): boolean {
     return this.#tree.find(event).has(group)
+  }
+
+  /** The number of handlers that are running. */
+  get running(): number {
+    let running = 0
+    for (const { load } of this.#all) running += load.count
+    return running
+  }
+
+  /** Lists the members of consumer groups, and the events that are queued for them. */
+  *backlogParts(): Generator<BacklogPart> {
+    for (const { group, pattern, load } of this.#all)
+      if (group !== NO_GROUP) yield { group, event: pattern, members: 1, running: load.count }
+    for (const [group, queued] of this.#queuedByGroup) if (group !== NO_GROUP) yield { group, queued }
   }
 
   close(): void {
@@ -289,10 +308,19 @@ export class Subscribers {
         `${queueLimit} events published by this node are already queued for its own subscribers`,
       ]
     }
-    this.#queued++
+    this.#countQueued(incoming, 1)
     await this.#parts.rpc.turn()
-    this.#queued--
+    this.#countQueued(incoming, -1)
     return this.#dispatch(incoming)
+  }
+
+  #countQueued({ groups }: IncomingEvent, change: number): void {
+    this.#queued += change
+    for (const group of groups) {
+      const count = (this.#queuedByGroup.get(group) ?? 0) + change
+      if (count > 0) this.#queuedByGroup.set(group, count)
+      else this.#queuedByGroup.delete(group)
+    }
   }
 
   /** Starts every matching ungrouped subscriber and one member of each addressed group, and builds the reply. */
@@ -351,6 +379,7 @@ export class Subscribers {
     const publisher = call.caller.node
     if (!slots.hasSlotFor(publisher)) {
       this.refused++
+      if (retry === undefined) this.onBusy?.(subscriber)
       return `a subscriber of '${pattern}' is at its concurrency limit (maxInFlight is ${maxInFlight})`
     }
     const args = [data, event, { id, retry: retry ?? 0 } satisfies EventDelivery]

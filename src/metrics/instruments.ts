@@ -17,6 +17,7 @@ export interface NodeState {
   readonly probes: DurationHistogram
   readonly rpc: RpcStats
   readonly events: EventStats
+  readonly backlogs: ReadonlyMap<string, Backlog>
   readonly membership: MembershipStats
   readonly members: readonly Member[]
   /** The number of member state transitions, by new state. */
@@ -32,6 +33,12 @@ export interface NodeState {
   readonly loopLagMs: number
   /** The memory of the process. `used` is the fraction of its limit, from 0 to 1. */
   readonly memory: { readonly residentBytes: number; readonly used: number }
+}
+
+/** The events that wait on a node for one consumer group. */
+export interface Backlog {
+  readonly waiting: number
+  readonly withoutMember: number
 }
 
 /** One sample of a counter or gauge. */
@@ -140,6 +147,14 @@ export const INSTRUMENTS: readonly Instrument[] = [
     'shoal.events.held',
     'Events kept by this publisher until a consumer group with retries handles them.',
     ({ events }) => single(events.held),
+  ),
+  gauge('shoal.events.waiting', 'Events on this node that wait for a handler of a consumer group.', ({ backlogs }) =>
+    byGroup(backlogs, 'waiting'),
+  ),
+  gauge(
+    'shoal.events.without_member',
+    'Events kept by this publisher for a consumer group that has no member.',
+    ({ backlogs }) => byGroup(backlogs, 'withoutMember'),
   ),
   counter(
     'shoal.events.received',
@@ -254,6 +269,13 @@ function single(value: number): readonly Reading[] {
 
 function byLabel(label: string, values: Readonly<Record<string, number>>): readonly Reading[] {
   return Object.entries(values).map(([name, value]) => ({ value, attributes: { [label]: name } }))
+}
+
+function byGroup(backlogs: NodeState['backlogs'], count: keyof Backlog): readonly Reading[] {
+  return Array.from(backlogs, ([group, backlog]) => ({
+    value: backlog[count],
+    attributes: { 'messaging.consumer.group.name': group },
+  }))
 }
 
 function sum(some: Readonly<Record<string, number>>, more: Readonly<Record<string, number>>): Record<string, number> {

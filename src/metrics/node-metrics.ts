@@ -5,13 +5,13 @@
 import type { Clock } from '../base/clock.js'
 import { Counters } from '../base/counters.js'
 import { isShoalError } from '../base/errors.js'
-import type { EventStats } from '../events/index.js'
+import type { Events } from '../events/index.js'
 import type { MemberEvent, Membership } from '../membership/index.js'
 import type { Rpc } from '../rpc/index.js'
 import { CallSeries, OTHER } from './call-series.js'
 import { instrumentOf, type Metric } from './custom-metric.js'
 import { DurationHistogram } from './histogram.js'
-import { HISTOGRAMS, INSTRUMENTS, type Instrument, type NodeState } from './instruments.js'
+import { type Backlog, HISTOGRAMS, INSTRUMENTS, type Instrument, type NodeState } from './instruments.js'
 import { RecentLag } from './loop-lag.js'
 import { type MeterLike, type MeterRegistration, registerInstruments } from './meter.js'
 import { prometheusText } from './prometheus-text.js'
@@ -22,7 +22,7 @@ export interface MetricsSources {
   readonly clock: Clock
   readonly rpc: Rpc
   readonly membership: Membership
-  readonly events: { stats(): EventStats }
+  readonly events: Pick<Events, 'stats' | 'groups'>
   readonly countInstances: (service: string) => number
   /**
    * Whether the service was stopped deliberately. Its instance count is then omitted, because a 0 would trigger an
@@ -36,7 +36,10 @@ export interface MetricsSources {
 
 /** The maximum number of services whose instances are counted, in addition to the node's own services. */
 const SERVICES_MAX = 200
+/** The maximum number of consumer groups that are reported by name. */
+const GROUPS_MAX = 200
 const LAG_PERIOD_MS = 30_000
+const NO_BACKLOG: Backlog = { waiting: 0, withoutMember: 0 }
 const CHANGES: ReadonlySet<string> = new Set(['join', 'alive', 'suspect', 'dead', 'leave'])
 
 interface Collectors {
@@ -52,6 +55,7 @@ export class NodeMetrics {
   readonly #changes = new Counters()
   readonly #faults = new Counters()
   readonly #services = new Set<string>()
+  readonly #groups = new Set<string>()
   readonly #instruments: Instrument[] = [...INSTRUMENTS]
   #collectors: Collectors | undefined
   #isClosed = false
@@ -122,6 +126,18 @@ export class NodeMetrics {
     return { calls, probes, meter, registrations, lag: new RecentLag(clock, LAG_PERIOD_MS) }
   }
 
+  /** A group stays listed with 0 after its backlog has gone, because OpenTelemetry would keep exporting its last value. */
+  #backlogs(): NodeState['backlogs'] {
+    const backlogs = new Map<string, Backlog>(Array.from(this.#groups, (group) => [group, NO_BACKLOG]))
+    for (const { group, held, queued, heldWithoutMember } of this.#sources.events.groups()) {
+      const name = this.#groups.size < GROUPS_MAX || this.#groups.has(group) ? group : OTHER
+      const { waiting, withoutMember } = backlogs.get(name) ?? NO_BACKLOG
+      this.#groups.add(name)
+      backlogs.set(name, { waiting: waiting + held + queued, withoutMember: withoutMember + heldWithoutMember })
+    }
+    return backlogs
+  }
+
   #state(): NodeState {
     const { calls, probes, lag } = this.#ensureStarted()
     const { version, rpc, membership, events, countInstances, isEnded, services } = this.#sources
@@ -135,6 +151,7 @@ export class NodeMetrics {
       memory: this.#sources.memory(),
       rpc: rpc.stats(),
       events: events.stats(),
+      backlogs: this.#backlogs(),
       membership: membership.stats(),
       members: membership.members(),
       changes: this.#changes.snapshot(),

@@ -13,6 +13,7 @@ import { memoryUsage } from './diagnostics/process-usage.js'
 import { Reporter } from './diagnostics/report.js'
 import { StatsHistory } from './diagnostics/stats-history.js'
 import { statsModule } from './diagnostics/stats-service.js'
+import { TrafficMeter } from './diagnostics/traffic-meter.js'
 import { DrainHooks } from './drain-hooks.js'
 import { RecordHandover } from './handover.js'
 import type { HealthEndpoint } from './health-endpoint.js'
@@ -85,8 +86,8 @@ export function createRunningParts(parts: StartedParts): RunningParts {
     memory: memoryUsage,
   })
   emitter.on('member', metrics.handleMember)
-  const minute = new StatsHistory(parts)
-  const report = new Reporter({ clock, rpc, registry, membership, minute, control: controlAccess(options) })
+  const minute = new StatsHistory({ clock, rpc, events })
+  const report = new Reporter({ clock, rpc, registry, membership, events, minute, control: controlAccess(options) })
   emitter.on('member', report.losses.handleMember)
   emitter.on('service', report.losses.handleService)
   emitter.onFault = (error) => {
@@ -113,6 +114,7 @@ export function createRunningParts(parts: StartedParts): RunningParts {
     setTimer,
     whyMissing: () => link.whyAlone(),
   })
-  const statsFunctions = statsModule({ ...parts, minute, report })
+  const traffic = new TrafficMeter({ clock, rpc, events, registry })
+  const statsFunctions = statsModule({ ...parts, events, minute, report, traffic })
   return { services, events, waiter, metrics, lifecycle, nodeClock, leaveHooks, drainHooks, handover, statsFunctions }
 }

@@ -67,4 +67,6 @@ export type { RpcOptions } from './wiring.js'
 // The exports below are for the other modules of shoal.
 
 /** @internal */
+export type { EndedWork, HandledCall, HandlerOwner } from './call-watch.js'
+/** @internal */
 export { outsideRequest } from './serving/current-call.js'

@@ -19,6 +19,7 @@ import type {
 } from './api/call-options.js'
 import type { ServiceRef } from './api/call-types.js'
 import type { Contract } from './api/contract.js'
+import { CallWatch } from './call-watch.js'
 import type { NodeResult } from './calls/call.js'
 import type { CallObserver } from './calls/call-instrumentation.js'
 import type { CallFunction, CallsStats } from './calls/calls.js'
@@ -50,6 +51,8 @@ export class Rpc {
   readonly call: CallFunction<ModuleCallOptions, Promise<unknown>>
   readonly streamCb: CallFunction<StreamCbOptions, AsyncGenerator<unknown, void, undefined>>
   readonly services: ServiceTable
+  /** @internal */
+  readonly watch: CallWatch
   readonly #bind: HostPort
   readonly #parts: RpcParts
   #closing: Promise<void> | undefined
@@ -65,6 +68,8 @@ export class Rpc {
     this.#bind = options.bind
     this.#parts = wireRpc(options)
     this.services = this.#parts.services
+    const { clock, instrumentation, instrumented } = this.#parts
+    this.watch = new CallWatch(clock.monotonicMs, instrumentation, instrumented)
     const { callCb, remote, callCbAll, call, streamCb } = this.#parts.calls
     this.callCb = callCb
     this.remote = remote

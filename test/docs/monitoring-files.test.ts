@@ -37,6 +37,7 @@ beforeAll(async () => {
   const node = await net.node()
   const Users = defineService('users', { version: '1.0.0', errors: { NO_USER: z.string() } }, { get: method() })
   await net.run(node.provide(Users, { get: () => Promise.reject(Users.errors.NO_USER('7')) }))
+  await net.run(node.subscribe('users.added', () => {}, { group: 'mail' }))
   node.metrics()
   for (const name of ['get', 'none']) await net.run(node.callCb('users', name, []).catch(() => {}))
   await net.run(runOnce(node, 'report:1', () => {}))

@@ -15,6 +15,19 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, shoal_service: users }
             exp_annotations: { summary: No instance of users is running }
+  # The only member of the group `mail` is gone for good, and the only member of `audit` restarts.
+  - interval: 1m
+    input_series:
+      - { series: 'shoal_events_without_member{messaging_consumer_group_name="mail", instance="a"}', values: 0x4 200x5 }
+      - { series: 'shoal_events_without_member{messaging_consumer_group_name="mail", instance="b"}', values: 0x4 1x5 }
+      - { series: 'shoal_events_without_member{messaging_consumer_group_name="audit", instance="a"}', values: 0x4 9 0x4 }
+    alert_rule_test:
+      - { eval_time: 5m, alertname: ShoalGroupWithoutMember }
+      - eval_time: 6m
+        alertname: ShoalGroupWithoutMember
+        exp_alerts:
+          - exp_labels: { severity: critical, messaging_consumer_group_name: mail }
+            exp_annotations: { summary: "201 events wait for the consumer group mail, which has no member" }
   # The last instance of a service leaves, and is replaced soon or never. Calls to unknown service names do not count.
   - interval: 30s
     input_series:

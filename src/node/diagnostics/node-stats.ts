@@ -1,5 +1,6 @@
 /** Takes snapshots of a node's call counters, and computes the stats of the interval between two snapshots. */
 import type { Clock } from '../../base/clock.js'
+import { EVENTS_SERVICE, type Events } from '../../events/index.js'
 import { type CallCounts, type Rpc, sumOf, type Tally } from '../../rpc/index.js'
 import { VERSION } from '../version.js'
 import { type LoopTimes, loopTimes, loopUtilization, memoryUsage } from './process-usage.js'
@@ -14,7 +15,7 @@ export interface NodeStats {
   readonly version: string
   /** The node's wall clock, in ms since 1970. */
   readonly at: number
-  /** Incoming calls, including streams. */
+  /** Incoming calls, including streams and runs of event handlers. */
   readonly callsPerSecond: number
   /** The median duration of incoming calls, excluding streams, or `null` if there were none. */
   readonly p50Ms: number | null
@@ -47,6 +48,7 @@ export interface NodeStats {
 export interface CounterSources {
   readonly clock: Clock
   readonly rpc: Rpc
+  readonly events: Pick<Events, 'running'>
 }
 
 export interface CounterSnapshot {
@@ -74,7 +76,9 @@ export function snapshotCounters({ clock, rpc }: CounterSources): CounterSnapsho
  * Computes the stats that counters can provide. Percentiles and event loop lag are left empty. `now` must have just
  * been taken, because current values such as memory are added.
  */
-export function statsBetween(before: CounterSnapshot, now: CounterSnapshot, { clock, rpc }: CounterSources): NodeStats {
+export function statsBetween(before: CounterSnapshot, now: CounterSnapshot, sources: CounterSources): NodeStats {
+  const { clock, rpc, events } = sources
+  const { services } = rpc
   const rate = (side: 'served' | 'made', count: keyof CallCounts): number =>
     (1_000 * (now[side][count] - before[side][count])) / Math.max(1, now.at - before.at)
   const memory = memoryUsage()
@@ -85,7 +89,8 @@ export function statsBetween(before: CounterSnapshot, now: CounterSnapshot, { cl
     p50Ms: null,
     p99Ms: null,
     refusedPerSecond: rate('served', 'refused'),
-    inFlight: rpc.services.inFlight - rpc.services.running(NODE_MODULE),
+    // A call that carries an event may wait for the event's handler, and only the handler counts.
+    inFlight: services.inFlight - services.running(NODE_MODULE) - services.running(EVENTS_SERVICE) + events.running,
     loopLagMs: 0,
     failedPerSecond: rate('served', 'failed'),
     madePerSecond: rate('made', 'calls'),

@@ -3,6 +3,7 @@
  * report. The fields of `NodeReport` are part of the wire protocol.
  */
 import { isShoalError } from '../../base/errors.js'
+import type { Events } from '../../events/index.js'
 import type { Rpc } from '../../rpc/index.js'
 import type { ControlAccess } from '../operators.js'
 import { type Death, DeathLog, type DeathLogSources, type LostInstance } from './death-log.js'
@@ -38,6 +39,7 @@ export interface NodeReport {
 
 export interface ReportSources extends DeathLogSources {
   readonly rpc: Rpc
+  readonly events: Pick<Events, 'groups'>
   readonly minute: StatsHistory
   readonly control: ControlAccess
 }
@@ -73,6 +75,7 @@ export class Reporter {
       limits: limitsOf(descriptorUsage()),
       expiring: rpc.expiring(),
       control: this.#sources.control,
+      groups: this.#sources.events.groups(),
     }
   }
 }

@@ -57,8 +57,8 @@ export class StatsHistory {
   readonly #samples: Sample[]
   #latest: CounterSnapshot
 
-  constructor({ clock, rpc }: CounterSources) {
-    this.#sources = { clock, rpc }
+  constructor({ clock, rpc, events }: CounterSources) {
+    this.#sources = { clock, rpc, events }
     this.#latest = snapshotCounters(this.#sources)
     this.#samples = [{ reading: this.#latest, counts: new Map(), stats: undefined }]
     this.#timer = clock.setInterval(() => this.#takeSample(), INTERVAL_MS)

@@ -6,20 +6,22 @@ import { formatHostPort } from '../../base/address.js'
 import type { Clock } from '../../base/clock.js'
 import { invalidArgument } from '../../base/errors.js'
 import { describe } from '../../base/names.js'
+import { EVENTS_SERVICE } from '../../events/index.js'
 import type { Membership } from '../../membership/index.js'
 import { hasRun } from '../../metrics/call-series.js'
 import { LoopLag } from '../../metrics/loop-lag.js'
-import { currentCall, type Rpc } from '../../rpc/index.js'
-import { NODE_MODULE, type NodeStats, snapshotCounters, statsBetween } from './node-stats.js'
+import { currentCall } from '../../rpc/index.js'
+import { type CounterSources, NODE_MODULE, type NodeStats, snapshotCounters, statsBetween } from './node-stats.js'
 import { Percentiles } from './percentiles.js'
 import type { NodeReport, Reporter } from './report.js'
 import type { StatsHistory } from './stats-history.js'
+import type { StatsRequest } from './traffic.js'
+import type { TrafficMeter } from './traffic-meter.js'
 
 export { NODE_MODULE, type NodeStats }
 
-export interface StatsSources {
-  readonly clock: Clock
-  readonly rpc: Rpc
+export interface StatsSources extends CounterSources {
+  readonly traffic: TrafficMeter
   readonly membership: Pick<Membership, 'onPacket'>
   readonly minute: StatsHistory
   readonly report: Reporter
@@ -31,7 +33,7 @@ const ADDRESSES_MAX = 1_000
 /** Creates the methods of the module. Their names are part of the wire protocol. */
 export function statsModule(sources: StatsSources): {
   /** Streams the node's stats. Each item covers the interval since the previous item. */
-  readonly figures: (intervalMs?: number) => AsyncGenerator<NodeStats, void, undefined>
+  readonly figures: (intervalMs?: number, request?: StatsRequest) => AsyncGenerator<NodeStats, void, undefined>
   /** Returns the stats of the last minute in intervals of 5 s, oldest first and without percentiles. */
   readonly recent: () => NodeStats[]
   /** Returns recent failures and resource usage, for `shoal doctor`. */
@@ -40,9 +42,9 @@ export function statsModule(sources: StatsSources): {
   readonly heard: (forMs?: number) => Promise<readonly string[]>
 } {
   return {
-    async *figures(intervalMs = INTERVAL_MS.default) {
+    async *figures(intervalMs = INTERVAL_MS.default, request = {}) {
       checkPeriod(intervalMs)
-      yield* streamStats(sources, intervalMs)
+      yield* streamStats(sources, intervalMs, request?.traffic === true)
     },
     recent: () => sources.minute.stats(),
     report: () => sources.report.build(),
@@ -69,16 +71,22 @@ function stopSignalsOf(call: ReturnType<typeof currentCall>): readonly AbortSign
   return call === undefined ? [] : [call.signal, call.drainSignal]
 }
 
-async function* streamStats(sources: StatsSources, intervalMs: number): AsyncGenerator<NodeStats, void> {
+async function* streamStats(
+  sources: StatsSources,
+  intervalMs: number,
+  withTraffic: boolean,
+): AsyncGenerator<NodeStats, void> {
   const { clock, rpc } = sources
   const [served, made] = [new Percentiles(), new Percentiles()]
   const lag = new LoopLag(clock)
-  const stopServed = rpc.onServed((ms, { service, output }, error) => {
-    if (hasRun(error) && output === undefined && service !== NODE_MODULE) served.add(ms)
+  const stopServed = rpc.onServed((ms, { service, output, eventHandler }, error) => {
+    const carriesEvent = service === EVENTS_SERVICE && eventHandler === undefined
+    if (hasRun(error) && output === undefined && service !== NODE_MODULE && !carriesEvent) served.add(ms)
   })
   const stopMade = rpc.onCalled((ms, { service, stream, cast }) => {
     if (stream !== true && !cast && service !== NODE_MODULE) made.add(ms)
   })
+  const traffic = withTraffic ? sources.traffic.tryOpen() : undefined
   const stopSignals = stopSignalsOf(currentCall())
   const isStopped = (): boolean => stopSignals.some(({ aborted }) => aborted)
   let before = snapshotCounters(sources)
@@ -94,6 +102,7 @@ async function* streamStats(sources: StatsSources, intervalMs: number): AsyncGen
         madeP50Ms: made.quantile(0.5) ?? null,
         madeP99Ms: made.quantile(0.99) ?? null,
         loopLagMs: lag.take(),
+        ...(traffic && { traffic: traffic.take() }),
       }
       served.clear()
       made.clear()
@@ -103,6 +112,7 @@ async function* streamStats(sources: StatsSources, intervalMs: number): AsyncGen
   } finally {
     stopServed()
     stopMade()
+    traffic?.close()
     lag.close()
   }
 }

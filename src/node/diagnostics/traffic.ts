@@ -3,7 +3,10 @@
  * `figures(intervalMs, { traffic: true })`, and finds it in the field `traffic` of each item. Released versions ignore
  * the request. The field names are part of the wire protocol.
  */
+import type { GroupBacklog } from '../../events/index.js'
 import type { DurationBuckets } from './percentiles.js'
+
+export type { GroupBacklog }
 
 /** The second argument of `figures`. */
 export interface StatsRequest {
@@ -31,7 +34,7 @@ export interface Durations {
 /** The calls of one method, or the runs of one event handler, that ended in the interval. */
 export interface ServedTraffic {
   readonly by: Party
-  /** The method, or the subscription pattern of an event handler. */
+  /** The method, or the subscription pattern of an event handler. In a crowded list, further names share `_OTHER`. */
   readonly method: string
   /** Includes failed calls, and excludes refused calls. */
   readonly count: number
@@ -57,27 +60,8 @@ export interface EdgeTraffic {
   readonly count: number
   /** Includes calls that were refused, timed out or found no instance, and events that the group did not accept. */
   readonly failed: number
-  /** For events, the duration of `publish`. Streams and long polls are not timed. */
+  /** For events, the duration of `publish`. Streams are not timed. */
   readonly latency: Durations
-}
-
-/** A consumer group that has members on this node, or for which this node holds events. */
-export interface GroupBacklog {
-  readonly group: string
-  /** The patterns of the members on this node, and the names of the events held here. At most ten are listed. */
-  readonly events: readonly string[]
-  /** The number of subscriptions on this node. */
-  readonly members: number
-  /** The events that this node holds as their publisher, and that no member is handling now. */
-  readonly held: number
-  /** How many of `held` match no member in the cluster, as far as this node knows. */
-  readonly heldWithoutMember: number
-  /** The events that have arrived on this node, and whose handler has not started. */
-  readonly queued: number
-  /** The handlers that are running on this node. */
-  readonly running: number
-  /** The time until this node gives up the first of `heldWithoutMember`, or `null` if there are none. */
-  readonly expiresInMs: number | null
 }
 
 export interface Traffic {

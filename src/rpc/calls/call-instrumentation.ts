@@ -9,7 +9,7 @@ import type { CallRequest } from '../api/call-request.js'
 import type { ServedListener, ServeInSpan } from '../serving/instrumented-services.js'
 import { NO_HEADERS } from '../wire/envelope.js'
 import { type Headers, tryAddHeader } from '../wire/headers.js'
-import { type Call, type EndCall, type MakeCall, notifyingEnd } from './call.js'
+import { type Call, type EndCall, type EndCallWithResult, type MakeCall, notifyingEnd } from './call.js'
 
 /** The hooks through which the metrics of a node observe its calls. They must not throw. */
 export interface CallObserver {
@@ -60,10 +60,19 @@ export interface CallSpans {
   readonly served: ServeInSpan
 }
 
+/** Follows outgoing calls from their start, in the async context of the code that makes them. */
+export interface CallWatcher {
+  /** Returns the function that receives the outcome, or undefined if the call is of no interest. */
+  called(call: Call): EndCallWithResult | undefined
+  /** The caller reads the next item of a stream. Returns a promise with the same outcome as `step`. */
+  reading<Step>(step: Promise<Step>): Promise<Step>
+}
+
 const calls: TracingChannel<unknown, CallTrace> = tracingChannel('shoal:rpc:call')
 
 export class CallInstrumentation {
   observer: Pick<CallObserver, 'attempted'> | undefined
+  watcher: CallWatcher | undefined
   #listeners: readonly CallObserver['called'][] = []
   readonly #now: () => number
   readonly #spans: CallSpans | undefined
@@ -82,7 +91,9 @@ export class CallInstrumentation {
   }
 
   get isIdle(): boolean {
-    return this.#listeners.length === 0 && this.#spans === undefined && !calls.hasSubscribers
+    return (
+      this.#listeners.length === 0 && this.watcher === undefined && this.#spans === undefined && !calls.hasSubscribers
+    )
   }
 
   run(call: Call, make: MakeCall): Promise<unknown> {
@@ -90,10 +101,12 @@ export class CallInstrumentation {
     const startedAt = this.#now()
     const trace = spans === undefined && !calls.hasSubscribers ? undefined : new TracedCall(call)
     const endSpan = trace === undefined ? undefined : spans?.called(trace)
+    const endWatch = this.watcher?.called(call)
     const answer = trace === undefined ? make(call) : traced(trace, make)
-    if (endSpan === undefined && this.#listeners.length === 0) return answer
-    const end: EndCall = (error) => {
+    if (endSpan === undefined && endWatch === undefined && this.#listeners.length === 0) return answer
+    const end: EndCallWithResult = (error, value) => {
       endSpan?.(error)
+      endWatch?.(error, value)
       for (const listener of this.#listeners) listener(this.#now() - startedAt, call, error)
     }
     return notifyingEnd(answer, end, call.onStreamEnd)

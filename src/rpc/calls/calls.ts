@@ -307,7 +307,7 @@ export class Calls {
         return this.#begin(spec, () => this.#openStream(checked, retry))
       },
     })
-    return new StreamHandle(stream)
+    return new StreamHandle(stream, this.#options.instrumentation)
   }
 
   async #openStream(spec: CallSpec, retry: RetryOptions | undefined): Promise<OpenedStream> {

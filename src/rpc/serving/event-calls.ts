@@ -18,6 +18,8 @@ export interface Startable {
   readonly handler: (...args: never[]) => unknown
   readonly timeoutMs: number
   readonly load: Load
+  /** @internal The consumer group of a subscriber. */
+  readonly group?: string
 }
 
 export interface EventCallParts {
@@ -43,6 +45,7 @@ export function startCall(
   const source = new EventSource(startable, deadlines, ended)
   const call = new IncomingCall(source, startable, from.caller, at + startable.timeoutMs)
   call.args = args
+  call.group = startable.group
   call.accept({ cast: true, headers: from.headers })
   // An event that was accepted before its service started to drain must still run.
   call.cannotReportRefusal = true

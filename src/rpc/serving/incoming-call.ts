@@ -16,6 +16,7 @@ import { traceparentOf } from '../wire/headers.js'
 import type { CallerIdentity } from '../wire/hello.js'
 import type { ReplyMetadata } from '../wire/reply-metadata.js'
 import type { CallContext, MiddlewareContext } from './call-context.js'
+import type { CallWaits } from './call-waits.js'
 import type { CallerSlots, Capacity, MethodSlots } from './capacity.js'
 import { DrainNotifier, type DrainSignal } from './drain-signal.js'
 import type { AnyFunction } from './methods.js'
@@ -120,10 +121,15 @@ export class IncomingCall implements MiddlewareContext, ParentCall, Expiring {
   isAnswered = false
   /** The bytes that the arguments take from the receive memory budget until the call settles. */
   heldBytes = 0
+  /** For the delivery of an event: the consumer group of the subscriber, or '' if it has none. */
+  group: string | undefined
 
   // Written by `InstrumentedServices`.
   /** Intercepts the outcome for metrics and tracing. It must call `pass` to deliver the outcome to the source. */
   watcher: ((outcome: Outcome, pass: () => void) => void) | undefined
+
+  // Written by `CallWatch`.
+  waits: CallWaits | undefined
 
   // Written by `Services`.
   holder: CallOwner | undefined
@@ -236,6 +242,11 @@ export class IncomingCall implements MiddlewareContext, ParentCall, Expiring {
     }
     if (this.#isFinished) this.#drainSignal.release()
     return this.#drainSignal.signal
+  }
+
+  /** Whether the handler has read `drainSignal`, as handlers do that wait for an indefinite time. */
+  get watchesDrain(): boolean {
+    return this.#drainSignal !== undefined
   }
 
   get nested(): Set<Cancellable> {

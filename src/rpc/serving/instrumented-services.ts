@@ -46,6 +46,8 @@ export interface InstrumentedServicesOptions {
 }
 
 export class InstrumentedServices implements CallServer {
+  /** Receives each call before it is admitted, as long as there is a listener. */
+  onStart: ((call: IncomingCall) => void) | undefined
   readonly #options: InstrumentedServicesOptions
   /** An array, because it is faster to iterate than a set. */
   #listeners: readonly ServedListener[] = []
@@ -94,6 +96,7 @@ export class InstrumentedServices implements CallServer {
   #newWatcher(call: IncomingCall, at?: number, trace?: Trace, endSpan?: (error: unknown) => void): Watcher {
     const { now } = this.#options
     const startedAt = at ?? now()
+    this.onStart?.(call)
     return (outcome, pass) => {
       const error = outcome.ok ? undefined : outcome.error
       try {

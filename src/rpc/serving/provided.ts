@@ -3,6 +3,7 @@
  * runtime state: its methods, limits and counters.
  */
 import { invalidInput } from '../../base/errors.js'
+import { EVENTS_SERVICE } from '../../base/names.js'
 import { checkValue, integer, middlewareList } from '../../base/options.js'
 import type { CallCounter } from '../api/call-counters.js'
 import type { MethodSchemas } from '../api/schemas.js'
@@ -74,6 +75,8 @@ export interface CallableService {
   /** Calls that load shedding has refused. */
   shed: number
   readonly counter: CallCounter
+  /** Whether the methods of the service only carry events to their handlers. */
+  readonly carriesEvents: boolean
   readonly drain: DrainNotifier
   /** How many local calls `SerializabilityCheck` has checked, by method. */
   readonly checkedLocalCalls: Map<string, number>
@@ -141,6 +144,7 @@ export function callableService(
     neverShed: provided.neverShed?.length ? new Set(provided.neverShed) : undefined,
     shed: 0,
     counter,
+    carriesEvents: name === EVENTS_SERVICE,
     drain: new DrainNotifier(name),
     checkedLocalCalls: new Map(),
   }

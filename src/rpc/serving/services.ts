@@ -200,7 +200,8 @@ export class Services implements ServiceTable, CallServer, CallOwner {
 
   #start(call: IncomingCall, service: CallableService, handler: AnyFunction): void {
     call.handler = handler
-    service.counter.calls++
+    // An event counts when its handler runs, so the call that carries it does not count.
+    if (!service.carriesEvents || call.eventHandler !== undefined) service.counter.calls++
     call.share?.recordHandler()
     this.#latestService = service.name
     this.#latestMethod = call.method
@@ -230,6 +231,7 @@ export class Services implements ServiceTable, CallServer, CallOwner {
 
   #failed(call: IncomingCall, thrown: unknown): void {
     this.#admission.measure(call, thrown)
+    call.waits?.recordThrown(thrown, this.now())
     this.#finish(call, false)
     const outcome = this.#runner.failure(call, thrown)
     if (!outcome.ok) {

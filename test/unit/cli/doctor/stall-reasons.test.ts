@@ -9,6 +9,7 @@ const noCalls = { counters: { all: () => [] } }
 const idleNode = {
   clock: systemClock,
   rpc: { ...noCalls, services: noCalls, expiring: () => [] },
+  events: { groups: () => [] },
   minute: { failing: () => [], loopBusy: () => 0 },
 } as unknown as ReportSources
 

@@ -1,0 +1,104 @@
+/**
+ * Measures the traffic of a node while the stats stream has readers that ask for it. Each reader has its own table,
+ * because each reader has its own interval. The services of shoal itself have no rows.
+ */
+import type { Clock } from '../../base/clock.js'
+import { EVENTS_SERVICE, type Events } from '../../events/index.js'
+import type { HandlerOwner, Rpc } from '../../rpc/index.js'
+import { isBuiltIn } from '../services/built-in.js'
+import type { Party, Traffic } from './traffic.js'
+import { type EdgeSample, TrafficTable } from './traffic-table.js'
+
+/** Each reader costs memory, and CPU time for every call. Further readers get the stats without the traffic. */
+const READERS_MAX = 16
+const PROCESS: Party = { kind: 'process', name: '' }
+
+export interface TrafficSources {
+  readonly clock: Clock
+  readonly rpc: Pick<Rpc, 'watch'>
+  readonly events: Pick<Events, 'listen' | 'groups'>
+  readonly registry: { hasMethod(service: string, method: string): boolean }
+}
+
+export interface TrafficReader {
+  /** Returns the traffic since the previous call. */
+  take(): Traffic
+  close(): void
+}
+
+export class TrafficMeter {
+  readonly #sources: TrafficSources
+  #tables: readonly TrafficTable[] = []
+  #stop: (() => void) | undefined
+
+  constructor(sources: TrafficSources) {
+    this.#sources = sources
+  }
+
+  /** Returns undefined if there are too many readers. */
+  tryOpen(): TrafficReader | undefined {
+    if (this.#tables.length >= READERS_MAX) return undefined
+    const { clock, events } = this.#sources
+    const table = new TrafficTable()
+    let since = clock.monotonicMs()
+    this.#tables = [...this.#tables, table]
+    this.#stop ??= this.#start()
+    return {
+      take: () => {
+        const forMs = clock.monotonicMs() - since
+        since += forMs
+        return { forMs, ...table.take(), groups: events.groups() }
+      },
+      close: () => {
+        this.#tables = this.#tables.filter((other) => other !== table)
+        if (this.#tables.length > 0) return
+        this.#stop?.()
+        this.#stop = undefined
+      },
+    }
+  }
+
+  #start(): () => void {
+    const { rpc, events, registry } = this.#sources
+    const stopCalls = rpc.watch.listen({
+      handled: (call) => {
+        if (call.group === undefined && isBuiltIn(call.service)) return
+        const by = partyOf(call)
+        for (const table of this.#tables) table.addServed(by, call)
+      },
+      called: ({ service, method, stream, input }, { from, ms, isFailed }, hasRun) => {
+        if (isBuiltIn(service)) return
+        const isKnown = hasRun || registry.hasMethod(service, method)
+        const to: Party = { kind: 'service', name: service }
+        const isTimed = stream !== true && input === undefined
+        this.#addEdge({ from: partyOf(from), to, method, isFailed, ms: isTimed ? ms : undefined, isKnown })
+      },
+    })
+    const stopEvents = events.listen({
+      published: (method, group, { from, ms, isFailed }) =>
+        this.#addEdge({ from: partyOf(from), to: subscriberOf(group), method, isFailed, ms, isKnown: true }),
+      refused: (method, group) => {
+        for (const table of this.#tables)
+          table.addServed(subscriberOf(group), { method, outcome: 'refused', ms: undefined, ownMs: 0 })
+      },
+    })
+    return () => {
+      stopCalls()
+      stopEvents()
+    }
+  }
+
+  #addEdge(sample: EdgeSample): void {
+    for (const table of this.#tables) table.addEdge(sample)
+  }
+}
+
+function partyOf(owner: HandlerOwner | undefined): Party {
+  if (owner === undefined) return PROCESS
+  if (owner.service === EVENTS_SERVICE) return subscriberOf(owner.group)
+  return isBuiltIn(owner.service) ? PROCESS : { kind: 'service', name: owner.service }
+}
+
+function subscriberOf(group: string | undefined): Party {
+  return group === undefined || group === '' ? PROCESS : { kind: 'group', name: group }
+}

@@ -1,0 +1,138 @@
+/**
+ * Adds up the traffic of one interval in a bounded number of rows. Callers and publishers choose the names, so the
+ * table also keeps arbitrary names from crowding out the services that exist.
+ */
+import { OTHER } from '../../metrics/call-series.js'
+import type { HandledCall } from '../../rpc/index.js'
+import { Percentiles } from './percentiles.js'
+import { type Durations, type Party, TRAFFIC_ROWS_MAX, type Traffic } from './traffic.js'
+
+/** From this many rows on, new methods and events share one row for each pair of parties. */
+const NAMED_ROWS_MAX = 150
+/** The most rows for calls to methods that are not known to exist. */
+const UNKNOWN_ROWS_MAX = 50
+
+/** One call, or one event for one group. */
+export interface EdgeSample {
+  readonly from: Party
+  readonly to: Party
+  readonly method: string
+  readonly isFailed: boolean
+  readonly ms: number | undefined
+  /** Whether the method or the group is known to exist. */
+  readonly isKnown: boolean
+}
+
+class DurationSum {
+  #sumMs = 0
+  readonly #percentiles = new Percentiles()
+
+  add(ms: number): void {
+    this.#sumMs += ms
+    this.#percentiles.add(ms)
+  }
+
+  read(): Durations {
+    return { sumMs: this.#sumMs, buckets: this.#percentiles.buckets() }
+  }
+}
+
+class ServedRow {
+  count = 0
+  failed = 0
+  passedOn = 0
+  refused = 0
+  readonly latency = new DurationSum()
+  readonly own = new DurationSum()
+  readonly by: Party
+  readonly method: string
+
+  constructor(by: Party, method: string) {
+    this.by = by
+    this.method = method
+  }
+}
+
+class EdgeRow {
+  count = 0
+  failed = 0
+  readonly latency = new DurationSum()
+  readonly from: Party
+  readonly to: Party
+  readonly method: string
+
+  constructor({ from, to }: EdgeSample, method: string) {
+    this.from = from
+    this.to = to
+    this.method = method
+  }
+}
+
+export class TrafficTable {
+  readonly #served = new Map<string, ServedRow>()
+  readonly #edges = new Map<string, EdgeRow>()
+  #unknownRows = 0
+  #omitted = 0
+
+  addServed(by: Party, call: Pick<HandledCall, 'method' | 'outcome' | 'ms' | 'ownMs'>): void {
+    const { method, outcome, ms, ownMs } = call
+    const prefix = keyOf(by)
+    const row =
+      this.#served.get(prefix + method) ?? this.#addRow(this.#served, prefix, method, (name) => new ServedRow(by, name))
+    if (row === undefined) return
+    if (outcome === 'refused') row.refused++
+    else row.count++
+    if (outcome === 'failed' || outcome === 'passed-on') row.failed++
+    if (outcome === 'passed-on') row.passedOn++
+    if (ms === undefined) return
+    row.latency.add(ms)
+    row.own.add(ownMs)
+  }
+
+  addEdge(sample: EdgeSample): void {
+    const prefix = keyOf(sample.from) + keyOf(sample.to)
+    const row = this.#edges.get(prefix + sample.method) ?? this.#addEdgeRow(prefix, sample)
+    if (row === undefined) return
+    row.count++
+    if (sample.isFailed) row.failed++
+    if (sample.ms !== undefined) row.latency.add(sample.ms)
+  }
+
+  /** Returns the rows and empties the table. */
+  take(): Pick<Traffic, 'served' | 'edges' | 'omitted'> {
+    const rows = {
+      served: Array.from(this.#served.values(), (row) => ({
+        ...row,
+        latency: row.latency.read(),
+        own: row.own.read(),
+      })),
+      edges: Array.from(this.#edges.values(), (row) => ({ ...row, latency: row.latency.read() })),
+      omitted: this.#omitted,
+    }
+    this.#served.clear()
+    this.#edges.clear()
+    this.#unknownRows = 0
+    this.#omitted = 0
+    return rows
+  }
+
+  #addEdgeRow(prefix: string, sample: EdgeSample): EdgeRow | undefined {
+    if (sample.isKnown || this.#unknownRows++ < UNKNOWN_ROWS_MAX)
+      return this.#addRow(this.#edges, prefix, sample.method, (name) => new EdgeRow(sample, name))
+    this.#omitted++
+    return undefined
+  }
+
+  #addRow<Row>(rows: Map<string, Row>, prefix: string, method: string, create: (name: string) => Row): Row | undefined {
+    const name = rows.size < NAMED_ROWS_MAX ? method : OTHER
+    const row = rows.get(prefix + name) ?? (rows.size < TRAFFIC_ROWS_MAX ? create(name) : undefined)
+    if (row === undefined) this.#omitted++
+    else rows.set(prefix + name, row)
+    return row
+  }
+}
+
+/** The key includes the length of the name, because a name may contain any separator. */
+function keyOf({ kind, name }: Party): string {
+  return `${kind}${name.length}:${name}`
+}
