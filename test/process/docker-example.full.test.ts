@@ -37,8 +37,10 @@ const STEPS: Readonly<Record<string, (rest: string) => Promise<unknown> | undefi
   COPY: async (rest) => {
     const names = rest.split(/\s+/)
     const to = names.pop() ?? ''
+    // A fresh clone has no installed packages in its examples.
+    const filter = (path: string): boolean => !path.endsWith('node_modules')
     for (const from of names)
-      await cp(join(ROOT, from), join(image, to.endsWith('/') ? join(to, from) : to), { recursive: true })
+      await cp(join(ROOT, from), join(image, to.endsWith('/') ? join(to, from) : to), { recursive: true, filter })
   },
   RUN: async (rest) => {
     expect(rest, 'the only step that this test can carry out').toBe('npm ci')

@@ -32,7 +32,6 @@ const EXCEPTIONS: Readonly<Record<string, readonly Rule[]>> = {
   'bench/suites/peers.ts': ['Unix path', 'Unix command'],
   'bench/suites/starts.ts': ['Unix command'],
   'harness/switched-hosts.ts': ['Unix path', 'Unix command'],
-  'test/support/project-files.ts': ['path separator'],
 }
 
 const THIS_FILE = 'test/tidy/portability.test.ts'

@@ -1,0 +1,53 @@
+/** Starts one process of the shop, in the role that its argument names. `shoal up` provides the cluster's settings. */
+import { createServer } from 'node:http'
+import { closeOnSignal, createNode } from 'shoal'
+import { createGateway } from 'shoal/http'
+import { startCart } from './cart.js'
+import { startCatalog } from './catalog.js'
+import { startCheckout } from './checkout.js'
+import { Catalog, Frontend } from './contracts.js'
+import { startDatabase } from './database.js'
+import { allowKilling, canaryBug, onDrill, slowLookups } from './drills.js'
+import { startFrontend } from './frontend.js'
+import { generateLoad } from './load.js'
+import { startMailer } from './mailer.js'
+import { startOutboxRelay } from './outbox.js'
+import { scheduleSalesReports } from './sales-report.js'
+import { startTelemetry } from './telemetry.js'
+
+const roles: Record<string, () => Promise<unknown>> = {
+  async web() {
+    await startFrontend(node)
+    const gateway = createGateway(node, [Frontend], { openapi: { title: 'Shop', version: Frontend.version } })
+    server?.on('request', gateway.listener).listen(port, '127.0.0.1', () => log.info(`the shop is at ${url}/products`))
+  },
+  catalog: async () => startCatalog(node, Catalog.version, { use: [await slowLookups(node)] }),
+  async canary() {
+    // With weight 0, the new version runs but gets no calls.
+    const canary = await startCatalog(node, '1.1.0', { weight: 0, use: [await slowLookups(node), canaryBug] })
+    await onDrill(node, 'canary', (weight) => canary.setWeight(weight))
+  },
+  cart: () => startCart(node),
+  checkout: () => startCheckout(node),
+  jobs: () => Promise.all([startOutboxRelay(node), scheduleSalesReports(node)]),
+  mailer: () => startMailer(node, (mail) => log.debug(mail, 'mail sent')),
+  database: () => startDatabase(node),
+  load: () => generateLoad(node, log),
+}
+
+const role = process.argv[2] ?? ''
+const start = roles[role]
+if (start === undefined) throw new Error(`the role must be one of ${Object.keys(roles).join(', ')}, got '${role}'`)
+
+const port = Number(process.env.PORT ?? 3000)
+const url = `http://127.0.0.1:${port}`
+const server = role === 'web' ? createServer() : undefined
+const { log, tracer, flush } = startTelemetry(role)
+const node = await createNode({
+  tracer,
+  logger: log.child({}, { level: 'warn' }),
+  tags: server ? { url } : {}, // the load generator finds the shop by this tag
+})
+closeOnSignal(node, { server, afterClose: flush })
+await allowKilling(node)
+await start()
