@@ -6,12 +6,11 @@
 
 import { ErrorPlaces, type UnexpectedError } from '../../base/error-places.js'
 import { withoutStack } from '../../base/error-values.js'
-
 import { declaredCode, isRpcError, RpcError } from '../../base/errors.js'
 import type { FaultReasons } from '../../base/fault-reasons.js'
-
 import { describe } from '../../base/names.js'
 import { whenSettled } from '../../base/promises.js'
+import { TokenBucket } from '../../base/token-bucket.js'
 import { isDeclared } from '../api/call-counters.js'
 import { type ItemSink, nameOf, type Outcome } from '../api/call-request.js'
 import { checkArguments, checkItem, type MethodSchemas, type Problem } from '../api/schemas.js'
@@ -27,17 +26,23 @@ import { framesOf, hasOwnCode, isCancellation, looksLikeBug, placeOf, tracesOf }
 
 export interface HandlerRunnerOptions extends Pick<ServingOptions, 'exposeStacks' | 'onFault'> {
   readonly node: string
+  readonly now: () => number
   /** Reports the first unexpected error from each place in the source code. */
   readonly onUnexpectedError?: ((error: UnexpectedError) => void) | undefined
 }
+
+/** Formatting a stack trace doubles the cost of a failed call, so a flood of errors is only sampled for new places. */
+const STACK_READS = { burst: 1_000, perSecond: 200 } as const
 
 export class HandlerRunner {
   readonly #options: HandlerRunnerOptions
   readonly #bugPlaces = new ErrorPlaces()
   readonly #errorPlaces = new ErrorPlaces()
+  readonly #stackReads: TokenBucket
 
   constructor(options: HandlerRunnerOptions) {
     this.#options = options
+    this.#stackReads = new TokenBucket(STACK_READS, options.now())
   }
 
   /** Returns the handler's result, which may be a promise, and throws what the handler throws. */
@@ -106,6 +111,7 @@ export class HandlerRunner {
   }
 
   #reportUnexpected(call: IncomingCall, thrown: unknown, isFault: boolean): void {
+    if (!this.#stackReads.tryTake(this.#options.now())) return
     const frames = framesOf(thrown)
     // A caller that waits learns all that there is to know about these errors.
     if (!call.cast && (frames.length === 0 || hasOwnCode(thrown, frames))) return
