@@ -112,7 +112,7 @@ const OTHER_KEYS = {
 function explainOwnAddress({ problem, address, now }: Notice & { readonly kind: 'own-address' }): string {
   if (problem === 'found') return `this node has found its address: it now advertises ${now}`
   if (problem === 'offline')
-    return `this machine no longer has the address ${address}, and has no route to the members on other hosts: this node is unreachable until the network returns, even from this machine`
+    return `this machine no longer has the address ${address}, and has no route to the members or seeds on other hosts: this node is unreachable until the network returns, even from this machine`
   if (now !== undefined) {
     const reason =
       problem === 'elsewhere'

@@ -220,9 +220,9 @@ const LOOPBACK_INTERVAL_MS = 20_000
  */
 export class AddressMonitor {
   readonly #options: AddressMonitorOptions
-  readonly #timer: Timer
+  #timer: Timer
   readonly #history = new HostHistory()
-  /** The address that the host has lost, while the loopback address is advertised in its place. */
+  /** The address that the host has lost, while an address that no peer or seed has led to is advertised in its place. */
   #replaced: string | undefined
   /** The address whose problem was last reported, so that it is reported only once. */
   #reportedAddress: string | undefined
@@ -259,7 +259,7 @@ export class AddressMonitor {
   }
 
   async #check(): Promise<void> {
-    const { advertised, follows, peers, isAnswered, localAddresses } = this.#options
+    const { advertised, follows, peers, seeds, isAnswered, localAddresses } = this.#options
     const history = this.#history
     const { host } = advertised()
     if (isLoopback(host) && this.#replaced === undefined) {
@@ -273,17 +273,26 @@ export class AddressMonitor {
       if (history.hasLost(host)) this.#report('gone')
       return
     }
-    if (!history.hasMetOtherHosts) history.handlePeers(peers())
-    if (this.#replaced !== undefined) await this.#follow(host, 'found')
+    if (!history.knowsOtherHosts) history.handlePeers([...peers(), ...seeds()])
+    if (isLoopback(host) || this.#regained() !== undefined) await this.#follow(host, 'found')
     else if (!history.has(host)) await this.#follow(host, 'gone')
     else if (!isAnswered()) await this.#follow(host, 'elsewhere')
   }
 
   async #follow(host: string, cause: MoveCause): Promise<void> {
-    const to = (await this.#routedAddress(host)) ?? (await this.#addressWithoutRoute(host, cause))
-    if (host !== this.#options.advertised().host || to === host) return
+    const routed = await this.#routedAddress(host)
+    const to = routed ?? (await this.#addressWithoutRoute(host, cause))
+    if (host !== this.#options.advertised().host) return
+    if (routed !== undefined || to === this.#replaced) this.#replaced = undefined
+    else if (to !== undefined && cause === 'gone') this.#replaced = host
+    if (to === host) return
     if (to !== undefined) this.#move(to, cause)
     else if (cause === 'gone') this.#report('offline')
+  }
+
+  /** Returns the replaced address if the host has it again. */
+  #regained(): string | undefined {
+    return this.#replaced !== undefined && this.#history.has(this.#replaced) ? this.#replaced : undefined
   }
 
   /**
@@ -302,13 +311,12 @@ export class AddressMonitor {
   }
 
   /**
-   * Returns the address to use if no route leads to a peer or seed. A node that has met other hosts keeps its address,
+   * Returns the address to use if no route leads to a peer or seed. A node that knows other hosts keeps its address,
    * because those hosts would receive the loopback address as soon as the network returns.
    */
   async #addressWithoutRoute(host: string, cause: MoveCause): Promise<string | undefined> {
-    if (cause === 'elsewhere' || (cause === 'gone' && this.#history.hasMetOtherHosts)) return undefined
-    if (this.#replaced !== undefined && this.#history.has(this.#replaced)) return this.#replaced
-    return (await this.#options.tryDefaultAddress()) ?? (host.includes(':') ? '::1' : '127.0.0.1')
+    if (cause === 'elsewhere' || (cause === 'gone' && this.#history.knowsOtherHosts)) return undefined
+    return this.#regained() ?? (await this.#options.tryDefaultAddress()) ?? (host.includes(':') ? '::1' : '127.0.0.1')
   }
 
   /**
@@ -324,9 +332,12 @@ export class AddressMonitor {
 
   #move(to: string, problem: MoveCause): void {
     if (this.#closed) return
-    const { advertised, onMoved, afterMove, onNotice } = this.#options
+    const { clock, advertised, peers, onMoved, afterMove, onNotice } = this.#options
     const { host, port } = advertised()
-    this.#replaced = isLoopback(to) ? host : undefined
+    // Other hosts may join a node without peers as soon as the network returns, and cannot call a loopback address.
+    const intervalMs = isLoopback(to) && peers().length === 0 ? NETWORK_POLL_MS : INTERVAL_MS
+    clock.clearTimer(this.#timer)
+    this.#timer = clock.setInterval(() => void this.#check(), intervalMs)
     onMoved(to)
     const [address, now] = [formatHostPort({ host, port }), formatHostPort({ host: to, port })]
     onNotice({ kind: 'own-address', problem, address, now })

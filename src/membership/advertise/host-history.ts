@@ -11,11 +11,11 @@ const FORMER_ADDRESSES_MAX = 256
 export class HostHistory {
   #current: ReadonlySet<string> = new Set()
   readonly #former = new BoundedMap<string, true>(FORMER_ADDRESSES_MAX)
-  #hasMetOtherHosts = false
+  #knowsOtherHosts = false
 
-  /** True once a live member has been seen on another host, even if that member has since been declared dead. */
-  get hasMetOtherHosts(): boolean {
-    return this.#hasMetOtherHosts
+  /** True once a seed or live member has been seen on another host, even if that member is now dead. */
+  get knowsOtherHosts(): boolean {
+    return this.#knowsOtherHosts
   }
 
   /**
@@ -29,9 +29,9 @@ export class HostHistory {
     for (const host of previous) if (!this.#current.has(host)) this.#former.set(host, true)
   }
 
-  /** Records the IP addresses of the other live members. */
+  /** Records the IP addresses of the other live members and of the seeds. */
   handlePeers(hosts: readonly string[]): void {
-    this.#hasMetOtherHosts ||= hosts.some((host) => !this.has(host) && !this.#former.has(host))
+    this.#knowsOtherHosts ||= hosts.some((host) => !this.has(host) && !this.#former.has(host))
   }
 
   has(host: string): boolean {

@@ -12,12 +12,14 @@ let advertised: string
 let addresses: string[]
 let defaultAddress: string | undefined
 let peers: string[]
+let seeds: string[]
 let faults: string[]
 
 beforeEach(async () => {
   pace = new VirtualTime()
   advertised = HOME
   peers = [HOME, BRIDGE, LOOPBACK]
+  seeds = [LOOPBACK]
   faults = []
   addresses = [LOOPBACK, BRIDGE, HOME]
   monitor = new AddressMonitor({
@@ -25,7 +27,7 @@ beforeEach(async () => {
     advertised: () => ({ host: advertised, port: 7_946 }),
     follows: true,
     peers: () => peers,
-    seeds: () => [LOOPBACK],
+    seeds: () => seeds,
     isAnswered: () => true,
     localAddresses: () => addresses,
     tryAddressTowards: async () => undefined,
@@ -72,7 +74,37 @@ it('a node that has met another host keeps its address, and reports each outage 
   await connect(HOME)
   peers = [] // The other host has been declared dead.
   expect([await connect(undefined), await connect(HOME), await connect(undefined)]).toEqual([HOME, HOME, HOME])
-  expect(faults).toEqual(Array(2).fill(expect.stringContaining('has no route to the members on other hosts')))
+  expect(faults).toEqual(Array(2).fill(expect.stringContaining('has no route to the members or seeds on other hosts')))
+})
+
+it('a node without peers keeps its address if it has a seed on another host', async () => {
+  peers = []
+  seeds = [HOME, '192.168.1.30']
+  expect([await connect(undefined), await connect(HOME)]).toEqual([HOME, HOME])
+})
+
+it('a node without peers returns from a second interface when its own interface is up again', async () => {
+  peers = []
+  addresses = [LOOPBACK, BRIDGE]
+  defaultAddress = BRIDGE
+  await pace.advance(60_000)
+  expect([advertised, await connect(HOME)]).toEqual([BRIDGE, HOME])
+})
+
+it('a node without peers returns to its address even if another interface was up first', async () => {
+  peers = []
+  await connect(undefined)
+  defaultAddress = BRIDGE
+  await pace.advance(60_000)
+  expect([advertised, await connect(HOME)]).toEqual([BRIDGE, HOME])
+})
+
+it('a node without peers leaves the loopback address within 250 ms, because other hosts may be about to join', async () => {
+  peers = []
+  expect(await connect(undefined)).toBe(LOOPBACK)
+  addresses = [LOOPBACK, HOME]
+  await pace.advance(250)
+  expect(advertised).toBe(HOME)
 })
 
 it('a node keeps its address while the interfaces cannot be read', async () => {
