@@ -24,6 +24,10 @@ const SH_PROGRAM = new RegExp(
 /** The keywords and built-in commands of sh, which `exec` cannot run. */
 const SH_BUILT_IN =
   /^(?:[!#.:[{].?|#.*|alias|builtin|cd|command|echo|eval|exit|export|kill|printf|read|set|source|test|time|trap|type|ulimit|umask|unset|wait)$/
+/** A redirection can be followed by assignments, which `exec` would take for the program. */
+const SH_REDIRECTION = /^\d*[<>]/
+/** An expansion such as `${A:-x y}` keeps its spaces inside one word, which `SH_WORD` does not recognize. */
+const SH_SPACED_EXPANSION = /\$\{[^}]*\s/
 
 const CMD_ASSIGNMENT = /^(\w+)=(?:"([^"$%]*)"|'([^']*)'|([^\s"'$%&|<>;]*))\s+/
 /** A program and its arguments, without the operators and variables of cmd.exe. */
@@ -51,7 +55,13 @@ function expand(command: string, env: Environment): string {
 /** The shell still expands the command, and `exec` then replaces the shell with the program. */
 function planForSh(command: string, env: Environment): Launch {
   const [, setup = '', program] = SH_PROGRAM.exec(command) ?? []
-  if (program === undefined || SH_BUILT_IN.test(program)) return { command, env, hasShell: true }
+  if (
+    program === undefined ||
+    SH_BUILT_IN.test(program) ||
+    SH_REDIRECTION.test(program) ||
+    SH_SPACED_EXPANSION.test(setup)
+  )
+    return { command, env, hasShell: true }
   return { command: program === 'exec' ? command : `${setup}exec ${command.slice(setup.length)}`, env, hasShell: false }
 }
 

@@ -31,8 +31,12 @@ export class ProcessTree {
         ? spawn(command, { cwd, env, shell: true, detached: !IS_WINDOWS })
         : spawn(command, [args], { cwd, env, argv0: `"${command}"`, windowsVerbatimArguments: true })
     if (!IS_WINDOWS && this.child.pid !== undefined) this.#groups.add(this.child.pid)
-    // Shells and runners such as npx cannot forward a fatal signal, so it is repeated for their descendants.
-    this.child.on('exit', (_code, signal) => signal !== null && this.#signalOnce(signal))
+    this.child.on('exit', (_code, signal) => {
+      // An empty group is forgotten at once, because its id can be reused while a daemon keeps the output open.
+      this.#signal(0)
+      // Shells and runners such as npx cannot forward a fatal signal, so it is repeated for their descendants.
+      if (signal !== null) this.#signalOnce(signal)
+    })
   }
 
   /** Resolves with the exit code or signal of the command, once its output has ended. */

@@ -27,6 +27,9 @@ it.each([
   'A=1 B=2 ',
   'a "$(b "; c")"',
   'a "',
+  `A=\${B:-x y} a`,
+  `A="\${B:-"x y"}" a`,
+  '2>log A=1 a',
 ])('leaves %s to sh', (command) => {
   expect(planLaunch(command, '.', {}, 'linux')).toMatchObject({ command, hasShell: true })
 })
