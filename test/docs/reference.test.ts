@@ -117,7 +117,9 @@ describe('the configuration reference', () => {
     ['tuning', '## Gossip and failure detector tuning'],
     ['calls', '## Call options'],
   ])('has a row for every option of %s, and for no other option', (owner, heading) => {
-    expect(rowNames(section(CONFIGURATION, heading)).sort()).toEqual(namesOf(owner))
+    // `valueOf` only lets the type of `retries` accept a number.
+    const names = namesOf(owner).filter((name) => name !== 'retries.valueOf')
+    expect(rowNames(section(CONFIGURATION, heading)).sort()).toEqual(names)
   })
 
   it.each<[keyof typeof TYPES, string]>([

@@ -47,5 +47,6 @@ expectTypeOf<ReturnType<ShoalNode['stub']>>().toEqualTypeOf<ApiStub<object>>()
 declare const retries: number
 const options: StubOptions = { retries }
 expectTypeOf(options.retries?.unavailable).toEqualTypeOf<number | undefined>()
+node.stub(Cache, { ...options, retries: { ...options.retries, error: 1 } })
 // @ts-expect-error not a number
 node.stub(Cache).$with({ retries: '3' })

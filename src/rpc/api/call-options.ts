@@ -85,8 +85,8 @@ export interface RetryOptions {
    */
   readonly retries?:
     | { readonly unavailable?: number | undefined; readonly error?: number | undefined }
-    // The intersection lets programs read `retries.unavailable` without first checking for a number.
-    | (number & { readonly unavailable?: undefined; readonly error?: undefined })
+    // A number. It is described as an object, so that programs can spread `retries` and read its fields without a check.
+    | { valueOf(): number; readonly unavailable?: undefined; readonly error?: undefined }
     | undefined
   /**
    * The maximum backoff before the first retry, in milliseconds. The default is 1,000. The maximum is twice this value
