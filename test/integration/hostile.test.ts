@@ -2,6 +2,7 @@
  * Sends more than a thousand malformed inputs to the three ports of a node in its own process, while another node calls
  * it continuously. No call may fail, the process must stay up with bounded memory, and `inspect` must count the drops.
  */
+
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
@@ -11,10 +12,11 @@ import { type Random, randomInt, seededRandom } from '../../src/base/random.js'
 import { Peers } from '../../src/rpc/channel/peers.js'
 import { HostileInputs, type RpcSamples } from '../support/hostile-inputs.js'
 import { type NodeProcess, NodeProcesses } from '../support/node-process.js'
+import { TEST_SEED } from '../support/suite-size.js'
 import { transportOf } from '../support/transport.js'
 import { until } from '../support/until.js'
 
-const SEED = Number(process.env['SEED'] ?? Math.floor(Math.random() * 2 ** 31))
+const SEED = TEST_SEED
 const MIB = 1024 * 1024
 /**
  * The allowed memory growth covers the node's buffer limits and uncollected garbage. Without limits it would be

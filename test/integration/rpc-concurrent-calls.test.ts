@@ -1,10 +1,12 @@
 /** Runs concurrent calls and streams of all kinds and sizes on one connection, in plaintext and encrypted. */
+
 import { describe, expect, it } from 'vitest'
 import { randomInt, seededRandom } from '../../src/base/random.js'
 import { Rpc } from '../../src/rpc/index.js'
 import { directoryOf } from '../support/rpc-fakes.js'
+import { TEST_SEED } from '../support/suite-size.js'
 
-const SEED = Number(process.env['SEED'] ?? Math.floor(Math.random() * 2 ** 31))
+const SEED = TEST_SEED
 const CALLS = 250
 const LANES = 100
 const timeout = 300_000

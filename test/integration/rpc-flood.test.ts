@@ -1,8 +1,10 @@
 /** Floods a node while it serves a well-behaved caller. `rpc-flood.full.test.ts` runs a larger flood. */
+
 import { it } from 'vitest'
 import { expectHonestServed } from '../support/rpc-flood.js'
+import { TEST_SEED } from '../support/suite-size.js'
 
-const SEED = Number(process.env['SEED'] ?? Math.floor(Math.random() * 2 ** 31))
+const SEED = TEST_SEED
 
 it(`serves a well-behaved caller in bounded memory during a flood of 10,000 frames (SEED=${SEED})`, async () => {
   await expectHonestServed({ frames: 10_000, seed: SEED, warmupMs: 1_000 })

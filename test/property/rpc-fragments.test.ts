@@ -4,8 +4,9 @@ import { Reassembly } from '../../src/rpc/channel/reassembly.js'
 import { FrameKind, FrameReader, MORE_FLAG } from '../../src/rpc/wire/frame.js'
 import { ByteBudget } from '../../src/rpc/wire/memory.js'
 import { ManualLink, writerTo } from '../support/session-pair.js'
+import { TEST_SEED } from '../support/suite-size.js'
 
-const seed = Number(process.env['SEED'] ?? Math.floor(Math.random() * 2 ** 31))
+const seed = TEST_SEED
 
 const step = fc.oneof(
   {

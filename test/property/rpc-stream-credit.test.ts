@@ -3,8 +3,9 @@ import { randomInt, seededRandom } from '../../src/base/random.js'
 import { ReceivedItems } from '../../src/rpc/streams/received-items.js'
 import { windowFor } from '../../src/rpc/streams/stream-window.js'
 import { ByteBudget } from '../../src/rpc/wire/memory.js'
+import { TEST_SEED } from '../support/suite-size.js'
 
-const seed = Number(process.env['SEED'] ?? Math.floor(Math.random() * 2 ** 31))
+const seed = TEST_SEED
 
 it(`a stream always makes progress and never has more credit than its window (SEED=${seed})`, async () => {
   const random = seededRandom(seed)

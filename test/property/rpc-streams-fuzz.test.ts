@@ -3,8 +3,9 @@ import { type Random, randomInt, seededRandom } from '../../src/base/random.js'
 import { findInput } from '../../src/rpc/api/user-streams.js'
 import { FrameKind, MORE_FLAG } from '../../src/rpc/wire/frame.js'
 import { creditBody, SessionPair } from '../support/session-pair.js'
+import { TEST_SEED } from '../support/suite-size.js'
 
-const seed = Number(process.env['SEED'] ?? Math.floor(Math.random() * 2 ** 31))
+const seed = TEST_SEED
 
 const LARGE = new Uint8Array(300_000)
 

@@ -2,13 +2,15 @@
  * Property tests which check that the default codec encodes, decodes and refuses exactly like the reference codec.
  * `scale` multiplies the number of random cases.
  */
+
 import fc from 'fast-check'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type Random, randomInt, seededRandom } from '../../src/base/random.js'
 import { isBundled } from '../../src/rpc/codec/bundle.js'
 import { MsgpackCodec, type PayloadCodec, PlainCodec } from '../../src/rpc/codec/codec.js'
+import { TEST_SEED } from './suite-size.js'
 
-const seed = Number(process.env['SEED'] ?? Math.floor(Math.random() * 2 ** 31))
+const seed = TEST_SEED
 const limits = { payloadBytesMax: 100_000, decodedBytesMax: 20_000 }
 const reference = new MsgpackCodec(limits)
 

@@ -1,4 +1,5 @@
 /** Feeds randomly corrupted byte streams to both sides of a connection. */
+
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { concatBytes } from '../../src/base/bytes.js'
 import { Counters } from '../../src/base/counters.js'
@@ -14,8 +15,9 @@ import { FRAME_BYTES_MAX, resolveRpcLimits } from '../../src/rpc/wire/limits.js'
 import { Memory } from '../../src/rpc/wire/memory.js'
 import { ScriptedServices } from './scripted-services.js'
 import { rawFrame, SessionPair } from './session-pair.js'
+import { TEST_SEED } from './suite-size.js'
 
-const seed = Number(process.env['SEED'] ?? Math.floor(Math.random() * 2 ** 31))
+const seed = TEST_SEED
 const codec = new PlainCodec()
 /** The long string makes the codec bundle it and the strings after it. */
 const bundledPayload = codec.encodeBundled(['x'.repeat(96), { name: 'Zoë' }], 'args').slice()

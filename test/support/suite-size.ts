@@ -26,3 +26,9 @@ export function cases<const T>(fast: readonly T[], full: readonly T[]): T[] {
 export function itInFullSuite(title: string, test: () => void | Promise<void>): void {
   if (IS_FULL_SUITE) it(title, test)
 }
+
+/**
+ * The seed of a randomized test. `SEED=N` chooses it. Otherwise it is new in each run of `npm run test:release`, and
+ * fixed in the other suites, because such tests also assert that their random input has reached each case.
+ */
+export const TEST_SEED: number = Number(process.env['SEED'] ?? longerForRelease(1, Math.floor(Math.random() * 2 ** 31)))

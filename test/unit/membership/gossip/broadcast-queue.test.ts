@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import { randomInt, seededRandom } from '../../../../src/base/random.js'
 import { BroadcastQueue } from '../../../../src/membership/gossip/broadcast-queue.js'
+import { TEST_SEED } from '../../../support/suite-size.js'
 
 const bytes = (length: number, fill = 1): Uint8Array => new Uint8Array(length).fill(fill)
 const relayed = (key: string, payload: Uint8Array) => ({ key, bytes: payload, own: false })
@@ -64,7 +65,7 @@ it('a broadcast that does not fit into the packet is skipped in favour of a smal
 })
 
 it('with random sizes, every packet stays within its budget and every broadcast reaches exactly the retransmit limit', () => {
-  const seed = Math.floor(Math.random() * 2 ** 31)
+  const seed = TEST_SEED
   const random = seededRandom(seed)
   const queue = new BroadcastQueue(500)
   const sent = new Map<number, number>()

@@ -1,4 +1,5 @@
 /** The window for unacknowledged fragments, between both sides of a connection over a simulated link. */
+
 import { describe, expect, it } from 'vitest'
 import { randomInt, seededRandom } from '../../../../src/base/random.js'
 import { FRAGMENT_BYTES } from '../../../../src/rpc/channel/fragment-queue.js'
@@ -14,8 +15,9 @@ import {
   SessionPair,
   type StartedCall,
 } from '../../../support/session-pair.js'
+import { TEST_SEED } from '../../../support/suite-size.js'
 
-const seed = Number(process.env['SEED'] ?? Math.floor(Math.random() * 2 ** 31))
+const seed = TEST_SEED
 const MIB = 1_048_576
 const TICK_MS = 0.25
 const PATTERN = Uint8Array.from({ length: 8 * MIB }, (_, i) => i + (i >> 16))
