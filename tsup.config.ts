@@ -1,5 +1,6 @@
 import { readdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { build as bundle } from 'esbuild'
 import type { Options } from 'tsup'
 
 const entry = {
@@ -32,18 +33,42 @@ const shared: Options = {
 /** Every node needs these packages. They consist of about 30 small files, which are slow to find and load one by one. */
 const STARTUP_DEPENDENCIES = ['@msgpack/msgpack', /^semver\//]
 
-/** `import text from './file?raw'`, as Vite has it, puts the text of a file into the build. */
+/**
+ * Loads `./script.js?bundle` as the text of a browser script with all its imports. The page of `shoal ui` inlines that
+ * text, so Node.js never runs it. The tests use this object as a Vite plugin.
+ */
+export const browserScript = {
+  name: 'browser-script',
+  async load(path: string): Promise<string | undefined> {
+    if (!path.endsWith('?bundle')) return undefined
+    const entryPoints = [path.replace(/\?bundle$/, '')]
+    const { outputFiles } = await bundle({
+      entryPoints,
+      bundle: true,
+      format: 'esm',
+      minify: true,
+      legalComments: 'none',
+      write: false,
+    })
+    return `export default ${JSON.stringify(outputFiles[0]?.text)}`
+  },
+}
+
+/** `import text from './file?raw'`, as Vite has it, puts the text of a file into the build. So does `?bundle`. */
 const rawText: NonNullable<Options['esbuildPlugins']>[number] = {
   name: 'raw-text',
   setup: (build) => {
     // The path keeps its end, by which tsup's own plugin for style sheets leaves it alone.
-    build.onResolve({ filter: /\?raw$/ }, ({ path, resolveDir }) => ({
+    build.onResolve({ filter: /\?(raw|bundle)$/ }, ({ path, resolveDir }) => ({
       path: join(resolveDir, path),
       namespace: 'raw',
     }))
     build.onLoad({ filter: /\?raw$/, namespace: 'raw' }, async ({ path }) => ({
       contents: await readFile(path.replace(/\?raw$/, ''), 'utf8'),
       loader: 'text',
+    }))
+    build.onLoad({ filter: /\?bundle$/, namespace: 'raw' }, async ({ path }) => ({
+      contents: (await browserScript.load(path)) ?? '',
     }))
   },
 }
@@ -93,7 +118,17 @@ const cli: Options = {
 }
 
 /** The packages whose code is copied into `dist`. Their licenses require a copy of their notices. */
-const BUNDLED = ['@fastify/busboy', '@msgpack/msgpack', 'cac', 'dotenv', 'is-network-error', 'p-retry', 'semver']
+const BUNDLED = [
+  '@dagrejs/dagre',
+  '@dagrejs/graphlib',
+  '@fastify/busboy',
+  '@msgpack/msgpack',
+  'cac',
+  'dotenv',
+  'is-network-error',
+  'p-retry',
+  'semver',
+]
 
 async function writeLicenses(): Promise<void> {
   const notices = BUNDLED.map(async (name) => {

@@ -10,6 +10,7 @@ import {
   RELEASE_ONLY,
   SMOKE,
 } from './test/support/suites.js'
+import { browserScript } from './tsup.config.js'
 
 const IS_RELEASE = process.env['npm_lifecycle_event'] === 'test:release' || process.env['RELEASE_SUITE'] === '1'
 
@@ -21,6 +22,7 @@ function group(groupOrder: number, test: TestProjectInlineConfiguration['test'] 
 
 /** The full suite: everything that the fast suite leaves out. Some files need root, `serf` or Chromium. */
 const config: ViteUserConfig = defineConfig({
+  plugins: [browserScript],
   test: {
     // The numbers of workers are meant for two cores. A group whose files often wait has more workers than that.
     projects: [

@@ -16,6 +16,7 @@ describe.skipIf(Browser.isMissing())('the page of shoal ui with fixture data, in
   const names = () => page.read(NAMES) as Promise<string[]>
   const of = (selector: string, expression: string) => page.read(`document.querySelector('${selector}')?.${expression}`)
   const pointAt = async (selector: string): Promise<void> => {
+    await of(selector, 'scrollIntoView({ block: "nearest" })')
     const { x, y } = (await of(selector, 'getBoundingClientRect().toJSON()')) as { x: number; y: number }
     await page.send('Input.dispatchMouseEvent', { type: 'mouseMoved', x: x + 5, y: y + 5 })
   }

@@ -241,7 +241,6 @@ export const FOLDER_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   '': ['events', 'membership', 'metrics', 'node', 'node/services', 'registry', 'rpc'],
   base: [],
   cli: [
-    'cli/ui',
     'events',
     'membership',
     'membership/net',
@@ -253,7 +252,6 @@ export const FOLDER_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     'registry',
     'rpc',
   ],
-  'cli/ui': [],
   events: ['registry', 'rpc'],
   membership: [
     'membership/admission',
@@ -365,7 +363,7 @@ export function folderOf(path: string): string {
     .split('/')
     .slice(1, -1)
     .join('/')
-    .replace(/^cli\/(commands|doctor|keys|up)$/, 'cli')
+    .replace(/^cli\/(commands|doctor|keys|ui|ui\/script|up)$/, 'cli')
     .replace(/^node\/diagnostics$/, 'node')
 }
 

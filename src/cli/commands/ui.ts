@@ -12,6 +12,7 @@ import { isLive } from '../doctor/snapshot.js'
 import { assessNode, marksOf, recentGauges, statusLabel } from '../gauges.js'
 import { type LostInstances, RECENT_DEATH_MS } from '../lost-instances.js'
 import type { Screen } from '../screen.js'
+import { serviceMapOf } from '../service-map.js'
 import { type NodeRow, StatsBoard, type StatsSample, skippedNotice } from '../stats-board.js'
 import { formatDuration, sanitize } from '../text.js'
 import { PageServer } from '../ui/page-server.js'
@@ -82,10 +83,10 @@ export interface ClusterState {
   readonly wallMs: number
 }
 
-export function viewOf(input: ClusterState): Pick<PageView, 'nodes' | 'services' | 'trend'> {
+export function viewOf(input: ClusterState): Pick<PageView, 'map' | 'nodes' | 'services' | 'trend'> {
   const histories = input.rows.map(({ samples = [] }) => samples)
   const trend = trendOf(histories, ({ callsPerSecond, failedPerSecond = 0 }) => [callsPerSecond, failedPerSecond])
-  return { nodes: nodesOf(input), services: servicesOf(input), trend }
+  return { map: serviceMapOf(input), nodes: nodesOf(input), services: servicesOf(input), trend }
 }
 
 function nodesOf({ members, instances, rows, losses, now, wallMs }: ClusterState): NodeView[] {

@@ -7,15 +7,17 @@
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import style from './page.css?raw'
+import mapStyle from './map.css?raw'
+import pageStyle from './page.css?raw'
 import html from './page.html?raw'
-import script from './page.js?raw'
+import script from './script/page.js?bundle'
 
 const HOST = '127.0.0.1'
 /** Any port is allowed, because the local end of a tunnel may use a different port. */
 const LOOPBACK = /^(127\.0\.0\.1|localhost|\[::1\])(:\d+)?$/i
 const CONNECTIONS_MAX = 64
 
+const style = pageStyle + mapStyle
 const PAGE = html
   .replace('<style></style>', () => `<style>${style}</style>`)
   .replace('<script></script>', () => `<script type="module">${script}</script>`)

@@ -1,7 +1,8 @@
 /**
- * The data that `shoal ui` sends to its page, about once a second and immediately after a change. This file has no
- * imports, so that the browser script can use its types.
+ * The data that `shoal ui` sends to its page, about once a second and immediately after a change. This file imports
+ * nothing from Node.js, so that the browser script can use its types.
  */
+import type { ServiceMapView } from '../service-map-view.js'
 
 export interface PageView {
   readonly cluster: string
@@ -9,6 +10,7 @@ export interface PageView {
   readonly seenBy: string
   /** Why the view is out of date, or `null` if it is current. */
   readonly lost: string | null
+  readonly map: ServiceMapView
   /** Live nodes come first, sorted by severity. Former members follow, with the most recent first. */
   readonly nodes: readonly NodeView[]
   /** The application's services come before shoal's own. Each group is sorted with the most severe first. */

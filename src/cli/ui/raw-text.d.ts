@@ -4,3 +4,9 @@ declare module '*?raw' {
   const text: string
   export default text
 }
+
+/** The text of a browser script, bundled with everything that it imports. */
+declare module '*?bundle' {
+  const text: string
+  export default text
+}

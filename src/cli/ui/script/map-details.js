@@ -1,0 +1,59 @@
+/**
+ * Draws the panel with the methods and the instances of the selected vertex.
+ *
+ * @import { MapInstance, MapMethod, MapVertex } from '../../service-map-view.js'
+ * @import { PageView } from '../page-view.js'
+ * @import { Item } from './lists.js'
+ */
+import { formatCount, formatGauge, formatRate, formatTime } from './format.js'
+import { byId, drawList, setAttribute, setText } from './lists.js'
+import { KINDS, lostNodes, VERDICT_MARKS } from './map-labels.js'
+
+const INSTANCE_TITLES = { service: 'Instance', group: 'Member', process: 'Replica' }
+
+/** @param {string} name @param {Pick<MapMethod, 'stats' | 'isCause'>} row @returns {Item} */
+function rowItem(name, { stats, isCause }) {
+  return {
+    ...{ key: name, mark: isCause ? 'bad' : 'good', titles: { name } },
+    texts: {
+      ...{ name, badge: isCause ? 'cause' : '', rate: formatRate(stats?.perSecond) },
+      ...{ failed: formatGauge('failed', stats?.failedPercent), refused: formatGauge('failed', stats?.refusedPercent) },
+      ...{ p50: formatTime(stats?.p50Ms), p99: formatTime(stats?.p99Ms), own: formatTime(stats?.ownMs) },
+    },
+  }
+}
+
+/** @param {MapInstance} instance @returns {Item} */
+function instanceItem(instance) {
+  const { node, status, version, weight, zone } = instance
+  const item = rowItem(node, instance)
+  return {
+    ...item,
+    marks: { status: status === 'lost' ? 'bad' : undefined },
+    texts: { ...item.texts, status, version: version ?? '–', weight: String(weight ?? '–'), zone: zone ?? '–' },
+  }
+}
+
+/** @param {MapVertex | undefined} vertex @param {PageView} view */
+export function drawDetails(vertex, view) {
+  const panel = byId('details')
+  panel.hidden = vertex === undefined
+  if (vertex === undefined) return
+  const { kind, name, verdict, reason, methods, instances, backlog } = vertex
+  setAttribute(panel, 'data-kind', kind)
+  setAttribute(panel, 'data-mark', VERDICT_MARKS[verdict])
+  setText(byId('details-name'), name)
+  const members = `, ${formatCount(instances.length, 'member')}, backlog of ${formatCount(backlog ?? 0, 'event')}`
+  setText(byId('details-kind'), KINDS[kind] + (kind === 'group' ? members : ''))
+  setText(byId('details-verdict'), reason || verdict)
+  setText(byId('methods-title'), kind === 'group' ? 'Event' : 'Method')
+  setText(byId('instances-title'), INSTANCE_TITLES[kind])
+  const lost = lostNodes(vertex, view)
+    .filter((node) => !instances.some((instance) => instance.node === node))
+    .map((node) => ({ node, status: 'lost', version: null, weight: null, zone: null, stats: null, isCause: false }))
+  drawList(
+    'methods',
+    methods.map((method) => rowItem(method.name, method)),
+  )
+  drawList('instances', [...instances, ...lost].map(instanceItem))
+}

@@ -1,0 +1,94 @@
+/**
+ * The words on the service map: the cards, the labels of the edges, and the findings above the map.
+ *
+ * @import { MapVertex, ServiceMapView, TrafficStats, Verdict } from '../../service-map-view.js'
+ * @import { Mark, PageView } from '../page-view.js'
+ * @import { Item } from './lists.js'
+ * @import { Edge } from './map-memory.js'
+ */
+import { formatCount, formatGauge, formatNumber, formatRate, formatTime, shortName } from './format.js'
+
+/** @type {Readonly<Record<Verdict, Mark>>} */
+export const VERDICT_MARKS = { healthy: 'good', waiting: 'odd', cause: 'bad', absent: 'bad' }
+const BADGES = { healthy: '', waiting: 'waiting', cause: 'cause', absent: 'down' }
+export const KINDS = { service: 'service', group: 'consumer group', process: 'process' }
+export const INSTANCE_NOUNS = { service: 'instance', group: 'member', process: 'replica' }
+const FINDINGS_MAX = 3
+
+/** Returns the nodes that recently died with an instance of this service. @param {MapVertex} vertex @param {PageView} view */
+export function lostNodes({ kind, name }, { services }) {
+  const service = kind === 'service' ? services.find((each) => each.name === name) : undefined
+  return service?.others.filter(({ status }) => status === 'lost').map(({ node }) => node) ?? []
+}
+
+/** @param {TrafficStats} stats */
+function unsuccessfulPercent({ failedPercent, refusedPercent }) {
+  return Math.min(100, failedPercent + refusedPercent)
+}
+
+/** @param {MapVertex} vertex @param {PageView} view @returns {Item} */
+export function cardItem(vertex, view) {
+  const { id, kind, name, verdict, reason, stats, instances, backlog } = vertex
+  const lost = lostNodes(vertex, view).length
+  const isIdle = stats === null || stats.perSecond === 0
+  const failed = isIdle ? 0 : unsuccessfulPercent(stats)
+  const queued = backlog ? `backlog ${formatNumber(backlog)}` : ''
+  const count = formatCount(instances.length, INSTANCE_NOUNS[kind])
+  const note = reason || (kind === 'service' ? count : `${kind}, ${count}`)
+  return {
+    ...{ key: id, mark: VERDICT_MARKS[verdict] },
+    attributes: { 'data-verdict': verdict, 'data-kind': kind, 'data-lost': lost > 0 ? '' : undefined },
+    marks: { failed: failed >= 1 ? 'bad' : undefined },
+    titles: { name: `${name} (${KINDS[kind]})`, reason: note },
+    texts: {
+      ...{ name, reason: note, badge: BADGES[verdict] || (lost > 0 ? `${lost} lost` : '') },
+      rate: queued || (isIdle ? (stats === null ? 'no stats' : 'idle') : formatRate(stats.perSecond)),
+      failed: isIdle || queued ? '' : formatGauge('failed', failed),
+      latency: isIdle || stats.p99Ms === null ? '' : formatTime(stats.p99Ms),
+    },
+  }
+}
+
+/** @param {Edge} edge @returns {Item} */
+export function edgeLabelItem({ id, stats, names }) {
+  const failed = stats === null ? 0 : unsuccessfulPercent(stats)
+  return {
+    ...{ key: id, titles: { rate: names.join(', ') } },
+    texts: {
+      rate: stats === null ? 'idle' : formatRate(stats.perSecond),
+      latency: (stats?.p99Ms ?? null) === null ? '' : formatTime(stats?.p99Ms),
+      failed: failed === 0 ? '' : `${formatGauge('failed', failed)} fail`,
+    },
+  }
+}
+
+/** Lists the causes, followed by the services that have lost an instance. @param {PageView} view @returns {Item[]} */
+export function findingItems(view) {
+  const { vertices } = view.map
+  const causes = vertices.filter(({ verdict }) => VERDICT_MARKS[verdict] === 'bad')
+  const losses = vertices.filter((vertex) => !causes.includes(vertex) && lostNodes(vertex, view).length > 0)
+  return [...causes, ...losses].slice(0, FINDINGS_MAX).map((vertex) => {
+    const isCause = causes.includes(vertex)
+    const reason = isCause ? vertex.reason : `lost its instance on ${lostNodes(vertex, view).map(shortName).join(', ')}`
+    return {
+      ...{ key: vertex.id, mark: isCause ? 'bad' : 'odd', titles: { reason } },
+      texts: { state: isCause ? 'Cause:' : 'Warning:', name: vertex.name, reason },
+    }
+  })
+}
+
+/** Summarizes what the findings leave out. @param {ServiceMapView} map */
+export function summaryOf({ vertices, edges }) {
+  const causes = vertices.filter(({ verdict }) => VERDICT_MARKS[verdict] === 'bad').length
+  const waiting = vertices.filter(({ verdict }) => verdict === 'waiting').length
+  if (vertices.length === 0) return 'No services are running.'
+  if (causes + waiting === 0) return edges.length === 0 ? 'No calls were reported.' : 'No service is slow or failing.'
+  const more = causes > FINDINGS_MAX ? [formatCount(causes - FINDINGS_MAX, 'more cause')] : []
+  return [...more, ...(waiting > 0 ? [`${waiting} only waiting`] : [])].join(', ')
+}
+
+/** Says which traffic is missing from the map. @param {ServiceMapView} map */
+export function gapsOf({ nodesWithoutTraffic, isTruncated }) {
+  const nodes = nodesWithoutTraffic > 0 ? [`No traffic stats from ${formatCount(nodesWithoutTraffic, 'node')}.`] : []
+  return [...nodes, ...(isTruncated ? ['Some traffic is left out, because it has too many names.'] : [])].join(' ')
+}

@@ -1,0 +1,176 @@
+/**
+ * Draws the service map, and handles the selection of a vertex by mouse and keyboard.
+ *
+ * @import { PageView } from '../page-view.js'
+ * @import { Layout } from './map-layout.js'
+ * @import { Graph } from './map-memory.js'
+ */
+import { byId, drawList, setAttribute, setText } from './lists.js'
+import { drawDetails } from './map-details.js'
+import { cardItem, edgeLabelItem, findingItems, gapsOf, summaryOf } from './map-labels.js'
+import { curveOf, fitted, layOut } from './map-layout.js'
+import { withIdleParts } from './map-memory.js'
+
+/** @type {Readonly<Record<string, readonly [x: number, y: number]>>} */
+const DIRECTIONS = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDown: [0, 1] }
+
+/** @type {{ view: PageView, graph: Graph, layout: Layout, shape: string } | undefined} */
+let shown
+/** The vertex whose details are open. @type {string | undefined} */
+let selected
+/** The vertex under the mouse or with the keyboard focus, whose edges are emphasized. @type {string | undefined} */
+let pointed
+/** The map is a single tab stop, which is the vertex that last had the focus. @type {string | undefined} */
+let tabStop
+/** @type {((texts: readonly string[]) => boolean) | undefined} */
+let matches
+
+/** @param {PageView} view */
+export function showMap(view) {
+  const graph = withIdleParts(view.map, performance.now())
+  const shape = JSON.stringify([graph.vertices, graph.edges].map((items) => items.map(({ id }) => id)))
+  shown = { view, graph, shape, layout: shown?.shape === shape ? shown.layout : layOut(graph) }
+  draw()
+}
+
+/** Fades the vertices that the filter does not match. @param {typeof matches} predicate */
+export function highlightMatches(predicate) {
+  matches = predicate
+  draw()
+}
+
+function draw() {
+  if (shown === undefined) return
+  const { view, graph, layout } = shown
+  byId('map').classList.toggle('empty', graph.vertices.length === 0)
+  byId('map').classList.toggle('compact', layout.isCompact)
+  drawList('findings', findingItems(view))
+  for (const finding of byId('findings').querySelectorAll('button')) finding.tabIndex = 0
+  setText(byId('map-summary'), summaryOf(view.map))
+  setText(byId('map-gaps'), gapsOf(view.map))
+  drawDetails(
+    graph.vertices.find(({ id }) => id === selected),
+    view,
+  )
+  const viewport = byId('viewport')
+  // The margin keeps rounding errors from adding scroll bars.
+  const placed = fitted(layout, { width: viewport.offsetWidth - 2, height: viewport.offsetHeight - 2 })
+  const { size, card, scale } = placed
+  const lengths = { width: size.width, height: size.height, 'card-width': card.width, 'card-height': card.height }
+  for (const [name, pixels] of Object.entries(lengths)) viewport.style.setProperty(`--${name}`, `${pixels}px`)
+  viewport.style.setProperty('--scale', String(scale))
+  drawVertices(graph, placed, view)
+  drawEdges(graph, placed)
+}
+
+/** @param {string} id @param {readonly ({ x: number, y: number } | undefined)[]} points One for each row of the list. */
+function place(id, points) {
+  points.forEach((point, index) => {
+    const element = byId(id).children[index]
+    if (element instanceof HTMLElement) Object.assign(element.style, { left: `${point?.x}px`, top: `${point?.y}px` })
+  })
+}
+
+/** @param {Graph} graph @param {Layout} placed @param {PageView} view */
+function drawVertices({ vertices }, { centers }, view) {
+  drawList(
+    'vertices',
+    vertices.map((vertex) => cardItem(vertex, view)),
+  )
+  place(
+    'vertices',
+    vertices.map(({ id }) => centers.get(id)),
+  )
+  const [leftmost] = [...centers].sort(([, a], [, b]) => a.x - b.x || a.y - b.y)
+  const stop = centers.has(tabStop ?? '') ? tabStop : leftmost?.[0]
+  vertices.forEach(({ id, name, instances }, index) => {
+    const button = byId('vertices').children[index]?.querySelector('button') ?? null
+    setAttribute(button, 'tabindex', id === stop ? '0' : '-1')
+    setAttribute(button, 'aria-expanded', String(id === selected))
+    button?.classList.toggle('faded', matches?.([name, ...instances.map(({ node }) => node)]) === false)
+  })
+}
+
+/** @param {Graph} graph @param {Layout} placed */
+function drawEdges({ edges }, placed) {
+  const subject = [pointed, selected].find((id) => placed.centers.has(id ?? ''))
+  const curves = edges.map((edge) => {
+    const emphasis = subject === undefined ? undefined : [edge.from, edge.to].includes(subject) ? 'high' : 'low'
+    const state = edge.stats === null ? 'idle' : edge.isAffected ? 'affected' : 'normal'
+    const attributes = { 'data-kind': edge.kind, 'data-state': state, 'data-emphasis': emphasis }
+    return { edge, attributes, ...curveOf(placed, edge) }
+  })
+  drawList(
+    'edges',
+    curves.map(({ edge, attributes }) => ({ key: edge.id, texts: {}, attributes })),
+  )
+  for (const [index, { path }] of curves.entries())
+    setAttribute(byId('edges').children[index]?.querySelector('path') ?? null, 'd', path)
+  drawList(
+    'edge-labels',
+    curves.map(({ edge, attributes }) => ({ ...edgeLabelItem(edge), attributes })),
+  )
+  place(
+    'edge-labels',
+    curves.map(({ label }) => label),
+  )
+}
+
+/** @param {EventTarget | null} target */
+function vertexAt(target) {
+  const row = target instanceof Element ? target.closest('#vertices > *, #findings > *') : null
+  return row?.getAttribute('data-key') ?? undefined
+}
+
+/** @param {string | undefined} id */
+function focusVertex(id) {
+  const button = [...byId('vertices').children].find((card) => vertexAt(card) === id)?.querySelector('button')
+  button?.focus()
+  button?.scrollIntoView({ block: 'nearest', inline: 'nearest' })
+}
+
+/** @param {string | undefined} id */
+function select(id) {
+  const focused = id ?? selected
+  selected = id
+  draw()
+  focusVertex(focused)
+}
+
+/**
+ * Returns the nearest vertex in a direction.
+ * @param {Layout} layout @param {string} id @param {readonly [number, number]} direction
+ */
+function neighbourOf({ centers }, id, [byX, byY]) {
+  const from = centers.get(id) ?? { x: 0, y: 0 }
+  const candidates = [...centers].flatMap(([other, { x, y }]) => {
+    const ahead = (x - from.x) * byX + (y - from.y) * byY
+    const aside = Math.abs((x - from.x) * byY + (y - from.y) * byX)
+    // Up and down stay in their column and left and right go to the next column, so every vertex can be reached.
+    const distance = byX === 0 ? ahead + 1_000 * aside : 1_000 * ahead + aside
+    return ahead > 1 ? { other, distance } : []
+  })
+  return candidates.sort((a, b) => a.distance - b.distance)[0]?.other
+}
+
+byId('map').addEventListener('click', ({ target }) => {
+  const id = vertexAt(target)
+  if (id !== undefined) select(id === selected ? undefined : id)
+  else if (target === byId('details-close')) select(undefined)
+})
+for (const type of ['pointerover', 'pointerout', 'focusin', 'focusout']) {
+  byId('vertices').addEventListener(type, ({ target }) => {
+    pointed = type.endsWith('out') ? undefined : vertexAt(target)
+    if (type === 'focusin') tabStop = pointed
+    // A redraw itself can move the focus, and must not be reentered.
+    requestAnimationFrame(draw)
+  })
+}
+document.addEventListener('keydown', (event) => {
+  const [id, direction] = [vertexAt(event.target), DIRECTIONS[event.key]]
+  if (event.key === 'Escape' && selected !== undefined) select(undefined)
+  if (shown === undefined || id === undefined || direction === undefined || event.altKey || event.metaKey) return
+  event.preventDefault()
+  focusVertex(neighbourOf(shown.layout, id, direction) ?? id)
+})
+window.addEventListener('resize', draw)

@@ -1,0 +1,52 @@
+/**
+ * Draws the list of services, with the nodes on which each service runs.
+ *
+ * @import { Mark, ServiceView } from '../page-view.js'
+ * @import { Item } from './lists.js'
+ */
+import { shortName } from './format.js'
+import { byId, drawList, setAttribute, setText } from './lists.js'
+
+/** @param {ServiceView} service @returns {Item} */
+function serviceItem({ name, mark, versions, running, others }) {
+  const all = new Set([...running, ...others.map(({ node }) => node)]).size
+  /** @param {Mark} wanted */
+  const linesFor = (wanted) => {
+    const lines = others
+      .filter((other) => other.mark === wanted)
+      .map(({ node, status }) => `${shortName(node)}: ${status}`)
+    return lines.length <= 3 ? lines : [...lines.slice(0, 2), `and ${lines.length - 2} more`]
+  }
+  const healthy = running.filter((node) => !others.some((other) => other.node === node))
+  const share = running.length === all ? `on ${all}` : `on ${running.length} of ${all}`
+  return {
+    ...{ key: name, mark, titles: { where: healthy.join(', ') } },
+    texts: {
+      ...{ name, versions: versions.join(', '), state: running.length === 0 ? 'not running' : share },
+      ...{ missing: linesFor('bad').join('\n'), ailing: linesFor('odd').join('\n') },
+      where: [...linesFor('off'), ...healthy.map(shortName)].join(', '),
+    },
+  }
+}
+
+/**
+ * Folds shoal's own services below those of the application. The fold shows whether any of them has a problem.
+ * @param {readonly ServiceView[]} services The services that match the filter.
+ * @param {{ isExpanded: boolean, isFiltered: boolean }} state
+ */
+export function drawServices(services, { isExpanded, isFiltered }) {
+  const own = services.filter(({ isBuiltIn }) => !isBuiltIn)
+  const builtIn = services.filter(({ isBuiltIn }) => isBuiltIn)
+  const isOpen = isExpanded || (isFiltered && own.length === 0)
+  drawList('services', (isOpen ? services : own).map(serviceItem))
+  setText(byId('services-count'), `${own.length}`)
+  const unhealthy = builtIn.filter(({ mark }) => mark === 'bad' || mark === 'odd')
+  const fold = byId('services-fold')
+  fold.hidden = builtIn.length === 0
+  setAttribute(fold, 'aria-expanded', String(isOpen))
+  setAttribute(fold, 'data-mark', unhealthy[0]?.mark)
+  setText(
+    fold,
+    `Built into shoal: ${builtIn.length}${unhealthy.length === 0 ? '' : ` · ${unhealthy.length} with problems`}`,
+  )
+}
