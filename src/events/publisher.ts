@@ -26,6 +26,7 @@ import { chooseMember, type MemberChoiceParts } from './group-member.js'
 import { awaitedGroups, HandledWait, type WaitOptions } from './handled-wait.js'
 import { HeldEvents } from './held-events.js'
 import { LoopDetector, type LoopDetectorParts } from './loop-detector.js'
+import { MisspelledEvents } from './misspelled-events.js'
 import { NO_GROUP } from './pattern-tree.js'
 import { type Missed, type Receipt, ReceiptBuilder } from './receipt.js'
 import { type SubscriptionHint, tryParseHint } from './subscription-hint.js'
@@ -70,6 +71,7 @@ export class Publisher {
   #idCounter = 0
   /** Maintained from the start of the node, so that the first `publish` knows the groups that are restarting. */
   readonly #index: SubscriptionIndex
+  readonly #misspelled: MisspelledEvents
   #hasPublished = false
   readonly deadLetters: DeadLetters
   readonly adoption: Adoption
@@ -84,6 +86,7 @@ export class Publisher {
     this.#parts = parts
     this.#index = new SubscriptionIndex(registry.getInstances(EVENTS_SERVICE), clock.monotonicMs)
     registry.subscribe((change) => change !== undefined && this.#index.handle(change))
+    this.#misspelled = new MisspelledEvents(this.#index, clock.monotonicMs)
     this.#loopDetector = new LoopDetector(parts)
     this.#drops = new DropCounter({ now: clock.monotonicMs, onFault })
     this.#unresponsive = new UnresponsiveNodes(clock)
@@ -144,6 +147,7 @@ export class Publisher {
     const { headers: userHeaders, timeout, localFirst, handled = false } = options
     const targets = index.match(event)
     for (const group of neededGroups) if (!targets.has(group)) targets.set(group, { nodes: [], retries: 0 })
+    if (targets.size === 0) this.#misspelled.handleUnmatched(event)
     if (handled !== false) this.#assertCanWait(event, options)
     const awaited = handled === false ? NO_GROUPS : awaitedGroups(event, handled, targets)
     const headers = this.#loopDetector.headersFor(event, userHeaders)

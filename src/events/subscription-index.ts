@@ -109,6 +109,11 @@ export class SubscriptionIndex {
     return targets
   }
 
+  /** Yields the current subscriptions of all nodes. */
+  *subscriptions(): Iterable<NodeSubscription> {
+    for (const list of this.#nodes.values()) yield* list
+  }
+
   /** Whether an initial list is still missing, or the list that the hint names has not arrived in that version yet. */
   isBehind(hint: SubscriptionHint | undefined): boolean {
     if (this.#initiallyPending.size > 0) return true

@@ -138,6 +138,7 @@ async function startComponents(
         const { latestCall } = rpc.services
         const reportFault = (gcPauseMs?: number): void => {
           const fault = faultOf(notice, latestCall, gcPauseMs)
+          if (fault?.code === 'JOIN_FAILED') fault.message += options.overridesNote
           if (fault !== undefined) faults.report(fault)
         }
         if (notice.kind === 'stalled' && garbage !== undefined)
@@ -203,12 +204,15 @@ async function resolveRpcAddress(options: ResolvedOptions, { host }: HostPort): 
  * Waits for the first attempt to join through the seeds. Throws JOIN_FAILED if `requireSeed` is set and no seed
  * answers.
  */
-async function initialJoin(membership: Membership, { requireSeed }: ResolvedOptions, clock: Clock): Promise<void> {
+async function initialJoin(membership: Membership, options: ResolvedOptions, clock: Clock): Promise<void> {
   const startedAt = clock.monotonicMs()
   const results = await within(membership.joinSeeds('first'), INITIAL_JOIN_MS, clock)
-  if (!requireSeed || results?.some((result) => result.error === undefined)) return
+  if (!options.requireSeed || results?.some((result) => result.error === undefined)) return
   const waitedMs = Math.round(clock.monotonicMs() - startedAt)
-  throw new ShoalError('JOIN_FAILED', `no seed answered within ${waitedMs} ms (${explain(results)})`)
+  throw new ShoalError(
+    'JOIN_FAILED',
+    `no seed answered within ${waitedMs} ms (${explain(results)})${options.overridesNote}`,
+  )
 }
 
 function explain(results: readonly JoinResult[] | undefined): string {

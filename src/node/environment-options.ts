@@ -1,6 +1,6 @@
 /**
  * Fills in the options of `createNode` from `SHOAL_*` variables. An option in code always wins, and its variable is
- * then not read. `resolve-options.ts` validates the result.
+ * then not used. `resolve-options.ts` validates the result.
  */
 import { invalidOption } from '../base/errors.js'
 import { describe } from '../base/names.js'
@@ -8,7 +8,7 @@ import { placeholderProblem } from '../base/placeholders.js'
 import { splitSeeds } from '../membership/index.js'
 import { type Environment, listFrom, settingFrom } from './environment.js'
 import { keysFrom } from './environment-keys.js'
-import { checkSeparateVariables } from './known-variables.js'
+import { checkSeparateVariables, UP_NODE_VARIABLE } from './known-variables.js'
 import type { NodeOptions, RpcNodeOptions } from './options.js'
 import { readSettingFile } from './setting-file.js'
 
@@ -53,6 +53,27 @@ export function withEnvironment(given: NodeOptions, env: Environment): NodeOptio
     health: Object.keys(health).length === 0 ? given.health : health,
     operators: Object.keys(operators).length === 0 ? given.operators : operators,
   })
+}
+
+/**
+ * Returns the sentences to append to a join failure if options in code override variables that decide which nodes meet.
+ * Overriding a variable is valid, so it is mentioned only then. The unused seeds are not shown, because they were not
+ * validated and could be URLs with a password.
+ */
+export function explainOverrides(given: NodeOptions, env: Environment): string {
+  const overrides = (['cluster', 'bind'] as const).flatMap((option) => {
+    const variable = `SHOAL_${option.toUpperCase()}`
+    const value = optionalText(env, variable)
+    if (value === undefined || value === (given[option] ?? value)) return []
+    return [`${option}: ${describe(given[option])} overrides ${variable}=${describe(value)}`]
+  })
+  const seeds = splitSeeds(env['SHOAL_SEEDS'] ?? '')
+  const used = given.seeds ?? seeds
+  if (seeds.some((seed) => typeof used === 'function' || !used.includes(seed)))
+    overrides.push('seeds overrides SHOAL_SEEDS')
+  if (overrides.length === 0) return ''
+  const source = env[UP_NODE_VARIABLE] === undefined ? 'the environment' : 'shoal up'
+  return `. In the options of createNode, ${overrides.join(', and ')}. To use the settings from ${source}, remove these options from the code`
 }
 
 function keysVariable(env: Environment): string {

@@ -18,6 +18,7 @@ const codesToWarnAbout = new Set<string>([
   'JOIN_FAILED',
   'OWN_ADDRESS',
   'SERVICE_FAILED',
+  'OTHER_MAJOR',
   'EVENT_LOOP',
   'EVENT_LOST',
   'NOT_SENDABLE',

@@ -31,7 +31,7 @@ import type { GossipKey, Seeds } from '../membership/index.js'
 import type { Middleware, OutgoingMiddleware } from '../rpc/index.js'
 import { descriptorUsage } from './diagnostics/process-usage.js'
 import { type Environment, settingFrom } from './environment.js'
-import { withEnvironment } from './environment-options.js'
+import { explainOverrides, withEnvironment } from './environment-options.js'
 import { UP_NODE_VARIABLE } from './known-variables.js'
 import { loggerRule } from './logger.js'
 import { checkOperatorNames, operatorsRule } from './operators.js'
@@ -68,6 +68,8 @@ export interface ResolvedOptions extends Omit<NodeOptions, 'advertise' | 'keys' 
   readonly recheckIntervalMs: number
   /** Whether the node logs to the terminal of `shoal up`, together with the other nodes. */
   readonly sharesTerminal: boolean
+  /** Text for the end of a join failure, which names the variables that options override. It may be empty. */
+  readonly overridesNote: string
 }
 
 export interface OptionSources {
@@ -221,6 +223,7 @@ export function resolveOptions(given: NodeOptions, sources: OptionSources): Reso
     exposeStacks: rpc?.exposeStacks ?? false,
     maxOutgoingConnections: rpc?.maxOutgoingConnections ?? defaultOutgoingConnections(),
     sharesTerminal: options.logger !== undefined && settingFrom(sources.env, UP_NODE_VARIABLE) !== undefined,
+    overridesNote: explainOverrides(given, sources.env),
     servesMetrics: health?.metrics ?? false,
     healthServices: (health?.services ?? []).map(nameOf),
   }

@@ -92,3 +92,24 @@ it("does not apply the variables of the application's node to a test network", a
   const node = await network.node()
   expect([node.healthAddress, node.keyring.list()]).toEqual([undefined, [KEY]])
 })
+
+it('names the variables that options override in a join failure', async () => {
+  const other = await start({ cluster: 'dev' })
+  setVariables({ SHOAL_CLUSTER: 'dev', SHOAL_BIND: '127.0.0.1:7946', SHOAL_SEEDS: other.address, SHOAL_UP_NODE: 'a@b' })
+  const overrides =
+    /cluster: .shop. overrides SHOAL_CLUSTER=.dev., and bind: .127.0.0.1:0. overrides SHOAL_BIND=.127.0.0.1:7946.\. .* shoal up, remove/
+  await expect(start({ requireSeed: true })).rejects.toThrow(overrides)
+  const faults: Error[] = []
+  ;(await start()).on('fault', (fault) => faults.push(fault))
+  await until('the join has failed', () => faults.length > 0)
+  expect(faults).toMatchObject([
+    { code: 'JOIN_FAILED', reason: expect.any(String), message: expect.stringMatching(overrides) },
+  ])
+})
+
+it('names no variable that equals its option in a join failure, and does not show unused seeds', async () => {
+  setVariables({ SHOAL_CLUSTER: 'shop', SHOAL_BIND: '127.0.0.1:0', SHOAL_SEEDS: 'nats://user:secret@127.0.0.1' })
+  await expect(start({ seeds: [], requireSeed: true })).rejects.toThrow(
+    /'seeds'\)\. In the options of createNode, seeds overrides SHOAL_SEEDS\. To use the settings from the environment, remove these options from the code$/,
+  )
+})

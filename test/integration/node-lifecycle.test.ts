@@ -210,7 +210,10 @@ describe('the stop hook', () => {
       const startedAt = net.now()
       await net.run(a[how]())
       await net.run(a.close())
-      expect([stops, faults]).toEqual([1, ["the stop hook of 'users' did not finish within 10000 ms"]])
+      expect([stops, faults]).toEqual([
+        1,
+        [expect.stringContaining("the stop hook of 'users' did not finish within 10000 ms")],
+      ])
       expect(net.now() - startedAt).toBeLessThan(13_000)
     },
   )

@@ -21,7 +21,7 @@ export const REAL_TIME: string[] = ['test/{integration,process}/**/*.test.ts']
  * These files need a fresh process, because they depend on warnings that a process emits only once, or on the stack usage
  * of code that is not yet optimized.
  */
-export const ISOLATED: string[] = ['test/integration/{node-isolated,node-security,rpc-exhausted-stack}.test.ts']
+export const ISOLATED: string[] = ['test/integration/{node-isolated,node-security,node-warnings,rpc-exhausted-stack}.test.ts']
 
 /** CPU-bound files whose results do not depend on the machine's load. See `suite-size.ts` for the files in `test/sim`. */
 export const LONG_VIRTUAL_TIME: string[] = ['test/sim/**/*.test.ts', 'test/{unit,property,fuzz,docs}/**/*.full.test.ts']

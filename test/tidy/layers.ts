@@ -187,6 +187,7 @@ export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
   'src/rpc/calls/stub.ts': [],
   'src/rpc/calls/waiting-calls.ts': [],
   'src/rpc/calls/zero-timeout-warning.ts': ['process'],
+  'src/events/misspelled-events.ts': ['process'],
   'src/rpc/channel/flusher.ts': ['timers'],
   'src/rpc/channel/peers.ts': [],
   'src/rpc/channel/server.ts': ['sockets'],

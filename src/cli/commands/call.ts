@@ -28,10 +28,7 @@ export function parseValue(value: string): unknown {
   try {
     parsed = JSON.parse(value)
   } catch {
-    throw new CliError(
-      'usage',
-      `the argument ${value} is not valid JSON: a string needs its own quotes, as in ${asString(value)}`,
-    )
+    throw new CliError('usage', `the argument ${value} is not valid JSON: ${quotingAdvice(value)}`)
   }
   for (const [token] of value.matchAll(/"(?:[^"\\]|\\.)*"|-?\d[\d.eE+-]*/g)) {
     if (token.startsWith('"') || isExact(token)) continue
@@ -39,6 +36,13 @@ export function parseValue(value: string): unknown {
     throw new CliError('usage', `${changed}: pass it as a string, as in ${asString(token)}`)
   }
   return parsed
+}
+
+function quotingAdvice(value: string): string {
+  const start = /^\s*([{[])/.exec(value)?.[1]
+  if (start === undefined) return `a string needs its own quotes, as in ${asString(value)}`
+  const example = quoteJson(start === '{' ? '{"key":"text"}' : '["text"]', platform())
+  return `keys and strings need double quotes, and your shell may have removed them. Quote the whole argument, as in ${example}`
 }
 
 /** Returns the command-line argument that passes this text as a string. */

@@ -22,6 +22,8 @@ export interface ServiceHooksParts {
 
 /** How long to wait for a start hook after cancelling it. */
 const CANCEL_GRACE_MS = 5_000
+const DEADLOCK_HINT =
+  '. If the hook awaits node.shutdown(), leave() or close(), it is in a deadlock, because these methods wait for the stop hooks: remove that call from the hook'
 
 export class ServiceHooks {
   readonly #parts: ServiceHooksParts
@@ -131,7 +133,12 @@ export async function runServiceHook({ hook, what, reason, timeoutMs, clock, sig
       reject(error)
     }
   })
-  const clearTimer = setStallAwareTimeout(clock, () => giveUp(`did not finish within ${timeoutMs} ms`), timeoutMs)
+  const hint = reason === 'stop-timeout' ? DEADLOCK_HINT : ''
+  const clearTimer = setStallAwareTimeout(
+    clock,
+    () => giveUp(`did not finish within ${timeoutMs} ms${hint}`),
+    timeoutMs,
+  )
   const cancel = (): void => giveUp('was cancelled')
   signal?.addEventListener('abort', cancel, { once: true })
   try {

@@ -222,7 +222,7 @@ describe('the stop hooks of a leaving node', () => {
       await app.provide(name, {}, { stop: () => net.sleep(9_000).then(() => stopped.push(name)) })
     expect(await leaveMs(1_000)).toBeLessThanOrEqual(13_001)
     expect(stopped).toEqual(['c', 'b', 'a'])
-    expect(faults).toEqual(["the stop hook of 'hung' did not finish within 10000 ms"])
+    expect(faults).toEqual([expect.stringContaining("the stop hook of 'hung' did not finish within 10000 ms")])
   })
 
   it('start at once, and once only, when the node is closed meanwhile', async () => {

@@ -1,0 +1,38 @@
+/** What a node without a logger or a fault listener prints about common mistakes. */
+import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { defineService, method } from '../../src/index.js'
+import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
+
+let net: TestNetwork
+let warnings: [code: string | undefined, message: string][]
+
+beforeEach(() => {
+  net = createTestNetwork()
+  warnings = []
+  vi.spyOn(process, 'emitWarning').mockImplementation((message, options) => {
+    warnings.push([(options as { code?: string } | undefined)?.code, String(message)])
+  })
+})
+afterEach(async () => {
+  await net.close()
+  vi.restoreAllMocks()
+})
+
+it('warns once if a contract reaches another major version', async () => {
+  const [web, shop] = [await net.node({ name: 'web' }), await net.node({ name: 'shop' })]
+  await shop.provide('users', { get: () => 'Ada' }, { version: '1.0.0' })
+  await net.settled()
+  const users = web.stub(defineService('users', { version: '2.0.0' }, { get: method<[], string>() }))
+  expect([await users.get(), await users.get()]).toEqual(['Ada', 'Ada'])
+  await net.advance(1_000)
+  expect(warnings).toEqual([['SHOAL_OTHER_MAJOR', expect.stringContaining("version 1.0.0 on 'shop'")]])
+})
+
+it('names the deadlock if a stop hook awaits shutdown', async () => {
+  const node = await net.node()
+  await node.provide('users', { get: () => 'Ada' }, { stop: () => node.shutdown() })
+  await Promise.all([node.shutdown(), net.advance(15_000)])
+  expect(warnings).toEqual([
+    ['SHOAL_SERVICE_FAILED', expect.stringMatching(/awaits node\.shutdown\(\).* deadlock.* remove that call/)],
+  ])
+})
