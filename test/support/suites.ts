@@ -21,7 +21,9 @@ export const REAL_TIME: string[] = ['test/{integration,process}/**/*.test.ts']
  * These files need a fresh process, because they depend on warnings that a process emits only once, or on the stack usage
  * of code that is not yet optimized.
  */
-export const ISOLATED: string[] = ['test/integration/{node-isolated,node-security,node-warnings,rpc-exhausted-stack}.test.ts']
+export const ISOLATED: string[] = [
+  'test/integration/{node-isolated,node-security,node-warnings,rpc-exhausted-stack}.test.ts',
+]
 
 /** CPU-bound files whose results do not depend on the machine's load. See `suite-size.ts` for the files in `test/sim`. */
 export const LONG_VIRTUAL_TIME: string[] = ['test/sim/**/*.test.ts', 'test/{unit,property,fuzz,docs}/**/*.full.test.ts']
@@ -38,7 +40,7 @@ export const MOSTLY_WAITING: string[] = [
 ]
 
 /** These files have real deadlines under a heavy load of their own, so each gets the machine to itself. */
-export const ALONE: string[] = ['test/process/{gateway-restart,stopped-under-load}.full.test.ts']
+export const ALONE: string[] = ['test/process/{example-shop,gateway-restart,stopped-under-load}.full.test.ts']
 
 /** These files run only in `npm run test:release`. The full suite has the same scenarios with smaller clusters. */
 export const RELEASE_ONLY: string[] = ['test/sim/thousand.full.test.ts']
