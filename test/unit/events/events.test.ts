@@ -86,7 +86,8 @@ describe('an event', () => {
     await c.subscribe('tock', logAs('c'))
     await net.settled()
     expect(await net.run(a.publish('tick'))).toBe(5)
-    expect([b, c].map((node) => node.inspect().rpc.handlers.served)).toEqual([6, 0])
+    expect([b, c].map((node) => node.inspect().rpc.handlers.served)).toEqual([5, 0])
+    expect(a.inspect().rpc.calls.made).toBe(1)
   })
 
   it('waits one second for an unresponsive subscriber the first time, and not at all afterwards', async () => {

@@ -1,0 +1,61 @@
+/** The traffic in the stats stream, in clusters with released versions, on real sockets. */
+import { afterEach, describe, expect, it } from 'vitest'
+import type { ShoalNode } from '../../src/index.js'
+import * as current from '../../src/index.js'
+import { NODE_MODULE, type NodeStats } from '../../src/node/diagnostics/stats-service.js'
+import { importRelease, isInHistory, RELEASES, type Shoal } from '../support/released-versions.js'
+
+/** The release that has no stats stream. */
+const WITHOUT_STATS = '854cc6f'
+
+let nodes: ShoalNode[] = []
+afterEach(async () => {
+  await Promise.all(nodes.map((node) => node.close()))
+  nodes = []
+})
+
+async function start(shoal: Shoal, name: string, seed?: ShoalNode): Promise<ShoalNode> {
+  const seeds = seed ? [seed.address] : []
+  const node = await shoal.createNode({ bind: '127.0.0.1:0', cluster: 'mixed', name, seeds })
+  nodes.push(node)
+  return node
+}
+
+function openStats(reader: ShoalNode, { name }: ShoalNode, args: unknown[]): AsyncGenerator<NodeStats, void> {
+  return reader.streamCb<NodeStats>(NODE_MODULE, 'figures', args, { nodes: [name], timeout: 60_000 })
+}
+
+async function firstOf(
+  stream: AsyncIterable<NodeStats>,
+  matches = (_stats: NodeStats): boolean => true,
+): Promise<NodeStats | undefined> {
+  for await (const stats of stream) if (matches(stats)) return stats
+  return undefined
+}
+
+describe('the traffic of a node', () => {
+  for (const { commit } of RELEASES) {
+    it.skipIf(!isInHistory(commit))(`includes calls from and to release ${commit}, which reports none`, async () => {
+      const node = await start(current, 'current')
+      await node.provide('front', { get: () => node.callCb('old', 'get', []) })
+      const released = await start(await importRelease(commit), 'released', node)
+      await released.provide('old', { get: () => Promise.reject(Object.assign(new Error('down'), { code: 'DOWN' })) })
+      await Promise.all([node.waitForServices(['old']), released.waitForServices(['front'])])
+
+      const streams = [openStats(released, node, [100])]
+      if (commit !== WITHOUT_STATS) streams.push(openStats(node, released, [100, { traffic: true }]))
+      for (const stats of await Promise.all(streams.map((stream) => firstOf(stream)))) {
+        expect(stats).toHaveProperty('callsPerSecond')
+        expect(stats).not.toHaveProperty('traffic')
+      }
+
+      const stream = openStats(node, node, [100, { traffic: true }])
+      await stream.next()
+      await expect(released.callCb('front', 'get', [])).rejects.toMatchObject({ code: 'REMOTE' })
+      const { served, edges } = (await firstOf(stream, ({ traffic }) => traffic?.served.length !== 0))?.traffic ?? {}
+      const front = { kind: 'service', name: 'front' }
+      expect(served).toMatchObject([{ by: front, count: 1, failed: 1, passedOn: 1 }])
+      expect(edges).toMatchObject([{ from: front, to: { kind: 'service', name: 'old' }, count: 1, failed: 1 }])
+    })
+  }
+})
