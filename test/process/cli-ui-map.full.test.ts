@@ -20,6 +20,7 @@ const TROUBLED = mapOf(
     vertexOf(CART, { verdict: 'waiting', reason: 'waits for stock', stats: trafficOf(12_345, 700) }),
     vertexOf(STOCK, {
       ...{ verdict: 'cause', reason: 'own work takes 700 ms', stats: trafficOf(3, 700, 25) },
+      methods: [{ name: 'get', stats: null, isCause: true }],
       instances: [{ ...canary, stats: trafficOf(3, 700, 25) }],
     }),
     vertexOf(MAIL, { backlog: 201 }),
@@ -68,13 +69,13 @@ describe.skipIf(Browser.isMissing())('the service map with fixture data, in Chro
 
   it('distinguishes the cause from a waiting service by words and by outline', async () => {
     await show(TROUBLED)
-    expect(await texts(card(STOCK))).toEqual(['stock CAUSE 3/s 25% 1.4 s own work takes 700 ms'])
+    expect(await texts(card(STOCK))).toEqual(['stock CAUSE 3/s 25% 1.4 s get(): own work takes 700 ms'])
     expect(await texts(card(CART))).toEqual(['cart waiting 12K/s 0% 1.4 s waits for stock'])
     expect(await all(`${card(CART)}, ${card(STOCK)}`, 'getComputedStyle(each).borderStyle')).toEqual([
       'dashed',
       'solid',
     ])
-    expect(await texts('#findings button')).toEqual(['Cause: stock own work takes 700 ms'])
+    expect(await texts('#findings button')).toEqual(['Cause: stock get(): own work takes 700 ms'])
   })
 
   it('names a service that has lost an instance, although its other instances are healthy', async () => {
@@ -90,7 +91,7 @@ describe.skipIf(Browser.isMissing())('the service map with fixture data, in Chro
     expect(await boxes()).toEqual(before)
     await show(mapOf(HEALTHY.vertices.slice(1), []))
     expect(await boxes()).toEqual(before)
-    expect(await texts('#edge-labels > *')).toEqual(['idle', 'idle', 'idle'])
+    expect(await texts('#edge-labels > *')).toEqual(['0/s', '0/s', '0/s'])
   })
 
   it('opens the instances of a service and the backlog of a group by keyboard', async () => {

@@ -44,7 +44,11 @@ describe.skipIf(shopMissing !== undefined || Browser.isMissing())('the service m
       const [cause, ...otherCauses] = withVerdict('cause', 'absent')
       const waiting = withVerdict('waiting').map(({ id }) => id)
       const isCatalog = cause?.id === 'service:catalog' && /own work takes/.test(cause.text)
-      return isCatalog && otherCauses.length === 0 && ['service:frontend', 'service:cart'].every((id) => waiting.includes(id))
+      return (
+        isCatalog &&
+        otherCauses.length === 0 &&
+        ['service:frontend', 'service:cart'].every((id) => waiting.includes(id))
+      )
     })
     await shop.drill('endSlow')
   })

@@ -2,12 +2,11 @@
  * Draws the panel with the methods and the instances of the selected vertex.
  *
  * @import { MapInstance, MapMethod, MapVertex } from '../../service-map-view.js'
- * @import { PageView } from '../page-view.js'
  * @import { Item } from './lists.js'
  */
 import { formatCount, formatGauge, formatRate, formatTime } from './format.js'
 import { byId, drawList, setAttribute, setText } from './lists.js'
-import { KINDS, lostNodes, VERDICT_MARKS } from './map-labels.js'
+import { KINDS, reasonOf, VERDICT_MARKS } from './map-labels.js'
 
 const INSTANCE_TITLES = { service: 'Instance', group: 'Member', process: 'Replica' }
 
@@ -34,26 +33,23 @@ function instanceItem(instance) {
   }
 }
 
-/** @param {MapVertex | undefined} vertex @param {PageView} view */
-export function drawDetails(vertex, view) {
+/** @param {MapVertex | undefined} vertex */
+export function drawDetails(vertex) {
   const panel = byId('details')
   panel.hidden = vertex === undefined
   if (vertex === undefined) return
-  const { kind, name, verdict, reason, methods, instances, backlog } = vertex
+  const { kind, name, verdict, methods, instances, backlog } = vertex
   setAttribute(panel, 'data-kind', kind)
   setAttribute(panel, 'data-mark', VERDICT_MARKS[verdict])
   setText(byId('details-name'), name)
   const members = `, ${formatCount(instances.length, 'member')}, backlog of ${formatCount(backlog ?? 0, 'event')}`
   setText(byId('details-kind'), KINDS[kind] + (kind === 'group' ? members : ''))
-  setText(byId('details-verdict'), reason || verdict)
+  setText(byId('details-verdict'), reasonOf(vertex) || verdict)
   setText(byId('methods-title'), kind === 'group' ? 'Event' : 'Method')
   setText(byId('instances-title'), INSTANCE_TITLES[kind])
-  const lost = lostNodes(vertex, view)
-    .filter((node) => !instances.some((instance) => instance.node === node))
-    .map((node) => ({ node, status: 'lost', version: null, weight: null, zone: null, stats: null, isCause: false }))
   drawList(
     'methods',
     methods.map((method) => rowItem(method.name, method)),
   )
-  drawList('instances', [...instances, ...lost].map(instanceItem))
+  drawList('instances', instances.map(instanceItem))
 }

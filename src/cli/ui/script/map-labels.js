@@ -12,13 +12,22 @@ import { formatCount, formatGauge, formatNumber, formatRate, formatTime, shortNa
 export const VERDICT_MARKS = { healthy: 'good', waiting: 'odd', cause: 'bad', absent: 'bad' }
 const BADGES = { healthy: '', waiting: 'waiting', cause: 'cause', absent: 'down' }
 export const KINDS = { service: 'service', group: 'consumer group', process: 'process' }
-export const INSTANCE_NOUNS = { service: 'instance', group: 'member', process: 'replica' }
+const INSTANCE_NOUNS = { service: 'instance', group: 'member', process: 'replica' }
 const FINDINGS_MAX = 3
 
 /** Returns the nodes that recently died with an instance of this service. @param {MapVertex} vertex @param {PageView} view */
-export function lostNodes({ kind, name }, { services }) {
+function lostNodes({ kind, name }, { services }) {
   const service = kind === 'service' ? services.find((each) => each.name === name) : undefined
   return service?.others.filter(({ status }) => status === 'lost').map(({ node }) => node) ?? []
+}
+
+/**
+ * A reason describes one method, whose stats may differ from those of the whole service, so the method is named.
+ * @param {MapVertex} vertex
+ */
+export function reasonOf({ kind, reason, methods }) {
+  const method = kind === 'service' ? methods.find(({ isCause }) => isCause) : undefined
+  return method === undefined ? reason : `${method.name}(): ${reason}`
 }
 
 /** @param {TrafficStats} stats */
@@ -28,13 +37,15 @@ function unsuccessfulPercent({ failedPercent, refusedPercent }) {
 
 /** @param {MapVertex} vertex @param {PageView} view @returns {Item} */
 export function cardItem(vertex, view) {
-  const { id, kind, name, verdict, reason, stats, instances, backlog } = vertex
+  const { id, kind, name, verdict, stats, instances, backlog } = vertex
   const lost = lostNodes(vertex, view).length
   const isIdle = stats === null || stats.perSecond === 0
   const failed = isIdle ? 0 : unsuccessfulPercent(stats)
   const queued = backlog ? `backlog ${formatNumber(backlog)}` : ''
-  const count = formatCount(instances.length, INSTANCE_NOUNS[kind])
-  const note = reason || (kind === 'service' ? count : `${kind}, ${count}`)
+  const running = instances.filter(({ status }) => status === 'running').length
+  const all = formatCount(instances.length, INSTANCE_NOUNS[kind])
+  const count = kind === 'service' && running < instances.length ? `${running} of ${all} running` : all
+  const note = reasonOf(vertex) || (kind === 'service' ? count : `${kind}, ${count}`)
   return {
     ...{ key: id, mark: VERDICT_MARKS[verdict] },
     attributes: { 'data-verdict': verdict, 'data-kind': kind, 'data-lost': lost > 0 ? '' : undefined },
@@ -55,7 +66,7 @@ export function edgeLabelItem({ id, stats, names }) {
   return {
     ...{ key: id, titles: { rate: names.join(', ') } },
     texts: {
-      rate: stats === null ? 'idle' : formatRate(stats.perSecond),
+      rate: formatRate(stats?.perSecond ?? 0),
       latency: (stats?.p99Ms ?? null) === null ? '' : formatTime(stats?.p99Ms),
       failed: failed === 0 ? '' : `${formatGauge('failed', failed)} fail`,
     },
@@ -69,7 +80,9 @@ export function findingItems(view) {
   const losses = vertices.filter((vertex) => !causes.includes(vertex) && lostNodes(vertex, view).length > 0)
   return [...causes, ...losses].slice(0, FINDINGS_MAX).map((vertex) => {
     const isCause = causes.includes(vertex)
-    const reason = isCause ? vertex.reason : `lost its instance on ${lostNodes(vertex, view).map(shortName).join(', ')}`
+    const reason = isCause
+      ? reasonOf(vertex)
+      : `lost its instance on ${lostNodes(vertex, view).map(shortName).join(', ')}`
     return {
       ...{ key: vertex.id, mark: isCause ? 'bad' : 'odd', titles: { reason } },
       texts: { state: isCause ? 'Cause:' : 'Warning:', name: vertex.name, reason },

@@ -39,6 +39,8 @@ const ASPECT_RATIO = 2.3
 const SCALE_MIN = 0.75
 const SCALE_MAX = 1.25
 const STRETCH_MAX = 1.6
+/** The difference in height from which an edge counts as steep. */
+const STEEP = 90
 
 /**
  * Tries several layouts, and returns the one that fits a wide screen best. A later attempt must be clearly better.
@@ -142,9 +144,11 @@ export function curveOf({ card, centers, routes }, { id, from, to }) {
     return `C${middle},${last.y} ${middle},${y} ${x},${y}`
   })
   const next = points[1] ?? end
-  const middle = { x: (start.x + next.x) / 2, y: (start.y + next.y) / 2 }
+  // A steep edge often crosses others halfway, so its label is on the first third of its curve.
+  const [alongX, alongY] = Math.abs(next.y - start.y) > STEEP ? [0.342, 0.216] : [0.5, 0.5]
+  const onCurve = { x: start.x + alongX * (next.x - start.x), y: start.y + alongY * (next.y - start.y) }
   return {
     path: `M${start.x},${start.y}${curves.join('')}`,
-    label: crossings[0] === undefined ? middle : { x: crossings[0].x + half, y: crossings[0].y },
+    label: crossings[0] === undefined ? onCurve : { x: crossings[0].x + half, y: crossings[0].y },
   }
 }

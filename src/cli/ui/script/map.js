@@ -48,10 +48,7 @@ function draw() {
   for (const finding of byId('findings').querySelectorAll('button')) finding.tabIndex = 0
   setText(byId('map-summary'), summaryOf(view.map))
   setText(byId('map-gaps'), gapsOf(view.map))
-  drawDetails(
-    graph.vertices.find(({ id }) => id === selected),
-    view,
-  )
+  drawDetails(graph.vertices.find(({ id }) => id === selected))
   const viewport = byId('viewport')
   // The margin keeps rounding errors from adding scroll bars.
   const placed = fitted(layout, { width: viewport.offsetWidth - 2, height: viewport.offsetHeight - 2 })
