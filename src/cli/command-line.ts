@@ -189,7 +189,7 @@ function defineCommands(cli: CAC, { argv, env, screen, settingsOf, withClient }:
     withClient(parsed, (client, { json }) => showMembers(client, screen, { json, now: now(), ...filter })),
   )
   cli
-    .command('services [name]', 'List the service instances and their methods')
+    .command('services [name]', 'List the service instances, their methods and the consumer groups')
     .action((name: string | undefined, parsed: ParsedOptions) =>
       withClient(parsed, (client, { json }) => showServices(client, screen, { json, now: now(), name })),
     )
@@ -231,12 +231,15 @@ function defineCommands(cli: CAC, { argv, env, screen, settingsOf, withClient }:
   cli
     .command('watch', 'Print changes to nodes and services as they happen')
     .action((parsed: ParsedOptions) => withClient(parsed, (client, { json }) => watch(client, screen, json)))
-  commandWithFilter('top', 'Show the call rate, failures, latency and memory of each node').action(
-    async (parsed: ParsedOptions) => {
+  commandWithFilter('top', 'Show the call rate, failures, latency and memory of each node')
+    .option('--by <node|service|method>', 'What each row stands for; default node')
+    .action(async (parsed: ParsedOptions) => {
+      const by = parsed['by'] ?? 'node'
+      if (by !== 'node' && by !== 'service' && by !== 'method')
+        throw new CliError('usage', `--by must be node, service or method, got '${String(by)}'`)
       const { top } = await import('./commands/top.js')
-      return withClient(parsed, (client, { json }) => top(client, screen, json, filter))
-    },
-  )
+      return withClient(parsed, (client, { json }) => top(client, screen, json, { ...filter, by }))
+    })
   cli.command('ui', 'Serve a live dashboard of the cluster for your browser').action(async (parsed: ParsedOptions) => {
     const { ui } = await import('./commands/ui.js')
     return withClient(parsed, (client, { cluster }) => ui(client, screen, cluster))

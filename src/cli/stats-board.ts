@@ -16,7 +16,9 @@ import {
   TRAFFIC_BYTES_MAX,
   TRAFFIC_WINDOW_MS,
   type TrafficSample,
+  type Trial,
   tryParseTraffic,
+  updateTrials,
 } from './traffic-samples.js'
 
 /** A node with its latest stats, or with the reason why there are none. */
@@ -33,6 +35,7 @@ export interface NodeRow {
   readonly samples?: readonly StatsSample[]
   /** The traffic of about the last ten seconds, oldest first. Undefined if the node reports none. */
   readonly traffic?: readonly TrafficSample[] | undefined
+  readonly trials?: readonly Trial[] | undefined
 }
 
 export interface StatsSample {
@@ -55,6 +58,7 @@ interface Subscription {
   isOpen: boolean
   samples: readonly StoredSample[]
   traffic: readonly (TrafficSample & Pick<StoredSample, 'at'>)[]
+  trials: readonly Trial[]
 }
 
 export interface BoardOptions {
@@ -152,6 +156,7 @@ export class StatsBoard {
         missing: missing ?? (isUnresponsive ? 'SILENT' : undefined),
         samples: samples.filter(({ ageMs }) => ageMs < HISTORY_MS),
         traffic: subscription?.traffic.length === 0 ? undefined : subscription?.traffic,
+        trials: subscription?.trials,
       }
     })
   }
@@ -176,7 +181,15 @@ export class StatsBoard {
   #subscribe(name: string, now: number): void {
     if (!this.#subscriptions.has(name)) this.lastStartedAt = now
     const { missing, samples = [] } = this.#subscriptions.get(name) ?? {}
-    const subscription: Subscription = { stats: undefined, missing, updatedAt: now, isOpen: true, samples, traffic: [] }
+    const subscription: Subscription = {
+      stats: undefined,
+      missing,
+      updatedAt: now,
+      isOpen: true,
+      samples,
+      traffic: [],
+      trials: [],
+    }
     this.#subscriptions.set(name, subscription)
     this.#starting.set(subscription, now)
     this.#openCount++
@@ -206,6 +219,7 @@ export class StatsBoard {
         const traffic = tryParseTraffic(Object(response).traffic, this.#trafficShare())
         if (traffic !== undefined) subscription.traffic = [...subscription.traffic, { ...traffic, at }]
         this.#trimTraffic(subscription, at)
+        subscription.trials = updateTrials(subscription.trials, traffic?.rows ?? [], at)
         subscription.stats = stats
         subscription.missing = stats === undefined ? 'GARBLED' : undefined
         subscription.updatedAt = at

@@ -36,11 +36,20 @@ export interface TrafficSample {
 
 export type Backlog = Pick<GroupBacklog, 'group' | 'members' | 'held' | 'heldWithoutMember' | 'queued'>
 
+/** One or two calls that failed or were slow, and were the latest calls of their method on a node. */
+export interface Trial {
+  readonly row: TrafficRow
+  readonly at: number
+}
+
 export const TRAFFIC_WINDOW_MS = 10_000
 /** The approximate memory for the traffic of all nodes. Each node gets an equal share. */
 export const TRAFFIC_BYTES_MAX: number = 64 * 2 ** 20
 
 const SAMPLES_MAX = 10
+const TRIALS_MAX = 4
+const TRIAL_MS = 45_000
+const TRIAL_SLOW_MS = 100
 const NAME_LENGTH_MAX = 255
 const BUCKETS_MAX = 256
 const COUNT_MAX = 1e9
@@ -79,6 +88,23 @@ export function newestWithin<Sample extends TrafficSample>(samples: readonly Sam
   const kept = samples.slice(-SAMPLES_MAX)
   while (kept.reduce((sum, { bytes }) => sum + bytes, 0) > bytesMax) kept.shift()
   return kept
+}
+
+/**
+ * Returns the rows that may be trial calls, after a new sample. Callers avoid an instance that fails or is slow, and
+ * send it a trial call only every 30 s. Its latest calls must therefore be remembered for longer than the window.
+ */
+export function updateTrials(trials: readonly Trial[], rows: readonly TrafficRow[], now: number): Trial[] {
+  const served = rows.filter(({ from, to, count }) => from === undefined && to.kind === 'service' && count > 0)
+  const isCurrent = ({ row, at }: Trial): boolean =>
+    now - at < TRIAL_MS && !served.some(({ to, method }) => to.name === row.to.name && method === row.method)
+  const added = served.filter(isBadTrial).map((row) => ({ row, at: now }))
+  return [...added, ...trials.filter(isCurrent)].slice(0, TRIALS_MAX)
+}
+
+function isBadTrial({ count, failed, passedOn, latency, own }: TrafficRow): boolean {
+  const isSmall = count <= 2 && latency.buckets.length + own.buckets.length <= 4 * count
+  return isSmall && (failed - passedOn === count || own.sumMs / count >= TRIAL_SLOW_MS)
 }
 
 function bytesOf({ from, to, method, latency, own }: TrafficRow): number {

@@ -32,6 +32,10 @@ type Nodes = ServiceGraph['nodes']
 const OUTLIER = { ms: 50, factor: 4 } as const
 /** One instance has fewer calls than its service, so chance matters more and a larger share must fail. */
 const INSTANCE_FAILING_SHARE = 0.2
+/** An instance with hardly any calls is being avoided if the other instances have about this many each. */
+const BUSY_CALLS_MIN = 10
+const OUTAGE_SHARE = 0.9
+const SATURATED_FACTOR = 1.25
 /** Callers and callees count in different intervals, so a smaller difference between their rates means nothing. */
 const UNANSWERED_SHARE = 0.1
 /** A group is behind if this many events wait, and they are more than it handles in a second. */
@@ -43,18 +47,30 @@ export function judge({ vertices, edges, nodes }: ServiceGraph): Verdicts {
   const bad = new Set(edges.filter((edge) => isBad(edge, nodes)))
   const [defects, symptoms] = [new Map<Vertex, Judgement>(), new Map<Vertex, Judgement>()]
   for (const vertex of vertices) {
-    const defect = absence(vertex) ?? unresponsiveness(vertex, nodes) ?? ownProblem(vertex)
+    // Nobody waits for an event handler, so its duration matters only if events pile up.
+    const isTimed = vertex.kind === 'service' || isBehind(vertex)
+    // Calls that wait for a concurrency slot inflate the own time, which is then only a symptom.
+    const isInflated = vertex.outgoing.some((edge) => bad.has(edge)) && isSaturated(vertex)
+    const defect =
+      absence(vertex) ?? unresponsiveness(vertex, nodes) ?? ownProblem(vertex, nodes, isTimed && !isInflated)
     const symptom = defect === undefined ? symptomOf(vertex, nodes) : undefined
     if (defect !== undefined) defects.set(vertex, defect)
     if (symptom !== undefined) symptoms.set(vertex, symptom)
   }
   const reach = new Map(vertices.map((vertex) => [vertex, reachableFrom(vertex, bad)]))
   const downstreamOf = (vertex: Vertex): Vertex[] => [...(reach.get(vertex) ?? [])]
+  const starved = starvedVertices(edges, reach, nodes)
+  for (const vertex of starved.keys()) {
+    if (!defects.delete(vertex) && !symptoms.delete(vertex)) starved.delete(vertex)
+  }
+  const timeTakers = new Set([...symptoms.keys()].filter(hasSlowOwnTime))
   const causes = new Map(defects)
   for (const [vertex, symptom] of symptoms) {
-    // In a cycle of symptoms, none explains another.
+    // In a cycle of symptoms, the own time shows where calls queue.
     const explains = (other: Vertex): boolean =>
-      defects.has(other) || (symptoms.has(other) && reach.get(other)?.has(vertex) !== true)
+      defects.has(other) ||
+      (symptoms.has(other) &&
+        (reach.get(other)?.has(vertex) !== true || (timeTakers.has(other) && !timeTakers.has(vertex))))
     if (!downstreamOf(vertex).some(explains)) causes.set(vertex, symptom)
   }
   const judgements = new Map(causes)
@@ -62,6 +78,8 @@ export function judge({ vertices, edges, nodes }: ServiceGraph): Verdicts {
     const names = downstreamOf(vertex).flatMap((other) => (causes.has(other) ? other.name : []))
     if (names.length > 0) judgements.set(vertex, { verdict: 'waiting', reason: `waits for ${listOf(names)}` })
   }
+  for (const [vertex, { name }] of starved)
+    judgements.set(vertex, { verdict: 'waiting', reason: `${name} uses up the deadline of its calls` })
   const isAffected = (edge: Edge): boolean => judgements.has(edge.to) && (bad.has(edge) || edge.to.backlog > 0)
   return { judgements, affected: new Set(edges.filter(isAffected)) }
 }
@@ -73,6 +91,31 @@ function isBad({ to, measured }: Edge, nodes: Nodes): boolean {
   return byMethod(measured).some(
     ([, { latency, failed, calls }]) => slowMsOf(latency) !== undefined || isSignificant(failed, calls),
   )
+}
+
+/**
+ * Finds the fast services whose calls may fail only because a slow service has used up the deadline of the request, and
+ * maps each to that slow service. A service that fails nearly all of its calls has a problem of its own.
+ */
+function starvedVertices(
+  edges: readonly Edge[],
+  reach: ReadonlyMap<Vertex, ReadonlySet<Vertex>>,
+  nodes: Nodes,
+): Map<Vertex, Vertex> {
+  const isSlow = ([, { latency }]: readonly [string, Summary]): boolean => slowMsOf(latency) !== undefined
+  const timesOut = ({ measured }: Edge): boolean =>
+    byMethod(measured).some((method) => isSlow(method) && isSignificant(method[1].failed, method[1].calls))
+  const takesTime = (vertex: Vertex): boolean => isSaturated(vertex) || hasSlowOwnTime(vertex)
+  const mayStarve = (vertex: Vertex): boolean => {
+    const { calls, failed, refused } = summarize(vertex.served)
+    if (vertex.kind !== 'service' || failed + refused >= OUTAGE_SHARE * calls) return false
+    const isUp = absence(vertex) === undefined && unresponsiveness(vertex, nodes) === undefined
+    return isUp && !vertex.incoming.some(({ measured }) => byMethod(measured).some(isSlow))
+  }
+  const slowServices = new Map<Vertex, Vertex>()
+  for (const { from, to } of edges.filter((edge) => timesOut(edge) && takesTime(edge.to)))
+    for (const vertex of reach.get(from) ?? []) slowServices.set(vertex, to)
+  return new Map([...slowServices].filter(([vertex]) => mayStarve(vertex)))
 }
 
 function reachableFrom(start: Vertex, bad: ReadonlySet<Edge>): Set<Vertex> {
@@ -102,42 +145,57 @@ function isUnresponsive(row: NodeRow | undefined): boolean {
 }
 
 /** Finds methods whose own work fails or is slow, on all instances or on some. */
-function ownProblem(vertex: Vertex): Judgement | undefined {
-  // Nobody waits for an event handler, so its duration matters only if events pile up.
-  const isSpeedRelevant = vertex.kind === 'service' || isBehind(vertex)
-  const problemOf = (
-    { failed, passedOn, calls, own }: Summary,
-    share?: number,
-    typicalMs?: number,
-  ): string | undefined => {
+function ownProblem(vertex: Vertex, nodes: Nodes, isTimed: boolean): Judgement | undefined {
+  const found = groupBy(vertex.served, ({ row }) => row.method)
+    .sort(([a], [b]) => (a.row.method < b.row.method ? -1 : 1))
+    .flatMap((measured) => methodProblem(measured, trialsOf(vertex, measured[0].row.method, nodes), isTimed) ?? [])
+  if (found[0] === undefined) return undefined
+  const all = (key: 'methods' | 'nodes'): string[] => found.flatMap((each) => each[key] ?? [])
+  return cause(found[0].reason, all('methods'), all('nodes'))
+}
+
+function trialsOf(vertex: Vertex, method: string, nodes: Nodes): Measured[] {
+  if (vertex.kind !== 'service') return []
+  return runningNodes(vertex).flatMap((node) => {
+    const trial = nodes.get(node)?.trials?.find(({ row }) => row.to.name === vertex.name && row.method === method)
+    return trial === undefined ? [] : { row: trial.row, node, windowMs: 1_000 }
+  })
+}
+
+function methodProblem(
+  measured: readonly [Measured, ...Measured[]],
+  trials: readonly Measured[],
+  isTimed: boolean,
+): Judgement | undefined {
+  const total = summarize(measured)
+  const instances = new Map(groupBy(measured, ({ node }) => node).map((own) => [own[0].node, summarize(own)]))
+  const medians = [...instances.values()].flatMap(({ own }) => own?.p50Ms ?? []).sort((a, b) => a - b)
+  const outlierMs = Math.max(OUTLIER.ms, OUTLIER.factor * (medians[Math.floor((medians.length - 1) / 2)] ?? 0))
+  const problemOf = ({ failed, passedOn, calls, own }: Summary, share?: number): string | undefined => {
     if (isSignificant(failed - passedOn, calls, share)) return `${percentOf(failed - passedOn, calls)} fail`
-    if (!isSpeedRelevant || own === undefined) return undefined
-    const isOutlier =
-      typicalMs !== undefined && own.count >= CALLS_MIN && own.p50Ms >= Math.max(OUTLIER.ms, OUTLIER.factor * typicalMs)
-    const slowMs = slowMsOf(own) ?? (isOutlier ? own.meanMs : undefined)
+    if (!isTimed || own === undefined) return undefined
+    const slowMs = slowMsOf(own) ?? (own.count >= CALLS_MIN && own.p50Ms >= outlierMs ? own.meanMs : undefined)
     return slowMs === undefined ? undefined : `own work takes ${formatMs(slowMs)}`
   }
-  const found = groupBy(vertex.served, ({ row }) => row.method).flatMap((measured) => {
-    const cells = groupBy(measured, ({ node }) => node).map((own) => ({ node: own[0].node, ...summarize(own) }))
-    const medians = cells.flatMap(({ own }) => own?.p50Ms ?? []).sort((a, b) => a - b)
-    const typicalMs = medians[Math.floor((medians.length - 1) / 2)]
-    const overall = problemOf(summarize(measured))
-    const share = overall === undefined ? INSTANCE_FAILING_SHARE : undefined
-    const culprits = cells.filter((cell) => problemOf(cell, share, typicalMs) !== undefined)
-    const nodes = culprits.map(({ node }) => node)
-    const isLocal = culprits[0] !== undefined && 2 * culprits.length <= cells.length
-    const local =
-      culprits[0] === undefined ? undefined : `${problemOf(culprits[0], share, typicalMs)} on ${listOf(nodes)}`
-    const reason = isLocal ? local : (overall ?? local)
-    return reason === undefined ? [] : [{ reason, nodes, method: measured[0].row.method }]
-  })
-  const [first] = found.sort((a, b) => (a.method < b.method ? -1 : 1))
-  if (first === undefined) return undefined
-  return cause(
-    first.reason,
-    found.map(({ method }) => method),
-    found.flatMap(({ nodes }) => nodes),
-  )
+  const overall = problemOf(total)
+  const culprits = new Map<string, string>()
+  for (const [node, summary] of instances) {
+    const problem = problemOf(summary, overall === undefined ? INSTANCE_FAILING_SHARE : undefined)
+    if (problem !== undefined) culprits.set(node, problem)
+  }
+  for (const trial of trials) {
+    const isAvoided =
+      (instances.get(trial.node)?.calls ?? 0) < CALLS_MIN && total.calls >= BUSY_CALLS_MIN * instances.size
+    const { failed, passedOn, calls, own } = summarize([trial])
+    if (!isAvoided || culprits.has(trial.node)) continue
+    if (failed - passedOn === calls) culprits.set(trial.node, 'calls fail')
+    else if (own !== undefined && own.meanMs >= outlierMs)
+      culprits.set(trial.node, `own work takes ${formatMs(own.meanMs)}`)
+  }
+  const nodes = [...culprits.keys()].sort()
+  const local = nodes[0] === undefined ? undefined : `${culprits.get(nodes[0])} on ${listOf(nodes)}`
+  const reason = 2 * culprits.size <= instances.size ? (local ?? overall) : (overall ?? local)
+  return reason === undefined ? undefined : cause(reason, [measured[0].row.method], nodes)
 }
 
 function symptomOf(vertex: Vertex, nodes: Nodes): Judgement | undefined {
@@ -169,9 +227,25 @@ function callersProblem(seen: Summary, served: Summary | undefined): string | un
   const unanswered = 1 - (served?.perSecond ?? 0) / seen.perSecond
   if (isSignificant(seen.failed, seen.calls) && unanswered >= UNANSWERED_SHARE)
     return `${percentOf(seen.failed, seen.calls)} of calls to it fail`
+  // Callers time a long poll, and its handler does not.
+  if (served !== undefined && served.latency === undefined) return undefined
   const slowMs = slowMsOf(seen.latency)
   if (slowMs === undefined || (seen.latency?.meanMs ?? 0) < 2 * (served?.latency?.meanMs ?? 0)) return undefined
   return served === undefined ? `calls take ${formatMs(slowMs)}` : `calls queue and take ${formatMs(slowMs)}`
+}
+
+/** Whether a service refuses calls, or its callers wait noticeably longer than its handlers take. */
+function isSaturated({ kind, served, incoming }: Vertex): boolean {
+  if (kind !== 'service') return false
+  const seen = new Map(byMethod(incoming.flatMap(({ measured }) => measured)))
+  return byMethod(served).some(([method, { refused, calls, latency }]) => {
+    const seenMs = slowMsOf(seen.get(method)?.latency) === undefined ? 0 : (seen.get(method)?.latency?.meanMs ?? 0)
+    return isSignificant(refused, calls) || (latency !== undefined && seenMs > SATURATED_FACTOR * latency.meanMs)
+  })
+}
+
+function hasSlowOwnTime({ served }: Vertex): boolean {
+  return byMethod(served).some(([, { own }]) => slowMsOf(own) !== undefined)
 }
 
 function isBehind({ backlog, served }: Vertex): boolean {

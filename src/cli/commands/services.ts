@@ -1,9 +1,12 @@
-/** The `services` command lists the service instances of the cluster as a table or as JSON. */
+/** The `services` command lists the service instances and consumer groups of the cluster as tables or as JSON. */
+import { EVENTS_SERVICE } from '../../events/announcement.js'
 import type { Instance } from '../../registry/index.js'
 import { CliError } from '../cli-error.js'
 import type { ClusterClient } from '../cluster-client.js'
+import { groupsOf } from '../consumer-groups.js'
+import { groupBy } from '../doctor/finding.js'
 import type { Screen } from '../screen.js'
-import { formatDuration, jsonLine, printTable } from '../text.js'
+import { formatDuration, formatNames, jsonLine, printTable, sanitize } from '../text.js'
 import type { ListingOptions } from './members.js'
 
 /** Throws a CliError if `name` has no running instance. */
@@ -13,7 +16,7 @@ export function showServices(
   { json, now, name }: ListingOptions & { readonly name: string | undefined },
 ): void {
   const instances = client.instances().filter(({ service }) => name === undefined || service === name)
-  if (json) screen.print(jsonLine(instances.map(describeInstance)))
+  if (json) screen.print(jsonLine(instances.map(describeWithGroups)))
   else if (instances.length > 0) {
     const hasWeights = instances.some(({ weight }) => weight !== 1)
     const weightColumn = (cell: string): string[] => (hasWeights ? [cell] : [])
@@ -28,10 +31,34 @@ export function showServices(
       [['SERVICE', 'NODE', 'VERSION', 'STATUS', ...weightColumn('WEIGHT'), 'SINCE', 'CALLS', 'METHODS'], ...rows],
       screen.columns(),
     )
+    if (name === undefined) printGroups(screen, instances)
   }
   if (instances.some(({ status }) => status === 'running')) return
   if (name === undefined) screen.note('no node provides a service')
   else throw new CliError('failed', `no instance of '${name}' is running${otherServicesHint(name, client)}`)
+}
+
+function printGroups(screen: Screen, instances: readonly Instance[]): void {
+  const members = instances.flatMap((instance) => groupsOf(instance).map((each) => ({ ...each, node: instance.node })))
+  const rows = groupBy(members, ({ group }) => group)
+    .sort(([a], [b]) => (a.group < b.group ? -1 : 1))
+    .map((own) => [
+      ...[own[0].group, String(own.length), formatNames(own.map(({ node }) => node))],
+      [...new Set(own.flatMap(({ events }) => events))].sort().join(' '),
+    ])
+  if (rows.length > 0) {
+    screen.print('')
+    printTable(screen, [['GROUP', 'MEMBERS', 'NODES', 'EVENTS'], ...rows], screen.columns())
+  }
+  const unknown = instances.filter(({ service, metaPending }) => service === EVENTS_SERVICE && metaPending)
+  if (unknown.length === 0) return
+  const nodes = formatNames(unknown.map(({ node }) => node))
+  screen.note(sanitize(`the subscription lists of ${nodes} are too large to fetch; see: npx shoal top --by service`))
+}
+
+/** The JSON stays a list of instances, so the groups of a node are a field of its `shoal.events` instance. */
+function describeWithGroups(instance: Instance): object {
+  return { ...describeInstance(instance), ...(instance.service === EVENTS_SERVICE && { groups: groupsOf(instance) }) }
 }
 
 /**

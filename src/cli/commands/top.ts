@@ -1,5 +1,5 @@
 /**
- * The `top` command shows one row of stats per node. On a terminal it redraws the alternate screen every second, and
+ * The `top` command shows one row of stats per node, service or method. On a terminal it redraws the alternate screen every second, and
  * restores the main screen on exit. Otherwise it prints one table.
  */
 import { setTimeout as pause } from 'node:timers/promises'
@@ -9,6 +9,9 @@ import { ClusterPoller } from '../cluster-poller.js'
 import { type Assessment, assessNode, readGauges, statusLabel } from '../gauges.js'
 import { type LostInstances, RECENT_DEATH_MS } from '../lost-instances.js'
 import type { Screen } from '../screen.js'
+import { serviceMapOf } from '../service-map.js'
+import { type Line, mapJson, mapNotice, renderMapTable } from '../service-map-table.js'
+import type { ServiceMapView } from '../service-map-view.js'
 import { type NodeRow, StatsBoard, skippedNotice } from '../stats-board.js'
 import { alignRight, formatDuration, formatNumber, jsonLine, padTo, sanitize, truncate, widthOf } from '../text.js'
 import type { Gauge } from '../ui/page-view.js'
@@ -17,6 +20,8 @@ import { type MemberFilter, resolveFilter } from './members.js'
 const REFRESH_MS = 1_000
 /** How long the one-off table waits for stats after it has asked the last node. Later stats are not shown. */
 const FIRST_STATS_TIMEOUT_MS = 2_500
+/** The one-off table by service or method covers this many seconds, because one second has too few calls for a verdict. */
+const TRAFFIC_SAMPLES = 3
 
 const ENTER_ALTERNATE_SCREEN = '\u001b[?1049h\u001b[?25l'
 const LEAVE_ALTERNATE_SCREEN = '\u001b[?25h\u001b[?1049l'
@@ -51,11 +56,22 @@ const STATE_WIDTH = 7
 const NAME_WIDTH = { min: 10, preferred: 18 } as const
 const STYLES = { bad: 'red', odd: 'yellow', off: undefined, good: undefined } as const
 
+type RowKind = 'node' | 'service' | 'method'
+
 /** Throws a CliError for an invalid filter. */
-export async function top(client: ClusterClient, screen: Screen, json: boolean, filter: MemberFilter): Promise<void> {
-  const board = await StatsBoard.open(client, screen.signal, { isWanted: resolveFilter(filter), traffic: false })
-  if (screen.isTerminal && !json) return runInteractive(screen, client, board)
-  const isOverdue = (): boolean => systemClock.monotonicMs() >= board.lastStartedAt + FIRST_STATS_TIMEOUT_MS
+export async function top(
+  client: ClusterClient,
+  screen: Screen,
+  json: boolean,
+  { by = 'node', ...filter }: MemberFilter & { readonly by?: RowKind },
+): Promise<void> {
+  const board = await StatsBoard.open(client, screen.signal, {
+    isWanted: resolveFilter(filter),
+    traffic: by !== 'node',
+  })
+  if (screen.isTerminal && !json) return runInteractive(screen, client, board, by)
+  const timeoutMs = FIRST_STATS_TIMEOUT_MS + (by === 'node' ? 0 : TRAFFIC_SAMPLES * REFRESH_MS)
+  const isOverdue = (): boolean => systemClock.monotonicMs() >= board.lastStartedAt + timeoutMs
   let rows = board.rows()
   while (rows.some(isWaiting) && !isOverdue() && !screen.signal.aborted) {
     await pause(50)
@@ -63,20 +79,35 @@ export async function top(client: ClusterClient, screen: Screen, json: boolean, 
   }
   const notice = skippedNotice(rows)
   if (notice !== undefined) screen.note(notice)
-  if (json) screen.print(jsonLine({ seenBy: client.source, nodes: sorted(rows).map(forJson) }))
-  else for (const line of renderTable(rows, screen.columns(), Number.POSITIVE_INFINITY)) screen.print(line.text)
+  if (by === 'node') {
+    if (json) screen.print(jsonLine({ seenBy: client.source, nodes: sorted(rows).map(forJson) }))
+    else for (const line of renderTable(rows, screen.columns(), Number.POSITIVE_INFINITY)) screen.print(line.text)
+    return
+  }
+  const map = mapOf(client, rows)
+  const missing = mapNotice(map)
+  if (missing !== undefined) screen.note(missing)
+  if (json) screen.print(jsonLine({ seenBy: client.source, ...mapJson(map, by) }))
+  else for (const line of renderMapTable(map, by, screen.columns(), Number.POSITIVE_INFINITY)) screen.print(line.text)
 }
 
-async function runInteractive(screen: Screen, client: ClusterClient, board: StatsBoard): Promise<void> {
+function mapOf(client: ClusterClient, rows: readonly NodeRow[], losses?: LostInstances): ServiceMapView {
+  return serviceMapOf({ members: client.members, instances: client.instances(), rows, ...(losses && { losses }) })
+}
+
+async function runInteractive(screen: Screen, client: ClusterClient, board: StatsBoard, by: RowKind): Promise<void> {
   const { signal } = screen
   const poller = new ClusterPoller(client, REFRESH_MS)
   const draw = (): void => {
     const rows = board.rows()
-    const warning = poller.staleness() ?? recentDeathsLine(rows, poller.losses) ?? skippedNotice(rows) ?? ''
+    const map = by === 'node' ? undefined : mapOf(client, rows, poller.losses)
+    const notice = skippedNotice(rows) ?? (map && mapNotice(map))
+    const warning = poller.staleness() ?? recentDeathsLine(rows, poller.losses) ?? notice ?? ''
+    const size = [screen.columns(), screen.rows() - 3] as const
     const lines: Line[] = [
       { text: truncate(summaryLine(client, rows), screen.columns()) },
       { text: truncate(sanitize(warning), screen.columns()), style: 'red' },
-      ...renderTable(rows, screen.columns(), screen.rows() - 3),
+      ...(by === 'node' || map === undefined ? renderTable(rows, ...size) : renderMapTable(map, by, ...size)),
     ]
     const painted = lines.map(({ text, style }) => (style === undefined ? text : screen.paint(style, text)))
     // Each line is cleared before it is written. After a full-width line the cursor stays on the last character, so
@@ -113,11 +144,6 @@ function recentDeathsLine(rows: readonly NodeRow[], losses: LostInstances): stri
     .sort((a, b) => a.agoMs - b.agoMs)
     .map(({ name, agoMs }) => `${name} ${formatDuration(agoMs)} ago`)
   return deaths.length === 0 ? undefined : `${deaths.length} died: ${deaths.join(', ')}`
-}
-
-interface Line {
-  readonly text: string
-  readonly style?: 'red' | 'yellow' | 'dim' | 'bold' | undefined
 }
 
 type AssessedRow = NodeRow & Assessment
@@ -190,8 +216,9 @@ function sorted(rows: readonly NodeRow[]): AssessedRow[] {
     .sort((a, b) => a.rank - b.rank || Math.round(b.load) - Math.round(a.load) || (a.name < b.name ? -1 : 1))
 }
 
-function isWaiting({ state, stats, missing }: NodeRow): boolean {
-  return state !== 'dead' && stats === undefined && missing === undefined
+function isWaiting({ state, stats, missing, traffic }: NodeRow): boolean {
+  const lacksSamples = traffic !== undefined && traffic.length < TRAFFIC_SAMPLES
+  return state !== 'dead' && missing === undefined && (stats === undefined || lacksSamples)
 }
 
 /** Truncates in the middle, because the nodes of a deployment share a prefix and differ in their suffix. */

@@ -10,6 +10,7 @@ import { messageOf } from '../../base/names.js'
 import { isLocalAddress, type Member, TAG_BOOT_ID } from '../../membership/index.js'
 import { GossipClient } from '../../membership/net/gossip-client.js'
 import { NODE_MODULE } from '../../node/diagnostics/stats-service.js'
+import type { StatsRequest } from '../../node/diagnostics/traffic.js'
 import { type Instance, makeBootId } from '../../registry/index.js'
 import { type Directory, noticeOf, type Rpc } from '../../rpc/index.js'
 import { CliError } from '../cli-error.js'
@@ -17,6 +18,8 @@ import { callerName, createRegistry, findSeeds, ownEntry } from '../cluster-clie
 import { connectionBudget, DESCRIPTORS_SHORTAGE, isDescriptorShortage } from '../descriptors.js'
 import { createRpcClient } from '../rpc-client.js'
 import type { Settings } from '../settings.js'
+import { TRAFFIC_BYTES_MAX, tryParseTraffic } from '../traffic-samples.js'
+import { mayBeSlow } from './latency.js'
 import { clip, tryParseAddresses, tryParseReport, tryParseStats } from './responses.js'
 import { type CallFailure, isCallFailure, isClosedEarly, isLive, isTlsFailure, type Probe } from './snapshot.js'
 
@@ -33,6 +36,8 @@ const UDP_TIMEOUT_MS = 700
  */
 const CLOSED_UDP_TIMEOUT_MS = 200
 const STATS_INTERVAL_MS = 500
+/** Only calls that start and end within this time are timed. */
+const TRAFFIC_INTERVAL_MS = 2_000
 const LISTEN_MS = 1_000
 /** Each node pings this many other nodes, which covers all pairs in a cluster of up to 13 nodes. */
 const PINGS = 6
@@ -276,17 +281,24 @@ async function withStatsAndReport(probe: Probe, rpc: Rpc, timeoutMs: number): Pr
   const member = memberToCall(probe)
   if (member?.rpcAddress === undefined) return probe
   const options = { nodes: [member.name], timeout: timeoutMs + STATS_INTERVAL_MS }
-  const first = async (): Promise<unknown> => {
-    for await (const stats of rpc.streamCb(NODE_MODULE, 'figures', [STATS_INTERVAL_MS], options)) return stats
+  const first = async (intervalMs: number, ...request: StatsRequest[]): Promise<unknown> => {
+    const timeout = timeoutMs + intervalMs
+    for await (const stats of rpc.streamCb(NODE_MODULE, 'figures', [intervalMs, ...request], { ...options, timeout }))
+      return stats
     return LEAVING
   }
   const [{ stats, statsAt }, report] = await Promise.all([
-    responseOf(first(), tryParseStats).then((stats) => ({ stats, statsAt: systemClock.wallMs() })),
+    responseOf(first(STATS_INTERVAL_MS), tryParseStats).then((stats) => ({ stats, statsAt: systemClock.wallMs() })),
     responseOf(rpc.call(NODE_MODULE, 'report', [], options), tryParseReport),
   ])
   const hasTlsFailed = isCallFailure(stats) && isTlsFailure(stats)
   const certificateEndsAt = hasTlsFailed ? await imminentCertificateExpiry(member.rpcAddress, timeoutMs) : undefined
-  return { ...probe, stats, statsAt, report, certificateEndsAt }
+  // The traffic is optional, and the other checks report a node that cannot be called.
+  const details = mayBeSlow(stats)
+    ? await first(TRAFFIC_INTERVAL_MS, { traffic: true }).catch(() => undefined)
+    : undefined
+  const traffic = tryParseTraffic(Object(details).traffic, TRAFFIC_BYTES_MAX / PROBES_MAX)
+  return { ...probe, stats, statsAt, report, certificateEndsAt, traffic }
 }
 
 const LEAVING: CallFailure = { code: 'DRAINING', message: 'the node is leaving' }

@@ -9,6 +9,8 @@ import { addressFindings, seedFindings } from './addresses.js'
 import { callFindings } from './calls.js'
 import { deathFindings } from './deaths.js'
 import type { Finding } from './finding.js'
+import { groupFindings } from './groups.js'
+import { latencyFindings } from './latency.js'
 import { processFindings } from './processes.js'
 import { lostInstances, serviceFindings } from './services.js'
 import { type Probe, snapshotOf } from './snapshot.js'
@@ -32,7 +34,9 @@ export function diagnose(
     ...viewFindings(snapshot),
     ...deathFindings(snapshot, lost, suggest),
     ...serviceFindings(snapshot, lost, suggest),
+    ...groupFindings(snapshot),
     ...callFindings(snapshot),
+    ...latencyFindings(snapshot),
     ...accessFindings(snapshot),
     ...processFindings(snapshot),
     ...zoneFindings(snapshot),

@@ -5,6 +5,7 @@
 
 import type { NodeReport } from '../../node/diagnostics/report.js'
 import type { NodeStats } from '../../node/diagnostics/stats-service.js'
+import type { GroupBacklog } from '../../node/diagnostics/traffic.js'
 
 const TEXT_LENGTH_MAX = 400
 const ITEMS_MAX = 1_000
@@ -14,6 +15,10 @@ const STATS_SHAPE: NodeStats = {
   ...{ refusedPerSecond: 0, inFlight: 0, loopLagMs: 0 },
 }
 const FAILURE = { service: '', code: '', count: 0, calls: 0, forMs: 0, message: '', node: '', agoMs: 0, callsSince: 0 }
+const GROUP: GroupBacklog = {
+  ...{ group: '', events: [''], members: 0, held: 0, heldWithoutMember: 0 },
+  ...{ queued: 0, running: 0, expiresInMs: null },
+}
 const REPORT_SHAPE: NodeReport = {
   served: [FAILURE],
   made: [FAILURE],
@@ -30,11 +35,19 @@ export function tryParseStats(response: unknown): NodeStats | undefined {
   return parse({ ...STATS_SHAPE, loopBusy: 0 }, response) ?? parse(STATS_SHAPE, response)
 }
 
-/** Returns undefined if the response is malformed. Earlier versions do not send `lags` and `control`. */
+/** Returns undefined if the response is malformed. Earlier versions do not send `lags`, `control` and `groups`. */
 export function tryParseReport(response: unknown): NodeReport | undefined {
   const report = parse(REPORT_SHAPE, response)
   const control = parse<Pick<NodeReport, 'control'>>({ control: 'anyone' }, response)
-  return report === undefined ? undefined : { ...report, ...parse({ lags: 0 }, response), ...control }
+  return report === undefined
+    ? undefined
+    : { ...report, ...parse({ lags: 0 }, response), ...control, ...tryParseGroups(response) }
+}
+
+function tryParseGroups(response: unknown): Pick<NodeReport, 'groups'> | undefined {
+  const parsed = parse({ groups: [GROUP] }, response)
+  const expiryAt = (index: number): number | null => parse(0, Object(response).groups[index].expiresInMs) ?? null
+  return parsed && { groups: parsed.groups.map((group, index) => ({ ...group, expiresInMs: expiryAt(index) })) }
 }
 
 export function tryParseAddresses(response: unknown): readonly string[] | undefined {

@@ -7,6 +7,7 @@ import { TAG_BOOT_ID } from '../../membership/wire/tags.js'
 import type { NodeReport } from '../../node/diagnostics/report.js'
 import type { NodeStats } from '../../node/diagnostics/stats-service.js'
 import type { Instance } from '../../registry/index.js'
+import type { TrafficSample } from '../traffic-samples.js'
 
 /** How long a death counts as a failure. */
 export const RECENT_MS: number = 15 * 60_000
@@ -40,6 +41,8 @@ export interface Probe {
   /** When the stats arrived, on this machine's wall clock. */
   readonly statsAt: number
   readonly report?: NodeReport | CallFailure | undefined
+  /** The traffic of a node that had running calls. */
+  readonly traffic?: TrafficSample | undefined
   /** For a node that could not be called, the expiry time of its certificate if that is near or past. */
   readonly certificateEndsAt?: number | undefined
 }

@@ -1,0 +1,31 @@
+/** The `groups` check of `doctor` finds events that wait for a consumer group that has no member. */
+import { pluralize } from '../text.js'
+import { passed } from './coverage.js'
+import { type Finding, formatSpan, groupBy, type Problem, quoteNames, toFindings } from './finding.js'
+import { reportOf, type Snapshot } from './snapshot.js'
+
+export function groupFindings(snapshot: Snapshot): Finding[] {
+  const backlogs = snapshot.reports.flatMap(
+    ({ name, report }) => report.groups?.map((each) => ({ ...each, name })) ?? [],
+  )
+  if (backlogs.length === 0) return []
+  const stranded = backlogs.filter(({ heldWithoutMember }) => heldWithoutMember > 0)
+  const problems = groupBy(stranded, ({ group }) => group).map((held): Problem => {
+    const { group } = held[0]
+    const count = held.reduce((sum, { heldWithoutMember }) => sum + heldWithoutMember, 0)
+    const events = quoteNames([...new Set(held.flatMap((each) => each.events))])
+    const expiresInMs = Math.min(...held.flatMap((each) => each.expiresInMs ?? []))
+    const text = [
+      `the group '${group}' has no member for ${pluralize(count, 'waiting event')} (${events})`,
+      ` on ${quoteNames(held.map(({ name }) => name))}`,
+      Number.isFinite(expiresInMs) ? `, and the first will be dropped in ${formatSpan(expiresInMs)}` : '',
+      ': start a process that subscribes with this group',
+    ].join('')
+    return { text, recheckKey: `group ${group}` }
+  })
+  const claim = passed(snapshot, {
+    covers: (probe) => reportOf(probe)?.groups !== undefined,
+    text: (node) => `no ${node} holds events for a group without a member`,
+  })
+  return toFindings('groups', problems, claim)
+}

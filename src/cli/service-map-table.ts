@@ -1,0 +1,90 @@
+/** Formats the service map for `top --by service` and `top --by method`. */
+import type { MapVertex, ServiceMapView, TrafficStats, Verdict } from './service-map-view.js'
+import { formatNumber, formatTable, pluralize, sanitize, truncate } from './text.js'
+
+export interface Line {
+  readonly text: string
+  readonly style?: 'red' | 'yellow' | 'dim' | 'bold' | undefined
+}
+
+type RowKind = 'service' | 'method'
+
+interface MethodRow {
+  readonly kind: MapVertex['kind']
+  readonly service: string
+  readonly method: string
+  readonly stats: TrafficStats | null
+  readonly isCause: boolean
+}
+
+const RANKS: Readonly<Record<Verdict, number>> = { absent: 0, cause: 0, waiting: 1, healthy: 2 }
+const STYLES = { absent: 'red', cause: 'red', waiting: 'yellow', healthy: undefined } as const
+/** On a terminal, longer names are truncated, so that they do not push the numbers off the screen. */
+const NAME_WIDTH_MAX = 28
+/** Scripts address columns by position, so the order must not change. */
+const COLUMNS: readonly (readonly [keyof TrafficStats, string])[] = [
+  ['perSecond', 'CALLS/S'],
+  ['failedPercent', 'FAIL%'],
+  ['refusedPercent', 'REFUSED%'],
+  ['p50Ms', 'P50ms'],
+  ['p99Ms', 'P99ms'],
+  ['ownMs', 'OWNms'],
+]
+
+/** Renders the table within this width and height. Causes come first, and then the busiest rows. */
+export function renderMapTable(map: ServiceMapView, by: RowKind, columns: number, height: number): Line[] {
+  const nameOf = (name: string): string => (Number.isFinite(columns) ? truncate(sanitize(name), NAME_WIDTH_MAX) : name)
+  const numberOf = (value: number | null = null): string => (value === null ? '' : formatNumber(value))
+  const numbersOf = (stats: TrafficStats | null): string[] => COLUMNS.map(([key]) => numberOf(stats?.[key]))
+  const serviceRow = ({ name, kind, verdict, instances, stats, backlog, reason }: MapVertex) => {
+    const running = String(instances.filter(({ status }) => status === 'running').length)
+    const cells = [nameOf(name), kind, verdict, running, ...numbersOf(stats), numberOf(backlog), reason]
+    return { cells, style: STYLES[verdict] }
+  }
+  const methodRow = ({ service, method, kind, isCause, stats }: MethodRow) => ({
+    cells: [nameOf(service), nameOf(method), kind, isCause ? 'cause' : '', ...numbersOf(stats)],
+    style: isCause ? STYLES.cause : undefined,
+  })
+  const headers = COLUMNS.map(([, header]) => header)
+  const [header, all] =
+    by === 'service'
+      ? [['NAME', 'KIND', 'STATE', 'NODES', ...headers, 'BACKLOG', 'REASON'], sortedVertices(map).map(serviceRow)]
+      : [['NAME', 'METHOD', 'KIND', 'STATE', ...headers], sortedMethods(map).map(methodRow)]
+  const shown = all.length + 1 <= height ? all : all.slice(0, Math.max(0, height - 2))
+  const lines = formatTable([header, ...shown.map(({ cells }) => cells)], columns)
+  const rest = all.length - shown.length
+  return [
+    ...lines.map((text, index): Line => ({ text, style: index === 0 ? 'bold' : shown[index - 1]?.style })),
+    ...(rest === 0 ? [] : [{ text: truncate(`and ${rest} more`, columns), style: 'dim' as const }]),
+  ]
+}
+
+export function mapJson(map: ServiceMapView, by: RowKind): object {
+  const { edges, nodesWithoutTraffic, isTruncated } = map
+  const rows = by === 'service' ? { services: sortedVertices(map), edges } : { methods: sortedMethods(map) }
+  return { ...rows, nodesWithoutTraffic, isTruncated }
+}
+
+/** Explains what the map lacks. Returns undefined if it is complete. */
+export function mapNotice({ nodesWithoutTraffic, isTruncated }: ServiceMapView): string | undefined {
+  if (nodesWithoutTraffic > 0)
+    return `no details from ${pluralize(nodesWithoutTraffic, 'node')}; earlier versions of shoal do not report them`
+  return isTruncated ? 'some calls are left out, because there are too many different names' : undefined
+}
+
+function sortedVertices({ vertices }: ServiceMapView): MapVertex[] {
+  return [...vertices].sort((a, b) => RANKS[a.verdict] - RANKS[b.verdict] || byRate(a, b))
+}
+
+function sortedMethods({ vertices }: ServiceMapView): MethodRow[] {
+  return vertices
+    .flatMap(({ kind, name: service, methods }) =>
+      methods.map(({ name: method, stats, isCause }) => ({ kind, service, method, stats, isCause })),
+    )
+    .sort((a, b) => Number(b.isCause) - Number(a.isCause) || byRate(a, b))
+}
+
+/** Rates are rounded, so that rows with similar rates keep their order. */
+function byRate(a: Pick<MethodRow, 'stats'>, b: Pick<MethodRow, 'stats'>): number {
+  return Math.round(b.stats?.perSecond ?? 0) - Math.round(a.stats?.perSecond ?? 0)
+}

@@ -1,0 +1,211 @@
+/** Tests the service map with handwritten traffic. `test/sim/service-map.test.ts` tests the verdicts on real nodes. */
+import fc from 'fast-check'
+import { describe, expect, it } from 'vitest'
+import { processNames } from '../../../src/cli/process-names.js'
+import { serviceMapOf } from '../../../src/cli/service-map.js'
+import { renderMapTable } from '../../../src/cli/service-map-table.js'
+import type { ServiceMapView } from '../../../src/cli/service-map-view.js'
+import type { NodeRow } from '../../../src/cli/stats-board.js'
+import { newestWithin, type TrafficSample, tryParseTraffic } from '../../../src/cli/traffic-samples.js'
+import { Percentiles } from '../../../src/node/diagnostics/percentiles.js'
+import type { Durations, Party } from '../../../src/node/diagnostics/traffic.js'
+import { instanceAt, rowNamed, STATS } from '../../support/cli-fixtures.js'
+
+const PROCESS: Party = { kind: 'process', name: '' }
+const service = (name: string): Party => ({ kind: 'service', name })
+
+function durations(count: number, ms: number): Durations {
+  const histogram = new Percentiles()
+  for (let n = 0; n < count; n++) histogram.add(ms)
+  return { sumMs: count * ms, buckets: histogram.buckets() }
+}
+
+function served(by: Party, ms: number, ownMs = ms, rest: object = {}): object {
+  const counts = { count: 20, failed: 0, passedOn: 0, refused: 0 }
+  return { by, method: 'get', ...counts, latency: durations(20, ms), own: durations(20, ownMs), ...rest }
+}
+
+function edge(from: Party, to: Party, ms: number, rest: object = {}): object {
+  return { from, to, method: 'get', count: 20, failed: 0, latency: durations(20, ms), ...rest }
+}
+
+function sampleOf(traffic: object, bytesMax = 1e9): TrafficSample {
+  const whole = { forMs: 2_000, served: [], edges: [], groups: [], omitted: 0, ...traffic }
+  return tryParseTraffic(whole, bytesMax) as TrafficSample
+}
+
+const reporting = (name: string, traffic: object): NodeRow => ({ ...rowNamed(name), traffic: [sampleOf(traffic)] })
+
+/** Each of `providers` is a node that provides the service of the same name. */
+function mapOf(rows: readonly NodeRow[], ...providers: string[]): ServiceMapView {
+  return serviceMapOf({ members: [], rows, instances: providers.map((name) => instanceAt(name, name)) })
+}
+
+const verdictsOf = ({ vertices }: ServiceMapView): string[] =>
+  vertices.map(({ name, verdict, reason }) => `${name} ${verdict} ${reason}`.trim())
+
+describe('process names', () => {
+  it.each([
+    ['web', ['web-1', 'web.2', 'web_10', 'web01', 'web']],
+    ['shop-web', ['shop-web-7d9f8b6c5d-x2k4p', 'shop-web-5c6b7f9d8-bcdfg', 'shop-web-5c6b7f9d8-bcdfg-0k3j2h']],
+    ['laptop', ['laptop-4711', 'laptop:815', 'laptop-0k3j2h', 'laptop-kajehq']],
+    ['app.example.com', ['app1.example.com-0k3j2h', 'app2.example.com-9zzab1']],
+    ['', ['3f4a9c1b2d7e-0k3j2h']],
+  ])('merges the replicas of "%s"', (name, nodes) => {
+    expect([...processNames(nodes).values()]).toEqual(nodes.map(() => name))
+  })
+
+  it('keeps different programs apart', () => {
+    const nodes = ['shop-1', 'shop-worker', 'shop-mailer', 'api-v1', 'api-v2', 's3-sync', 'base64-worker', 'cafe']
+    expect([...processNames(nodes).values()]).toEqual(['shop', ...nodes.slice(1)])
+  })
+})
+
+describe('the service map', () => {
+  it("adds up replicas, and leaves out shoal's own services", () => {
+    const edges = [edge(PROCESS, service('cart'), 8), edge(PROCESS, service('shoal.once'), 1)]
+    const cart = reporting('cart', { served: [served(service('cart'), 6, 2)] })
+    const map = mapOf([reporting('web.1', { edges }), reporting('web.2', { edges }), cart], 'cart', 'shoal.once')
+    expect(map.vertices).toMatchObject([
+      { id: 'process:web', stats: { perSecond: 20 }, instances: [{ node: 'web.1' }, { node: 'web.2' }] },
+      { id: 'service:cart', verdict: 'healthy', stats: { perSecond: 10, meanMs: 6, ownMs: 2 } },
+    ])
+    expect(map.edges).toMatchObject([{ from: 'process:web', to: 'service:cart', stats: { perSecond: 20, meanMs: 8 } }])
+  })
+
+  it('draws events for subscribers without a group to their processes', () => {
+    const publisher = reporting('web', { edges: [edge(PROCESS, PROCESS, 1, { method: 'price.changed' })] })
+    const listening = (node: string, method: string) => reporting(node, { served: [served(PROCESS, 1, 1, { method })] })
+    const { edges } = mapOf([publisher, listening('cache', 'price.*'), listening('audit', 'order.*')])
+    expect(edges).toMatchObject([{ from: 'process:web', to: 'process:cache', kind: 'event' }])
+  })
+
+  it('shows a service of an earlier version without stats, and judges it by its callers', () => {
+    const map = mapOf([reporting('web', { edges: [edge(PROCESS, service('old'), 700)] }), rowNamed('old')], 'old')
+    expect(map).toMatchObject({ nodesWithoutTraffic: 1, vertices: [{}, { stats: null, instances: [{ stats: null }] }] })
+    expect(verdictsOf(map)).toEqual([
+      'web waiting waits for old',
+      'old cause calls take 700 ms; not all instances report details',
+    ])
+  })
+
+  it('does not blame a service for declared errors that a caller without the contract counts as failures', () => {
+    const web = reporting('web', { edges: [edge(PROCESS, service('cart'), 2, { failed: 10 })] })
+    const cart = reporting('cart', { served: [served(service('cart'), 1)] })
+    expect(verdictsOf(mapOf([web, cart], 'cart'))).toEqual(['web healthy', 'cart healthy'])
+  })
+
+  it('does not take a long poll for a slow service', () => {
+    const web = reporting('web', { edges: [edge(PROCESS, service('feed'), 20_000)] })
+    const untimed = { latency: durations(0, 0), own: durations(0, 0) }
+    const feed = reporting('feed', { served: [served(service('feed'), 0, 0, untimed)] })
+    expect(verdictsOf(mapOf([web, feed], 'feed'))).toEqual(['web healthy', 'feed healthy'])
+  })
+
+  it('excuses failures that a slow service causes by using up the deadline, but not an outage', () => {
+    const verdictWith = (failed: number): string | undefined => {
+      const edges = [
+        edge(PROCESS, service('slow'), 3_000, { failed: 5 }),
+        edge(PROCESS, service('next'), 2, { failed }),
+      ]
+      const slow = reporting('slow', { served: [served(service('slow'), 3_000)] })
+      const next = reporting('next', { served: [served(service('next'), 2, 2, { failed })] })
+      return verdictsOf(mapOf([reporting('web', { edges }), slow, next], 'slow', 'next'))[1]
+    }
+    expect([5, 20].map(verdictWith)).toEqual([
+      'next waiting slow uses up the deadline of its calls',
+      'next cause 100% fail',
+    ])
+  })
+
+  it('blames a caller with an overloaded event loop instead of its callees', () => {
+    const samples = [{ ageMs: 0, spanMs: 1_000, stats: { ...STATS, loopLagMs: 400 } }]
+    const web = { ...reporting('web', { edges: [edge(PROCESS, service('cart'), 800)] }), samples }
+    const cart = reporting('cart', { served: [served(service('cart'), 1)] })
+    expect(verdictsOf(mapOf([web, cart], 'cart'))).toEqual(['web cause its event loop is overloaded', 'cart healthy'])
+  })
+
+  it('marks both services of a cycle in which each refuses calls and waits for the other', () => {
+    const stuck = (name: string, other: string): NodeRow =>
+      reporting(name, {
+        served: [served(service(name), 900, 1, { refused: 20 })],
+        edges: [edge(service(name), service(other), 900)],
+      })
+    const verdicts = verdictsOf(mapOf([stuck('a', 'b'), stuck('b', 'a')], 'a', 'b'))
+    expect(verdicts).toEqual(['a cause refuses 50% of calls', 'b cause refuses 50% of calls'])
+  })
+
+  it('marks a slow event handler only if events pile up', () => {
+    const verdictsWith = (held: number): string[] => {
+      const groups = [{ group: 'mail', members: 1, held, heldWithoutMember: 0, queued: 0 }]
+      return verdictsOf(
+        mapOf([reporting('worker', { served: [served({ kind: 'group', name: 'mail' }, 700)], groups })]),
+      )
+    }
+    expect([...verdictsWith(2), ...verdictsWith(200)]).toEqual(['mail healthy', 'mail cause own work takes 700 ms'])
+  })
+
+  it('keeps real services and their edges when callers send thousands of names', () => {
+    const noisy = Array.from({ length: 20 }, (_, node) => {
+      const edges = Array.from({ length: 200 }, (_, n) => edge(PROCESS, service(`typo-${node}-${n}`), 1))
+      return reporting(`noisy-${node}`, { edges })
+    })
+    const map = mapOf([...noisy, reporting('web', { edges: [edge(PROCESS, service('cart'), 1)] })], 'cart')
+    expect([map.vertices.length, map.isTruncated]).toEqual([500, true])
+    expect(map.edges).toContainEqual(expect.objectContaining({ from: 'process:web', to: 'service:cart' }))
+  })
+
+  it('keeps names on their line and causes on the screen', () => {
+    const name = 'evil\n\u001b[2J'
+    const rows = ['a', 'b', 'c', name].map((each) =>
+      reporting(each, { served: [served(service(each), each === name ? 700 : 1)] }),
+    )
+    for (const by of ['service', 'method'] as const) {
+      const lines = renderMapTable(mapOf(rows, 'a', 'b', 'c', name), by, 120, 3).map(({ text }) => text)
+      expect(lines.slice(1)).toEqual([expect.stringMatching(/^evil\\u\{a\}\\u\{1b\}\[2J .* cause /), 'and 3 more'])
+    }
+  })
+})
+
+describe('traffic from the network', () => {
+  it('yields only finite numbers, whichever field is replaced by whatever value', () => {
+    const fields = fc.constantFrom(
+      'by',
+      'from',
+      'to',
+      'method',
+      'count',
+      'failed',
+      'passedOn',
+      'refused',
+      'latency',
+      'own',
+    )
+    const number = fc.oneof(fc.double(), fc.integer())
+    const value = fc.oneof(fc.anything(), number, fc.record({ sumMs: number, buckets: fc.array(fc.array(number)) }))
+    fc.assert(
+      fc.property(fields, value, (field, wrong) => {
+        const traffic = {
+          served: [wrong, served(service('a'), 1, 1, { [field]: wrong })],
+          edges: [wrong, edge(PROCESS, service('a'), 1, { [field]: wrong })],
+          groups: [wrong],
+        }
+        JSON.stringify(mapOf([reporting('a', traffic)], 'a'), (_key, each) => {
+          if (typeof each === 'number') expect(each >= 0 && Number.isFinite(each)).toBe(true)
+          return each
+        })
+        expect(tryParseTraffic(wrong, 1e9)).toBeUndefined()
+      }),
+      { seed: 1, numRuns: 300 },
+    )
+  })
+
+  it("stays within a node's share of memory, and keeps the failing rows and the newest samples", () => {
+    const rows = Array.from({ length: 200 }, (_, n) => served(service(`s${n}`), 1, 1, { failed: n === 150 ? 5 : 0 }))
+    const sample = sampleOf({ served: rows }, 5_000)
+    expect(sample.bytes).toBeLessThanOrEqual(5_000)
+    expect([sample.isTruncated, sample.rows.length, sample.rows[0]?.to.name]).toEqual([true, 11, 's150'])
+    const samples = [1, 2, 3].map((forMs) => ({ ...sample, forMs }))
+    expect(newestWithin(samples, 10_000).map(({ forMs }) => forMs)).toEqual([2, 3])
+  })
+})
