@@ -100,7 +100,9 @@ describe.skipIf(Browser.isMissing())('the service map with fixture data, in Chro
     expect(await all('.vertex[tabindex="0"]', 'each.focus() ?? each.parentElement.dataset.key')).toEqual([WEB])
     const [mail, stock] = await all<number>(`${card(MAIL)}, ${card(STOCK)}`, 'each.getBoundingClientRect().top')
     const [toStock, toMail] = stock! < mail! ? ['ArrowUp', 'ArrowDown'] : ['ArrowDown', 'ArrowUp']
-    for (const key of ['ArrowRight', 'ArrowRight', toStock]) await page.press(key)
+    await page.press('ArrowRight')
+    expect(await page.read('document.activeElement.parentElement.dataset.key')).toBe(CART)
+    for (const key of ['ArrowRight', toStock]) await page.press(key)
     await enter()
     expect(await texts('#methods .name')).toEqual(['get'])
     expect(await texts('#instances tr')).toEqual(['stock-9 CAUSE running 2.0.0 5 b 3/s 25% 0% 700 ms 1.4 s 700 ms'])
