@@ -73,7 +73,10 @@ export type PublishInSpan = <Result>(
   send: (headers: PublishOptions['headers']) => Promise<Result>,
 ) => Promise<Result>
 
-/** Observes events for the service map. The group of subscribers without a group is the empty string. */
+/**
+ * Observes events for the service map. The group of subscribers without a group is the empty string.
+ * @internal
+ */
 export interface EventListener {
   /** Called for each group that a published event was meant for. */
   published(event: string, group: string, work: EndedWork): void
@@ -158,7 +161,10 @@ export class Events {
       this.#listener?.published(event, group, work)
   }
 
-  /** Reports to the listener until the returned function is called. There is one listener at a time. */
+  /**
+   * Reports to the listener until the returned function is called. There is one listener at a time.
+   * @internal
+   */
   listen(listener: EventListener): () => void {
     this.#listener = listener
     this.#subscribers.onBusy = ({ pattern, group }) => listener.refused(pattern, group)
