@@ -2,6 +2,7 @@
  * The option `handled` of `publish`: waits until consumer groups have handled an event. If the wait fails, the event is
  * withdrawn from all of those groups. The caller will publish it again, so further attempts would only add duplicates.
  */
+import type { AbortWatch } from '../base/abort-watch.js'
 import type { Clock, Timer } from '../base/clock.js'
 import { type CallErrorCode, RpcError } from '../base/errors.js'
 import { DEFAULT_TIMEOUT_MS, type PublishOptions } from './event-options.js'
@@ -43,6 +44,7 @@ export function awaitedGroups(
 export class HandledWait implements HeldWaiter {
   readonly #clock: Clock
   readonly #held: HeldEvents
+  readonly #aborts: AbortWatch<HandledWait>
   readonly #signal: AbortSignal | undefined
   readonly #timer: Timer
   readonly #entries: HeldEntry[] = []
@@ -54,15 +56,17 @@ export class HandledWait implements HeldWaiter {
     this.#resolve = resolve
   })
 
-  constructor(clock: Clock, held: HeldEvents, { timeout = DEFAULT_TIMEOUT_MS, signal, spentMs }: WaitOptions) {
+  constructor(clock: Clock, held: HeldEvents, aborts: AbortWatch<HandledWait>, options: WaitOptions) {
+    const { timeout = DEFAULT_TIMEOUT_MS, signal, spentMs } = options
     this.#clock = clock
     this.#held = held
+    this.#aborts = aborts
     this.#signal = signal
     this.#timer = clock.setTimeout(
       () => this.#fail('DEADLINE_EXCEEDED', `the timeout of ${timeout} ms passed`),
       Math.max(0, timeout - spentMs),
     )
-    signal?.addEventListener('abort', this.#onAbort)
+    if (signal !== undefined) aborts.add(signal, this)
   }
 
   /** Holds the event for one more group. All groups must be added in the same tick. */
@@ -94,7 +98,9 @@ export class HandledWait implements HeldWaiter {
     this.#end(this.#failure(CODES[reason], `for the group '${group}', ${detail}`))
   }
 
-  readonly #onAbort = (): void => this.#fail('CANCELLED', 'the signal was aborted')
+  onAborted(): void {
+    this.#fail('CANCELLED', 'the signal was aborted')
+  }
 
   #fail(code: CallErrorCode, what: string): void {
     const pending = this.#entries.filter((entry) => this.#held.entries.has(entry)).map(({ group }) => `'${group}'`)
@@ -110,7 +116,7 @@ export class HandledWait implements HeldWaiter {
     if (this.#isOver) return
     this.#isOver = true
     this.#clock.clearTimer(this.#timer)
-    this.#signal?.removeEventListener('abort', this.#onAbort)
+    if (this.#signal !== undefined) this.#aborts.remove(this.#signal, this)
     for (const entry of this.#entries) this.#held.remove(entry)
     this.#resolve(failure)
   }

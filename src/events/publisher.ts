@@ -6,6 +6,7 @@
  * `backlogs.ts` queues the events for unresponsive nodes. On the receiving node, `subscribers.ts` decides which handlers
  * run.
  */
+import { AbortWatch } from '../base/abort-watch.js'
 import { captureContext } from '../base/async-context.js'
 import type { Clock } from '../base/clock.js'
 import { RpcError } from '../base/errors.js'
@@ -68,6 +69,7 @@ export class Publisher {
   readonly #unresponsive: UnresponsiveNodes
   readonly #backlogs: Backlogs
   readonly #held: HeldEvents
+  readonly #aborts = new AbortWatch<HandledWait>((wait) => wait.onAborted())
   readonly #idPrefix: string
   #idCounter = 0
   /** Maintained from the start of the node, so that the first `publish` knows the groups that are restarting. */
@@ -257,7 +259,7 @@ export class Publisher {
     const headers = published.headers === undefined ? undefined : { ...published.headers }
     const size = storedSizeOf({ event, id, headers, bytes, inContext })
     this.#held.assertCapacity(event, groups.length, size)
-    const wait = awaited.length === 0 ? undefined : new HandledWait(clock, this.#held, options)
+    const wait = awaited.length === 0 ? undefined : new HandledWait(clock, this.#held, this.#aborts, options)
     for (const [group, retries] of groups) {
       const held = {
         event,

@@ -1,5 +1,4 @@
 /** Publishes the rows of the outbox. A row is deleted only after a mail worker has handled its event. */
-import { setMaxListeners } from 'node:events'
 import { context, propagation, ROOT_CONTEXT } from '@opentelemetry/api'
 import type { ShoalNode } from 'shoal'
 import { keepOne } from 'shoal/once'
@@ -26,7 +25,6 @@ export function startOutboxRelay(node: ShoalNode) {
   return keepOne(node, 'outbox', async ({ signal }) => {
     // Each row proceeds by itself, so that a row whose mail keeps failing does not delay the others.
     const inFlight = new Map<number, Promise<unknown>>()
-    setMaxListeners(IN_FLIGHT_MAX + 1, signal) // each waiting `publish` listens to the signal
     try {
       do {
         const rows = await database.readOutbox({ except: [...inFlight.keys()], limit: IN_FLIGHT_MAX - inFlight.size })

@@ -1,4 +1,5 @@
 /** `publish` with the option `handled`, in virtual time: it resolves only when the groups have handled the event. */
+import { getEventListeners } from 'node:events'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { PublishOptions, ShoalNode, SubscribeOptions } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
@@ -116,6 +117,16 @@ describe('publish with handled', () => {
     expect(attempts).toBe(before)
     expect(reported).toEqual([])
     expect([shop, worker].map((node) => node.inspect().events.held)).toEqual([0, 0])
+  })
+
+  it('adds one listener to a signal that many events share, and removes it afterwards', async () => {
+    await subscribe(() => net.sleep(1_000))
+    const { signal } = new AbortController()
+    const published = Promise.all(Array.from({ length: 20 }, () => publish({ signal })))
+    await net.advance(100)
+    expect(getEventListeners(signal, 'abort')).toHaveLength(1)
+    await net.run(published)
+    expect(getEventListeners(signal, 'abort')).toHaveLength(0)
   })
 
   it('reports that no handler ran if the event only waited for a busy group', async () => {
