@@ -156,7 +156,9 @@ function ownProblem(vertex: Vertex, nodes: Nodes, isTimed: boolean): Judgement |
 
 function trialsOf(vertex: Vertex, method: string, nodes: Nodes): Measured[] {
   if (vertex.kind !== 'service') return []
-  return runningNodes(vertex).flatMap((node) => {
+  // An instance with weight 0, such as a canary that was rolled back, is idle without being avoided.
+  const inUse = runningNodes(vertex).filter((node) => vertex.instances.get(node)?.weight !== 0)
+  return inUse.flatMap((node) => {
     const trial = nodes.get(node)?.trials?.find(({ row }) => row.to.name === vertex.name && row.method === method)
     return trial === undefined ? [] : { row: trial.row, node, windowMs: 1_000 }
   })
