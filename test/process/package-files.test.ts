@@ -10,7 +10,7 @@ import { beforeAll, expect, it } from 'vitest'
 
 const ROOT = resolve(import.meta.dirname, '../..')
 
-/** The package unpacks to about 5.3 MB. */
+/** The package unpacks to about 5.8 MB. */
 const UNPACKED_BYTES_MAX = 6_000_000
 
 const ALLOWED_FILES = [
@@ -18,6 +18,7 @@ const ALLOWED_FILES = [
   /^dist\/.+\.(js|cjs|d\.ts|d\.cts)$/,
   /^dist\/THIRD-PARTY-LICENSES\.txt$/,
   /^docs\/.+\.(md|svg|png)$/,
+  /^docs\/images\/bench-results\.json$/,
   /^examples\/(deploy|monitoring)\/(.+\.(md|ts|yaml)|Dockerfile|dashboard\.json)$/,
   /^src\/[^/]+\/README\.md$/,
 ]

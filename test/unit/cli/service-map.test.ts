@@ -6,7 +6,7 @@ import { serviceMapOf } from '../../../src/cli/service-map.js'
 import { renderMapTable } from '../../../src/cli/service-map-table.js'
 import type { ServiceMapView } from '../../../src/cli/service-map-view.js'
 import type { NodeRow } from '../../../src/cli/stats-board.js'
-import { newestWithin, type TrafficSample, tryParseTraffic } from '../../../src/cli/traffic-samples.js'
+import { newestWithin, type TrafficSample, tryParseTraffic, updateTrials } from '../../../src/cli/traffic-samples.js'
 import { Percentiles } from '../../../src/node/diagnostics/percentiles.js'
 import type { Durations, Party } from '../../../src/node/diagnostics/traffic.js'
 import { instanceAt, rowNamed, STATS } from '../../support/cli-fixtures.js'
@@ -93,6 +93,18 @@ describe('the service map', () => {
     const web = reporting('web', { edges: [edge(PROCESS, service('cart'), 2, { failed: 10 })] })
     const cart = reporting('cart', { served: [served(service('cart'), 1)] })
     expect(verdictsOf(mapOf([web, cart], 'cart'))).toEqual(['web healthy', 'cart healthy'])
+  })
+
+  it.each([
+    [1, 'cause'],
+    [0, 'healthy'],
+  ])('judges a service whose idle canary has weight %i and has failed its last call as %s', (weight, verdict) => {
+    const failed = served(service('cart'), 1, 1, { count: 1, failed: 1 })
+    const trials = updateTrials([], sampleOf({ served: [failed] }).rows, 0)
+    const stable = reporting('stable', { served: [served(service('cart'), 1, 1, { count: 200 })] })
+    const instances = [instanceAt('stable', 'cart'), { ...instanceAt('canary', 'cart'), weight }]
+    const map = serviceMapOf({ members: [], rows: [stable, { ...reporting('canary', {}), trials }], instances })
+    expect(map.vertices).toMatchObject([{ name: 'cart', verdict }])
   })
 
   it('does not take a long poll for a slow service', () => {
