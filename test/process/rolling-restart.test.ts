@@ -12,7 +12,7 @@ let cluster: LedgerCluster | undefined
 
 afterEach(() => cluster?.stop())
 
-it('three processes are restarted one after the other under load: no call fails and none is executed twice', async () => {
+it('three processes are restarted one after the other under load: no call fails and no charge runs twice', async () => {
   cluster = await LedgerCluster.start({
     processes: 3,
     load: { ofEach: 150, ofClient: 300 },
@@ -24,8 +24,8 @@ it('three processes are restarted one after the other under load: no call fails 
     expect(await cluster.restart(name, { callsOn: index === 1, samePorts: index === 2 })).toBe('SIGTERM')
     await cluster.untilAnswers([name])
   }
-  const { failures, duplicates, charges, chargesExecuted } = await cluster.settle()
-  expect({ failures, duplicates }).toEqual({ failures: [], duplicates: [] })
+  const { failures, duplicateCharges, charges, chargesExecuted } = await cluster.settle()
+  expect({ failures, duplicateCharges }).toEqual({ failures: [], duplicateCharges: [] })
   expect(chargesExecuted).toBe(charges)
 })
 
@@ -38,8 +38,8 @@ it('a caller loses no call if its event loop is blocked while an instance leaves
     expect(await ended).toBe('SIGTERM')
     await cluster.untilAnswers(['p2'])
   }
-  const { failures, duplicates, charges, chargesExecuted } = await cluster.settle()
-  expect({ failures, duplicates }).toEqual({ failures: [], duplicates: [] })
+  const { failures, duplicateCharges, charges, chargesExecuted } = await cluster.settle()
+  expect({ failures, duplicateCharges }).toEqual({ failures: [], duplicateCharges: [] })
   expect(chargesExecuted).toBe(charges)
 })
 

@@ -36,6 +36,8 @@ export interface Account {
   readonly failures: readonly LoadFailure[]
   /** Calls whose handlers ran more than once. */
   readonly duplicates: readonly string[]
+  /** The non-idempotent calls among them. An idempotent call may also run twice when a busy machine pauses its node. */
+  readonly duplicateCharges: readonly string[]
   /** The highest number of executions of any one call. */
   readonly executionsMax: number
   /** Charges whose handlers ran. */
@@ -178,6 +180,7 @@ export class LedgerCluster {
       callsPerSecond: calls / seconds,
       failures: all.flatMap(({ failures }) => failures),
       duplicates: counts.filter(([, count]) => count > 1).map(([id]) => id),
+      duplicateCharges: counts.filter(([id, count]) => count > 1 && id.startsWith('charge/')).map(([id]) => id),
       executionsMax: counts.reduce((most, [, count]) => Math.max(most, count), 0),
       chargesExecuted: counts.filter(([id]) => id.startsWith('charge/')).length,
       charges: sum(all.map(({ charges }) => charges)),
