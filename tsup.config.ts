@@ -1,3 +1,4 @@
+import { appendFileSync, existsSync, readFileSync } from 'node:fs'
 import { readdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { build as bundle } from 'esbuild'
@@ -155,6 +156,21 @@ const types: Options = {
   // What a node runs on is no option of users. `npm run check` checks the types, which takes most of the time here.
   dts: { only: true, entry, compilerOptions: { ignoreDeprecations: '6.0', stripInternal: true, noCheck: true } },
 }
+
+/**
+ * The signatures of a node use types that only `shoal/rpc` exports. A user's compiler can name those types in the
+ * declarations that it emits only if the main entry point has loaded that module. tsup has no hook that runs after the
+ * declarations are written, so this function runs when the build exits.
+ */
+function importRpcTypes(): void {
+  for (const [file, target] of [
+    ['dist/index.d.ts', './rpc/index.js'],
+    ['dist/index.d.cts', './rpc/index.cjs'],
+  ] as const) {
+    if (existsSync(file) && !readFileSync(file, 'utf8').includes(target)) appendFileSync(file, `import '${target}';\n`)
+  }
+}
+process.once('exit', importRpcTypes)
 
 const config: Options[] = [esm, cli, commonJs, types]
 export default config
