@@ -52,7 +52,7 @@ export interface GatewayOptions<Context = unknown> {
   /**
    * Returns the headers to send with the call, typically after authenticating the client. Apart from the trace context
    * and the `Last-Event-ID` of a stream, the client's own headers are not forwarded. To reject the request, throw or
-   * return a `Response`.
+   * return a `Response`. Any other error results in status 500. Values that are `null` or `undefined` are omitted.
    *
    * The function runs before the body is read. Do not read the body of `request`; with `listener` and `fastify` it has none.
    */
@@ -81,15 +81,31 @@ export interface GatewayOptions<Context = unknown> {
 
 /** An HTTP gateway, returned by {@link createGateway}. */
 export interface Gateway {
-  /** A request listener for `createServer` of `node:http` and for Express's `app.use`. */
+  /**
+   * A request listener for `createServer` of `node:http` and for Express's `app.use`. If a body parser has run first,
+   * the gateway uses the body that the parser kept. An upload needs the exact bytes: those of `express.raw()`, or a
+   * `Buffer` in `req.rawBody`, which NestJS sets with its option `rawBody`.
+   */
   readonly listener: Listener
-  /** A Fastify plugin: `app.register(gateway.fastify, { prefix: '/api' })`. */
+  /**
+   * A Fastify plugin: `app.register(gateway.fastify, { prefix: '/api' })`. Register it after the plugins whose hooks it
+   * needs. It reads the body itself, so `maxBodyBytes` applies instead of `bodyLimit`. `preSerialization` hooks do not
+   * run for its routes, and neither does your error handler for a failed call. In an `onRoute` hook, `route.method` is
+   * always an array.
+   */
   readonly fastify: FastifyPlugin
   /** A Hono handler: `app.all('/api/*', gateway.hono)`. It also works after middleware that has read the body. */
   readonly hono: HonoHandler
   /** A Fetch API handler for Next.js route handlers, other Fetch API servers and tests. */
   readonly fetch: (request: Request) => Promise<Response>
-  /** Returns a new copy of the OpenAPI 3.1 document, which you can extend or write to a file. */
+  /**
+   * Returns a new copy of the OpenAPI 3.1 document, which you can extend or write to a file. The document has no
+   * security schemes, and does not describe a `Response` from the option `headers`. A named schema becomes a component.
+   * Give a method without a result `output: z.void()`, so that the document promises no body.
+   *
+   * Objects in a query have the style `deepObject`, which OpenAPI defines for one level only. For deeper values, pass
+   * `querySerializer: (query) => qs.stringify(query)` to openapi-fetch.
+   */
   readonly openapi: (info: OpenApiInfo) => Record<string, unknown>
 }
 
@@ -119,6 +135,23 @@ const TRACEPARENT = /^(?!ff)[0-9a-f]{2}-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{
  *
  * Throws `INVALID_ARGUMENT` for an invalid option, an invalid route or conflicting routes. Emits the process warning
  * `SHOAL_OPEN_SCHEMA` for schemas that cannot be converted to JSON Schema.
+ *
+ * @remarks
+ * Type conversion needs zod 4.2, arktype 2.1.28, or valibot with `toStandardJsonSchema`. It follows these rules:
+ * - An input that is not an object must be the only path parameter or the whole body.
+ * - A boolean is `true`, `false`, `1`, `0` or `on`. An unchecked checkbox gives `false` only for a required boolean.
+ * - `ids[0]=1&ids[1]=2` is a list, and `ids[]` without `=` is an empty list. Commas separate the items of a list in a
+ *   path, and in a query if the items cannot contain a comma. An object in a path is written as `x,1,y,2`.
+ * - An empty value stays a string if the field accepts one. Otherwise it becomes `null` or `[]` if the field allows
+ *   that. Otherwise an optional field is omitted, but only in a form or in the query of a `GET` request.
+ * - The input as a whole selects the branch of a union. Text that fits several types stays a string if it can.
+ * - An unknown key inside a field gets status 400, unless the schema keeps unknown keys.
+ * - A multipart part with a JSON media type is parsed, unless its field takes the file or the text itself.
+ * - The contents of a `Set` or `Map` are converted only with zod, and only if their schema is not recursive and has no
+ *   `id`. The keys of a `Map` stay strings.
+ *
+ * Clients usually leave `null` and empty lists out of a URL, so send such values in a JSON body. If a JSON object
+ * repeats a key, the last value wins.
  *
  * @example
  * ```ts

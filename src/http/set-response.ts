@@ -53,7 +53,12 @@ const OPTIONS: Rules<ResponseOptions> = {
 /**
  * Sets the status and headers of the HTTP response to the current call. Call it in a handler or in middleware, on any
  * node. The result of the handler becomes the body as usual, and callers other than the gateway receive only that
- * result. Outside a handler, the function has no effect.
+ * result. Outside a handler, the function has no effect, and a handler that the gateway did not call cannot change the
+ * response. The statuses 204, 205 and 300 to 399 are sent without a body. If the handler throws, its headers are sent
+ * only with an error that the route's `errors` lists.
+ *
+ * A stream can start its response after 1 s without an item, so call the function before slow work. If the stream fails
+ * over after that, the next instance must set the same status and headers, or the stream fails.
  *
  * @throws An error with the code INVALID_ARGUMENT for an invalid status or header, for more than 64 headers or 16 KiB,
  * and if the handler's stream has already sent an item.

@@ -17,6 +17,9 @@ export interface NodeClock {
    * Resolves with true after `ms`, which can be `Infinity`. Resolves with false as soon as the signal is aborted or the
    * node closes, so `while (await node.clock.sleep(1_000))` is a loop that stops with the node. Rejects with
    * INVALID_ARGUMENT for an invalid duration or option.
+   *
+   * After a stall, expired sleeps end before the node reads the messages that arrived in the meantime. If you treat a
+   * missing message as a failure, check with `now()` whether the sleep ended late, and if so, wait again.
    */
   sleep(ms: number, options?: { readonly signal?: AbortSignal | undefined }): Promise<boolean>
 }

@@ -504,6 +504,7 @@ export class ShoalNode implements AsyncDisposable {
    *
    * All hooks run in parallel, for at most half of `drain`. If a hook throws or takes longer, the node emits a `fault`
    * and continues to leave. `close` alone runs no hooks. A hook must not await `leave`, because `leave` waits for it.
+   * During the step the node reports that it is not ready, and `provide` and `subscribe` reject with CLOSED.
    *
    * @example
    * ```ts
@@ -517,7 +518,19 @@ export class ShoalNode implements AsyncDisposable {
   /**
    * Stores a library's records on up to three other nodes, which need not have loaded the library. Those nodes keep the
    * records in memory until they expire, and hand them over again when they leave. Call it from an `onLeave` hook, and
-   * read the records with `inherit`. `service` names the library's service, as which `authorize` hooks see the calls.
+   * read the records with `inherit`. A node that holds records lists the service `shoal.records.<service>`.
+   *
+   * Records cannot be changed or deleted. If your state changes, put a version into the data. The records are not
+   * durable: lost copies are not replaced, so the records are gone once all holders have crashed or closed without
+   * leaving. They are also lost if all nodes stop together, or if `drain` is too short to send them.
+   *
+   * `authorize` hooks see the calls as the methods `handOver` and `inherit` of `service`, or as `take` and `notes` for
+   * `shoal.once`. Allow them for every node, because any node can become a holder. Middleware sees the calls as methods
+   * of `shoal.node`.
+   *
+   * A node holds records for at most 8 services, and at most 4,194,304 characters for each, where a record counts 64
+   * more than its length. Beyond that size, the records closest to expiry are dropped with the fault SERVICE_FAILED.
+   * The function tries up to 16 nodes, for up to 2 s each.
    *
    * Resolves with the number of nodes that accepted the records, which can be 0. Rejects with INVALID_ARGUMENT or CLOSED.
    *
@@ -533,7 +546,8 @@ export class ShoalNode implements AsyncDisposable {
 
   /**
    * Returns the records that nodes have stored for this service with `handOver`, each with its remaining time to live.
-   * Reading does not remove them. Resolves with `[]` if this node knows of no holder.
+   * Reading does not remove them. Resolves with `[]` if this node knows of no holder. Holders are discovered by gossip,
+   * so a node that has just joined should read again after a second or two. Validate the records like other input.
    *
    * Rejects with the error of the call if no holder responds within `timeout` ms (default 2,000), or with
    * INVALID_ARGUMENT or CLOSED.
@@ -547,7 +561,8 @@ export class ShoalNode implements AsyncDisposable {
   /**
    * Registers a hook that runs when an operator stops this node's background work with `shoal drain --all`, or
    * immediately if that has already happened. Start no new work until `signal` is aborted, which `shoal resume` does.
-   * The command waits for the promise that the hook returns. If the hook throws, the node emits a `fault`.
+   * The command waits for the promise that the hook returns. If the hook throws, the node emits a `fault`. Neither
+   * `leave` nor a drain without `--all` runs the hook.
    *
    * Returns a function that removes the hook. Throws INVALID_ARGUMENT if the hook is not a function.
    *

@@ -16,6 +16,9 @@ export interface CronOptions extends Omit<OnceOptions, 'retry'> {
   /**
    * Pass `cron.getTasks`. The coordinator then records the outcome of each run, applies a task's `noOverlap` to the
    * whole cluster, and notices runs for which node-cron never calls `onComplete`.
+   *
+   * A run is aborted if its task is stopped during `maxRandomDelay`, and lost if the child process of a background task
+   * is stopped. Without this option, such a run counts as running for 24 hours, and blocks its task under `noOverlap`.
    */
   readonly tasks?: () => ReadonlyMap<string, CronTask>
   /**

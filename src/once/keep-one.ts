@@ -45,15 +45,17 @@ const TAKEOVER_MS = 3_000
  * The work must return when its `signal` is aborted. If it returns or throws earlier, the node emits a `fault` and
  * restarts the work after a backoff of 1 to 30 s. After three failures in a row, another node can take over.
  *
- * Two workers can overlap, for example during a network partition without a `quorum`.
+ * Two workers can overlap, for example during a network partition without a `quorum`. With more than about 30 nodes,
+ * only 16 standbys poll every second. If those are all drained or have just stopped, failover takes up to 30 s longer.
+ * In the metrics, a worker counts as successful once a node has held it for five minutes.
  *
  * @example
  * ```ts
  * import { setTimeout as sleep } from 'node:timers/promises'
  *
- * const worker = await keepOne(node, 'outbox', async ({ signal }) => {
+ * const worker = await keepOne(node, 'cleanup', async ({ signal }) => {
  *   while (!signal.aborted) {
- *     await sendPendingMail()
+ *     await deleteExpiredSessions()
  *     await sleep(1_000)
  *   }
  * })

@@ -12,6 +12,9 @@ export interface QuorumOptions {
   /**
    * The minimum number of nodes using `shoal/once`, including this one, that must respond. Set it to a majority of
    * those nodes, so that only one side of a network partition runs the work. By default there is no quorum.
+   *
+   * A job without `retry` that has started runs to its end without the quorum. If a partition begins while such a job
+   * is starting, the job may run nowhere, and the fault NOT_RUN reports that.
    */
   readonly quorum?: number
   /** @deprecated Use `quorum`. If both are given, they must be equal. */
@@ -80,8 +83,8 @@ export function quorumOf({ quorum, atLeast }: QuorumOptions): number | undefined
 }
 
 /**
- * Runs the work unless a node of the cluster is running it, or has already run it, under the same ID. Without a
- * `quorum`, each side of a network partition runs the work.
+ * Runs the work unless a node of the cluster is running it, or has already run it, under the same ID. This is
+ * best effort, so the work must be safe to run twice. Without a `quorum`, each side of a network partition runs it.
  *
  * Resolves with `{ ran: true, value }` if the work ran in this call, and with `{ ran: false }` if it ran in another
  * call. The result also has a `reason` if that call did not succeed, or if this node was not allowed to run the work.
@@ -92,7 +95,7 @@ export function quorumOf({ quorum, atLeast }: QuorumOptions): number | undefined
  * @example
  * ```ts
  * const day = new Date().toISOString().slice(0, 10)
- * const { ran } = await runOnce(node, `report:${day}`, () => sendReport(day))
+ * const { ran } = await runOnce(node, `sitemap:${day}`, rebuildSitemap)
  * ```
  */
 export async function runOnce<Value>(

@@ -38,6 +38,13 @@ const applications = new WeakMap<ShoalNode, Map<string, Servers>>()
  * Pass it as the server's `adapter` option or to `io.adapter()`. Throws `INVALID_ARGUMENT` for an invalid node or
  * option.
  *
+ * Values are sent as JSON, extended with binary data, dates, bigints and `undefined`. Before Socket.IO 4.7.5,
+ * `io.close()` does not notify the adapter, so the server stays registered until its node leaves.
+ *
+ * With `connectionStateRecovery`, clients receive an offset as an extra last argument of each event. Volatile events and
+ * events with an acknowledgement are not replayed. `socketsJoin`, `socketsLeave` and `disconnectSockets` do not affect
+ * a client while it is away.
+ *
  * @example
  * ```ts
  * const io = new Server(3000, { adapter: createAdapter(node) })

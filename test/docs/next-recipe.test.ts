@@ -8,7 +8,7 @@ import { defineService, method } from '../../src/index.js'
 import { createTestNetwork } from '../../src/testing/index.js'
 import { codeBlocks } from '../support/code-blocks.js'
 
-const PAGE = readFileSync(new URL('../../docs/guide/http-frameworks.md', import.meta.url), 'utf8')
+const PAGE = readFileSync(new URL('../../docs/guide/http.md', import.meta.url), 'utf8')
 const RECIPE = codeBlocks('', PAGE).find(({ code }) => code.startsWith('// app/api/'))!.code
 
 /** Returns a function that loads the module again. All its copies share one `globalThis`, as in one server process. */

@@ -1,19 +1,16 @@
-/** Runs the recipes of the Socket.IO guide as written, on two servers. */
-import { readFileSync } from 'node:fs'
+/** Runs the recipes in examples/socket-io on two servers. */
 import type { Server } from 'socket.io'
 import type { Socket as Client } from 'socket.io-client'
-import ts from 'typescript'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { defineService, method, type ShoalNode } from '../../src/index.js'
+import { trackPresence } from '../../examples/socket-io/presence.js'
+import { limitChat } from '../../examples/socket-io/rate-limit.js'
+import type { ShoalNode } from '../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
-import { codeBlocks } from '../support/code-blocks.js'
 import { heard, SocketIoServers } from '../support/socket-io-servers.js'
 import { until } from '../support/until.js'
 
 type Recipe = (io: Server, node: ShoalNode) => unknown
 
-const PAGE = 'docs/guide/socket-io.md'
-const blocks = codeBlocks(PAGE, readFileSync(new URL(`../../${PAGE}`, import.meta.url), 'utf8'))
 const all = new SocketIoServers()
 let net: TestNetwork
 
@@ -24,12 +21,6 @@ afterEach(async () => {
   await net.close()
   await all.close()
 })
-
-function recipe(name: string): Recipe {
-  const code = blocks.find((block) => block.code.includes(`function ${name}(`))?.code ?? ''
-  const script = ts.transpile(code.replace(/^import .*$|^export /gm, ''), { target: ts.ScriptTarget.ESNext })
-  return new Function('defineService', 'method', `${script}\nreturn ${name}`)(defineService, method)
-}
 
 async function start(name: string, install: Recipe): Promise<Server> {
   const node = await net.node({ name })
@@ -46,7 +37,7 @@ async function start(name: string, install: Recipe): Promise<Server> {
 const login = (io: Server, user: string): Promise<Client> => all.connect(io, '/', { auth: { user } })
 
 it('the presence recipe lists each user once, and reports a user as offline when the last connection closes', async () => {
-  const [a, b] = [await start('a', recipe('trackPresence')), await start('b', recipe('trackPresence'))]
+  const [a, b] = [await start('a', trackPresence), await start('b', trackPresence)]
   const watcher = await login(a, 'eve')
   const [online, offline] = [heard(watcher, 'online'), heard(watcher, 'offline')]
   const who = async (): Promise<string[]> => (await watcher.emitWithAck('who')).sort()
@@ -65,7 +56,7 @@ it('the presence recipe lists each user once, and reports a user as offline when
 })
 
 it('the rate limit recipe allows each user ten messages a minute across all servers', async () => {
-  const [a, b] = [await start('a', recipe('limitChat')), await start('b', recipe('limitChat'))]
+  const [a, b] = [await start('a', limitChat), await start('b', limitChat)]
   const [onA, onB, bob] = await Promise.all([login(a, 'ada'), login(b, 'ada'), login(b, 'bob')])
   const [messages, refusals] = [heard(bob, 'chat'), [heard(onA, 'refused'), heard(onB, 'refused')]]
   for (let n = 0; n < 8; n++) for (const tab of [onA, onB]) tab.emit('chat', n)

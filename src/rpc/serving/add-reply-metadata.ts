@@ -16,6 +16,7 @@ const entriesRule = mustBe(
 /**
  * Attaches names and values to the reply of the current call, without changing its result. A caller receives them with
  * the option `onReplyMetadata`, and other callers ignore them. Outside a handler, the function has no effect.
+ * Metadata is not passed on from nested calls. Begin each name with the name of your library.
  *
  * @throws An error with the code INVALID_ARGUMENT if the reply would have more than 64 entries or 16 KiB of metadata, or
  * if the call's stream has already sent an item.
