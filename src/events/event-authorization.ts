@@ -1,6 +1,11 @@
 /**
  * Applies the user's rule for `shoal.events.deliver` to the other methods that lead to a delivery. Hooks that were
  * written before these methods existed know only `deliver`, and often allow every method that they do not know.
+ *
+ * A hook sees `deliver` once for each event and node, `canAdopt` and `adopt` from leaving nodes, and `awaitTurn` and
+ * `releaseTurn` from publishers that wait for a busy group. It runs several times for `awaitTurn` and `adopt`. A node
+ * delivers adopted events under its own name, so it adopts a batch only if its hook allows `deliver`, with the headers
+ * of each event, both to the leaving node and to the node itself.
  */
 import {
   type Authorize,

@@ -21,6 +21,11 @@ export interface PublishOptions {
    * Wait until consumer groups have handled the event, and reject otherwise. `true` waits for all matching groups that
    * this node knows, and a list waits for the groups with these names. After a rejection, the event is not delivered to
    * those groups again, and `error.executed` says whether a subscriber may have handled it. Default false.
+   *
+   * Prefer the list, because a node that has just started does not know a group whose members are all down. The event
+   * waits if all members are busy, and a group without `retries` gets one attempt. `publish` rejects with NO_INSTANCES
+   * if a group is unknown or has had no member for five minutes, with REMOTE if the last attempt failed, and with
+   * CLOSED if the node closes or its `drain` time ends. The event is never handed to another node for these groups.
    */
   readonly handled?: boolean | readonly string[] | undefined
   /**
@@ -55,6 +60,10 @@ export interface SubscribeOptions {
    * How many times an event is redelivered to the group after a handler fails or its process dies or stops. Requires
    * `group`. A handler may then receive an event twice; use the `id` in its third argument to skip duplicates. An
    * attempt that fails during the subscriber's graceful shutdown does not count. Default 0, at most 100.
+   *
+   * An event that makes every subscriber shut down gracefully is therefore redelivered without limit. An attempt does
+   * count if the publisher has not yet learned of the shutdown. A handler that is still running 10 s after its
+   * `timeout` counts as failed.
    */
   readonly retries?: number | undefined
   /** How long the handler may take for one event, in ms, before its signal is aborted. Default 30,000. */

@@ -5,6 +5,9 @@
  * node. It then sends the events in batches to the member with the highest rank, and to further members if that one
  * reaches its limits or fails. An event is removed only after its adoption was confirmed. A lost confirmation can
  * therefore duplicate an event, but cannot lose it.
+ *
+ * Events become dead letters on the leaving node if no member adopts them in time, or while their group denies this
+ * node's deliveries in `authorize`.
  */
 import { captureContext, outsideCalls } from '../base/async-context.js'
 import type { Clock } from '../base/clock.js'

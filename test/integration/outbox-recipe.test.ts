@@ -1,4 +1,4 @@
-/** The transactional outbox of the events guide, with a real SQLite table and nodes on loopback. */
+/** The transactional outbox of `docs/guide/outbox.md`, with a real SQLite table and nodes on loopback. */
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

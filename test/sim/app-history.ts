@@ -1,4 +1,4 @@
-/** What happened in one simulation of an application, and the checks of `docs/guide/guarantees.md` that it must pass. */
+/** What happened in one simulation of an application, and the checks of the manual's guarantees that it must pass. */
 import { type Check, checkOperations, describe, type Operation, type ProcessId } from '../soak/checker.js'
 import { checkJob, type Fault, type Job, type JobRun, type Period } from './once-history.js'
 

@@ -1,13 +1,12 @@
-/** Reads the transactional outbox from the events guide, so that tests run the same code as readers do. */
+/** Reads the transactional outbox from its guide, so that tests run the same code as readers do. */
 import { readFileSync } from 'node:fs'
 import ts from 'typescript'
 import { SqliteDatabase } from './sqlite.js'
 
-const guide = readFileSync(new URL('../../docs/guide/events.md', import.meta.url), 'utf8')
-const section = guide.split(/^## /m).find((text) => text.startsWith('Transactional outbox')) ?? ''
+const guide = readFileSync(new URL('../../docs/guide/outbox.md', import.meta.url), 'utf8')
 
 function blockWith(text: string): string {
-  const block = Array.from(section.matchAll(/^```\w+\n(.*?)^```$/gms), ([, code = '']) => code).find((code) =>
+  const block = Array.from(guide.matchAll(/^```\w+\n(.*?)^```$/gms), ([, code = '']) => code).find((code) =>
     code.includes(text),
   )
   if (block === undefined) throw new Error(`the outbox recipe has no code block with '${text}'`)

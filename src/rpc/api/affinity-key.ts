@@ -9,7 +9,8 @@ import { checkArguments, type MethodSchemas } from './schemas.js'
 
 /**
  * What the `key` function of a method returns. A number or bigint is the same key as its decimal string. With
- * `undefined` or `null` the call has no affinity.
+ * `undefined` or `null` the call has no affinity. Only the first 1,024 characters of a string count. If the function
+ * throws or returns anything else, including a promise, the call fails with INVALID_ARGUMENT and `executed: 'no'`.
  */
 export type AffinityKey = string | number | bigint | null | undefined
 

@@ -86,7 +86,8 @@ export interface Selection {
   readonly policy?: SelectionPolicy | undefined
   /**
    * The affinity key. Calls with the same key go to the same instance from every node, for as long as that instance
-   * accepts calls and responds.
+   * accepts calls and responds. Callers agree only if they see the same instances, so a filter such as `version`,
+   * `where` or `zone: 'only'` can send a key to a different instance.
    */
   readonly key?: string | undefined
   /** Prefers the instance in this process. The default is `true`, or `false` if the call has an affinity key. */
@@ -94,6 +95,7 @@ export interface Selection {
   /**
    * Controls zone-aware routing. `only` calls only instances in this node's zone, and `any` ignores zones. By default,
    * calls without a policy stay in the zone unless its instances are overloaded, failing or much slower than the rest.
+   * Streams and one-way calls have no latency to measure, so latency does not make them leave the zone.
    */
   readonly zone?: 'any' | 'only' | undefined
   /** The major version of the caller's contract. It is set only if the call has no `version` option. */

@@ -6,6 +6,10 @@
  * which latency is proportional to concurrency. A method therefore has a limit from the time its finished calls show
  * that latency follows concurrency, until they show that it does not. Shedding ends as soon as all calls are predicted
  * to be in time again, so it cannot sustain itself.
+ *
+ * The prediction is statistical. If service times vary widely, up to 15% of the admitted calls can time out during an
+ * overload. A queue in a method that needs more than a quarter of its timeout anyway is noticed late, and behind another
+ * service it can go unnoticed even when every call times out.
  */
 import { LatencyMean } from './latency-mean.js'
 
