@@ -22,6 +22,7 @@ export type LogLevel = keyof Logger
 export type OptionalFields = Readonly<Record<string, string | number | undefined>>
 
 const LEVELS: readonly LogLevel[] = ['debug', 'info', 'warn', 'error']
+/** A longer message or field is truncated to this many characters. */
 const TEXT_LENGTH_MAX = 4_000
 /** Control characters, line separators, and the characters that change the direction of text. */
 const UNPRINTABLE = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu

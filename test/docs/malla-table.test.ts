@@ -1,10 +1,14 @@
 /**
- * Keeps docs/malla.md current: every Malla function has a table row, and a marker comment on the test that covers it.
+ * Keeps the tables of Malla's functions current: every function has one row, and a marker comment on the test that
+ * covers it.
  */
 import { expect, it } from 'vitest'
 import { linesOf, marksOf } from '../support/doc-markers.js'
 
-/** The distributed features of Malla, in the order of the page. */
+/** The manual has the common functions, and the second page has the rest. */
+const PAGES = ['docs/malla.md', 'test/paper/malla-parity.md']
+
+/** The distributed features of Malla. */
 const MALLA: readonly string[] = [
   ...['get_instances/1', 'get_nodes/1', 'get_services/0', 'wait_for_services/2', 'call/4', 'call_cb/4', 'cb/4'],
   ...['call_cb_all/4', 'cb_all_sync/4', 'service_cb_in/3', 'precompile_stubs/0', 'update_service_info_global'],
@@ -17,22 +21,22 @@ const MALLA: readonly string[] = [
   'restart_plugin',
 ]
 
-const rows = linesOf('docs/malla.md').flatMap((line) => {
+const rows = PAGES.flatMap(linesOf).flatMap((line) => {
   const [, theirs = '', ours = ''] = /^\| (`.+?) \| (.+) \|$/.exec(line) ?? []
   return [...theirs.matchAll(/`(.+?)`/g)].map(([, name = '']) => ({ name, ours }))
 })
 const covered = new Set(marksOf('Malla: ').flatMap((mark) => mark.split(', ')))
 
-it('the page has a row for every Malla function', () => {
-  expect(rows.map(({ name }) => name)).toEqual(MALLA)
+it('the pages have one row for every Malla function', () => {
+  expect(rows.map(({ name }) => name).sort()).toEqual([...MALLA].sort())
 })
 
-it('every function is covered by a test, unless the page rejects or postpones it', () => {
-  const isExcused = (ours: string): boolean => /^(Refused: |Later[.:] )/.test(ours)
+it('every function is covered by a test, unless its row says that it is not available', () => {
+  const isExcused = (ours: string): boolean => ours.startsWith('Not available: ')
   const uncovered = rows.filter(({ name, ours }) => !covered.has(name) && !isExcused(ours))
   expect(uncovered).toEqual([])
 })
 
-it('every marker comment names a function that is on the page', () => {
+it('every marker comment names a function that is on the pages', () => {
   expect([...covered].filter((name) => !MALLA.includes(name))).toEqual([])
 })

@@ -1,10 +1,10 @@
-/** Keeps docs/memberlist-parity.md current: every behaviour has a marker comment on the test that covers it. */
+/** Keeps test/paper/memberlist-parity.md current: every behaviour has a marker comment on the test that covers it. */
 import { expect, it } from 'vitest'
 import { linesOf, marksOf } from '../support/doc-markers.js'
 
 const BEHAVIOURS = 53
 
-const lines = linesOf('docs/memberlist-parity.md').flatMap((line) => {
+const lines = linesOf('test/paper/memberlist-parity.md').flatMap((line) => {
   const [, number, text = ''] = /^(\d+)\. (.+)$/.exec(line) ?? []
   return number === undefined ? [] : [{ number: Number(number), text }]
 })

@@ -1,6 +1,6 @@
 /**
  * Checks behaviours of memberlist with the values of memberlist's own tests, where no other test uses them. A marker
- * such as `memberlist-parity 12` names a row of docs/memberlist-parity.md and the matching tests of memberlist.
+ * such as `memberlist-parity 12` names a row of memberlist-parity.md and the matching tests of memberlist.
  */
 import { expect, it } from 'vitest'
 import { utf8Encode } from '../../src/base/bytes.js'

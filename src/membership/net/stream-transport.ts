@@ -43,6 +43,9 @@ const KEEP_OPEN_BYTE = Uint8Array.of(1)
 const JOIN_CONNECTION_MS = 5_000
 /** TCP keep-alive is needed because a NAT forgets connections without traffic. */
 const KEEP_ALIVE = { keepAlive: true, keepAliveInitialDelay: 60_000 }
+/**
+ * The incoming streams that are read at once: in total, from one address, and their bytes. Excess streams are closed.
+ */
 const INCOMING_LIMITS = {
   streams: 128, // memberlist's limit for concurrent push/pulls
   perAddress: 64,

@@ -22,6 +22,7 @@ export interface ApiResponse {
 
 export type ApiGet = (access: ApiAccess, path: string) => Promise<ApiResponse>
 
+/** A listing that is still running after this long is aborted, and a later round lists the pods again. */
 const DEADLINE_MS = 30_000
 const RESPONSE_BYTES_MAX = 32 * 1_024 * 1_024
 /** A longer wait would outlast the 5 s that a node gives a seed lookup, so it is left to a later lookup. */

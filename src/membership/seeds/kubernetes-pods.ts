@@ -30,6 +30,7 @@ interface Reply {
   readonly message?: string
 }
 
+/** A listing reads at most `PAGES_MAX` pages of this many pods. The remaining pods are not used as seeds. */
 const PAGE_SIZE = 100
 const PAGES_MAX = 50
 /**

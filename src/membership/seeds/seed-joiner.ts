@@ -76,6 +76,7 @@ const LONG_LIST_BACKOFF_MAX_MS = 1_000
 const CHECK_INTERVAL_MS = 5_000
 /** A name may resolve to thousands of pods, and a few of them are enough for the first round. */
 const ADDRESSES_PER_LOOKUP_MAX = 16
+/** Further addresses are tried in later rounds, before any address is repeated. */
 const ADDRESSES_PER_ROUND_MAX = 32
 const SNAPSHOT_BATCH_SIZE = 4
 /**

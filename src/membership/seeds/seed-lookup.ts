@@ -54,6 +54,7 @@ export interface SeedLookupOptions {
   readonly onPodsListed?: (seed: string, error: string | undefined) => void
 }
 
+/** How long a round waits for one lookup. */
 const TIMEOUT_MS = 5_000
 /** A pending query is reused for this long, instead of being sent again. */
 const PENDING_QUERY_TTL_MS = 60_000

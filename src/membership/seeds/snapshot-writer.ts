@@ -29,6 +29,7 @@ interface Owner {
 const DELAY_MS = 500
 /** The minimum time between two writes. */
 const INTERVAL_MS = 2_000
+/** The wait after a failed write. */
 const RETRY_MS = 15_000
 /** The timeouts for a disk that hangs: the first applies at the start, and the second on leave and close. */
 const OPEN_TIMEOUT_MS = 5_000

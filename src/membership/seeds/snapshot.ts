@@ -16,6 +16,7 @@ export type ParsedSnapshot =
   | { readonly ok: true; readonly addresses: readonly HostPort[] }
   | { readonly ok: false; readonly reason: string }
 
+/** Members beyond this count, or beyond `SNAPSHOT_BYTES_MAX`, are left out of the file. */
 export const SNAPSHOT_MEMBERS_MAX = 1_024
 export const SNAPSHOT_BYTES_MAX = 262_144
 const VERSION = 1

@@ -21,7 +21,9 @@ export interface FaultBatch {
   readonly count: number
 }
 
+/** The faults that are kept for `shoal faults`. The oldest fault is dropped first. */
 const ENTRIES_MAX = 100
+/** A longer message is truncated to this many characters. */
 const MESSAGE_MAX = 2_000
 
 export class FaultLog {

@@ -90,6 +90,7 @@ export const RECORD_LIMITS = {
   /** UTF-8 bytes of a node, service, method or version name. */
   nameBytesMax: 255,
   methodCountMax: 1_024,
+  /** The characters of the `reason` of a status. A provider truncates a longer reason. */
   reasonLengthMax: 1_024,
   metaDepthMax: 8,
   recordWeightMax: 65_536,

@@ -7,6 +7,7 @@ import type { PeerTarget } from './peer.js'
 
 /** The time before the first background check. It doubles with each check. */
 const CHECK_MS = 500
+/** The longest time between two checks, while calls need the node. */
 const CHECK_MS_MAX = 4_000
 /** A node that no call has asked about for this long is usually gone, and is no longer counted. */
 const COUNTED_MS = 10_000

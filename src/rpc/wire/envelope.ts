@@ -25,6 +25,7 @@ const FIXED_HEAD_BYTES = 7
 export const HEADER_COUNT_MAX = 64
 /** The limit on all header names and values in UTF-8, plus 2 bytes for the length of each. */
 export const HEADERS_BYTES_MAX = 16_384
+/** A longer error message is truncated to this many characters. */
 const MESSAGE_LENGTH_MAX = 8_192
 
 const NO_PROPERTIES = {}
