@@ -1,14 +1,21 @@
-# Alert rules for Prometheus. docs/guide/monitoring.md explains each alert and how to respond. The rules assume one cluster.
-# If your Prometheus scrapes several clusters, add the label that identifies the cluster to each `by` clause.
+# Alert rules for Prometheus. The rules assume one cluster. If your Prometheus scrapes several clusters, add the label
+# that identifies the cluster to each `by` clause.
 groups:
   - name: shoal
     rules:
+      # Fires when a service that nodes provide, call or wait for has had no running instance for 1 minute. Services
+      # that were stopped on purpose, or whose nodes left gracefully, do not count.
+      # Response: Start an instance. If its process is running, read `/ready`, because the service may have failed.
       - alert: ShoalServiceGone
         expr: max by (shoal_service) (shoal_instances) == 0
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: No instance of {{ $labels.shoal_service }} is running
+
+      # Fires when calls to a method have been failing with `NO_INSTANCES` for 3 minutes. This also covers a service
+      # that was stopped on purpose.
+      # Response: Find out why no replacement has started, or stop the callers too.
       - alert: ShoalCallsWithoutInstance
         expr: >
           sum by (rpc_method)
@@ -17,12 +24,19 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.rpc_method }} is being called, but its service has no running instance"
+
+      # Fires when events have been waiting for 1 minute for a consumer group that has no member.
+      # Response: Start a member. Publishers discard these events after 5 minutes.
       - alert: ShoalGroupWithoutMember
         expr: sum by (messaging_consumer_group_name) (shoal_events_without_member) > 0
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "{{ $value | humanize }} events wait for the consumer group {{ $labels.messaging_consumer_group_name }}, which has no member"
+
+      # Fires when more than 1% of the calls to a method have failed with `OVERLOADED` for 5 minutes.
+      # Response: Add instances. If `maxInFlight` refuses the calls while the CPU is idle, raise that limit. See
+      # docs/guide/overload.md.
       - alert: ShoalOverloaded
         expr: >
           sum by (rpc_method) (rate(rpc_client_call_duration_seconds_count{rpc_status_code="OVERLOADED"}[5m]))
@@ -31,6 +45,10 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.rpc_method }}: {{ $value | humanizePercentage }} of calls are rejected because the service is overloaded"
+
+      # Fires when more than 1% of the calls to a method have failed with `executed: 'maybe'` for 5 minutes. Cancelled
+      # calls do not count.
+      # Response: Look for crashes and timeouts that are too short. Mark methods as `idempotent` where that is safe.
       - alert: ShoalCallsInDoubt
         expr: >
           sum by (rpc_method) (rate(rpc_client_call_duration_seconds_count{shoal_executed="maybe",rpc_status_code!="CANCELLED"}[5m]))
@@ -39,7 +57,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.rpc_method }}: {{ $value | humanizePercentage }} of calls failed and may or may not have run"
-      # Errors that a contract lists have the label shoal_listed_error. They are normal answers, and do not count.
+
+      # Fires when a handler has thrown in more than 10% of its calls on one node for 5 minutes. Typed errors, which
+      # have the label shoal_listed_error, do not count.
+      # Response: Run `shoal doctor` to see the latest error. If the handler throws on purpose, make the error a typed
+      # error.
       - alert: ShoalCallsFail
         expr: >
           sum by (instance, rpc_method) (rate(rpc_server_call_duration_seconds_count{rpc_status_code="REMOTE",shoal_listed_error=""}[5m]))
@@ -48,19 +70,31 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }}: {{ $labels.rpc_method }} throws in {{ $value | humanizePercentage }} of its calls"
+
+      # Fires when a process has used more than 85% of its heap or container limit for 5 minutes.
+      # Response: Look for a memory leak, or raise `--max-old-space-size` or the container's limit.
       - alert: ShoalMemoryNearLimit
         expr: min_over_time(shoal_memory_utilization[5m]) > 0.85
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory limit"
+
+      # Fires when a `shoal/once` job was lost or not started in the last 10 minutes.
+      # Response: `shoal runs` names the job, and the `NOT_RUN` fault gives the reason.
       - alert: ShoalRunsMissed
         expr: increase(shoal_faults_total{shoal_fault_code="NOT_RUN"}[10m]) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} reports that a scheduled job was lost or not started"
-      # The last failure of a job is newer than its last success, or the job has never succeeded. `last_over_time` keeps the
-      # values of processes that a deploy has replaced, and times in the future are ignored because their clock is wrong.
+
+      # Fires when a `shoal/once` job or worker has failed, and has not succeeded in the 15 minutes since. For node-cron
+      # tasks, this needs the option `tasks`.
+      # Response: `shoal runs` names the node, whose log has the error. To notice a job that is not started at all, add
+      # an alert on its last success, as in docs/guide/once.md.
       - alert: ShoalJobFailing
+        # The last failure of a job is newer than its last success, or the job has never succeeded. `last_over_time`
+        # keeps the values of processes that a deploy has replaced, and times in the future are ignored because their
+        # clock is wrong.
         expr: >
           max by (shoal_job) (last_over_time(shoal_once_last_failure_seconds[1d]) < time() + 60)
           unless
@@ -70,23 +104,37 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The job {{ $labels.shoal_job }} has failed, and has not succeeded since
+
+      # Fires when an event did not reach a subscriber in the last 5 minutes.
+      # Response: Read the publisher's `EVENT_LOST` fault, which names the subscriber and the reason.
       - alert: ShoalEventsLost
         expr: increase(shoal_events_missed_total{shoal_reason="lost"}[5m]) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }}: {{ $value | humanize }} events did not reach a subscriber in five minutes"
+
+      # Fires when a member has responded over TCP but not over UDP for 1 minute.
+      # Response: Open the gossip port for UDP. `shoal doctor` shows which direction is blocked.
       - alert: ShoalUdpBlocked
         expr: shoal_members_tcp_only > 0
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} reaches a member over TCP but not over UDP"
+
+      # Fires when the average local health score of a node has been above 0.5 for 5 minutes, which means that its
+      # probes go unanswered.
+      # Response: If its event loop is blocked, move CPU-bound work to a worker thread. Otherwise, check its network.
       - alert: ShoalNodeUnhealthy
         expr: avg_over_time(shoal_membership_health_score[5m]) > 0.5
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} is missing replies to its failure detection probes"
+
+      # Fires when the median node has seen more than 3 suspicions and deaths per 5 minutes, and this has lasted for 5
+      # minutes.
+      # Response: Look for packet loss, CPU starvation, or a process that keeps restarting.
       - alert: ShoalManySuspicions
         expr: >
           quantile(0.5, sum without (shoal_member_state)

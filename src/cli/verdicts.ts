@@ -4,6 +4,9 @@
  * A *defect*, such as slow own work or a missing instance, always makes its vertex a cause. A *symptom*, such as refused
  * calls or a backlog, also appears in a vertex whose concurrency slots are taken by calls that wait for another vertex.
  * A symptom therefore makes a cause only if no slow or failing edge leads on to a defect or to another symptom.
+ *
+ * Own time includes the wait for a concurrency slot, so a service whose slots all wait for a slow dependency can appear
+ * as a second cause. An instance that callers already avoid is marked only after its next trial call.
  */
 import { groupBy } from './doctor/finding.js'
 import type { Edge, ServiceGraph, Vertex } from './service-graph.js'

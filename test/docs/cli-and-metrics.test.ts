@@ -47,9 +47,9 @@ function addOnMetrics(): Instrument[] {
 
 describe('the metrics reference', () => {
   it('lists exactly the metrics of a node and its add-ons, with both names and the type', () => {
-    const rows = read('metrics.md').match(/^\| `\w+` \| `[\w.]+` \| (counter|gauge|histogram) /gm) ?? []
+    const rows = read('metrics.md').match(/^\| `\w+`<br>`[\w.]+` \| (counter|gauge|histogram) (?=\|[^|\n]+\|$)/gm) ?? []
     const expected = [...INSTRUMENTS, ...addOnMetrics()].map(
-      (each) => `| \`${prometheusName(each)}\` | \`${each.name}\` | ${each.kind} `,
+      (each) => `| \`${prometheusName(each)}\`<br>\`${each.name}\` | ${each.kind} `,
     )
     expect([...rows].sort()).toEqual(expected.sort())
   })
@@ -57,10 +57,13 @@ describe('the metrics reference', () => {
 
 describe('the CLI reference', () => {
   const page = read('cli.md')
-  const sectionOf = (heading: string): string => page.split(/^#+ /m).find((text) => text.startsWith(heading)) ?? ''
+  const sectionOf = (heading: string): string =>
+    page.split(/^#+ /m).find((text) => text.startsWith(`${heading}\n`)) ?? ''
+  const nameOf = (usage: string): string => usage.split(' ')[0] ?? ''
 
-  it('has a section for exactly the commands in the help', async () => {
-    const documented = Array.from(page.matchAll(/^### `shoal (.*)`$/gm), ([, usage]) => usage)
+  it('has a section for exactly the commands in the help, which begins with their arguments', async () => {
+    const headings = page.matchAll(/^### shoal (.*)\n\n(?:`shoal (\1 [^`]+)`)?/gm)
+    const documented = Array.from(headings, ([, name, usage]) => usage ?? name)
     expect(documented).toContain('members')
     expect(documented.sort()).toEqual(entriesOf(await helpOf(), 'Commands').sort())
   })
@@ -75,8 +78,8 @@ describe('the CLI reference', () => {
     const help = await helpOf()
     const global = optionsInHelp(help)
     for (const usage of entriesOf(help, 'Commands')) {
-      const own = optionsInHelp(await helpOf(usage.split(' ')[0] ?? '')).filter((flag) => !global.includes(flag))
-      expect(optionsInPage(sectionOf(`\`shoal ${usage}\``)).sort(), usage).toEqual(own.sort())
+      const own = optionsInHelp(await helpOf(nameOf(usage))).filter((flag) => !global.includes(flag))
+      expect(optionsInPage(sectionOf(`shoal ${nameOf(usage)}`)).sort(), usage).toEqual(own.sort())
     }
   })
 })

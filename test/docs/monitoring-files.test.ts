@@ -74,12 +74,13 @@ describe('monitoring', () => {
     expect(measured.filter((name) => !names.has(name))).toEqual([])
   })
 
-  it.each(['ShoalCallsFail', 'Failed calls (client side)'])('%s excludes the errors that a contract lists', (title) => {
+  it.each(['ShoalCallsFail', 'Failed calls (client side)'])('%s excludes typed errors', (title) => {
     expect(new Map(queries).get(title)).toContain('shoal_listed_error=""')
   })
 
-  it('each alert is explained in the guide', () => {
-    const guide = read('docs/guide/monitoring.md')
-    expect(rules.map(({ alert }) => alert).filter((alert) => !guide.includes(`\`${alert}\``))).toEqual([])
+  it('each alert has a comment that says when it fires and how to respond', () => {
+    const explained = /# Fires when .+\n(?: +# .+\n)* +# Response: .+\n(?: +# .+\n)* +- alert: (\w+)/g
+    const found = Array.from(read('examples/monitoring/alerts.yaml').matchAll(explained), ([, alert]) => alert)
+    expect(found).toEqual(rules.map(({ alert }) => alert))
   })
 })

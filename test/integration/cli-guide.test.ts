@@ -1,4 +1,4 @@
-/** Runs the inspection commands of the CLI guide, exactly as written, against a cluster like the one that it describes. */
+/** Runs the examples of the CLI reference, exactly as written, against a cluster like the one that it describes. */
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -9,12 +9,11 @@ import { recordingScreen } from '../support/recording-screen.js'
 import { eventually, runCli } from '../support/run-cli.js'
 import { until } from '../support/until.js'
 
-const PAGE = 'docs/guide/cli.md'
+const PAGE = 'docs/reference/cli.md'
 
-/** Returns the arguments of each command line in the guide, as a shell would pass them. */
+/** Returns the arguments of each command line on the page, as a shell would pass them. */
 async function commands(): Promise<string[][]> {
-  const sections = (await readFile(PAGE, 'utf8')).split(/^## /m)
-  const text = sections.filter((section) => /^(Inspecting a cluster|Access control)\n/.test(section)).join('')
+  const text = await readFile(PAGE, 'utf8')
   return Array.from(text.matchAll(/(?<=^|^\| `)npx shoal [^`\n]+/gm), ([line]) => {
     const words = line.matchAll(/(['"])(.*?)\1|(\S+)/g)
     return Array.from(words, ([, , quoted, bare = '']) => quoted ?? bare).slice(2)
@@ -44,26 +43,16 @@ async function withNode(options: NodeOptions, use: (seed: string) => Promise<voi
   }
 }
 
-it('each command in the guide runs and prints the documented result', () =>
+it('each example runs and prints the documented result', () =>
   withNode({}, async (seed) => {
     const simple = (await commands()).filter((words) => !words.includes('--cert'))
-    expect(simple.map(([name]) => name)).toEqual([
-      'doctor',
-      'members',
-      'services',
-      'call',
-      'publish',
-      'listen',
-      'runs',
-      'watch',
-      'top',
-      'ui',
-      'bench',
-    ])
+    const names = ['doctor', 'ui', 'top', 'members', 'services', 'call', 'drain', 'resume', 'publish', 'listen']
+    expect(simple.map(([name]) => name)).toEqual(names)
     const printed = new Map<string | undefined, readonly string[]>()
     const [doctor = [], ...others] = simple
     await eventually(() => run(doctor, seed))
-    for (const words of others) printed.set(words[0], await run(words, seed))
+    const withoutExample = [['runs'], ['watch'], ['bench']]
+    for (const words of [...others, ...withoutExample]) printed.set(words[0], await run(words, seed))
     expect(printed.get('call')).toEqual(['{"id":"42"}'])
     for (const name of ['members', 'services', 'top', 'bench']) expect(printed.get(name)?.[1]).toContain('api-1')
   }))

@@ -2,6 +2,9 @@
  * The `up` command runs the processes of a Procfile as a local cluster. Each process gets its own port, and the
  * addresses of all processes as seeds. A process that exits does not stop the others, and is restarted only on request,
  * so you can kill one to see how the cluster reacts.
+ *
+ * Procfiles for foreman work. Unlike in foreman, the environment takes precedence over `.env`, and there is no
+ * `--formation`: a line is repeated instead. A restart does not read the Procfile or `.env` again.
  */
 import { statSync } from 'node:fs'
 import { dirname, join } from 'node:path'

@@ -24,7 +24,8 @@ export interface CallObserver {
 
 /**
  * An outgoing call, as published on the `node:diagnostics_channel` tracing channel `shoal:rpc:call`. All events of one
- * call receive the same object.
+ * call receive the same object. A call with invalid arguments or options is rejected before it is made, and is not
+ * published.
  */
 export interface CallTrace {
   readonly service: string
@@ -41,7 +42,7 @@ export interface CallTrace {
   readonly nodes: readonly string[]
   /**
    * Adds or replaces a header. It works only during the `start` event. Returns `false` and changes nothing if the
-   * header cannot be sent.
+   * header cannot be sent. A `traceparent` of a different trace removes the inherited `tracestate`.
    */
   readonly setHeader: (name: string, value: string) => boolean
   /** The result. It is present in the events after the call has ended. */

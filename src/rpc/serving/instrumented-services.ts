@@ -15,7 +15,8 @@ export type ServedListener = (ms: number, call: ServedCall, error: RpcError | un
 
 /**
  * An incoming call, as published on the `node:diagnostics_channel` tracing channel `shoal:rpc:serve`. All events of one
- * call receive the same object.
+ * call receive the same object. Local and refused calls are published too. A call ends when its handler settles, even
+ * after the deadline, and a streaming call ends with its last item.
  */
 export interface ServeTrace {
   readonly service: string
