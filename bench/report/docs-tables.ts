@@ -121,6 +121,6 @@ function textOf(wanted: Cell, { figures }: Result): string | undefined {
   if (wanted === undefined) return undefined
   const metric = figures.find((figure) => wanted.metric.test(metricId(figure)))
   if (metric === undefined)
-    throw new Error(`the result has no metric '${wanted.metric.source}'; docs/benchmarks.md gives the command to run`)
+    throw new Error(`the result has no metric '${wanted.metric.source}'; bench/README.md gives the command to run`)
   return wanted.format(summarize(metric.values).median)
 }
