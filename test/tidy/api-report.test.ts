@@ -25,7 +25,7 @@ it('the public types refer to no internal class', () => {
   expect(classes.sort()).toEqual(Object.values(PUBLIC_CLASSES).flat().sort())
 })
 
-it('the manual uses no deprecated name', () => {
+it('the manual uses deprecated names only on the page about upgrading', () => {
   const declarations = Array.from(REPORT.matchAll(DECLARATION), ([, comment = '', name = '']) => ({ comment, name }))
   const current = new Set(
     declarations.filter(({ comment }) => !comment.includes('@deprecated')).map(({ name }) => name),
@@ -33,7 +33,8 @@ it('the manual uses no deprecated name', () => {
   // A name that is also a word, such as `begin`, cannot be told from prose.
   const deprecated = declarations.map(({ name }) => name).filter((name) => !current.has(name) && /.[A-Z]/.test(name))
   expect(deprecated).toEqual(expect.arrayContaining(['atLeast', 'createEdge', 'shutDown']))
-  const uses = manualPages().flatMap((page) => {
+  const pages = manualPages().filter((page) => !page.endsWith('upgrading.md'))
+  const uses = pages.flatMap((page) => {
     const words = new Set(readFileSync(page, 'utf8').split(/\W+/))
     return deprecated.filter((name) => words.has(name)).map((name) => `${page}: ${name}`)
   })
