@@ -24,7 +24,8 @@ export interface CloseOnSignalOptions extends LeaveOptions {
   readonly exit?: boolean
   /**
    * A `node:http`, `https` or `http2` server that finishes its requests before the node leaves. Pass the result of
-   * `app.listen()` in Express, `app.server` in Fastify, or `app.getHttpServer()` in NestJS.
+   * `app.listen()` in Express, `app.server` in Fastify, or `app.getHttpServer()` in NestJS. For `localhost`, Fastify
+   * starts a second server, which is drained too unless Fastify's `forceCloseConnections` is true.
    */
   readonly server?: Server
   /**
@@ -35,7 +36,8 @@ export interface CloseOnSignalOptions extends LeaveOptions {
   /**
    * Replaces `drain` when `tsx watch` or `node --watch` restarts the process with SIGTERM, so that a saved file is
    * served soon. `delay` does not apply to such a restart. Default 250, or `drain` if that is shorter. It has no
-   * effect with `NODE_ENV=production`.
+   * effect with `NODE_ENV=production`. A SIGTERM that the watcher only forwards, as from `docker stop`, also counts as a
+   * restart.
    */
   readonly watchDrain?: number
   /**

@@ -27,7 +27,8 @@ export interface NodeOptions extends AdmissionHooks {
   readonly bind?: string
   /**
    * `host` or `host:port` at which other nodes reach this one. Default `SHOAL_ADVERTISE`, or the bound address; for
-   * `0.0.0.0`, the machine's own address.
+   * `0.0.0.0`, the machine's own address. The node follows changes of the machine's address, which other members see as
+   * a leave and a join. An address that is set here or in `bind` is never replaced.
    */
   readonly advertise?: string
   /**
@@ -137,6 +138,9 @@ export interface NodeOptions extends AdmissionHooks {
    * How the `stop` hooks of the services run when the node leaves. `sequential` runs them in the reverse order of
    * `provide`, so that a hook can call the services that were provided before its own. `parallel` starts them together,
    * which is faster if they do not depend on each other. Default `sequential`.
+   *
+   * A local service can be called until its own stop hook starts, or until all hooks have finished if it has none. A
+   * hook must not wait for a later hook.
    */
   readonly stopHooks?: 'sequential' | 'parallel'
   /** HTTP endpoint for the probes of an orchestrator such as Kubernetes, and for Prometheus. Default none. */

@@ -184,15 +184,16 @@ describe('the compose file', () => {
   })
 })
 
-describe('the deployment guide', () => {
+describe('the deployment recipes', () => {
   const guide = readFileSync(`${DEPLOY_FOLDER}../../docs/guide/deployment.md`, 'utf8')
-  const block = (language: string): string => guide.split(`\`\`\`${language}\n`)[1]?.split('```')[0] ?? ''
+  const readme = readFileSync(`${DEPLOY_FOLDER}README.md`, 'utf8')
+  const block = (language: string): string => `${guide}${readme}`.split(`\`\`\`${language}\n`)[1]?.split('```')[0] ?? ''
   const assignments = (text: string): Variables =>
     Object.fromEntries(
       [...text.matchAll(/(SHOAL_\w+) ?[=:] ?["']?([^\s"']+)/g)].map(([, name, value]) => [name, value]),
     )
 
-  it.skipIf(spawnSync('systemd-analyze', ['--version']).status !== 0)('has a unit that systemd accepts', () => {
+  it.skipIf(spawnSync('systemd-analyze', ['--version']).status !== 0)('have a unit that systemd accepts', () => {
     const file = temporaryFile(block('ini').replaceAll('/usr/bin/node', process.execPath), 'shop.service')
     const { stderr } = spawnSync('systemd-analyze', ['verify', '--man=no', file], { encoding: 'utf8' })
     expect(block('ini')).toContain('[Service]')
@@ -203,22 +204,39 @@ describe('the deployment guide', () => {
     ['systemd', 'ini', { seeds: ['10.0.0.5:7946', '10.0.0.6:7946'], rpcBind: { port: CALLS_PORT } }],
     ['PM2', 'js', { seeds: ['127.0.0.1:7946-7961'], bind: '127.0.0.1:7946-7961' }],
     ['Fly.io', 'toml', { seeds: ['dns://greeter.internal:7946'], rpcBind: { host: 'fly-local-6pn' } }],
-  ])('sets valid options in the recipe for %s', (_, language, expected) => {
+  ])('set valid options for %s', (_, language, expected) => {
     expect(optionsOf(assignments(block(language)))).toMatchObject({ cluster: 'shop', ...expected })
   })
 
-  it('sets valid options and both secrets in the task definition for ECS', () => {
+  it('set valid options and both secrets in the task definition for ECS', () => {
     const [container] = JSON.parse(block('json')).containerDefinitions
     const env = Object.fromEntries(container.environment.map(({ name, value }: Yaml) => [name, value]))
     expect(optionsOf(env)).toMatchObject({ cluster: 'shop', rpcBind: { port: CALLS_PORT }, healthBind: { port: 8080 } })
     expect(container.secrets.map(({ name }: Yaml) => name)).toEqual(Object.keys(SECRETS))
   })
 
-  it('says for each recipe what was tested', () => {
-    const recipes = ['Kubernetes', 'Docker Compose', 'systemd', 'PM2', 'Amazon ECS', 'Fly.io']
-    const [text = '', tested = ''] = guide.split('\n## What was tested\n')
-    expect(recipes.filter((name) => text.includes(`\n## ${name}\n`) && tested.includes(`\n| ${name} |`))).toEqual(
-      recipes,
+  it.each(['Amazon ECS', 'Fly.io'])('say that the recipe for %s is untested', (name) => {
+    expect(readme).toContain(`\n## ${name}\n\n**This recipe is untested.**`)
+  })
+})
+
+describe('the Kubernetes guide', () => {
+  const guide = readFileSync(`${DEPLOY_FOLDER}../../docs/guide/kubernetes.md`, 'utf8')
+  const matches = (pattern: RegExp): string[] => [...guide.matchAll(pattern)].map(([, text = '']) => text)
+  const applied = matches(/-f k8s\/(\S+)/g).flatMap((file) => parse(`kubernetes/${file}`))
+  const named = (kind: string): Yaml => applied.find((manifest) => manifest.kind === kind)
+
+  it('applies the manifests that its commands refer to', () => {
+    expect(new Set(matches(/kubectl -n (\S+)/g))).toEqual(new Set([named('Namespace').metadata.name]))
+    expect(new Set(matches(/ deployment\/(\S+)/g))).toEqual(new Set([named('Deployment').metadata.name]))
+    expect([named('Service'), named('NetworkPolicy')]).not.toContain(undefined)
+  })
+
+  it('creates the Secret that the Deployment reads', () => {
+    const [{ env }] = named('Deployment').spec.template.spec.containers
+    const [name] = matches(/create secret generic (\S+)/g)
+    expect(env.flatMap(({ valueFrom }: Yaml) => valueFrom?.secretKeyRef ?? [])).toEqual(
+      matches(/--from-literal=([\w-]+)=/g).map((key) => ({ name, key })),
     )
   })
 })

@@ -8,12 +8,12 @@ import { type AddressInfo, connect, createServer, type Server, type Socket } fro
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { parseAllDocuments } from 'yaml'
 import { CertificateAuthority } from '../../harness/certificates.js'
 import { systemClock } from '../../src/base/clock.js'
 import { createNode, type ShoalNode } from '../../src/index.js'
 import { KubernetesClient } from '../../src/membership/seeds/kubernetes-client.js'
 import { listPodAddresses } from '../../src/membership/seeds/kubernetes-pods.js'
+import { parseDeployFile } from '../support/deployment-files.js'
 import { KubernetesApi, type KubernetesObject, kubernetesMissing } from '../support/kubernetes-api.js'
 import { recordingScreen } from '../support/recording-screen.js'
 import { runCli } from '../support/run-cli.js'
@@ -25,10 +25,7 @@ const missing = kubernetesMissing()
 if (missing !== undefined) process.stderr.write(`\n!!! the tests of Kubernetes seeds are skipped: ${missing}\n\n`)
 
 /** The service account, Role and RoleBinding that the guide tells users to create. */
-const guide = readFileSync(new URL('../../docs/guide/networking.md', import.meta.url), 'utf8')
-const [account, ...permissions] = parseAllDocuments(/```yaml\n(.*?)```/s.exec(guide)?.[1] ?? '').map((each) =>
-  each.toJS(),
-)
+const [account, ...permissions] = parseDeployFile('kubernetes/seed-permissions.yaml')
 
 describe.skipIf(missing !== undefined)('a k8s:// seed', () => {
   const nodes = new TestNodes()

@@ -65,6 +65,7 @@ spec:
                 secretKeyRef:
                   name: shoal
                   key: operator-tokens
+            # shoal does not read this variable. The example's server.ts passes it to closeOnSignal as `drain`.
             - name: DRAIN_MS
               value: "10000"
           ports:

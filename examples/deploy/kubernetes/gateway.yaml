@@ -32,6 +32,7 @@ spec:
       containers:
         - name: gateway
           image: greeter:1.0.0
+          # Replace this command with the one that starts your own gateway.
           command: [node, --import, tsx, examples/deploy/gateway.ts]
           securityContext:
             allowPrivilegeEscalation: false

@@ -1,4 +1,5 @@
 # Use a StatefulSet for stable pod names. Each pod saves the member list on its volume, so it can rejoin without seeds.
+# Apply this file instead of deployment.yaml, not together with it.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:

@@ -1,6 +1,7 @@
 /**
  * Recognizes the work that a leaving node still has to finish: running handlers and stop hooks. Only this work may call
  * the node's delisted services. Any other caller in the process, such as a timer or a web server, would bring new work.
+ * The work is recognized by its async context, so a shared queue that calls on a handler's behalf counts as new work.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { currentCall } from '../../rpc/index.js'
