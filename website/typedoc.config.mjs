@@ -6,16 +6,27 @@ const entryPoints = Object.values(exports)
   .filter((target) => typeof target === 'object')
   .map((target) => target.import.default.replace('./dist/', '../src/').replace(/\.js$/, '.ts'))
 
-/** @type {Partial<import('typedoc').TypeDocOptions>} */
+/** @type {Partial<import('typedoc').TypeDocOptions & import('typedoc-plugin-markdown').PluginOptions>} */
 export default {
-  name: 'shoal API',
+  name: 'API reference',
   entryPoints,
   tsconfig: 'tsconfig.api.json',
-  plugin: ['./typedoc-module-names.mjs'],
-  out: '.generated/public/api',
+  plugin: ['typedoc-plugin-markdown', './typedoc-module-names.mjs', './typedoc-written-types.mjs'],
+  out: '.generated/api',
+  entryFileName: 'index',
   readme: 'none',
-  navigationLinks: { Manual: '/' },
-  favicon: 'favicon.svg',
+  // `@group Essentials` in the source moves a declaration to the top of its page.
+  groupOrder: ['Essentials', 'Functions', 'Classes', 'Properties', '*'],
+  sort: ['alphabetical'],
+  hidePageHeader: true,
+  pageTitleTemplates: { member: '{name}' },
+  indexFormat: 'table',
+  // A signature shows its parameter types as links, so a list of the parameters would only repeat it.
+  expandParameters: true,
+  expandObjects: true,
+  parametersFormat: 'none',
+  // Vue would read angle brackets and braces in a comment as tags and expressions.
+  sanitizeComments: true,
   disableSources: true,
   excludeInternal: true,
   excludeExternals: true,

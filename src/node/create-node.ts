@@ -59,6 +59,8 @@ const INITIAL_JOIN_MS = 3_000
  * ```ts
  * const node = await createNode({ cluster: 'shop', seeds: ['10.0.0.5:7946'], logger: console })
  * ```
+ *
+ * @group Essentials
  */
 export function createNode(options: NodeOptions = {}): Promise<ShoalNode> {
   warnOfUnknownVariables(process.env)

@@ -70,7 +70,11 @@ import type { Registration } from './services/registration.js'
 const errorRule = mustBe('an Error', (value) => value instanceof Error)
 const memberRule = mustBe('a member from node.members()', (value) => typeof (value as Member)?.tags === 'object')
 
-/** A member of a cluster, which provides and calls services. Create one with `createNode`. */
+/**
+ * A member of a cluster, which provides and calls services. Create one with `createNode`.
+ *
+ * @group Essentials
+ */
 export class ShoalNode implements AsyncDisposable {
   readonly name: string
   readonly cluster: string
@@ -125,6 +129,8 @@ export class ShoalNode implements AsyncDisposable {
    * })
    * await node.provide(Users, { get: (id) => ({ id, name: 'Ada' }) })
    * ```
+   *
+   * @group Essentials
    */
   provide<const S extends string | Contract>(
     service: S,
@@ -161,6 +167,8 @@ export class ShoalNode implements AsyncDisposable {
    * const users = node.stub(Users, { timeout: 2_000 })
    * const user = await users.get('42')
    * ```
+   *
+   * @group Essentials
    */
   stub<C extends Contract>(service: C, options?: StubOptions): ContractStub<C>
   stub<Api extends object = AnyApi>(service: string, options?: StubOptions): ApiStub<Api>

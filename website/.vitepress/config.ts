@@ -3,7 +3,8 @@ import { join } from 'node:path'
 import { defineConfig, type Plugin } from 'vitepress'
 import { deadLinks } from './dead-links.js'
 import { anchorOf, collectPage, collectPages, GENERATED, ROOT, sourcePages } from './pages.js'
-import { API_LINK, sidebar } from './sidebar.js'
+import { API_LINK, apiSidebar, manualSidebar } from './sidebar.js'
+import { fitTables } from './tables.js'
 
 /** Updates the browser when a page is edited during `npm run docs`. A new page needs a restart. */
 const watchPages: Plugin = {
@@ -25,7 +26,14 @@ export default defineConfig({
   head: [['link', { rel: 'icon', href: '/favicon.svg' }]],
   srcDir: GENERATED,
   outDir: 'dist',
-  vite: { plugins: [watchPages] },
+  // One shared file holds the sidebars and the list of pages, which would otherwise be copied into every page.
+  metaChunk: true,
+  transformPageData({ relativePath, frontmatter }) {
+    if (relativePath === 'index.md') Object.assign(frontmatter, { pageClass: 'landing', aside: false })
+    if (relativePath.startsWith('api/')) Object.assign(frontmatter, { pageClass: 'api', prev: false, next: false })
+  },
+  // The largest chunk is the search index, which the browser loads only when a search begins.
+  vite: { plugins: [watchPages], build: { chunkSizeWarningLimit: 2_000 } },
   markdown: {
     anchor: { slugify: anchorOf },
     // The highlighter has no grammar for PromQL. An empty grammar shows it as plain text, without a warning.
@@ -35,6 +43,7 @@ export default defineConfig({
     config(markdown) {
       markdown.renderer.rules['code_inline'] = (tokens, index) =>
         `<code v-pre>${markdown.utils.escapeHtml(tokens[index]?.content ?? '')}</code>`
+      markdown.use(fitTables)
     },
   },
   themeConfig: {
@@ -42,10 +51,10 @@ export default defineConfig({
     nav: [
       { text: 'Guide', link: '/guide/getting-started', activeMatch: '^/guide/' },
       { text: 'Reference', link: '/reference/configuration', activeMatch: '^/reference/' },
-      API_LINK,
+      { ...API_LINK, activeMatch: '^/api/' },
       { text: 'Changelog', link: '/changelog' },
     ],
-    sidebar: sidebar(),
+    sidebar: { '/': manualSidebar(), '/api/': apiSidebar() },
     outline: [2, 3],
     search: {
       provider: 'local',
@@ -59,9 +68,10 @@ export default defineConfig({
             // Short words get no tolerance for typos, or "mTLS" would also find "TLS".
             fuzzy: (term) => (term.length > 5 ? 0.2 : false),
             boost: { title: 6, text: 2, titles: 1 },
-            // The guide ranks above other pages, and the title of a page ranks above the headings within pages.
+            // The guide ranks first and the API last. The title of a page ranks above the headings within pages.
             boostDocument: (id, _term, section) =>
-              (String(id).startsWith('/guide/') ? 2 : 1) * (String(section?.['titles']) === '' ? 2 : 1),
+              (({ guide: 2, api: 0.5 })[String(id).split('/')[1] ?? ''] ?? 1) *
+              (String(section?.['titles']) === '' ? 2 : 1),
           },
         },
       },

@@ -3,11 +3,11 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { filesIn } from './pages.js'
 
-/** Returns `page: link` for each link in the built manual whose file or anchor does not exist. */
+/** Returns `page: link` for each link in the built website whose file or anchor does not exist. */
 export function deadLinks(outDir: string): string[] {
   const files = new Set(filesIn(outDir).map((file) => `/${file}`))
-  const manual = [...files].filter((file) => file.endsWith('.html') && !file.startsWith('/api/'))
-  const pages = new Map(manual.map((page) => [page, readFileSync(join(outDir, page), 'utf8')]))
+  const paths = [...files].filter((file) => file.endsWith('.html'))
+  const pages = new Map(paths.map((page) => [page, readFileSync(join(outDir, page), 'utf8')]))
 
   function isDead(page: string, link: string): boolean {
     if (/^[a-z]+:/.test(link)) return false

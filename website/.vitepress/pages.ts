@@ -16,11 +16,13 @@ const ROOT_PAGES: Readonly<Record<string, string>> = {
   'CONTRIBUTING.md': 'contributing.md',
   'SECURITY.md': 'security-policy.md',
   LICENSE: 'license.md',
+  // This page replaces the bare list of modules that TypeDoc writes.
+  'website/api.md': 'api/index.md',
 }
-/** Each of these folders becomes one page, with a section for each file. */
+/** Each of these folders becomes one page, with a section for each file. Its README is a page of its own. */
 const EXAMPLES: Readonly<Record<string, string>> = {
-  'examples/deploy': 'Deployment examples',
-  'examples/monitoring': 'Monitoring examples',
+  'examples/deploy': 'Deployment example files',
+  'examples/monitoring': 'Monitoring example files',
 }
 /** Matches fenced code, which stays as it is, or the target of a link. */
 const CODE_OR_LINK = /^ *```.*?^ *```|\]\(([^)\s]+)\)/gms
@@ -46,6 +48,7 @@ export function sitePath(path: string): string {
   if (example === undefined)
     return ROOT_PAGES[path] ?? path.replace(/^docs\//, '').replace(/^src\/([^/]+)\/README\.md$/, 'internals/$1.md')
   const file = path.slice(example.length + 1)
+  if (file === 'README.md') return `${example}/readme.md`
   if (file === '' || (existsSync(join(ROOT, path)) && statSync(join(ROOT, path)).isDirectory())) return `${example}.md`
   return `${example}.md#${anchorOf(file)}`
 }
@@ -53,16 +56,18 @@ export function sitePath(path: string): string {
 /** The Markdown files of the repository that become pages. */
 export function sourcePages(): string[] {
   const docs = filesIn(join(ROOT, 'docs')).map((path) => `docs/${path}`)
-  const internals = readdirSync(join(ROOT, 'src')).map((folder) => `src/${folder}/README.md`)
-  const pages = [...docs, ...internals].filter((path) => path.endsWith('.md') && existsSync(join(ROOT, path)))
+  const folders = [...readdirSync(join(ROOT, 'src')).map((folder) => `src/${folder}`), ...Object.keys(EXAMPLES)]
+  const readmes = folders.map((folder) => `${folder}/README.md`)
+  const pages = [...docs, ...readmes].filter((path) => path.endsWith('.md') && existsSync(join(ROOT, path)))
   return [...new Set([...Object.keys(ROOT_PAGES), ...pages])]
 }
 
-function translate(page: string): string {
+/** Returns the text of a page with the links of the website. */
+export function translate(page: string): string {
   const text = readFileSync(join(ROOT, page), 'utf8')
   if (page === 'LICENSE') return `# License\n\n${text}`
   return text.replace(CODE_OR_LINK, (match, link: string | undefined) => {
-    if (link === undefined || /^([a-z]+:|#)/.test(link)) return match
+    if (link === undefined || /^([a-z]+:|#|\/)/.test(link)) return match
     const [target = '', anchor] = link.split('#')
     const path = sitePath(posix.join(posix.dirname(page), target))
     return `](/${path}${anchor === undefined ? '' : `#${anchor}`})`
@@ -70,7 +75,8 @@ function translate(page: string): string {
 }
 
 function examplePage(folder: string, title: string): string {
-  const sections = filesIn(join(ROOT, folder)).map((file) => {
+  const files = filesIn(join(ROOT, folder)).filter((file) => file !== 'README.md')
+  const sections = files.map((file) => {
     const language = posix.extname(file).slice(1) || posix.basename(file).toLowerCase()
     return `## ${file}\n\n\`\`\`\`${language}\n${readFileSync(join(ROOT, folder, file), 'utf8')}\`\`\`\`\n`
   })
@@ -89,8 +95,8 @@ export function collectPage(page: string): void {
 
 export function collectPages(): void {
   mkdirSync(GENERATED, { recursive: true })
-  // `public` holds the API reference, which TypeDoc has already written.
-  for (const name of readdirSync(GENERATED)) if (name !== 'public') rmSync(join(GENERATED, name), { recursive: true })
+  // `api` holds the API reference, which TypeDoc has already written.
+  for (const name of readdirSync(GENERATED)) if (name !== 'api') rmSync(join(GENERATED, name), { recursive: true })
   for (const page of sourcePages()) collectPage(page)
   for (const [folder, title] of Object.entries(EXAMPLES)) write(`${folder}.md`, examplePage(folder, title))
   cpSync(join(ROOT, 'docs/images'), join(GENERATED, 'images'), { recursive: true })

@@ -1,26 +1,41 @@
-/** The sidebar is derived from the table of contents in docs/README.md, so that there is only one list of pages. */
-import { readFileSync } from 'node:fs'
-import { join, posix } from 'node:path'
-import type { DefaultTheme } from 'vitepress'
-import { ROOT, sitePath, sourcePages } from './pages.js'
+/**
+ * The sidebars are derived from the lists in docs/README.md and website/api.md, so that each page is listed in only
+ * one place.
+ */
+import { filesIn, GENERATED, sitePath, sourcePages, translate } from './pages.js'
 
-const CONTENTS = 'docs/README.md'
+interface Group {
+  readonly text: string
+  readonly collapsed: boolean
+  readonly items: { text: string; link: string }[]
+}
 
-export const API_LINK = { text: 'API', link: '/api/index.html' } as const
+export const API_LINK = { text: 'API', link: '/api/' } as const
 
-/** Throws if a page in docs/ is missing from the table of contents. */
-export function sidebar(): DefaultTheme.SidebarItem[] {
-  const unlisted = new Set(sourcePages().filter((page) => page.startsWith('docs/') && page !== CONTENTS))
-  const [, ...sections] = readFileSync(join(ROOT, CONTENTS), 'utf8').split(/^## /m)
+/** Returns a group for each section of `contents` that has a list. Throws if the lists omit a required page. */
+function groupsOf(contents: string, required: readonly string[]): Group[] {
+  const [, ...sections] = translate(contents).split(/^## /m)
   const groups = sections.map((section) => {
-    const title = section.slice(0, section.indexOf('\n')).trim()
-    const items = [...section.matchAll(/^\* \[(.+?)\]\((.+?)\)/gm)].map(([, text = '', link = '']) => {
-      const page = posix.join('docs', link)
-      unlisted.delete(page)
-      return { text, link: `/${sitePath(page)}` }
-    })
-    return { text: title, collapsed: false, items: title === 'Reference' ? [...items, API_LINK] : items }
+    const [title = '', ...lines] = section.split('\n')
+    const links = lines
+      .filter((line) => line.startsWith('* '))
+      .flatMap((line) => [...line.matchAll(/\[(.+?)\]\((.+?)\)/g)])
+    return { text: title.trim(), collapsed: false, items: links.map(([, text = '', link = '']) => ({ text, link })) }
   })
-  if (unlisted.size > 0) throw new Error(`Add these pages to the lists in ${CONTENTS}: ${[...unlisted].join(', ')}`)
+  const listed = new Set(groups.flatMap(({ items }) => items.map(({ link }) => link)))
+  const unlisted = required.filter((page) => page !== sitePath(contents) && !listed.has(`/${page}`))
+  if (unlisted.length > 0) throw new Error(`Add these pages to the lists in ${contents}: ${unlisted.join(', ')}`)
+  return groups.filter(({ items }) => items.length > 0)
+}
+
+export function manualSidebar(): Group[] {
+  const pages = sourcePages().filter((page) => page.startsWith('docs/'))
+  const groups = groupsOf('docs/README.md', pages.map(sitePath))
+  groups.find(({ text }) => text === 'Reference')?.items.push(API_LINK)
   return groups
+}
+
+export function apiSidebar(): Group[] {
+  const entryPoints = filesIn(GENERATED).filter((page) => page.startsWith('api/') && page.endsWith('/index.md'))
+  return groupsOf('website/api.md', entryPoints)
 }

@@ -145,6 +145,8 @@ const INFO: Rules<ContractInfo> = {
  * await node.provide(Greeter, { hello: (name) => `Hello, ${name}!` })
  * console.log(await node.stub(Greeter).hello('Ada'))
  * ```
+ *
+ * @group Essentials
  */
 export function defineService<
   const Table extends Entries,
