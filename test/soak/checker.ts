@@ -1,5 +1,5 @@
 /** Judges a soak from the journals of its processes, its faults and its heap samples. */
-import { type Answer, type Entry, KINDS, type Kind, MAY_REPEAT } from './journal.js'
+import { type Answer, KINDS, type Kind, MAY_REPEAT, type TimedEntry } from './journal.js'
 
 export const FAULTS = [
   'kill',
@@ -17,13 +17,15 @@ export const MIB: number = 2 ** 20
 /** The limit for the growth from the middle third of the samples to the last third. The first third is the warm-up. */
 export const HEAP_GROWTH_MAX: number = 2 * MIB
 
+const JOB_DURATION_MAX_MS = 60_000
+
 export interface ProcessId {
   readonly process: string
   readonly version: Version
 }
 
 export interface Journal extends ProcessId {
-  readonly entries: readonly Entry[]
+  readonly entries: readonly TimedEntry[]
 }
 
 export interface Evidence {
@@ -80,6 +82,12 @@ export function check({ journals, faults, heaps, isHeapJudged }: Evidence): Chec
   }
   return [
     ...checkOperations(operations, finished),
+    {
+      rule: `No runOnce took over ${JOB_DURATION_MAX_MS / 1_000} s`,
+      violations: [...jobDurations(journals)]
+        .filter(([, ms]) => ms > JOB_DURATION_MAX_MS)
+        .map(([id, ms]) => `job ${id} took ${ms} ms`),
+    },
     ...(isHeapJudged ? [heapCheck] : []),
     { rule: 'Every kind of traffic and fault occurred', violations: missingCoverage(operations, faults) },
   ]
@@ -114,6 +122,18 @@ export function checkOperations(operations: readonly Operation[], finished: Read
       ({ answer }) => answer?.outcome === 'wrong',
     ),
   ]
+}
+
+/** Returns the ms that each answered call of `runOnce` took, by ID. A freeze of its caller counts toward the time. */
+export function jobDurations(journals: readonly Journal[]): Map<string, number> {
+  const startedAt = new Map<string, number>()
+  const durations = new Map<string, number>()
+  for (const entry of journals.flatMap(({ entries }) => entries)) {
+    if (entry.type === 'started' && entry.kind === 'job') startedAt.set(entry.id, entry.at)
+    if (entry.type === 'answered' && startedAt.has(entry.id))
+      durations.set(entry.id, entry.at - startedAt.get(entry.id)!)
+  }
+  return durations
 }
 
 export function describe({ id, kind, caller, answer, executors }: Operation): string {

@@ -2,16 +2,16 @@
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import type { ManagedProcess, ProcessOwner } from '../../harness/process.js'
-import type { SwitchedHosts } from '../../harness/switched-hosts.js'
 import { type Random, randomInt } from '../../src/base/random.js'
 import { until } from '../support/until.js'
 import type { Version } from './checker.js'
+import type { SoakNetwork } from './network.js'
 import type { Requests, Settings } from './program.js'
 
 /** The processes on these hosts run the current version and are never killed, so that a leak can build up in them. */
 export const LONG_LIVED: readonly number[] = [1, 2]
 /** The processes on these hosts are killed, upgraded and rolled back. */
-export const REPLACEABLE: readonly number[] = [3, 4, 5]
+export const REPLACEABLE: readonly number[] = [3, 4, 5, 6, 7, 8, 9, 10]
 export const HOSTS: readonly number[] = [...LONG_LIVED, ...REPLACEABLE]
 
 /** Only guards against a hang. A busy machine must never reach this timeout. */
@@ -27,7 +27,7 @@ export interface SoakProcess {
 
 interface ClusterParts {
   readonly owner: ProcessOwner
-  readonly network: SwitchedHosts
+  readonly network: SoakNetwork
   readonly program: string
   readonly libraries: Record<Version, string>
   /** The folder for the journals. */
@@ -38,7 +38,7 @@ interface ClusterParts {
 export class Cluster {
   /** Every process that was started, including those that have exited. */
   readonly processes: SoakProcess[] = []
-  readonly network: SwitchedHosts
+  readonly network: SoakNetwork
   readonly #parts: ClusterParts
   readonly #byHost = new Map<number, SoakProcess>()
   readonly #killed = new Set<SoakProcess>()

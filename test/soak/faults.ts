@@ -2,7 +2,6 @@
  * The faults that the soak injects. A fault that affects membership lasts until another node has noticed it, so it
  * takes effect on a machine of any speed. The checker verifies the effects on the traffic.
  */
-import { between } from '../../harness/switched-hosts.js'
 import { type Random, randomInt, shuffle } from '../../src/base/random.js'
 import { pause } from '../support/until.js'
 import type { Fault, Version } from './checker.js'
@@ -37,13 +36,13 @@ async function freeze(cluster: Cluster, random: Random, states: readonly string[
   cluster.at(host).child.signal('SIGCONT')
 }
 
-/** Isolates one or two hosts. In a one-way partition, packets still reach the isolated hosts, but none come back. */
+/** Isolates a minority of the hosts. In a one-way partition, packets still reach the isolated hosts, but none come back. */
 async function partition(cluster: Cluster, random: Random, { isOneWay }: { isOneWay: boolean }): Promise<void> {
   const majority = shuffle([...HOSTS], random)
-  const minority = majority.splice(0, 1 + randomInt(random, 2))
+  const minority = majority.splice(0, 1 + randomInt(random, Math.ceil(HOSTS.length / 2) - 1))
   const extraMs = randomInt(random, 8_000)
-  if (isOneWay) cluster.network.fault(between(minority, majority, 'drop'))
-  else cluster.network.partition(minority, majority)
+  cluster.network.block(minority, majority)
+  if (!isOneWay) cluster.network.block(majority, minority)
   await cluster.untilSeen(majority[0]!, minority[0]!, 'dead')
   await pause(extraMs)
   cluster.network.heal()

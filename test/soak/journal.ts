@@ -43,6 +43,9 @@ export type Entry =
   /** The process has stopped its traffic and has waited for all answers. A killed process has no such entry. */
   | { readonly type: 'finished' }
 
+/** An entry as it is stored. `at` is the time in ms since the epoch. */
+export type TimedEntry = Entry & { readonly at: number }
+
 export type Write = (entry: Entry) => void
 
 export function openJournal(path: string): Write {
@@ -51,7 +54,7 @@ export function openJournal(path: string): Write {
 }
 
 /** Ignores an incomplete last line. The process was killed during that write, before it could act on the entry. */
-export function readJournal(path: string): Entry[] {
+export function readJournal(path: string): TimedEntry[] {
   const lines = readFileSync(path, 'utf8').split('\n').slice(0, -1)
   return lines.map((line) => JSON.parse(line))
 }

@@ -3,6 +3,7 @@ import { createServer } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { getHeapCodeStatistics } from 'node:v8'
+import { newOrders } from '../../bench/peers/orders.mjs'
 import { serveRequests } from '../../harness/serve-requests.js'
 import { seededRandom } from '../../src/base/random.js'
 import { type Answer, type Kind, openJournal } from './journal.js'
@@ -61,6 +62,8 @@ const { name, host, hosts, isLongLived } = settings
 const write = openJournal(settings.journal)
 const random = seededRandom(settings.seed)
 const shoal: typeof Library = await import(pathToFileURL(settings.library).href)
+// The orders also pass through the HTTP gateway, so they use only the types of JSON.
+const orders: object[] = newOrders('json')
 let started = 0
 let unanswered = 0
 let isOverloaded = false
@@ -88,9 +91,10 @@ function startOperations(rates: Partial<Record<Kind, number>>, waitMs: () => num
 async function perform(kind: Kind, waitMs: number): Promise<void> {
   const id = `${settings.id}:${++started}`
   write({ type: 'started', id, kind })
+  const order = orders[started % orders.length]!
   unanswered++
   const { operations } = await workload
-  write({ type: 'answered', id, ...(await operations[kind]({ id, waitMs }).catch(answerOf)) })
+  write({ type: 'answered', id, ...(await operations[kind]({ id, waitMs, order }).catch(answerOf)) })
   unanswered--
 }
 

@@ -1,5 +1,5 @@
 /** Formats the counts and the verdict of a soak. */
-import { type Check, type Evidence, heapMedians, MIB, operationsOf } from './checker.js'
+import { type Check, type Evidence, heapMedians, jobDurations, MIB, operationsOf } from './checker.js'
 import { KINDS } from './journal.js'
 
 const EXAMPLES_MAX = 5
@@ -26,6 +26,7 @@ export function report({ journals, faults, heaps, isHeapJudged }: Evidence, chec
     `Error codes: ${tally(operations.flatMap(({ answer }) => answer?.code ?? []))}`,
     `Warnings of the nodes: ${tally(entries.flatMap((entry) => (entry.type === 'warning' ? [entry.code] : [])))}`,
     `Job IDs that ran on a second node (not judged, because jobs are best effort): ${jobs.length - new Set(jobs).size}`,
+    `Longest runOnce: ${[...jobDurations(journals).values()].reduce((a, b) => Math.max(a, b), 0)} ms`,
     ...Object.entries(heaps).flatMap(([name, samples]) => heapLine(name, samples)),
     ...(isHeapJudged ? [] : ['The heap is not judged, because the run was too short to get past the warm-up.']),
     '',

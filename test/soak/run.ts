@@ -4,7 +4,7 @@ import { constants, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { ProcessOwner } from '../../harness/process.js'
-import { networkMissing, SwitchedHosts } from '../../harness/switched-hosts.js'
+import { networkMissing } from '../../harness/switched-hosts.js'
 import { randomInt, seededRandom, shuffle } from '../../src/base/random.js'
 import { bundleRelease, isInHistory } from '../support/released-versions.js'
 import { pause } from '../support/until.js'
@@ -12,17 +12,20 @@ import { check, type Evidence, FAULTS, type Fault, MIB } from './checker.js'
 import { Cluster, HOSTS, LONG_LIVED, REPLACEABLE } from './cluster.js'
 import { deploy, INJECT } from './faults.js'
 import { readJournal } from './journal.js'
+import { LINK, SoakNetwork } from './network.js'
 import { report } from './report.js'
 
-const PREVIOUS_RELEASE = '229a40d'
+const PREVIOUS_RELEASE = '633f2f7'
 const USAGE = 'Usage: npm run soak -- [--minutes 30] [--seed N]'
 /** The time between faults. It is longer than the timeout of the calls that a fault has delayed. */
 const CALM_MS = 6_000
 const HEAP_MINUTES_MIN = 20
 
 const { minutes, seed } = readOptions()
-if (networkMissing('setsid', 'setpriv', 'nsenter') !== undefined) {
-  refuse('The soak needs Linux network namespaces. Run it as root, with iproute2, nftables and util-linux installed.')
+if (networkMissing('setsid', 'setpriv', 'nsenter', 'socat') !== undefined) {
+  refuse(
+    'The soak needs Linux network namespaces. Run it as root, with iproute2, nftables, socat and util-linux installed.',
+  )
 }
 if (!isInHistory(PREVIOUS_RELEASE)) {
   refuse(`The soak builds commit ${PREVIOUS_RELEASE}, which is not in the git history. Run it in a full clone.`)
@@ -41,13 +44,16 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
 }
 
 console.log(`Soak of ${minutes} min with seed ${seed} on Node.js ${process.version}. The journals are in ${folder}.`)
+console.log(
+  `${HOSTS.length} hosts, with ${LINK.delayMs} ms of delay, ${LINK.jitterMs} ms of jitter and ${LINK.lossPercent}% loss.`,
+)
 const random = seededRandom(seed)
 const program = await owner.bundle('test/soak/program.ts')
 const libraries = {
   current: await owner.bundle('test/soak/library.ts'),
   previous: await bundleRelease(PREVIOUS_RELEASE, ['src', 'src/http', 'src/once'], owner.createFolder()),
 }
-const network = await SwitchedHosts.make(HOSTS.length)
+const network = await SoakNetwork.make(HOSTS.length)
 const cluster = new Cluster({ owner, network, program, libraries, folder, random })
 const faults: Fault[] = []
 const heaps: Record<string, number[]> = {}

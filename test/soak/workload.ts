@@ -2,6 +2,7 @@
 import { type IncomingMessage, type RequestListener, request } from 'node:http'
 import { json } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { realisticServices } from '../../harness/realistic-services.js'
 import type { Random } from '../../src/base/random.js'
 import type { ShoalNode } from '../../src/index.js'
 import type { Answer, Kind, Write } from './journal.js'
@@ -16,6 +17,8 @@ const ITEMS = 20
 export interface Task {
   readonly id: string
   readonly waitMs: number
+  /** A document of about 2 KB, so that most messages take several packets. */
+  readonly order: object
 }
 
 export interface Workload {
@@ -40,6 +43,7 @@ export async function startWorkload(parts: WorkloadParts): Promise<Workload> {
   const { defineService, method, stream } = shoal
   const service = { version: '1.0.0', localFirst: false }
   const timeout = TIMEOUT_MS
+  const majority = Math.floor(hosts.length / 2) + 1
   const Ledger = defineService('ledger', service, {
     charge: method<[Task], string>({ timeout, http: 'POST /charges' }),
     relay: method<[Task], string>({ timeout }),
@@ -49,7 +53,7 @@ export async function startWorkload(parts: WorkloadParts): Promise<Workload> {
   })
   const Pool = defineService('pool', service, { query: method<[Task], string>({ timeout: 2_000 }) })
 
-  async function execute({ id, waitMs }: Task): Promise<string> {
+  async function execute({ id, waitMs }: Omit<Task, 'order'>): Promise<string> {
     write({ type: 'executed', id })
     await sleep(waitMs)
     return id
@@ -94,6 +98,13 @@ export async function startWorkload(parts: WorkloadParts): Promise<Workload> {
     },
   })
 
+  // Nobody calls these services. They give the registry records of a realistic number and size to gossip.
+  for (const { service, version, methods, timeoutMs, meta } of realisticServices(random)) {
+    const declared = Object.fromEntries(methods.map((name) => [name, method<[], void>({ timeout: timeoutMs })]))
+    const handlers = Object.fromEntries(methods.map((name) => [name, () => {}]))
+    await node.provide(defineService(service, { version }, declared), handlers, { meta })
+  }
+
   await node.subscribe('soak.plain', execute, { group: 'plain' })
   await node.subscribe('soak.retried', execute, { group: 'retried', retries: 20 })
 
@@ -131,7 +142,7 @@ export async function startWorkload(parts: WorkloadParts): Promise<Workload> {
           write({ type: 'executed', id, job })
           return sleep(waitMs)
         }
-        const { ran } = await shoal.runOnce(node, job, work, { remember: 120_000, atLeast: 3 })
+        const { ran } = await shoal.runOnce(node, job, work, { remember: 120_000, atLeast: majority })
         return ran ? { outcome: 'ok' } : { outcome: 'no', code: 'NOT_THIS_NODE' }
       },
       'HTTP request': (task) => post(hosts[Math.floor(random() * hosts.length)]!, task),

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { check, type Evidence, FAULTS, type Journal, MIB } from '../soak/checker.js'
-import { type Answer, type Entry, KINDS, type Kind, readJournal } from '../soak/journal.js'
+import { type Answer, KINDS, type Kind, readJournal, type TimedEntry } from '../soak/journal.js'
 import { report } from '../soak/report.js'
 
 type Name = 'old' | 'new' | 'killed'
@@ -15,6 +15,7 @@ interface Story {
   readonly from?: Name
   readonly ranOn: readonly Name[]
   readonly answer?: Answer
+  readonly tookMs?: number
 }
 
 const OK: Answer = { outcome: 'ok' }
@@ -32,16 +33,16 @@ const HEALTHY: readonly Story[] = [
 
 /** Writes the journals of three processes. The ID of an operation is its index. */
 function evidenceOf(stories: readonly Story[]): Evidence {
-  const entries: Record<Name, Entry[]> = { old: [], new: [], killed: [] }
-  for (const [index, { kind, from = 'new', ranOn, answer }] of stories.entries()) {
+  const entries: Record<Name, TimedEntry[]> = { old: [], new: [], killed: [] }
+  for (const [index, { kind, from = 'new', ranOn, answer, tookMs = 0 }] of stories.entries()) {
     const id = `#${index}`
-    entries[from].push({ type: 'started', id, kind })
-    for (const name of ranOn) entries[name].push({ type: 'executed', id })
-    if (answer !== undefined) entries[from].push({ type: 'answered', id, ...answer })
+    entries[from].push({ at: 1_000, type: 'started', id, kind })
+    for (const name of ranOn) entries[name].push({ at: 1_000, type: 'executed', id })
+    if (answer !== undefined) entries[from].push({ at: 1_000 + tookMs, type: 'answered', id, ...answer })
   }
   const journals: Journal[] = [
-    { process: 'old', version: 'previous', entries: [...entries.old, { type: 'finished' }] },
-    { process: 'new', version: 'current', entries: [...entries.new, { type: 'finished' }] },
+    { process: 'old', version: 'previous', entries: [...entries.old, { at: 0, type: 'finished' }] },
+    { process: 'new', version: 'current', entries: [...entries.new, { at: 0, type: 'finished' }] },
     { process: 'killed', version: 'current', entries: entries.killed },
   ]
   return { journals, faults: FAULTS, heaps: { new: [MIB, MIB, MIB] }, isHeapJudged: true }
@@ -93,6 +94,13 @@ describe('the soak checker', () => {
     expect(failuresOf({ ...evidenceOf(HEALTHY), heaps })).toEqual(expected)
   })
 
+  it('reports a runOnce that took over 60 s, and shows the longest duration', () => {
+    const slow = (kind: Kind, tookMs: number): Story => ({ kind, ranOn: ['new'], answer: OK, tookMs })
+    const evidence = evidenceOf([slow('job', 60_001), slow('job', 60_000), slow('HTTP request', 90_000), ...HEALTHY])
+    expect(failuresOf(evidence)).toEqual(['No runOnce took over 60 s: job #0 took 60001 ms'])
+    expect(report(evidence, check(evidence))).toContain('Longest runOnce: 60001 ms')
+  })
+
   it('gives no verdict on the heap of a short run, and says so', () => {
     const evidence = { ...evidenceOf(HEALTHY), heaps: { new: [MIB, 5 * MIB, 9 * MIB] }, isHeapJudged: false }
     expect(check(evidence).filter(({ rule }) => rule.includes('heap'))).toEqual([])
@@ -114,7 +122,9 @@ describe('the soak checker', () => {
   })
 
   it('rejects an execution that no process started', () => {
-    const journals: Journal[] = [{ process: 'new', version: 'current', entries: [{ type: 'executed', id: '#7' }] }]
+    const journals: Journal[] = [
+      { process: 'new', version: 'current', entries: [{ at: 0, type: 'executed', id: '#7' }] },
+    ]
     expect(() => check({ ...evidenceOf([]), journals })).toThrow('#7, which no process started')
   })
 })
