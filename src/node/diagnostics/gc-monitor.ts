@@ -8,9 +8,12 @@ import { type PerformanceEntry, PerformanceObserver, performance } from 'node:pe
 const PAUSE_MIN_MS = 5
 const PAUSES_MAX = 256
 
+/** Only the times of a pause are kept, because a `PerformanceEntry` retains several kilobytes. */
+type Pause = Pick<PerformanceEntry, 'startTime' | 'duration'>
+
 export class GcMonitor {
   readonly #observer: PerformanceObserver | undefined
-  #collections: readonly PerformanceEntry[] = []
+  #pauses: readonly Pause[] = []
 
   constructor() {
     try {
@@ -30,9 +33,9 @@ export class GcMonitor {
     const to = performance.now()
     await new Promise((resolve) => setImmediate(resolve))
     this.#record(this.#observer?.takeRecords?.() ?? [])
-    const overlap = ({ startTime, duration }: PerformanceEntry): number =>
+    const overlap = ({ startTime, duration }: Pause): number =>
       Math.max(0, Math.min(to, startTime + duration) - Math.max(to - ms, startTime))
-    return Math.round(this.#collections.reduce((sum, each) => sum + overlap(each), 0))
+    return Math.round(this.#pauses.reduce((sum, each) => sum + overlap(each), 0))
   }
 
   close(): void {
@@ -40,7 +43,9 @@ export class GcMonitor {
   }
 
   #record(entries: readonly PerformanceEntry[]): void {
-    const long = entries.filter(({ duration }) => duration >= PAUSE_MIN_MS)
-    if (long.length > 0) this.#collections = [...this.#collections, ...long].slice(-PAUSES_MAX)
+    const long = entries
+      .filter(({ duration }) => duration >= PAUSE_MIN_MS)
+      .map(({ startTime, duration }) => ({ startTime, duration }))
+    if (long.length > 0) this.#pauses = [...this.#pauses, ...long].slice(-PAUSES_MAX)
   }
 }
