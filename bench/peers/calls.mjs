@@ -4,7 +4,7 @@
  * failed)`. The loops use callbacks, so that a peer without promises does not pay for them.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { invalidOrders, newOrders } from './orders.mjs'
+import { invalidOrders, newOrders } from '../../harness/orders.mjs'
 import { newHeaders } from './production.mjs'
 import { serveCommands } from './program.mjs'
 import { runStream } from './streams.mjs'
@@ -30,7 +30,7 @@ const PAYLOADS = {
  * The optional `connectLocal` resolves to a function that calls the program's own service. The `local` measurement
  * times each such call, and `localRate` only counts them. `besideBulk` times small calls while the same connection
  * carries large values. `streams.mjs` describes `streams`. A peer that only moves bytes sets `isRaw`.
- * `format` names the representation of orders, as `orders.mjs` describes.
+ * `format` names the representation of orders, as `harness/orders.mjs` describes.
  */
 export function runCallPeer({ serve, connect, connectLocal, streams, isRaw = false, format = 'json' }) {
   let call

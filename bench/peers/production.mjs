@@ -1,7 +1,8 @@
 /**
- * The production profile, which is the headline of the `peers` suite. Each call sends one of the orders in `orders.mjs`
- * with a request ID and a trace header over an encrypted connection. The server validates the order, reads both headers
- * and returns the order. Both sides record metrics. This file holds the headers and keys that all peers share.
+ * The production profile, which is the headline of the `peers` suite. Each call sends one of the orders in
+ * `harness/orders.mjs` with a request ID and a trace header over an encrypted connection. The server validates the
+ * order, reads both headers and returns the order. Both sides record metrics. This file holds the headers and keys that
+ * all peers share.
  */
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'

@@ -5,8 +5,8 @@
  */
 import { once } from 'node:events'
 import * as tls from 'node:tls'
+import { orderSchema } from '../../../harness/orders.mjs'
 import { runCallPeer } from '../calls.mjs'
-import { orderSchema } from '../orders.mjs'
 import { newHeaders, readPem, requireHeaders, TIMEOUT_MS } from '../production.mjs'
 
 const HEADER_BYTES = 4

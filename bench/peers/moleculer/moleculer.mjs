@@ -6,8 +6,8 @@
  * encrypted by the built-in middleware with its default cipher.
  */
 import moleculer from 'moleculer'
+import { DATE_PATTERN, ID_PATTERN } from '../../../harness/orders.mjs'
 import { runCallPeer } from '../calls.mjs'
-import { DATE_PATTERN, ID_PATTERN } from '../orders.mjs'
 import { isProduction, newHeaders, requireHeaders, sharedKey, TIMEOUT_MS } from '../production.mjs'
 
 const { Middlewares, ServiceBroker } = moleculer
@@ -22,7 +22,7 @@ const ADDRESS = {
   country: 'string|length:2',
 }
 
-/** The rules of the zod schema in `orders.mjs`, for fastest-validator. */
+/** The rules of the zod schema in `harness/orders.mjs`, for fastest-validator. */
 const ORDER = {
   id: { type: 'string', pattern: ID_PATTERN },
   status: { type: 'enum', values: ['draft', 'placed', 'paid', 'shipped'] },

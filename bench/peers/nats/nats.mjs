@@ -8,8 +8,8 @@
 import { spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { connect, headers } from '@nats-io/transport-node'
+import { orderSchema } from '../../../harness/orders.mjs'
 import { runCallPeer } from '../calls.mjs'
-import { orderSchema } from '../orders.mjs'
 import { isProduction, newHeaders, pemPath, requireHeaders, TIMEOUT_MS } from '../production.mjs'
 
 const Order = orderSchema('json')

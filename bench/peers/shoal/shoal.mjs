@@ -1,6 +1,7 @@
 /** The shoal peer. It uses only the public API: the nodes discover each other, and calls are routed by service name. */
+
+import { orderSchema } from '../../../harness/orders.mjs'
 import { runCallPeer } from '../calls.mjs'
-import { orderSchema } from '../orders.mjs'
 import { isProduction, newHeaders, requireHeaders, sharedKey } from '../production.mjs'
 import { newChunk, newObject } from '../streams.mjs'
 
