@@ -7,7 +7,7 @@ import { randomBytes } from 'node:crypto'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { createNode, type ShoalNode } from '../../src/index.js'
 import { Membership } from '../../src/membership/index.js'
-import { eventually, SerfCluster, serfMissing } from '../support/serf.js'
+import { eventually, type SerfAgent, SerfCluster, serfMissing } from '../support/serf.js'
 import { longerForRelease } from '../support/suite-size.js'
 import { pause } from '../support/until.js'
 
@@ -28,6 +28,27 @@ function expectStable(cluster: SerfCluster, names: readonly string[]): void {
     expect(agent.linesOf('Was able to connect to').length, `TCP fallbacks of ${agent.name}`).toBeLessThan(
       WATCH_MS / 4_000,
     )
+  }
+  expect(cluster.protocolErrors()).toEqual([])
+}
+
+/**
+ * Runs `leave`, and checks that every agent sees these members leave. A push/pull between two agents turns a leave intent
+ * that only one of them has received into a join (Serf's `MergeRemoteState`). An agent that took part in one may therefore
+ * report a failure first, which a later push/pull corrects.
+ */
+async function expectLeaves(cluster: SerfCluster, names: readonly string[], leave: () => Promise<unknown>) {
+  const syncsOf = ({ log }: SerfAgent): number => log.split(/Initiating push\/pull|Stream connection/).length
+  const syncsBefore = cluster.agents.map(syncsOf)
+  await leave()
+  for (const [index, agent] of cluster.agents.entries()) {
+    for (const name of names) {
+      await eventually(`${agent.name} has seen ${name} go`, () => agent.eventsOf(name).length > 1)
+      const hasSynced = syncsOf(agent) > syncsBefore[index]!
+      await eventually(`${agent.name} has seen ${name} leave`, () => agent.eventsOf(name).at(-1) === 'leave')
+      const events = agent.eventsOf(name).filter((event) => !(hasSynced && event === 'failed'))
+      expect(events, `${name} at ${agent.name}`).toEqual(['join', 'leave'])
+    }
   }
   expect(cluster.protocolErrors()).toEqual([])
 }
@@ -91,17 +112,13 @@ describe.skipIf(missing !== undefined).concurrent('nodes among serf agents', () 
     expect(userMessageTypes(cluster)).toEqual(['Join'])
   })
 
-  it.sequential('then all nodes leave, and every agent has seen each of them leave and none fail', async () => {
-    await Promise.all(nodes.map((node) => node.leave()))
+  it.sequential('then all nodes leave, and every agent has seen each of them leave', async () => {
+    const names = nodes.map(({ name }) => name)
+    await expectLeaves(cluster, names, () => Promise.all(nodes.map((node) => node.leave())))
     for (const agent of cluster.agents) {
-      for (const { name } of nodes) {
-        await eventually(`${agent.name} has seen ${name} go`, () => agent.eventsOf(name).length > 1)
-        expect(agent.eventsOf(name), `${name} at ${agent.name}`).toEqual(['join', 'leave'])
-      }
       const states = (await agent.members()).map(({ name, status }) => `${name} ${status}`)
       expect(states.filter((state) => state.endsWith(' left'))).toHaveLength(nodes.length)
     }
-    expect(cluster.protocolErrors()).toEqual([])
   })
 
   function aliveAt(node: ShoalNode): string[] {
@@ -154,15 +171,11 @@ describe.skipIf(missing !== undefined).concurrent('memberships among serf agents
     expectStable(cluster, names)
   })
 
-  it.sequential('then all memberships leave, and every agent has seen each of them leave and none fail', async () => {
-    const results = await Promise.all(open.map((membership) => membership.leave(60_000)))
-    expect(results).toEqual(open.map(() => ({ told: true })))
-    for (const agent of cluster.agents) {
-      for (const { name } of open) {
-        await eventually(`${agent.name} has seen ${name} go`, () => agent.eventsOf(name).length > 1)
-        expect(agent.eventsOf(name), `${name} at ${agent.name}`).toEqual(['join', 'leave'])
-      }
-    }
-    expect(cluster.protocolErrors()).toEqual([])
+  it.sequential('then all memberships leave, and every agent has seen each of them leave', async () => {
+    const names = open.map(({ name }) => name)
+    await expectLeaves(cluster, names, async () => {
+      const results = await Promise.all(open.map((membership) => membership.leave(60_000)))
+      expect(results).toEqual(open.map(() => ({ told: true })))
+    })
   })
 })

@@ -128,6 +128,8 @@ export class SerfGuest {
    */
   takeLeave(now: number): boolean {
     if (this.#repeatAt !== undefined && now >= this.#repeatAt) {
+      // A blocked process has not sent the intent yet, so the leave is postponed by the same delay.
+      if (this.#leaveAt !== undefined) this.#leaveAt += now - this.#repeatAt
       this.#repeatAt = undefined
       this.#announce('leave', now)
     }

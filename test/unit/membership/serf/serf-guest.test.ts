@@ -35,6 +35,12 @@ it('a node that rejoins announces a join with a later Lamport time, and can leav
   expect(announced).toEqual(['leave me 1', 'leave me 2', 'join me 3', 'leave me 4'])
 })
 
+it('the intent still precedes the leave if the process was blocked for the whole lead time', () => {
+  const { serf } = guest()
+  serf.leave(5_000, 0)
+  expect([serf.takeLeave(1_000), serf.takeLeave(1_199), serf.takeLeave(1_200)]).toEqual([false, false, true])
+})
+
 it('a node refutes a leave intent about itself only after it has rejoined', () => {
   const { serf, announced } = guest()
   serf.leave(0, 0)
