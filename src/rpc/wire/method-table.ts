@@ -28,7 +28,12 @@ export class OutgoingMethods {
     return id
   }
 
-  /** Adds a method and returns the number to send with its names. */
+  /** The number to send with the names of a new method. */
+  nextId(): number {
+    return this.#count < METHOD_TABLE_ENTRIES_MAX ? this.#count : INLINE_METHOD
+  }
+
+  /** Adds a method under `nextId`, and returns that number. */
   define({ service, method }: MethodName): number {
     if (this.#count >= METHOD_TABLE_ENTRIES_MAX) return INLINE_METHOD
     const methods = this.#services.get(service) ?? new Map<string, number>()
