@@ -33,13 +33,11 @@ export class OutgoingMethods {
     return this.#count < METHOD_TABLE_ENTRIES_MAX ? this.#count : INLINE_METHOD
   }
 
-  /** Adds a method under `nextId`, and returns that number. */
-  define({ service, method }: MethodName): number {
-    if (this.#count >= METHOD_TABLE_ENTRIES_MAX) return INLINE_METHOD
+  /** Adds a method under `nextId`, which must not be `INLINE_METHOD`. */
+  define({ service, method }: MethodName): void {
     const methods = this.#services.get(service) ?? new Map<string, number>()
     this.#services.set(service, methods)
-    methods.set(method, this.#count)
-    return this.#count++
+    methods.set(method, this.#count++)
   }
 }
 

@@ -181,11 +181,12 @@ describe('the method tables', () => {
     const incoming = new IncomingMethods(new ByteBudget(1e6))
     for (let i = 0; i < METHOD_TABLE_ENTRIES_MAX; i++) {
       const name = { service: 's', method: `m${i}` }
-      expect(incoming.define(out.define(name), name)).toBeUndefined()
+      expect(incoming.define(out.nextId(), name)).toBeUndefined()
+      out.define(name)
+      expect(out.tryGet(name)).toBe(i)
     }
     const late = { service: 's', method: 'late' }
-    expect(out.define(late)).toBe(INLINE_METHOD)
-    expect(out.tryGet(late)).toBeUndefined()
+    expect(out.nextId()).toBe(INLINE_METHOD)
     expect(incoming.define(INLINE_METHOD, late)).toBeUndefined()
     expect(incoming.tryGet(INLINE_METHOD)).toBeUndefined()
     expect(incoming.define(METHOD_TABLE_ENTRIES_MAX, late)).toBe('bad-method-id')
