@@ -15,6 +15,8 @@ const config: ViteUserConfig = defineConfig({
     // By default Vitest replaces style sheets with empty ones.
     css: true,
     pool: 'forks',
+    // `finished-calls.test.ts` needs this flag from the start, because V8 keeps the decisions that earlier files caused.
+    execArgv: ['--no-allocation-site-pretenuring'],
     maxWorkers: 2,
     // These limits only guard against hanging. No test passes or fails by its speed.
     testTimeout: 120_000,

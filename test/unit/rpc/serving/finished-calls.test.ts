@@ -1,6 +1,9 @@
 /**
  * The arguments of a finished call must be freed by a minor garbage collection. If they reach the old generation
  * instead, garbage collection takes a quarter of a busy provider's time.
+ *
+ * The test covers the references that shoal holds. It does not cover V8's pretenuring, which `vitest.config.ts` disables:
+ * after many long-lived calls, V8 allocates their object literals directly in the old generation.
  */
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
@@ -8,8 +11,6 @@ import { expect, it, onTestFinished } from 'vitest'
 import { createTestNetwork } from '../../../../src/testing/index.js'
 
 setFlagsFromString('--expose-gc')
-// V8 may otherwise decide from earlier statistics to allocate some objects in the old generation.
-setFlagsFromString('--no-allocation-site-pretenuring')
 const gc = runInNewContext('gc') as (options?: { type: 'minor' }) => void
 
 const CALLS = 600
