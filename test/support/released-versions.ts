@@ -29,6 +29,7 @@ export const RELEASES: readonly Release[] = [
   { commit: '86b4625', hasEvents: true },
   { commit: '229a40d', hasEvents: true },
   { commit: '633f2f7', hasEvents: true, knowsLimits: true },
+  { commit: '40c64d2', hasEvents: true, knowsLimits: true },
 ]
 
 const ROOT = resolve(import.meta.dirname, '../..')
