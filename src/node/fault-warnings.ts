@@ -19,6 +19,7 @@ const codesToWarnAbout = new Set<string>([
   'OWN_ADDRESS',
   'SERVICE_FAILED',
   'OTHER_MAJOR',
+  'CONTRACT_MISMATCH',
   'EVENT_LOOP',
   'EVENT_LOST',
   'NOT_SENDABLE',

@@ -69,6 +69,12 @@ type EventsOf<Table extends Entries> = {
 export interface ContractInfo {
   /** The semantic version of the service, such as `1.2.0`. Callers can ask for a version range. */
   readonly version: string
+  /**
+   * With `'compatible'`, calls through this contract reach only compatible instances, whatever the option `versions` of
+   * the calling node says. An instance is compatible if it has the same major version and at least the same minor
+   * version. For 0.x, npm's caret rule applies.
+   */
+  readonly versions?: 'compatible' | undefined
   /** The load balancing policy for calls that do not set their own. By default, instances are chosen by load. */
   readonly policy?: Exclude<SelectionPolicy, 'key'> | undefined
   /** Prefers the instance in the caller's process. The default is `true`. */
@@ -88,7 +94,7 @@ export interface Contract<
 > {
   readonly name: string
   readonly version: string
-  readonly selection: Pick<ContractInfo, 'policy' | 'localFirst'> & { readonly major?: number | undefined }
+  readonly selection: Pick<ContractInfo, 'policy' | 'localFirst' | 'versions'> & { readonly major?: number | undefined }
   readonly methods: Table
   /** The events of the service. Pass one to `publish` or `subscribe`. */
   readonly events: Events
@@ -123,6 +129,7 @@ export type ServiceImpl<C extends Contract> = {
 const INFO: Rules<ContractInfo> = {
   version: mustBe("a version such as '1.2.0'", (value) => typeof value === 'string'),
   policy: oneOf(...POLICIES.filter((policy) => policy !== 'key')),
+  versions: oneOf('compatible'),
   localFirst: flag,
   errors: mustBe(
     'an object with a schema for each code',
@@ -159,7 +166,7 @@ export function defineService<
   const problem = nameProblem(name)
   if (problem !== undefined) throw invalidArgument(`the name of a service ${problem}`)
   checkOptions(`service '${name}'`, info, INFO, invalidArgument)
-  const { version, policy, localFirst, errors = {} } = info
+  const { version, versions, policy, localFirst, errors = {} } = info
   if (version === undefined) throw invalidArgument(`service '${name}' needs a version such as '1.2.0'`)
   if (typeof methods !== 'object' || methods === null)
     throw invalidArgument(
@@ -170,12 +177,12 @@ export function defineService<
   for (const [key, entry] of Object.entries(methods)) {
     const wrong = methodNameProblem(key)
     if (wrong !== undefined) throw invalidArgument(`method ${describe(key)} of service '${name}' ${wrong}`)
-    if (entry?.kind === 'event') events[key] = Object.freeze({ ...entry, name: `${name}.${key}` })
+    if (entry?.kind === 'event') events[key] = Object.freeze({ ...entry, name: `${name}.${key}`, version })
     else if (entry?.kind === 'method' || entry?.kind === 'stream') table[key] = entry
     else throw invalidArgument(`'${key}' of service '${name}' must be created with method(), stream() or event()`)
   }
   const major = Number.parseInt(version, 10)
-  const selection = Object.freeze({ policy, localFirst, major: Number.isNaN(major) ? undefined : major })
+  const selection = Object.freeze({ policy, localFirst, versions, major: Number.isNaN(major) ? undefined : major })
   const contract = {
     ...{ name, version, selection },
     methods: Object.freeze(table) as MethodsOf<Table>,
@@ -583,6 +590,8 @@ export interface EventDefinition<Data = unknown, Handled = Data> {
 export interface ContractEvent<Data = unknown, Handled = Data> extends EventDefinition<Data, Handled> {
   /** The full name of the event, which starts with the name of its service, such as `orders.placed`. */
   readonly name: string
+  /** @internal The version of the contract. It is missing if an earlier release of shoal defined the contract. */
+  readonly version?: string | undefined
 }
 
 interface EventOptions<Input> {
