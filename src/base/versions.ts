@@ -1,0 +1,30 @@
+/**
+ * Compares the versions of contracts. As in npm, the first number that is not 0 marks a breaking change, so 0.1 and 0.2
+ * are different major versions. Prerelease tags and build metadata are ignored.
+ */
+
+const NUMBERS = /^\s*v?(\d+)\.(\d+)\.(\d+)/
+
+interface Level {
+  /** The numbers that change with a breaking change, such as `1` or `0.3`. */
+  readonly major: string
+  /** The number that grows with an addition. */
+  readonly minor: number
+}
+
+function levelOf(version: string): Level | undefined {
+  const [, first, second, third] = NUMBERS.exec(version) ?? []
+  if (first === undefined) return undefined
+  if (first !== '0') return { major: first, minor: Number(second) }
+  return second === '0' ? { major: `0.0.${third}`, minor: 0 } : { major: `0.${second}`, minor: Number(third) }
+}
+
+/** Whether no breaking change lies between two versions. Text that is not a version matches only itself. */
+export function isSameMajor(a: string, b: string): boolean {
+  return (levelOf(a)?.major ?? a) === (levelOf(b)?.major ?? b)
+}
+
+/** Whether a provider of the version `provided` offers everything that a caller of the version `needed` may use. */
+export function isCompatible(provided: string, needed: string): boolean {
+  return isSameMajor(provided, needed) && (levelOf(provided)?.minor ?? 0) >= (levelOf(needed)?.minor ?? 0)
+}
