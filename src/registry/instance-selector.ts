@@ -67,7 +67,7 @@ export class InstanceSelector {
       return orderByPolicy(this.#shortlistsFor(criteria).get(service, criteria), criteria, this.#context)
     const listed = this.#view.index.of(service)
     return this.#filterNodes(service, criteria, nodes)
-      .map((node) => this.#view.endpoint(node, listed.get(node)?.version))
+      .map((node) => this.#view.endpoint(node, service, listed.get(node)?.version))
       .filter((endpoint) => endpoint !== undefined)
   }
 

@@ -21,7 +21,7 @@ export function withLeavingInstance(
 ): readonly ServiceEndpoint[] {
   if (query.nodes?.includes(own.node) === false || listed.some(({ local }) => local)) return listed
   if (own.weight === 0 && query.nodes === undefined) return listed
-  const endpoint = query.view.endpoint(own.node, own.version)
+  const endpoint = query.view.endpoint(own.node, own.service, own.version)
   if (endpoint === undefined || !matches(own, query.criteria)) return listed
   const index = indexFor(listed, own.node, query)
   return [...listed.slice(0, index), endpoint, ...listed.slice(index)]

@@ -201,7 +201,8 @@ export class ProvidedServices {
       const { status } = registration
       const version = options.version ?? contract?.version ?? ''
       const methods = listMethods()
-      const announced = contract === undefined ? undefined : contractAnnounced(contract)
+      // Even an empty table is announced, because it says that the service has a contract without idempotent methods.
+      const announced = contract === undefined ? undefined : (contractAnnounced(contract) ?? new Map())
       const { meta, weight } = options
       registry.provide({ service: name, version, methods, announced, meta, weight, status }, clock.wallMs())
     } catch (error) {

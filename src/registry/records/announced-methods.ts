@@ -26,8 +26,8 @@ export function announcedFields({ service, methods, announced }: RegistryRecord)
 }
 
 /**
- * Returns the field to append to a message, with one list per record that has method options. Returns `[]` if no record
- * has any, so that nothing is appended.
+ * Returns the field to append to a message, with one list per record that has a contract. Returns `[]` if no record
+ * has one, so that nothing is appended.
  */
 export function announcedLists(records: readonly RegistryRecord[]): unknown[] {
   const lists = records.filter(({ announced }) => announced !== undefined).map(announcedFields)

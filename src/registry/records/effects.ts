@@ -3,7 +3,7 @@
  * events come out.
  */
 import type { Broadcast } from '../../base/gossip-payload.js'
-import type { Instance } from './record.js'
+import type { Instance, RegistryRecord } from './record.js'
 
 /**
  * A change of one service instance. `up`: the instance can now be called. `update`: it can still be called, and its
@@ -52,4 +52,6 @@ export interface ServiceEndpoint {
   readonly local: boolean
   /** The version of the service on that node, or `undefined` if the node does not list the service. */
   readonly version: string | undefined
+  /** @internal The method options in the contract of the instance, or `undefined` if it is not known to have a contract. */
+  readonly announced?: RegistryRecord['announced']
 }

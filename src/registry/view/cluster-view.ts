@@ -221,11 +221,12 @@ export class ClusterView {
     return merged
   }
 
-  endpoint(node: string, version: string | undefined): ServiceEndpoint | undefined {
+  endpoint(node: string, service: string, version: string | undefined): ServiceEndpoint | undefined {
     const member = this.#members.get(node)
     if (member === undefined || !isShown(member) || member.bootId === undefined || member.address === undefined)
       return undefined
-    return { node, bootId: member.bootId, address: member.address, local: member.local, version }
+    const announced = member.records?.get(service)?.record.announced
+    return { node, bootId: member.bootId, address: member.address, local: member.local, version, announced }
   }
 
   get zone(): string | undefined {

@@ -122,12 +122,12 @@ export class ShortlistCache {
     const endpoints = (instances: readonly Instance[]): readonly ListedEndpoint[] =>
       instances.map(endpointOf).filter((endpoint) => endpoint !== undefined)
     const endpointOf = ({ node, version, zone, weight }: Instance): ListedEndpoint | undefined => {
-      const endpoint = this.#view.endpoint(node, version)
+      const endpoint = this.#view.endpoint(node, service, version)
       if (endpoint === undefined) return undefined
       // The fields are listed one by one, because an object spread is much slower.
-      const { bootId, address } = endpoint
+      const { bootId, address, announced } = endpoint
       const [isSuspected, isFar] = [suspects.has(node), ownZone !== undefined && zone !== ownZone]
-      return { node, bootId, address, local: endpoint.local, version, zone, weight, isSuspected, isFar }
+      return { node, bootId, address, local: endpoint.local, version, announced, zone, weight, isSuspected, isFar }
     }
     const others = endpoints(healthy)
     return {

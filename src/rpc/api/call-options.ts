@@ -56,8 +56,8 @@ export interface CallOptions extends Omit<Selection, 'major'> {
   /** Cancels the call when it is aborted. The handler's `signal` is then aborted too. */
   readonly signal?: AbortSignal | undefined
   /**
-   * Declares that running the call twice is harmless, so the call may be retried even if it may already have run. The
-   * default is the method's setting in the contract, or `false`.
+   * Declares that running the call twice is harmless, so the call may be retried even if it may already have run. By
+   * default, a call is idempotent only if the contracts of the caller and of the instances that run it all say so.
    */
   readonly idempotent?: boolean | undefined
   /** Sends the call over the network even if the instance is in this process. This is meant for tests. */

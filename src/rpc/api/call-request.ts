@@ -34,6 +34,8 @@ export interface CallRequest extends CallMetadata {
   /** The errors that the contract declares, by code. */
   readonly listed?: object | undefined
   readonly idempotent?: boolean | undefined
+  /** @internal Whether `idempotent` comes from a contract and not from an option, so that each instance must agree. */
+  readonly needsAgreement?: boolean | undefined
   /** @internal */
   readonly selection?: Selection | undefined
   /** Uses the network even if the instance runs in this process. */
@@ -55,6 +57,16 @@ export interface CallRequest extends CallMetadata {
   readonly trace?: { tried(node: string): void } | undefined
   /** The user's callback for reply metadata. Attempts call it through `deliverReplyMetadata`. */
   readonly onReplyMetadata?: ((entries: ReplyMetadata) => void) | undefined
+}
+
+/**
+ * Whether an attempt on this instance may be one of several runs of the call. During a deploy or a rollback, the
+ * instance can have another version of the contract than the caller.
+ */
+export function isIdempotentOn({ announced }: Pick<Candidate, 'node' | 'announced'>, request: CallRequest): boolean {
+  if (request.idempotent !== true) return false
+  if (request.needsAgreement !== true || announced === undefined) return true
+  return announced.get(request.method)?.idempotent === true
 }
 
 /** The entries that the caller of each stream has received last. */

@@ -14,6 +14,8 @@ export interface Candidate {
   readonly local: boolean
   /** The version of the service, if it is known. */
   readonly version?: string | undefined
+  /** @internal The method options in the contract of the instance, or `undefined` if it is not known to have a contract. */
+  readonly announced?: ReadonlyMap<string, AnnouncedMethod> | undefined
   /** Its share of the calls, relative to the other instances. The default is 1. */
   readonly weight?: number | undefined
   /** Whether failure detection suspects its node. */

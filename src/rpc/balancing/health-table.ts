@@ -32,14 +32,15 @@ export class MethodTargets {
   }
 
   /** Returns the candidate with its measurements. The object is reused while the candidate is unchanged. */
-  targetOf({ node, bootId, address, local, version, weight = 1 }: Candidate, now: number): Target {
+  targetOf({ node, bootId, address, local, version, announced, weight = 1 }: Candidate, now: number): Target {
     const known = this.byNode.get(node)
     const isSameRun = known?.bootId === bootId
-    if (isSameRun && known.address === address && known.version === version && known.weight === weight) return known
+    const isSameContract = isSameRun && known.version === version && known.announced === announced
+    if (isSameContract && known.address === address && known.weight === weight) return known
     const load = isSameRun
       ? known.load
       : new MethodHealth(this.#service.instanceOf(node, bootId, local, now), this.norm)
-    const target = { node, bootId, address, local, version, weight, load }
+    const target = { node, bootId, address, local, version, announced, weight, load }
     this.byNode.set(node, target)
     return target
   }

@@ -95,6 +95,7 @@ export class Dispatcher {
     const record = (error: RpcError): AttemptHistory => {
       history ??= new AttemptHistory(call)
       history.addRound(error)
+      if (error.executed !== 'no') call.mayHaveRun = true
       return history
     }
     const waitForSlot = (refusal: RpcError | undefined): Promise<void> => {
@@ -129,6 +130,7 @@ export class Dispatcher {
       counter.addRejection(failure, call.listed)
       return await rejectCall(call, failure)
     } finally {
+      call.mayHaveRun = false // Middleware that calls `next()` again has decided to make a new call.
       queue.leave(ticket)
     }
   }

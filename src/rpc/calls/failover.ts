@@ -10,10 +10,17 @@ import { captureContext } from '../../base/async-context.js'
 import { withoutStack } from '../../base/error-values.js'
 import { RpcError } from '../../base/errors.js'
 import { isTransportFailure, type UnresponsiveAttempt, unresponsiveAttemptOf } from '../api/call-failure.js'
-import type { Attempt, CallRequest, Cancellable } from '../api/call-request.js'
+import { type Attempt, type CallRequest, type Cancellable, isIdempotentOn } from '../api/call-request.js'
 import type { Candidate } from '../api/directory.js'
 import { type Call, isCancelled } from './call.js'
-import { AttemptHistory, type FailedTry, isArgumentRefusal, mayRunLocallyInstead, mayTryAgain } from './retry-rule.js'
+import {
+  AttemptHistory,
+  attributeFailure,
+  type FailedTry,
+  isArgumentRefusal,
+  mayRunLocallyInstead,
+  mayTryAgain,
+} from './retry-rule.js'
 
 export interface FailoverOptions {
   readonly attempt: Attempt
@@ -164,6 +171,7 @@ export class Failover {
     try {
       const unresponsive = unresponsiveAttemptOf(error)
       const { candidate } = running
+      attributeFailure(error, candidate, this.#call)
       if (unresponsive !== undefined) this.#keepUnresponsive(running, unresponsive)
       else this.#running.splice(this.#running.indexOf(running), 1)
       const { code, executed } = error as RpcError
@@ -234,7 +242,14 @@ export class Failover {
   #localFallback(from: Candidate, error: RpcError): Candidate | undefined {
     if (from !== this.#probed && !mayRunLocallyInstead(error, this.#call)) return undefined
     if (this.#candidates.length === 0) this.#candidates = this.#options.listInstances(this.#call)
-    return this.#candidates.find(({ local, node }) => local && !this.#tried.has(node))
+    return this.#candidates.find((each) => each.local && !this.#tried.has(each.node) && this.#mayRunOn(each))
+  }
+
+  /** An attempt that could be a second run needs the agreement of its instance, and of those that are still running. */
+  #mayRunOn(candidate: Candidate): boolean {
+    if (this.#running.length === 0 && this.#mayHaveRunOn.size === 0) return true
+    const call = this.#call
+    return isIdempotentOn(candidate, call) && this.#running.every((each) => isIdempotentOn(each.candidate, call))
   }
 
   /** Returns the instance to try after this failure, or `undefined` if there is none or the call has ended. */
@@ -259,8 +274,11 @@ export class Failover {
     // A CPU-bound call can be the reason why its instances are unresponsive, so it must not block more than two of
     // them.
     const isCapped = this.#hasUnresponsive && this.#mayHaveRunOn.size > 1
-    const isEligible = ({ node, version }: Candidate): boolean =>
-      !this.#tried.has(node) && !this.#rejectedByVersions.has(version) && (!isCapped || this.#mayHaveRunOn.has(node))
+    const isEligible = (candidate: Candidate): boolean =>
+      !this.#tried.has(candidate.node) &&
+      !this.#rejectedByVersions.has(candidate.version) &&
+      (!isCapped || this.#mayHaveRunOn.has(candidate.node)) &&
+      this.#mayRunOn(candidate)
     const listed = this.#candidates.find(isEligible)
     if (listed !== undefined) return listed
     this.#candidates = this.#options.listInstances(this.#call)

@@ -8,8 +8,13 @@ const NODES_SHOWN = 8
  * The error for a call without an instance. It says whether none is known or the options exclude all, and suggests a
  * fix.
  */
-export function noInstances({ service, selection, hostService }: Call, directory: Directory, now: number): RpcError {
+export function noInstances(call: Call, directory: Directory, now: number): RpcError {
+  const { service, method, selection, hostService } = call
   const name = hostService ?? service
+  if (call.mayHaveRun && directory.candidates(name, method, selection, now).length > 0) {
+    const message = `${service}.${method} may have run and was not repeated, because no running instance declares it as idempotent`
+    return new RpcError('NO_INSTANCES', message, { executed: 'no' })
+  }
   if (selection.nodes === undefined && directory.hasWeightZero?.(name, selection) === true) {
     const fix = 'raise a weight with registration.setWeight, or name a node in the option nodes (--node in the CLI)'
     const message = `every instance of '${name}' that this call could use has weight 0; ${fix}`

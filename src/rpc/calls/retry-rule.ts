@@ -1,11 +1,12 @@
 /**
  * Decides whether a failed call may be tried again, and collects its failed attempts for the final error. Failover and
  * retries follow the same rule: a retryable error with `executed: 'no'` allows another attempt, `'maybe'` allows one
- * only if the method is idempotent, and `'yes'` never does.
+ * only if the method is idempotent for the caller and for the instances, and `'yes'` never does.
  */
 import { isNoReplyCode, retryScope } from '../../base/error-codes.js'
 import { type Executed, type FailedAttempt, isRpcError, RpcError } from '../../base/errors.js'
 import { callError, type FailedCall } from '../api/call-failure.js'
+import { isIdempotentOn } from '../api/call-request.js'
 import type { Candidate } from '../api/directory.js'
 import { usesDefaultStrategy } from '../balancing/query.js'
 import type { Call } from './call.js'
@@ -21,10 +22,19 @@ export interface FailedTry {
   readonly maybeCount: number
 }
 
+/** The failures on instances whose contract contradicts a caller that regards the method as idempotent. */
+const NOT_IDEMPOTENT = new WeakSet<RpcError>()
+
+/** Records which instance caused a failure, so that `mayTryAgain` can respect the contract of that instance. */
+export function attributeFailure(error: unknown, from: Candidate, call: Call): void {
+  if (call.idempotent && !isIdempotentOn(from, call) && isRpcError(error) && error.executed === 'maybe')
+    NOT_IDEMPOTENT.add(error)
+}
+
 /** Whether the call may be tried again on any instance. A stream argument that has been read cannot be sent again. */
 export function mayTryAgain(error: RpcError, { idempotent, input }: Pick<Call, 'idempotent' | 'input'>): boolean {
   if (retryScope(error.code) === 'never' || input?.isOpen() === true) return false
-  return error.executed === 'no' || (error.executed === 'maybe' && idempotent)
+  return error.executed === 'no' || (error.executed === 'maybe' && idempotent && !NOT_IDEMPOTENT.has(error))
 }
 
 /**
@@ -77,7 +87,9 @@ export class AttemptHistory {
   /** Returns the error of the whole call: the last error, with all attempts and the worst `executed` among them. */
   finalError(last: RpcError): RpcError {
     const executed = worseOf(this.#executed, last.executed)
-    return callError(this.#call, this.#withEarlierFailure(last), { executed, attempts: this.#attempts })
+    const error = callError(this.#call, this.#withEarlierFailure(last), { executed, attempts: this.#attempts })
+    if (NOT_IDEMPOTENT.has(last)) NOT_IDEMPOTENT.add(error)
+    return error
   }
 
   /** If the last instance did not respond, adds the message of an earlier attempt, which usually explains more. */

@@ -5,7 +5,7 @@
 import type { AbortWatch } from '../../base/abort-watch.js'
 import { type Clock, timerSetter } from '../../base/clock.js'
 import { isRpcError } from '../../base/errors.js'
-import type { Attempt, Cancellable } from '../api/call-request.js'
+import { type Attempt, type Cancellable, isIdempotentOn } from '../api/call-request.js'
 import type { Candidate, Directory } from '../api/directory.js'
 import { ignoreStreamErrors } from '../api/user-streams.js'
 import { type Balancer, healthOf } from '../balancing/balancer.js'
@@ -14,7 +14,7 @@ import type { Call } from './call.js'
 import { Failover, type FailoverOptions } from './failover.js'
 import { noInstances } from './no-instances.js'
 import type { RetryBudget } from './retry-budget.js'
-import { type FailedTry, isArgumentRefusal, mayRunLocallyInstead, mayTryAgain } from './retry-rule.js'
+import { attributeFailure, type FailedTry, isArgumentRefusal, mayRunLocallyInstead, mayTryAgain } from './retry-rule.js'
 import { lastTryAt } from './slot-lane.js'
 
 export interface RoundsOptions {
@@ -58,17 +58,18 @@ export class Rounds {
 
   /** The instances of a call, in the order in which to try them. */
   instances(call: Call): readonly Candidate[] {
-    return this.#options.balancer.order(call, this.#now())
+    const listed = this.#options.balancer.order(call, this.#now())
+    return call.mayHaveRun ? listed.filter((each) => isIdempotentOn(each, call)) : listed
   }
 
   /** Makes a round, and resolves with the first answer. */
   start(call: Call, onFailed: OnFailed, now: number = this.#now()): Promise<unknown> {
     const { balancer } = this.#options
-    if (call.hedgeMs !== undefined) return this.over(balancer.order(call, now), call, onFailed)
+    if (call.hedgeMs !== undefined || call.mayHaveRun) return this.over(this.instances(call), call, onFailed)
     const first = balancer.first(call, now)
     if (first === undefined) return this.over(NONE, call, onFailed)
-    const probe = first.local && mayBeProbe(call) ? balancer.probeInsteadOf(first, call, now) : undefined
-    if (probe !== undefined)
+    const probe = first.local && mayBeProbe(call, first) ? balancer.probeInsteadOf(first, call, now) : undefined
+    if (probe !== undefined && isIdempotentOn(probe.remote, call))
       return new Failover(this.#failover, call, [first]).probe(probe.remote, probe.deadlineAt).then(undefined, onFailed)
     return this.#tryFirst(first, call, this.#failureHandler(first, NONE, call, onFailed), now)
   }
@@ -97,6 +98,7 @@ export class Rounds {
   /** Returns the rejection handler for the attempt on `first`, which either ends the round or starts a failover. */
   #failureHandler(first: Candidate, listed: readonly Candidate[], call: Call, onFailed: OnFailed): OnFailed {
     return (error) => {
+      attributeFailure(error, first, call)
       const isFinal =
         isRpcError(error) &&
         !mayTryAgain(error, call) &&
@@ -160,6 +162,9 @@ export class Rounds {
 }
 
 /** Only a call that can simply be repeated on the local instance may leave that instance as a probe. */
-function mayBeProbe({ idempotent, cast, stream, forceRemote, onReplyMetadata }: Call): boolean {
-  return idempotent && !cast && stream !== true && forceRemote !== true && onReplyMetadata === undefined
+function mayBeProbe(call: Call, local: Candidate): boolean {
+  const { cast, stream, forceRemote, onReplyMetadata } = call
+  return (
+    isIdempotentOn(local, call) && !cast && stream !== true && forceRemote !== true && onReplyMetadata === undefined
+  )
 }

@@ -6,7 +6,7 @@ import { withoutStack } from '../../base/error-values.js'
 import { type CallErrorCode, type Executed, RpcError } from '../../base/errors.js'
 import { TIMER_MS_MAX } from '../../base/options.js'
 import { asTransportFailure, asUnresponsive } from '../api/call-failure.js'
-import { type CallRequest, deliverReplyMetadata, withdrawReplyMetadata } from '../api/call-request.js'
+import { type CallRequest, deliverReplyMetadata, isIdempotentOn, withdrawReplyMetadata } from '../api/call-request.js'
 import type { CircuitTarget, MeasuredCall } from '../api/directory.js'
 import type { ReceivedItems } from '../streams/received-items.js'
 import type { ReplyMetadata } from '../wire/reply-metadata.js'
@@ -80,6 +80,10 @@ export class RemoteAttempt implements MeasuredCall {
   setResolvers(resolve: (value: unknown) => void, reject: (error: RpcError) => void): void {
     this.#resolve = resolve
     this.#reject = reject
+  }
+
+  get isIdempotent(): boolean {
+    return isIdempotentOn(this.target, this.request)
   }
 
   get node(): string {
@@ -184,8 +188,8 @@ export class RemoteAttempt implements MeasuredCall {
    * once.
    */
   mayDetach(stage: DetachStage): boolean {
-    const { idempotent, cast, input } = this.request
-    if (idempotent !== true || cast || input !== undefined || this.hasBegun) return false
+    const { cast, input } = this.request
+    if (!this.isIdempotent || cast || input !== undefined || this.hasBegun) return false
     return stage === 'early' ? !DETACHED.has(this) : DETACHED.get(this) !== 'final'
   }
 

@@ -424,7 +424,7 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
   #failOverRepeatable(isDue: (attempt: RemoteAttempt) => boolean): void {
     const { writer } = this.#channel
     const mayRepeat = (attempt: RemoteAttempt): boolean =>
-      attempt.executedAt(writer.epoch) === 'no' || (attempt.request.idempotent === true && !attempt.hasBegun)
+      attempt.executedAt(writer.epoch) === 'no' || (attempt.isIdempotent && !attempt.hasBegun)
     for (const attempt of this.#pending.takeAll((each) => mayRepeat(each) && isDue(each))) {
       const executed = attempt.executedAt(writer.epoch)
       this.#withdraw(attempt)

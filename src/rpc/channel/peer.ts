@@ -150,8 +150,7 @@ export class Peer implements ClientOwner, AttemptHolder {
     // Queued calls go first. An idempotent call can be retried, so it need not wait until an idle connection is
     // revalidated.
     const canSendNow = current?.isReady && this.#waiting.size === 0
-    if (canSendNow && (attempt.request.idempotent === true || !current.revalidateIfIdle(now)))
-      current.send(attempt, payload, now)
+    if (canSendNow && (attempt.isIdempotent || !current.revalidateIfIdle(now))) current.send(attempt, payload, now)
     else this.#enqueue(attempt, payload, now)
   }
 
