@@ -4,6 +4,7 @@
  */
 
 const NUMBERS = /^\s*v?(\d+)\.(\d+)\.(\d+)/
+const VERSIONS_SHOWN = 8
 
 interface Level {
   /** The numbers that change with a breaking change, such as `1` or `0.3`. */
@@ -27,4 +28,18 @@ export function isSameMajor(a: string, b: string): boolean {
 /** Whether a provider of the version `provided` offers everything that a caller of the version `needed` may use. */
 export function isCompatible(provided: string, needed: string): boolean {
   return isSameMajor(provided, needed) && (levelOf(provided)?.minor ?? 0) >= (levelOf(needed)?.minor ?? 0)
+}
+
+/** Lists the distinct versions of some instances for a message. */
+export function listVersions(versions: readonly string[]): string {
+  const distinct = [...new Set(versions)].sort().map((version) => version || 'no version')
+  return distinct.slice(0, VERSIONS_SHOWN).join(', ') + (distinct.length > VERSIONS_SHOWN ? ' and others' : '')
+}
+
+/** Explains why `versions: 'compatible'` excludes the instances that have the versions `running`. */
+export function incompatibilityOf(service: string, needed: string, running: readonly string[]): string {
+  return (
+    `the contract of '${service}' has version ${needed}, so versions: 'compatible' excludes the instances with ` +
+    `${listVersions(running)}; deploy a compatible provider, or give the caller the contract that the providers have`
+  )
 }

@@ -6,24 +6,17 @@
 import type { HostPort } from '../base/address.js'
 import type { Clock } from '../base/clock.js'
 import { Emitter } from '../base/emitter.js'
-import { invalidArgument, ShoalError } from '../base/errors.js'
 import { builtinModule } from '../base/platform.js'
 import type { Random } from '../base/random.js'
 import type { Runtime } from '../base/runtime.js'
 import { authorizeEvents } from '../events/index.js'
 import { broadcastRoom, Keyring, type MemberEvent } from '../membership/index.js'
 import { type NodeSpans, tracerSpans } from '../metrics/spans.js'
-import {
-  type Instance,
-  makeBootId,
-  Registry,
-  type RegistryEvent,
-  type SelectionWish,
-  ServiceFeed,
-} from '../registry/index.js'
-import { type CallContext, type Directory, outsideRequest, Rpc, type RpcOptions, type Selection } from '../rpc/index.js'
+import { makeBootId, Registry, type RegistryEvent, ServiceFeed } from '../registry/index.js'
+import { type CallContext, outsideRequest, Rpc, type RpcOptions } from '../rpc/index.js'
 import { ClusterLink } from './cluster-link.js'
 import { callTimeoutMsMinOf, rpcLimitsOf } from './debug-profile.js'
+import { directoryOf } from './directory.js'
 import { warnOfFault, warnOfHandlerError, warnOfLoggerFailure } from './fault-warnings.js'
 import { authorizeHandover } from './handover.js'
 import { LogWriter } from './logger.js'
@@ -86,12 +79,6 @@ export function createParts(options: ResolvedOptions, rpcBind: HostPort, runtime
     pending: (node) => attached.rpc?.pending(node) ?? 0,
     rttMs: (node) => attached.link?.rttMs(node),
   })
-  const majorLimitOf: MajorVersionLimit = (service, major) => {
-    if (options.versions === 'major') return major
-    const other = registry.findOtherMajor(service, major)
-    if (other !== undefined) clock.setImmediate(() => faults.report(otherMajor(other, major)))
-    return undefined
-  }
   const { tracer } = options
   const hasMethod = (service: string, method: string): boolean => registry.hasMethod(service, method)
   const spans = tracer === undefined ? undefined : tracerSpans(tracer, hasMethod)
@@ -102,7 +89,7 @@ export function createParts(options: ResolvedOptions, rpcBind: HostPort, runtime
     bootId,
     bind: rpcBind,
     directory: {
-      ...directoryOf(registry, majorLimitOf, options.zone),
+      ...directoryOf(registry, options, (error) => clock.setImmediate(() => faults.report(error))),
       whyAlone: () => attached.link?.whyAlone(),
       isBusy: (node) => attached.link?.isBusy(node) === true,
       timeoutMsMin: callTimeoutMsMinOf(options),
@@ -175,46 +162,4 @@ function rpcOptions(
     ...{ cluster, node, keys: rawKeys, tls, codec, limits, local },
     ...{ exposeStacks, use, useOutgoing, authorize, loadShedding },
   }
-}
-
-/**
- * Returns the major version to which calls through a contract are restricted, or undefined if they may reach any
- * version.
- */
-type MajorVersionLimit = (service: string, major: number) => number | undefined
-
-/**
- * Adapts the registry to the interface through which RPC looks up instances, so that neither module imports the other.
- */
-function directoryOf(registry: Registry, majorLimitOf: MajorVersionLimit, ownZone: string | undefined): Directory {
-  const criteria = (service: string, method: string | undefined, given: Selection): SelectionWish => {
-    const { version, where, policy, key, localFirst, major, zone } = given
-    if (zone === 'only' && ownZone === undefined)
-      throw invalidArgument("zone 'only' needs a node with a zone: set the option zone of createNode, or SHOAL_ZONE")
-    const limit = major === undefined ? undefined : majorLimitOf(service, major)
-    const inZone = zone === 'only' ? ownZone : undefined
-    // The fields are listed one by one, because an object spread would add a tenth to the time of a local call.
-    return { version, where, policy, key, localFirst, major: limit, method, inZone, isAnyZone: zone === 'any' }
-  }
-  return {
-    candidates: (service, method, selection) =>
-      registry.candidates(service, criteria(service, method, selection), selection.nodes),
-    first: (service, method, selection) =>
-      selection.nodes === undefined
-        ? registry.firstCandidate(service, criteria(service, method, selection))
-        : undefined,
-    shortlist: (service, method, selection) => registry.shortlist(service, criteria(service, method, selection)),
-    isListed: (service, node) => registry.isListed(service, node),
-    hasWeightZero: (service, selection) => registry.hasWeightZero(service, criteria(service, undefined, selection)),
-    hasMethod: (service, method) => registry.hasMethod(service, method),
-    announced: (service, method) => registry.announced(service, method),
-  }
-}
-
-function otherMajor({ service, version, node }: Instance, major: number): ShoalError {
-  return new ShoalError(
-    'OTHER_MAJOR',
-    `calls made with the contract of '${service}', which has major version ${major}, also reach version ${version} on '${node}'; ` +
-      "start this node with versions: 'major' to prevent that",
-  )
 }

@@ -130,10 +130,12 @@ export interface NodeOptions extends AdmissionHooks {
    */
   readonly local?: 'reference' | 'clone'
   /**
-   * Which instances a call through a contract may reach: `any` version, or only the contract's `major` version. The
-   * `version` option of a call overrides this setting. Default `any`.
+   * Which instances a call through a contract may reach: `any` version, only the contract's `major` version, or only
+   * `compatible` versions. A compatible instance has the same major version and at least the same minor version. For
+   * 0.x, npm's caret rule applies. Prerelease tags are ignored. The `version` option of a call overrides this setting.
+   * Default `any`.
    */
-  readonly versions?: 'any' | 'major'
+  readonly versions?: 'any' | 'major' | 'compatible'
   /**
    * How the `stop` hooks of the services run when the node leaves. `sequential` runs them in the reverse order of
    * `provide`, so that a hook can call the services that were provided before its own. `parallel` starts them together,

@@ -48,7 +48,7 @@ export interface ResolvedOptions extends Omit<NodeOptions, 'advertise' | 'keys' 
   readonly tags: Readonly<Record<string, string>>
   readonly zone: string | undefined
   readonly local: 'reference' | 'clone'
-  readonly versions: 'any' | 'major'
+  readonly versions: 'any' | 'major' | 'compatible'
   readonly compress: boolean
   readonly loadShedding: boolean
   readonly use: readonly Middleware[]
@@ -182,7 +182,7 @@ const OPTIONS: Rules<NodeOptions> = {
   use: middlewareList,
   useOutgoing: middlewareList,
   local: or(null, oneOf('reference', 'clone')),
-  versions: or(null, oneOf('any', 'major')),
+  versions: or(null, oneOf('any', 'major', 'compatible')),
   stopHooks: or(null, oneOf('sequential', 'parallel')),
   health: fields<HealthNodeOptions>({ bind: text, services: or(null, serviceList), metrics: or(null, flag) }),
   meter: fromOpenTelemetry('metrics.getMeter', 'createHistogram'),

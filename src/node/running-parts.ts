@@ -7,7 +7,7 @@ import { setStallAwareTimeout } from '../base/stall.js'
 import { EVENTS_SERVICE, Events } from '../events/index.js'
 import { type Membership, TAG_BOOT_ID } from '../membership/index.js'
 import { NodeMetrics } from '../metrics/node-metrics.js'
-import type { ServiceSource } from '../registry/index.js'
+import type { Instance, ServiceSource } from '../registry/index.js'
 import { timeoutMsMinOf } from './debug-profile.js'
 import { memoryUsage } from './diagnostics/process-usage.js'
 import { Reporter } from './diagnostics/report.js'
@@ -104,11 +104,14 @@ export function createRunningParts(parts: StartedParts): RunningParts {
   })
   const setTimer = (callback: () => void, ms: number): (() => void) => setStallAwareTimeout(clock, callback, ms)
   // A handler or stop hook of a leaving node need not wait for a service that it can call.
-  const countCallable = (service: string): number =>
-    registry.countInstances(service) + (services.isCallableWhileLeaving(service) ? 1 : 0)
-  const callable = { ...source, countInstances: countCallable }
+  const leavingInstances = (name: string): Instance[] =>
+    services.isCallableWhileLeaving(name)
+      ? registry.instancesOf(options.name).filter(({ service }) => service === name)
+      : []
   const waiter = new ServiceWaiter({
-    source: callable,
+    source,
+    leavingInstances,
+    versions: options.versions,
     metrics,
     lifecycle,
     setTimer,

@@ -1,15 +1,20 @@
 /** Implements `node.waitForServices` and `node.watch`: validates the arguments, and passes them to the registry. */
 import { abortSignal, checkOptions, checkValue, unchecked } from '../base/options.js'
+import { incompatibilityOf, isCompatible } from '../base/versions.js'
 import type { NodeMetrics } from '../metrics/node-metrics.js'
-import type { ServiceSource, ServiceWatch, WaitOptions } from '../registry/index.js'
+import type { Instance, ServiceSource, ServiceWatch, WaitOptions } from '../registry/index.js'
 import { waitForServices, watchService } from '../registry/index.js'
-import type { ServiceRef } from '../rpc/index.js'
+import { type Contract, isContract, type ServiceRef } from '../rpc/index.js'
 import type { NodeLifecycle } from './node-lifecycle.js'
+import type { ResolvedOptions } from './resolve-options.js'
 import { nameOf, serviceList } from './service-names.js'
 import type { WaitForServicesOptions, WatchOptions } from './services/operation-options.js'
 
 export interface ServiceWaiterParts extends Required<Pick<WaitOptions, 'setTimer' | 'whyMissing'>> {
   readonly source: ServiceSource
+  /** Returns the delisted instance of this node, if the caller can still call it. */
+  readonly leavingInstances: (service: string) => readonly Instance[]
+  readonly versions: ResolvedOptions['versions']
   readonly metrics: Pick<NodeMetrics, 'watch'>
   readonly lifecycle: Pick<NodeLifecycle, 'assertOpen'>
 }
@@ -26,13 +31,37 @@ export class ServiceWaiter {
   }
 
   async wait(services: readonly ServiceRef[], options: WaitForServicesOptions): Promise<void> {
-    const { source, metrics, lifecycle, setTimer, whyMissing } = this.#parts
+    const { source, metrics, lifecycle, setTimer, versions } = this.#parts
     lifecycle.assertOpen()
     const names = checkValue('services', services, serviceList).map(nameOf)
     for (const name of names) metrics.watch(name)
     const { timeout, retries, min, signal } = checkOptions('waitForServices', options, WAIT_OPTIONS)
     const timeoutMs = timeout ?? (retries === undefined ? DEFAULT_WAIT_MS : retries * 1_000)
-    await waitForServices(source, names, { setTimer, whyMissing, timeoutMs, min, signal })
+    const contracts = services
+      .filter(isContract)
+      .filter(({ selection }) => (selection.versions ?? versions) === 'compatible')
+    const countInstances = (service: string): number => this.#count(service, contracts)
+    const whyMissing = (): string | undefined => this.#whyMissing(contracts, min ?? 1)
+    await waitForServices({ ...source, countInstances }, names, { setTimer, whyMissing, timeoutMs, min, signal })
+  }
+
+  /** Counts the callable instances. If `contracts` has versions of the service, the one with the fewest instances counts. */
+  #count(service: string, contracts: readonly Contract[]): number {
+    const { source, leavingInstances } = this.#parts
+    const all = source.countInstances(service) + leavingInstances(service).length
+    return all - Math.max(0, ...contracts.map((each) => (each.name === service ? this.#incompatible(each).length : 0)))
+  }
+
+  /** Returns the version of each instance that calls through the contract cannot use. */
+  #incompatible({ name, version: needed }: Contract): string[] {
+    const instances = [...this.#parts.source.getInstances(name), ...this.#parts.leavingInstances(name)]
+    return instances.map(({ version }) => version).filter((version) => !isCompatible(version, needed))
+  }
+
+  #whyMissing(contracts: readonly Contract[], min: number): string | undefined {
+    const unmet = contracts.find((each) => this.#count(each.name, [each]) < min && this.#incompatible(each).length > 0)
+    if (unmet === undefined) return this.#parts.whyMissing()
+    return incompatibilityOf(unmet.name, unmet.version, this.#incompatible(unmet))
   }
 
   watch(service: ServiceRef, options: WatchOptions): ServiceWatch {

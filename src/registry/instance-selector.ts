@@ -8,7 +8,6 @@ import type { ServiceEndpoint } from './records/effects.js'
 import type { Instance } from './records/record.js'
 import type { RegistryOptions } from './registry-options.js'
 import type { ClusterView } from './view/cluster-view.js'
-import { MajorMismatchDetector } from './view/major-mismatch.js'
 import {
   firstByPolicy,
   hasFastPath,
@@ -24,29 +23,20 @@ import {
 import { ShortlistCache } from './view/shortlist-cache.js'
 
 /**
- * The cache by major version is cleared at this size. Majors come from handwritten contracts, so real nodes stay far
- * below it.
- */
-const MAJORS_MAX = 256
-/**
  * If the fast path finds no instance, `candidates` runs the user's `where` filter again. Below this number of instances
  * the fast path saves too little to be worth that.
  */
 const WHERE_FAST_PATH_MIN = 64
 
 export class InstanceSelector {
-  readonly majorMismatches: MajorMismatchDetector
   readonly #view: ClusterView
   readonly #context: SelectionContext
   readonly #shortlists: ShortlistCache
-  /** Separate caches for calls that are restricted to one major version. */
-  readonly #shortlistsByMajor = new Map<number, ShortlistCache>()
   readonly #roundRobin = new RoundRobinCounters()
 
   constructor(view: ClusterView, options: Pick<RegistryOptions, 'node' | 'random' | 'pending' | 'rttMs'>) {
     const { node, random, pending = () => 0, rttMs = () => undefined } = options
     this.#view = view
-    this.majorMismatches = new MajorMismatchDetector(view)
     this.#shortlists = new ShortlistCache(view)
     this.#context = {
       random,
@@ -63,8 +53,7 @@ export class InstanceSelector {
 
   /** See `Registry.candidates`. */
   candidates(service: string, criteria: SelectionWish, nodes?: readonly string[]): readonly ServiceEndpoint[] {
-    if (nodes === undefined)
-      return orderByPolicy(this.#shortlistsFor(criteria).get(service, criteria), criteria, this.#context)
+    if (nodes === undefined) return orderByPolicy(this.#shortlists.get(service, criteria), criteria, this.#context)
     const listed = this.#view.index.of(service)
     return this.#filterNodes(service, criteria, nodes)
       .map((node) => this.#view.endpoint(node, service, listed.get(node)?.version))
@@ -75,22 +64,12 @@ export class InstanceSelector {
   first(service: string, criteria: SelectionWish): ServiceEndpoint | undefined {
     if (!hasFastPath(criteria)) return undefined
     if (criteria.where !== undefined && this.#view.index.of(service).size < WHERE_FAST_PATH_MIN) return undefined
-    return firstByPolicy(this.#shortlistsFor(criteria).get(service, criteria), criteria, this.#context.random)
+    return firstByPolicy(this.#shortlists.get(service, criteria), criteria, this.#context.random)
   }
 
   /** See `Registry.shortlist`. */
   shortlist(service: string, criteria: SelectionWish): Shortlist<ServiceEndpoint> {
-    return this.#shortlistsFor(criteria).get(service, criteria)
-  }
-
-  #shortlistsFor({ major }: SelectionWish): ShortlistCache {
-    if (major === undefined) return this.#shortlists
-    let lists = this.#shortlistsByMajor.get(major)
-    if (lists !== undefined) return lists
-    if (this.#shortlistsByMajor.size >= MAJORS_MAX) this.#shortlistsByMajor.clear()
-    lists = new ShortlistCache(this.#view)
-    this.#shortlistsByMajor.set(major, lists)
-    return lists
+    return this.#shortlists.get(service, criteria)
   }
 
   /** See `ClusterView.announced`. */
@@ -99,7 +78,7 @@ export class InstanceSelector {
   }
 
   #filterNodes(service: string, criteria: SelectionWish, nodes: readonly string[]): readonly string[] {
-    if (!isFiltered(criteria) && criteria.major === undefined) return nodes
+    if (!isFiltered(criteria)) return nodes
     const listed = this.#view.index.of(service)
     return nodes.filter((node) => {
       const instance = listed.get(node)

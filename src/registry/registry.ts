@@ -44,6 +44,7 @@ export class Registry implements PayloadHandler {
   }
   readonly #own: OwnRecords
   readonly #view: ClusterView
+  readonly #withOtherMajor = new Set<string>()
   readonly #selector: InstanceSelector
   readonly #syncBytesMax: number
   readonly #drops: DropCounts = newDropCounts()
@@ -370,7 +371,12 @@ export class Registry implements PayloadHandler {
 
   /** Returns an instance whose major version differs from `major`. An instance is returned only once per service. */
   findOtherMajor(service: string, major: number): Instance | undefined {
-    return this.#selector.majorMismatches.find(service, major)
+    if (this.#withOtherMajor.has(service)) return undefined
+    const found = [...this.#view.index.of(service).values()].find(
+      (each) => each.version !== '' && !matches(each, { major }),
+    )
+    if (found !== undefined) this.#withOtherMajor.add(service)
+    return found
   }
 
   inspect(): RegistryInspection {

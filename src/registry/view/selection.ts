@@ -8,8 +8,8 @@ import satisfies from 'semver/functions/satisfies.js'
 import { RpcError, unreachable } from '../../base/errors.js'
 import { type Random, randomInt, shuffle } from '../../base/random.js'
 import type { SelectionPolicy } from '../../base/service-types.js'
+import { isCompatible } from '../../base/versions.js'
 import type { Instance } from '../records/record.js'
-import { majorOf } from './major-mismatch.js'
 
 /** A caller's filters and ordering preferences. */
 export interface SelectionWish {
@@ -21,6 +21,8 @@ export interface SelectionWish {
   readonly version?: string | undefined
   /** Only instances of this major version. */
   readonly major?: number | undefined
+  /** @internal Only instances that are compatible with this version of the contract. It is never set with `major`. */
+  readonly compatibleWith?: string | undefined
   readonly method?: string | undefined
   readonly where?: ((instance: Instance) => boolean) | undefined
   /** Only instances of this zone. */
@@ -104,7 +106,7 @@ export function shortlist(
   return { service: instances[0]?.service ?? '', local, healthy, suspected, withoutMethod }
 }
 
-/** Returns a value that is equal for criteria that give the same shortlist, apart from `method`, `major` and `where`. */
+/** Returns a value that is equal for criteria that give the same shortlist, apart from `method`, `where` and the contract's version. */
 export function shortlistKey(criteria: SelectionWish): number | string {
   const { version, inZone } = criteria
   const policy = policyOf(criteria)
@@ -167,15 +169,16 @@ function policyOf({ policy, key }: SelectionWish): SelectionPolicy | undefined {
   return policy ?? (key === undefined ? undefined : 'key')
 }
 
-/** True if the call has filters of its own. */
-export function isFiltered({ version, where, inZone }: SelectionWish): boolean {
-  return version !== undefined || where !== undefined || inZone !== undefined
+/** True if the criteria can exclude an instance. */
+export function isFiltered({ version, major, compatibleWith, where, inZone }: SelectionWish): boolean {
+  return (version ?? major ?? compatibleWith ?? where ?? inZone) !== undefined
 }
 
-/** True if the instance passes the filters `version`, `major`, `where` and `inZone`. */
-export function matches(instance: Instance, { version, major, where, inZone }: SelectionWish): boolean {
+/** True if the instance passes all filters. */
+export function matches(instance: Instance, { version, major, compatibleWith, where, inZone }: SelectionWish): boolean {
   if (inZone !== undefined && instance.zone !== inZone) return false
-  if (major !== undefined && majorOf(instance.version) !== major) return false
+  if (major !== undefined && Number.parseInt(instance.version, 10) !== major) return false
+  if (compatibleWith !== undefined && !isCompatible(instance.version, compatibleWith)) return false
   if (version !== undefined && !satisfies(instance.version, version)) return false
   return where === undefined || isAccepted(instance, where)
 }
@@ -200,7 +203,7 @@ export function isAccepted(instance: Instance, where: (instance: Instance) => bo
 }
 
 function filtered(instances: readonly Instance[], criteria: SelectionWish): readonly Instance[] {
-  if (!isFiltered(criteria) && criteria.major === undefined) return instances
+  if (!isFiltered(criteria)) return instances
   const { version: range, ...otherFilters } = criteria
   // A range check is slow, and even many instances have only a few versions.
   const versions = new Set(instances.map(({ version }) => version))

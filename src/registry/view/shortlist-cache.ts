@@ -27,8 +27,8 @@ interface CachedList extends Shortlist<ListedEndpoint> {
 interface CacheEntry {
   readonly service: string
   readonly method: string | undefined
-  /** By `shortlistKey`. */
-  readonly lists: Map<number | string, CachedList>
+  /** By the version that the caller's contract needs, and then by `shortlistKey`. */
+  readonly lists: Map<number | string | undefined, Map<number | string, CachedList>>
   /** The method's contract options: `null` if none are announced, and `undefined` if they have not been looked up. */
   announced: AnnouncedMethod | null | undefined
 }
@@ -69,12 +69,13 @@ export class ShortlistCache {
   #cached(service: string, criteria: SelectionWish): CachedList {
     const { lists } = this.#entry(service, criteria.method)
     const key = shortlistKey(criteria)
-    let list = lists.get(key)
+    const needed = criteria.compatibleWith ?? criteria.major
+    let list = lists.get(needed)?.get(key)
     if (list === undefined) {
       // An instance with weight 0 gets only the calls that name it in `nodes`, and those calls use no shortlist.
       const callable = [...this.#view.index.of(service).values()].filter(({ weight }) => weight > 0)
       list = this.#build(service, callable, { ...criteria, where: undefined })
-      lists.set(key, list)
+      lists.set(needed, (lists.get(needed) ?? new Map()).set(key, list))
       this.#listCount++
       this.#instanceCount += list.healthy.length + list.suspected.length + list.withoutMethod.length
     }

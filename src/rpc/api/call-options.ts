@@ -30,7 +30,7 @@ import type { ReplyMetadata } from '../wire/reply-metadata.js'
 import type { Selection } from './directory.js'
 
 /** The options that every calling function accepts. */
-export interface CallOptions extends Omit<Selection, 'major'> {
+export interface CallOptions extends Omit<Selection, 'major' | 'contract'> {
   /**
    * The timeout of the whole call in milliseconds, including all attempts and retries. The default is the method's
    * timeout in the contract. If the method has none, the default is 15,000 for stubs and `remote`, and 30,000
@@ -363,6 +363,7 @@ export function selectionOf(options: CallOptions, defaults: Selection | undefine
     localFirst: localFirst ?? (key === undefined ? defaults?.localFirst : undefined),
     zone,
     major: version === undefined ? defaults?.major : undefined,
+    contract: version === undefined ? defaults?.contract : undefined,
   }
 }
 

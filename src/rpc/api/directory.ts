@@ -102,6 +102,8 @@ export interface Selection {
   readonly zone?: 'any' | 'only' | undefined
   /** The major version of the caller's contract. It is set only if the call has no `version` option. */
   readonly major?: number | undefined
+  /** @internal The version of the caller's contract and its option `versions`. It is set whenever `major` is. */
+  readonly contract?: { readonly version: string; readonly versions: 'compatible' | undefined } | undefined
 }
 
 /** The instances of a call in groups, each in any order. */
@@ -155,6 +157,10 @@ export interface Directory {
    * Returns `undefined` if any instance announces none.
    */
   announced?(service: string, method: string): AnnouncedMethod | undefined
+  /** @internal The option `versions` of the node, for error messages. */
+  readonly versions?: string
+  /** @internal An attempt goes to an instance whose version differs from `needed`, the version of the caller's contract. */
+  handleOtherVersion?(service: string, needed: string, candidate: Candidate): void
 }
 
 /**

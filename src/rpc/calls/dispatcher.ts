@@ -57,7 +57,7 @@ export class Dispatcher {
     return Promise.all(
       rounds.allNodes(call).map(async ([node, listed]): Promise<NodeResult> => {
         counter.calls++
-        const alone = { ...call, selection: { nodes: [node] } }
+        const alone = { ...call, selection: { nodes: [node], contract: call.selection.contract } }
         try {
           const value = await rounds.over(listed, alone, (error) => this.#continue(alone, counter, undefined, error))
           return { node, ok: true, value }

@@ -1,4 +1,5 @@
 import { RpcError } from '../../base/errors.js'
+import { incompatibilityOf, listVersions } from '../../base/versions.js'
 import type { Directory, Selection } from '../api/directory.js'
 import type { Call } from './call.js'
 
@@ -21,15 +22,21 @@ export function noInstances(call: Call, directory: Directory, now: number): RpcE
     return new RpcError('NO_INSTANCES', message, { executed: 'no' })
   }
   const whyAlone = selection.nodes === undefined ? directory.whyAlone?.() : undefined
-  const hint = otherMajorHint(name, selection, directory, now) ?? whyAlone ?? suggestedFix(selection)
-  return new RpcError('NO_INSTANCES', `${missing(name, selection)}; ${hint}`, { executed: 'no' })
+  const message =
+    versionProblem(name, selection, directory, now) ??
+    `${missing(name, selection)}; ${whyAlone ?? suggestedFix(selection)}`
+  return new RpcError('NO_INSTANCES', message, { executed: 'no' })
 }
 
-/** A hint about the option `versions`, but only if that option is what excluded the running instances. */
-function otherMajorHint(service: string, selection: Selection, directory: Directory, now: number): string | undefined {
-  const { major, ...anyMajor } = selection
-  if (major === undefined || directory.candidates(service, undefined, anyMajor, now).length === 0) return undefined
-  return `only other major versions are running, and this node has versions: 'major', so the contract needs major version ${major}`
+/** Names the needed and the running versions, but only if the option `versions` is what excluded the instances. */
+function versionProblem(service: string, selection: Selection, directory: Directory, now: number): string | undefined {
+  const { major, contract, ...anyVersion } = selection
+  if (contract === undefined) return undefined
+  const running = directory.candidates(service, undefined, anyVersion, now).flatMap(({ version }) => version ?? [])
+  if (running.length === 0) return undefined
+  if ((contract.versions ?? directory.versions) === 'compatible')
+    return incompatibilityOf(service, contract.version, running)
+  return `no running instance of '${service}' has major version ${major}, which versions: 'major' requires; the instances have ${listVersions(running)}`
 }
 
 function missing(service: string, { nodes, version, where, zone }: Selection): string {

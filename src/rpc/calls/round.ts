@@ -39,7 +39,13 @@ export class Rounds {
   readonly #failover: FailoverOptions
 
   constructor(options: RoundsOptions) {
-    const { attempt, clock, budget, aborts } = options
+    const { directory, clock, budget, aborts } = options
+    const attempt: Attempt = (candidate, request, at) => {
+      const needed = request.selection?.contract?.version
+      if (needed !== undefined && needed !== candidate.version)
+        directory.handleOtherVersion?.(request.service, needed, candidate)
+      return options.attempt(candidate, request, at)
+    }
     const now = clock.monotonicMs
     this.#options = options
     this.#attempt = attempt

@@ -49,7 +49,7 @@ describe("with versions: 'major'", () => {
     const { web, faults } = await scene('major')
     expect(await reached(web, V1)).toEqual(['1.4.0'])
     expect(await reached(web, V2)).toEqual(['2.0.0'])
-    expect(faults).toEqual([])
+    expect(faults).toMatchObject([{ reason: 'older-provider' }])
   })
 
   it('NO_INSTANCES does not mention the option versions when that option excluded no instance', async () => {
@@ -72,13 +72,14 @@ describe("with versions: 'major'", () => {
 })
 
 describe('without the option versions', () => {
-  it('a contract reaches all versions, and one fault reports the mismatch', async () => {
+  it('a contract reaches all versions, and one fault reports each kind of mismatch', async () => {
     const { web, faults } = await scene()
     expect(await reached(web, V1)).toEqual(['1.4.0', '2.0.0'])
     await reached(web, V2)
     await net.advance(1_000)
     expect(faults).toMatchObject([
       { code: 'OTHER_MAJOR', message: expect.stringContaining("version 2.0.0 on 'shop-2.0.0'") },
+      { reason: 'older-provider' },
     ])
   })
 
@@ -90,7 +91,7 @@ describe('without the option versions', () => {
     expect(faults).toEqual([])
   })
 
-  it('a value other than any or major is rejected', async () => {
+  it('an unknown value is rejected', async () => {
     net = createTestNetwork()
     expect(await rejection(net.node({ versions: 'minor' as 'major' }))).toMatchObject({ code: 'INVALID_OPTION' })
   })

@@ -1,0 +1,130 @@
+/** Routing by `versions: 'compatible'`, and the warning that replaces it by default. */
+import { afterEach, describe, expect, it } from 'vitest'
+import { isCompatible } from '../../../../src/base/versions.js'
+import { createGateway } from '../../../../src/http/index.js'
+import { defineService, method, type NodeOptions, stream } from '../../../../src/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { rejection } from '../../../support/test-nodes.js'
+
+const contract = (version: string, versions?: 'compatible') =>
+  defineService(
+    'users',
+    { version, versions },
+    { get: method<[], string>({ http: 'GET /user' }), all: stream<[], string>() },
+  )
+
+let net: TestNetwork
+afterEach(() => net?.close())
+
+async function provide(version: string) {
+  const node = await net.node({ name: `users-${version}` })
+  await node.provide(contract(version), {
+    get: () => version,
+    async *all() {
+      yield version
+    },
+  })
+  await net.settled()
+  return node
+}
+
+async function scene(provided: string[], options: Pick<NodeOptions, 'versions'> = {}) {
+  net = createTestNetwork({ seed: 3 })
+  const web = await net.node({ name: 'web', ...options })
+  const faults: unknown[] = []
+  web.on('fault', (error) => faults.push(error))
+  for (const version of provided) await provide(version)
+  async function reached(users: ReturnType<typeof contract>) {
+    const gateway = createGateway(web, [users])
+    const answers = new Set<unknown>()
+    for (let i = 0; i < 20; i++) {
+      answers.add(await web.stub(users).get())
+      answers.add(await web.stub(users, { key: `${i}` }).get())
+      answers.add(await web.callCb(users, 'get', [], { policy: 'round-robin', hedge: 50 }))
+      for await (const item of web.stub(users).all()) answers.add(item)
+      answers.add(await (await net.run(gateway.fetch(new Request('http://localhost/user')))).json())
+    }
+    for (const result of await web.callCbAll(users, 'get', [])) answers.add(result.ok && result.value)
+    await net.advance(100)
+    return [...answers].sort()
+  }
+  return { web, faults, reached }
+}
+
+it.each([
+  ['1.2.0', '1.2.7', true],
+  ['1.10.0', '1.9.0', true],
+  ['1.1.9', '1.2.0', false],
+  ['2.2.0', '1.2.0', false],
+  ['0.2.4', '0.2.3', true],
+  ['0.2.2', '0.2.3', false],
+  ['0.3.0', '0.2.3', false],
+  ['0.0.4', '0.0.3', false],
+  ['v1.3.0-canary.1+abc', '1.2.0', true],
+  ['', '1.0.0', false],
+])("a provider with version '%s' is compatible with a caller of %s: %s", (provided, needed, expected) => {
+  expect(isCompatible(provided, needed)).toBe(expected)
+})
+
+describe.each([
+  ['the node', { versions: 'compatible' }, undefined],
+  ['the contract', { versions: 'any' }, 'compatible'],
+] as const)("with versions: 'compatible' in %s", (_where, options, versions) => {
+  it('stubs, streams and the gateway reach only compatible instances', async () => {
+    const { reached, faults } = await scene(['1.0.0', '1.1.0', '1.2.0', '2.1.0'], options)
+    expect(await reached(contract('1.1.5', versions))).toEqual(['1.1.0', '1.2.0'])
+    expect(await reached(contract('2.0.0', versions))).toEqual(['2.1.0'])
+    expect(faults).toEqual([])
+  })
+
+  it('the error names both versions if no instance qualifies, and a version range overrides the rule', async () => {
+    const { web } = await scene(['1.0.0'], options)
+    const users = web.stub(contract('1.1.0', versions))
+    const expected = { code: 'NO_INSTANCES', executed: 'no', message: expect.stringMatching(/1\.1\.0.*1\.0\.0/) }
+    expect(await rejection(net.run(users.get()))).toMatchObject(expected)
+    expect(await rejection(net.run(users.$with({ nodes: ['users-1.0.0'] }).get()))).toMatchObject(expected)
+    expect(await users.$with({ version: '1' }).get()).toBe('1.0.0')
+  })
+
+  it('waitForServices counts only compatible instances', async () => {
+    const { web } = await scene(['1.0.0', '1.1.0'], options)
+    const users = contract('1.1.0', versions)
+    await web.waitForServices(['users'], { min: 2, timeout: 0 })
+    expect(await rejection(net.run(web.waitForServices([users], { min: 2 })))).toMatchObject({
+      code: 'WAIT_TIMEOUT',
+      message: expect.stringMatching(/1\.1\.0.*1\.0\.0/),
+    })
+    const waiting = web.waitForServices([users], { min: 2 })
+    await provide('1.2.0')
+    await net.run(waiting)
+  })
+})
+
+it("a contract with versions: 'compatible' passes over an older instance in the caller's own node", async () => {
+  await scene(['1.1.0'])
+  const old = await provide('1.0.0')
+  expect(await old.stub(contract('1.1.0', 'compatible')).get()).toBe('1.1.0')
+})
+
+describe.each(['any', 'major'] as const)("with versions: '%s'", (versions) => {
+  it('calls reach an older minor version, and one fault names both versions', async () => {
+    const { reached, faults } = await scene(['1.0.0', '1.1.0'], { versions })
+    expect(await reached(contract('1.1.0'))).toEqual(['1.0.0', '1.1.0'])
+    expect(faults).toMatchObject([
+      { code: 'CONTRACT_MISMATCH', reason: 'older-provider', message: expect.stringMatching(/1\.1\.0.*1\.0\.0/) },
+    ])
+  })
+
+  it('newer providers, older patches and instances that no call reaches cause no fault', async () => {
+    const { web, reached, faults } = await scene(['1.0.0', '1.1.0'], { versions })
+    await web.stub(contract('1.1.0'), { where: ({ version }) => version === '1.1.0' }).get()
+    await reached(contract('1.0.3'))
+    expect(faults).toEqual([])
+  })
+
+  it('0.1 and 0.2 are reported as different major versions', async () => {
+    const { reached, faults } = await scene(['0.1.0'], { versions })
+    await reached(contract('0.2.0'))
+    expect(faults).toMatchObject([{ code: 'OTHER_MAJOR' }])
+  })
+})
