@@ -32,6 +32,7 @@ export interface FaultReasons {
     | `cast-${string}`
   readonly TLS_EXPIRES: 'cert' | 'ca' | 'crl'
   readonly CONTRACT_MISMATCH: 'older-provider' | 'event-version' | 'event-data'
+  readonly NOT_SENDABLE: 'local-only' | 'type-changes' | 'result-not-sent'
   readonly REMOTE: 'handler-bug' | 'one-way-failed' | 'event-failed' | 'invalid-result'
   readonly EVENT_LOST: 'not-delivered' | 'given-up' | 'socket-io-full' | 'socket-io-unsendable'
   readonly SERVICE_FAILED:

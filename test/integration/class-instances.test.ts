@@ -35,7 +35,7 @@ async function start(options: object = {}): Promise<{ readonly node: ShoalNode; 
   return { node, faults }
 }
 
-describe.each(CALL_WAYS)('an instance of a class, %s', (_way, nodeOptions, callOptions) => {
+describe.each(CALL_WAYS)('an instance of a class, %s', (way, nodeOptions, callOptions) => {
   it('reaches the caller if it has toJSON or if a schema converts it to a plain object', async () => {
     const { node, faults } = await start(nodeOptions)
     await node.provide('entities', { get: () => new Entity(), same: (entity: Entity) => entity })
@@ -50,7 +50,8 @@ describe.each(CALL_WAYS)('an instance of a class, %s', (_way, nodeOptions, callO
     expect(await node.callCb('entities', 'same', [[new Entity()]], callOptions)).toMatchObject([plain])
     expect(await node.callCb(Rows, 'get', [1], callOptions)).toStrictEqual(plain)
     for await (const item of node.streamCb(Rows, 'all', [], callOptions)) expect(item).toStrictEqual(plain)
-    expect(faults).toEqual([])
+    const changes = expect.stringContaining('is an instance of Entity, but would arrive as a plain object')
+    expect(faults).toEqual(way === 'local, by reference' ? [changes, changes] : [])
   })
 })
 

@@ -3,13 +3,11 @@
  * answer. A result that cannot be encoded, or that exceeds the caller's size limit, becomes an error with
  * `executed: 'yes'`.
  */
-import type { RemoteFailure, RpcError } from '../../base/errors.js'
-import { messageOf } from '../../base/names.js'
-import type { Outcome } from '../api/call-request.js'
+import { type RemoteFailure, RpcError } from '../../base/errors.js'
 import { closeStreams } from '../api/user-streams.js'
 import { codecForPeer, type PayloadCodec } from '../codec/codec.js'
 import { detailsToPayload, refusalToPayload, remoteFailureToPayload } from '../codec/remote-payload.js'
-import { ValueError } from '../codec/values.js'
+import { sendError } from '../codec/values.js'
 import { type ErrorHead, encodeErrorHead, encodeGoingAway } from '../wire/envelope.js'
 import { FrameKind, HEAD_BYTES } from '../wire/frame.js'
 import { encodeWelcome, type Welcome } from '../wire/hello.js'
@@ -55,11 +53,6 @@ export class ReplyWriter {
     this.#writer.closeFrame(mark)
   }
 
-  settle(id: number, outcome: Outcome): void {
-    if (outcome.ok) this.#result(id, outcome.value)
-    else this.error(id, outcome.error, outcome.error.remote)
-  }
-
   error(id: number, head: ErrorHead & ErrorFields, remote: RemoteFailure | undefined): void {
     const payload = this.#errorPayload(head, remote)
     const mark = this.#writer.openFrame(FrameKind.error, id, payload.length)
@@ -74,33 +67,21 @@ export class ReplyWriter {
     return detailsToPayload(this.#codec, { limit, reason }, bytesMax)
   }
 
-  #result(id: number, value: unknown): void {
+  /** Writes a result, or writes nothing and returns the error to send instead. */
+  result(id: number, value: unknown): RpcError | undefined {
     let payload: Uint8Array
     try {
       payload = codecForPeer(this.#codec, this.#writer.sendsBundles).encode(value, 'result')
     } catch (error) {
       closeStreams(value)
-      this.#encodingFailed(id, error)
-      return
+      return sendError(error)
     }
     if (HEAD_BYTES + payload.length > this.frameBytesMax) {
-      this.#tooLarge(
-        id,
-        `the result is ${payload.length} bytes, but the caller accepts at most ${this.frameBytesMax}: return less data, or use a stream`,
-      )
-      return
+      const message = `the result is ${payload.length} bytes, but the caller accepts at most ${this.frameBytesMax}: return less data, or use a stream`
+      return new RpcError('TOO_LARGE', message, { executed: 'yes' })
     }
     const mark = this.#writer.openFrame(FrameKind.reply, id, payload.length)
     this.#writer.closeWith(mark, payload)
-  }
-
-  #encodingFailed(id: number, error: unknown): void {
-    const message = messageOf(error, 'the result cannot be sent')
-    if (error instanceof ValueError && error.tooLarge) this.#tooLarge(id, message)
-    else this.error(id, { code: 'REMOTE', executed: 'yes', message }, { name: 'ValueError', message })
-  }
-
-  #tooLarge(id: number, message: string): void {
-    this.error(id, { code: 'TOO_LARGE', executed: 'yes', message }, undefined)
+    return undefined
   }
 }

@@ -8,6 +8,7 @@ import { ErrorPlaces, type UnexpectedError } from '../../base/error-places.js'
 import { withoutStack } from '../../base/error-values.js'
 import { declaredCode, isRpcError, RpcError } from '../../base/errors.js'
 import type { FaultReasons } from '../../base/fault-reasons.js'
+import { createFault } from '../../base/faults.js'
 import { describe } from '../../base/names.js'
 import { whenSettled } from '../../base/promises.js'
 import { TokenBucket } from '../../base/token-bucket.js'
@@ -103,6 +104,12 @@ export class HandlerRunner {
     return { ok: false, error }
   }
 
+  /** Reports a result or a stream item that cannot be serialized or is too large. */
+  reportNotSent(call: IncomingCall, error: RpcError): void {
+    const message = `${nameOf(call)} ran, but its caller '${call.caller.node}' receives an error: ${error.message}`
+    this.#options.onFault?.(createFault('NOT_SENDABLE', 'result-not-sent', message))
+  }
+
   /** Returns `undefined` if the failure is not a fault. */
   #faultReason(call: IncomingCall, thrown: unknown): FaultReasons['REMOTE'] | undefined {
     if (call.cast) return call.eventHandler === undefined ? 'one-way-failed' : 'event-failed'
@@ -149,7 +156,10 @@ export class HandlerRunner {
       const message = `${nameOf(call)} on '${node}' must return a stream, got ${describe(items)}`
       throw this.#asOwnError(call, new RpcError('REMOTE', message, { executed: 'yes', node }))
     }
-    const sink = new HandlerSink(call, output, (error) => this.#asOwnError(call, error))
+    const sink = new HandlerSink(call, output, (error) => {
+      this.reportNotSent(call, error)
+      return this.#asOwnError(call, error)
+    })
     const schema = schemas?.output
     const refuse = (problem: Problem): Error => this.#invalidResult(call, 'an item', problem)
     const check = schema === undefined ? undefined : (item: unknown) => checkItem(schema, item, refuse)

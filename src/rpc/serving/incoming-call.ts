@@ -22,6 +22,8 @@ import { DrainNotifier, type DrainSignal } from './drain-signal.js'
 import type { AnyFunction } from './methods.js'
 import type { CallableService } from './provided.js'
 
+export type Success = Extract<Outcome, { ok: true }>
+
 /** The origin of a call: a connection, a local caller or an event. Its functions must not throw. */
 export interface CallSource {
   /** The slots that the caller uses. Without them, the fair share of the caller is not enforced. */
@@ -30,6 +32,8 @@ export interface CallSource {
   readonly share?: LoopShare | undefined
   /** For the delivery of an event: the function that runs instead of a method. Such a call is not authorized again. */
   readonly eventHandler?: AnyFunction | undefined
+  /** Serializes a result before the outcome is recorded. Returns a failure if the result cannot be sent. */
+  passResult?(call: IncomingCall, result: Success): Outcome
   /**
    * Receives the outcome exactly once, possibly long after `end`. It must remove the call from the list of deadlines.
    */
@@ -52,6 +56,8 @@ export interface CallOwner {
   ended(call: IncomingCall, reason: CancelReason): void
   /** The call has reached the time limit for waiting in a queue, or for running on after it was cancelled. */
   overdue(call: IncomingCall): void
+  /** The handler has succeeded, but its result cannot be sent. */
+  resultNotSent(call: IncomingCall, error: RpcError): void
 }
 
 /** The share of the event loop that belongs to the connection of a call. */
@@ -271,12 +277,14 @@ export class IncomingCall implements MiddlewareContext, ParentCall, Expiring {
   }
 
   /** Delivers the outcome to the source. Later outcomes are discarded. */
-  settle(outcome: Outcome): void {
+  settle(given: Outcome): void {
     if (this.#isSettled) {
-      if (outcome.ok) closeStreams(outcome.value)
+      if (given.ok) closeStreams(given.value)
       return
     }
     this.#isSettled = true
+    const outcome = given.ok ? (this.source.passResult?.(this, given) ?? given) : given
+    if (given.ok && !outcome.ok) this.holder?.resultNotSent(this, outcome.error)
     if (this.watcher === undefined) this.source.settled(this, outcome)
     else this.watcher(outcome, () => this.source.settled(this, outcome))
   }

@@ -6,8 +6,7 @@
 import { AbortWatch } from '../../base/abort-watch.js'
 import { type Clock, systemClock } from '../../base/clock.js'
 import type { Deadlines } from '../../base/deadlines.js'
-import { type CallErrorCode, RpcError, ShoalError } from '../../base/errors.js'
-import { messageOf } from '../../base/names.js'
+import { type CallErrorCode, RpcError, type ShoalError } from '../../base/errors.js'
 import { callError, rejectCall } from '../api/call-failure.js'
 import {
   type Attempt,
@@ -15,7 +14,6 @@ import {
   type Cancellable,
   type CancelReason,
   deliverReplyMetadata,
-  nameOf,
   type Outcome,
   withdrawReplyMetadata,
 } from '../api/call-request.js'
@@ -25,8 +23,9 @@ import { type PayloadCodec, PlainCodec } from '../codec/codec.js'
 import type { CallerIdentity } from '../wire/hello.js'
 import type { ReplyMetadata } from '../wire/reply-metadata.js'
 import { CallerSlots } from './capacity.js'
-import { type CallServer, type CallSource, IncomingCall } from './incoming-call.js'
+import { type CallServer, type CallSource, IncomingCall, type Success } from './incoming-call.js'
 import { LocalCopy, LocalStreams } from './local-streams.js'
+import { SerializabilityCheck } from './serializability-check.js'
 
 /** How values are passed between caller and handler in the same process. */
 export type LocalPassing = 'reference' | 'clone'
@@ -132,21 +131,26 @@ export class LocalCalls {
     parent?.nested.delete(call)
   }
 
-  /**
-   * Records that the call has ended for its caller, and returns the outcome to deliver, which is copied if necessary.
-   */
+  /** Copies a result if necessary. */
+  passResult({ request, incoming }: LocalCall, result: Success): Outcome {
+    if (this.#copy === undefined || request.cast || incoming.isAnswered) return result
+    return this.#copy.result(request, result.value)
+  }
+
+  /** Records that the call has ended for its caller, and returns the outcome. An error is copied if necessary. */
   conclude(call: LocalCall, outcome: Outcome): Outcome {
     call.pendingAtEnd = call.candidate.load?.pending
     this.release(call)
     const error = outcome.ok ? undefined : outcome.error
     call.candidate.load?.ended(call, error, this.#now)
     this.#options.onOutcome?.(call.request, call.candidate, error)
-    return this.#copy?.outcome(call.request, outcome) ?? outcome
+    return error === undefined ? outcome : (this.#copy?.failure(error) ?? outcome)
   }
 
   /** The callee has finished with the call. */
   settled(call: LocalCall, outcome: Outcome): void {
     if (outcome.ok) this.#check?.verify(call.incoming, call.request, outcome.value, 'result')
+    else if (!call.request.cast) this.#check?.verifyOccasional(call.incoming, outcome.error.remote?.data, 'error.data')
     if (call.request.cast) this.release(call)
     this.#options.deadlines.remove(call.incoming)
   }
@@ -166,6 +170,7 @@ export class LocalCalls {
         call.request.begunAt = this.#now()
         call.begin()
       },
+      onInputBegun: (item) => this.#check?.verifyOccasional(call.incoming, item, 'input item'),
       onInputFailed: (error) => call.fail(error),
     })
     call.streams = streams
@@ -254,6 +259,10 @@ class LocalCall implements CallSource, Cancellable, MeasuredCall {
     return Promise.resolve(outcome?.value)
   }
 
+  passResult(_incoming: IncomingCall, result: Success): Outcome {
+    return this.#calls.passResult(this, result)
+  }
+
   settled(incoming: IncomingCall, outcome: Outcome): void {
     this.#calls.settled(this, outcome)
     if (this.request.cast) this.#oneWaySettled(outcome)
@@ -330,50 +339,5 @@ class LocalCall implements CallSource, Cancellable, MeasuredCall {
       this.#calls.reportOneWayLost(callError(this.request, outcome.error))
       this.request.onRefused?.(outcome.error)
     } else this.#outcome = outcome
-  }
-}
-
-/** Several calls of each method are checked, because the first results may be empty. */
-const CALLS_CHECKED = 10
-/** Bounds the table, because a service that is a Proxy has a method for any name. */
-const METHODS_MAX = 1_024
-
-/**
- * Checks that the values of the first local calls to each method are serializable. A class instance, for example, works
- * by reference but is rejected by the codec. The check reports this before caller and service are deployed separately.
- */
-class SerializabilityCheck {
-  readonly #codec: PayloadCodec
-  readonly #onFault: (error: ShoalError) => void
-  /**
-   * The handler that most recently needed no check. Comparing with it is cheaper than a lookup in `checkedLocalCalls`.
-   */
-  #skippedHandler: unknown
-
-  constructor(codec: PayloadCodec, onFault: (error: ShoalError) => void) {
-    this.#codec = codec
-    this.#onFault = onFault
-  }
-
-  /** `root` names the answer in the message: `result`, or `item` for the first item of a stream. */
-  verify(call: IncomingCall, request: CallRequest, answer: unknown, root: string): void {
-    if (call.handler === this.#skippedHandler) return
-    const checked = call.provided?.checkedLocalCalls
-    if (checked === undefined) return
-    const count = checked.get(request.method) ?? 0
-    if (count === CALLS_CHECKED || (count === 0 && checked.size === METHODS_MAX)) {
-      this.#skippedHandler = call.handler
-      return
-    }
-    checked.set(request.method, count + 1)
-    try {
-      this.#codec.encode(request.args, 'args')
-      this.#codec.encode(answer, root)
-    } catch (error) {
-      checked.set(request.method, CALLS_CHECKED)
-      const why = messageOf(error, 'a value cannot be sent')
-      const message = `${nameOf(request)} works only within this process, and would fail from another node: ${why}`
-      this.#onFault(new ShoalError('NOT_SENDABLE', message))
-    }
   }
 }

@@ -3,16 +3,15 @@
  * With `local: 'clone'`, values are copied through the network codec, so they are changed or rejected exactly as in a
  * remote call.
  */
-import { type CallErrorCode, type RemoteFailure, RpcError } from '../../base/errors.js'
+import { RpcError } from '../../base/errors.js'
 import { messageOf } from '../../base/names.js'
 import { type CallRequest, type ItemSink, nameOf, type Outcome } from '../api/call-request.js'
 import { closeStreams, inputFailure } from '../api/user-streams.js'
 import type { PayloadCodec } from '../codec/codec.js'
 import { remoteFailureFromPayload, remoteFailureToPayload } from '../codec/remote-payload.js'
-import { ValueError } from '../codec/values.js'
+import { sendError, ValueError } from '../codec/values.js'
 import { BinaryCopy } from '../streams/binary-copy.js'
 import { ItemPump } from '../streams/item-pump.js'
-import { itemError } from '../streams/item-sender.js'
 import { ReceivedItems } from '../streams/received-items.js'
 import { windowFor } from '../streams/stream-window.js'
 import type { Credit } from '../wire/envelope.js'
@@ -32,6 +31,7 @@ export interface LocalStreamsOptions {
   /** Resolves in the next turn of the event loop. */
   readonly nextTurn: () => Promise<void>
   readonly onBegun: (item: unknown) => void
+  readonly onInputBegun: (item: unknown) => void
   readonly onInputFailed: (error: RpcError) => void
 }
 
@@ -46,10 +46,9 @@ export class LocalStreams {
   constructor(request: CallRequest, options: LocalStreamsOptions) {
     this.#request = request
     this.#options = options
-    const { copy, nextTurn } = options
+    const { copy, nextTurn, onInputBegun } = options
     if (request.stream === true) {
-      const onItem = (item: unknown): void => {
-        if (this.#hasBegun) return
+      const onBegun = (item: unknown): void => {
         this.#hasBegun = true
         options.onBegun(item)
       }
@@ -58,7 +57,7 @@ export class LocalStreams {
         nextTurn,
         window: request.window,
         isGranted: true,
-        onItem,
+        onBegun,
         onWanted: () => {},
         onUnwanted: () => {},
       })
@@ -67,7 +66,7 @@ export class LocalStreams {
     if (input !== undefined) {
       const onWanted = (): void => input.inContext(() => this.#readInput())
       const onUnwanted = (): void => this.#pump?.stop()
-      this.#input = new LocalPipe({ copy, nextTurn, isGranted: false, onItem: () => {}, onWanted, onUnwanted })
+      this.#input = new LocalPipe({ copy, nextTurn, isGranted: false, onBegun: onInputBegun, onWanted, onUnwanted })
     }
   }
 
@@ -115,7 +114,8 @@ interface LocalPipeOptions {
   readonly nextTurn: () => Promise<void>
   readonly window?: number | undefined
   readonly isGranted: boolean
-  readonly onItem: (item: unknown) => void
+  /** Receives the first item. */
+  readonly onBegun: (item: unknown) => void
   /** Called when the reader grants credit. */
   readonly onWanted: () => void
   readonly onUnwanted: () => void
@@ -128,6 +128,7 @@ class LocalPipe implements ItemSink {
   #items = 0
   #bytes = 0
   #inTurn = 0
+  #hasBegun = false
   isClosed = false
   #wake: () => void = () => {}
 
@@ -165,13 +166,15 @@ class LocalPipe implements ItemSink {
 
   send(item: unknown): void {
     if (this.isClosed) return
-    const { copy, onItem } = this.#options
+    const { copy, onBegun } = this.#options
     const { value, bytes } = copy?.item(item) ?? byReference(item)
     this.#inTurn++
     this.#items--
     this.#bytes -= bytes
     this.reader.push(value, bytes)
-    onItem(value)
+    if (this.#hasBegun) return
+    this.#hasBegun = true
+    onBegun(value)
   }
 
   end(error: RpcError | undefined): void {
@@ -220,7 +223,7 @@ export class LocalCopy {
       return this.#copy(request.args, 'args') as readonly unknown[]
     } catch (error) {
       closeStreams(request.args)
-      const code = isTooLarge(error) ? 'TOO_LARGE' : 'INVALID_ARGUMENT'
+      const code = error instanceof ValueError && error.tooLarge ? 'TOO_LARGE' : 'INVALID_ARGUMENT'
       const message = `the arguments of ${nameOf(request)} cannot be sent: ${messageOf(error, 'they cannot be copied')}`
       throw new RpcError(code, message, { executed: 'no', node: this.#node, cause: error })
     }
@@ -233,21 +236,18 @@ export class LocalCopy {
       return { value: this.#codec.decode(bytes), bytes: bytes.length }
     } catch (error) {
       closeStreams(item)
-      throw itemError(error)
+      throw sendError(error)
     }
   }
 
   /** Copies the result. If that fails, the call fails, although it has run. */
-  outcome(request: CallRequest, outcome: Outcome): Outcome {
-    if (!outcome.ok) return this.#failure(outcome.error)
+  result(request: CallRequest, value: unknown): Outcome {
     try {
-      return { ok: true, value: this.#copy(outcome.value, 'result') }
+      return { ok: true, value: this.#copy(value, 'result') }
     } catch (error) {
-      closeStreams(outcome.value)
+      closeStreams(value)
       const message = `the result of ${nameOf(request)} cannot be sent: ${messageOf(error, 'it cannot be copied')}`
-      return isTooLarge(error)
-        ? this.#failed('TOO_LARGE', message)
-        : this.#failed('REMOTE', message, { name: 'ValueError', message })
+      return { ok: false, error: sendError(error, message, this.#node) }
     }
   }
 
@@ -263,19 +263,11 @@ export class LocalCopy {
   }
 
   /** An error can carry data of the handler, which has to be copied as well. */
-  #failure(error: RpcError): Outcome {
+  failure(error: RpcError): Outcome {
     if (error.remote?.data === undefined) return { ok: false, error }
     const bytes = remoteFailureToPayload(this.#codec, error.remote, FRAME_BYTES_MAX)
     const { code, message, executed, node } = error
     const remote = remoteFailureFromPayload(this.#codec, bytes)
     return { ok: false, error: new RpcError(code, message, { executed, node, remote }) }
   }
-
-  #failed(code: CallErrorCode, message: string, remote?: RemoteFailure): Outcome {
-    return { ok: false, error: new RpcError(code, message, { executed: 'yes', node: this.#node, remote }) }
-  }
-}
-
-function isTooLarge(error: unknown): boolean {
-  return error instanceof ValueError && error.tooLarge
 }

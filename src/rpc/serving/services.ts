@@ -245,6 +245,11 @@ export class Services implements ServiceTable, CallServer, CallOwner {
     call.settle(outcome)
   }
 
+  resultNotSent(call: IncomingCall, error: RpcError): void {
+    call.provided?.counter.addFailure(error)
+    this.#runner.reportNotSent(call, error)
+  }
+
   /** Frees the slot of a call whose handler has returned, unless `overdue` has already freed it. */
   #finish(call: IncomingCall, hasResult: boolean): void {
     call.finish()

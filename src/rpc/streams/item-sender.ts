@@ -4,11 +4,10 @@
  * an error that ends the stream.
  */
 import { RpcError } from '../../base/errors.js'
-import { messageOf } from '../../base/names.js'
 import type { ItemSink } from '../api/call-request.js'
 import { closeStreams } from '../api/user-streams.js'
 import type { PayloadCodec } from '../codec/codec.js'
-import { ValueError } from '../codec/values.js'
+import { sendError } from '../codec/values.js'
 import type { Credit } from '../wire/envelope.js'
 import { FrameKind, HEAD_BYTES } from '../wire/frame.js'
 
@@ -101,17 +100,10 @@ export class ItemSender implements ItemSink {
       payload = outlet.forPeer(codec.encode(item, 'item'))
     } catch (error) {
       closeStreams(item)
-      throw itemError(error)
+      throw sendError(error)
     }
     if (HEAD_BYTES + payload.length <= frameBytesMax) return payload
     const message = `an item of the stream is ${payload.length} bytes, but the receiver accepts at most ${frameBytesMax}: send smaller items`
     throw new RpcError('TOO_LARGE', message, { executed: 'yes' })
   }
-}
-
-/** Converts what the codec threw for an item into the error that the user sees. */
-export function itemError(error: unknown): RpcError {
-  const message = messageOf(error, 'an item of the stream cannot be sent')
-  if (error instanceof ValueError && error.tooLarge) return new RpcError('TOO_LARGE', message, { executed: 'yes' })
-  return new RpcError('REMOTE', message, { executed: 'yes', remote: { name: 'ValueError', message } })
 }
