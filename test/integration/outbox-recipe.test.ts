@@ -33,7 +33,7 @@ describe.skipIf(!hasSqlite())('the transactional outbox of the guide', () => {
   const untilRows = (what: string, holds: (rows: Awaited<ReturnType<typeof outboxRows>>) => boolean) =>
     until(what, async () => holds(await outboxRows(db)), { every: 100 })
 
-  it('keeps a row while its handler runs, and publishes it again after the relay has crashed', async () => {
+  it('keeps a row while its handler runs, and publishes it again with its Date after the relay has crashed', async () => {
     const mailer = await cluster.start('mailer')
     const { opened, open } = gate()
     const received: unknown[] = []
@@ -50,7 +50,8 @@ describe.skipIf(!hasSqlite())('the transactional outbox of the guide', () => {
     await cluster.crash(relay)
     expect(await outboxRows(db)).toHaveLength(1)
     await until('the row is published again', () => received.length > 1)
-    expect(received.slice(0, 2)).toEqual([{ orderId: 'first' }, { orderId: 'first' }])
+    const order = { orderId: 'first', placedAt: new Date('2026-01-15T09:30:00Z') }
+    expect(received.slice(0, 2)).toEqual([order, order])
     open()
     await untilRows('the row is deleted', (rows) => rows.length === 0)
   })
@@ -69,6 +70,6 @@ describe.skipIf(!hasSqlite())('the transactional outbox of the guide', () => {
     await (await cluster.start('mailer')).subscribe('orders.placed', handler, { group: 'mailer' })
     await untilRows('a row is deleted', (rows) => rows.length < 2)
     expect([...sent]).toEqual(['good'])
-    expect(await outboxRows(db)).toMatchObject([{ data: '{"orderId":"broken"}' }])
+    expect(await outboxRows(db)).toMatchObject([{ data: expect.stringContaining('broken') }])
   })
 })
