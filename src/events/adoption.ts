@@ -7,6 +7,7 @@ import { invalidArgument } from '../base/errors.js'
 import { nameProblem } from '../base/names.js'
 import { mergeHeaders, type PayloadCodec } from '../rpc/index.js'
 import { RETRIES_MAX } from './announcement.js'
+import { tryParseStamp } from './contract-check.js'
 import { storedSizeOf } from './delivery.js'
 import { encodeData } from './event-data.js'
 import { eventNameProblem } from './event-name.js'
@@ -15,6 +16,7 @@ import type { DeliveryProgress, HeldEvents } from './held-events.js'
 /** The wire format of a held event, without its data. */
 export interface EventRecord extends DeliveryProgress {
   readonly event: string
+  readonly stamp?: unknown
   readonly id: string
   readonly group: string
   readonly retries: number
@@ -71,7 +73,7 @@ export class Adoption {
       const sent = { event, id, headers: allHeaders[index], timeout: undefined, localFirst, bytes, inContext }
       const size = storedSizeOf(sent)
       if (!held.hasCapacity(1, size)) return index
-      held.add({ ...sent, group, retries, size, waiter: undefined }, record)
+      held.add({ ...sent, stamp: tryParseStamp(record.stamp), group, retries, size, waiter: undefined }, record)
       this.count++
     }
     return records.length

@@ -4,6 +4,7 @@ import { isRpcError } from '../base/errors.js'
 import { messageOf } from '../base/names.js'
 import { currentCall, detached, mergeHeaders, type Rpc, tryHeadersBytes } from '../rpc/index.js'
 import { EVENTS_SERVICE } from './announcement.js'
+import type { ContractStamp } from './contract-check.js'
 
 /**
  * A call that waits for the handler has practically no timeout. The subscriber enforces its own deadline, and the call
@@ -18,6 +19,7 @@ const HEADER_OVERHEAD_BYTES = 64
 export interface PublishedEvent {
   readonly event: string
   readonly data: unknown
+  readonly stamp?: ContractStamp | undefined
   /** The event ID, which is the same for every subscriber and every redelivery. */
   readonly id: string
   readonly headers: Readonly<Record<string, string>> | undefined
@@ -61,11 +63,10 @@ export interface DeliveryOutcome {
  */
 export async function deliver(
   rpc: Pick<Rpc, 'callCb'>,
-  { event, data, id, headers, timeout }: PublishedEvent,
+  { event, data, stamp, id, headers, timeout }: PublishedEvent,
   { node, groups, retry }: { readonly node: string; readonly groups: readonly string[]; readonly retry?: number },
 ): Promise<DeliveryOutcome> {
-  // Spread syntax is avoided here because it doubles the processor time per event.
-  const args = retry === undefined ? [event, data, groups, id] : [event, data, groups, id, retry]
+  const args = [event, data, groups, id, retry ?? null, stamp ?? null]
   const options = { nodes: [node], headers, timeout: retry === undefined ? timeout : NO_TIMEOUT_MS }
   // The call is detached so that the event is delivered even if the call that published it is cancelled.
   const call = (): Promise<unknown> => rpc.callCb(EVENTS_SERVICE, 'deliver', args, options)

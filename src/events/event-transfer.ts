@@ -173,11 +173,12 @@ export class EventTransfer {
   }
 
   #recordOf(held: HeldEntry): EventRecord {
-    const { event, id, group, localFirst = true } = held
+    const { event, stamp = null, id, group, localFirst = true } = held
     // Nodes refuse counts above RETRIES_MAX. Lowering both counts alike keeps the number of remaining attempts.
     const excess = Math.max(0, held.retries - RETRIES_MAX)
     const counts = { retries: held.retries - excess, failures: held.failures - excess }
-    return { event, id, group, localFirst, headers: { ...headersOf(held) }, ...this.#held.progressOf(held), ...counts }
+    const headers = { ...headersOf(held) }
+    return { event, stamp, id, group, localFirst, headers, ...this.#held.progressOf(held), ...counts }
   }
 
   /** Returns the number with which the node replied, or 0 if the call failed. Records refusals and failures. */

@@ -4,16 +4,9 @@
  */
 import { invalidArgument } from '../base/errors.js'
 import { describe } from '../base/names.js'
-import {
-  type Contract,
-  type ContractEvent,
-  checkEventData,
-  type EndedWork,
-  isContract,
-  Load,
-  type Rpc,
-} from '../rpc/index.js'
+import { type Contract, type ContractEvent, type EndedWork, isContract, Load, type Rpc } from '../rpc/index.js'
 import { EVENTS_SERVICE } from './announcement.js'
+import { ContractCheck } from './contract-check.js'
 import type { DeadLetterHook } from './dead-letters.js'
 import { eventNameProblem, patternProblem } from './event-name.js'
 import {
@@ -100,12 +93,15 @@ export class Events {
   readonly #publisher: Publisher
   readonly #subscribers: Subscribers
   readonly #rpc: EventsParts['rpc']
+  readonly #onFault: EventsParts['onFault']
+  readonly #checks = new WeakMap<ContractEvent, ContractCheck>()
   #listener: EventListener | undefined
 
   constructor(parts: EventsParts) {
     this.#publishInSpan = parts.publishInSpan ?? ((_event, headers, send) => send(headers))
     this.#publisher = new Publisher(parts, (event, group) => this.#subscribers.hasMember(event, group))
     this.#rpc = parts.rpc
+    this.#onFault = parts.onFault
     this.#now = parts.clock.monotonicMs
     this.#timeoutMsMin = parts.timeoutMsMin ?? 0
     const { canAdopt, adopt } = this.#publisher.adoption
@@ -121,11 +117,18 @@ export class Events {
     return timeout > (options.timeout ?? 0) ? { ...options, timeout } : options
   }
 
+  #checkOf(event: ContractEvent): ContractCheck {
+    const check = this.#checks.get(event) ?? new ContractCheck(event, this.#rpc.codec, this.#now, this.#onFault)
+    this.#checks.set(event, check)
+    return check
+  }
+
   /** See `ShoalNode.publish`. */
   async publish(ref: EventRef, data: unknown, options: Partial<ReceiptOptions> = {}): Promise<number | Receipt> {
     const event = checkName(ref, eventNameProblem)
     checkPublish(options)
-    const checked = typeof ref === 'string' ? data : await checkEventData(ref, data)
+    const checked =
+      typeof ref === 'string' ? { data, stamp: [null, ''] as const } : await this.#checkOf(ref).prepare(data)
     const neededGroups = typeof ref === 'string' ? undefined : ref.groups
     // Waiting until new local subscribers are announced gets them the event even if `subscribe` was not awaited.
     const { announcing } = this.#subscribers
@@ -134,7 +137,8 @@ export class Events {
     const publishing = this.#publishInSpan(event, options.headers, (headers) =>
       this.#publisher.publish({
         event,
-        data: checked,
+        data: checked.data,
+        stamp: checked.stamp,
         neededGroups,
         options: { ...this.#withLongTimeout(options), headers },
       }),
@@ -202,7 +206,10 @@ export class Events {
     const handle = options.validate === true ? withValidation(ref, given) : given
     const run = { service: EVENTS_SERVICE, method: event, handler: handle, load: new Load() }
     const slots = new FairSlots(run.load, settings.maxInFlight, this.#now)
-    const subscriber = { pattern: event, ...run, ...settings, timeoutMs, slots }
+    // With `validate`, invalid data already fails the handler, so only the version is left to check.
+    const contractCheck =
+      typeof ref === 'string' ? undefined : this.#checkOf(options.validate ? { ...ref, input: undefined } : ref)
+    const subscriber = { pattern: event, ...run, ...settings, timeoutMs, slots, contractCheck }
     await this.#subscribers.add(subscriber)
     const stop = (): Promise<void> => this.#subscribers.stop(subscriber)
     return { event, group: options.group, stop, [Symbol.asyncDispose]: stop }

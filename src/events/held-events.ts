@@ -406,9 +406,10 @@ export class HeldEvents {
 
 /** The fields are listed one by one, because an object spread is several times slower. */
 function entryOf(given: HeldEvent, progress: DeliveryProgress | undefined): HeldEntry {
-  const { event, id, headers, timeout, localFirst, group, retries, bytes, size, inContext, waiter } = given
+  const { event, stamp, id, headers, timeout, localFirst, group, retries, bytes, size, inContext, waiter } = given
   return {
     event,
+    stamp,
     id,
     headers,
     timeout,

@@ -49,9 +49,7 @@ export interface PublisherParts extends LoopDetectorParts, MemberChoiceParts, Ev
 
 type HeldGroup = readonly [group: string, retries: number]
 
-interface PublishRequest {
-  readonly event: string
-  readonly data: unknown
+interface PublishRequest extends Pick<PublishedEvent, 'event' | 'data' | 'stamp'> {
   /** The groups that the event's contract names. The event is held for them even if they are unknown. */
   readonly neededGroups: readonly string[] | undefined
   readonly options: PublishOptions
@@ -160,7 +158,7 @@ export class Publisher {
    * Resolves when every target node has replied or has been found unresponsive, and the groups in `handled` have handled
    * the event. Unless that wait fails, a rejection means that no subscriber has received the event.
    */
-  async publish({ event, data, neededGroups = NO_GROUPS, options }: PublishRequest): Promise<Receipt> {
+  async publish({ event, data, stamp, neededGroups = NO_GROUPS, options }: PublishRequest): Promise<Receipt> {
     const index = this.#index
     if (!this.#hasPublished) index.expectPendingLists(this.#parts.registry.getInstances(EVENTS_SERVICE))
     this.#hasPublished = true
@@ -174,7 +172,7 @@ export class Publisher {
     const awaited = handled === false ? NO_GROUPS : awaitedGroups(event, handled, targets)
     const headers = this.#loopDetector.headersFor(event, userHeaders)
     const id = this.#idPrefix + (++this.#idCounter).toString(36)
-    const published: PublishedEvent = { event, data, id, headers, timeout, localFirst }
+    const published: PublishedEvent = { event, data, stamp, id, headers, timeout, localFirst }
     const { groupsByNode, held } = this.#route(targets, [...awaited, ...neededGroups], localFirst)
     const builder = new ReceiptBuilder()
     builder.isAfterClose = this.#drops.isClosed
@@ -252,7 +250,7 @@ export class Publisher {
     options: WaitOptions,
   ): HandledWait | undefined {
     const { rpc, clock } = this.#parts
-    const { event, id, timeout, localFirst } = published
+    const { event, stamp, id, timeout, localFirst } = published
     const bytes = new Uint8Array(encodeData(rpc.codec, published))
     const inContext = detached(captureContext)
     headersOf({ headers: options.headers, inContext }) // Throws if the headers are invalid or too large.
@@ -263,6 +261,7 @@ export class Publisher {
     for (const [group, retries] of groups) {
       const held = {
         event,
+        stamp,
         id,
         headers,
         timeout,
@@ -371,7 +370,7 @@ export class Publisher {
     to: Target,
     refusedBy: readonly string[],
   ): Promise<void> {
-    const { event, id, headers, timeout, localFirst } = published
+    const { event, stamp, id, headers, timeout, localFirst } = published
     const { node, groups } = to
     const bytes = encodeData(this.#parts.rpc.codec, published)
     const queuedAt = this.#parts.clock.monotonicMs()
@@ -379,6 +378,7 @@ export class Publisher {
     const size = storedSizeOf({ event, id, headers, bytes, inContext }) // Throws for invalid or oversized headers.
     const queued = {
       event,
+      stamp,
       id,
       headers,
       timeout,
@@ -400,7 +400,7 @@ export class Publisher {
    */
   async #sendQueued(queued: QueuedEvent): Promise<boolean> {
     const { rpc, clock } = this.#parts
-    const { event, id, headers, timeout = DEFAULT_TIMEOUT_MS, localFirst, node, groups, refusedBy } = queued
+    const { event, stamp, id, headers, timeout = DEFAULT_TIMEOUT_MS, localFirst, node, groups, refusedBy } = queued
     const to = { node, groups }
     const lose = (error: unknown): false => {
       const why = messageOf(error, 'its data cannot be sent')
@@ -408,7 +408,7 @@ export class Publisher {
       return false
     }
     try {
-      const published = { event, data: decodeData(rpc.codec, queued.bytes), id, headers, timeout, localFirst }
+      const published = { event, data: decodeData(rpc.codec, queued.bytes), stamp, id, headers, timeout, localFirst }
       const leftMs = queued.queuedAt + timeout - clock.monotonicMs()
       let outcome = notSent(to, `DEADLINE_EXCEEDED: the node did not accept the event within ${timeout} ms`)
       if (leftMs > 0) {

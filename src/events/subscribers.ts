@@ -15,6 +15,7 @@ import {
   type Startable,
 } from '../rpc/index.js'
 import { type AnnouncedSubscription, encodeSubscriptions } from './announcement.js'
+import { type ContractCheck, type ContractStamp, tryParseStamp } from './contract-check.js'
 import type { DeliveryReply } from './delivery.js'
 import { eventNameProblem } from './event-name.js'
 import type { FairSlots } from './fair-slots.js'
@@ -74,6 +75,7 @@ interface AnnouncedService {
 interface IncomingEvent {
   readonly event: string
   readonly data: unknown
+  readonly stamp: ContractStamp | undefined
   readonly groups: readonly string[]
   readonly call: CallContext
   readonly id: string
@@ -85,6 +87,7 @@ export interface Subscriber extends AnnouncedSubscription, Startable {
   readonly group: string
   readonly maxInFlight: number
   readonly slots: FairSlots
+  readonly contractCheck: ContractCheck | undefined
 }
 
 export class Subscribers {
@@ -269,7 +272,7 @@ export class Subscribers {
     // Nodes of earlier versions send no event ID. They never redeliver, so any unique ID will do.
     const id = typeof givenId === 'string' ? givenId : [call.caller.node, node, this.#version, this.taken].join('-')
     const retry = typeof givenRetry === 'number' ? givenRetry : undefined
-    const incoming: IncomingEvent = { event, data, groups, call, id, retry }
+    const incoming: IncomingEvent = { event, data, stamp: tryParseStamp(optionalArgs[2]), groups, call, id, retry }
     return isLocal ? this.#deliverLater(incoming) : this.#dispatch(incoming)
   }
 
@@ -382,6 +385,7 @@ export class Subscribers {
       if (retry === undefined) this.onBusy?.(subscriber)
       return `a subscriber of '${pattern}' is at its concurrency limit (maxInFlight is ${maxInFlight})`
     }
+    subscriber.contractCheck?.handleEvent(incoming, publisher)
     const args = [data, event, { id, retry: retry ?? 0 } satisfies EventDelivery]
     let ended: ((outcome: Outcome) => void) | undefined
     if (retry !== undefined) {

@@ -1,0 +1,50 @@
+/** Events with contract stamps in clusters with released versions, on real sockets. */
+import { afterEach, describe, expect, it } from 'vitest'
+import { z } from 'zod'
+import * as current from '../../src/index.js'
+import { importRelease, isInHistory, RELEASES } from '../support/released-versions.js'
+import { until } from '../support/until.js'
+
+const nodes: current.ShoalNode[] = []
+afterEach(() => Promise.all(nodes.splice(0).map((node) => node.close())))
+
+async function start(shoal: typeof current) {
+  const node = await shoal.createNode({
+    bind: '127.0.0.1:0',
+    cluster: 'mixed',
+    name: `node-${nodes.length}`,
+    seeds: nodes.map(({ address }) => address),
+  })
+  nodes.push(node)
+  const definition = shoal.event({
+    input: z.string().transform(Number),
+    ...(shoal === current && { groups: ['late'] }),
+  })
+  const { paid } = shoal.defineService('payments', { version: '1.0.0' }, { paid: definition }).events
+  const received: number[] = []
+  const faults: Error[] = []
+  node.on('fault', (fault) => faults.push(fault))
+  await node.subscribe(paid, (amount) => void received.push(amount))
+  return { node, paid, received, faults }
+}
+
+describe('an event with a transforming schema', () => {
+  for (const { commit } of RELEASES.filter(({ hasEvents }) => hasEvents)) {
+    it.skipIf(!isInHistory(commit))(`travels to and from release ${commit} without a warning`, async () => {
+      const released = await start((await importRelease(commit)) as typeof current)
+      const today = await start(current)
+      await until('both sides have received an event from the other', async () => {
+        await released.node.publish(released.paid, '1')
+        await today.node.publish(today.paid, '2')
+        return today.received.includes(1) && released.received.includes(2)
+      })
+      expect([...released.faults, ...today.faults]).not.toContainEqual(
+        expect.objectContaining({ code: 'CONTRACT_MISMATCH' }),
+      )
+      if (!('onDeadLetter' in released.node)) return
+
+      await today.node.shutdown({ drain: 0 })
+      expect(released.node.inspect().events.adopted).toBeGreaterThan(0)
+    })
+  }
+})
