@@ -34,6 +34,28 @@ const SITUATIONS = [
   'job repeated',
 ] as const
 
+export const CALL_STYLES = ['plain call', 'hedged call', 'stream', 'one-way call'] as const
+export type CallStyle = (typeof CALL_STYLES)[number]
+const ROUTINGS = ['default', 'compatible node', 'compatible contract', 'by name'] as const
+export type Routing = (typeof ROUTINGS)[number]
+
+const ROLLOUT_SITUATIONS = [
+  'process replaced',
+  'services replaced in place',
+  'warning older-provider',
+  'warning other-major',
+  'wrong answer by default: 0.x',
+  'wrong answer by default: 1.x',
+  'no compatible instance: 0.x',
+  'no compatible instance: 1.x',
+  'call ran on both releases',
+  'only the caller says idempotent: gained',
+  'only the caller says idempotent: lost',
+  'only the caller says idempotent: hedged',
+  'only the caller says idempotent: no reply',
+  'only the caller says idempotent: no method options',
+] as const
+
 export type Counter =
   | `fault: ${(typeof FAULTS)[number]}`
   | `aimed at: ${Moment}`
@@ -41,6 +63,9 @@ export type Counter =
   | `succeeded: ${EndpointKind}`
   | `escaped: error of ${EndpointKind}`
   | (typeof SITUATIONS)[number]
+  | `rollout: fault with mixed releases: ${(typeof FAULTS)[number]}`
+  | `rollout: reached the other release: ${CallStyle | Routing}`
+  | `rollout: ${(typeof ROLLOUT_SITUATIONS)[number]}`
 
 export const COUNTERS: readonly Counter[] = [
   ...FAULTS.map((fault) => `fault: ${fault}` as const),
@@ -49,6 +74,9 @@ export const COUNTERS: readonly Counter[] = [
   ...ENDPOINT_KINDS.map((kind) => `succeeded: ${kind}` as const),
   ...ENDPOINT_KINDS.map((kind) => `escaped: error of ${kind}` as const),
   ...SITUATIONS,
+  ...FAULTS.map((fault) => `rollout: fault with mixed releases: ${fault}` as const),
+  ...[...CALL_STYLES, ...ROUTINGS].map((kind) => `rollout: reached the other release: ${kind}` as const),
+  ...ROLLOUT_SITUATIONS.map((situation) => `rollout: ${situation}` as const),
 ]
 export type Counts = Record<Counter, number>
 

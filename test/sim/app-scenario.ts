@@ -2,6 +2,9 @@
  * A seeded simulation of a whole application, which tests the promises where features meet. The seed chooses the
  * handlers and options (`app-plan.ts`), which every process runs (`app-process.ts`). This file injects the faults, which
  * can overlap, and lets the cluster recover. `app-history.ts` has the checks.
+ *
+ * The same cluster then rolls a new release forward and back under the same kinds of faults (`app-rollout-*.ts`). The
+ * rollout is a separate phase, because several guarantees of jobs and events make exceptions for processes that exit.
  */
 import { type Random, randomInt, seededRandom, shuffle } from '../../src/base/random.js'
 import type { OutgoingMiddleware } from '../../src/index.js'
@@ -11,6 +14,9 @@ import { type Counter, type Counts, emptyCounts, FAULTS, MOMENTS, type Moment } 
 import { type AppOperation, checkHistory, emptyHistory } from './app-history.js'
 import { type EndpointKind, generatePlan, type Plan, pick } from './app-plan.js'
 import { AppProcess, type World } from './app-process.js'
+import { checkRollout, countersOfRollout } from './app-rollout-history.js'
+import { generateRolloutPlan, type Release, type RolloutPlan } from './app-rollout-plan.js'
+import { type Rollout, RolloutProcess } from './app-rollout-process.js'
 import { hasOutcome, type Job, type Period } from './once-history.js'
 
 export interface AppFindings {
@@ -26,13 +32,25 @@ const LONG_FREEZE_MS = 40_000
 /** How long a fault waits for its moment before it hits a random process. */
 const AIM_MS_MAX = 2_000
 
-/** `log` receives a line for each step, to debug a seed. */
-export async function simulateApp(seed: number, log: (line: string) => void = () => {}): Promise<AppFindings> {
+export interface AppOptions {
+  /** Receives a line for each step, to debug a seed. */
+  readonly log?: ((line: string) => void) | undefined
+  /** Whether the rollout follows the first phase. The default is `true`. */
+  readonly hasRollout?: boolean
+}
+
+export async function simulateApp(seed: number, options: AppOptions = {}): Promise<AppFindings> {
+  const { log = () => {}, hasRollout = true } = options
   const random = seededRandom(seed)
   const plan = generatePlan(random)
   await using net = createTestNetwork({ seed, latencyMs: plan.latencyMs, jitterMs: plan.latencyMs * random() })
-  const simulation = new Simulation(net, plan, random, log)
-  const problems = await net.run(simulation.run(), { timeout: 600_000 }).catch((error: Error) => [error.message])
+  const rolloutPlan = generateRolloutPlan(seededRandom(~seed), plan.zones.length)
+  const simulation = new Simulation(net, plan, rolloutPlan, random, log)
+  const run = async (): Promise<string[]> => [
+    ...(await simulation.run()),
+    ...(hasRollout ? await simulation.rollForwardAndBack() : []),
+  ]
+  const problems = await net.run(run(), { timeout: 600_000 }).catch((error: Error) => [error.message])
   return { problems, counts: { ...simulation.counts } }
 }
 
@@ -47,17 +65,23 @@ class Simulation {
   readonly #cuts = new Set<() => void>()
   readonly #aims = new Set<{ readonly moment: Moment; readonly hit: (process: AppProcess) => void }>()
   readonly #traffic: Promise<void>[] = []
+  readonly #rollout: Rollout
+  readonly #installed = new Map<AppProcess, RolloutProcess>()
+  /** The release that new processes get. Undefined before and after the rollout. */
+  #release: Release | undefined
   #trafficEndsAt = 0
   #started = 0
   #extraProcesses = 0
   #leaving = 0
 
-  constructor(net: TestNetwork, plan: Plan, random: Random, log: (line: string) => void) {
+  constructor(net: TestNetwork, plan: Plan, rolloutPlan: RolloutPlan, random: Random, log: (line: string) => void) {
     this.#net = net
+    this.#rollout = { plan: rolloutPlan, history: { calls: [], warnings: [] } }
     this.#world = {
       ...{ plan, random, history: emptyHistory() },
       count: (counter) => {
-        this.counts[counter]++
+        // The rollout must not hide that the first phase has missed a situation.
+        if (this.#release === undefined || counter.startsWith('rollout:')) this.counts[counter]++
       },
       log: (line) => log(`${Math.round(net.now())} ${line}`),
       onMoment: (moment, process) => {
@@ -92,16 +116,79 @@ class Simulation {
     return [...checkHistory(history), ...(this.#isBusy() ? ['Work is still pending long after the last fault'] : [])]
   }
 
+  /** Returns the problems. */
+  async rollForwardAndBack(): Promise<string[]> {
+    const net = this.#net
+    const { plan, random, count, log } = this.#world
+    const { history } = this.#rollout
+    log(JSON.stringify(this.#rollout.plan))
+    this.#release = 'old'
+    await Promise.all([...this.#running].map((process) => this.#joinRollout(process, 'old')))
+    net.setLoss(plan.loss)
+    const faults: Promise<void>[] = []
+    for (const release of ['new', 'old'] as const) {
+      log(`ROLLOUT of the ${release} release`)
+      this.#release = release
+      for (let left = pick(random, [1, 1, 2]); left > 0; left--) faults.push(this.#injectFault(false))
+      // Half of the rollbacks begin before the new release has reached every process.
+      await this.#roll(release, release === 'new' ? pick(random, [0, 0, 1, 2]) : 0)
+    }
+    await Promise.all(faults)
+    // A process of the new release may still have been starting.
+    await this.#roll('old', 0)
+    this.#release = undefined
+    net.setLoss(0)
+    await net.settled({ timeout: 120_000 })
+    await this.#untilIdle()
+    log('the cluster has converged')
+    await Promise.all([...this.#running].map((process) => this.#installed.get(process)?.probeServices()))
+    for (const counter of countersOfRollout(history)) count(counter)
+    return checkRollout(history)
+  }
+
+  /** Gives `release` to one process after another, until at most `remaining` processes have the other release. */
+  async #roll(release: Release, remaining: number): Promise<void> {
+    const { random, count } = this.#world
+    while (this.#without(release).length > remaining) {
+      const process = pick(random, this.#without(release))
+      if (this.#isFree(process) && this.#rollout.plan.isInPlace) {
+        count('rollout: services replaced in place')
+        this.#taken.add(process)
+        await this.#installed.get(process)?.install(release)
+        this.#taken.delete(process)
+      } else if (this.#isFree(process)) {
+        count('rollout: process replaced')
+        await this.#replace(process)
+      }
+      await this.#net.sleep(100 + 600 * random())
+    }
+  }
+
+  #without(release: Release): AppProcess[] {
+    return [...this.#running].filter((process) => this.#installed.get(process)?.release !== release)
+  }
+
+  async #joinRollout(process: AppProcess, release: Release): Promise<void> {
+    const installed = new RolloutProcess(this.#world, this.#rollout, process)
+    this.#installed.set(process, installed)
+    await installed.install(release)
+    void installed.sendTraffic(() => this.#release === undefined)
+  }
+
   /** Waits for all work. Jobs that were not allowed to run, or were aborted, are tried again as an application would. */
   async #finishWork(): Promise<void> {
     const { random, history } = this.#world
     for (let round = 0; round < 8; round++) {
-      for (let waitedMs = 0; waitedMs < 60_000 && this.#isBusy(); waitedMs += 250) await this.#net.sleep(250)
+      await this.#untilIdle()
       const jobs = round === 0 ? history.jobs : history.jobs.filter(isUnfinished)
       if (jobs.length === 0) return
       const process = pick(random, [...this.#running])
       await Promise.allSettled(jobs.map((job) => process.runJob(job)))
     }
+  }
+
+  async #untilIdle(): Promise<void> {
+    for (let waitedMs = 0; waitedMs < 60_000 && this.#isBusy(); waitedMs += 250) await this.#net.sleep(250)
   }
 
   #isBusy(): boolean {
@@ -124,14 +211,17 @@ class Simulation {
       return next()
     }
     const zone = plan.zones[replica]
+    const versions = this.#rollout.plan.nodeVersions[replica]
     const node = await this.#net.node({
       name,
       ...(zone === undefined ? {} : { zone }),
+      ...(versions === undefined ? {} : { versions }),
       ...(plan.hasMiddleware ? { use: [(_call, next) => next()], useOutgoing: [watchLeases] } : {}),
     })
     const process = new AppProcess(this.#world, node, replica)
     log(`${process.record.process} starts as replica ${replica}`)
     await process.start()
+    if (this.#release !== undefined) await this.#joinRollout(process, this.#release)
     this.#running.add(process)
     if (this.#net.now() < this.#trafficEndsAt) this.#traffic.push(process.sendTraffic(this.#trafficEndsAt))
   }
@@ -148,6 +238,8 @@ class Simulation {
     const fault = isLongFreeze ? 'freeze' : isLeasePartition ? 'partition' : pick(random, FAULTS)
     if (victim === aimedAt?.process) count(`aimed at: ${aimedAt.moment}`)
     count(`fault: ${fault}`)
+    if (this.#release !== undefined && this.#without('old').length > 0 && this.#without('new').length > 0)
+      count(`rollout: fault with mixed releases: ${fault}`)
     log(`FAULT: ${fault} of ${victim.record.process}`)
     if (fault === 'crash') await this.#crash(victim)
     else if (fault === 'freeze') await this.#freeze(victim, isLongFreeze)
@@ -159,7 +251,8 @@ class Simulation {
   async #aim(): Promise<{ moment: Moment; process: AppProcess } | undefined> {
     const { plan, random } = this.#world
     // Leases have few messages, so they get extra weight, above all with a quorum. Only middleware can see them.
-    const isLease = plan.hasMiddleware && random() < (plan.quorum === undefined ? 0.3 : 0.7)
+    const seesLeases = plan.hasMiddleware && this.#release === undefined // the rollout runs no jobs
+    const isLease = seesLeases && random() < (plan.quorum === undefined ? 0.3 : 0.7)
     const moment = pick(
       random,
       MOMENTS.filter((each) => each.startsWith('lease') === isLease),
@@ -278,7 +371,7 @@ class Simulation {
   }
 
   #countStats({ node }: AppProcess): void {
-    this.counts['event handed over'] += node.inspect().events.handedOver
+    if (this.#release === undefined) this.counts['event handed over'] += node.inspect().events.handedOver
   }
 }
 

@@ -10,7 +10,7 @@ const [from = 1, to = from] = process.argv.slice(2).map(Number)
 const totals = emptyCounts()
 let wrong = 0
 for (let seed = from; seed <= to; seed++) {
-  const { problems, counts } = await simulateApp(seed, from === to ? console.log : undefined)
+  const { problems, counts } = await simulateApp(seed, { log: from === to ? console.log : undefined })
   addCounts(totals, counts)
   if (problems.length > 0) wrong++
   for (const problem of problems) console.log(`seed ${seed}: ${problem}`)
