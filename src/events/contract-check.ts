@@ -5,19 +5,18 @@
  * validates its own output and sends the paths that fail, and the subscriber ignores issues at those paths. Both sides
  * check a sample of the events, which limits the CPU time.
  */
-import { isDeepStrictEqual } from 'node:util'
-import { ShoalError } from '../base/errors.js'
+import type { ShoalError } from '../base/errors.js'
 import type { FaultReasons } from '../base/fault-reasons.js'
+import { createFault } from '../base/faults.js'
 import { describe, pathText } from '../base/names.js'
+import { builtinModule } from '../base/platform.js'
 import { whenSettled } from '../base/promises.js'
 import { schemaFaults } from '../base/schema-faults.js'
 import { TokenBucket, type TokenRate } from '../base/token-bucket.js'
 import { isSameMajor } from '../base/versions.js'
 import { type ContractEvent, checkEventData, type PayloadCodec } from '../rpc/index.js'
+import type { ContractStamp } from './delivery.js'
 import { decodeData, encodeData } from './event-data.js'
-
-/** What a publisher sends about its contract. `ignoredPaths` has one path per line, or is null to skip the schema. */
-export type ContractStamp = readonly [version: string | null, ignoredPaths: string | null]
 
 interface StampedData {
   readonly data: unknown
@@ -64,7 +63,7 @@ export class ContractCheck {
       let paths = input === undefined ? '' : null
       // `publish` must not wait for an asynchronous schema twice, so only data that it left unchanged is checked.
       if (output instanceof Promise)
-        paths = this.#sent.tryTake(this.#now()) && isDeepStrictEqual(given, data) ? '' : null
+        paths = this.#sent.tryTake(this.#now()) && builtinModule('node:util').isDeepStrictEqual(given, data) ? '' : null
       else this.#sample(this.#sent, data, (issues) => (paths = [...issues.keys()].join('\n')))
       return { data, stamp: [textOf(version), textOf(paths)] }
     })
@@ -109,7 +108,7 @@ export class ContractCheck {
     const message =
       `the event '${name}' from node '${sender}' does not fit the subscriber's contract (version ${version}): ${problem}. ` +
       'The handler may misread the data. Deploy matching contracts, or publish the changed event under a new name'
-    this.#onFault(new ShoalError('CONTRACT_MISMATCH', message, { reason }))
+    this.#onFault(createFault('CONTRACT_MISMATCH', reason, message))
   }
 }
 

@@ -4,7 +4,6 @@ import { isRpcError } from '../base/errors.js'
 import { messageOf } from '../base/names.js'
 import { currentCall, detached, mergeHeaders, type Rpc, tryHeadersBytes } from '../rpc/index.js'
 import { EVENTS_SERVICE } from './announcement.js'
-import type { ContractStamp } from './contract-check.js'
 
 /**
  * A call that waits for the handler has practically no timeout. The subscriber enforces its own deadline, and the call
@@ -14,6 +13,9 @@ export const NO_TIMEOUT_MS: number = 2 ** 31 - 1
 
 /** The approximate memory of a header, apart from its name and value. */
 const HEADER_OVERHEAD_BYTES = 64
+
+/** What a publisher sends about its contract. `ignoredPaths` has one path per line, or is null to skip the schema. */
+export type ContractStamp = readonly [version: string | null, ignoredPaths: string | null]
 
 /** A published event that is being delivered. */
 export interface PublishedEvent {

@@ -15,8 +15,8 @@ import {
   type Startable,
 } from '../rpc/index.js'
 import { type AnnouncedSubscription, encodeSubscriptions } from './announcement.js'
-import { type ContractCheck, type ContractStamp, tryParseStamp } from './contract-check.js'
-import type { DeliveryReply } from './delivery.js'
+import { type ContractCheck, tryParseStamp } from './contract-check.js'
+import type { ContractStamp, DeliveryReply } from './delivery.js'
 import { eventNameProblem } from './event-name.js'
 import type { FairSlots } from './fair-slots.js'
 import type { BacklogPart } from './group-backlogs.js'

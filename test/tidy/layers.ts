@@ -64,6 +64,7 @@ export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
   'src/cli/up/procfile.ts': [],
   'src/cli/up/supervised-process.ts': ['node', 'process', 'timers'],
   'src/events/adoption.ts': [],
+  'src/events/contract-check.ts': ['node'],
   'src/events/dead-letters.ts': [],
   'src/events/delivery.ts': [],
   'src/events/event-authorization.ts': [],
