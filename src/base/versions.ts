@@ -1,9 +1,9 @@
 /**
  * Compares the versions of contracts. As in npm, the first number that is not 0 marks a breaking change, so 0.1 and 0.2
- * are different major versions. Prerelease tags and build metadata are ignored.
+ * are different major versions. Prerelease tags and build metadata are ignored, and a missing number counts as 0.
  */
 
-const NUMBERS = /^\s*v?(\d+)\.(\d+)\.(\d+)/
+const NUMBERS = /^\s*v?(\d+)(?:\.(\d+))?(?:\.(\d+))?/
 const VERSIONS_SHOWN = 8
 
 interface Level {
@@ -14,7 +14,7 @@ interface Level {
 }
 
 function levelOf(version: string): Level | undefined {
-  const [, first, second, third] = NUMBERS.exec(version) ?? []
+  const [, first, second = '0', third = '0'] = NUMBERS.exec(version) ?? []
   if (first === undefined) return undefined
   if (first !== '0') return { major: first, minor: Number(second) }
   return second === '0' ? { major: `0.0.${third}`, minor: 0 } : { major: `0.${second}`, minor: Number(third) }
@@ -27,6 +27,7 @@ export function isSameMajor(a: string, b: string): boolean {
 
 /** Whether a provider of the version `provided` offers everything that a caller of the version `needed` may use. */
 export function isCompatible(provided: string, needed: string): boolean {
+  if (needed === '') return true // A contract without a version accepts every provider.
   return isSameMajor(provided, needed) && (levelOf(provided)?.minor ?? 0) >= (levelOf(needed)?.minor ?? 0)
 }
 

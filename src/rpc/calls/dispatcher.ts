@@ -54,10 +54,11 @@ export class Dispatcher {
   /** Calls all instances in parallel. */
   runAll(call: Call, counter: CallCounter): Promise<NodeResult[]> {
     const { rounds } = this.#parts
+    const { major, contract } = call.selection
     return Promise.all(
       rounds.allNodes(call).map(async ([node, listed]): Promise<NodeResult> => {
         counter.calls++
-        const alone = { ...call, selection: { nodes: [node], contract: call.selection.contract } }
+        const alone = { ...call, selection: { nodes: [node], major, contract } }
         try {
           const value = await rounds.over(listed, alone, (error) => this.#continue(alone, counter, undefined, error))
           return { node, ok: true, value }

@@ -128,3 +128,15 @@ describe.each(['any', 'major'] as const)("with versions: '%s'", (versions) => {
     expect(faults).toMatchObject([{ code: 'OTHER_MAJOR' }])
   })
 })
+
+it.each(['', '1', '1.2'])("a contract with the version '%s' calls version 1.2.0 without a fault", async (version) => {
+  const { reached, faults } = await scene(['1.2.0'])
+  expect(await reached(contract(version))).toEqual(['1.2.0'])
+  expect(faults).toEqual([])
+})
+
+it("callCbAll names the needed major version if versions: 'major' excludes a named node", async () => {
+  const { web } = await scene(['1.0.0'], { versions: 'major' })
+  const results = await web.callCbAll(contract('2.0.0'), 'get', [], { nodes: ['users-1.0.0'] })
+  expect(results).toMatchObject([{ error: { message: expect.stringMatching(/major version 2,.*1\.0\.0/) } }])
+})
