@@ -4,11 +4,8 @@ import { IS_FULL_SUITE, seeds } from '../support/suite-size.js'
 import { addCounts, COUNTERS, emptyCounts } from './app-counters.js'
 import { simulateApp } from './app-scenario.js'
 
-/**
- * Only some seeds end with a rollout, because a rollout takes long to simulate. Seed 16 is the first to reach the open
- * defect in `app-rollout-in-place.test.ts`.
- */
-const ROLLOUT_SEEDS = seeds(15, 1)
+/** Only some seeds end with a rollout, because a rollout takes long to simulate. */
+const ROLLOUT_SEEDS = seeds(16, 1)
 const totals = emptyCounts()
 
 it.each(seeds(60, 7))('a generated application keeps the guarantees (seed %d)', { timeout: 120_000 }, async (seed) => {

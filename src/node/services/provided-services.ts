@@ -180,6 +180,9 @@ export class ProvidedServices {
     })
     const only = contract === undefined ? undefined : Object.keys(contract.methods)
     const listMethods = (): readonly string[] => only ?? methodNames(impl)
+    const version = options.version ?? contract?.version ?? ''
+    // Even an empty table is announced, because it says that the service has a contract without idempotent methods.
+    const announced = contract === undefined ? undefined : (contractAnnounced(contract) ?? new Map())
     rpc.services.provide(name, {
       methods: impl,
       admission: () => {
@@ -196,13 +199,11 @@ export class ProvidedServices {
       streams: contract === undefined ? undefined : contractStreams(contract),
       schemas: contract === undefined ? undefined : contractSchemas(contract),
       errors: contract?.errors,
+      record: { version, announced },
     })
     try {
       const { status } = registration
-      const version = options.version ?? contract?.version ?? ''
       const methods = listMethods()
-      // Even an empty table is announced, because it says that the service has a contract without idempotent methods.
-      const announced = contract === undefined ? undefined : (contractAnnounced(contract) ?? new Map())
       const { meta, weight } = options
       registry.provide({ service: name, version, methods, announced, meta, weight, status }, clock.wallMs())
     } catch (error) {

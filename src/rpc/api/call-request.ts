@@ -63,10 +63,18 @@ export interface CallRequest extends CallMetadata {
  * Whether an attempt on this instance may be one of several runs of the call. During a deploy or a rollback, the
  * instance can have another version of the contract than the caller.
  */
-export function isIdempotentOn({ announced }: Pick<Candidate, 'node' | 'announced'>, request: CallRequest): boolean {
-  if (request.idempotent !== true) return false
-  if (request.needsAgreement !== true || announced === undefined) return true
-  return announced.get(request.method)?.idempotent === true
+export function isIdempotentOn(instance: Pick<Candidate, 'node' | 'announced'>, request: CallRequest): boolean {
+  if (request.needsAgreement === true && instance.announced !== undefined) return reliesOnContractOf(instance, request)
+  return request.idempotent === true
+}
+
+/** Whether the call may be repeated only because the announced contract of this instance allows that. */
+export function reliesOnContractOf(
+  { announced }: Pick<Candidate, 'node' | 'announced'>,
+  request: CallRequest,
+): boolean {
+  const { idempotent, needsAgreement, cast, method } = request
+  return idempotent === true && needsAgreement === true && !cast && announced?.get(method)?.idempotent === true
 }
 
 /** The entries that the caller of each stream has received last. */

@@ -106,6 +106,11 @@ export interface Selection {
   readonly contract?: { readonly version: string; readonly versions: 'compatible' | undefined } | undefined
 }
 
+/** Returns the version of the caller's contract if the call may reach only compatible instances. */
+export function requiredVersionOf({ contract }: Selection, nodeVersions: string | undefined): string | undefined {
+  return (contract?.versions ?? nodeVersions) === 'compatible' ? contract?.version : undefined
+}
+
 /** The instances of a call in groups, each in any order. */
 export interface Shortlist {
   /** The instance in this process, if there is one and it is preferred. */
@@ -157,7 +162,7 @@ export interface Directory {
    * Returns `undefined` if any instance announces none.
    */
   announced?(service: string, method: string): AnnouncedMethod | undefined
-  /** @internal The option `versions` of the node, for error messages. */
+  /** @internal The option `versions` of the node. */
   readonly versions?: string
   /** @internal An attempt goes to an instance whose version differs from `needed`, the version of the caller's contract. */
   handleOtherVersion?(service: string, needed: string, candidate: Candidate): void

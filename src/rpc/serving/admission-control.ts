@@ -5,6 +5,7 @@
 import { withoutStack } from '../../base/error-values.js'
 import { isRpcError, type OverloadLimit, RpcError } from '../../base/errors.js'
 import { describe } from '../../base/names.js'
+import { isCompatible } from '../../base/versions.js'
 import { nameOf } from '../api/call-request.js'
 import type { Ending } from './adaptive-limit.js'
 import { AdmissionQueue, type AdmissionQueueOptions } from './admission-queue.js'
@@ -139,6 +140,11 @@ export class AdmissionControl {
     if (service === undefined) return this.refusal('NOT_PROVIDED', `does not provide '${call.service}'`)
     const closed = this.#closedError(service, call)
     if (closed !== undefined) return closed
+    if (!fitsContract(service, call))
+      return this.refusal(
+        'NOT_PROVIDED',
+        `has replaced '${call.service}' with a version that does not fit the caller's contract`,
+      )
     const { callable } = service
     const method =
       call.eventHandler === undefined ? callable.find(call.method) : { handler: call.eventHandler, isStream: false }
@@ -178,6 +184,16 @@ export class AdmissionControl {
     const message = reason === undefined ? denied : `${denied}: ${reason}`
     return withoutStack(() => new RpcError('UNAUTHORIZED', message, { executed: 'no', node, reason }))
   }
+}
+
+/** The caller has checked the same, but the node may have stopped the service and provided another version since. */
+function fitsContract(service: CallableService, { method, compatibleWith, needsIdempotent }: IncomingCall): boolean {
+  const { version, announced } = service.record
+  if (needsIdempotent && announced !== undefined && announced.get(method)?.idempotent !== true) return false
+  if (compatibleWith === undefined || compatibleWith === service.lastCompatible || version === undefined) return true
+  if (!isCompatible(version, compatibleWith)) return false
+  service.lastCompatible = compatibleWith
+  return true
 }
 
 function endingOf(call: IncomingCall, thrown: unknown, now: number): Ending {

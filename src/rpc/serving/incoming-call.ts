@@ -117,6 +117,9 @@ export class IncomingCall implements MiddlewareContext, ParentCall, Expiring {
   mayWait = false
   /** The call was made by a handler, whose work would be wasted if the call were shed. */
   isInner = false
+  /** What the caller assumes about the contract of the service. See `CallMetadata`. */
+  compatibleWith: string | undefined
+  needsIdempotent = false
   /** Receives the items if the result is a stream. It is closed when the call ends. */
   output: ItemSink | undefined
   /** The time that a remote call had left when its bytes were read. */
@@ -210,11 +213,13 @@ export class IncomingCall implements MiddlewareContext, ParentCall, Expiring {
     this.deadlineAt = endsAt
   }
 
-  accept({ cast, headers, mayWait, isInner }: CallMetadata): void {
+  accept({ cast, headers, mayWait, isInner, compatibleWith, needsIdempotent }: CallMetadata): void {
     this.cast = cast
     this.headers = headers ?? NO_HEADERS
     this.mayWait = mayWait === true
     this.isInner = isInner === true
+    this.compatibleWith = compatibleWith
+    this.needsIdempotent = needsIdempotent === true
   }
 
   get state(): IncomingState {

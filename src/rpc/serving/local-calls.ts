@@ -15,6 +15,7 @@ import {
   type CancelReason,
   deliverReplyMetadata,
   type Outcome,
+  reliesOnContractOf,
   withdrawReplyMetadata,
 } from '../api/call-request.js'
 import type { Candidate, MeasuredCall } from '../api/directory.js'
@@ -241,6 +242,7 @@ class LocalCall implements CallSource, Cancellable, MeasuredCall {
     const incoming = new IncomingCall(this, request, caller, request.deadlineAt)
     incoming.accept(request)
     incoming.isInner = request.parent?.shedsNewCalls === true
+    incoming.needsIdempotent = reliesOnContractOf(candidate, request)
     this.incoming = incoming
   }
 

@@ -6,6 +6,7 @@ import { invalidInput } from '../../base/errors.js'
 import { EVENTS_SERVICE } from '../../base/names.js'
 import { checkValue, integer, middlewareList } from '../../base/options.js'
 import type { CallCounter } from '../api/call-counters.js'
+import type { Candidate } from '../api/directory.js'
 import type { MethodSchemas } from '../api/schemas.js'
 import type { CallContext } from './call-context.js'
 import { Load, MethodSlotsTable } from './capacity.js'
@@ -53,6 +54,8 @@ export interface Provided {
   readonly schemas?: ReadonlyMap<string, MethodSchemas> | undefined
   /** The errors that the contract declares, by code. They do not count as failures. */
   readonly errors?: object | undefined
+  /** @internal The version and the method options that callers see in the registry. */
+  readonly record?: Pick<Candidate, 'version' | 'announced'> | undefined
 }
 
 /** A service or module that can be called. */
@@ -66,6 +69,9 @@ export interface CallableService {
   readonly guard: Provided['guard']
   readonly schemas: ReadonlyMap<string, MethodSchemas> | undefined
   readonly errors: object | undefined
+  readonly record: Pick<Candidate, 'version' | 'announced'>
+  /** The latest version of a caller's contract that was found compatible, so that it is not parsed for each call. */
+  lastCompatible: string | undefined
   readonly maxInFlight: number
   readonly load: Load
   readonly methodLoads: MethodSlotsTable
@@ -137,6 +143,8 @@ export function callableService(
     guard: provided.guard,
     schemas,
     errors: provided.errors,
+    record: provided.record ?? {},
+    lastCompatible: undefined,
     maxInFlight,
     load: new Load(),
     methodLoads: new MethodSlotsTable(provided.methodLimits),

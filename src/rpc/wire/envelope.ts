@@ -18,7 +18,11 @@ const FLAG_STREAM = 8
 const FLAG_INPUT = 16
 const FLAG_MAY_WAIT = 32
 const FLAG_INNER = 64
-const KNOWN_FLAGS = 127
+/** A second byte of flags follows the method number. It holds the flags from 256 on. */
+const FLAG_EXTENDED = 128
+const FLAG_NEEDS_IDEMPOTENT = 256
+const FLAG_COMPATIBLE_WITH = 512
+const KNOWN_FLAGS = 1_023
 /** The size of the flags, the TTL and the method number. */
 const FIXED_HEAD_BYTES = 7
 
@@ -49,6 +53,10 @@ export interface CallMetadata {
   readonly mayWait?: boolean | undefined
   /** @internal The call was made by a handler, whose work would be wasted if the call were shed. */
   readonly isInner?: boolean | undefined
+  /** @internal The callee must refuse the call unless its version is compatible with this version of the contract. */
+  readonly compatibleWith?: string | undefined
+  /** @internal The callee must refuse the call if its contract says that the method is not idempotent. */
+  readonly needsIdempotent?: boolean | undefined
 }
 
 export interface RequestHead extends CallMetadata {
@@ -83,10 +91,12 @@ export function encodeRequestHead(writer: ByteWriter, head: RequestHead): void {
   bytes[at + 5] = methodId
   bytes[at + 6] = methodId >>> 8
   writer.length = at + FIXED_HEAD_BYTES
+  if ((flags & FLAG_EXTENDED) !== 0) writer.u8(flags >>> 8)
   if (flags > FLAG_NO_REPLY) encodeRest(writer, head)
 }
 
-function flagsOf({ cast, headers, names, stream, inputAt, mayWait, isInner }: RequestHead): number {
+function flagsOf(head: RequestHead): number {
+  const { cast, headers, names, stream, inputAt, mayWait, isInner, needsIdempotent, compatibleWith } = head
   return (
     (cast ? FLAG_NO_REPLY : 0) |
     (headers === NO_HEADERS ? 0 : FLAG_HEADERS) |
@@ -94,12 +104,14 @@ function flagsOf({ cast, headers, names, stream, inputAt, mayWait, isInner }: Re
     (stream === undefined ? 0 : FLAG_STREAM) |
     (inputAt === undefined ? 0 : FLAG_INPUT) |
     (mayWait === true ? FLAG_MAY_WAIT : 0) |
-    (isInner === true ? FLAG_INNER : 0)
+    (isInner === true ? FLAG_INNER : 0) |
+    (needsIdempotent === true ? FLAG_EXTENDED | FLAG_NEEDS_IDEMPOTENT : 0) |
+    (compatibleWith === undefined ? 0 : FLAG_EXTENDED | FLAG_COMPATIBLE_WITH)
   )
 }
 
 /** Writes the optional parts, which most requests do not have. */
-function encodeRest(writer: ByteWriter, { names, headers, stream, inputAt }: RequestHead): void {
+function encodeRest(writer: ByteWriter, { names, headers, stream, inputAt, compatibleWith }: RequestHead): void {
   if (names !== undefined) {
     writer.text(names.service)
     writer.text(names.method)
@@ -107,16 +119,20 @@ function encodeRest(writer: ByteWriter, { names, headers, stream, inputAt }: Req
   if (headers !== NO_HEADERS) encodeHeaders(writer, headers)
   if (stream !== undefined) encodeCredit(writer, stream)
   if (inputAt !== undefined) writer.u8(inputAt)
+  if (compatibleWith !== undefined) writer.text(compatibleWith)
 }
 
 export function decodeRequestHead(body: Span): ReceivedHead | undefined {
   const reader = new ByteReader(body)
-  const flags = reader.u8()
+  let flags = reader.u8()
+  const ttlMs = reader.u32()
+  const methodId = reader.u16()
+  if ((flags & FLAG_EXTENDED) !== 0) flags |= reader.u8() << 8
   if ((flags & ~KNOWN_FLAGS) !== 0) return undefined
   const head = {
     cast: (flags & FLAG_NO_REPLY) !== 0,
-    ttlMs: reader.u32(),
-    methodId: reader.u16(),
+    ttlMs,
+    methodId,
     names:
       (flags & FLAG_NAMES) === 0
         ? undefined
@@ -126,6 +142,8 @@ export function decodeRequestHead(body: Span): ReceivedHead | undefined {
     inputAt: (flags & FLAG_INPUT) === 0 ? undefined : reader.u8(),
     mayWait: (flags & FLAG_MAY_WAIT) !== 0 || undefined,
     isInner: (flags & FLAG_INNER) !== 0 || undefined,
+    needsIdempotent: (flags & FLAG_NEEDS_IDEMPOTENT) !== 0 || undefined,
+    compatibleWith: (flags & FLAG_COMPATIBLE_WITH) === 0 ? undefined : reader.name(TEXT_BYTES_MAX),
     payloadAt: reader.at,
   }
   return reader.failed ? undefined : head
