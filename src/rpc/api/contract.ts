@@ -102,6 +102,12 @@ export interface Contract<
   readonly errors: Errors
 }
 
+/**
+ * The contract that `defineService` returns. Generated declarations refer to this type, so that they keep the comments
+ * of methods and events. In your own code, use `Contract` or `typeof`.
+ */
+export type DefinedContract<Table extends Entries, Errors> = Contract<MethodsOf<Table>, EventsOf<Table>, Errors>
+
 type AnyMethod = Method | Stream
 type TypesOf<M extends AnyMethod> = NonNullable<M['~types']>
 
@@ -162,7 +168,7 @@ export function defineService<
   name: string,
   info: ContractInfo & { readonly errors?: Errors | undefined },
   methods: Table,
-): Contract<MethodsOf<Table>, EventsOf<Table>, ErrorsOf<Errors>> {
+): DefinedContract<Table, ErrorsOf<Errors>> {
   const problem = nameProblem(name)
   if (problem !== undefined) throw invalidArgument(`the name of a service ${problem}`)
   checkOptions(`service '${name}'`, info, INFO, invalidArgument)
@@ -184,7 +190,9 @@ export function defineService<
   const major = Number.parseInt(version, 10)
   const selection = Object.freeze({ policy, localFirst, versions, major: Number.isNaN(major) ? undefined : major })
   const contract = {
-    ...{ name, version, selection },
+    name,
+    version,
+    selection,
     methods: Object.freeze(table) as MethodsOf<Table>,
     events: Object.freeze(events) as EventsOf<Table>,
     errors: declareErrors(errors) as ErrorsOf<Errors>,
