@@ -23,27 +23,31 @@ async function start(shoal: Shoal, name: string, seed?: ShoalNode): Promise<Shoa
 }
 
 describe('a weight', () => {
-  for (const { commit } of RELEASES) {
-    it.skipIf(!isInHistory(commit))(`is ignored by release ${commit}, which passes it on unchanged`, async () => {
-      const provider = await start(current, 'provider')
-      const small = await provider.provide('small', { get: () => 'ok' }, { weight: 0, meta: { a: 1 } })
-      const largeMeta = { text: 'x'.repeat(5_000) }
-      await provider.provide('large', { get: () => 'ok' }, { weight: 0.25, meta: largeMeta })
-      const released = await start(await importRelease(commit), 'released', provider)
-      await released.provide('old', { get: () => 'ok' })
-      await until('the release has the metadata', () => released.getInstances('large')[0]?.metaPending === false)
-      expect(released.getInstances('large')[0]?.meta).toEqual(largeMeta)
-      expect(released.getInstances('small')[0]?.meta).toMatchObject({ a: 1 })
-      expect(await released.callCb('small', 'get', [])).toBe('ok')
+  for (const { commit, hasWeights } of RELEASES) {
+    it.skipIf(!isInHistory(commit))(
+      `is ${hasWeights ? 'used' : 'ignored'} by release ${commit}, which passes it on unchanged`,
+      async () => {
+        const provider = await start(current, 'provider')
+        const small = await provider.provide('small', { get: () => 'ok' }, { weight: 0, meta: { a: 1 } })
+        const largeMeta = { text: 'x'.repeat(5_000) }
+        await provider.provide('large', { get: () => 'ok' }, { weight: 0.25, meta: largeMeta })
+        const released = await start(await importRelease(commit), 'released', provider)
+        await released.provide('old', { get: () => 'ok' })
+        await until('the release has the metadata', () => released.getInstances('large')[0]?.metaPending === false)
+        expect(released.getInstances('large')[0]?.meta).toEqual(largeMeta)
+        expect(released.getInstances('small')[0]?.meta).toMatchObject({ a: 1 })
+        const answer = await released.callCb('small', 'get', []).catch((error) => error.code)
+        expect(answer).toBe(hasWeights ? 'NO_INSTANCES' : 'ok')
 
-      // This node receives all records from the release, which decodes and encodes them again.
-      const late = await start(current, 'late', released)
-      await late.waitForServices(['small', 'large', 'old'])
-      expect(['small', 'large', 'old'].map((name) => late.getInstances(name)[0]?.weight)).toEqual([0, 0.25, 1])
+        // This node receives all records from the release, which decodes and encodes them again.
+        const late = await start(current, 'late', released)
+        await late.waitForServices(['small', 'large', 'old'])
+        expect(['small', 'large', 'old'].map((name) => late.getInstances(name)[0]?.weight)).toEqual([0, 0.25, 1])
 
-      small.setWeight(7)
-      await until('the new weight has arrived', () => late.getInstances('small')[0]?.weight === 7)
-      for (const node of nodes) expect(node.inspect().registry.drops, node.name).toMatchObject({ malformed: 0 })
-    })
+        small.setWeight(7)
+        await until('the new weight has arrived', () => late.getInstances('small')[0]?.weight === 7)
+        for (const node of nodes) expect(node.inspect().registry.drops, node.name).toMatchObject({ malformed: 0 })
+      },
+    )
   }
 })

@@ -22,6 +22,7 @@ export interface Release {
   readonly hasEvents: boolean
   /** Whether its `OVERLOADED` errors have the field `limit`. */
   readonly knowsLimits?: boolean
+  readonly hasWeights?: boolean
 }
 
 export const RELEASES: readonly Release[] = [
@@ -29,7 +30,7 @@ export const RELEASES: readonly Release[] = [
   { commit: '86b4625', hasEvents: true },
   { commit: '229a40d', hasEvents: true },
   { commit: '633f2f7', hasEvents: true, knowsLimits: true },
-  { commit: '40c64d2', hasEvents: true, knowsLimits: true },
+  { commit: '40c64d2', hasEvents: true, knowsLimits: true, hasWeights: true },
 ]
 
 const ROOT = resolve(import.meta.dirname, '../..')
