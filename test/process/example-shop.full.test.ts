@@ -151,6 +151,21 @@ describe.skipIf(shopMissing)('the running example', () => {
     await shop.drill('endCanary')
   })
 
+  it('gives no wrong answer while the catalog is rolled back, and fails if no compatible instance is left', async () => {
+    const route = 'GET /products?maxCents=1000'
+    const search = async (): Promise<unknown> => JSON.parse((await answerTo(route)).text)
+    await shop.drill('rollBackOne')
+    await eventually('the old version runs', async () => /catalog.*1\.0\.0/.test(await shop.cli('services')))
+    for (const products of await Promise.all(Array.from({ length: 10 }, search)))
+      expect(products).toMatchObject([{ sku: 'sencha' }])
+
+    await shop.drill('rollBackBoth')
+    await eventually('a search fails', async () => (await request(route)).status === 503)
+    await eventually('the log names both versions', () => /^web (?=.*1\.1\.0).*1\.0\.0/m.test(shop.output()))
+    await shop.drill('endRollback')
+    expect(await search()).toMatchObject([{ sku: 'sencha' }])
+  })
+
   it('sends the waiting mails when the mail worker is back', async () => {
     await shop.drill('stopMailer')
     await eventually('the worker stops', () => /^mailer +\| was terminated by SIGTERM/m.test(shop.output()))

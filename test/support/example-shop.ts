@@ -29,6 +29,9 @@ export const DRILLS = {
   endOverload: ['drill.load', '10'],
   canary: ['drill.canary', '1'],
   endCanary: ['drill.canary', '0'],
+  rollBackOne: ['drill.rollback', '1'],
+  rollBackBoth: ['drill.rollback', '2'],
+  endRollback: ['drill.rollback', '0'],
   stopMailer: ['drill.stop.mailer.1'],
 } as const
 

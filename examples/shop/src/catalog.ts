@@ -1,6 +1,6 @@
 /** The products and their prices. */
 import type { ProvideOptions, ShoalNode } from 'shoal'
-import { Catalog, catalogContract } from './contracts.js'
+import { Catalog } from './contracts.js'
 
 const PRODUCTS = [
   { sku: 'kettle', name: 'Steel kettle', cents: 3_900 },
@@ -11,13 +11,15 @@ const PRODUCTS = [
 /** Stands in for the time that a search engine needs. */
 const SEARCH_MS = 50
 
-export function startCatalog(node: ShoalNode, version = Catalog.version, options: ProvideOptions = {}) {
+export function startCatalog(node: ShoalNode, contract = Catalog, options: ProvideOptions = {}) {
   return node.provide(
-    catalogContract(version),
+    contract,
     {
-      async search({ text }) {
+      async search({ text, maxCents = Number.POSITIVE_INFINITY }) {
         await node.clock.sleep(SEARCH_MS)
-        return PRODUCTS.filter(({ name }) => name.toLowerCase().includes(text.toLowerCase()))
+        return PRODUCTS.filter(
+          ({ name, cents }) => cents <= maxCents && name.toLowerCase().includes(text.toLowerCase()),
+        )
       },
       get(sku) {
         const product = PRODUCTS.find((each) => each.sku === sku)

@@ -8,7 +8,7 @@ const Item = z.object({ sku: Id, quantity: z.int().min(0).max(99) })
 const PricedCart = z.object({ items: z.array(Item), cents: z.int() })
 const OfUser = z.object({ user: Id })
 const CartChange = Item.extend({ user: Id })
-const Search = z.object({ text: z.string().max(100).default('') })
+const Search = z.object({ text: z.string().max(100).default(''), maxCents: z.int().optional() })
 /** The client chooses `idempotencyKey`, and sends the same key again when it repeats the request. */
 const OrderRequest = z.object({ user: Id, idempotencyKey: Id, email: z.email() })
 const OrderDraft = OrderRequest.extend(PricedCart.shape)
@@ -24,7 +24,7 @@ export type Order = z.infer<typeof Order>
 export type OutboxRow = z.infer<typeof OutboxRow>
 export type SalesReport = z.infer<typeof SalesReport>
 
-const version = '1.0.0'
+const version = '1.1.0'
 /** shoal repeats such a call on another instance if a process crashes during the call. */
 const idempotent = true
 /** Listed errors are normal answers, not failures. A service also lists the errors that it passes on. */

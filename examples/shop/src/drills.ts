@@ -1,6 +1,9 @@
 /** The faults that the drills of the README inject. `shoal publish` triggers them. Leave this file out of a real shop. */
-import type { Middleware, ShoalNode } from 'shoal'
+import type { Middleware, ProvideOptions, ShoalNode } from 'shoal'
 import { z } from 'zod'
+import { startCatalog } from './catalog.js'
+import { Catalog } from './contracts.js'
+import * as released from './released-contracts.js'
 
 /** Calls `apply` with the number that is published as `drill.NAME`. */
 export function onDrill(node: ShoalNode, name: string, apply: (value: number) => void) {
@@ -34,4 +37,19 @@ export async function slowLookups(node: ShoalNode): Promise<Middleware> {
 export const canaryBug: Middleware = ({ method, args: [sku] }, next) => {
   if (method === 'get' && (sku === 'teapot' || sku === 'mug')) throw new Error(`the price of ${sku} is missing`)
   return next()
+}
+
+/** Provides the catalog. `drill.rollback` is the number of catalog processes that run the previous release instead. */
+export async function startCatalogWithRollback(node: ShoalNode, options: ProvideOptions = {}) {
+  const processNumber = Number(node.name.split('.')[1])
+  let contract = Catalog
+  let registration = startCatalog(node, contract, options)
+  await registration
+  await onDrill(node, 'rollback', async (count) => {
+    const wanted = processNumber <= count ? released.Catalog : Catalog
+    if (wanted === contract) return
+    contract = wanted
+    registration = registration.then((running) => running.stop()).then(() => startCatalog(node, wanted, options))
+    await registration
+  })
 }

@@ -5,9 +5,9 @@ import { createGateway } from 'shoal/http'
 import { startCart } from './cart.js'
 import { startCatalog } from './catalog.js'
 import { startCheckout } from './checkout.js'
-import { Catalog, Frontend } from './contracts.js'
+import { catalogContract, Frontend } from './contracts.js'
 import { startDatabase } from './database.js'
-import { allowKilling, canaryBug, onDrill, slowLookups } from './drills.js'
+import { allowKilling, canaryBug, onDrill, slowLookups, startCatalogWithRollback } from './drills.js'
 import { startFrontend } from './frontend.js'
 import { generateLoad } from './load.js'
 import { startMailer } from './mailer.js'
@@ -21,10 +21,13 @@ const roles: Record<string, () => Promise<unknown>> = {
     const gateway = createGateway(node, [Frontend], { openapi: { title: 'Shop', version: Frontend.version } })
     server?.on('request', gateway.listener).listen(port, '127.0.0.1', () => log.info(`the shop is at ${url}/products`))
   },
-  catalog: async () => startCatalog(node, Catalog.version, { use: [await slowLookups(node)] }),
+  catalog: async () => startCatalogWithRollback(node, { use: [await slowLookups(node)] }),
   async canary() {
     // With weight 0, the new version runs but gets no calls.
-    const canary = await startCatalog(node, '1.1.0', { weight: 0, use: [await slowLookups(node), canaryBug] })
+    const canary = await startCatalog(node, catalogContract('1.2.0'), {
+      weight: 0,
+      use: [await slowLookups(node), canaryBug],
+    })
     await onDrill(node, 'canary', (weight) => canary.setWeight(weight))
   },
   cart: () => startCart(node),
@@ -44,6 +47,7 @@ const url = `http://127.0.0.1:${port}`
 const server = role === 'web' ? createServer() : undefined
 const { log, tracer, flush } = startTelemetry(role)
 const node = await createNode({
+  versions: 'compatible', // no call reaches a provider with an older minor version
   tracer,
   logger: log.child({}, { level: 'warn' }),
   tags: server ? { url } : {}, // the load generator finds the shop by this tag
