@@ -93,12 +93,19 @@ type DifferentTags<Sent, Read, All, Key = FieldNames<Sent>> = Key extends keyof 
 /** The breaks against each member of the union `Read`, in one tuple per member. */
 type ContentBreaks<Sent, Read, Sender, Parents extends unknown[]> = Read extends unknown
   ? Boxed<
-      | FieldBreaks<Sent, Read, Sender, Parents, FieldNames<Sent> | FieldNames<Read>>
+      | FieldBreaks<Sent, Read, Sender, Parents, ChangedFields<Sent, Read>>
       | (IsAbsent<ItemOf<Sent>> extends true ? never : `[]${PartBreaks<ItemOf<Sent>, ItemOf<Read>, Sender, Parents>}`)
       | `.keys()${ValueBreaks<MapKeyOf<Sent>, MapKeyOf<Read>, Sender, Parents>}`
     >
   : never
 type Boxed<T> = [T]
+
+/** This type does not depend on `Parents`, so the compiler evaluates it once for a type that many methods share. */
+type ChangedFields<Sent, Read, Key = FieldNames<Sent> | FieldNames<Read>> = Key extends unknown
+  ? IsSame<FieldType<Sent, Key>, FieldType<Read, Key>> extends true
+    ? never
+    : Key
+  : never
 
 type FieldBreaks<Sent, Read, Sender, Parents extends unknown[], Key> = Key extends string | number
   ? `${Key extends `${number}` ? `[${Key}]` : `.${Key}`}${PartBreaks<FieldType<Sent, Key>, FieldType<Read, Key>, Sender, Parents>}`
@@ -126,28 +133,24 @@ type LiteralText<T> = T extends string | number | boolean
       : `${T}`
   : never
 
-/** The kinds of values, as messages name them. The first match counts. */
-type ValueKinds = [
-  [undefined, 'undefined'],
-  [null, 'null'],
-  [string, 'a string'],
-  [number, 'a number'],
-  [bigint, 'a bigint'],
-  [Date, 'a Date'],
-  [ArrayBufferView | ArrayBuffer, 'binary data'],
-  [{ toJSON(): unknown }, 'a class instance'],
-  [readonly unknown[], 'an array'],
-  [ReadonlyMap<unknown, unknown>, 'a Map'],
-  [ReadonlySet<unknown>, 'a Set'],
-  [AsyncIterable<unknown>, 'a stream'],
-  [object, 'an object of another shape'],
-]
+/** The kind of a value, as messages name it. */
+// biome-ignore format: one row for each kind
+type KindOf<T> =
+  T extends undefined ? 'undefined' :
+  T extends null ? 'null' :
+  T extends string ? 'a string' :
+  T extends number ? 'a number' :
+  T extends bigint ? 'a bigint' :
+  T extends Date ? 'a Date' :
+  T extends ArrayBufferView | ArrayBuffer ? 'binary data' :
+  T extends { toJSON(): unknown } ? 'a class instance' :
+  T extends readonly unknown[] ? 'an array' :
+  T extends ReadonlyMap<unknown, unknown> ? 'a Map' :
+  T extends ReadonlySet<unknown> ? 'a Set' :
+  T extends AsyncIterable<unknown> ? 'a stream' :
+  T extends object ? 'an object of another shape' :
+  'any value'
 type ContainerKind = 'an array' | 'a Map' | 'a Set' | 'a stream' | 'an object of another shape'
-type KindOf<T, Kinds = ValueKinds> = Kinds extends [[infer Type, infer Name extends string], ...infer Rest]
-  ? T extends Type
-    ? Name
-    : KindOf<T, Rest>
-  : 'any value'
 
 /** Reduces enums and branded types to their values, because each copy of a contract declares its own. */
 type WireType<T> = T extends string
