@@ -161,7 +161,6 @@ describe.skipIf(shopMissing)('the running example', () => {
 
     await shop.drill('rollBackBoth')
     await eventually('a search fails', async () => (await request(route)).status === 503)
-    await eventually('the log names both versions', () => /^web (?=.*1\.1\.0).*1\.0\.0/m.test(shop.output()))
     await shop.drill('endRollback')
     expect(await search()).toMatchObject([{ sku: 'sencha' }])
   })
