@@ -34,8 +34,8 @@ async function firstOf(
 }
 
 describe('the traffic of a node', () => {
-  for (const { commit } of RELEASES) {
-    it.skipIf(!isInHistory(commit))(`includes calls from and to release ${commit}, which reports none`, async () => {
+  for (const { commit, reportsTraffic = false } of RELEASES) {
+    it.skipIf(!isInHistory(commit))(`includes calls from and to release ${commit}`, async () => {
       const node = await start(current, 'current')
       await node.provide('front', { get: () => node.callCb('old', 'get', []) })
       const released = await start(await importRelease(commit), 'released', node)
@@ -44,9 +44,10 @@ describe('the traffic of a node', () => {
 
       const streams = [openStats(released, node, [100])]
       if (commit !== WITHOUT_STATS) streams.push(openStats(node, released, [100, { traffic: true }]))
-      for (const stats of await Promise.all(streams.map((stream) => firstOf(stream)))) {
+      for (const [index, stats] of (await Promise.all(streams.map((stream) => firstOf(stream)))).entries()) {
         expect(stats).toHaveProperty('callsPerSecond')
-        expect(stats).not.toHaveProperty('traffic')
+        // Only the second stream asks for traffic.
+        expect(stats?.traffic !== undefined).toBe(index === 1 && reportsTraffic)
       }
 
       const stream = openStats(node, node, [100, { traffic: true }])

@@ -23,6 +23,7 @@ export interface Release {
   /** Whether its `OVERLOADED` errors have the field `limit`. */
   readonly knowsLimits?: boolean
   readonly hasWeights?: boolean
+  readonly reportsTraffic?: boolean
 }
 
 export const RELEASES: readonly Release[] = [
@@ -30,7 +31,7 @@ export const RELEASES: readonly Release[] = [
   { commit: '86b4625', hasEvents: true },
   { commit: '229a40d', hasEvents: true },
   { commit: '633f2f7', hasEvents: true, knowsLimits: true },
-  { commit: '40c64d2', hasEvents: true, knowsLimits: true, hasWeights: true },
+  { commit: '40c64d2', hasEvents: true, knowsLimits: true, hasWeights: true, reportsTraffic: true },
 ]
 
 const ROOT = resolve(import.meta.dirname, '../..')
