@@ -16,15 +16,16 @@ export function noInstances(call: Call, directory: Directory, now: number): RpcE
     const message = `${service}.${method} may have run and was not repeated, because no running instance declares it as idempotent`
     return new RpcError('NO_INSTANCES', message, { executed: 'no' })
   }
+  const ofVersions = versionProblem(name, selection, directory, now)
   if (selection.nodes === undefined && directory.hasWeightZero?.(name, selection) === true) {
     const fix = 'raise a weight with registration.setWeight, or name a node in the option nodes (--node in the CLI)'
     const message = `every instance of '${name}' that this call could use has weight 0; ${fix}`
-    return new RpcError('NO_INSTANCES', message, { executed: 'no' })
+    return new RpcError('NO_INSTANCES', ofVersions === undefined ? message : `${message}; also, ${ofVersions}`, {
+      executed: 'no',
+    })
   }
   const whyAlone = selection.nodes === undefined ? directory.whyAlone?.() : undefined
-  const message =
-    versionProblem(name, selection, directory, now) ??
-    `${missing(name, selection)}; ${whyAlone ?? suggestedFix(selection)}`
+  const message = ofVersions ?? `${missing(name, selection)}; ${whyAlone ?? suggestedFix(selection)}`
   return new RpcError('NO_INSTANCES', message, { executed: 'no' })
 }
 
@@ -36,7 +37,7 @@ function versionProblem(service: string, selection: Selection, directory: Direct
   if (running.length === 0) return undefined
   if ((contract.versions ?? directory.versions) === 'compatible')
     return incompatibilityOf(service, contract.version, running)
-  return `no running instance of '${service}' has major version ${major}, which versions: 'major' requires; the instances have ${listVersions(running)}`
+  return `the contract of '${service}' needs major version ${major}, so versions: 'major' excludes the instances with ${listVersions(running)}`
 }
 
 function missing(service: string, { nodes, version, where, zone }: Selection): string {

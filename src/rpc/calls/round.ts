@@ -74,7 +74,10 @@ export class Rounds {
     if (call.hedgeMs !== undefined || call.mayHaveRun) return this.over(this.instances(call), call, onFailed)
     const first = balancer.first(call, now)
     if (first === undefined) return this.over(NONE, call, onFailed)
-    const probe = first.local && mayBeProbe(call, first) ? balancer.probeInsteadOf(first, call, now) : undefined
+    const probe =
+      first.local && first.load !== undefined && mayBeProbe(call, first)
+        ? balancer.probeInsteadOf(first, call, now)
+        : undefined
     if (probe !== undefined && isIdempotentOn(probe.remote, call))
       return new Failover(this.#failover, call, [first]).probe(probe.remote, probe.deadlineAt).then(undefined, onFailed)
     return this.#tryFirst(first, call, this.#failureHandler(first, NONE, call, onFailed), now)

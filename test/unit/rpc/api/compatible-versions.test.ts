@@ -86,6 +86,12 @@ describe.each([
     expect(await users.$with({ version: '1' }).get()).toBe('1.0.0')
   })
 
+  it('the error also names the versions if a compatible canary has weight 0', async () => {
+    const { web } = await scene(['1.0.0'], options)
+    await web.provide('users', { get: () => 'canary' }, { version: '1.1.0', weight: 0 })
+    await expect(web.callCb(contract('1.1.0', versions), 'get', [])).rejects.toThrow(/weight 0.*1\.1\.0.*1\.0\.0/)
+  })
+
   it('waitForServices counts only compatible instances', async () => {
     const { web } = await scene(['1.0.0', '1.1.0'], options)
     const users = contract('1.1.0', versions)
