@@ -7,10 +7,13 @@
  * An error that a contract lists is a normal answer, so its series has the additional attribute `shoal.listed_error`.
  */
 import { declaredCode, isRpcError, type RpcError } from '../base/errors.js'
+import { EVENTS_SERVICE } from '../base/names.js'
 import type { CallObserver, CallRequest, IncomingCall } from '../rpc/index.js'
 import { type Attributes, DurationHistogram, type DurationSink } from './histogram.js'
 
-const METHODS_MAX = 200
+/** Methods and subscription patterns each have this limit, so that a pattern for each user leaves room for methods. */
+const NAMES_MAX = 200
+const IDLE_MS = 600_000
 /** The number of listed error codes that one method reports by name. Further codes are reported as `_OTHER`. */
 const LISTED_CODES_MAX = 20
 export const OTHER = '_OTHER'
@@ -28,7 +31,8 @@ export class CallSeries implements CallObserver {
   readonly #onService: (service: string) => void
   readonly #other: MethodSeries
   readonly #methods = new Map<string, Map<string, MethodSeries>>()
-  readonly #all: MethodSeries[]
+  readonly #ofCalls = new Set<MethodSeries>()
+  readonly #ofEvents = new Set<MethodSeries>()
   /** Caches the last lookup, because consecutive calls usually have the same method. */
   #last: MethodSeries
 
@@ -37,13 +41,29 @@ export class CallSeries implements CallObserver {
     this.#sinks = sinks
     this.#onService = onService
     this.#other = new MethodSeries({ service: '', method: '' }, OTHER, sinks)
-    this.#all = [this.#other]
     this.#last = this.#other
   }
 
   /** One entry per method. The first entry collects all unknown methods. */
   get methods(): readonly MethodSeries[] {
-    return this.#all
+    return [this.#other, ...this.#ofCalls, ...this.#ofEvents]
+  }
+
+  /** Call this after a scrape. If a limit is reached, it removes idle series and the series of stopped services. */
+  releaseUnused(now: number, isEnded: (service: string) => boolean): void {
+    this.#last = this.#other
+    for (const table of [this.#ofCalls, this.#ofEvents]) {
+      const isFull = table.size >= NAMES_MAX
+      for (const series of table) {
+        const { service, method } = series
+        series.idleSince ??= now
+        const isUnused = now - series.idleSince >= IDLE_MS || (service !== EVENTS_SERVICE && isEnded(service))
+        if (!isFull || !isUnused) continue
+        table.delete(series)
+        this.#methods.get(service)?.delete(method)
+        if (this.#methods.get(service)?.size === 0) this.#methods.delete(service)
+      }
+    }
   }
 
   // When a reader stops a stream early, the attempt counts as cancelled, so the successful call must mark the method as
@@ -66,26 +86,27 @@ export class CallSeries implements CallObserver {
    */
   readonly served = (ms: number, call: IncomingCall, error: RpcError | undefined): void => {
     const isEvent = call.eventHandler !== undefined
-    const series = this.#seriesOf(call, isEvent || hasRun(error))
+    const series = this.#seriesOf(call, isEvent || hasRun(error), isEvent ? this.#ofEvents : this.#ofCalls)
     const durations = isEvent ? series.processed : series.served
     if (error === undefined) durations.addSuccess(ms)
     else durations.addFailure(ms, series.failureOf(error, call.listedError))
   }
 
-  #seriesOf(name: MethodName, isKnown: boolean): MethodSeries {
+  #seriesOf(name: MethodName, isKnown: boolean, table: Set<MethodSeries> = this.#ofCalls): MethodSeries {
     if (this.#last.method === name.method && this.#last.service === name.service) return this.#last
     const series = this.#methods.get(name.service)?.get(name.method)
-    if (series === undefined) return isKnown && this.#all.length <= METHODS_MAX ? this.#add(name) : this.#other
+    if (series === undefined) return isKnown && table.size < NAMES_MAX ? this.#add(name, table) : this.#other
+    series.idleSince = undefined
     this.#last = series
     return series
   }
 
-  #add({ service, method }: MethodName): MethodSeries {
+  #add({ service, method }: MethodName, table: Set<MethodSeries>): MethodSeries {
     const series = new MethodSeries({ service, method }, `${service}/${method}`, this.#sinks)
     const methods = this.#methods.get(service) ?? new Map<string, MethodSeries>()
     if (methods.size === 0) this.#onService(service)
     this.#methods.set(service, methods.set(method, series))
-    this.#all.push(series)
+    table.add(series)
     return series
   }
 }
@@ -113,6 +134,8 @@ export class MethodSeries implements MethodName {
   readonly processed: OutcomeHistograms
   /** The number of successful attempts. */
   succeeded = 0
+  /** The time of the first scrape after the latest call. */
+  idleSince: number | undefined
   readonly #failedAttempts = new Map<string, { readonly attributes: Attributes; value: number }>()
   readonly #listedCodes = new Set<string>()
 

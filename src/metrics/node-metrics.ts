@@ -94,7 +94,11 @@ export class NodeMetrics {
 
   /** Returns all metrics in the Prometheus text format. */
   text(): string {
-    return prometheusText(this.#instruments, this.#state())
+    const state = this.#state()
+    const text = prometheusText(this.#instruments, state)
+    // An OpenTelemetry SDK keeps every name that it has seen, so making room for new names would grow its memory.
+    if (this.#collectors?.meter === undefined) this.#releaseNames(state.calls)
+    return text
   }
 
   /** Call this once, after the node has stopped, so that the exported counters are final. */
@@ -102,6 +106,15 @@ export class NodeMetrics {
     for (const registration of this.#collectors?.registrations ?? []) registration.close()
     this.#isClosed = true
     this.#collectors?.lag.close()
+  }
+
+  /** Makes room in the tables that are full. It runs after a scrape, so that the final values have been reported. */
+  #releaseNames(calls: CallSeries): void {
+    const { clock, isEnded } = this.#sources
+    calls.releaseUnused(clock.monotonicMs(), isEnded)
+    if (this.#groups.size >= GROUPS_MAX) this.#groups.clear()
+    if (this.#services.size < SERVICES_MAX) return
+    for (const service of this.#services) if (isEnded(service)) this.#services.delete(service)
   }
 
   #ensureStarted(meter?: MeterLike): Collectors {

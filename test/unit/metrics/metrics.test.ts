@@ -143,6 +143,45 @@ describe('the Prometheus output', () => {
     expect(sampleValue(read(web), 'rpc_client_call_duration_seconds_count', { rpc_method: '_OTHER' })).toBe(50)
   })
 
+  it('frees the names of stopped services at the limit, after their counts were scraped', async () => {
+    const { api } = await twoNodes()
+    api.metrics()
+    await net.run(api.callCb('users', 'get', []))
+    const useOnce = async (name: string): Promise<void> => {
+      const registration = await api.provide(name, { get: () => 1 })
+      await api.callCb(name, 'get', [])
+      await registration.stop()
+    }
+    for (let i = 0; i < 200; i++) await net.run(useOnce(`room${i}`))
+    expect(api.metrics()).toContain('room0/get')
+    await net.run(api.provide('late', { get: () => 1 }))
+    await net.run(api.callCb('late', 'get', []))
+    const called = read(api).get('rpc_client_call_duration_seconds_count')
+    expect(called?.map(({ labels }) => labels['rpc_method'])).toEqual(['_OTHER', 'users/get', 'late/get'])
+  })
+
+  it('keeps room for methods among many patterns, and frees idle patterns and groups that are gone', async () => {
+    const { api } = await twoNodes()
+    api.metrics()
+    const logIn = async (user: unknown): Promise<{ stop(): Promise<void> }> => {
+      const subscription = await api.subscribe(`user.${user}`, () => {}, { group: `group-${user}` })
+      await api.publish(`user.${user}`, {})
+      return subscription
+    }
+    const online = await net.run(Promise.all(Array.from({ length: 210 }, (_, user) => logIn(user))))
+    await net.run(api.callCb('users', 'get', []))
+    expect(api.metrics()).toContain('users/get')
+    await net.run(Promise.all(online.slice(1).map((each) => each.stop())))
+    await net.advance(601_000)
+    await net.run(api.publish('user.0', {}))
+    await net.advance(100)
+    api.metrics()
+    await net.run(logIn('late'))
+    await net.advance(100)
+    const names = new Set(api.metrics().match(/(?<=")(user\.|group-)\w+/g))
+    expect([...names].sort()).toEqual(['group-0', 'group-late', 'user.0', 'user.late'])
+  })
+
   // Malla: metric/4
   it('tracks members, instances and gossip traffic before and after a crash', async () => {
     const { api, web } = await twoNodes()
