@@ -29,7 +29,7 @@ export interface AnnouncedSubscription extends PatternEntry {
 export function encodeSubscriptions(subscriptions: Iterable<AnnouncedSubscription>, version: number): ServiceMeta {
   const pairs = new Map<string, AnnouncedSubscription>()
   for (const subscription of subscriptions) {
-    const key = JSON.stringify([subscription.pattern, subscription.group])
+    const key = keyOf(subscription)
     if (subscription.retries >= (pairs.get(key)?.retries ?? 0)) pairs.set(key, subscription)
   }
   if (pairs.size > SUBSCRIPTIONS_MAX) {
@@ -40,6 +40,11 @@ export function encodeSubscriptions(subscriptions: Iterable<AnnouncedSubscriptio
     retries === 0 ? [pattern, group] : [pattern, group, retries],
   )
   return { events, version }
+}
+
+/** Identifies a pair of pattern and group. The key is unambiguous, because a pattern has no empty segment. */
+export function keyOf({ pattern, group }: PatternEntry): string {
+  return group === NO_GROUP ? pattern : `${pattern}..${group}`
 }
 
 interface SubscriptionList {

@@ -4,7 +4,7 @@
  * member within a group.
  */
 import type { Instance, RegistryEvent } from '../registry/index.js'
-import { type AnnouncedSubscription, EVENTS_SERVICE, parseSubscriptions } from './announcement.js'
+import { type AnnouncedSubscription, EVENTS_SERVICE, keyOf, parseSubscriptions } from './announcement.js'
 import { PatternTree } from './pattern-tree.js'
 import type { SubscriptionHint } from './subscription-hint.js'
 
@@ -35,7 +35,7 @@ const WITHDRAWN_NODES_MAX = 1_000
 export class SubscriptionIndex {
   readonly #now: () => number
   readonly #tree = new PatternTree<NodeSubscription>()
-  readonly #nodes = new Map<string, readonly NodeSubscription[]>()
+  readonly #nodes = new Map<string, ReadonlyMap<string, NodeSubscription>>()
   readonly #versions = new Map<string, number>()
   /** Nodes whose subscription lists were still being fetched when this node first published. */
   readonly #initiallyPending = new Set<string>()
@@ -73,21 +73,20 @@ export class SubscriptionIndex {
   handle({ type, instance }: RegistryEvent): void {
     const { node, service, meta, metaPending } = instance
     if (service !== EVENTS_SERVICE) return
-    // Keep the previous list while a new one is being fetched. A stale entry is harmless, because the receiving node
-    // matches each event against its current subscribers.
-    if (metaPending && type !== 'down') return
-    const before = this.#nodes.get(node) ?? []
-    for (const subscription of before) this.#tree.remove(subscription)
-    this.#nodes.delete(node)
-    this.#versions.delete(node)
+    // While a list is being fetched, `meta` is the newest list that has arrived. A stale entry is harmless, because the
+    // receiving node matches each event against its current subscribers.
+    const isNewer = typeof meta['version'] === 'number' && meta['version'] > (this.#versions.get(node) ?? 0)
+    if (metaPending && type !== 'down' && !isNewer) return
+    const { subscriptions, malformed, version } = parseSubscriptions(meta)
+    this.#replace(node, type === 'down' ? [] : subscriptions)
+    if (type === 'down') this.#versions.delete(node)
+    else {
+      this.#versions.set(node, version)
+      this.malformed += malformed
+    }
     this.#initiallyPending.delete(node)
     this.#timedOut.delete(node)
-    const list = parseSubscriptions(meta)
-    if (type !== 'down') this.#add(node, list)
-    this.#setWithdrawn(node, list.subscriptions.length === 0 && list.malformed === 0)
-    const currentKeys = new Set(this.#nodes.get(node)?.map(keyOf))
-    for (const subscription of before)
-      if (subscription.retries > 0 && !currentKeys.has(keyOf(subscription))) this.#rememberDeparted(subscription)
+    this.#setWithdrawn(node, !metaPending && subscriptions.length === 0 && malformed === 0)
     for (const notify of this.#onChange.splice(0)) notify()
   }
 
@@ -111,7 +110,7 @@ export class SubscriptionIndex {
 
   /** Yields the current subscriptions of all nodes. */
   *subscriptions(): Iterable<NodeSubscription> {
-    for (const list of this.#nodes.values()) yield* list
+    for (const list of this.#nodes.values()) yield* list.values()
   }
 
   /** Whether an initial list is still missing, or the list that the hint names has not arrived in that version yet. */
@@ -132,12 +131,24 @@ export class SubscriptionIndex {
     return new Promise((resolve) => this.#onChange.push(resolve))
   }
 
-  #add(node: string, { subscriptions, malformed, version }: ReturnType<typeof parseSubscriptions>): void {
-    const entries = subscriptions.map((subscription) => ({ ...subscription, node }))
-    for (const subscription of entries) this.#tree.add(subscription)
-    this.#nodes.set(node, entries)
-    this.#versions.set(node, version)
-    this.malformed += malformed
+  /** Updates only the entries that have changed, because a long list usually changes by one entry at a time. */
+  #replace(node: string, subscriptions: readonly AnnouncedSubscription[]): void {
+    const before = this.#nodes.get(node)
+    const after = new Map<string, NodeSubscription>()
+    for (const subscription of subscriptions) {
+      const key = keyOf(subscription)
+      if (after.has(key)) continue
+      const known = before?.get(key)
+      const entry = known?.retries === subscription.retries ? known : { ...subscription, node }
+      after.set(key, entry)
+      if (entry !== known) this.#tree.add(entry)
+    }
+    for (const [key, entry] of before ?? []) {
+      if (after.get(key) !== entry) this.#tree.remove(entry)
+      if (entry.retries > 0 && !after.has(key)) this.#rememberDeparted(entry)
+    }
+    if (after.size === 0) this.#nodes.delete(node)
+    else this.#nodes.set(node, after)
   }
 
   #setWithdrawn(node: string, hasWithdrawn: boolean): void {
@@ -166,10 +177,6 @@ export class SubscriptionIndex {
     if (departed !== undefined) this.#departedTree.remove(departed)
     this.#departed.delete(key)
   }
-}
-
-function keyOf({ pattern, group }: AnnouncedSubscription): string {
-  return JSON.stringify([pattern, group])
 }
 
 function maxRetries(subscriptions: readonly AnnouncedSubscription[]): number {

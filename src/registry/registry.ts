@@ -75,6 +75,7 @@ export class Registry implements PayloadHandler {
     this.#metas = new MetaStore({
       weightMax: options.metaBytesMax ?? 64 * MIB,
       inUse: () => this.#view.largeMetas(),
+      dropPrevious: () => this.#view.dropPreviousMetas(),
     })
     this.#metaFetcher = this.#createMetaFetcher(options)
     const emit = (effect: RegistryEffect): unknown => this.#effects.push(effect)
@@ -256,11 +257,12 @@ export class Registry implements PayloadHandler {
     this.#receiver.handleTick()
     this.#recordFetcher.handleTick()
     this.#metaFetcher.handleTick()
+    this.#metas.handleTick()
   }
 
-  /** Whether large metadata is still missing and will be requested again on a later tick. */
+  /** Whether large metadata needs a later tick, which requests missing metadata and releases replaced metadata. */
   get isFetching(): boolean {
-    return this.#metaFetcher.isFetching
+    return this.#metaFetcher.isFetching || this.#metas.hasReplaced
   }
 
   /** Sends a hash of all records to a random peer, which starts a push/pull if its own hash differs. */
@@ -302,7 +304,7 @@ export class Registry implements PayloadHandler {
     return this.#view.index.isStoppedOnPurpose(service)
   }
 
-  /** The running instances by service, and the names of all services ever seen. */
+  /** The running instances by service, and the names of the services seen, including up to 2,000 that are gone. */
   getServices(): { running: Map<string, Instance[]>; seen: string[] } {
     const running = new Map<string, Instance[]>()
     for (const service of this.#view.index.services()) running.set(service, this.getInstances(service))

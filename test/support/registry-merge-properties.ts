@@ -163,8 +163,10 @@ export function describeMergeProperties(scale: number): void {
             expect(rev).toBeGreaterThanOrEqual(last)
             last = rev
             if (rev > 0) expect(recordSetsOf(b)).toEqual(truth.get(rev)?.held)
-            for (const { service, meta, metaPending } of b.instancesOf('owner'))
-              expect(meta).toEqual(metaPending ? {} : truth.get(rev)?.metas.get(service))
+            for (const { service, meta, metaPending } of b.instancesOf('owner')) {
+              const earlier = [...truth].filter(([at]) => at < rev).map(([, { metas }]) => metas.get(service))
+              expect(metaPending ? [{}, ...earlier] : [truth.get(rev)?.metas.get(service)]).toContainEqual(meta)
+            }
           }
         }),
         { numRuns: 12 * scale },

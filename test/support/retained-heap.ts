@@ -22,5 +22,13 @@ export function bytesPerRecord(make: () => unknown): number {
   return (before - process.memoryUsage().heapUsed) / RECORDS
 }
 
+/** Returns the size of the live heap and of all buffers, in MB. */
+export function liveMegabytes(): number {
+  collect()
+  collect() // Buffers are freed after the collection that finds them unused.
+  const { heapUsed, arrayBuffers } = process.memoryUsage()
+  return (heapUsed + arrayBuffers) / 1e6
+}
+
 export const listOf = <T>(count: number, make: (i: number) => T): T[] =>
   Array.from({ length: count }, (_, i) => make(i))

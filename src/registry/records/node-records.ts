@@ -18,6 +18,8 @@ export type ApplyResult =
 export interface StoredRecord {
   readonly record: RegistryRecord
   instance: Instance | undefined
+  /** The newest record of this service whose metadata has arrived. Successive records share this object. */
+  readonly complete: { record?: RegistryRecord }
 }
 
 const STALE: ApplyResult = { outcome: 'stale' }
@@ -107,7 +109,10 @@ export class NodeRecords {
     }
     if (weight > RECORD_LIMITS.nodeWeightMax || count > RECORD_LIMITS.servicesPerNodeMax) return TOO_LARGE
     for (const service of removed) this.#records.delete(service)
-    for (const record of updated) this.#records.set(record.service, { record, instance: undefined })
+    for (const record of updated) {
+      const complete = this.#records.get(record.service)?.complete ?? {}
+      this.#records.set(record.service, { record, instance: undefined, complete })
+    }
     this.#weight = weight
     this.#rev = rev
     return { outcome: 'advanced', touched: [...removed, ...updated.map((record) => record.service)] }

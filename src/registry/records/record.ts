@@ -66,7 +66,7 @@ export interface Instance {
   readonly statusAt: number
   readonly reason: string | undefined
   readonly methods: readonly string[]
-  /** What the provider attached. A large meta is `{}` until it has arrived. */
+  /** What the provider attached. Until a large meta has arrived, this is the previous meta, or `{}` at first. */
   readonly meta: ServiceMeta
   /** True while a large `meta` is still being fetched; an `update` event follows when it is here. */
   readonly metaPending: boolean
@@ -74,7 +74,8 @@ export interface Instance {
   readonly weight: number
   /**
    * Hash of service, version, status, reason, methods, meta and weight. Instances on different nodes that offer the
-   * same have the same hash. Use it to detect changes; it is not cryptographic.
+   * same have the same hash. Use it to detect changes; it is not cryptographic. While `metaPending` is true, the hash
+   * already covers the meta that is being fetched.
    */
   readonly hash: string
   /** `host:port` at which its node accepts calls. */

@@ -249,11 +249,12 @@ export class ClusterView {
     return member?.records === records && isLive(member.state)
   }
 
-  /** Returns the hashes of all large metadata that records refer to. */
+  /** Returns the hashes of all large metadata that records refer to, or that instances still show. */
   largeMetas(): Set<string> {
     const hashes = new Set<string>()
     for (const { records } of this.#members.values()) {
-      for (const { record } of records?.all() ?? []) if (record.metaRef !== undefined) hashes.add(record.metaRef.hash)
+      for (const { record, complete } of records?.all() ?? [])
+        for (const ref of [record.metaRef, complete.record?.metaRef]) if (ref !== undefined) hashes.add(ref.hash)
     }
     return hashes
   }
@@ -275,14 +276,33 @@ export class ClusterView {
     this.#awaitingMeta.delete(hash)
   }
 
-  /** Called when large metadata has arrived. Updates the instances that were listed without it. */
+  /**
+   * Called when large metadata has arrived. Updates the instances that show older metadata, even if their record has
+   * changed again, because metadata that changes constantly is always outdated when it arrives.
+   */
   handleMetaArrived(hash: string): void {
-    const pending = this.#recordsAwaiting(hash)
+    const pending = this.#awaitingMeta.get(hash)?.values() ?? []
     this.#awaitingMeta.delete(hash)
-    for (const { member, stored } of pending) {
-      stored.instance = undefined
-      this.#reindex(member, stored.record.service)
+    for (const { record, complete } of pending)
+      if (record.rev >= (complete.record?.rev ?? 0)) this.#showMetaOf(record, complete)
+  }
+
+  /** Empties the large metadata that instances show while their next metadata is missing. */
+  dropPreviousMetas(): void {
+    for (const { records } of this.#members.values()) {
+      for (const { instance, complete } of records?.all() ?? [])
+        if (instance?.metaPending === true && complete.record?.metaRef !== undefined)
+          this.#showMetaOf({ ...complete.record, metaRef: undefined, meta: NO_META }, complete)
     }
+  }
+
+  #showMetaOf(record: RegistryRecord, complete: StoredRecord['complete']): void {
+    const member = this.#members.get(record.node)
+    const stored = member?.records?.get(record.service)
+    if (member === undefined || stored?.complete !== complete) return // The service was removed, or its node restarted.
+    complete.record = record
+    stored.instance = undefined
+    this.#reindex(member, record.service)
   }
 
   /** Requests all missing large metadata again. */
@@ -358,18 +378,24 @@ export class ClusterView {
    */
   #instanceOf(member: MemberEntry, stored: StoredRecord | undefined): Instance | undefined {
     if (stored === undefined || member.address === undefined || member.releasedRev !== undefined) return undefined
-    const { largeMeta, fetchMeta } = this.#options
-    const { metaRef } = stored.record
+    const { record, complete } = stored
+    const { metaRef } = record
     if (stored.instance?.address !== member.address || stored.instance.zone !== member.zone) {
-      const meta = metaRef === undefined ? stored.record.meta : largeMeta(metaRef.hash)
-      stored.instance = makeInstance(member, member.address, { ...stored.record, meta })
+      const metaPending = this.#metaOf(record) === undefined
+      if (!metaPending) complete.record = record
+      const meta = this.#metaOf(complete.record) ?? NO_META
+      stored.instance = makeInstance(member, member.address, { ...record, meta }, metaPending)
     }
     if (metaRef !== undefined && stored.instance.metaPending) {
       const pending = this.#awaitingMeta.get(metaRef.hash) ?? new Map<string, StoredRecord>()
       this.#awaitingMeta.set(metaRef.hash, pending.set(`${stored.record.service}\0${member.node}`, stored))
-      fetchMeta(metaRef)
+      this.#options.fetchMeta(metaRef)
     }
     return stored.instance
+  }
+
+  #metaOf(record: RegistryRecord | undefined): ServiceMeta | undefined {
+    return record?.metaRef === undefined ? record?.meta : this.#options.largeMeta(record.metaRef.hash)
   }
 
   #reindexAll(member: MemberEntry): void {
@@ -430,12 +456,11 @@ function isShown(member: MemberEntry): boolean {
 function makeInstance(
   { local, zone }: MemberEntry,
   address: string,
-  record: Omit<RegistryRecord, 'meta'> & { readonly meta: ServiceMeta | undefined },
+  record: RegistryRecord,
+  metaPending: boolean,
 ): Instance {
-  const { node, service, version, status, statusAt, reason, methods } = record
-  const meta = record.meta ?? NO_META
-  const metaPending = record.meta === undefined
-  const hash = contentHash({ ...record, meta })
+  const { node, service, version, status, statusAt, reason, methods, meta } = record
+  const hash = contentHash(record)
   const instance = {
     node,
     service,

@@ -1,11 +1,13 @@
 /**
- * Indexes the callable instances by service and node, and remembers every service that has been seen. `cluster-view.ts`
+ * Indexes the callable instances by service and node, and remembers the services that it has seen. `cluster-view.ts`
  * decides which instances are listed here.
  */
 import type { Instance } from '../records/record.js'
 
 /** The maximum number of services that are remembered. Further services are not added. */
 const SEEN_MAX = 16_384
+/** The maximum number of remembered services without a listed instance. The least recently used is forgotten. */
+const DELISTED_MAX = 2_000
 const NONE: ReadonlyMap<string, Instance> = new Map()
 
 export class ServiceIndex {
@@ -43,11 +45,21 @@ export class ServiceIndex {
     if (!this.#seen.has(service) || this.#services.has(service)) return
     if (!isIntentional || (this.#delistings.get(service)?.node ?? node) === node)
       this.#delistings.set(service, { node, isIntentional })
+    for (const oldest of this.#delistings.keys()) {
+      if (this.#delistings.size <= DELISTED_MAX) break
+      this.#delistings.delete(oldest)
+      this.#seen.delete(oldest)
+    }
   }
 
   /** Whether the last instance was paused, was stopped or left with its node, as opposed to failing or dying. */
   isStoppedOnPurpose(service: string): boolean {
-    return this.#delistings.get(service)?.isIntentional === true
+    const delisting = this.#delistings.get(service)
+    if (delisting === undefined) return false
+    // A service that the metrics ask about must stay remembered, or it would be reported as an outage.
+    this.#delistings.delete(service)
+    this.#delistings.set(service, delisting)
+    return delisting.isIntentional
   }
 
   /** The services with at least one instance. */
@@ -58,10 +70,6 @@ export class ServiceIndex {
   /** Remembers a service by one of its instances, whatever its status. */
   markSeen({ service, methods }: Instance): void {
     if (this.#seen.size < SEEN_MAX || this.#seen.has(service)) this.#seen.set(service, methods)
-  }
-
-  hasSeen(service: string): boolean {
-    return this.#seen.has(service)
   }
 
   seen(): string[] {

@@ -56,7 +56,7 @@ describe('large metadata', () => {
     expect(takeEvents(b)).toEqual(['update a/big'])
   })
 
-  test('is never replaced by another version that arrives late or twice', () => {
+  test('stays until a newer version arrives, and is never replaced by an older version', () => {
     const [a, b] = newCluster('a', 'b') as [Registry, Registry]
     provideLarge(a, large('one'))
     b.handleMessage(takeBroadcast(a))
@@ -64,17 +64,61 @@ describe('large metadata', () => {
     expect(metaState(b)).toEqual(['one', false])
     a.setMeta('big', large('two'), 2_000)
     b.handleMessage(takeBroadcast(a))
-    expect(metaState(b)).toEqual([undefined, true])
+    expect(metaState(b)).toEqual(['one', true])
     b.handleMessage(bodyOf(large('one')))
-    expect(metaState(b)).toEqual([undefined, true])
+    expect(metaState(b)).toEqual(['one', true])
     a.setMeta('big', large('three'), 3_000)
     b.handleMessage(takeBroadcast(a))
     b.handleMessage(bodyOf(large('two'))) // This was requested, but is outdated by now.
-    expect(metaState(b)).toEqual([undefined, true])
+    expect(metaState(b)).toEqual(['two', true])
     settle([a, b])
     expect(metaState(b)).toEqual(['three', false])
     b.handleMessage(bodyOf(large('two')))
     expect(metaState(b)).toEqual(['three', false])
+  })
+
+  test('ignores a requested version that arrives after a newer one, or after its service was removed', () => {
+    const [a, b] = newCluster('a', 'b') as [Registry, Registry]
+    provideLarge(a, {})
+    for (const mark of ['one', 'two', 'three']) {
+      a.setMeta('big', large(mark), 2_000)
+      b.handleMessage(takeBroadcast(a))
+    }
+    for (const mark of ['two', 'one']) b.handleMessage(bodyOf(large(mark)))
+    expect(metaState(b)).toEqual(['two', true])
+    a.withdraw('big', 3_000)
+    b.handleMessage(takeBroadcast(a))
+    provideLarge(a, large('four'))
+    b.handleMessage(takeBroadcast(a))
+    b.handleMessage(bodyOf(large('three')))
+    expect(metaState(b)).toEqual([undefined, true])
+  })
+
+  test('is updated even if the store has no room for both versions', () => {
+    const [a] = newCluster('a', 'b') as [Registry, Registry]
+    const b = newRegistry('b', { metaBytesMax: 8_000 })
+    b.handleMember(member('a'))
+    provideLarge(a, {})
+    for (const mark of ['one', 'two']) {
+      a.setMeta('big', large(mark), 2_000)
+      b.handleMessage(takeBroadcast(a))
+      settle([a, b])
+      expect(metaState(b)).toEqual([mark, false])
+    }
+  })
+
+  test('is served for three ticks after it was replaced, and is then released', () => {
+    const [a] = newCluster('a', 'b') as [Registry, Registry]
+    const meta = large('one', 500_000)
+    provideLarge(a, meta)
+    a.setMeta('big', {}, 2_000)
+    const served = [1, 2, 3].map(() => {
+      a.handleTick()
+      a.handleMessage(encodeMessage({ kind: 'fetch', node: 'b', hashes: [metaHash(sha256, encodeMeta(meta))] }))
+      return a.drain().some(({ type }) => type === 'send')
+    })
+    expect(served).toEqual([true, true, false])
+    expect([a.inspect().metas.held, a.isFetching]).toEqual([0, false])
   })
 
   test('is fetched once, and is reused across status changes, other instances and restarts', () => {
