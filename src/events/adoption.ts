@@ -50,13 +50,13 @@ export class Adoption {
    * `authorize` hooks of the subscribers probably allow its calls. A node with a dead-letter hook comes next.
    */
   readonly canAdopt = (): number => {
-    const { isOpen, held, hasDeadLetterHook, hasPublished } = this.#parts
-    if (!isOpen() || !held.hasCapacity(1, 1)) return 0
+    const { isOpen, hasDeadLetterHook, hasPublished } = this.#parts
+    if (!isOpen()) return 0
     return 1 + (hasPublished() ? 2 : 0) + (hasDeadLetterHook() ? 1 : 0)
   }
 
   /**
-   * An RPC method. Adopts the events in order until this node's limits are reached, and returns how many it adopted.
+   * An RPC method. Adopts the events in order until the group of one is at its limit, and returns how many it adopted.
    * The data of each event is a separate argument, so that it may be nested as deeply as in a delivery.
    */
   readonly adopt = (records: unknown, ...data: readonly unknown[]): number => {
@@ -72,7 +72,7 @@ export class Adoption {
       const inContext = outsideCalls(captureContext)
       const sent = { event, id, headers: allHeaders[index], timeout: undefined, localFirst, bytes, inContext }
       const size = storedSizeOf(sent)
-      if (!held.hasCapacity(1, size)) return index
+      if (!held.budget.hasCapacity(group, size)) return index
       held.add({ ...sent, stamp: tryParseStamp(record.stamp), group, retries, size, waiter: undefined }, record)
       this.count++
     }

@@ -35,6 +35,8 @@ interface Run {
   readonly endsAt: number
   /** The number of failed calls by node. A node that has refused counts as having failed `FAILURES_MAX` times. */
   readonly failures: Map<string, number>
+  /** By node, the groups for which the node has no room. It may still adopt the events of other groups. */
+  readonly refusedGroups: Map<string, Set<string>>
   /** The number of consecutive timeouts by node. */
   readonly timeouts: Map<string, number>
   readonly timeoutsMax: number
@@ -53,6 +55,8 @@ const BATCH_BYTES_MAX = 1024 * 1024
 const PARALLEL_BATCHES_MAX = 4
 /** A member whose connection fails this often has probably exited. */
 const FAILURES_MAX = 3
+/** A member that has refused this many groups probably has no room for any group. */
+const REFUSED_GROUPS_MAX = 8
 /** An urgent hand-over skips a member after this many consecutive timeouts. */
 const URGENT_TIMEOUTS_MAX = 2
 const BACKOFF_MS = 200
@@ -81,7 +85,8 @@ export class EventTransfer {
   async run(ms: number, isUrgent: boolean): Promise<void> {
     const { clock, random, listPeers } = this.#parts
     const timeoutsMax = isUrgent ? URGENT_TIMEOUTS_MAX : Number.POSITIVE_INFINITY
-    const run: Run = { endsAt: clock.monotonicMs() + ms, failures: new Map(), timeouts: this.#timeouts, timeoutsMax }
+    const endsAt = clock.monotonicMs() + ms
+    const run: Run = { endsAt, failures: new Map(), refusedGroups: new Map(), timeouts: this.#timeouts, timeoutsMax }
     const hasWork = (): boolean => clock.monotonicMs() < run.endsAt && this.#remaining().length > 0
     while (hasWork()) {
       const peers = listPeers().filter((node) => isCandidate(run, node))
@@ -124,8 +129,10 @@ export class EventTransfer {
     const answered = Promise.all(
       nodes.map(async (node) => {
         const rank = await this.#call(run, node, { method: 'canAdopt', args: [], timeoutMs: PROBE_TIMEOUT_MS })
+        if (rank === undefined) return
         if (rank > best.rank) Object.assign(best, { node, rank })
         if (rank > 0) onAgreed()
+        else run.failures.set(node, FAILURES_MAX)
       }),
     )
     await Promise.race([answered, agreed])
@@ -135,7 +142,10 @@ export class EventTransfer {
 
   /** Sends batches until all events were sent or the node does not adopt a whole batch. */
   async #sendAll(run: Run, node: string): Promise<void> {
-    const batches = this.#batches()
+    const refused = run.refusedGroups.get(node) ?? new Set()
+    run.refusedGroups.set(node, refused)
+    const offered = (): HeldEntry[] => this.#remaining().filter(({ group }) => !refused.has(group))
+    const batches = this.#batches(offered())
     const sendBatches = async (): Promise<void> => {
       // A return ends the shared generator, which also stops the parallel senders.
       for (const batch of batches) if (!(await this.#send(run, node, batch))) return
@@ -143,12 +153,14 @@ export class EventTransfer {
     this.#held.isPaused = true // Otherwise both nodes could start to deliver the same event.
     await Promise.all(Array.from({ length: PARALLEL_BATCHES_MAX }, sendBatches))
     this.#held.isPaused = false
+    const hasNoRoom = refused.size >= REFUSED_GROUPS_MAX || (refused.size > 0 && offered().length === 0)
+    if (hasNoRoom) run.failures.set(node, FAILURES_MAX)
   }
 
-  *#batches(): Generator<readonly HeldEntry[]> {
+  *#batches(events: readonly HeldEntry[]): Generator<readonly HeldEntry[]> {
     let batch: HeldEntry[] = []
     let batchBytes = 0
-    for (const held of this.#remaining()) {
+    for (const held of events) {
       if (!this.#held.entries.has(held)) continue
       if (batch.length === BATCH_EVENTS_MAX || (batch.length > 0 && batchBytes + held.size > BATCH_BYTES_MAX)) {
         yield batch
@@ -166,7 +178,8 @@ export class EventTransfer {
     const data = batch.map(({ bytes }) => decodeData(this.#parts.rpc.codec, bytes))
     const args = [batch.map((held) => this.#recordOf(held)), ...data]
     const count = await this.#call(run, node, { method: 'adopt', args, timeoutMs: BATCH_TIMEOUT_MS })
-    const adopted = batch.slice(0, count)
+    if (count === 0 && batch[0] !== undefined) run.refusedGroups.get(node)?.add(batch[0].group)
+    const adopted = batch.slice(0, count ?? 0)
     for (const held of adopted) this.#held.remove(held)
     this.count += adopted.length
     return adopted.length === batch.length
@@ -181,25 +194,25 @@ export class EventTransfer {
     return { event, stamp, id, group, localFirst, headers, ...this.#held.progressOf(held), ...counts }
   }
 
-  /** Returns the number with which the node replied, or 0 if the call failed. Records refusals and failures. */
+  /** Returns the number with which the node replied, or records a failure and returns `undefined`. */
   async #call(
     run: Run,
     node: string,
     { method, args, timeoutMs }: { readonly method: string; readonly args: unknown[]; readonly timeoutMs: number },
-  ): Promise<number> {
+  ): Promise<number | undefined> {
     const options = { nodes: [node], timeout: Math.max(1, Math.min(timeoutMs, this.#leftMs(run))) }
     // `leave` may have been called by a handler, whose deadline and headers must not apply here.
     const inNewContext = outsideCalls(captureContext)
     try {
       const reply = await inNewContext(() => this.#parts.rpc.callCb(EVENTS_SERVICE, method, args, options))
       run.timeouts.delete(node)
-      if (Number.isSafeInteger(reply) && (reply as number) > 0) return reply as number
+      if (Number.isSafeInteger(reply) && (reply as number) >= 0) return reply as number
       run.failures.set(node, FAILURES_MAX)
     } catch (error) {
       run.failures.set(node, (run.failures.get(node) ?? 0) + failuresOf(error))
       if (isRpcError(error, 'DEADLINE_EXCEEDED')) run.timeouts.set(node, (run.timeouts.get(node) ?? 0) + 1)
     }
-    return 0
+    return undefined
   }
 
   #leftMs({ endsAt }: Run): number {

@@ -15,22 +15,14 @@
  */
 import type { InContext } from '../base/async-context.js'
 import type { Clock, Timer } from '../base/clock.js'
-import { RpcError } from '../base/errors.js'
 import { LinkedList, type ListNode } from '../base/linked-list.js'
 import { within } from '../base/promises.js'
 import { backoffMs, type Random } from '../base/random.js'
 import type { DeliveryOutcome, PublishedEvent } from './delivery.js'
+import { HeldBudget } from './held-budget.js'
 import { EMPTY_GROUP_RETENTION_MS } from './subscription-index.js'
 import type { TurnRequests } from './turn-requests.js'
 
-/** The maximum number and total size of the events that one node holds. */
-const HELD_MAX = 100_000
-const HELD_BYTES_MAX = 64 * 1024 * 1024
-/**
- * The maximum number of deliveries in flight, which is half of the calls that one connection allows. A queue uses no
- * more slots than remain free, so slow handlers cannot starve other queues or ordinary calls.
- */
-const IN_FLIGHT_MAX = 5_000
 const BACKOFF_MS = 1_000
 const BACKOFF_MS_MAX = 30_000
 /** How often queued events are offered again to members that refused them. */
@@ -127,8 +119,7 @@ export class HeldEvents {
   readonly #all = new Set<HeldEntry>()
   readonly #queues = new Map<string, GroupQueue>()
   readonly #backoffs = new Map<HeldEntry, { readonly timer: Timer; readonly endsAt: number }>()
-  #bytes = 0
-  #inFlight = 0
+  readonly budget: HeldBudget = new HeldBudget()
   /** The number of held events that this node published itself. */
   #ownCount = 0
   #tick: Timer | undefined
@@ -156,23 +147,12 @@ export class HeldEvents {
       yield { event, group, count: 1, keptMs: EMPTY_GROUP_RETENTION_MS }
   }
 
-  hasCapacity(count: number, bytesEach: number): boolean {
-    return this.#all.size + count <= HELD_MAX && this.#bytes + count * bytesEach <= HELD_BYTES_MAX
-  }
-
-  /** Throws OVERLOADED if holding one copy of the event per group would exceed the limits. */
-  assertCapacity(event: string, groups: number, bytes: number): void {
-    if (this.hasCapacity(groups, bytes)) return
-    const held = `this node already holds ${this.#all.size} events (${this.#bytes} bytes) that subscribers have not handled yet`
-    const limit = `the limit is ${HELD_MAX} events or ${HELD_BYTES_MAX / 2 ** 20} MiB; publish more slowly or add subscribers`
-    throw new RpcError('OVERLOADED', `'${event}' was not published: ${held}; ${limit}`, { executed: 'no' })
-  }
-
   /** Holds an event. `progress` is given for an event that is adopted from another node. */
   add(event: HeldEvent, progress?: DeliveryProgress): HeldEntry {
     const held = entryOf(event, progress)
     this.#all.add(held)
-    this.#bytes += held.size
+    this.budget.record(held.group, 'events', 1)
+    this.budget.record(held.group, 'bytes', held.size)
     if (!held.isAdopted) this.#ownCount++
     if (progress !== undefined && progress.delayMs > 0) this.#backOff(held, Math.min(progress.delayMs, BACKOFF_MS_MAX))
     else {
@@ -233,13 +213,13 @@ export class HeldEvents {
 
   async #dispatch(queue: GroupQueue, held: HeldEntry, firstChoice: string | undefined): Promise<void> {
     queue.inFlight++
-    this.#inFlight++
+    this.budget.record(queue.group, 'inFlight', 1)
     held.isInFlight = true
     const busyNodes: string[] = []
     const outcome = await this.#tryMembers(queue, held, { firstChoice, busyNodes })
     held.isInFlight = false
     queue.inFlight--
-    this.#inFlight--
+    this.budget.record(queue.group, 'inFlight', -1)
     if (outcome !== undefined) {
       queue.lastSeenAt = this.#parts.clock.monotonicMs()
       if (this.#all.has(held)) this.#conclude(held, outcome)
@@ -324,7 +304,7 @@ export class HeldEvents {
   /** Starts up to `count` deliveries, and returns how many it started. */
   #dispatchNext(queue: GroupQueue, count: number, firstChoice?: string): number {
     let started = 0
-    for (; started < count && !this.isPaused && queue.inFlight < IN_FLIGHT_MAX - this.#inFlight; started++) {
+    for (; started < count && !this.isPaused && this.budget.hasSlotFor(queue); started++) {
       const next = queue.waiting.first
       if (next === undefined) break
       queue.waiting.remove(next)
@@ -361,7 +341,7 @@ export class HeldEvents {
   #retryQueue(queue: GroupQueue): void {
     const now = this.#parts.clock.monotonicMs()
     queue.isSaturated = false
-    if (queue.inFlight > 0 || this.#inFlight >= IN_FLIGHT_MAX) queue.lastSeenAt = now
+    if (queue.inFlight > 0 || this.budget.isOutOfSlots) queue.lastSeenAt = now
     if (now - queue.lastSeenAt < EMPTY_GROUP_RETENTION_MS) this.#dispatchNext(queue, queue.inFlight + 1)
     else {
       const detail = `no member accepted an event for ${EMPTY_GROUP_RETENTION_MS / 60_000} minutes: ${queue.refusalReason}`
@@ -379,7 +359,8 @@ export class HeldEvents {
 
   #release(held: HeldEntry): void {
     this.#all.delete(held)
-    this.#bytes -= held.size
+    this.budget.record(held.group, 'events', -1)
+    this.budget.record(held.group, 'bytes', -held.size)
     if (!held.isAdopted && --this.#ownCount === 0) this.#onDrained()
   }
 

@@ -256,7 +256,8 @@ export class Publisher {
     headersOf({ headers: options.headers, inContext }) // Throws if the headers are invalid or too large.
     const headers = published.headers === undefined ? undefined : { ...published.headers }
     const size = storedSizeOf({ event, id, headers, bytes, inContext })
-    this.#held.assertCapacity(event, groups.length, size)
+    const names = groups.map(([group]) => group)
+    this.#held.budget.assertCapacity(event, names, size)
     const wait = awaited.length === 0 ? undefined : new HandledWait(clock, this.#held, this.#aborts, options)
     for (const [group, retries] of groups) {
       const held = {

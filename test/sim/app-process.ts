@@ -38,7 +38,7 @@ export interface World {
 const JOB_INTERVAL_MS = 1_500
 const CLOCK_SKEW_MS_MAX = 300
 const BACKLOG_MS = 3_000
-const BACKLOG_DATA = new Uint8Array(2 ** 21)
+const BACKLOG_DATA = new Uint8Array(2 ** 22)
 /** All of these groups receive a large export, and only the first group receives a small export. */
 const BACKLOG_GROUPS = 16
 
@@ -102,8 +102,12 @@ export class AppProcess {
   /** Joins the groups of the exports for a second. The other processes remember the groups after that. */
   async visitBacklogGroups(): Promise<void> {
     const { node } = this
-    const join = (_: unknown, index: number) =>
-      node.subscribe(index === 0 ? 'export.*' : 'export.large', () => {}, { group: `archive-${index}`, retries: 1 })
+    // The first group is one of the application, because a backlog stops only the events of its own group.
+    const first = this.#world.plan.endpoints.find(({ kind }) => kind === 'retried event') as Endpoint
+    const join = (_: unknown, index: number) => {
+      const [pattern, group] = index === 0 ? ['export.*', first.name] : ['export.large', `archive-${index}`]
+      return node.subscribe(pattern, () => {}, { group, retries: 1 })
+    }
     const joined = await Promise.all(Array.from({ length: BACKLOG_GROUPS }, join))
     await node.clock.sleep(1_000)
     await Promise.all(joined.map((subscription) => subscription.stop()))
@@ -348,12 +352,12 @@ export class AppProcess {
   }
 
   /**
-   * Fills the 64 MiB for held events with exports that wait for groups without members. An event counts once for each
+   * Fills the limit for held events with exports that wait for groups without members. An event counts once for each
    * group but is encoded only once, which keeps this cheap. Each export is half as large as the one before.
    */
   #fillHeldEvents(): void {
     if (this.#isStopping) return
-    for (let bytes = 2 ** 25; bytes >= 1; bytes /= 2) {
+    for (let bytes = 2 ** 26; bytes >= 1; bytes /= 2) {
       const [event, groups] = bytes >= 2 ** 12 ? ['export.large', BACKLOG_GROUPS] : ['export.small', 1]
       const data = BACKLOG_DATA.subarray(0, bytes / groups)
       this.node.publish(event, data, { handled: true, timeout: BACKLOG_MS }).catch(() => {})

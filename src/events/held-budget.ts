@@ -1,0 +1,79 @@
+/**
+ * Shares a node's limits for held events among consumer groups. Any group may use all of a limit. Beyond the limit is a
+ * reserve, in which a group may use no more than remains free. Each further stuck group therefore takes at most half of
+ * the remaining reserve, and healthy groups still find room.
+ */
+import { RpcError } from '../base/errors.js'
+
+/** Each event takes up to 1 KB of the heap besides its data, so the reserve is small. */
+const EVENTS = { limit: 100_000, reserve: 20_000 }
+/** The data is outside the heap. The reserve has room for several events of the maximum size. */
+const BYTES = { limit: 64 * 2 ** 20, reserve: 64 * 2 ** 20 }
+/**
+ * The concurrency slots for deliveries, which are half of the calls that one connection allows. A queue uses no more
+ * slots than remain free, so slow handlers cannot starve other queues or ordinary calls.
+ */
+const IN_FLIGHT_MAX = 5_000
+/** A group has one queue per event name, so it can take all of those slots. These extra slots are shared by group. */
+const IN_FLIGHT_RESERVE = 500
+
+type Usage = Record<'events' | 'bytes' | 'inFlight', number>
+
+export class HeldBudget {
+  readonly #total: Usage = noUsage()
+  readonly #byGroup = new Map<string, Usage>()
+
+  /** Whether a queue may be unable to start even one delivery. */
+  get isOutOfSlots(): boolean {
+    return this.#total.inFlight >= IN_FLIGHT_MAX
+  }
+
+  /** Records a change in what a group uses. A negative amount releases the resource. */
+  record(group: string, resource: keyof Usage, amount: number): void {
+    const usage = this.#usageOf(group)
+    usage[resource] += amount
+    this.#total[resource] += amount
+    if (usage.events + usage.bytes + usage.inFlight === 0) this.#byGroup.delete(group)
+    else this.#byGroup.set(group, usage)
+  }
+
+  hasSlotFor(queue: { readonly group: string; readonly inFlight: number }): boolean {
+    const free = IN_FLIGHT_MAX - this.#total.inFlight
+    const freeReserve = IN_FLIGHT_RESERVE + Math.min(0, free)
+    return queue.inFlight < free || this.#usageOf(queue.group).inFlight < freeReserve
+  }
+
+  /** Whether the group may hold one more event, of which the node stores `copies` for different groups. */
+  hasCapacity(group: string, size: number, copies = 1): boolean {
+    const { events, bytes } = this.#usageOf(group)
+    const total = this.#total
+    return fits(EVENTS, events + 1, total.events + copies) && fits(BYTES, bytes + size, total.bytes + copies * size)
+  }
+
+  /** Throws OVERLOADED unless all of the groups may hold the event. Skipping a group would lose the event for it. */
+  assertCapacity(event: string, groups: readonly string[], size: number): void {
+    const full = groups.filter((group) => !this.hasCapacity(group, size, groups.length))
+    if (full.length === 0) return
+    const backlogs = full.map((group) => `the group '${group}', which has ${describeUsage(this.#usageOf(group))}`)
+    const problem = `this node cannot hold ${size} more bytes for ${backlogs.join(', or for ')}`
+    const limit = `all groups together have ${describeUsage(this.#total)}, and beyond ${EVENTS.limit} events or ${BYTES.limit / 2 ** 20} MiB only groups with a small backlog get more`
+    const fix = 'publish more slowly, add members to the group, or retire the group as the guide to events describes'
+    throw new RpcError('OVERLOADED', `'${event}' was not published: ${problem}; ${limit}; ${fix}`, { executed: 'no' })
+  }
+
+  #usageOf(group: string): Usage {
+    return this.#byGroup.get(group) ?? noUsage()
+  }
+}
+
+function fits({ limit, reserve }: typeof EVENTS, ofGroup: number, total: number): boolean {
+  return total <= limit || ofGroup <= limit + reserve - total
+}
+
+function noUsage(): Usage {
+  return { events: 0, bytes: 0, inFlight: 0 }
+}
+
+function describeUsage({ events, bytes }: Usage): string {
+  return `${events} unhandled events (${bytes} bytes)`
+}
