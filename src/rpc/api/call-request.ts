@@ -21,8 +21,11 @@ export interface CallRequest extends CallMetadata {
   begunAt?: number | undefined
   /** The user's own signal, not one derived from it. */
   readonly signal: AbortSignal | undefined
-  /** Called if the instance refuses a one-way call after its attempt has already resolved. `Rounds` sets it. */
-  onRefused?: ((error: RpcError) => void) | undefined
+  /**
+   * Called if the instance refuses a one-way call after its attempt has already resolved. `Rounds` sets it. The caller
+   * may have changed `args` since then, so `readArgs` decodes a copy of the original arguments.
+   */
+  onRefused?: ((error: RpcError, readArgs?: () => unknown) => void) | undefined
   /**
    * The rejection handler for the attempt that is about to start. A local attempt takes it and clears this field. That
    * saves a promise, which would be a third of the cost of a local call.
@@ -96,6 +99,11 @@ export function deliverReplyMetadata(request: CallRequest, entries: ReplyMetadat
 /** Replaces the entries of a stream's failed attempt with an empty list, unless another attempt has replaced them. */
 export function withdrawReplyMetadata(request: CallRequest, entries: ReplyMetadata | undefined): void {
   if (entries !== undefined && DELIVERED.get(request) === entries) deliverReplyMetadata(request, undefined)
+}
+
+/** Whether the result or an argument of the call is a stream. */
+export function usesStreams({ stream, input }: CallRequest): boolean {
+  return stream === true || input !== undefined
 }
 
 /** Returns the name of a method for messages, such as `users.get`. */

@@ -30,6 +30,8 @@ import { type MethodDuration, WaitEstimate } from './wait-estimate.js'
 
 /** The `method` of a lane that waits for the limit of a whole service. */
 export const ALL_METHODS = ''
+/** Like `ALL_METHODS`, for calls with streams, which may be waiting for the stream limit of a connection instead. */
+export const ALL_STREAMS = '\nstreams'
 
 const PROBE_INTERVAL_MS = 50
 const PROBE_INTERVAL_MS_MAX = 1_000

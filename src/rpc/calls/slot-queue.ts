@@ -4,7 +4,8 @@
  * has not run.
  *
  * Calls that can use the same instances share a lane (`slot-lane.ts`), which decides their order and their pace. Calls
- * that were refused by the limit of one method get a lane of their own, so that they do not delay other methods. A
+ * that were refused by the limit of one method get a lane of their own, so that they do not delay other methods.
+ * Streams get a separate lane too, because a connection that is at its stream limit still has room for other calls. A
  * callee does not announce free slots, so a lane releases calls on two occasions: when one of its instances answers a
  * call of this node, and on a periodic tick, because the calls of other nodes free slots too.
  *
@@ -15,10 +16,10 @@ import type { Clock, Timer } from '../../base/clock.js'
 import { withoutStack } from '../../base/error-values.js'
 import { RpcError } from '../../base/errors.js'
 import { TaskBatcher } from '../../base/task-batcher.js'
-import type { CallRequest } from '../api/call-request.js'
+import { type CallRequest, usesStreams } from '../api/call-request.js'
 import type { Candidate } from '../api/directory.js'
 import type { Call } from './call.js'
-import { ALL_METHODS, type QueuedCall, SlotLane } from './slot-lane.js'
+import { ALL_METHODS, ALL_STREAMS, type QueuedCall, SlotLane } from './slot-lane.js'
 import type { WaitingCalls } from './waiting-calls.js'
 
 /** The most calls that one node queues. Further calls are rejected. */
@@ -68,8 +69,9 @@ export class SlotQueue {
   }
 
   /** Whether earlier calls are already queued for these instances. A new call must then queue behind them. */
-  hasCallsAhead({ service, method }: Call, candidates: readonly Candidate[]): boolean {
-    return this.#hasQueued(service, method, candidates) || this.#hasQueued(service, ALL_METHODS, candidates)
+  hasCallsAhead(call: Call, candidates: readonly Candidate[]): boolean {
+    const isQueued = (method: string): boolean => this.#hasQueued(call.service, method, candidates)
+    return isQueued(call.method) || isQueued(ALL_METHODS) || (usesStreams(call) && isQueued(ALL_STREAMS))
   }
 
   #hasQueued(service: string, method: string, candidates: readonly Candidate[]): boolean {
@@ -85,7 +87,7 @@ export class SlotQueue {
     if (
       held !== undefined &&
       refusal !== undefined &&
-      (held.lane.method !== ALL_METHODS || refusal.limit === undefined)
+      (held.lane.method === call.method || refusal.limit === undefined)
     ) {
       held.lane.handle({ type: 'refused', refusal, sentAt: held.sentAt }, now)
       held.wasRefused = true
@@ -95,7 +97,8 @@ export class SlotQueue {
     // A refusal has a `limit` only if the limit applies to a single method.
     const needsMethodLane =
       refusal === undefined ? this.#hasQueued(call.service, call.method, candidates) : refusal.limit !== undefined
-    const method = needsMethodLane ? call.method : ALL_METHODS
+    const sharedLane = usesStreams(call) ? ALL_STREAMS : ALL_METHODS
+    const method = needsMethodLane ? call.method : sharedLane
     const key = keyOf(call.service, method, candidates)
     const lane = this.#lanes.get(key) ?? new SlotLane(call.service, candidates, now, method)
     lane.handle({ type: 'arrived', refusal }, now)
@@ -129,7 +132,12 @@ export class SlotQueue {
     const now = this.#options.clock.monotonicMs()
     for (const [key, lane] of this.#lanes) {
       if (lane.service !== service || !lane.nodes.has(node)) continue
-      if (lane.method !== ALL_METHODS && lane.method !== method) continue
+      if (lane.method === ALL_STREAMS && !usesStreams(request)) {
+        // A stream competes with the queued calls, but does not take their turn, because it may be unable to use the slot.
+        if (this.#isServiceAtLimit(service, node)) this.#release(lane, 1)
+        continue
+      }
+      if (lane.method !== ALL_METHODS && lane.method !== ALL_STREAMS && lane.method !== method) continue
       // A call that was never queued provides the first estimate of its method's duration. `recordAnswer` measures the others,
       // which have `mayWait` set. A stream is measured up to its first item (`begunAt`).
       const ms = (request.begunAt ?? now) - Math.max(triedAt, lane.estimate.validSince)
@@ -143,6 +151,12 @@ export class SlotQueue {
       this.#lanes.set(key, lane)
       return
     }
+  }
+
+  #isServiceAtLimit(service: string, node: string): boolean {
+    for (const lane of this.#lanes.values())
+      if (lane.method === ALL_METHODS && lane.service === service && lane.size > 0 && lane.nodes.has(node)) return true
+    return false
   }
 
   /** `node` is unresponsive, so the latency of the calls in flight says nothing about how long their methods take. */

@@ -1,0 +1,54 @@
+/** Streams that wait for a slot and ordinary calls do not block each other. */
+import { afterEach, beforeEach, expect, it } from 'vitest'
+import { currentCall } from '../../../../src/index.js'
+import { resolveRpcLimits } from '../../../../src/rpc/wire/limits.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+
+let net: TestNetwork
+beforeEach(() => {
+  net = createTestNetwork({ seed: 1, latencyMs: 1 })
+})
+afterEach(() => net.close())
+
+async function* oneItem() {
+  yield 'item'
+}
+
+async function start(maxInFlight: number) {
+  const [web, shop] = [await net.node(), await net.node()]
+  async function* watch() {
+    yield 'item'
+    await new Promise((resolve) => currentCall()?.signal.addEventListener('abort', resolve))
+  }
+  await shop.provide('shop', { save: () => net.sleep(10), watch }, { maxInFlight })
+  await net.settled()
+  return web
+}
+
+it('answers calls while result streams and argument streams wait for the stream limit of the connection', async () => {
+  const web = await start(10_000)
+  const watch = () => web.streamCb('shop', 'watch', [], { timeout: Number.POSITIVE_INFINITY })
+  const open = Array.from({ length: resolveRpcLimits({}).streamsMax }, watch)
+  await net.run(Promise.all(open.map((stream) => stream.next())))
+  const waiting = Promise.all([web.callCb('shop', 'save', [oneItem()]), watch().next()])
+  waiting.catch(() => {})
+  await net.advance(3_000)
+  for (let i = 0; i < 5; i++) await net.run(web.callCb('shop', 'save', [], { timeout: 20 }))
+  expect(web.inspect().rpc.waitingForPlace).toBe(2)
+  const freedAt = net.now()
+  await net.run(Promise.all([open[0]?.return(), open[1]?.return(), waiting]))
+  expect(net.now() - freedAt).toBeLessThan(50)
+})
+
+it.each(['calls', 'streams'])('shares the slots of a service that is saturated with %s', async (kind) => {
+  const web = await start(2)
+  const save = (hasStream: boolean) => web.callCb('shop', 'save', hasStream ? [oneItem()] : [])
+  const endAt = net.now() + 2_000
+  const load = Array.from({ length: 10 }, async () => {
+    while (net.now() < endAt) await save(kind === 'streams')
+  })
+  await net.advance(200)
+  for (let i = 0; i < 10; i++) await net.run(save(kind === 'calls'))
+  expect(net.now()).toBeLessThan(endAt - 800)
+  await net.run(Promise.all(load))
+})
