@@ -8,6 +8,8 @@ import { Probes } from './probes.js'
 /** Names may come from untrusted input. A table that reaches its bound starts again. */
 const SERVICES_MAX = 4_096
 const METHODS_MAX = 1_024
+/** Services without a listed instance are forgotten each time that this many services have been added. */
+const PRUNE_EVERY_SERVICES = 64
 const PRUNE_MS = 1_000
 /** If the directory cannot say which instances are listed, an instance is forgotten after this long without a call. */
 const IDLE_MS = 60_000
@@ -119,6 +121,7 @@ export class HealthTable {
   ejections = 0
   readonly #listing: Listing
   readonly #services = new Map<string, ServiceHealth>()
+  #added = 0
 
   constructor(listing: Listing) {
     this.#listing = listing
@@ -127,11 +130,18 @@ export class HealthTable {
   of(service: string, method: string | undefined): MethodTargets {
     let health = this.#services.get(service)
     if (health === undefined) {
+      if (++this.#added % PRUNE_EVERY_SERVICES === 0) this.#prune()
       if (this.#services.size >= SERVICES_MAX) this.#services.clear()
       health = new ServiceHealth(service, this.#listing, () => this.ejections++)
       this.#services.set(service, health)
     }
     return health.methodOf(method)
+  }
+
+  #prune(): void {
+    for (const [name, { instances }] of this.#services)
+      if ([...instances.keys()].every((node) => this.#listing.isListed?.(name, node) === false))
+        this.#services.delete(name)
   }
 
   /** The number of ejected instances whose next trial is not due yet. */

@@ -48,7 +48,7 @@ export class Services implements ServiceTable, CallServer, CallOwner {
   readonly #fallbacks = new Map<string, () => CallableService>()
   /** Cancelled streams, with the time of cancellation. Their generators may be waiting for an item that never comes. */
   readonly #unread = new Map<IncomingCall, number>()
-  /** Has an entry for each service that has ever had an overdue handler. */
+  /** The services that have overdue handlers, or whose last fault about one is recent. */
   readonly #overdue = new Map<string, Overdue>()
   #cancelledRunning = 0
   #ignoredCancel = 0
@@ -311,6 +311,8 @@ export class Services implements ServiceTable, CallServer, CallOwner {
     this.#unread.delete(call)
     this.#admission.freeSlot(call)
     call.giveUp()
+    for (const [name, { count, reportedAt }] of this.#overdue)
+      if (count === 0 && now - reportedAt >= FAULT_INTERVAL_MS) this.#overdue.delete(name)
     const service = this.#overdue.get(call.service) ?? { count: 0, reportedAt: Number.NEGATIVE_INFINITY }
     this.#overdue.set(call.service, service)
     service.count++
