@@ -161,12 +161,16 @@ export class Rpc {
 
   /**
    * Like `drain`, but waits until no incoming call is running, all replies are sent, and all outgoing calls have ended.
-   * Outgoing streams without a deadline are not awaited.
+   * It then waits until the callees have read the one-way calls. Outgoing streams without a deadline are not awaited.
    */
   async drainAll(timeoutMs: number): Promise<void> {
-    const { services, server, peers, calls } = this.#parts
+    const { services, server, peers, calls, clock } = this.#parts
+    const endAt = clock.monotonicMs() + timeoutMs
     const isBusy = (): boolean => services.isBusy() || server.isSending || peers.isCalling() || calls.isWaiting
-    await this.#waitUntilIdle(isBusy, timeoutMs)
+    if (timeoutMs <= 0 || !(await this.#waitUntilIdle(isBusy, timeoutMs))) return
+    // This happens only once, so that a steady flow of one-way calls does not use up the whole timeout.
+    peers.confirmOneWayCalls()
+    await this.#waitUntilIdle(isBusy, endAt - clock.monotonicMs())
   }
 
   /**

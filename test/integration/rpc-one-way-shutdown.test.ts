@@ -1,4 +1,4 @@
-/** A caller that closes its socket before the last acknowledgement resets the connection, and loses one-way calls. */
+/** A caller that closes its socket before the callee has read everything resets the connection, and loses one-way calls. */
 import { afterEach, expect, it, vi } from 'vitest'
 import { FRAGMENT_BYTES } from '../../src/rpc/channel/fragment-queue.js'
 import { FrameKind, OWN_FEATURES } from '../../src/rpc/wire/frame.js'
@@ -10,7 +10,7 @@ import { rawFrame } from '../support/session-pair.js'
 const testbed = new RpcTestbed()
 afterEach(() => testbed.close())
 
-it.each(['acknowledges the fragments', 'closes the connection'])(
+it.each(['answers the ping behind it', 'closes the connection'])(
   'a caller waits after a large one-way call has resolved, until the callee %s',
   async (action) => {
     const welcome = { protocol: 1, features: OWN_FEATURES, frameBytesMax: 1 << 24, node: 'raw', bootId: 'x' }
@@ -20,9 +20,10 @@ it.each(['acknowledges the fragments', 'closes the connection'])(
     })
     const { peers } = testbed.caller()
     await peers.attempt(candidate, request('take', [new Uint8Array(2.5 * FRAGMENT_BYTES)], { cast: true }))
+    peers.confirmOneWayCalls()
     expect(peers.isCalling()).toBe(true)
     if (action === 'closes the connection') sockets[0]?.destroy()
-    else sockets[0]?.write(rawFrame(FrameKind.fragmentAck, 0, Uint8Array.of(2, 0, 0, 0)))
+    else sockets[0]?.write(rawFrame(FrameKind.pong, 1, new Uint8Array()))
     await vi.waitFor(() => expect(peers.isCalling()).toBe(false), { timeout: 4_000 })
   },
 )

@@ -131,10 +131,10 @@ export class Rounds {
    * Returns the handler for a one-way call that is refused after it was sent. The handler tries each other instance
    * once.
    */
-  #oneWayFailover(call: Call): (error: unknown) => void {
+  #oneWayFailover(call: Call): Call['onRefused'] {
     let tried: Set<string | undefined> | undefined
     const refusedBy = new Set<string | undefined>()
-    const failOver = (error: unknown): void => {
+    const failOver = (error: unknown, readArgs = (): unknown => call.args): void => {
       if (!isRpcError(error) || this.#now() >= call.deadlineAt) return
       const isOfVersion = isArgumentRefusal(error)
       if (!isOfVersion && !mayTryAgain(error, { ...call, idempotent: false })) return
@@ -145,7 +145,9 @@ export class Rounds {
       const next = listed.find(({ node, version }) => tried?.has(node) === false && !refusedBy.has(version))
       if (next === undefined) return
       tried.add(next.node)
-      this.#attempt(next, call).catch(failOver)
+      // The function is async, so that arguments which cannot be decoded end the failover instead of throwing.
+      const send = async (): Promise<unknown> => this.#attempt(next, { ...call, args: readArgs() as unknown[] })
+      send().catch((failure: unknown) => failOver(failure, readArgs))
     }
     return failOver
   }

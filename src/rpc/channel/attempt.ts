@@ -66,6 +66,8 @@ export class RemoteAttempt implements MeasuredCall {
   headers: CallRequest['headers']
   /** The encoded arguments, while the call waits for its connection. */
   payload: Uint8Array | undefined
+  /** Decodes the arguments that were sent. It is set for a one-way call that may be sent again. */
+  readArgs: (() => unknown) | undefined
   #replyMetadata: ReplyMetadata | undefined
   readonly #owner: AttemptOwner
   #resolve: (value: unknown) => void = ignore

@@ -8,6 +8,8 @@ import { EMPTY_BYTES } from '../../base/bytes.js'
 import { withoutStack } from '../../base/error-values.js'
 import { type CallErrorCode, RpcError } from '../../base/errors.js'
 import { messageOf } from '../../base/names.js'
+import { usesStreams } from '../api/call-request.js'
+import { saveArguments } from '../api/saved-arguments.js'
 import { inputFailure } from '../api/user-streams.js'
 import { decodePart, PayloadError } from '../codec/codec.js'
 import { detailsFromPayload, refusalFromPayload, remoteFailureFromPayload } from '../codec/remote-payload.js'
@@ -95,8 +97,11 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
   readonly #sentOneWayCalls = new SentOneWayCalls()
   /** One-way calls whose requests have not reached the socket yet. */
   #unsentOneWayCalls: RemoteAttempt[] = []
-  /** Whether a one-way call has been written since the callee last owed no acknowledgement. */
-  #hasOneWayCallAtRisk = false
+  /** The ID of the one-way call that resolved last, and until when a drain has to confirm that the callee read it. */
+  #lastOneWayId = 0
+  #confirmUntil = Number.NEGATIVE_INFINITY
+  /** The ID of the ping that `confirmOneWayCalls` has sent, or 0 once it is answered. */
+  #confirmationId = 0
   /** The largest message that the callee accepts. */
   #frameBytesMax = 0
   #canStream = false
@@ -145,12 +150,19 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
     return this.#earlyPing?.isStalled === true
   }
 
-  /**
-   * Whether closing now could lose one-way calls that have already resolved. An acknowledgement that reaches a closed
-   * socket resets the connection, which discards what the callee has not read yet.
-   */
   get isDeliveringOneWayCalls(): boolean {
-    return this.#hasOneWayCallAtRisk && this.#channel.isLive()
+    return this.#confirmationId !== 0 && this.#channel.isLive()
+  }
+
+  /**
+   * Sends a ping behind the one-way calls that have resolved. Closing before the pong could lose these calls: any frame
+   * that reaches a closed socket resets the connection, which discards what the callee has not read yet.
+   */
+  confirmOneWayCalls(): void {
+    if (this.#options.now() >= this.#confirmUntil) return
+    this.#confirmUntil = Number.NEGATIVE_INFINITY
+    this.#confirmationId = this.#lastOneWayId
+    this.#channel.ping(this.#confirmationId)
   }
 
   get pendingCount(): number {
@@ -174,7 +186,7 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
   /** Sends the request or refuses the call. The connection must be ready. */
   send(attempt: RemoteAttempt, payload: Uint8Array, now: number): void {
     const { request } = attempt
-    const hasStreams = request.stream === true || request.input !== undefined
+    const hasStreams = usesStreams(request)
     const unsent = this.#channel.writer.unsentBytes()
     const refusal =
       hasStreams || unsent > 0 || this.#pending.isFull()
@@ -190,6 +202,8 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
     this.lastUsedAt = now
     attempt.holder = this
     attempt.payloadBytes = payload.length
+    if (request.cast && !this.#channel.writer.needsFragments(payload.length))
+      attempt.readArgs = saveArguments(this.#options.codec, payload)
     this.#pending.add(attempt)
     this.#requests.write(attempt, payload, now, hasStreams ? this.#openStreams(attempt) : undefined)
     if (request.cast) this.#unsentOneWayCalls.push(attempt)
@@ -205,7 +219,7 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
       return overloaded(`${node} does not read fast enough: ${unsent} bytes are waiting to be sent to it`)
     if (this.#pending.isFull()) return overloaded(`${this.#pending.size} calls are in flight to ${node}`)
     const refusal = requestRefusal(attempt, payloadBytes, this.#frameBytesMax)
-    if (refusal !== undefined || (request.stream !== true && request.input === undefined)) return refusal
+    if (refusal !== undefined || !usesStreams(request)) return refusal
     if (this.#canStream)
       return size < limits.streamsMax ? undefined : overloaded(`${size} streams are open on the connection to ${node}`)
     const message = `node '${node}' runs a version of shoal without streams, which ${request.service}.${request.method} needs: upgrade that node`
@@ -294,7 +308,7 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
     }
     if (channel.isLive()) this.#checkEarlyPing(steadyAt, now)
     const isIdle = channel.state === 'open' && !channel.keepalive.isAwaitingPong && this.#earlyPing === undefined
-    return isIdle ? this.#pending.nextDeadlineAt() : now
+    return isIdle && this.#confirmationId === 0 ? this.#pending.nextDeadlineAt() : now
   }
 
   /** Sends the buffered frames, fails the calls in flight with `code`, and closes the connection. */
@@ -325,7 +339,6 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
     if (this.#earlyPing !== undefined) this.#handleEarlyAnswer(this.#earlyPing)
     channel.read(chunk, length)
     if (!channel.isLive()) return
-    this.#hasOneWayCallAtRisk &&= channel.writer.awaitsAcks
     if ((!this.wasReady || this.#isRevalidating) && this.isReady) {
       this.wasReady = true
       this.#isRevalidating = false
@@ -392,8 +405,9 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
 
   #checkKeepalive(steadyAt: number, now: number): void {
     const { keepalive } = this.#channel
-    const step = keepalive.sweep(steadyAt, this.#pending.size > 0 || this.#earlyPing !== undefined)
-    if (step === 'ping') this.#channel.ping()
+    const isAwaited = this.#pending.size > 0 || this.#earlyPing !== undefined || this.#confirmationId !== 0
+    const step = keepalive.sweep(steadyAt, isAwaited)
+    if (step === 'ping') this.#channel.ping(this.#confirmationId)
     else if (step === 'unresponsive') {
       // The newer connection may have opened before the keepalive sent its own ping.
       if (this.#earlyPing?.isOvertaken === true) keepalive.noteNewerConnectionAnswered(steadyAt)
@@ -462,7 +476,8 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
       if (call.queuedMessage?.isSent === false) this.#unsentOneWayCalls.push(call)
       else if (this.#pending.take(call.id) === call) {
         this.#sentOneWayCalls.add(call)
-        this.#hasOneWayCallAtRisk = this.#channel.writer.awaitsAcks
+        this.#lastOneWayId = call.id
+        this.#confirmUntil = Math.max(this.#confirmUntil, call.deadlineAt)
         call.succeed(undefined)
       }
     }
@@ -504,6 +519,7 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
     if (kind === FrameKind.error) return this.#handleError(id, body)
     if (kind === FrameKind.goingAway) return this.#handleGoingAway(body)
     if (kind === FrameKind.replyMetadata) return this.#handleReplyMetadata(id, body)
+    if (kind === FrameKind.pong && id === this.#confirmationId) this.#confirmationId = 0
     return this.#channel.handleShared(kind, id, body)
   }
 

@@ -98,7 +98,7 @@ export class Peer implements ClientOwner, AttemptHolder {
     return this.#draining.size + (this.#current === undefined ? 0 : 1) + (this.#rival === undefined ? 0 : 1)
   }
 
-  /** Counts the calls that the process need not wait for. These include one-way calls to an unresponsive peer. */
+  /** Counts the calls that the process need not wait for. These include unsent one-way calls to an unresponsive peer. */
   countUnawaited(): number {
     const isUnawaited = (attempt: RemoteAttempt): boolean =>
       !attempt.isAwaited() || (this.#isUnresponsive && attempt.request.cast)
@@ -106,9 +106,12 @@ export class Peer implements ClientOwner, AttemptHolder {
     return this.#connections().reduce((sum, connection) => sum + connection.count(isUnawaited), waiting)
   }
 
-  /** Whether the process should wait for one-way calls that have resolved. It does not wait for an unresponsive peer. */
+  confirmOneWayCalls(): void {
+    for (const connection of this.#connections()) connection.confirmOneWayCalls()
+  }
+
   isDeliveringOneWayCalls(): boolean {
-    return !this.#isUnresponsive && this.#connections().some((connection) => connection.isDeliveringOneWayCalls)
+    return this.#connections().some((connection) => connection.isDeliveringOneWayCalls)
   }
 
   /** When the current connection was last used, or `undefined` if there is none or calls still need it. */

@@ -115,6 +115,12 @@ export class Peers implements AttemptOwner {
     return this.#inFlight + this.#streams > unawaited || peers.some((peer) => peer.isDeliveringOneWayCalls())
   }
 
+  /** Makes `isCalling` true until the callees have read the one-way calls that have resolved so far, or are lost. */
+  confirmOneWayCalls(): void {
+    for (const peer of this.#all()) peer.confirmOneWayCalls()
+    if (this.isCalling()) this.#requestSweep()
+  }
+
   pending(node: string): number {
     let count = this.#peers.get(node)?.pending ?? 0
     for (const peer of this.#retired) if (peer.target.node === node) count += peer.pending

@@ -99,6 +99,8 @@ export class PendingCalls<T extends Pick<RemoteAttempt, 'id' | 'deadlineAt'>> {
 /** The size of the ring. A one-way call overwrites the one that was sent this many calls earlier. */
 const RING_SIZE = 1_024
 const KEPT_MS = 1_000
+/** The older calls are forgotten early when the arguments of the recent calls exceed this size. */
+const RECENT_BYTES_MAX = 33_554_432
 
 /**
  * Remembers the one-way calls of the last one to two seconds. If the callee refuses one, or shuts down before accepting
@@ -108,14 +110,22 @@ export class SentOneWayCalls {
   #recent: RemoteAttempt[] = []
   #older: RemoteAttempt[] = []
   #rotatedAt = 0
+  #recentBytes = 0
 
   add(call: RemoteAttempt): void {
     // A fragmented request is not remembered, because it would retain too much memory.
-    if (call.queuedMessage === undefined) this.#recent[call.id % RING_SIZE] = call
+    if (call.readArgs === undefined) return
+    this.#recent[call.id % RING_SIZE] = call
+    this.#recentBytes += call.payloadBytes
+    if (this.#recentBytes > RECENT_BYTES_MAX) this.#rotate(call.request.triedAt ?? this.#rotatedAt)
   }
 
   sweep(now: number): void {
-    if (now - this.#rotatedAt < KEPT_MS) return
+    if (now - this.#rotatedAt >= KEPT_MS) this.#rotate(now)
+  }
+
+  #rotate(now: number): void {
+    this.#recentBytes = 0
     this.#rotatedAt = now
     this.#older = this.#recent
     this.#recent = []
@@ -135,8 +145,12 @@ export class SentOneWayCalls {
         this.#reportRefusal(call, head)
   }
 
-  #reportRefusal({ id, node, request }: RemoteAttempt, { code, executed, message }: ErrorHead): void {
+  #reportRefusal({ id, node, request, readArgs }: RemoteAttempt, { code, executed, message }: ErrorHead): void {
     for (const calls of [this.#recent, this.#older]) if (calls[id % RING_SIZE]?.id === id) delete calls[id % RING_SIZE]
-    if (executed === 'no') request.onRefused?.(withoutStack(() => new RpcError(code, message, { executed, node })))
+    if (executed === 'no')
+      request.onRefused?.(
+        withoutStack(() => new RpcError(code, message, { executed, node })),
+        readArgs,
+      )
   }
 }

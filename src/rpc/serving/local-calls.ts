@@ -19,6 +19,7 @@ import {
   withdrawReplyMetadata,
 } from '../api/call-request.js'
 import type { Candidate, MeasuredCall } from '../api/directory.js'
+import { saveArguments } from '../api/saved-arguments.js'
 import { closeStreams } from '../api/user-streams.js'
 import { type PayloadCodec, PlainCodec } from '../codec/codec.js'
 import type { CallerIdentity } from '../wire/hello.js'
@@ -58,6 +59,7 @@ export class LocalCalls {
   /** Absent if values are copied. */
   readonly #check: SerializabilityCheck | undefined
   readonly #aborts = new AbortWatch<LocalCall>((call) => call.cancel())
+  readonly #codec: PayloadCodec
   readonly #now: () => number
   #pending = 0
   #isClosed = false
@@ -67,6 +69,7 @@ export class LocalCalls {
     this.#options = options
     this.#now = (options.clock ?? systemClock).monotonicMs
     const { codec = new PlainCodec(), passing, node, onFault = () => {} } = options
+    this.#codec = codec
     if (passing === 'clone') this.#copy = new LocalCopy(node, codec)
     else this.#check = new SerializabilityCheck(codec, onFault)
   }
@@ -116,10 +119,23 @@ export class LocalCalls {
     const { signal, cast, parent } = call.request
     // The handler itself may have aborted the signal, or closed the node, before anything watched the call.
     this.#options.deadlines.add(call.incoming)
+    if (cast) call.readArgs = this.#saveArguments(call)
     if (cast || !call.isWatched) return
     parent?.nested.add(call)
     if (signal?.aborted === true) call.cancel()
     else if (signal !== undefined) this.#aborts.add(signal, call)
+  }
+
+  /** Arguments that are passed by reference are not saved if they are large, or if the instance is alone (no `load`). */
+  #saveArguments({ request, candidate }: LocalCall): (() => unknown) | undefined {
+    const isByReference = this.#copy === undefined
+    if (isByReference && candidate.load === undefined) return undefined
+    try {
+      const payload = this.#codec.encode(request.args, 'args')
+      return isByReference && payload.length > SAVED_BYTES_MAX ? undefined : saveArguments(this.#codec, payload)
+    } catch {
+      return undefined // These arguments cannot be sent to another instance.
+    }
   }
 
   /** Stops watching for cancellation, because the caller is not waiting for the call any more. */
@@ -201,6 +217,8 @@ export class LocalCalls {
   }
 }
 
+const SAVED_BYTES_MAX = 131_072
+
 const ENDS: Readonly<Record<CancelReason, readonly [code: CallErrorCode, what: string]>> = {
   cancelled: ['CANCELLED', 'was cancelled while it ran'],
   deadline: ['DEADLINE_EXCEEDED', 'did not answer before its deadline'],
@@ -229,6 +247,7 @@ class LocalCall implements CallSource, Cancellable, MeasuredCall {
   loadWindow: number | undefined
   timedFrom: number | undefined
   onFailed: CallRequest['onFailed']
+  readArgs: (() => unknown) | undefined
   readonly #calls: LocalCalls
   #hasBegun = false
   #outcome: Outcome | undefined
@@ -339,7 +358,7 @@ class LocalCall implements CallSource, Cancellable, MeasuredCall {
     else if (outcome.error.executed !== 'no') return
     else if (this.incoming.cannotReportRefusal) {
       this.#calls.reportOneWayLost(callError(this.request, outcome.error))
-      this.request.onRefused?.(outcome.error)
+      this.request.onRefused?.(outcome.error, this.readArgs)
     } else this.#outcome = outcome
   }
 }
