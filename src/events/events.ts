@@ -2,7 +2,9 @@
  * The facade of pub/sub events. It validates the user's arguments and delegates: `publisher.ts` finds and calls the
  * nodes that have subscribers, and `subscribers.ts` runs this node's handlers.
  */
+
 import { invalidArgument } from '../base/errors.js'
+import { plainHeaders } from '../base/header-collections.js'
 import { describe } from '../base/names.js'
 import { type Contract, type ContractEvent, type EndedWork, isContract, Load, type Rpc } from '../rpc/index.js'
 import { EVENTS_SERVICE } from './announcement.js'
@@ -134,7 +136,7 @@ export class Events {
     const { announcing } = this.#subscribers
     if (announcing !== undefined) await announcing
     const end = this.#listener === undefined ? undefined : this.#rpc.watch.begin()
-    const publishing = this.#publishInSpan(event, options.headers, (headers) =>
+    const publishing = this.#publishInSpan(event, plainHeaders(options.headers), (headers) =>
       this.#publisher.publish({
         event,
         data: checked.data,

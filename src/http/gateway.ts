@@ -2,9 +2,11 @@
  * The HTTP gateway. For each request it finds the route, runs the user's `headers` function, parses the input, calls
  * the method, and builds the reply.
  */
+
 import type { IncomingMessage } from 'node:http'
 import { systemClock } from '../base/clock.js'
 import { invalidInput } from '../base/errors.js'
+import { type HeaderCollection, plainHeaders } from '../base/header-collections.js'
 import { describe } from '../base/names.js'
 import { callable, checkOptions, checkValue, flag, msAboveZero, mustBe, type Rules } from '../base/options.js'
 import type { ShoalNode } from '../index.js'
@@ -32,7 +34,7 @@ import { StreamReplies } from './stream-replies.js'
 import { truncateTracestate } from './tracestate.js'
 import { callWithUpload } from './transfer.js'
 
-type CallHeaders = Readonly<Record<string, string | null | undefined>> | Response | undefined
+type CallHeaders = Readonly<Record<string, string | null | undefined>> | HeaderCollection | Response | undefined
 
 /** The method that a request is about to call. It is the second argument of the option `headers`. */
 export interface RequestTarget<Context = unknown> {
@@ -227,7 +229,7 @@ function createRequestHandler(node: ShoalNode, routes: readonly Route[], options
       const args = upload === undefined ? [input] : [input, upload]
       const callOptions: CallCbOptions = {
         signal: request.signal,
-        headers: headersOf(request, own),
+        headers: headersOf(request, plainHeaders(own)),
         retry,
         onReplyMetadata: responder.handleMetadata,
       }

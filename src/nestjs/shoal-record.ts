@@ -1,4 +1,5 @@
 /** Lets a Nest client set the options of a single call. */
+import type { WithAnyHeaders } from '../base/header-collections.js'
 import type { StreamCbOptions } from '../rpc/index.js'
 
 /** The options of a streaming call, without `signal` and `hedge`. To cancel a call, unsubscribe from its Observable. */
@@ -16,7 +17,7 @@ export class ShoalRecord<Data = unknown> {
   readonly data: Data
   readonly options: ShoalRecordOptions
 
-  constructor(data: Data, options: ShoalRecordOptions) {
+  constructor(data: Data, options: WithAnyHeaders<ShoalRecordOptions>) {
     this.data = data
     this.options = options
   }

@@ -2,7 +2,9 @@
  * The public API of a node: a facade over membership, the registry, RPC and events. It validates arguments and
  * delegates. `NodeLifecycle` implements leaving and closing.
  */
+
 import { asError } from '../base/errors.js'
+import type { WithAnyHeaders } from '../base/header-collections.js'
 import { callable, checkOptions, checkValue, msAboveZero, mustBe, unchecked } from '../base/options.js'
 import type {
   DeadLetterHook,
@@ -170,8 +172,8 @@ export class ShoalNode implements AsyncDisposable {
    *
    * @group Essentials
    */
-  stub<C extends Contract>(service: C, options?: StubOptions): ContractStub<C>
-  stub<Api extends object = AnyApi>(service: string, options?: StubOptions): ApiStub<Api>
+  stub<C extends Contract>(service: C, options?: WithAnyHeaders<StubOptions>): ContractStub<C>
+  stub<Api extends object = AnyApi>(service: string, options?: WithAnyHeaders<StubOptions>): ApiStub<Api>
   /**
    * Returns a client whose methods call every running instance in parallel. A call resolves with one result or error
    * per instance, or with `[]` if there are no instances. The default timeout is 15 s, and calls are not retried.
@@ -183,11 +185,11 @@ export class ShoalNode implements AsyncDisposable {
    * }
    * ```
    */
-  stub<C extends Contract>(service: C, options: BroadcastStubOptions): BroadcastStub<C>
-  stub<Api extends object = AnyApi>(service: string, options: BroadcastStubOptions): BroadcastStub<Api>
+  stub<C extends Contract>(service: C, options: WithAnyHeaders<BroadcastStubOptions>): BroadcastStub<C>
+  stub<Api extends object = AnyApi>(service: string, options: WithAnyHeaders<BroadcastStubOptions>): BroadcastStub<Api>
   // The compiler reports errors against the last overload, and `ReturnType` uses it, so it must be the ordinary stub.
   /** Returns a client for a service that may be given by its name or by its contract. */
-  stub<Api extends object = AnyApi>(service: ServiceRef, options?: StubOptions): ApiStub<Api>
+  stub<Api extends object = AnyApi>(service: ServiceRef, options?: WithAnyHeaders<StubOptions>): ApiStub<Api>
   stub(service: ServiceRef, options?: StubOptions | BroadcastStubOptions): object {
     return this.#rpc.stub(service, options)
   }
@@ -206,7 +208,7 @@ export class ShoalNode implements AsyncDisposable {
     service: S,
     method: GivenName<S, 'method', Name>,
     args: GivenArgs<S, Name, Args>,
-    options?: CallCbOptions,
+    options?: WithAnyHeaders<CallCbOptions>,
   ): Promise<Result> {
     return this.#rpc.callCb(service, method, args, options) as Promise<Result>
   }
@@ -226,7 +228,7 @@ export class ShoalNode implements AsyncDisposable {
     service: S,
     method: GivenName<S, 'stream', Name>,
     args: GivenArgs<S, Name, Args>,
-    options?: StreamCbOptions,
+    options?: WithAnyHeaders<StreamCbOptions>,
   ): AsyncGenerator<Item, void, undefined> {
     return this.#rpc.streamCb(service, method, args, options) as AsyncGenerator<Item, void, undefined>
   }
@@ -244,7 +246,7 @@ export class ShoalNode implements AsyncDisposable {
     service: S,
     method: GivenName<S, 'method', Name>,
     args: GivenArgs<S, Name, Args>,
-    options?: CallOptions,
+    options?: WithAnyHeaders<CallOptions>,
   ): Promise<NodeResult<Result>[]> {
     return this.#rpc.callCbAll(service, method, args, options) as Promise<NodeResult<Result>[]>
   }
@@ -258,7 +260,7 @@ export class ShoalNode implements AsyncDisposable {
     module: string,
     fn: string,
     args: readonly unknown[],
-    options?: ModuleCallOptions,
+    options?: WithAnyHeaders<ModuleCallOptions>,
   ): Promise<Result> {
     return this.#rpc.call(module, fn, args, options) as Promise<Result>
   }
@@ -273,7 +275,7 @@ export class ShoalNode implements AsyncDisposable {
     service: S,
     method: GivenName<S, 'method', Name>,
     args: GivenArgs<S, Name, Args>,
-    options?: RemoteOptions,
+    options?: WithAnyHeaders<RemoteOptions>,
   ): Promise<Result> {
     return this.#rpc.remote(service, method, args, options) as Promise<Result>
   }
@@ -297,10 +299,18 @@ export class ShoalNode implements AsyncDisposable {
    * ```
    */
   publish(event: ContractEvent<void, unknown>): Promise<number>
-  publish<Data>(event: ContractEvent<Data, unknown>, data: NoInfer<Data>, options: ReceiptOptions): Promise<Receipt>
-  publish<Data>(event: ContractEvent<Data, unknown>, data: NoInfer<Data>, options?: PublishOptions): Promise<number>
-  publish(event: string, data: unknown, options: ReceiptOptions): Promise<Receipt>
-  publish(event: string, data?: unknown, options?: PublishOptions): Promise<number>
+  publish<Data>(
+    event: ContractEvent<Data, unknown>,
+    data: NoInfer<Data>,
+    options: WithAnyHeaders<ReceiptOptions>,
+  ): Promise<Receipt>
+  publish<Data>(
+    event: ContractEvent<Data, unknown>,
+    data: NoInfer<Data>,
+    options?: WithAnyHeaders<PublishOptions>,
+  ): Promise<number>
+  publish(event: string, data: unknown, options: WithAnyHeaders<ReceiptOptions>): Promise<Receipt>
+  publish(event: string, data?: unknown, options?: WithAnyHeaders<PublishOptions>): Promise<number>
   publish(event: string | ContractEvent, data?: unknown, options?: Partial<ReceiptOptions>): Promise<number | Receipt> {
     return this.#parts.events.publish(event, data, options)
   }

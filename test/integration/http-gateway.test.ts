@@ -339,7 +339,7 @@ describe('failures', () => {
   it.each<[string, () => unknown]>([
     ['throws', () => Promise.reject(new Error('the password is hunter2'))],
     ['returns false', () => false],
-    ['returns Headers', () => new Headers({ user: 'ada' })],
+    ['returns a Set', () => new Set(['ada'])],
     ['returns a number as a header', () => ({ user: 7 })],
   ])(
     'if the headers hook %s, the client gets a 500 without details and the node emits one fault',

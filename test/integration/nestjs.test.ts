@@ -169,6 +169,8 @@ it('passes the call context to handlers, and cancels them when the client unsubs
   const client = new ShoalClient({ node: web, call: { timeout: 600_000 } })
   const record = new ShoalRecord('data', { headers: { tenant: 'acme' } })
   expect(await firstValueFrom(client.send('jobs.who', record))).toEqual(['web', 'acme', 'jobs.who', true])
+  const withHeadersObject = new ShoalRecord('data', { headers: new Headers({ tenant: 'acme' }) })
+  expect(await firstValueFrom(client.send('jobs.who', withHeadersObject))).toContain('acme')
   expect(await firstValueFrom(client.send('jobs.watch', ''))).toBe('first')
   await until('the Observable has no subscriber', () => !isWatched)
   const running = client.send('jobs.run', '').subscribe()

@@ -326,6 +326,7 @@ export const STATELESS_UTILITIES: readonly string[] = [
   'errors',
   'fault-reasons',
   'faults',
+  'header-collections',
   'light-signal',
   'names',
   'options',

@@ -4,7 +4,9 @@
  * names that JavaScript and frameworks probe for on every object. Tests can mock each method. The calls themselves are
  * made by `StubInvoke`. A copy from `$with` is always a Proxy, which defines its properties only when they are needed.
  */
+
 import { invalidArgument } from '../../base/errors.js'
+import type { WithAnyHeaders } from '../../base/header-collections.js'
 import { describe } from '../../base/names.js'
 import { checkValue, flag } from '../../base/options.js'
 import {
@@ -56,7 +58,7 @@ interface WithOptions<Stub, Options = StreamOptions> {
    * await users.$with({ timeout: 500 }).get('42')
    * ```
    */
-  $with(options: Options): Stub
+  $with(options: WithAnyHeaders<Options>): Stub
 }
 
 /** A typed client for a service, as returned by `node.stub(contract)`. */

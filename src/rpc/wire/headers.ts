@@ -3,7 +3,9 @@
  * own, within the limits of the protocol. Local calls have the same limits. The resulting objects are frozen and have
  * no prototype.
  */
+
 import { invalidArgument } from '../../base/errors.js'
+import { plainHeaders } from '../../base/header-collections.js'
 import { describe, nameProblem } from '../../base/names.js'
 import { OPERATOR_TOKEN_HEADER } from '../../base/operator-token.js'
 import { emptyHeaders, HEADER_COUNT_MAX, HEADERS_BYTES_MAX, NO_HEADERS } from './envelope.js'
@@ -26,7 +28,7 @@ export function addHeaders(base: Headers | undefined, own: unknown): Headers | u
   if (typeof own !== 'object' || own === null || Array.isArray(own)) {
     throw invalidArgument(`headers must be an object of strings, got ${describe(own)}`)
   }
-  const copy: Headers = Object.assign(emptyHeaders(), own)
+  const copy: Headers = Object.assign(emptyHeaders(), plainHeaders(own))
   const names = Object.keys(copy)
   for (const name of names) checkHeader(name, copy[name])
   if (names.length === 0) return base
