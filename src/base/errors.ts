@@ -50,6 +50,7 @@ export type RpcFaultCode =
   | 'TLS_EXPIRES' // a certificate or revocation list of `rpc.tls` expires soon, or has expired; once a day
   | 'HOOK_FAILED' // `authorize` threw or rejected, which refuses the call, or a dead-letter hook failed; see `cause`
   | 'CONTRACT_MISMATCH' // a call reached an older version than its contract, or an event does not fit its contract
+  | 'RESULT_DROPPED' // a middleware did not return the result of `next()`; once for each middleware
   | 'OTHER_MAJOR' // calls of a contract also reach another major version of the service; once for each service
   | 'EVENT_LOST' // subscribers did not receive an event; once a minute for each subscriber
   | 'EVENT_LOOP' // handlers keep republishing an event that they receive; once for each event

@@ -39,14 +39,26 @@ export function describe(value: unknown): string {
   }
 }
 
-/** The message of a thrown error, or `otherwise` if it has none. Never throws. */
-export function messageOf(thrown: unknown, otherwise: string): string {
+/** The message of a thrown error, or a substitute if it is empty. Returns `otherwise` for other values. Never throws. */
+export function messageOf(thrown: unknown, otherwise: string = 'unknown error'): string {
   try {
-    const message: unknown = thrown instanceof Error ? thrown.message : otherwise
+    const message: unknown = thrown instanceof Error ? thrown.message || substituteMessage(thrown) : otherwise
     return typeof message === 'string' ? message : otherwise
   } catch {
     return otherwise // A getter threw, or the value is a revoked proxy.
   }
+}
+
+const INNER_ERRORS_MAX = 4
+
+/**
+ * Describes an error that has no message by its inner errors, its code or its name. For example, Node.js throws an
+ * `AggregateError` without a message when all addresses of a host refuse a connection. Throws if a getter throws.
+ */
+export function substituteMessage(error: object): string {
+  const { errors, code, name } = error as Readonly<Record<string, unknown>>
+  const inner = Array.isArray(errors) ? errors.slice(0, INNER_ERRORS_MAX).map((each) => each?.message) : []
+  return inner.filter(Boolean).join('; ') || String(code || name || 'Error')
 }
 
 function isArray(value: object): boolean {

@@ -4,6 +4,7 @@ import { captureContext, outsideCalls } from '../base/async-context.js'
 import type { Clock } from '../base/clock.js'
 import { asError, type ShoalError } from '../base/errors.js'
 import { createFault } from '../base/faults.js'
+import { messageOf } from '../base/names.js'
 import { within } from '../base/promises.js'
 import type { PayloadCodec } from '../rpc/index.js'
 import { headersOf } from './delivery.js'
@@ -113,7 +114,7 @@ export class DeadLetters {
     const now = this.#parts.clock.monotonicMs()
     if (now - this.#reportedAt < FAULT_INTERVAL_MS) return
     this.#reportedAt = now
-    const message = `an onDeadLetter hook failed for the event '${event}' (${id}): ${asError(cause).message}`
+    const message = `an onDeadLetter hook failed for the event '${event}' (${id}): ${messageOf(asError(cause))}`
     this.#parts.onFault(createFault('HOOK_FAILED', 'dead-letter', message, cause))
   }
 }

@@ -3,7 +3,9 @@
  * covers all attempts, and a server span on each node that serves or refuses it. An event has one producer span, and a
  * consumer span for each handler.
  */
+
 import { isRpcError } from '../base/errors.js'
+import { messageOf } from '../base/names.js'
 import { EVENTS_SERVICE, type PublishInSpan } from '../events/index.js'
 import { type CallSpans, currentCall, type IncomingCall, mergeHeaders, tryAddHeader } from '../rpc/index.js'
 import { hasRun, messagingAttributes, OTHER, SYSTEM } from './call-series.js'
@@ -175,7 +177,7 @@ function end(span: SpanLike, error: unknown): void {
   if (error !== undefined) {
     const executed = isRpcError(error) ? { 'shoal.executed': error.executed } : {}
     span.setAttributes({ 'error.type': codeOf(error), ...executed })
-    span.setStatus({ code: ERROR, message: error instanceof Error ? error.message : String(error) })
+    span.setStatus({ code: ERROR, message: messageOf(error, String(error)) })
   }
   span.end()
 }

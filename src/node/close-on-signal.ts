@@ -2,11 +2,13 @@
  * Shuts a node down gracefully when the process receives a termination signal. Users must opt in, because a signal
  * handler changes the behaviour of the whole process.
  */
+
 import type { Server } from 'node:net'
 import { constants } from 'node:os'
 import { systemClock } from '../base/clock.js'
 import { asError, invalidInput } from '../base/errors.js'
 import { createFault } from '../base/faults.js'
+import { messageOf } from '../base/names.js'
 import { callable, checkOptions, type Rules, unchecked, waitLimit } from '../base/options.js'
 import { within } from '../base/promises.js'
 import { runsUnderFileWatcher } from './file-watcher.js'
@@ -161,7 +163,7 @@ async function runAfterClose(node: ShoalNode, afterClose: () => unknown): Promis
     const message = `the afterClose function of closeOnSignal did not finish within ${AFTER_CLOSE_MS} ms`
     node.report(createFault('SERVICE_FAILED', 'after-close-timeout', message))
   } catch (cause) {
-    const message = `the afterClose function of closeOnSignal failed: ${asError(cause).message}`
+    const message = `the afterClose function of closeOnSignal failed: ${messageOf(asError(cause))}`
     node.report(createFault('SERVICE_FAILED', 'after-close-failed', message, cause))
   }
   // Node.js prints a process warning asynchronously, so the process must not exit in this turn.

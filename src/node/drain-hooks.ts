@@ -5,6 +5,7 @@
 
 import { asError } from '../base/errors.js'
 import { createFault } from '../base/faults.js'
+import { messageOf } from '../base/names.js'
 import { outsideRequest } from '../rpc/index.js'
 
 /** The argument of a {@link DrainHook}. */
@@ -64,7 +65,12 @@ export class DrainHooks {
       await outsideRequest(() => hook({ signal: drain.resumed.signal }))
     } catch (cause) {
       this.#onFault(
-        createFault('SERVICE_FAILED', 'drain-hook-failed', `an onDrain hook failed: ${asError(cause).message}`, cause),
+        createFault(
+          'SERVICE_FAILED',
+          'drain-hook-failed',
+          `an onDrain hook failed: ${messageOf(asError(cause))}`,
+          cause,
+        ),
       )
     } finally {
       drain.unfinishedHooks--

@@ -19,6 +19,7 @@ const codesToWarnAbout = new Set<string>([
   'OWN_ADDRESS',
   'SERVICE_FAILED',
   'OTHER_MAJOR',
+  'RESULT_DROPPED',
   'CONTRACT_MISMATCH',
   'EVENT_LOOP',
   'EVENT_LOST',

@@ -5,6 +5,7 @@
 
 import { asError } from '../base/errors.js'
 import { createFault } from '../base/faults.js'
+import { messageOf } from '../base/names.js'
 import { outsideRequest } from '../rpc/index.js'
 import type { NodeClock } from './node-clock.js'
 
@@ -52,7 +53,7 @@ export class LeaveHooks {
     const report = (reason: 'leave-hook-failed' | 'leave-hook-timeout', problem: string, cause?: unknown): void =>
       this.#onFault(createFault('SERVICE_FAILED', reason, `an onLeave hook ${problem}`, cause))
     const reportFailure = (cause: unknown): void =>
-      report('leave-hook-failed', `failed: ${asError(cause).message}`, cause)
+      report('leave-hook-failed', `failed: ${messageOf(asError(cause))}`, cause)
     const context: LeaveContext = {
       signal: step.signal,
       waitUntil: (work) => void background.push(Promise.resolve(work).catch(reportFailure)),

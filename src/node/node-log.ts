@@ -88,7 +88,7 @@ export class NodeLog {
     // The stack of an error that shoal created says nothing about the application.
     const stack = code === 'FAULT' ? error.stack : cause?.stack
     const reason = isShoalError(error) ? error.reason : undefined
-    const fields = { event: 'fault', code, reason, member, peer, cause: cause?.message, stack }
+    const fields = { event: 'fault', code, reason, member, peer, cause: cause && messageOf(cause), stack }
     // Each route of the HTTP gateway has its own rate limit, so that failing routes do not hide each other.
     const kind = isShoalError(error, 'REQUEST_FAILED') ? `${code} ${error.reason}` : code
     this.#write(kind, ERROR_CODES.has(code) ? 'error' : 'warn', messageOf(error, 'no error message'), fields)

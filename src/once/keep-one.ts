@@ -2,6 +2,7 @@
 
 import { asError } from '../base/errors.js'
 import { createFault } from '../base/faults.js'
+import { messageOf } from '../base/names.js'
 import { checkOptions, checkValue, ms, type Rules } from '../base/options.js'
 import type { ShoalNode } from '../index.js'
 import { WORKER_HEALTHY_MS } from './job-log.js'
@@ -98,7 +99,7 @@ export async function keepOne(
 
     const isReleasing = ++failures >= FAILURES_BEFORE_RELEASE
     backoffMs = Math.min(BACKOFF_MS_MAX, Math.max(2 * backoffMs, isReleasing ? TAKEOVER_MS : BACKOFF_MS))
-    const what = thrown === undefined ? 'returned' : `failed: ${asError(thrown.error).message}`
+    const what = thrown === undefined ? 'returned' : `failed: ${messageOf(asError(thrown.error))}`
     const unless = isReleasing ? ' unless another node takes over' : ''
     report(
       'worker-failed',
@@ -125,7 +126,7 @@ export async function keepOne(
   async function campaign(): Promise<void> {
     while (!isStopped()) {
       const result = await participant.acquire(WORKER_ID_PREFIX + name, request).catch((cause: unknown) => {
-        report('election-failed', `keepOne '${name}' cannot join the election: ${asError(cause).message}`, cause)
+        report('election-failed', `keepOne '${name}' cannot join the election: ${messageOf(asError(cause))}`, cause)
       })
       run = result?.name === 'acquired' ? result.run : undefined
       const outcome = run === undefined || isStopped() ? undefined : await supervise(run)

@@ -148,7 +148,17 @@ export function wireRpc(options: RpcOptions): RpcParts {
     if (candidate.local && request.forceRemote !== true) return local.attempt(candidate, request, at)
     return peers.attempt(candidate, request, at)
   }
-  const calls: Calls = new Calls({ node, directory, attempt, unreachable, random, clock, useOutgoing, instrumentation })
+  const calls: Calls = new Calls({
+    node,
+    directory,
+    attempt,
+    unreachable,
+    random,
+    clock,
+    useOutgoing,
+    instrumentation,
+    onFault,
+  })
   const expiry =
     security?.kind === 'certificates'
       ? new ExpiryWatch({ clock, validity: () => security.validity, onFault: onFault ?? (() => {}) })

@@ -2,9 +2,11 @@
  * Lists the IP addresses of the pods that match a label selector. It asks the Kubernetes API server with the service
  * account of the pod in which this process runs. Every error message includes the fix.
  */
+
 import { isIP } from 'node:net'
 import { join } from 'node:path'
 import { formatHostPort } from '../../base/address.js'
+import { messageOf } from '../../base/names.js'
 import { builtinModule } from '../../base/platform.js'
 import type { ApiAccess, ApiGet, ApiResponse } from './kubernetes-client.js'
 import type { PodQuery } from './kubernetes-seed.js'
@@ -102,7 +104,7 @@ async function readPage(access: Access, selector: string, next: string, get: Api
       ? "check that the service account's ca.crt belongs to this cluster"
       : 'check that the network policy allows egress to the API server'
     throw new Error(
-      `the request to the Kubernetes API at ${formatHostPort(access.server)} failed (${error.message}): ${fix}`,
+      `the request to the Kubernetes API at ${formatHostPort(access.server)} failed (${messageOf(error)}): ${fix}`,
     )
   })
   const { status, text } = response

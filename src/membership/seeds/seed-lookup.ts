@@ -2,10 +2,12 @@
  * Resolves seeds to addresses, by calling seed functions, looking up DNS names and listing Kubernetes pods. The result
  * omits this node itself and addresses that its socket cannot reach. Errors are reported per seed.
  */
+
 import { isIP } from 'node:net'
 import { canonicalHost, formatHostPort, type HostPort } from '../../base/address.js'
 import { BoundedMap } from '../../base/bounded-map.js'
 import { type Clock, systemClock } from '../../base/clock.js'
+import { messageOf } from '../../base/names.js'
 import { type HostPortRange, splitPortRange } from '../../base/port-range.js'
 import type { Random } from '../../base/random.js'
 import { KubernetesClient } from './kubernetes-client.js'
@@ -261,7 +263,7 @@ function recordKey({ name, port }: SrvTarget): string {
 }
 
 function reasonOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error)
+  return messageOf(error, String(error))
 }
 
 /** A slow DNS lookup must not delay the start of a node for longer than this. */

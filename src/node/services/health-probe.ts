@@ -3,8 +3,10 @@
  * counts as failed, although it may keep running. When such checks pile up, new ones are started with exponential
  * backoff.
  */
+
 import type { Clock, Timer } from '../../base/clock.js'
 import { asError } from '../../base/errors.js'
+import { messageOf } from '../../base/names.js'
 import { HealthTracker, type ResolvedHealthCheck } from '../../registry/index.js'
 import { runServiceHook } from './service-hooks.js'
 
@@ -109,7 +111,7 @@ export class HealthProbe {
       })
       return result === false ? 'the health check returned false' : undefined
     } catch (error) {
-      return asError(error).message
+      return messageOf(asError(error))
     }
   }
 }

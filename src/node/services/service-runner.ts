@@ -8,6 +8,7 @@
 import type { Clock, Timer } from '../../base/clock.js'
 import { asError, type ShoalError } from '../../base/errors.js'
 import { createFault } from '../../base/faults.js'
+import { messageOf } from '../../base/names.js'
 import {
   firstStep,
   type LifecycleInput,
@@ -158,7 +159,7 @@ export class ServiceRunner {
   }
 
   startError(what: string): ShoalError {
-    const detail = this.#startError === undefined ? '' : `: ${this.#startError.message}`
+    const detail = this.#startError === undefined ? '' : `: ${messageOf(this.#startError)}`
     return createFault(
       'SERVICE_FAILED',
       'start-failed',
@@ -280,7 +281,7 @@ export class ServiceRunner {
     } catch (thrown) {
       this.#startError = asError(thrown)
       this.#parts.onFault(this.#startError)
-      this.#report('start-failed', this.#startError.message)
+      this.#report('start-failed', messageOf(this.#startError))
     }
   }
 

@@ -128,8 +128,8 @@ export interface StreamOptions extends RemoteOptions {
    * for a call through a stub and 30,000 for a stream.
    *
    * For a stream, the timeout runs until the last item and includes the time that the reader takes. Only a stream
-   * accepts `Infinity` for no limit. A timeout of `0` does not remove the limit: it makes the call one-way and causes a
-   * warning. Use `oneWay: true` for one-way calls.
+   * accepts `Infinity`, which means 24.8 days. A timeout of `0` does not remove the limit: it makes the call one-way and
+   * causes a warning. Use `oneWay: true` for one-way calls.
    */
   readonly timeout?: number | undefined
   /**

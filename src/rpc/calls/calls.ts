@@ -7,7 +7,7 @@
 import { AbortWatch } from '../../base/abort-watch.js'
 import type { Clock } from '../../base/clock.js'
 import { Deadlines } from '../../base/deadlines.js'
-import { type Executed, invalidArgument, isRpcError, RpcError } from '../../base/errors.js'
+import { type Executed, invalidArgument, isRpcError, RpcError, type ShoalError } from '../../base/errors.js'
 import type { Random } from '../../base/random.js'
 import { CallCounters, sumOf } from '../api/call-counters.js'
 import { rejectCall } from '../api/call-failure.js'
@@ -32,6 +32,7 @@ import type { Candidate, CircuitTarget, Directory } from '../api/directory.js'
 import { closeStreams, ignoreStreamErrors, isAsyncIterable } from '../api/user-streams.js'
 import { Balancer } from '../balancing/balancer.js'
 import { currentCall } from '../serving/current-call.js'
+import { MiddlewareRunner } from '../serving/middleware.js'
 import { type Call, type CallSpec, type EndCall, type MakeCall, type NodeResult, namesOf, planCall } from './call.js'
 import type { CallInstrumentation } from './call-instrumentation.js'
 import { Dispatcher } from './dispatcher.js'
@@ -64,6 +65,7 @@ export interface CallsOptions {
   readonly random: Random
   readonly clock: Clock
   readonly useOutgoing?: readonly OutgoingMiddleware[] | undefined
+  readonly onFault?: ((fault: ShoalError) => void) | undefined
   readonly instrumentation: CallInstrumentation
 }
 
@@ -127,7 +129,9 @@ export class Calls {
     this.#backoffs = new Backoffs({ ...parts, random })
     const rounds = new Rounds({ ...parts, directory, balancer: this.#balancer, attempt, aborts })
     this.#dispatcher = new Dispatcher({ ...parts, rounds, queue: this.#queue, backoffs: this.#backoffs, now })
-    this.#middleware = useOutgoing.length === 0 ? undefined : { layers: [...useOutgoing], now, waiting: this.#waiting }
+    const runner = new MiddlewareRunner('useOutgoing', options.onFault)
+    this.#middleware =
+      useOutgoing.length === 0 ? undefined : { layers: [...useOutgoing], runner, now, waiting: this.#waiting }
   }
 
   /** Makes one round over the instances, or several if the option `retry` is set. */

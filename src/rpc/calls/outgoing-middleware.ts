@@ -7,7 +7,7 @@ import { type Executed, invalidArgument, isRpcError, type RpcError } from '../..
 import { rejectCall } from '../api/call-failure.js'
 import { remainingMs } from '../api/call-options.js'
 import { closeStreams } from '../api/user-streams.js'
-import { type Layer, runMiddleware } from '../serving/middleware.js'
+import type { Layer, MiddlewareRunner } from '../serving/middleware.js'
 import { NO_HEADERS } from '../wire/envelope.js'
 import { addHeaders, type Headers } from '../wire/headers.js'
 import type { Call, MakeCall, NodeResult } from './call.js'
@@ -53,6 +53,7 @@ export type OutgoingMiddleware = Layer<OutgoingContext>
 
 export interface OutgoingChain {
   readonly layers: readonly OutgoingMiddleware[]
+  readonly runner: MiddlewareRunner
   readonly now: () => number
   readonly waiting: WaitingCalls
 }
@@ -61,7 +62,8 @@ export interface OutgoingChain {
  * Settles with the result of the outermost middleware, or fails at the call's deadline. Errors that middleware throws
  * are passed on unchanged.
  */
-export function runOutgoing({ layers, now, waiting }: OutgoingChain, call: Call, make: MakeCall): Promise<unknown> {
+export function runOutgoing(chain: OutgoingChain, call: Call, make: MakeCall): Promise<unknown> {
+  const { layers, runner, now, waiting } = chain
   const context = new OutgoingCallContext(call, now)
   return new Promise((resolve) => {
     let wait: WaitingCall | undefined
@@ -103,7 +105,7 @@ export function runOutgoing({ layers, now, waiting }: OutgoingChain, call: Call,
       fail(error)
       return
     }
-    runMiddleware(layers, context, next).then((value) => {
+    runner.run(layers, context, next).then((value) => {
       if (isSettled) closeStreams(value)
       else end(value)
     }, fail)

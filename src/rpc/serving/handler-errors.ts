@@ -3,7 +3,7 @@
  * receives. `tryRefusal` recognizes a deliberate refusal. Both accept any value, even one whose getters throw.
  */
 import { isRpcError, isUserMadeRpcError, type RemoteFailure } from '../../base/errors.js'
-import { describe } from '../../base/names.js'
+import { describe, substituteMessage } from '../../base/names.js'
 
 const TEXT_LENGTH_MAX = 8_192
 
@@ -24,6 +24,12 @@ export function remoteFailure(thrown: unknown, withStack: boolean): RemoteFailur
     ...(data === undefined ? undefined : { data }),
     ...(stack === undefined ? undefined : { stack }),
   }
+}
+
+/** Says why a handler failed. The text is never empty, even if the message of the error is. */
+export function failureText(thrown: unknown): string {
+  const message = tryText(thrown, 'message') ?? remoteFailure(thrown, false).message
+  return message || clip(tryOrUndefined(() => substituteMessage(Object(thrown))) ?? 'Error')
 }
 
 function ofNonError(thrown: unknown): RemoteFailure {

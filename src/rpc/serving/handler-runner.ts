@@ -17,10 +17,10 @@ import { type ItemSink, nameOf, type Outcome } from '../api/call-request.js'
 import { checkArguments, checkItem, type MethodSchemas, type Problem } from '../api/schemas.js'
 import { closeStreams, isAsyncIterable, openStream, withErrorsIgnored } from '../api/user-streams.js'
 import { ItemPump } from '../streams/item-pump.js'
-import { remoteFailure, tryRefusal, tryText } from './handler-errors.js'
+import { failureText, remoteFailure, tryRefusal } from './handler-errors.js'
 import type { IncomingCall } from './incoming-call.js'
 import type { AnyFunction } from './methods.js'
-import { runMiddleware } from './middleware.js'
+import { MiddlewareRunner } from './middleware.js'
 import type { CallableService } from './provided.js'
 import type { ServingOptions } from './service-table.js'
 import { framesOf, hasOwnCode, isCancellation, looksLikeBug, placeOf, tracesOf } from './unexpected-errors.js'
@@ -40,10 +40,12 @@ export class HandlerRunner {
   readonly #bugPlaces = new ErrorPlaces()
   readonly #errorPlaces = new ErrorPlaces()
   readonly #stackReads: TokenBucket
+  readonly #middleware: MiddlewareRunner
 
   constructor(options: HandlerRunnerOptions) {
     this.#options = options
     this.#stackReads = new TokenBucket(STACK_READS, options.now())
+    this.#middleware = new MiddlewareRunner('use', options.onFault)
   }
 
   /** Returns the handler's result, which may be a promise, and throws what the handler throws. */
@@ -67,16 +69,16 @@ export class HandlerRunner {
         : (args: readonly unknown[]) => this.#stream(call, output, run(args), schemas)
     const inner = schemas === undefined ? () => answer(call.args) : () => this.#runChecked(schemas, call, answer)
     if (service.use.length === 0) return inner()
-    if (output === undefined) return runMiddleware(service.use, call, inner)
+    if (output === undefined) return this.#middleware.run(service.use, call, inner)
     let isAnswered = false
     const answered = (): unknown => {
       isAnswered = true
       return inner()
     }
     // Middleware may return a stream of its own instead of calling the handler.
-    return runMiddleware(service.use, call, answered).then((given) =>
-      isAnswered ? closeStreams(given) : this.#stream(call, output, given, schemas),
-    )
+    return this.#middleware
+      .run(service.use, call, answered)
+      .then((given) => (isAnswered ? closeStreams(given) : this.#stream(call, output, given, schemas)))
   }
 
   /** The outcome of a call whose handler, middleware or schema check has thrown. */
@@ -91,7 +93,7 @@ export class HandlerRunner {
       return { ok: false, error: withoutStack(() => new RpcError(refusal.code, message, { executed: 'no', node })) }
     }
     const remote = remoteFailure(thrown, exposeStacks === true)
-    const why = tryText(thrown, 'message') ?? remote.message
+    const why = failureText(thrown)
     const message = `${nameOf(call)} on '${node}' failed: ${why}`
     const make = (cause?: unknown, reason?: FaultReasons['REMOTE']): RpcError =>
       new RpcError('REMOTE', message, { executed: 'yes', node, remote, cause, reason })

@@ -3,7 +3,9 @@
  * delay, replace the result, or refuse the call by throwing. It cannot change the arguments, and can call `next()`
  * once.
  */
+
 import { captureContext } from '../../base/async-context.js'
+import { ShoalError } from '../../base/errors.js'
 import type { MiddlewareContext } from './call-context.js'
 
 /** One middleware. `await next()` runs the rest of the call and returns its result. */
@@ -26,22 +28,50 @@ export type Layer<Context> = (context: Context, next: () => Promise<unknown>) =>
  */
 export type Middleware = Layer<MiddlewareContext>
 
-export function runMiddleware<Context>(
-  layers: readonly Layer<Context>[],
-  context: Context,
-  inner: () => unknown,
-): Promise<unknown> {
-  const enter = async (index: number): Promise<unknown> => {
-    const layer = layers[index]
-    if (layer === undefined) return inner()
-    let entered = false
-    return layer(context, () => {
-      if (entered)
-        return Promise.reject(new Error(`middleware ${index} called next() twice: call it once and keep its result`))
-      entered = true
-      return enter(index + 1)
-    })
+interface WrappedCall {
+  readonly service: string
+  readonly method: string
+  readonly cast: boolean
+}
+
+/** Runs the middleware of one direction, and warns once about each middleware that drops a result. */
+export class MiddlewareRunner {
+  readonly #option: string
+  readonly #onFault: ((fault: ShoalError) => void) | undefined
+  readonly #reported = new WeakSet<object>()
+
+  constructor(option: 'use' | 'useOutgoing', onFault: ((fault: ShoalError) => void) | undefined) {
+    this.#option = option
+    this.#onFault = onFault
   }
-  // The chain gets its own async context, so that `enterWith` in a middleware does not affect later calls.
-  return captureContext()(() => enter(0))
+
+  run<Call extends WrappedCall>(layers: readonly Layer<Call>[], call: Call, inner: () => unknown): Promise<unknown> {
+    const results: unknown[] = []
+    const enter = async (index: number): Promise<unknown> => {
+      const layer = layers[index]
+      let entered = false
+      const next = (): Promise<unknown> => {
+        if (entered)
+          return Promise.reject(new Error(`middleware ${index} called next() twice: call it once and keep its result`))
+        entered = true
+        return enter(index + 1)
+      }
+      const result = await (layer === undefined ? inner() : layer(call, next))
+      if (layer !== undefined && result === undefined && results[index + 1] !== undefined)
+        this.#reportDropped(layer, index, call)
+      results[index] = result
+      return result
+    }
+    // The chain gets its own async context, so that `enterWith` in a middleware does not affect later calls.
+    return captureContext()(() => enter(0))
+  }
+
+  #reportDropped(layer: Layer<never>, index: number, { service, method, cast }: WrappedCall): void {
+    if (cast || this.#reported.has(layer)) return
+    this.#reported.add(layer)
+    const message =
+      `the middleware '${layer.name || 'anonymous'}' (number ${index + 1} in '${this.#option}') dropped the result of ` +
+      `${service}.${method}, so the caller receives undefined; return the result of next()`
+    this.#onFault?.(new ShoalError('RESULT_DROPPED', message))
+  }
 }

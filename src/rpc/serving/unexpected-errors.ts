@@ -6,7 +6,7 @@
 import { isNativeError } from 'node:util/types'
 import type { UnexpectedError } from '../../base/error-places.js'
 import { isShoalError } from '../../base/errors.js'
-import { remoteFailure, tryOrUndefined, tryText } from './handler-errors.js'
+import { failureText, tryOrUndefined, tryText } from './handler-errors.js'
 
 const FRAMES_MAX = 30
 const FRAME_LENGTH_MAX = 512
@@ -40,7 +40,7 @@ export function framesOf(thrown: unknown): string[] {
 export function tracesOf(thrown: unknown): UnexpectedError['traces'] {
   const cause = tryOrUndefined(() => (thrown as Error).cause)
   return (cause === undefined ? [thrown] : [thrown, cause]).map((each) => {
-    const message = tryText(each, 'message') ?? remoteFailure(each, false).message
+    const message = failureText(each)
     return { text: `${tryText(each, 'name') ?? 'Error'}: ${message}`, frames: framesOf(each) }
   })
 }
