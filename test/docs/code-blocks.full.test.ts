@@ -88,7 +88,7 @@ describe('the programs of the pages', () => {
     )
     await writeFile(join(home, 'package.json'), JSON.stringify({ name: 'shoal', type: 'module', exports }))
     await symlink(join(ROOT, 'src'), join(home, 'src'))
-    for (const name of ['@nestjs', 'reflect-metadata', 'rxjs', 'socket.io', 'socket.io-client', 'zod'])
+    for (const name of ['@nestjs', 'fastq', 'reflect-metadata', 'rxjs', 'socket.io', 'socket.io-client', 'zod'])
       await symlink(join(ROOT, 'node_modules', name), join(folder, 'node_modules', name))
     await writeFile(join(folder, 'tsconfig.json'), '{ "compilerOptions": { "experimentalDecorators": true } }')
   }
