@@ -1,7 +1,7 @@
 /** Lets users pass headers as a `Headers` or `Map` object, whose entries are not properties and cannot be spread. */
 
 /** A `Headers` object, or a `Map` of strings. */
-export interface HeaderCollection {
+export type HeaderCollection = {
   get(name: string): string | null | undefined
   forEach(visit: (value: string, name: string) => void): void
   // Code that derives its types from a function's parameters can thus read the headers as a record.
