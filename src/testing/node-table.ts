@@ -21,7 +21,9 @@ export class NodeTable {
   readonly #addresses = new Map<string, string>()
   readonly #entries = new Set<NodeEntry>()
 
+  /** Also releases the nodes that have closed, so that a test can replace any number of nodes. */
   add(entry: NodeEntry): void {
+    for (const each of this.#entries) if (!each.host.isUp) this.#entries.delete(each)
     this.#entries.add(entry)
   }
 
