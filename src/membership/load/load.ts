@@ -55,6 +55,8 @@ const SETTLE_MS = 5_000
 const BULK_MEMBERS = SOURCE_FANOUT + 8
 /** On a slow node, a cluster counts as large above this size, and this many starting members count as a mass start. */
 const SLOW_MEMBERS = 8
+/** Those members must boot within this time. With half of it, a mass start on a very slow machine is detected late. */
+const GROWTH_WINDOW_MS = 10_000
 /** Boot times that are closer together than this belong to the same mass start, even on a slow machine. */
 const BOOT_GAP_MS = 5_000
 /** On a slow node, members may be unresponsive for at least this long after the last boot. */
@@ -234,7 +236,7 @@ export class LoadControl implements Load {
       // A start that drags on is slow, so each further arrival renews the time in which a late list counts.
       const renewedUntil = Math.min(this.#slowUntilIfConfirmed, now + UNCONFIRMED_SLOW_MS)
       this.#slowUntil = Math.max(this.#slowUntil, renewedUntil)
-      if (this.#hasTooManyStarts(now) || this.isSlow(now)) this.#massStartAt = now
+      if (this.#hasTooManyStarts(now) || (this.isSlow(now) && this.#bootedWithMany(entry))) this.#massStartAt = now
     } else if (entry.incarnation >= 0) {
       // Known members are returning, as after a partition. Old members that are only new to this node are not counted
       // at all.
@@ -268,6 +270,19 @@ export class LoadControl implements Load {
     this.#slowUntilIfConfirmed = Math.max(this.#slowUntilIfConfirmed, now + tookMs + SETTLE_MS)
     const isConfirmed = now - this.#lastStallAt < tookMs + REPEATED_STALL_MS
     this.#slowUntil = Math.max(this.#slowUntil, isConfirmed ? this.#slowUntilIfConfirmed : now + UNCONFIRMED_SLOW_MS)
+  }
+
+  /**
+   * Whether the cluster has grown by many members since shortly before this member booted. Otherwise a slow node is only
+   * busy with its own work during a deploy. The bucket cannot decide this, because it drains while a slow mass start
+   * drags on.
+   */
+  #bootedWithMany({ bootAt }: MemberEntry): boolean {
+    const { members } = this.#context
+    const since = bootAt - GROWTH_WINDOW_MS
+    const boots = members.count((entry) => entry.bootAt > since)
+    const leaves = members.count((entry) => entry.state === 'left' && entry.stateChangedAt > since)
+    return boots - leaves >= SLOW_MEMBERS
   }
 
   #hasTooManyStarts(now: number): boolean {
