@@ -76,10 +76,13 @@ export class ApiComparison {
       this.#checker.getPropertiesOfType(this.#checker.getTypeOfSymbol(module)).map((it) => it.name),
     )
     return new Map(
-      this.#checker.getExportsOfModule(module).map((each) => {
-        const symbol = each.flags & ts.SymbolFlags.Alias ? this.#checker.getAliasedSymbol(each) : each
-        return [each.name, { symbol, isValue: values.has(each.name) }]
-      }),
+      this.#checker
+        .getExportsOfModule(module)
+        .filter(isPublicExport)
+        .map((each) => {
+          const symbol = each.flags & ts.SymbolFlags.Alias ? this.#checker.getAliasedSymbol(each) : each
+          return [each.name, { symbol, isValue: values.has(each.name) }]
+        }),
     )
   }
 
@@ -199,6 +202,11 @@ function isPublicDeclaration(node: ts.Declaration | undefined): boolean {
   const name = ts.getNameOfDeclaration(node)
   if (name !== undefined && ts.isPrivateIdentifier(name)) return false
   return !(ts.getCombinedModifierFlags(node) & ts.ModifierFlags.Private) && !ts.isInternalDeclaration(node)
+}
+
+/** In an export list, the tag stands before the whole statement. */
+function isPublicExport({ declarations: [node] = [] }: ts.Symbol): boolean {
+  return node === undefined || !ts.isExportSpecifier(node) || !ts.isInternalDeclaration(node.parent.parent)
 }
 
 function isPublic(symbol: ts.Symbol): boolean {
