@@ -1,6 +1,6 @@
 /** Programs that were written for a released version still compile and run with the built package. */
 import { execFile } from 'node:child_process'
-import { readdirSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { mkdir, rename, symlink, writeFile } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { promisify } from 'node:util'
@@ -48,6 +48,8 @@ const KNOWN_DIFFERENCES: Readonly<Record<string, readonly string[]>> = {
   '229a40d': ['shoal/membership: untilBindable(machine).problemOf()<>.mayPass is missing', CALL_STATE],
   '633f2f7': [CALL_STATE],
 }
+/** This example is a project with its own dependencies and compiler options. */
+const SHOP = 'examples/shop'
 const run = promisify(execFile)
 
 /** The entry points of a release, each with its path below `src` or `dist`, without an extension. */
@@ -85,7 +87,10 @@ async function extract(commit: string, folder: string): Promise<void> {
   await symlink(join(ROOT, 'node_modules'), join(folder, 'node_modules'), 'junction')
   await writeFile(join(folder, 'package.json'), '{ "type": "module" }')
   const include = ['*.mts', 'examples', 'test']
-  await writeFile(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions: COMPILER_OPTIONS, include }))
+  await writeFile(
+    join(folder, 'tsconfig.json'),
+    JSON.stringify({ compilerOptions: COMPILER_OPTIONS, include, exclude: [SHOP] }),
+  )
   for (const { name, path } of entryPointsOf(folder)) {
     await mkdir(dirname(join(folder, 'src', path)), { recursive: true })
     await writeFile(join(folder, 'src', `${path}.ts`), `export * from '${name}'\n`)
@@ -115,6 +120,13 @@ describe.skipIf(!COMMITS.every(isInHistory))('programs for released versions', (
     program = programOf(COMMITS.flatMap(modulesOf).flatMap(({ earlier, current }) => [earlier, current]))
   })
   afterAll(() => built.remove())
+
+  it.skipIf(!existsSync(join(ROOT, SHOP, 'node_modules')))('the shop of 40c64d2 compiles', async () => {
+    const cwd = join(folderOf('40c64d2'), SHOP)
+    await symlink(join(ROOT, SHOP, 'node_modules'), join(cwd, 'node_modules'), 'junction')
+    const compiling = run(process.execPath, [join(ROOT, 'node_modules/tsc/bin/tsc'), '--noEmit'], { cwd })
+    expect(await compiling).toMatchObject({ stdout: '' })
+  })
 
   describe.each(COMMITS)('%s', (commit) => {
     it('finds every export and member in the current declarations', () => {
