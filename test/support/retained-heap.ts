@@ -1,5 +1,5 @@
 /** Measures how much heap a list of objects retains. Each measurement runs two full garbage collections. */
-import { setFlagsFromString } from 'node:v8'
+import { getHeapCodeStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { expect } from 'vitest'
 
@@ -22,12 +22,12 @@ export function bytesPerRecord(make: () => unknown): number {
   return (before - process.memoryUsage().heapUsed) / RECORDS
 }
 
-/** Returns the size of the live heap and of all buffers, in MB. */
+/** Returns the size of the live heap and of all buffers in MB, without compiled code, which grows during warm-up. */
 export function liveMegabytes(): number {
   collect()
   collect() // Buffers are freed after the collection that finds them unused.
   const { heapUsed, arrayBuffers } = process.memoryUsage()
-  return (heapUsed + arrayBuffers) / 1e6
+  return (heapUsed - getHeapCodeStatistics().code_and_metadata_size + arrayBuffers) / 1e6
 }
 
 export const listOf = <T>(count: number, make: (i: number) => T): T[] =>
