@@ -1,7 +1,8 @@
 /** Lets RPC and the node report the errors of handlers only once for each place in the source code. */
 
-/** The most places that are remembered. Errors from further places are not reported. */
+/** The most places that are remembered. A full set reports nothing for `FULL_MS`, and then starts again empty. */
 const PLACES_MAX = 100
+const FULL_MS = 3_600_000
 
 /** An error of a handler that is neither a listed error, a refusal nor a cancellation. */
 export interface UnexpectedError {
@@ -18,13 +19,23 @@ export interface UnexpectedError {
 /** A bounded set of the places that have been reported. */
 export class ErrorPlaces {
   readonly #places = new Set<string>()
+  readonly #now: () => number
+  #addedAt = 0
+
+  constructor(now: () => number) {
+    this.#now = now
+  }
 
   get isFull(): boolean {
-    return this.#places.size >= PLACES_MAX
+    return this.#places.size >= PLACES_MAX && this.#now() - this.#addedAt < FULL_MS
   }
 
   /** Returns false if the place is already known, or if the set is full. */
   tryAdd(place: string): boolean {
-    return !this.isFull && this.#places.size < this.#places.add(place).size
+    if (this.isFull || this.#places.has(place)) return false
+    if (this.#places.size >= PLACES_MAX) this.#places.clear()
+    this.#places.add(place)
+    this.#addedAt = this.#now()
+    return true
   }
 }

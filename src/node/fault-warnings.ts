@@ -4,6 +4,7 @@
  * unexpected errors of handlers become warnings too, once for each place in the source code.
  */
 
+import { systemClock } from '../base/clock.js'
 import { ErrorPlaces, type UnexpectedError } from '../base/error-places.js'
 import { isShoalError } from '../base/errors.js'
 import { messageOf } from '../base/names.js'
@@ -39,7 +40,7 @@ export function warnOfFault(error: Error): void {
 }
 
 /** The places that have caused a warning. Several nodes of a process often run the same handlers. */
-const warnedPlaces = new ErrorPlaces()
+const warnedPlaces = new ErrorPlaces(systemClock.monotonicMs)
 
 export function warnOfHandlerError(error: UnexpectedError): void {
   if (!warnedPlaces.tryAdd(error.place)) return

@@ -22,8 +22,10 @@ import type { Call } from './call.js'
 import { ALL_METHODS, ALL_STREAMS, type QueuedCall, SlotLane } from './slot-lane.js'
 import type { WaitingCalls } from './waiting-calls.js'
 
-/** The most calls that one node queues. Further calls are rejected. */
+/** The most calls that one node queues before it uses the reserve. */
 const QUEUED_MAX = 100_000
+/** Extra room for services with few queued calls, so that the backlog of one service does not fail calls to others. */
+const RESERVE = { total: 20_000, perService: 2_000 } as const
 /**
  * The interval at which the lanes give up late calls and send probes, which are queued calls that are sent without
  * evidence of a free slot.
@@ -102,7 +104,8 @@ export class SlotQueue {
     const key = keyOf(call.service, method, candidates)
     const lane = this.#lanes.get(key) ?? new SlotLane(call.service, candidates, now, method)
     lane.handle({ type: 'arrived', refusal }, now)
-    if (this.size >= QUEUED_MAX || !lane.tryAdmit(call, now)) {
+    const reserve = (this.#sizeByService.get(call.service) ?? 0) < RESERVE.perService ? RESERVE.total : 0
+    if (this.size >= QUEUED_MAX + reserve || !lane.tryAdmit(call, now)) {
       lane.handle({ type: 'gaveUp' }, now)
       throw refusal ?? tooLateError(call, lane, false)
     }

@@ -37,13 +37,15 @@ const STACK_READS = { burst: 1_000, perSecond: 200 } as const
 
 export class HandlerRunner {
   readonly #options: HandlerRunnerOptions
-  readonly #bugPlaces = new ErrorPlaces()
-  readonly #errorPlaces = new ErrorPlaces()
+  readonly #bugPlaces: ErrorPlaces
+  readonly #errorPlaces: ErrorPlaces
   readonly #stackReads: TokenBucket
   readonly #middleware: MiddlewareRunner
 
   constructor(options: HandlerRunnerOptions) {
     this.#options = options
+    this.#bugPlaces = new ErrorPlaces(options.now)
+    this.#errorPlaces = new ErrorPlaces(options.now)
     this.#stackReads = new TokenBucket(STACK_READS, options.now())
     this.#middleware = new MiddlewareRunner('use', options.onFault)
   }
