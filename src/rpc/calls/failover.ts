@@ -39,11 +39,26 @@ export interface FailoverOptions {
   readonly onOutperformed: (loser: Candidate) => void
 }
 
-/** An attempt that has not been answered yet. */
-interface RunningAttempt {
+/** A `failing` round starts no further failover, but awaits its attempts in flight, which determine `executed`. */
+type RoundState = { readonly kind: 'trying' | 'settled' } | { readonly kind: 'failing'; readonly error: RpcError }
+
+type AttemptState =
+  | 'running'
+  | 'unresponsive' // The attempt is still in flight, and a late answer counts.
+  | 'disconnected' // Only the connection failed. The state becomes `retryable` when no other instance is left.
+  | 'retryable'
+  | 'rejected' // The instance rejected the arguments, so other instances of its version are skipped.
+  | 'unavailable' // The instance refused the call, and is blamed if another instance runs the call.
+  | 'ended'
+
+/** The latest attempt on one node. */
+interface NodeAttempt {
   readonly candidate: Candidate
   readonly request: CallRequest
-  /** Set once the instance is unresponsive. The attempt keeps running, and a late answer still counts. */
+  state: AttemptState
+  /** The most that this attempt, or an earlier one, may have done to the node. */
+  effect: 'none' | 'ran' | 'blocked'
+  /** Cancels an attempt that is `unresponsive`. */
   cancel?: () => void
 }
 
@@ -52,13 +67,9 @@ export class Failover {
   readonly #call: Call
   readonly #history: AttemptHistory
   #candidates: readonly Candidate[]
-  readonly #tried = new Set<string>()
-  /** Nodes that may be tried again, because their connection failed and not their instance. */
-  readonly #retryableNodes = new Set<string>()
-  /** The service versions that have rejected the arguments. Other instances of these versions are skipped. */
-  readonly #rejectedByVersions = new Set<string | undefined>()
-  /** The attempts in flight, oldest first. */
-  readonly #running: RunningAttempt[] = []
+  #state: RoundState = { kind: 'trying' }
+  /** The attempts by node, oldest first. */
+  readonly #attempts = new Map<string, NodeAttempt>()
   /**
    * The request object that all attempts share. A peer recognizes a call that comes back by the identity of this
    * object.
@@ -67,20 +78,7 @@ export class Failover {
   /** Cancels all attempts. It is created only when attempts start to run in parallel. */
   #controller: AbortController | undefined
   #cancelTimer: (() => void) | undefined
-  /**
-   * Instances that refused the call as UNAVAILABLE. They are blamed only if another instance runs the call. If all
-   * refuse, the call itself is the cause, for example because its customer has used up a quota.
-   */
-  readonly #unavailable: Candidate[] = []
-  /** Nodes that may have started to execute the call. */
-  readonly #mayHaveRunOn = new Set<string>()
-  #hasUnresponsive = false
   #probed: Candidate | undefined
-  /**
-   * The error with which the call will fail. Attempts in flight are still awaited, because they determine `executed`.
-   */
-  #finalError: RpcError | undefined
-  #isSettled = false
   #resolve: (value: unknown) => void = () => {}
 
   constructor(options: FailoverOptions, call: Call, candidates: readonly Candidate[]) {
@@ -126,81 +124,90 @@ export class Failover {
     this.#controller?.abort(this.#call.signal?.reason)
   }
 
-  #register(candidate: Candidate): RunningAttempt {
-    const running: RunningAttempt = { candidate, request: this.#request }
-    this.#tried.add(candidate.node)
-    this.#running.push(running)
-    return running
+  #attemptsIn(...states: AttemptState[]): NodeAttempt[] {
+    return [...this.#attempts.values()].filter(({ state }) => states.includes(state))
+  }
+
+  get #inFlight(): NodeAttempt[] {
+    return this.#attemptsIn('running', 'unresponsive')
+  }
+
+  #register(candidate: Candidate): NodeAttempt {
+    const effect = this.#attempts.get(candidate.node)?.effect ?? 'none'
+    const attempt: NodeAttempt = { candidate, request: this.#request, state: 'running', effect }
+    this.#attempts.delete(candidate.node)
+    this.#attempts.set(candidate.node, attempt)
+    return attempt
   }
 
   #startAttempt(candidate: Candidate): void {
-    const running = this.#register(candidate)
+    const attempt = this.#register(candidate)
     try {
-      this.#await(running, this.#options.attempt(candidate, this.#request))
+      this.#await(attempt, this.#options.attempt(candidate, this.#request))
     } catch (error) {
       this.#end(error) // An attempt throws synchronously only if the call stack is exhausted.
     }
   }
 
-  #await(running: RunningAttempt, answer: Promise<unknown>): void {
+  #await(attempt: NodeAttempt, answer: Promise<unknown>): void {
     answer.then(
-      (value) => this.#handleAnswer(running, value),
-      (error: unknown) => this.#handleFailure(running, error),
+      (value) => this.#handleAnswer(attempt, value),
+      (error: unknown) => this.#handleFailure(attempt, error),
     )
   }
 
-  #handleAnswer(running: RunningAttempt, value: unknown): void {
-    if (this.#isSettled) return
-    const at = this.#running.indexOf(running)
-    for (const slow of this.#running.slice(0, at)) this.#options.onOutperformed(slow.candidate)
+  #handleAnswer(attempt: NodeAttempt, value: unknown): void {
+    if (this.#state.kind === 'settled') return
+    const inFlight = this.#inFlight
+    for (const slow of inFlight.slice(0, inFlight.indexOf(attempt))) this.#options.onOutperformed(slow.candidate)
     this.#blameUnavailable()
-    this.#running.splice(at, 1)
+    attempt.state = 'ended'
     this.#resolve(value)
-    if (this.#call.stream !== true || running.request.signal !== this.#controller?.signal) {
+    if (this.#call.stream !== true || attempt.request.signal !== this.#controller?.signal) {
       this.#stop()
       return
     }
     // The stream has only just started, so its signal must not be aborted. All other attempts of a stream are
     // unresponsive, and each has its own `cancel`.
-    this.#isSettled = true
-    for (const { cancel } of [...this.#running]) cancel?.()
+    this.#state = { kind: 'settled' }
+    for (const { cancel } of this.#inFlight) cancel?.()
   }
 
-  #handleFailure(running: RunningAttempt, error: unknown): void {
-    if (this.#isSettled) return
+  #handleFailure(attempt: NodeAttempt, error: unknown): void {
+    if (this.#state.kind === 'settled') return
     try {
       const unresponsive = unresponsiveAttemptOf(error)
-      const { candidate } = running
-      attributeFailure(error, candidate, this.#call)
-      if (unresponsive !== undefined) this.#keepUnresponsive(running, unresponsive)
-      else this.#running.splice(this.#running.indexOf(running), 1)
+      attributeFailure(error, attempt.candidate, this.#call)
       const { code, executed } = error as RpcError
-      if (executed !== 'no') this.#mayHaveRunOn.add(candidate.node)
       if (executed === 'yes') this.#blameUnavailable()
-      if (code === 'UNAVAILABLE') this.#unavailable.push(candidate)
-      this.#continueAfter(
-        candidate,
-        unresponsive === undefined ? this.#history.addAttempt(candidate.node, error) : (error as RpcError),
-      )
+      attempt.state = code === 'UNAVAILABLE' ? 'unavailable' : 'ended'
+      if (executed !== 'no' && attempt.effect === 'none') attempt.effect = 'ran'
+      if (unresponsive !== undefined) this.#keepUnresponsive(attempt, unresponsive)
+      else this.#history.addAttempt(attempt.candidate.node, error)
+      this.#continueAfter(attempt, error as RpcError)
     } catch (bug) {
       this.#end(bug)
     }
   }
 
-  /** An instance has run the call, which shows that the instances that refused it as UNAVAILABLE were at fault. */
+  /** An instance has run the call, so the refusals of other instances were not due to the call, as with a quota. */
   #blameUnavailable(): void {
-    for (const candidate of this.#unavailable.splice(0)) this.#options.onOutperformed(candidate)
+    for (const attempt of this.#attemptsIn('unavailable')) {
+      attempt.state = 'ended'
+      this.#options.onOutperformed(attempt.candidate)
+    }
   }
 
-  #keepUnresponsive(running: RunningAttempt, { answer, cancel }: UnresponsiveAttempt): void {
-    running.cancel = cancel
-    this.#await(running, answer)
-    this.#hasUnresponsive = true
+  #keepUnresponsive(attempt: NodeAttempt, { answer, cancel }: UnresponsiveAttempt): void {
+    attempt.state = 'unresponsive'
+    attempt.effect = 'blocked'
+    attempt.cancel = cancel
+    this.#await(attempt, answer)
   }
 
   /** The hedge delay has passed without an answer from the first instance. */
   #handleHedgeDelay(): void {
-    if (this.#isSettled || this.#finalError !== undefined || this.#running.length > 1) return
+    if (this.#state.kind !== 'trying' || this.#inFlight.length > 1) return
     try {
       const next = this.#nextUntried()
       if (next !== undefined && !isCancelled(this.#call) && this.#options.mayHedge()) this.#startAttempt(next)
@@ -210,46 +217,57 @@ export class Failover {
   }
 
   /** Decides what follows an attempt that failed or became unresponsive. Other attempts may still be in flight. */
-  #continueAfter(from: Candidate, error: RpcError): void {
+  #continueAfter(attempt: NodeAttempt, error: RpcError): void {
+    const from = attempt.candidate
     const local = this.#localFallback(from, error)
     if (local !== undefined) {
       this.#startAttempt(local)
       return
     }
     // A probe that stalled has handed the call to the local instance, so its late failure does not matter.
-    if (from === this.#probed && this.#running.some(({ candidate }) => candidate.local)) return
-    if (isTransportFailure(error)) this.#retryableNodes.add(from.node)
-    if (isArgumentRefusal(error)) this.#rejectedByVersions.add(from.version)
-    else if (!mayTryAgain(error, this.#call)) this.#finalError ??= error
+    if (from === this.#probed && this.#inFlight.some(({ candidate }) => candidate.local)) return
+    if (isTransportFailure(error)) attempt.state = 'disconnected'
+    if (isArgumentRefusal(error)) attempt.state = 'rejected'
+    else if (!mayTryAgain(error, this.#call)) this.#giveUp(error)
     // An attempt that may have executed is not replaced while another instance is working on the call. The attempts of
     // a stream share one signal, so at most one of them may be responsive at a time.
     const isReplaced =
-      (error.executed === 'no' && this.#call.stream !== true) ||
-      this.#running.every(({ cancel }) => cancel !== undefined)
-    const next = isReplaced && this.#finalError === undefined ? this.#next(from, error) : undefined
+      (error.executed === 'no' && this.#call.stream !== true) || this.#attemptsIn('running').length === 0
+    const next = isReplaced && this.#state.kind === 'trying' ? this.#next(from, error) : undefined
     if (next !== undefined) {
-      if (this.#running.length > 0) this.#becomeParallel()
+      if (this.#inFlight.length > 0) this.#becomeParallel()
       this.#startAttempt(next)
       return
     }
-    if (this.#running.every(({ candidate }) => this.#rejectedByVersions.has(candidate.version)))
-      this.#finalError ??= error
-    if (this.#running.length === 0 || this.#finalError?.executed === 'yes') this.#fail(this.#finalError ?? error)
-    else if (this.#finalError !== undefined) this.#cancelRunning()
+    if (this.#inFlight.every(({ candidate }) => this.#isRejectedBy(candidate.version))) this.#giveUp(error)
+    if (this.#state.kind !== 'failing') return
+    const last = this.#state.error
+    if (this.#inFlight.length > 0 && last.executed !== 'yes') this.#cancelRunning()
+    // The stack is captured later, where the caller's promise rejects.
+    else this.#end(withoutStack(() => this.#history.finalError(last)))
+  }
+
+  #giveUp(error: RpcError): void {
+    if (this.#state.kind === 'trying') this.#state = { kind: 'failing', error }
+  }
+
+  #isRejectedBy(version: string | undefined): boolean {
+    return this.#attemptsIn('rejected').some(({ candidate }) => candidate.version === version)
   }
 
   /** Returns the local instance if it has not been tried, and this failure is due to the call having left it. */
   #localFallback(from: Candidate, error: RpcError): Candidate | undefined {
     if (from !== this.#probed && !mayRunLocallyInstead(error, this.#call)) return undefined
     if (this.#candidates.length === 0) this.#candidates = this.#options.listInstances(this.#call)
-    return this.#candidates.find((each) => each.local && !this.#tried.has(each.node) && this.#mayRunOn(each))
+    return this.#candidates.find((each) => each.local && this.#mayRunOn(each))
   }
 
   /** An attempt that could be a second run needs the agreement of its instance, and of those that are still running. */
   #mayRunOn(candidate: Candidate): boolean {
-    if (this.#running.length === 0 && this.#mayHaveRunOn.size === 0) return true
+    if ((this.#attempts.get(candidate.node)?.state ?? 'retryable') !== 'retryable') return false
+    if ([...this.#attempts.values()].every(({ state, effect }) => state !== 'running' && effect === 'none')) return true
     const call = this.#call
-    return isIdempotentOn(candidate, call) && this.#running.every((each) => isIdempotentOn(each.candidate, call))
+    return isIdempotentOn(candidate, call) && this.#inFlight.every((each) => isIdempotentOn(each.candidate, call))
   }
 
   /** Returns the instance to try after this failure, or `undefined` if there is none or the call has ended. */
@@ -260,10 +278,11 @@ export class Failover {
     // The first instance may only be slow, so an early second attempt counts as a hedge.
     if (unresponsiveAttemptOf(error)?.isEarly === true && !this.#options.mayHedge()) return undefined
     const ended = this.#endedError(error)
+    if (ended === undefined) return next
     // An attempt in flight times out by itself. It is left to do so, because the callee's final reply may be on its
     // way.
-    if (this.#running.length === 0 || ended?.code === 'CANCELLED') this.#finalError = ended
-    return ended === undefined ? next : undefined
+    if (this.#inFlight.length === 0 || ended.code === 'CANCELLED') this.#giveUp(ended)
+    return undefined
   }
 
   /**
@@ -273,19 +292,18 @@ export class Failover {
   #nextUntried(): Candidate | undefined {
     // A CPU-bound call can be the reason why its instances are unresponsive, so it must not block more than two of
     // them.
-    const isCapped = this.#hasUnresponsive && this.#mayHaveRunOn.size > 1
+    const affected = [...this.#attempts.values()].filter(({ effect }) => effect !== 'none')
+    const isCapped = affected.length > 1 && affected.some(({ effect }) => effect === 'blocked')
     const isEligible = (candidate: Candidate): boolean =>
-      !this.#tried.has(candidate.node) &&
-      !this.#rejectedByVersions.has(candidate.version) &&
-      (!isCapped || this.#mayHaveRunOn.has(candidate.node)) &&
-      this.#mayRunOn(candidate)
+      (!isCapped || affected.some((each) => each.candidate.node === candidate.node)) &&
+      this.#mayRunOn(candidate) &&
+      !this.#isRejectedBy(candidate.version)
     const listed = this.#candidates.find(isEligible)
     if (listed !== undefined) return listed
     this.#candidates = this.#options.listInstances(this.#call)
     const started = this.#candidates.find(isEligible)
-    if (started !== undefined || this.#retryableNodes.size === 0) return started
-    for (const node of this.#retryableNodes) this.#tried.delete(node)
-    this.#retryableNodes.clear()
+    if (started !== undefined) return started
+    for (const attempt of this.#attemptsIn('disconnected')) attempt.state = 'retryable'
     return this.#candidates.find(isEligible)
   }
 
@@ -321,18 +339,13 @@ export class Failover {
     else if (signal !== undefined) this.#options.aborts.add(signal, this)
   }
 
-  #fail(last: RpcError): void {
-    // The stack is captured later, where the caller's promise rejects.
-    this.#end(withoutStack(() => this.#history.finalError(last)))
-  }
-
   #end(error: unknown): void {
     this.#resolve(Promise.reject(error))
     this.#stop()
   }
 
   #stop(): void {
-    this.#isSettled = true
+    this.#state = { kind: 'settled' }
     this.#cancelTimer?.()
     if (this.#controller !== undefined && this.#call.signal !== undefined)
       this.#options.aborts.remove(this.#call.signal, this)
@@ -341,6 +354,6 @@ export class Failover {
 
   #cancelRunning(): void {
     this.#controller?.abort()
-    for (const { cancel } of [...this.#running]) cancel?.()
+    for (const { cancel } of this.#inFlight) cancel?.()
   }
 }
