@@ -10,8 +10,11 @@ import { type CallRequest, deliverReplyMetadata, isIdempotentOn, withdrawReplyMe
 import type { CircuitTarget, MeasuredCall } from '../api/directory.js'
 import type { ReceivedItems } from '../streams/received-items.js'
 import type { ReplyMetadata } from '../wire/reply-metadata.js'
-import { OVERDUE_FACTOR, OVERDUE_MS_MIN } from './early-ping.js'
 import type { QueuedMessage } from './fragment-queue.js'
+
+/** A call is overdue after this multiple of its method's usual duration, but not before `OVERDUE_MS_MIN`. */
+const OVERDUE_FACTOR = 3
+export const OVERDUE_MS_MIN = 150
 
 /** The current location of an attempt: the queue of a peer, or a connection. It cancels the attempt on request. */
 export interface AttemptHolder {

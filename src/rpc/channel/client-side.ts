@@ -17,13 +17,12 @@ import { ItemPump } from '../streams/item-pump.js'
 import type { Span } from '../wire/bytes.js'
 import { type Credit, decodeErrorHead, decodeGoingAway, voidRequest } from '../wire/envelope.js'
 import { Feature, FrameKind, isLaterId } from '../wire/frame.js'
-import { allowsEarlyFailover } from '../wire/limits.js'
 import { ByteBudget } from '../wire/memory.js'
 import { decodeReplyMetadata } from '../wire/reply-metadata.js'
 import type { AttemptHolder, RemoteAttempt } from './attempt.js'
-import { Channel, type ChannelContext, type ChannelSide, type ChannelStats } from './channel.js'
+import { Channel, type ChannelSide, type ChannelStats } from './channel.js'
 import type { CallStreams } from './channel-streams.js'
-import { type AnswerTimes, EarlyPing, LARGE_REQUEST_BYTES, OVERDUE_MS_MIN } from './early-ping.js'
+import { Liveness, type LivenessOptions, type LivenessOwner } from './liveness.js'
 import { PendingCalls, SentOneWayCalls } from './pending-calls.js'
 import {
   type RequestRefusal,
@@ -35,33 +34,22 @@ import {
 } from './requests.js'
 import type { Dial, LinkError, LinkHandler } from './socket.js'
 
-export interface ClientOptions extends ChannelContext {
+export interface ClientOptions extends LivenessOptions {
   readonly address: HostPort
   readonly dial: Dial
   /** The node to call. An empty boot ID matches any boot. */
   readonly target: { readonly node: string; readonly bootId: string }
   /** True if no other call of this node is in flight. */
   readonly isOnlyCall: () => boolean
-  /** Whether membership has found the callee's process to be busy, that is, unresponsive but still running. */
-  readonly isBusy: () => boolean
   /** Called when the callee replies with a result or an error, at most once per socket read. */
   readonly onAnswer: () => void
 }
 
-export interface ClientOwner {
-  readonly answerTimes: AnswerTimes
+export interface ClientOwner extends LivenessOwner<ClientSide> {
   /** The handshake has finished, or the callee has answered the ping that revalidates an idle connection. */
   connectionReady(connection: ClientSide): void
   /** The callee has sent a going-away frame, so no new call may use the connection. */
   connectionLeaving(connection: ClientSide): void
-  /**
-   * A ping is unanswered, or the handshake has not finished in `connectMs`. The latter is repeated every `connectMs`.
-   */
-  connectionUnresponsive(connection: ClientSide): void
-  /** An early ping is unanswered, or a dial that an overdue call waits for has taken as long. */
-  connectionStalled(connection: ClientSide): void
-  /** The callee has sent something after an early ping. */
-  connectionAnswered(connection: ClientSide): void
   connectionClosed(connection: ClientSide, end: ConnectionEnd): void
 }
 
@@ -81,7 +69,6 @@ export interface ConnectionStats extends ChannelStats {
   readonly pending: number
 }
 
-const NO_PONG = 'no answer to a ping'
 /**
  * A connection that has received nothing for this long is pinged before it is used again, because a NAT or firewall may
  * have dropped it. Some routers do so after 20 s.
@@ -89,6 +76,7 @@ const NO_PONG = 'no answer to a ping'
 const REVALIDATE_AFTER_MS = 5_000
 
 export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, AttemptHolder {
+  readonly liveness: Liveness<ClientSide>
   readonly #options: ClientOptions
   readonly #owner: ClientOwner
   readonly #channel: Channel<RemoteAttempt>
@@ -110,18 +98,11 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
   #isLeaving = false
   /** Why this side ended the connection. */
   #end: { readonly code: CallErrorCode; readonly message: string; readonly reason?: string | undefined } | undefined
-  /** When to report next that the handshake has not finished. */
-  #dialReportAt: number
   /** When the last call was sent. The timestamps start as numbers, so that V8 does not allocate on each update. */
   lastUsedAt = 0
-  #lastReceivedAt = 0
   /** True while new calls wait for the pong that revalidates an idle connection. */
   #isRevalidating = false
-  #hasPingTimedOut = false
   readonly #dialledAt: number
-  #earlyPing: EarlyPing | undefined
-  /** When an early ping was last answered. Calls from before that time are merely slow, and cause no further ping. */
-  #answeredEarlyAt = Number.NEGATIVE_INFINITY
   /** Whether `onAnswer` was already called for the current socket read. */
   #hasReportedAnswer = false
 
@@ -133,9 +114,9 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
     const budget = new ByteBudget(limits.receivedBytesMax, memory.received)
     this.lastUsedAt = now()
     this.#dialledAt = steadyNow()
-    this.#dialReportAt = this.#dialledAt + limits.connectMs
     this.#channel = new Channel(options, { link: dial(address, this, target.node), budget, keepalive: limits }, this)
     this.#requests = new RequestWriter(this.#channel.writer)
+    this.liveness = new Liveness<ClientSide>(options, owner, this, this.#channel)
   }
 
   get sendsBundles(): boolean {
@@ -144,10 +125,6 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
 
   get isReady(): boolean {
     return this.#channel.state === 'open' && !this.#isLeaving
-  }
-
-  get isStalled(): boolean {
-    return this.#earlyPing?.isStalled === true
   }
 
   get isDeliveringOneWayCalls(): boolean {
@@ -169,8 +146,8 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
     return this.#pending.size
   }
 
-  count(matches: (attempt: RemoteAttempt) => boolean): number {
-    return this.#pending.list(matches).length
+  attempts(matches: (attempt: RemoteAttempt) => boolean): RemoteAttempt[] {
+    return this.#pending.list(matches)
   }
 
   stats(): ConnectionStats {
@@ -197,7 +174,7 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
       return
     }
     // One-way calls get no reply. Without an occasional ping, a connection that carries only those would look idle.
-    if (request.cast && now - this.#lastReceivedAt > REVALIDATE_AFTER_MS / 2)
+    if (request.cast && now - this.liveness.lastReceivedAt > REVALIDATE_AFTER_MS / 2)
       this.#channel.requirePong(this.#options.limits.silenceMs)
     this.lastUsedAt = now
     attempt.holder = this
@@ -243,7 +220,7 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
    * `connectionReady` reports the answer.
    */
   revalidateIfIdle(now: number): boolean {
-    if (now - this.#lastReceivedAt < REVALIDATE_AFTER_MS) return false
+    if (now - this.liveness.lastReceivedAt < REVALIDATE_AFTER_MS) return false
     this.#isRevalidating = true
     this.#channel.requirePong(this.#options.limits.silenceMs)
     return true
@@ -255,37 +232,12 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
     this.scheduleFlush()
   }
 
-  /** Called when membership declares the peer dead. The peer then has `probeMs` to answer a ping. */
-  probe(): void {
-    this.#channel.requirePong(this.#options.limits.probeMs)
-  }
-
-  /** Sends an early ping, unless one is outstanding. While the connection is opening, the handshake serves as the ping. */
-  pingEarly(): void {
-    const channel = this.#channel
-    if (this.#earlyPing !== undefined || !channel.isLive()) return
-    const large = this.#pending.list(({ payloadBytes }) => payloadBytes >= LARGE_REQUEST_BYTES)
-    const largeBytes = large.reduce((sum, { payloadBytes }) => sum + payloadBytes, 0)
-    const bytesAhead = Math.max(largeBytes, channel.writer.unsentBytes())
-    this.#earlyPing = new EarlyPing(this.#options.steadyNow(), this.#owner.answerTimes, bytesAhead)
-    if (channel.state === 'open' && !channel.keepalive.isAwaitingPong) channel.ping()
-  }
-
-  /** Called when the same process has responded on a newer connection. */
-  noteNewerConnectionAnswered(): void {
-    const steadyAt = this.#options.steadyNow()
-    this.#channel.keepalive.noteNewerConnectionAnswered(steadyAt)
-    this.#earlyPing?.noteNewerConnectionAnswered(steadyAt)
-  }
-
   /**
-   * Fails expired calls and runs the keepalive check. Returns when to sweep again, or `Infinity` if nothing is pending.
+   * Fails expired calls and runs the liveness checks. Returns when to sweep again, or `Infinity` if nothing is pending.
    */
   sweep(now: number): number {
     const channel = this.#channel
     if (channel.state === 'closed') return Number.POSITIVE_INFINITY
-    const { limits, isBusy, steadyNow } = this.#options
-    const steadyAt = steadyNow()
     channel.sweep(now)
     this.#sentOneWayCalls.sweep(now)
     const expired = this.#pending.sweep(now)
@@ -294,21 +246,12 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
     if (expired.length > 0) {
       // Either the handler is slow, or the network drops all packets and later calls would fail too. A ping shows
       // which.
-      channel.requirePong(limits.silenceMs)
+      channel.requirePong(this.#options.limits.silenceMs)
       this.scheduleFlush()
     }
-    if (channel.state === 'handshake' && steadyAt >= this.#dialReportAt) {
-      this.#dialReportAt = steadyAt + limits.connectMs
-      this.#owner.connectionUnresponsive(this)
-    } else if (channel.state === 'open') {
-      if (channel.writer.isStalled(steadyAt, limits.stallMs) && !isBusy())
-        this.#destroyWith(`the peer did not read any data for ${limits.stallMs} ms`)
-      else this.#checkKeepalive(steadyAt, now)
-      this.#endIfDrained()
-    }
-    if (channel.isLive()) this.#checkEarlyPing(steadyAt, now)
-    const isIdle = channel.state === 'open' && !channel.keepalive.isAwaitingPong && this.#earlyPing === undefined
-    return isIdle && this.#confirmationId === 0 ? this.#pending.nextDeadlineAt() : now
+    const isIdle = this.liveness.sweep(now, this.#confirmationId)
+    this.#endIfDrained()
+    return isIdle && channel.isLive() ? this.#pending.nextDeadlineAt() : now
   }
 
   /** Sends the buffered frames, fails the calls in flight with `code`, and closes the connection. */
@@ -333,10 +276,8 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
   handleBytes(chunk: Uint8Array, length: number): void {
     const channel = this.#channel
     if (!channel.isLive()) return
-    channel.keepalive.noteActivity()
-    this.#lastReceivedAt = this.#options.now()
     this.#hasReportedAnswer = false
-    if (this.#earlyPing !== undefined) this.#handleEarlyAnswer(this.#earlyPing)
+    this.liveness.handleActivity()
     channel.read(chunk, length)
     if (!channel.isLive()) return
     if ((!this.wasReady || this.#isRevalidating) && this.isReady) {
@@ -358,7 +299,7 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
     const { code, message, reason } = this.#end ?? { code: 'CONNECTION_LOST', ...this.#describeLoss(error) }
     this.#failAll(code, message)
     this.#channel.handleClosed()
-    const unexpected = (this.#end === undefined || this.#hasPingTimedOut) && !this.#isLeaving
+    const unexpected = (this.#end === undefined || this.liveness.hasPingTimedOut) && !this.#isLeaving
     this.#owner.connectionClosed(this, { message, reason, errorCode: error?.code, wasReady: this.wasReady, unexpected })
   }
 
@@ -374,68 +315,8 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
     return { message: `no connection to ${node}: ${error?.message ?? 'the peer closed it'}${hint}`, reason }
   }
 
-  #checkEarlyPing(steadyAt: number, now: number): void {
-    const ping = this.#earlyPing
-    if (ping === undefined) {
-      if (this.#needsEarlyPing(now)) this.pingEarly()
-      return
-    }
-    const step = ping.sweep(steadyAt)
-    if (step === 'stalled') this.#owner.connectionStalled(this)
-    else if (step === 'dropped') this.#failOverRepeatable((attempt) => attempt.mayFailOverEarly())
-    if (!ping.isStalled) return
-    for (const attempt of this.#pending.list((each) => each.isOverdue(now) && each.mayDetach('early')))
-      attempt.detach('early', NO_PONG)
-  }
-
-  #needsEarlyPing(now: number): boolean {
-    if (this.#pending.size === 0 || now - this.#lastReceivedAt < OVERDUE_MS_MIN) return false
-    const isNew = ({ request }: RemoteAttempt): boolean => (request.triedAt ?? now) >= this.#answeredEarlyAt
-    return allowsEarlyFailover(this.#options.limits) && this.count((each) => isNew(each) && each.isOverdue(now)) > 0
-  }
-
-  #handleEarlyAnswer({ sentAt }: EarlyPing): void {
-    this.#earlyPing = undefined
-    if (!this.wasReady) return
-    const steadyAt = this.#options.steadyNow()
-    this.#answeredEarlyAt = this.#lastReceivedAt
-    this.#owner.answerTimes.addAnswer(steadyAt - sentAt, steadyAt)
-    this.#owner.connectionAnswered(this)
-  }
-
-  #checkKeepalive(steadyAt: number, now: number): void {
-    const { keepalive } = this.#channel
-    const isAwaited = this.#pending.size > 0 || this.#earlyPing !== undefined || this.#confirmationId !== 0
-    const step = keepalive.sweep(steadyAt, isAwaited)
-    if (step === 'ping') this.#channel.ping(this.#confirmationId)
-    else if (step === 'unresponsive') {
-      // The newer connection may have opened before the keepalive sent its own ping.
-      if (this.#earlyPing?.isOvertaken === true) keepalive.noteNewerConnectionAnswered(steadyAt)
-      this.#owner.connectionUnresponsive(this)
-    } else if (step === 'dropped') this.#failOverRepeatable(() => true)
-    else if (step === 'expired') {
-      this.#hasPingTimedOut = true
-      this.#detach(() => true)
-      this.#destroyWith(NO_PONG)
-    } else if (keepalive.isUnresponsive) this.#handleUnansweredPing(steadyAt, now)
-  }
-
-  /** Lets idempotent calls try another instance. Other calls keep waiting, and a busy callee gets more time. */
-  #handleUnansweredPing(steadyAt: number, now: number): void {
-    const { keepalive } = this.#channel
-    const isPingOverdue = keepalive.pingAgeMs(steadyAt) >= this.#options.limits.silenceMs
-    // Fail over at half of the timeout at the latest, so that another instance has as much time as this one had.
-    this.#detach(({ deadlineAt, request }) => isPingOverdue || now >= deadlineAt - (request.timeoutMs ?? 0) / 2)
-    if (this.#options.isBusy()) keepalive.extendDeadline(steadyAt)
-  }
-
-  #detach(isDue: (attempt: RemoteAttempt) => boolean): void {
-    for (const attempt of this.#pending.list((each) => each.mayDetach('final') && isDue(each)))
-      attempt.detach('final', NO_PONG)
-  }
-
   /** The callee is healthy, but this connection was silently dropped. Fails over the calls that are safe to repeat. */
-  #failOverRepeatable(isDue: (attempt: RemoteAttempt) => boolean): void {
+  failOverRepeatable(isDue: (attempt: RemoteAttempt) => boolean): void {
     const { writer } = this.#channel
     const mayRepeat = (attempt: RemoteAttempt): boolean =>
       attempt.executedAt(writer.epoch) === 'no' || (attempt.isIdempotent && !attempt.hasBegun)
@@ -456,7 +337,7 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
   }
 
   /** Destroys the connection because the callee misbehaved or stopped responding. */
-  #destroyWith(message: string, reason?: string): void {
+  destroyWith(message: string, reason?: string): void {
     this.#end ??= { code: 'CONNECTION_LOST', message, reason }
     this.#channel.destroy()
   }
@@ -485,7 +366,7 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
 
   fail(reason: string, message = `${this.#options.target.node} violated the protocol: ${reason}`): false {
     this.#options.counters.add(reason)
-    this.#destroyWith(message)
+    this.destroyWith(message)
     return false
   }
 
@@ -497,7 +378,7 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
     const welcome = readWelcome(kind, body, this.#options.target)
     if ('reason' in welcome) {
       this.#options.counters.add(welcome.reason)
-      this.#destroyWith(
+      this.destroyWith(
         welcome.message,
         kind === FrameKind.error ? reasonOfRefusedHello(body, this.#options.codec) : welcome.reason,
       )

@@ -15,7 +15,7 @@ import {
   type ConnectionEnd,
   type ConnectionStats,
 } from './client-side.js'
-import { AnswerTimes } from './early-ping.js'
+import { AnswerTimes } from './liveness.js'
 
 export type PeerTarget = Pick<Candidate, 'node' | 'bootId' | 'address'>
 
@@ -103,7 +103,7 @@ export class Peer implements ClientOwner, AttemptHolder {
     const isUnawaited = (attempt: RemoteAttempt): boolean =>
       !attempt.isAwaited() || (this.#isUnresponsive && attempt.request.cast)
     const waiting = [...this.#waiting].filter(isUnawaited).length
-    return this.#connections().reduce((sum, connection) => sum + connection.count(isUnawaited), waiting)
+    return this.#connections().reduce((sum, connection) => sum + connection.attempts(isUnawaited).length, waiting)
   }
 
   confirmOneWayCalls(): void {
@@ -215,19 +215,19 @@ export class Peer implements ClientOwner, AttemptHolder {
     const current = this.#current
     if (current === undefined || !allowsEarlyFailover(this.#options.connection.limits)) return
     const isDue = (attempt: RemoteAttempt): boolean => attempt.isOverdue(now) && !this.#failedOver.has(attempt.request)
-    if (current.isStalled) this.#failOverWaiting(isDue)
-    else if ([...this.#waiting].some(isDue)) current.pingEarly()
+    if (current.liveness.isStalled) this.#failOverWaiting(isDue)
+    else if ([...this.#waiting].some(isDue)) current.liveness.pingEarly()
   }
 
   /** Finds out, without a call, whether the peer answers again. `onReachable` reports the answer. */
   checkReachable(now: number): void {
     if (this.#current === undefined) this.#dial(now)
-    else if (this.#current.isReady) this.#current.pingEarly()
+    else if (this.#current.isReady) this.#current.liveness.pingEarly()
   }
 
   probe(): void {
-    this.#current?.probe()
-    for (const connection of this.#draining) connection.probe()
+    this.#current?.liveness.probe()
+    for (const connection of this.#draining) connection.liveness.probe()
   }
 
   /** Stops using the current connection for new calls. Calls in flight continue on it. */
@@ -355,7 +355,7 @@ export class Peer implements ClientOwner, AttemptHolder {
     const loser = dials.find((dial) => dial !== ready)
     if (loser?.wasReady === true) this.#draining.add(loser)
     else if (loser !== undefined) this.#abandon(loser)
-    for (const connection of this.#draining) connection.noteNewerConnectionAnswered()
+    for (const connection of this.#draining) connection.liveness.noteNewerConnectionAnswered()
   }
 
   /**

@@ -39,7 +39,7 @@ describe('a connection to an unresponsive callee', () => {
     const { connection, call, run, owner } = connected()
     const long = call(60_000)
     run(3_000)
-    connection.probe()
+    connection.liveness.probe()
     run(3_975)
     expect(long.error).toBeUndefined()
     run(4_025)

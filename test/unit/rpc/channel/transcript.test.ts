@@ -77,7 +77,7 @@ it('a conversation with every kind of frame matches the golden transcript byte f
   talk.call('its cancel')
   expect([outcomeOf(cancelled), pair.arrived[4]?.cancelled]).toEqual(['CANCELLED maybe', ['cancelled']])
   await streams(talk)
-  pair.caller.probe()
+  pair.caller.liveness.probe()
   talk.call('a ping')
   talk.answer('a pong')
 
