@@ -2,9 +2,10 @@
 import { once } from 'node:events'
 import { connect, Socket } from 'node:net'
 import { connect as connectTls, createServer as createTlsServer } from 'node:tls'
-import { afterEach, beforeAll, describe, expect, it } from 'vitest'
+import { afterEach, beforeAll, describe, expect, it, vi } from 'vitest'
 import { CertificateAuthority, type Identity } from '../../harness/certificates.js'
 import { LinkedList } from '../../src/base/linked-list.js'
+import { dialSecured } from '../../src/rpc/channel/socket.js'
 import { CertificateSecurity } from '../../src/rpc/tls/certificate-security.js'
 import type { ChannelSecurity } from '../../src/rpc/tls/channel-security.js'
 import { KeySecurity } from '../../src/rpc/tls/key-security.js'
@@ -51,7 +52,7 @@ async function clientHello(security: ChannelSecurity): Promise<Buffer> {
   return bytes
 }
 
-function portOf({ candidate }: Callee): number {
+function portOf({ candidate }: Pick<Callee, 'candidate'>): number {
   return Number(candidate.address.split(':')[1])
 }
 
@@ -325,4 +326,12 @@ it('a node name that no certificate can contain is refused, and other callers ar
   }
   const { peers } = testbed.caller({}, { security: own('caller') })
   expect(await peers.attempt(callee.candidate, request('echo', [1]))).toEqual([1])
+})
+
+it('a TLS dial reports that it was accepted even if the callee never answers the handshake', async () => {
+  const { candidate } = await testbed.rawServer((socket) => socket.resume())
+  const handler = { handleAccepted: vi.fn(), handleOpen: vi.fn(), handleBytes() {}, handleDrain() {}, handleClose() {} }
+  const link = dialSecured(keys())({ host: '127.0.0.1', port: portOf({ candidate }) }, handler, candidate.node)
+  await until('the dial is accepted', () => handler.handleAccepted.mock.calls.length > 0).finally(() => link.destroy())
+  expect(handler.handleOpen).not.toHaveBeenCalled()
 })

@@ -17,7 +17,7 @@ let web: ShoalNode
 let runs: Map<number, string[]>
 let lastId = 0
 /** What the handler does on the given node. */
-let work: (node: string) => Promise<void>
+let work: (node: string, id: number) => Promise<void>
 
 afterEach(async () => {
   vi.restoreAllMocks()
@@ -33,7 +33,7 @@ async function start(instances = 3, seed = 1, latencyMs = 1): Promise<void> {
     const node = await net.node({ name })
     const get = async (id: number): Promise<string> => {
       runs.set(id, [...(runs.get(id) ?? []), name])
-      await work(name)
+      await work(name, id)
       return name
     }
     await net.run(node.provide('app', { get }))
@@ -181,6 +181,54 @@ describe('an unreachable node', () => {
     expect(results.filter(({ ms }) => ms > 300 && ms < 1_000).length).toBeGreaterThanOrEqual(100)
     expect(results.filter(({ ms }) => ms > 300 && ms < 1_000).length).toBeLessThanOrEqual(110)
     expect(slowestOf(results)).toBeGreaterThan(7_000)
+  })
+})
+
+describe('the last responsive instance', () => {
+  /** Makes one call that blocks its instance for 3 s, amid 100 calls a second that take `usualMs`. */
+  async function blockAmidLoad(usualMs: number): Promise<{ ranOn: string[] | undefined; late: Result[] }> {
+    const heavyId = lastId + 150
+    work = (node, id) => (id === heavyId ? block(node, 3_000) : net.sleep(usualMs))
+    const results = await load(100, 3_000)
+    expect(failuresOf(results)).toEqual([])
+    return { ranOn: runs.get(heavyId), late: results.slice(150).filter(({ ms }) => ms > 1_000) }
+  }
+
+  // With the slower method, the blocking call is not the oldest in flight, and the next call could be the cause too.
+  it.each([
+    [5, 0],
+    [80, 1],
+  ])('does not get a blocking call among %i ms calls, and %i later calls take over 1 s', async (usualMs, lateCount) => {
+    await start(2)
+    const { ranOn, late } = await blockAmidLoad(usualMs)
+    expect(ranOn).toHaveLength(1)
+    expect(late).toHaveLength(lateCount)
+  })
+
+  it('does not get a blocking call if a third instance is frozen', async () => {
+    await start(3)
+    net.freeze('c')
+    await load(20, 3_000)
+    expect((await blockAmidLoad(5)).ranOn).toHaveLength(1)
+  })
+
+  it('gets every call of a lost host within 1 s', async () => {
+    await start(2)
+    await load(20, 2_000)
+    net.partition(['a'])
+    const results = await load(20, 2_000)
+    expect(failuresOf(results)).toEqual([])
+    expect(slowestOf(results)).toBeGreaterThan(100)
+    expect(slowestOf(results)).toBeLessThanOrEqual(1_000)
+  })
+
+  it('gets the oldest call of a process that stays frozen after half of the timeout', async () => {
+    await start(2)
+    await load(20, 2_000)
+    net.freeze('a')
+    const results = await load(20, 2_000, { idempotent: true, timeout: 8_000 })
+    expect(failuresOf(results)).toEqual([])
+    expect(results.filter(({ ms }) => ms > 1_000).map(({ ms }) => Math.round(ms / 1_000))).toEqual([4])
   })
 })
 

@@ -67,13 +67,16 @@ function messageOf({ service, method, timeoutMs }: FailedCall, { code, message }
   return code !== 'DEADLINE_EXCEEDED' || timeoutMs === undefined || named.endsWith(time) ? named : `${named}${time}`
 }
 
+/** After an early ping, a call is `suspect` if it may have blocked the callee, or else `early`. The keepalive is `final`. */
+export type DetachStage = 'suspect' | 'early' | 'final'
+
 /** An attempt whose callee is unresponsive but may still be working. Another instance may be tried in the meantime. */
 export interface UnresponsiveAttempt {
   readonly answer: Promise<unknown>
   /** Cancels the attempt when its answer is not needed any more. */
   readonly cancel: () => void
-  /** The callee has been unresponsive only briefly. If it stays so, `answer` rejects with another such attempt. */
-  readonly isEarly: boolean
+  /** If the callee stays unresponsive, `answer` rejects with another such attempt at a later stage. */
+  readonly stage: DetachStage
 }
 
 const TRANSPORT = new WeakSet<RpcError>()

@@ -12,6 +12,7 @@ import { RpcError } from '../../base/errors.js'
 import { isTransportFailure, type UnresponsiveAttempt, unresponsiveAttemptOf } from '../api/call-failure.js'
 import { type Attempt, type CallRequest, type Cancellable, isIdempotentOn } from '../api/call-request.js'
 import type { Candidate } from '../api/directory.js'
+import { healthOf } from '../balancing/balancer.js'
 import { type Call, isCancelled } from './call.js'
 import {
   AttemptHistory,
@@ -275,8 +276,12 @@ export class Failover {
     const next = this.#nextUntried()
     const failed = { from, error, maybeCount: this.#history.maybeCount }
     if (next === undefined || !this.#options.mayFailOver(this.#call, failed, next)) return undefined
+    const stage = unresponsiveAttemptOf(error)?.stage ?? 'final'
+    // A call that may have blocked its instance must leave a responsive instance for the other calls.
+    const others = this.#candidates.filter((each) => each !== next && each.node !== from.node)
+    if (stage === 'suspect' && others.every((each) => healthOf(each)?.hasFailedSinceLastAnswer)) return undefined
     // The first instance may only be slow, so an early second attempt counts as a hedge.
-    if (unresponsiveAttemptOf(error)?.isEarly === true && !this.#options.mayHedge()) return undefined
+    if (stage !== 'final' && !this.#options.mayHedge()) return undefined
     const ended = this.#endedError(error)
     if (ended === undefined) return next
     // An attempt in flight times out by itself. It is left to do so, because the callee's final reply may be on its

@@ -5,7 +5,7 @@
 import { withoutStack } from '../../base/error-values.js'
 import { type CallErrorCode, type Executed, RpcError } from '../../base/errors.js'
 import { TIMER_MS_MAX } from '../../base/options.js'
-import { asTransportFailure, asUnresponsive } from '../api/call-failure.js'
+import { asTransportFailure, asUnresponsive, type DetachStage } from '../api/call-failure.js'
 import { type CallRequest, deliverReplyMetadata, isIdempotentOn, withdrawReplyMetadata } from '../api/call-request.js'
 import type { CircuitTarget, MeasuredCall } from '../api/directory.js'
 import type { ReceivedItems } from '../streams/received-items.js'
@@ -35,9 +35,7 @@ function ignore(): void {}
  * Attempts that were detached from an unresponsive callee. This is rare, so it is not worth a field in each attempt.
  */
 const DETACHED = new WeakMap<RemoteAttempt, DetachStage>()
-
-/** An attempt is detached at most once after an unanswered early ping, and once more by the keepalive. */
-type DetachStage = 'early' | 'final'
+const STAGE_ORDER = { none: 0, suspect: 1, early: 2, final: 3 } as const
 
 export class RemoteAttempt implements MeasuredCall {
   /** The call ID, assigned by the connection that sends the request. */
@@ -195,7 +193,7 @@ export class RemoteAttempt implements MeasuredCall {
   mayDetach(stage: DetachStage): boolean {
     const { cast, input } = this.request
     if (!this.isIdempotent || cast || input !== undefined || this.hasBegun) return false
-    return stage === 'early' ? !DETACHED.has(this) : DETACHED.get(this) !== 'final'
+    return STAGE_ORDER[stage] > STAGE_ORDER[DETACHED.get(this) ?? 'none']
   }
 
   /**
@@ -204,18 +202,16 @@ export class RemoteAttempt implements MeasuredCall {
    */
   detach(stage: DetachStage, message: string): void {
     DETACHED.set(this, stage)
-    this.#owner.runBatched(() => this.#detach(stage, message))
-  }
-
-  #detach(stage: DetachStage, message: string): void {
-    if (this.isSettled) return
-    withdrawReplyMetadata(this.request, this.#replyMetadata)
-    const fail = this.#reject
-    const lateReply = new Promise<unknown>((resolve, reject) => this.setResolvers(resolve, reject))
-    lateReply.catch(ignore)
-    const fields = { executed: 'maybe', node: this.node } as const
-    const error = withoutStack(() => new RpcError('CONNECTION_LOST', message, fields))
-    fail(asUnresponsive(error, { answer: lateReply, cancel: () => this.cancel(), isEarly: stage === 'early' }))
+    this.#owner.runBatched(() => {
+      if (this.isSettled) return
+      withdrawReplyMetadata(this.request, this.#replyMetadata)
+      const fail = this.#reject
+      const lateReply = new Promise<unknown>((resolve, reject) => this.setResolvers(resolve, reject))
+      lateReply.catch(ignore)
+      const fields = { executed: 'maybe', node: this.node } as const
+      const error = withoutStack(() => new RpcError('CONNECTION_LOST', message, fields))
+      fail(asUnresponsive(error, { answer: lateReply, cancel: () => this.cancel(), stage }))
+    })
   }
 
   #settle(error: RpcError | undefined): boolean {

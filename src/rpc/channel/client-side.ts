@@ -267,7 +267,12 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
     this.#channel.destroy()
   }
 
+  handleAccepted(): void {
+    this.#owner.answerTimes.acceptedAt = this.#options.now()
+  }
+
   handleOpen(): void {
+    this.handleAccepted()
     this.#owner.answerTimes.addRoundTrip(this.#options.steadyNow() - this.#dialledAt)
     writeHello(this.#channel.writer, this.#options)
     this.#channel.writer.flush()

@@ -4,6 +4,7 @@
  * stays unanswered, the connection is stalled, and calls use other nodes. A stall is only a hint: it fails no call,
  * closes no connection and is not reported to membership. Pings are timed without the stalls of this process.
  */
+import type { DetachStage } from '../api/call-failure.js'
 import { allowsEarlyFailover } from '../wire/limits.js'
 import { OVERDUE_MS_MIN, type RemoteAttempt } from './attempt.js'
 import type { Channel, ChannelContext } from './channel.js'
@@ -39,9 +40,12 @@ const LARGE_REQUEST_BYTES = 16_384
 const BYTES_PER_MS = 125
 /** Late answers that are less than this far apart count as a habit of the peer. */
 const HABIT_MS = 60_000
+const SUSPECTS_MAX = 10
 
 /** Learns how long one peer takes to answer, so that a distant or often blocked peer does not keep counting as stalled. */
 export class AnswerTimes {
+  /** When the peer's OS last accepted a connection, which it also does for a blocked process. */
+  acceptedAt: number = Number.NEGATIVE_INFINITY
   #roundTripMs: number | undefined
   #lateAt = Number.NEGATIVE_INFINITY
   #longestLateMs = 0
@@ -161,7 +165,8 @@ export class Liveness<C extends Connection> {
   }
 
   #checkEarlyPing(ping: EarlyPing, steadyAt: number, now: number): void {
-    if (steadyAt - ping.sentAt < ping.waitMs) return
+    const ageMs = steadyAt - ping.sentAt
+    if (ageMs < ping.waitMs) return
     if (!ping.isStalled) {
       ping.isStalled = true
       this.#owner.connectionStalled(this.#connection)
@@ -169,8 +174,21 @@ export class Liveness<C extends Connection> {
       ping.droppedAt = Number.POSITIVE_INFINITY
       this.#connection.failOverRepeatable((attempt) => attempt.mayFailOverEarly())
     }
-    for (const attempt of this.#connection.attempts((each) => each.isOverdue(now) && each.mayDetach('early')))
-      attempt.detach('early', NO_PONG)
+    // The stall has started a new dial. If that dial is not accepted soon, the host is lost and no call is to blame.
+    const isLost = this.#owner.answerTimes.acceptedAt <= this.lastReceivedAt && ageMs >= 1.5 * ping.waitMs
+    const suspects = isLost ? [] : this.#suspects(now)
+    this.#detach('suspect', (each) => suspects.includes(each))
+    this.#detach('early', (each) => each.isOverdue(now) && !suspects.includes(each))
+  }
+
+  /** The oldest calls that may have blocked the callee. A call sent after the first missing reply was due only waits. */
+  #suspects(now: number): RemoteAttempt[] {
+    const sentAt = ({ request }: RemoteAttempt): number => request.triedAt ?? now
+    const overdue = this.#connection.attempts((each) => each.isOverdue(now))
+    const oldest = overdue.sort((a, b) => sentAt(a) - sentAt(b) || a.id - b.id).slice(0, SUSPECTS_MAX)
+    const dueTimes = oldest.map((each) => sentAt(each) + (each.target.load?.usualMs ?? 0))
+    const blockedAt = Math.min(...dueTimes.filter((at) => at >= this.lastReceivedAt))
+    return oldest.filter((each) => sentAt(each) <= blockedAt)
   }
 
   #needsEarlyPing(now: number): boolean {
@@ -193,7 +211,7 @@ export class Liveness<C extends Connection> {
     } else if (step === 'dropped') this.#connection.failOverRepeatable(() => true)
     else if (step === 'expired') {
       this.hasPingTimedOut = true
-      this.#detach(() => true)
+      this.#detach('final', () => true)
       this.#connection.destroyWith(NO_PONG)
     } else if (keepalive.isUnresponsive) this.#handleUnansweredPing(steadyAt, now)
   }
@@ -203,12 +221,12 @@ export class Liveness<C extends Connection> {
     const { keepalive } = this.#channel
     const isPingOverdue = keepalive.pingAgeMs(steadyAt) >= this.#options.limits.silenceMs
     // Fail over at half of the timeout at the latest, so that another instance has as much time as this one had.
-    this.#detach(({ deadlineAt, request }) => isPingOverdue || now >= deadlineAt - (request.timeoutMs ?? 0) / 2)
+    this.#detach('final', (each) => isPingOverdue || now >= each.deadlineAt - (each.request.timeoutMs ?? 0) / 2)
     if (this.#options.isBusy()) keepalive.extendDeadline(steadyAt)
   }
 
-  #detach(isDue: (attempt: RemoteAttempt) => boolean): void {
-    for (const attempt of this.#connection.attempts((each) => each.mayDetach('final') && isDue(each)))
-      attempt.detach('final', NO_PONG)
+  #detach(stage: DetachStage, isDue: (attempt: RemoteAttempt) => boolean): void {
+    for (const attempt of this.#connection.attempts((each) => each.mayDetach(stage) && isDue(each)))
+      attempt.detach(stage, NO_PONG)
   }
 }

@@ -56,7 +56,8 @@ describe.each(['crash', 'pause', 'hedge'] as const)(
       ['not idempotent', 'idempotent'],
       ['idempotent', 'not idempotent'],
     ])('runs once if the first instance is %s and the second is %s', async (...providers) => {
-      const { outcome, runs } = await charge(providers, event)
+      // Without a third instance, early failover would spare the second one regardless of its contract.
+      const { outcome, runs } = await charge([...providers, providers[1]], event)
       expect(runs).toEqual([0])
       expect(outcome).toEqual(event === 'crash' ? expect.objectContaining({ executed: 'maybe' }) : providers[0])
     })
@@ -67,11 +68,12 @@ describe.each(['crash', 'pause', 'hedge'] as const)(
     })
 
     it('is repeated on providers without a contract', async () => {
-      expect((await charge(['no contract', 'no contract'], event)).runs).toEqual([0, 1])
+      expect((await charge(['no contract', 'no contract', 'no contract'], event)).runs).toHaveLength(2)
     })
 
     it('is repeated if the stub has the option idempotent', async () => {
-      expect((await charge(['not idempotent', 'not idempotent'], event, { idempotent: true })).runs).toEqual([0, 1])
+      const { runs } = await charge(['not idempotent', 'not idempotent', 'not idempotent'], event, { idempotent: true })
+      expect(runs).toHaveLength(2)
     })
   },
 )
