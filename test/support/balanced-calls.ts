@@ -17,7 +17,7 @@ export class BalancedCalls {
     const directory: Directory = {
       candidates: () => this.#list.healthy,
       shortlist: () => this.#list,
-      isListed: (_service, node) => this.#list.healthy.some((each) => each.node === node),
+      isListed: (_service, node) => this.#find(node) !== undefined,
     }
     const isUnreachable = ({ node }: Candidate): boolean => this.unreachable.has(node)
     this.balancer = new Balancer({ directory, random: seededRandom(7), isUnreachable })
@@ -27,8 +27,17 @@ export class BalancedCalls {
     this.#list = { local: [], healthy, suspected: [] }
   }
 
+  /** Lists instances in the caller's zone, in other zones, and in the caller's process. */
+  listZones(near: readonly Candidate[], far: readonly Candidate[], local: readonly Candidate[] = []): void {
+    this.#list = { local, healthy: [...near, ...far], zones: { near, far }, suspected: [] }
+  }
+
+  #find(node: string): Candidate | undefined {
+    return [...this.#list.local, ...this.#list.healthy].find((each) => each.node === node)
+  }
+
   load(node: string, method = 'get', service = 'users'): MethodHealth {
-    const listed = this.#list.healthy.find((each) => each.node === node) as Candidate
+    const listed = this.#find(node) as Candidate
     return this.balancer.health.of(service, method).targetOf(listed, this.at).load
   }
 
@@ -67,7 +76,7 @@ export class BalancedCalls {
       const node = this.choose()
       const { ms, error } = answer(node)
       this.call(node, ms, error)
-      counts[node] = (counts[node] as number) + 1
+      counts[node] = (counts[node] ?? 0) + 1
     }
     return counts
   }

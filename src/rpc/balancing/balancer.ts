@@ -129,13 +129,13 @@ export class Balancer {
     if (local !== undefined && (standing === Standing.healthy || chooser.keepsCall(local, standing, undefined, now)))
       return local
     const own = chooser.choose(near, now)
-    if (own !== undefined) return far.targets.length === 0 ? own : (this.#spillOver.leaveZone(own, groups, now) ?? own)
-    return (
-      chooser.choose(far, now) ??
-      (standing === Standing.limited ? local : undefined) ??
-      chooser.best(near, Standing.limited, now) ??
-      chooser.best(far, Standing.limited, now)
-    )
+    const limitedLocal = standing === Standing.limited ? local : undefined
+    if (own === undefined) {
+      const preferred = limitedLocal ?? chooser.best(near, Standing.limited, now)
+      return chooser.moveByWeight(preferred, chooser.choose(far, now)) ?? chooser.best(far, Standing.limited, now)
+    }
+    const spilled = far.targets.length === 0 ? undefined : this.#spillOver.leaveZone(own, groups, now)
+    return chooser.moveByWeight(limitedLocal, chooser.moveByWeight(own, spilled))
   }
 
   /** Appends the other instances to the first: by standing, and within a standing from near to far. */

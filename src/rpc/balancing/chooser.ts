@@ -32,6 +32,8 @@ const VERY_SLOW_MS = 1_000
 /** Instances among which a call may choose freely. */
 export class Group {
   readonly targets: readonly Target[]
+  /** Caches `Chooser.#movableShare`, which visits every instance. */
+  movable: { readonly share: number; readonly until: number } = { share: 1, until: 0 }
   /** The running totals of the weights, or `undefined` if all weights are equal. */
   readonly #totals: readonly number[] | undefined
 
@@ -100,7 +102,25 @@ export class Chooser {
     const standing = this.standingOf(drawn, now)
     if (standing === Standing.healthy) return this.#leastLoaded(targets, at, Standing.healthy, now)
     const other = this.best(group, Standing.healthy, now)
-    return this.keepsCall(drawn, standing, other, now) ? drawn : other
+    if (this.keepsCall(drawn, standing, other, now)) return drawn
+    if (other === undefined) return undefined
+    if (standing === Standing.limited) return this.#random() < this.#movableShare(group, drawn, now) ? other : drawn
+    return this.moveByWeight(this.best(group, Standing.limited, now), other)
+  }
+
+  /** Returns `to` in place of `from`, but a lighter instance, such as a canary, only in the ratio of their weights. */
+  moveByWeight(from: Target | undefined, to: Target | undefined): Target | undefined {
+    if (from === undefined || to === undefined) return from ?? to
+    return to.weight >= from.weight || to.weight > this.#random() * from.weight ? to : from
+  }
+
+  /** The part of their calls that the limited instances may pass on, so that no healthy share more than doubles. */
+  #movableShare(group: Group, { load }: Target, now: number): number {
+    if (now < group.movable.until) return group.movable.share
+    const weightOf = (standing: Standing): number =>
+      group.targets.reduce((sum, each) => sum + (this.standingOf(each, now) === standing ? each.weight : 0), 0)
+    group.movable = { share: weightOf(Standing.healthy) / weightOf(Standing.limited), until: load.norm.nextUpdateAt }
+    return group.movable.share
   }
 
   /** Whether an instance that is not healthy keeps a call, which would otherwise go to `other` or to another group. */

@@ -28,7 +28,11 @@ export class PolicyOrder {
         kept.push(target)
       else (standing === Standing.unavailable ? unavailable : avoided).push(target)
     }
-    return kept.length === targets.length ? kept : kept.concat(avoided, unavailable)
+    if (kept.length === targets.length) return kept
+    const drawn = targets[0] as Target
+    const isLimited = this.#chooser.standingOf(drawn, now) === Standing.limited
+    if (isLimited && this.#chooser.moveByWeight(drawn, kept[0]) === drawn) kept.unshift(drawn)
+    return [...new Set([...kept, ...avoided, ...unavailable])]
   }
 
   /** Of the explicit policies, only `least-pending` takes handler errors and slow start into account. */

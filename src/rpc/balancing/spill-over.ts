@@ -6,6 +6,9 @@ import type { MethodHealth } from './method-health.js'
 
 /** A call spills over only to an instance whose load is lower by this factor. */
 const SPILL_FACTOR = 2.25
+/** If the failure rate exceeds twice the rate in another zone by this gap, this share of the calls spills over. */
+const FLAKY_RATE_GAP = 0.2
+const FLAKY_SPILL_SHARE = 0.8
 /** An instance whose calls spill over still gets a call this often. */
 const SPILL_PAUSE_MS = 500
 /** A difference in latency is measurable if it exceeds this time plus this many deviations. */
@@ -38,6 +41,10 @@ export class SpillOver {
     const { load } = own
     // A trial, or the small share of a limited instance, must reach that instance.
     if (this.#chooser.standingOf(own, now) !== Standing.healthy) return undefined
+    if (load.failureRate > FLAKY_RATE_GAP && this.#random() < FLAKY_SPILL_SHARE) {
+      const other = this.#chooser.best(far, Standing.healthy, now)
+      if (other !== undefined && load.failureRate > FLAKY_RATE_GAP + 2 * other.load.failureRate) return other
+    }
     if (!isQueueing(load, far.targets, now))
       return method.probes.tryStart(load.meanMs ?? 0, now) ? this.#chooser.best(far, Standing.healthy, now) : undefined
     // Without any call, the instance could never show that its queue has gone.
