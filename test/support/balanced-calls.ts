@@ -32,6 +32,10 @@ export class BalancedCalls {
     this.#list = { local, healthy: [...near, ...far], zones: { near, far }, suspected: [] }
   }
 
+  suspect(node: string): void {
+    this.#list = { ...this.#list, suspected: [candidate(node)] }
+  }
+
   #find(node: string): Candidate | undefined {
     return [...this.#list.local, ...this.#list.healthy].find((each) => each.node === node)
   }

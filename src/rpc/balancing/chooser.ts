@@ -26,8 +26,6 @@ const SAMPLE_SIZE = 4
 const DRAWS_MAX = 8
 /** The part of its share that a barely slow instance keeps, one call at a time. The part falls as latency rises. */
 const SLOW_SHARE_MAX = 1 / 2
-/** An instance that is slower than this also gets a pause after each call, of twice its latency. */
-const VERY_SLOW_MS = 1_000
 
 /** Instances among which a call may choose freely. */
 export class Group {
@@ -131,9 +129,7 @@ export class Chooser {
     // A new instance may be slow until its caches are warm, and that takes calls. They must not pile up, though.
     if (slowStartShare < 1)
       return slowStartShare > this.#random() && (!isSlow(load, now) || (other?.load.pending ?? 0) >= load.pending)
-    const floorMs = load.floorMs(now)
-    const isResting = load.pending > 0 || (floorMs > VERY_SLOW_MS && 3 * floorMs > now - load.calledAt)
-    const share = isResting ? 0 : (SLOW_SHARE_MAX * load.norm.slowMs) / floorMs
+    const share = load.pending > 0 ? 0 : (SLOW_SHARE_MAX * load.norm.slowMs) / load.floorMs(now)
     return share > this.#random() || this.tryTrial(target, now)
   }
 

@@ -37,7 +37,7 @@ export class SpillOver {
    * Returns an instance in another zone if the call should spill over or be a probe. Calls in flight alone cannot show
    * that a zone is overloaded: a caller does not see the calls of other callers, so other zones always look idle to it.
    */
-  leaveZone(own: Target, { method, near, far }: Zones, now: number): Target | undefined {
+  leaveZone(own: Target, { method, far }: Zones, now: number): Target | undefined {
     const { load } = own
     // A trial, or the small share of a limited instance, must reach that instance.
     if (this.#chooser.standingOf(own, now) !== Standing.healthy) return undefined
@@ -51,7 +51,7 @@ export class SpillOver {
     if (now - load.calledAt > SPILL_PAUSE_MS) return undefined
     const other = this.#chooser.choose(far, now)
     if (other === undefined || this.#chooser.standingOf(other, now) !== Standing.healthy) return other
-    if (isSuspiciouslyFast(other.load) && this.#random() * (near.targets.length + 1) > 1) return undefined
+    if (isSuspiciouslyFast(other.load)) return undefined
     return loadRatio(load, other.load, now) > SPILL_FACTOR ? other : undefined
   }
 }
@@ -59,17 +59,10 @@ export class SpillOver {
 /** Whether calls take measurably longer here than in another zone. Queueing shows first in the tail. */
 function isQueueing(own: MethodHealth, far: readonly Target[], now: number): boolean {
   const tailMs = own.tailMs(now)
-  let isAnyTrusted = false
-  let isAnyFaster = false
-  for (const { load } of far) {
-    if (load.meanMs === undefined) continue
-    const isFaster = tailMs > load.tailMs(now) + NOISE_DEVIATIONS * load.deviationMs + MEASURABLE_MS
-    if (isSuspiciouslyFast(load)) isAnyFaster ||= isFaster
-    else if (isFaster) return true
-    else isAnyTrusted = true
-  }
-  // An instance that is suspiciously fast counts only if no other has been measured.
-  return isAnyFaster && !isAnyTrusted
+  return far.some(({ load }) => {
+    if (load.meanMs === undefined || isSuspiciouslyFast(load)) return false
+    return tailMs > load.tailMs(now) + NOISE_DEVIATIONS * load.deviationMs + MEASURABLE_MS
+  })
 }
 
 /**
