@@ -67,6 +67,11 @@ export interface CallOptions extends Omit<Selection, 'major' | 'contract'> {
    * instance. The first reply wins, and the other attempt is cancelled. The method must be idempotent.
    */
   readonly hedge?: number | undefined
+  /**
+   * `'low'` marks work that can wait, such as a batch job. An overloaded service serves other calls first. The default
+   * is `'normal'`, but a call made inside a handler inherits the priority of the incoming call unless it sets its own.
+   */
+  readonly priority?: 'normal' | 'low' | undefined
   /** String metadata for the handler. A call made inside a handler also inherits the headers of the incoming call. */
   readonly headers?: Readonly<Record<string, string>> | undefined
 }
@@ -212,6 +217,7 @@ const CALL: Rules<CallOptions> = {
   zone: oneOf('any', 'only'),
   forceRemote: flag,
   hedge: ms(1),
+  priority: oneOf('normal', 'low'),
   headers: unchecked, // Validated by `mergeHeaders`.
 }
 const separateCounts = fields({ unavailable: count, error: count })

@@ -117,6 +117,7 @@ export class IncomingCall implements MiddlewareContext, ParentCall, Expiring {
   mayWait = false
   /** The call was made by a handler, whose work would be wasted if the call were shed. */
   isInner = false
+  isLowPriority = false
   /** What the caller assumes about the contract of the service. See `CallMetadata`. */
   compatibleWith: string | undefined
   needsIdempotent = false
@@ -213,11 +214,12 @@ export class IncomingCall implements MiddlewareContext, ParentCall, Expiring {
     this.deadlineAt = endsAt
   }
 
-  accept({ cast, headers, mayWait, isInner, compatibleWith, needsIdempotent }: CallMetadata): void {
+  accept({ cast, headers, mayWait, isInner, isLowPriority, compatibleWith, needsIdempotent }: CallMetadata): void {
     this.cast = cast
     this.headers = headers ?? NO_HEADERS
     this.mayWait = mayWait === true
     this.isInner = isInner === true
+    this.isLowPriority = isLowPriority === true
     this.compatibleWith = compatibleWith
     this.needsIdempotent = needsIdempotent === true
   }

@@ -22,7 +22,8 @@ const FLAG_INNER = 64
 const FLAG_EXTENDED = 128
 const FLAG_NEEDS_IDEMPOTENT = 256
 const FLAG_COMPATIBLE_WITH = 512
-const KNOWN_FLAGS = 1_023
+const FLAG_LOW_PRIORITY = 1_024
+const KNOWN_FLAGS = 2_047
 /** The size of the flags, the TTL and the method number. */
 const FIXED_HEAD_BYTES = 7
 
@@ -57,6 +58,8 @@ export interface CallMetadata {
   readonly compatibleWith?: string | undefined
   /** @internal The callee must refuse the call if its contract says that the method is not idempotent. */
   readonly needsIdempotent?: boolean | undefined
+  /** @internal The call can wait, so an overloaded callee serves other calls first. */
+  readonly isLowPriority?: boolean | undefined
 }
 
 export interface RequestHead extends CallMetadata {
@@ -106,6 +109,7 @@ function flagsOf(head: RequestHead): number {
     (mayWait === true ? FLAG_MAY_WAIT : 0) |
     (isInner === true ? FLAG_INNER : 0) |
     (needsIdempotent === true ? FLAG_EXTENDED | FLAG_NEEDS_IDEMPOTENT : 0) |
+    (head.isLowPriority === true ? FLAG_EXTENDED | FLAG_LOW_PRIORITY : 0) |
     (compatibleWith === undefined ? 0 : FLAG_EXTENDED | FLAG_COMPATIBLE_WITH)
   )
 }
@@ -143,6 +147,7 @@ export function decodeRequestHead(body: Span): ReceivedHead | undefined {
     mayWait: (flags & FLAG_MAY_WAIT) !== 0 || undefined,
     isInner: (flags & FLAG_INNER) !== 0 || undefined,
     needsIdempotent: (flags & FLAG_NEEDS_IDEMPOTENT) !== 0 || undefined,
+    isLowPriority: (flags & FLAG_LOW_PRIORITY) !== 0 || undefined,
     compatibleWith: (flags & FLAG_COMPATIBLE_WITH) === 0 ? undefined : reader.name(TEXT_BYTES_MAX),
     payloadAt: reader.at,
   }
