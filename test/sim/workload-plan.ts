@@ -17,7 +17,7 @@ const REQUESTS_MIN = 250
 
 /** Multiplies the latency of the backend or the traffic. The factor is reached over `riseMs`. */
 export interface Change {
-  readonly kind: 'ramp' | 'step' | 'spike' | 'overload'
+  readonly kind: 'ramp' | 'step' | 'spike' | 'overload' | 'long surge'
   readonly of: 'latency' | 'traffic'
   readonly factor: number
   readonly atMs: number
@@ -75,6 +75,12 @@ export interface Workload {
     | { readonly kind: 'locked'; readonly share: number; readonly load: number }
     | undefined
   readonly disturbances: readonly Disturbance[]
+  /** A share of the requests has a shorter timeout, or is cancelled by a user who leaves, after `afterMs`. */
+  readonly impatience?: {
+    readonly kind: 'mixed timeouts' | 'users leave'
+    readonly share: number
+    readonly afterMs: number
+  }
   /** The location and health of the instances. Without a fleet, all instances are alike. */
   readonly fleet?: Fleet
 }
@@ -125,7 +131,28 @@ export function factorAt({ disturbances }: Workload, of: Change['of'], atMs: num
   return largest
 }
 
-/** Returns the workload of a seed. */
+/** Returns the basic workload of a seed. Half of the seeds add impatient callers, or fixed workers with a long surge. */
+export function generateVariedWorkload(seed: number): Workload {
+  const basic = generateWorkload(seed)
+  const { timeoutMs } = basic
+  const random = seededRandom(~seed)
+  if (random() < 0.5) return basic
+  const kind = pick(random, ['mixed timeouts', 'users leave', 'long surge'])
+  if (kind !== 'long surge') {
+    const share = kind === 'users leave' ? between(random, 0.5, 1) : between(random, 0.1, 0.9)
+    return { ...basic, impatience: { kind, share, afterMs: Math.round(between(random, 0.2, 0.5) * timeoutMs) } }
+  }
+  const periodMs = between(random, 0.3, 0.6) * timeoutMs
+  const forMs = between(random, 3, 6) * timeoutMs
+  return {
+    ...basic,
+    loop: { kind: 'saturating', periodMs, backoffMs: timeoutMs / 10 },
+    utilization: 1,
+    disturbances: [{ kind, of: 'traffic', factor: between(random, 4, 6), atMs: 3 * timeoutMs, riseMs: 0, forMs }],
+  }
+}
+
+/** Returns the basic workload of a seed, in which all requests have the same timeout. */
 export function generateWorkload(seed: number): Workload {
   const random = seededRandom(seed)
   const timeoutMs = pick(random, [500, 1_000, 2_000, 5_000, DEFAULT_TIMEOUT_MS])

@@ -19,6 +19,7 @@ export function dimensionsOf(workload: Workload): Record<string, string[]> {
     topology: [workload.topology],
     repeats: [workload.repeats],
     'slow key': [workload.slowKey?.kind ?? 'none'],
+    impatience: [workload.impatience?.kind ?? 'none'],
     disturbances: [`${workload.disturbances.length}`],
     disturbance: workload.disturbances.map(({ kind }) => kind),
   }
@@ -26,7 +27,7 @@ export function dimensionsOf(workload: Workload): Record<string, string[]> {
 
 /** Describes a workload in one line. */
 export function describeWorkload(workload: Workload): string {
-  const { loop, resource, slowKey, topology, utilization, skipsCancelled } = workload
+  const { loop, resource, slowKey, topology, utilization, skipsCancelled, impatience } = workload
   const perSecond = short(1_000 * utilization * capacityPerMs(workload))
   return [
     `${loop.kind} loop, ${perSecond}/s${loop.kind === 'open' ? '' : `, period ${seconds(loop.periodMs)}`}`,
@@ -40,6 +41,7 @@ export function describeWorkload(workload: Workload): string {
     ...(workload.repeats === 'default' ? [] : [workload.repeats]),
     ...(slowKey?.kind === 'slow' ? [`slow key, share ${slowKey.share}, ${slowKey.timeouts} timeouts`] : []),
     ...(slowKey?.kind === 'locked' ? [`locked key, share ${slowKey.share}, load ${slowKey.load}`] : []),
+    ...(impatience ? [`${impatience.kind}, share ${impatience.share}, ${seconds(impatience.afterMs)}`] : []),
     ...workload.disturbances.map((each) => `${describeDisturbance(workload, each)} at ${seconds(each.atMs)}`),
     ...(workload.fleet === undefined ? [] : describeFleet(workload.fleet)),
   ].join('; ')
@@ -76,9 +78,9 @@ function describeDisturbance(workload: Workload, each: Disturbance): string {
 }
 
 /** Describes the counts of one run. */
-export function describeTally({ answered, failed, failedLate }: Tally): string {
+export function describeTally({ answered, failed, failedLate, medianMs, p99Ms }: Tally): string {
   const percent = ((100 * failed) / (answered + failed)).toFixed(1)
-  return `${answered} answered, ${failed} failed (${percent} %, ${failedLate} late)`
+  return `${answered} answered (median ${seconds(medianMs)}, p99 ${seconds(p99Ms)}), ${failed} failed (${percent} %, ${failedLate} late)`
 }
 
 /**

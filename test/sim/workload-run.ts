@@ -42,6 +42,7 @@ const TAIL_MAX = 8
 const [KEY, PAUSE, LATENCY] = [0, 1, 2]
 /** The draws for the failures of instances use the numbers from this one downward. */
 const FAILURE = -1
+const IMPATIENCE = -1_000
 
 const DISTRIBUTIONS: Record<Workload['distribution'], (random: () => number) => number> = {
   narrow: (random) => 0.9 + 0.2 * random(),
@@ -176,6 +177,15 @@ class Run {
     return fleet?.isIdempotent === true ? { idempotent: true } : {}
   }
 
+  #impatienceOptions(id: number): CallOptions {
+    const { impatience } = this.#workload
+    if (impatience === undefined || this.#randomOf(id, IMPATIENCE)() >= impatience.share) return {}
+    if (impatience.kind === 'mixed timeouts') return { timeout: impatience.afterMs }
+    const user = new AbortController()
+    void this.#net.sleep(impatience.afterMs).then(() => user.abort())
+    return { signal: user.signal }
+  }
+
   async #work(pool: Pool | undefined, id: number, part: number, factor = (): number => 1): Promise<void> {
     const { slowKey, timeoutMs, latencyMs, distribution, skipsCancelled } = this.#workload
     const signal = skipsCancelled ? currentCall()?.signal : undefined
@@ -214,13 +224,14 @@ class Run {
     const options = {
       ...(hasDefaultTimeout ? {} : { timeout: timeoutMs }),
       ...(topology === 'direct' ? this.#repeatOptions() : {}),
+      ...this.#impatienceOptions(id),
       ...this.#policy.call,
     }
     const atMs = this.#now()
     let error: string | undefined
     for (let triesLeft = repeats === 'retried by the application' ? 3 : 1; triesLeft > 0; triesLeft--) {
       error = await node.remote(service, 'get', [id, 0], options).then(describeAnswer, describeFailure)
-      if (error === undefined) break
+      if (error === undefined || options.signal?.aborted === true) break
       if (triesLeft > 1) await this.#net.sleep(timeoutMs / 10)
     }
     this.#outcomes.push({ id, atMs, tookMs: this.#now() - atMs, error })
@@ -301,5 +312,6 @@ function describeAnswer(answer: unknown): string | undefined {
 /** Any error other than a failed call is a bug in the simulation, and ends the run. */
 function describeFailure(error: unknown): string {
   if (!isRpcError(error) || error.code === 'INVALID_ARGUMENT') throw error
+  if (error.remote?.code === 'OVERLOADED') return `inner OVERLOADED/${error.executed}`
   return `${error.code}/${error.executed}`
 }

@@ -3,18 +3,18 @@
  * and the totals: `npm run sim:shedding -- 1 100`. With a single seed, it prints a timeline of both runs.
  *
  * `--all` prints every workload. `--cache FILE` keeps the results of the runs without load shedding in a file. Delete
- * the file after a change that can affect those runs.
+ * the file after a change that can affect those runs. `--basic` leaves out impatient callers and long surges.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
-import { generateWorkload } from './workload-plan.js'
+import { generateVariedWorkload, generateWorkload } from './workload-plan.js'
 import { countEach, describeTally, describeWorkload, dimensionsOf, timeline } from './workload-report.js'
 import { runWorkload } from './workload-run.js'
-import { judge, type Tally, tally, type Verdict } from './workload-verdict.js'
+import { judge, quantile, type Tally, tally, type Verdict } from './workload-verdict.js'
 
 Error.stackTraceLimit = 0 // stack traces of timeout errors would only slow the simulation down
 const { values, positionals } = parseArgs({
-  options: { all: { type: 'boolean' }, cache: { type: 'string' } },
+  options: { basic: { type: 'boolean' }, all: { type: 'boolean' }, cache: { type: 'string' } },
   allowPositionals: true,
 })
 const [from = 1, to = from] = positionals.map(Number)
@@ -25,10 +25,11 @@ const OFF = { node: { loadShedding: false } }
 /** The key is the whole workload, so that a change to the generator makes no entry stale. */
 const cache: Record<string, Tally> =
   values.cache !== undefined && existsSync(values.cache) ? JSON.parse(readFileSync(values.cache, 'utf8')) : {}
-const results: { on: Tally; off: Tally; verdict: Verdict; dimensions: Record<string, string[]> }[] = []
+const results: { on: Tally; off: Tally; timeoutMs: number; verdict: Verdict; dimensions: Record<string, string[]> }[] =
+  []
 
 for (let seed = from; seed <= to; seed++) {
-  const workload = generateWorkload(seed)
+  const workload = values.basic === true ? generateWorkload(seed) : generateVariedWorkload(seed)
   const key = JSON.stringify(workload)
   const outcomes = await runWorkload(workload, {})
   let off = from === to ? undefined : cache[key]
@@ -40,7 +41,7 @@ for (let seed = from; seed <= to; seed++) {
   }
   const on = tally(workload, outcomes)
   const verdict = judge(on, off)
-  results.push({ on, off, verdict, dimensions: dimensionsOf(workload) })
+  results.push({ on, off, timeoutMs: workload.timeoutMs, verdict, dimensions: dimensionsOf(workload) })
   if (verdict.startsWith('harmed') || values.all === true || from === to)
     console.log(
       `seed ${seed} ${verdict}: defaults ${describeTally(on)}; off ${describeTally(off)}; ${describeWorkload(workload)}`,
@@ -60,6 +61,20 @@ if (from < to) {
   console.log(`seeds ${from} to ${to}: ${count('helped')} helped, ${harmed} harmed (target: at most 1 %)`)
   console.log(`harmed for good: ${forGood} (target: 0)`)
   console.log(`answered: ${total('on', 'answered')} with the defaults, ${total('off', 'answered')} with off`)
+  const overloaded = results.filter(({ off }) => 10 * off.failed > off.answered + off.failed)
+  for (const [name, field] of [
+    ['median', 'medianMs'],
+    ['p99', 'p99Ms'],
+  ] as const) {
+    const percent = (run: 'on' | 'off'): string =>
+      quantile(
+        overloaded.map((each) => (100 * each[run][field]) / each.timeoutMs),
+        0.5,
+      ).toFixed(0)
+    console.log(
+      `typical ${name} latency where off fails over 10 %: ${percent('on')} % of the timeout with the defaults, ${percent('off')} % with off`,
+    )
+  }
   const ratio = failedOff === 0 ? 'none' : (failed / failedOff).toFixed(3)
   console.log(`failed: ${failed} with the defaults, ${failedOff} with off, ratio ${ratio} (target: below 0.5)`)
 }

@@ -11,28 +11,43 @@ export interface Tally {
   readonly failed: number
   /** Failed requests that started ten timeouts or more after the last disturbance. */
   readonly failedLate: number
+  /** The late failures that were refusals. A late timeout can be the chance result of a long latency tail. */
+  readonly refusedLate: number
+  /** The latency of the answered requests, or 0 if there are none. */
+  readonly medianMs: number
+  readonly p99Ms: number
 }
 
 export type Verdict = 'harmed for good' | 'harmed' | 'helped' | 'neutral'
+
+/** Returns the value that this share of the values lies below, or 0 if there are none. */
+export function quantile(values: readonly number[], share: number): number {
+  return values.toSorted((a, b) => a - b)[Math.floor(share * values.length)] ?? 0
+}
 
 /** Counts the outcomes of one run. */
 export function tally(workload: Workload, outcomes: readonly Outcome[]): Tally {
   const lateMs = disturbedUntilMs(workload) + RECOVERY_TIMEOUTS * workload.timeoutMs
   const failures = outcomes.filter(({ error }) => error !== undefined)
+  const late = failures.filter(({ atMs }) => atMs >= lateMs)
+  const latencies = outcomes.filter(({ error }) => error === undefined).map(({ tookMs }) => tookMs)
   return {
     answered: outcomes.length - failures.length,
     failed: failures.length,
-    failedLate: failures.filter(({ atMs }) => atMs >= lateMs).length,
+    failedLate: late.length,
+    refusedLate: late.filter(({ error }) => error?.includes('OVERLOADED')).length,
+    medianMs: quantile(latencies, 0.5),
+    p99Ms: quantile(latencies, 0.99),
   }
 }
 
 /**
- * A workload is harmed for good if late requests fail under the policy and none fails under the baseline. It is harmed
+ * A workload is harmed for good if the policy refuses late requests and none fails under the baseline. It is harmed
  * if the policy's share of failed requests is more than one percentage point higher, unless the policy answers at least
  * 5 % more requests. It is helped if the same is true with the two runs swapped.
  */
 export function judge(policy: Tally, baseline: Tally): Verdict {
-  if (policy.failedLate > 0 && baseline.failedLate === 0) return 'harmed for good'
+  if (policy.refusedLate > 0 && baseline.failedLate === 0) return 'harmed for good'
   if (isWorse(policy, baseline)) return 'harmed'
   return isWorse(baseline, policy) ? 'helped' : 'neutral'
 }

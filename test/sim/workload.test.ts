@@ -1,11 +1,18 @@
 /** The comparison of two policies is only worth something if its runs are comparable and its verdict can fail. */
 import { describe, expect, it } from 'vitest'
-import { disturbedUntilMs, generateWorkload, type Workload } from './workload-plan.js'
+import { disturbedUntilMs, generateVariedWorkload, type Workload } from './workload-plan.js'
 import { dimensionsOf } from './workload-report.js'
 import { type Outcome, runWorkload } from './workload-run.js'
 import { judge, type Tally, tally } from './workload-verdict.js'
 
-const counts = (answered: number, failed: number, failedLate = 0): Tally => ({ answered, failed, failedLate })
+const counts = (answered: number, failed: number, failedLate = 0, refusedLate = failedLate): Tally => ({
+  answered,
+  failed,
+  failedLate,
+  refusedLate,
+  medianMs: 10,
+  p99Ms: 10,
+})
 
 /** About 200 requests to a backend that has no queue. */
 const SMALL: Workload = {
@@ -35,7 +42,8 @@ describe('the verdict', () => {
     ['a larger share fails and 4.9 % more is answered', counts(1_049, 200), counts(1_000, 0), 'harmed'],
     ['a larger share fails and 5 % more is answered', counts(1_050, 200), counts(1_000, 0), 'neutral'],
     ['more requests fail but their share is the same', counts(1_040, 1_040), counts(1_000, 1_000), 'neutral'],
-    ['one late request fails only under the policy', counts(999, 1, 1), counts(500, 500), 'harmed for good'],
+    ['one late request times out only under the policy', counts(999, 1, 1, 0), counts(500, 500), 'helped'],
+    ['one late request is refused only under the policy', counts(999, 1, 1), counts(500, 500), 'harmed for good'],
     ['late requests fail in both runs', counts(700, 300, 50), counts(200, 800, 1), 'helped'],
   ])('when %s', (_, policy, baseline, verdict) => {
     expect(judge(policy, baseline)).toBe(verdict)
@@ -64,7 +72,16 @@ describe('a run', () => {
     expect(answered.length).toBeGreaterThan(50)
     // A request may also wait for a connection or a ping.
     for (const each of answered) expect(Math.abs(each.tookMs - (tookMs.get(each.id) ?? 0))).toBeLessThan(5)
-    expect(judge(tally(SMALL, impatient), tally(SMALL, baseline))).toBe('harmed for good')
+    expect(judge(tally(SMALL, impatient), tally(SMALL, baseline))).toBe('harmed')
+  })
+
+  it.each([
+    ['mixed timeouts', 'DEADLINE_EXCEEDED/maybe'],
+    ['users leave', 'CANCELLED/maybe'],
+  ] as const)('ends the impatient requests early: %s', async (kind, error) => {
+    const outcomes = await runWorkload({ ...SMALL, impatience: { kind, share: 0.5, afterMs: 20 } }, { node })
+    expect(outcomes.filter((each) => each.error === error).length / outcomes.length).toBeCloseTo(0.5, 0.7)
+    expect(tally(SMALL, outcomes).medianMs).toBeGreaterThan(300)
   })
 
   it('collapses without load shedding when a pool is overloaded for good', async () => {
@@ -77,7 +94,7 @@ describe('a run', () => {
 it('generates every value of every dimension within 100 seeds', () => {
   const found: Record<string, Set<string>> = {}
   for (let seed = 1; seed <= 100; seed++) {
-    for (const [name, values] of Object.entries(dimensionsOf(generateWorkload(seed))))
+    for (const [name, values] of Object.entries(dimensionsOf(generateVariedWorkload(seed))))
       found[name] = new Set([...(found[name] ?? []), ...values])
   }
   expect(Object.fromEntries(Object.entries(found).map(([name, values]) => [name, values.size]))).toEqual({
@@ -91,6 +108,7 @@ it('generates every value of every dimension within 100 seeds', () => {
     repeats: 4,
     'slow key': 3,
     disturbances: 2,
-    disturbance: 7,
+    disturbance: 8,
+    impatience: 3,
   })
 })
