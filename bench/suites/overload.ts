@@ -98,6 +98,15 @@ function record(bench: Bench, result: CellResult): void {
   const percent = (table: string, better: Better, value: number): void =>
     bench.record({ table, row, column, unit: '%', better, value })
   percent('Goodput as a share of capacity', 'higher', result.goodput)
+  if (!Number.isNaN(result.medianMs))
+    bench.record({
+      table: 'Median latency of answered calls',
+      row,
+      column,
+      unit: 'ms',
+      better: 'lower',
+      value: result.medianMs,
+    })
   percent("Calls that ended as executed: 'maybe'", 'lower', result.maybe)
   percent(`Calls answered from ${RECOVERY_MS / 1_000} s after the load dropped`, 'higher', result.recovered)
 
