@@ -115,6 +115,8 @@ export function nameOf({ service, method }: Pick<CallRequest, 'service' | 'metho
 export interface ParentCall {
   /** @internal Whether the parent's method sheds new calls under overload, so that its inner calls need not be shed. */
   readonly shedsNewCalls?: boolean
+  /** @internal Whether the parent's method was shedding other calls when it admitted the parent. */
+  readonly isMethodShedding?: boolean
   isCancelled(): boolean
   /** The nested calls that are cancelled together with this call. */
   readonly nested: Set<Cancellable>

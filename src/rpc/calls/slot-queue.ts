@@ -33,6 +33,8 @@ const RESERVE = { total: 20_000, perService: 2_000 } as const
 const TICK_MS = 50
 /** A tick that is late by more than this shows that the event loop of this process was blocked. */
 const STALL_MS = 500
+/** Calls with low priority have lanes of their own, whose keys begin with this prefix. */
+const LOW_PRIORITY = 'low'
 
 export interface SlotQueueOptions {
   readonly clock: Clock
@@ -72,12 +74,12 @@ export class SlotQueue {
 
   /** Whether earlier calls are already queued for these instances. A new call must then queue behind them. */
   hasCallsAhead(call: Call, candidates: readonly Candidate[]): boolean {
-    const isQueued = (method: string): boolean => this.#hasQueued(call.service, method, candidates)
+    const isQueued = (method: string): boolean => this.#hasQueued(call, method, candidates)
     return isQueued(call.method) || isQueued(ALL_METHODS) || (usesStreams(call) && isQueued(ALL_STREAMS))
   }
 
-  #hasQueued(service: string, method: string, candidates: readonly Candidate[]): boolean {
-    return (this.#lanes.get(keyOf(service, method, candidates))?.size ?? 0) > 0
+  #hasQueued(call: Call, method: string, candidates: readonly Candidate[]): boolean {
+    return (this.#lanes.get(keyOf(call, method, candidates))?.size ?? 0) > 0
   }
 
   /**
@@ -98,10 +100,10 @@ export class SlotQueue {
     const candidates = list()
     // A refusal has a `limit` only if the limit applies to a single method.
     const needsMethodLane =
-      refusal === undefined ? this.#hasQueued(call.service, call.method, candidates) : refusal.limit !== undefined
+      refusal === undefined ? this.#hasQueued(call, call.method, candidates) : refusal.limit !== undefined
     const sharedLane = usesStreams(call) ? ALL_STREAMS : ALL_METHODS
     const method = needsMethodLane ? call.method : sharedLane
-    const key = keyOf(call.service, method, candidates)
+    const key = keyOf(call, method, candidates)
     const lane = this.#lanes.get(key) ?? new SlotLane(call.service, candidates, now, method)
     lane.handle({ type: 'arrived', refusal }, now)
     const reserve = (this.#sizeByService.get(call.service) ?? 0) < RESERVE.perService ? RESERVE.total : 0
@@ -127,14 +129,17 @@ export class SlotQueue {
     if (--lane.activeCalls === 0 && this.#lanes.get(key) === lane) this.#lanes.delete(key)
   }
 
-  /**
-   * `node` has answered a call of this node, so it probably has a free slot. The first lane with queued calls gets it.
-   */
+  /** `node` has answered a call of this node, so it probably has a free slot. */
   handleAnswer(request: CallRequest, node: string): void {
+    if (!this.#offerSlot(request, node, false)) this.#offerSlot(request, node, true)
+  }
+
+  /** Gives the slot to the first lane of one priority that has queued calls. Returns false if there is none. */
+  #offerSlot(request: CallRequest, node: string, isLowPriority: boolean): boolean {
     const { service, method, triedAt = 0, mayWait } = request
     const now = this.#options.clock.monotonicMs()
     for (const [key, lane] of this.#lanes) {
-      if (lane.service !== service || !lane.nodes.has(node)) continue
+      if (lane.service !== service || !lane.nodes.has(node) || key.startsWith(LOW_PRIORITY) !== isLowPriority) continue
       if (lane.method === ALL_STREAMS && !usesStreams(request)) {
         // A stream competes with the queued calls, but does not take their turn, because it may be unable to use the slot.
         if (this.#isServiceAtLimit(service, node)) this.#release(lane, 1)
@@ -152,8 +157,9 @@ export class SlotQueue {
       // Moving the lane to the end of the map makes lanes that share an instance take turns.
       this.#lanes.delete(key)
       this.#lanes.set(key, lane)
-      return
+      return true
     }
+    return false
   }
 
   #isServiceAtLimit(service: string, node: string): boolean {
@@ -177,7 +183,8 @@ export class SlotQueue {
         lane.remove(queued)
         this.#count(call.service, -1)
         ticket.sentAt = clock.monotonicMs()
-        if (error?.code === 'OVERLOADED') lane.handle({ type: 'gaveUp' }, ticket.sentAt)
+        // A call that its user cancels has waited too long as well.
+        if (error !== undefined) lane.handle({ type: 'gaveUp' }, ticket.sentAt)
         if (error === undefined) resolve()
         else reject(error)
       }
@@ -240,9 +247,9 @@ export class SlotQueue {
   }
 }
 
-function keyOf(service: string, method: string, candidates: readonly Candidate[]): string {
+function keyOf({ service, isLowPriority }: Call, method: string, candidates: readonly Candidate[]): string {
   const nodes = candidates.map(({ node }) => node)
-  return [service, method, ...nodes.sort()].join('\0')
+  return [isLowPriority === true ? LOW_PRIORITY : '', service, method, ...nodes.sort()].join('\0')
 }
 
 /** The error of a call that cannot finish in time. It names a node only if this call was itself refused. */

@@ -2,15 +2,16 @@
  * The adaptive concurrency limit of one method. It protects against queues inside handlers that shoal cannot see, such
  * as a connection pool.
  *
- * There is one rule: a call is refused if it is predicted to miss its own deadline. The prediction needs a queue, in
+ * A call is refused if it is predicted to miss its own deadline. The prediction needs a queue, in
  * which latency is proportional to concurrency. A method therefore has a limit from the time its finished calls show
- * that latency follows concurrency, until they show that it does not. Shedding ends as soon as all calls are predicted
- * to be in time again, so it cannot sustain itself.
+ * that latency follows concurrency, until they show that it does not. A lower limit keeps the queue short for calls
+ * with low priority, and during a lasting overload.
  *
  * The prediction is statistical. If service times vary widely, up to 15% of the admitted calls can time out during an
  * overload. A queue in a method that needs more than a quarter of its timeout anyway is noticed late, and behind another
  * service it can go unnoticed even when every call times out.
  */
+import { LastingOverload } from './lasting-overload.js'
 import { LatencyMean } from './latency-mean.js'
 
 /** The prediction averages over about this many calls. */
@@ -51,11 +52,14 @@ const LONG_POLL_INTERVAL_MS = 200
  * wait unread for just as long, and no refusal can be sent.
  */
 const BLOCKING_SHARE_MAX = 1 / 5
+/** The latency of a short queue, unless the method needs more calls in flight to use its capacity. */
+const SHORT_QUEUE_MS = 500
 
 /** How a handler ended. One that was `cutShort` by its deadline, or whose inner call was shed, did not finish its work. */
 export type Ending = 'inTime' | 'late' | 'cutShort' | 'innerCallShed'
 
 export class AdaptiveLimit {
+  readonly #lasting = new LastingOverload()
   readonly #recent = new LatencyMean()
   readonly #evidence = new LatencyMean()
   #isQueueing = false
@@ -72,6 +76,8 @@ export class AdaptiveLimit {
   /** The concurrency when the latest call started, and its value when the queue was detected. */
   #concurrency = 0
   #concurrencyAtDetection = 0
+  /** The concurrency of the finished calls that first showed the queue, which is enough to use the whole capacity. */
+  #saturatedAt = 0
   #shedAt = Number.NEGATIVE_INFINITY
   /** The time that a new call has: the longest timeout among recent calls. */
   #fullTimeoutMs = 0
@@ -91,7 +97,7 @@ export class AdaptiveLimit {
 
   /** The limit while calls are being shed, else `undefined`. */
   current(now: number): number | undefined {
-    const limit = this.limitFor(this.#fullTimeoutMs, now)
+    const limit = Math.min(this.limitFor(this.#fullTimeoutMs, now), this.shortLimitFor(0, now))
     return this.#isCurrent(this.#shedAt, now) && Number.isFinite(limit) ? limit : undefined
   }
 
@@ -117,8 +123,17 @@ export class AdaptiveLimit {
     return Math.max(limit + SIGNIFICANCE * Math.sqrt(limit), this.#concurrencyAtDetection + 1, longPolls)
   }
 
-  /** Records that a call was refused because of `limitFor`. */
-  recordShed(now: number): void {
+  /** The limit that keeps the queue short, or `Infinity` if the call may wait in a long queue. */
+  shortLimitFor(timeoutMs: number, now: number, isLowPriority = false): number {
+    const applies = isLowPriority || this.#lasting.appliesTo(timeoutMs, now)
+    if (!applies || !this.#isCurrent(this.#measuredAt, now)) return Number.POSITIVE_INFINITY
+    const limit = Math.ceil(Math.max(1, SHORT_QUEUE_MS * this.#recent.throughput, this.#saturatedAt))
+    return isLowPriority && this.#lasting.isActive(now) ? limit / 2 : limit
+  }
+
+  /** Records that a limit refused a call with normal priority, which had `timeoutMs` left. */
+  recordShed(timeoutMs: number, now: number): void {
+    this.#lasting.recordShed(timeoutMs, now)
     if (!this.#isCurrent(this.#shedAt, now)) this.#sheddingSince = now
     this.#shedAt = now
   }
@@ -161,7 +176,10 @@ export class AdaptiveLimit {
     if (isComplete || latencyMs * recent.concurrency >= recent.latencyMs * concurrency)
       recent.add(concurrency, latencyMs, RECENT_CALLS)
     this.#isQuick = recent.latencyMs < QUICK_MS
-    if (!this.#isQueueing) this.#concurrencyAtDetection = this.#concurrency
+    if (!this.#isQueueing) {
+      this.#concurrencyAtDetection = this.#concurrency
+      this.#saturatedAt = recent.concurrency
+    }
     this.#isQueueing = this.#showsQueue(ending)
   }
 

@@ -110,16 +110,19 @@ export class AdmissionControl {
     // again.
     const ahead = method.count + (call.hasWaited ? 0 : method.deferred)
     const timeoutMs = call.endsAt - now
-    const limit = method.adaptive.limitFor(timeoutMs, now, call.share?.blockedMs(), call.isInner)
+    const { isInner, isLowPriority } = call
+    call.isMethodShedding = method.adaptive.current(now) !== undefined
+    let limit = method.adaptive.limitFor(timeoutMs, now, call.share?.blockedMs(), isInner)
+    if (isLowPriority || !isInner) limit = Math.min(limit, method.adaptive.shortLimitFor(timeoutMs, now, isLowPriority))
     if (limit === Number.POSITIVE_INFINITY || !exceedsLimit(ahead, limit, service.load, call.places)) return true
-    method.adaptive.recordShed(now)
+    if (!isLowPriority) method.adaptive.recordShed(timeoutMs, now)
     this.#shed(call, service, `would wait too long behind ${ahead} other calls`)
     return false
   }
 
   /** Whether a fixed limit has a slot for the call. If not, the call has been queued or refused. */
   #hasSlot(call: IncomingCall, service: CallableService, capacity: Capacity): boolean {
-    const problem = capacityProblem(capacity, call.places, call.hasWaited)
+    const problem = capacityProblem(capacity, call.places, call.hasWaited, call.isLowPriority)
     if (problem === undefined) return true
     const refusal =
       capacity === service

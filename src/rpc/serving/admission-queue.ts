@@ -50,9 +50,12 @@ export interface AdmissionQueueOptions {
   readonly load: Load
 }
 
+/** The calls that wait for one limit. Only one-way calls wait here with low priority. */
+type SlotQueues = Readonly<Record<'normal' | 'low', LinkedList<IncomingCall>>>
+
 export class AdmissionQueue {
   readonly #options: AdmissionQueueOptions
-  readonly #slotQueues = new Map<Capacity, LinkedList<IncomingCall>>()
+  readonly #slotQueues = new Map<Capacity, SlotQueues>()
   /** One queue for each connection, so that a busy caller delays only its own calls. */
   readonly #loopQueues = new Map<LoopShare, LinkedList<IncomingCall>>()
   readonly #loopBudget = new QueueBudget()
@@ -67,7 +70,9 @@ export class AdmissionQueue {
 
   /** Queues a call that `capacity` has refused until a slot is free. Returns false if the call may not wait here. */
   tryQueueForSlot(service: CallableService, capacity: Capacity, call: IncomingCall, refusal: RpcError): boolean {
-    const queue = this.#slotQueues.get(capacity) ?? new LinkedList<IncomingCall>()
+    if (call.isLowPriority && !call.cast) return false
+    const queues: SlotQueues = this.#slotQueues.get(capacity) ?? { normal: new LinkedList(), low: new LinkedList() }
+    const queue = call.isLowPriority ? queues.low : queues.normal
     const usage = call.places?.at(capacity.load)
     const mayWait = call.cast ? queue.size < ONE_WAY_CALLS_MAX : call.mayWait && usage?.isWaiting === false
     if (!mayWait || usage === undefined) return false
@@ -78,17 +83,21 @@ export class AdmissionQueue {
       usage.isWaiting = true
     }
     this.#enter(call, queue, { service, slot: { capacity, refusal } })
-    if (queue.size === 1) this.#watchSlots(capacity, queue)
+    if (sizeOf(queues) === 1) this.#watchSlots(capacity, queues)
     return true
   }
 
   /**
    * Queues a call if the event loop is behind, or if earlier calls of its connection are still queued for the event
-   * loop.
+   * loop. While other calls are being shed, a call with low priority is shed instead.
    */
   tryQueueForLoop(service: CallableService, call: IncomingCall, share: LoopShare): boolean {
     const isBehind = share.isBehind()
     if (!isBehind && (this.#loopQueues.size === 0 || !this.#loopQueues.has(share))) return false
+    if (call.isLowPriority && this.#loopBudget.isShedding(this.#options.now())) {
+      this.#options.shed(call, service, 0)
+      return true
+    }
     const known = this.#loopQueues.get(share)
     const queue = known ?? new LinkedList<IncomingCall>()
     this.#expireAt(call, this.#shedAt(call, this.#options.now()))
@@ -106,13 +115,12 @@ export class AdmissionQueue {
     return true
   }
 
-  /** Refuses a call that has waited too long, or whose source has ended it. */
-  refuse(call: IncomingCall): void {
+  /** Refuses a call that has waited too long, or whose source has ended it. `now` is when it was found to be late. */
+  refuse(call: IncomingCall, now: number = this.#options.now()): void {
     this.#leave(call, ({ service, slot }) => {
-      const now = this.#options.now()
       if (slot !== undefined) this.#options.reject(call, service, slot.refusal)
       else if (now >= Math.min(call.deadlineAt, this.#shedAt(call, now))) {
-        this.#loopBudget.recordShed(call.timeoutMs, now)
+        if (!call.isLowPriority) this.#loopBudget.recordShed(call.timeoutMs, now)
         this.#options.shed(call, service, now - (call.endsAt - call.timeoutMs))
       } else this.#options.drop(call, service)
     })
@@ -150,7 +158,7 @@ export class AdmissionQueue {
     if (slot !== undefined) {
       const { capacity } = slot
       if (!call.cast && call.places !== undefined) call.places.at(capacity.load).isWaiting = false
-      if (queue.size === 0) {
+      if (sizeOf(this.#slotQueues.get(capacity)) === 0) {
         this.#slotQueues.delete(capacity)
         capacity.load.onFree = undefined
       }
@@ -166,21 +174,22 @@ export class AdmissionQueue {
    * From now on a free slot starts the first call of the queue, and then the next, until no slot is free or no call
    * waits.
    */
-  #watchSlots(capacity: Capacity, queue: LinkedList<IncomingCall>): void {
-    this.#slotQueues.set(capacity, queue)
+  #watchSlots(capacity: Capacity, queues: SlotQueues): void {
+    this.#slotQueues.set(capacity, queues)
     const { load, maxInFlight } = capacity
     let isDue = false
     let skipped = 0
     const startFirst = (): void => {
-      const { first, size } = queue
+      const first = queues.normal.first ?? queues.low.first
+      const size = sizeOf(queues)
       load.promised = 0
       if (first !== undefined && load.count < maxInFlight) this.#start(first.value)
-      skipped = queue.size < size ? 0 : skipped + 1
-      isDue = queue.size > 0 && load.count < maxInFlight && skipped < SKIPPED_MAX
+      skipped = sizeOf(queues) < size ? 0 : skipped + 1
+      isDue = sizeOf(queues) > 0 && load.count < maxInFlight && skipped < SKIPPED_MAX
       if (isDue) schedule()
     }
     const schedule = (): void => {
-      load.promised = queue.size
+      load.promised = sizeOf(queues)
       // The microtask lets the reply of the call that freed the slot go out first.
       queueMicrotask(() => this.#batches.run(startFirst))
     }
@@ -216,7 +225,8 @@ export class AdmissionQueue {
     if (now < this.#nextSweepAt || !this.#loopBudget.isShedding(now)) return
     this.#nextSweepAt = now + LOOP_WAIT_MS_MIN
     for (const queue of this.#loopQueues.values()) {
-      while (queue.first !== undefined && now >= this.#shedAt(queue.first.value, now)) this.refuse(queue.first.value)
+      while (queue.first !== undefined && now >= this.#shedAt(queue.first.value, now))
+        this.refuse(queue.first.value, now)
     }
   }
 
@@ -237,15 +247,19 @@ export class AdmissionQueue {
       const isLate = now >= this.#shedAt(oldest, now)
       const call = isOverloaded && !isLate ? (queue.last?.value ?? oldest) : oldest
       if (now < this.#shedAt(call, now)) return call
-      this.refuse(call)
+      this.refuse(call, now)
     }
     return undefined
   }
 
-  #shedAt({ timeoutMs, endsAt }: IncomingCall, now: number): number {
-    const waitMs = Math.max(LOOP_WAIT_MS_MIN, this.#loopBudget.waitMs(timeoutMs, now))
-    return Math.min(endsAt, endsAt - timeoutMs + waitMs)
+  #shedAt({ timeoutMs, endsAt, share, isLowPriority }: IncomingCall, now: number): number {
+    const waitMs = this.#loopBudget.waitMs(timeoutMs, now, share?.blockedMs(), isLowPriority)
+    return Math.min(endsAt, endsAt - timeoutMs + Math.max(LOOP_WAIT_MS_MIN, waitMs))
   }
+}
+
+function sizeOf(queues: SlotQueues | undefined): number {
+  return queues === undefined ? 0 : queues.normal.size + queues.low.size
 }
 
 function countDeferred({ places, method }: IncomingCall, service: CallableService, change: number): void {

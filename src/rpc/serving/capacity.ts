@@ -1,7 +1,7 @@
 /**
  * Counts the calls in flight for each service and method, and decides whether a concurrency limit admits another call.
  * The last eighth of the slots is reserved for connections that use less than their fair share, so that one caller
- * cannot take them all.
+ * cannot take them all. Calls with low priority leave an eighth of the slots to other calls.
  */
 import { AdaptiveLimit } from './adaptive-limit.js'
 
@@ -183,11 +183,13 @@ export function capacityProblem(
   capacity: Capacity,
   caller: CallerSlots | undefined,
   hasWaited: boolean,
+  isLowPriority = false,
 ): string | undefined {
-  const { load, maxInFlight: slotsMax } = capacity
+  const { load, maxInFlight } = capacity
+  const slotsMax = maxInFlight - (isLowPriority && !hasWaited ? Math.floor(maxInFlight / RESERVE_DIVISOR) : 0)
   const left = slotsMax - load.count - (hasWaited ? 0 : load.promised)
   const own = left * RESERVE_DIVISOR > slotsMax ? 0 : (caller?.at(load).count ?? 0)
-  if (left <= 0) return `is at its concurrency limit (maxInFlight) of ${slotsMax} calls`
+  if (left <= 0) return `is at its concurrency limit (maxInFlight) of ${maxInFlight} calls`
   if (load.callers < 2 || own * load.callers < slotsMax) return undefined
-  return `is running ${own} calls from this caller, which is the caller's fair share of the limit of ${slotsMax} calls`
+  return `is running ${own} calls from this caller, which is the caller's fair share of the limit of ${maxInFlight} calls`
 }

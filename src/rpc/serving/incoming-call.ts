@@ -153,6 +153,7 @@ export class IncomingCall implements MiddlewareContext, ParentCall, Expiring {
   lookedAt: number | undefined
   /** See `ParentCall`. */
   shedsNewCalls = false
+  isMethodShedding = false
   /** The service, once the call has taken one of its slots. */
   provided: CallableService | undefined
   /** The slots of the call's method, of which `concurrency` were in use once this call was admitted. */

@@ -39,7 +39,7 @@ function simulate(seed: number, { poolSize, serviceMs, perSecond, window: [fromM
     const { now } = time
     if (inFlight < limit.limitFor(TIMEOUT_MS, now)) admit(now)
     else {
-      limit.recordShed(now)
+      limit.recordShed(TIMEOUT_MS, now)
       shed++
     }
     time.at(now + exponential(random, 1_000 / perSecond(now)), arrive)

@@ -159,6 +159,24 @@ describe('a CPU-bound service with a capacity of 100 calls a second', () => {
     expect(latencies[latencies.length >> 1]).toBeLessThan(50)
   })
 
+  it('sheds calls with low priority early, and still serves a burst of other calls in full', async () => {
+    const callee = new Callee()
+    for (let count = 0; count < 200; count++) callee.send(0, 5_000, 0, { isLowPriority: true })
+    const burst = Array.from({ length: 100 }, () => callee.send(0, 5_000))
+    await callee.finish()
+    expect(new Set(burst.map(({ started }) => outcomeOf(started)))).toEqual(new Set(['ok']))
+    expect(burst[0]?.endedAt).toBeLessThan(350)
+  })
+
+  it('starts no call with low priority while it sheds other calls', async () => {
+    const callee = new Callee()
+    await callee.load(300, 2_000, 1_000)
+    for (let count = 0; count < 20; count++) callee.send(0, 1_000)
+    const low = callee.send(0, 1_000, callee.loop.now, { isLowPriority: true })
+    await callee.finish()
+    expect(outcomeOf(low.started)).toBe('OVERLOADED no')
+  })
+
   it('answers almost nothing in time with loadShedding off', async () => {
     const callee = new Callee({ loadShedding: false })
     await callee.load(300, 4_000, 1_000)
@@ -251,4 +269,10 @@ describe('a cheap method beside a CPU-bound method', () => {
     await callee.finish()
     expect(callee.ran).toEqual(callee.sent.map((_, id) => id))
   })
+})
+
+it('answers or refuses every call in time if a handler blocks for more than a tenth of the timeout', async () => {
+  const callee = new Callee({ handlerMs: () => 100 })
+  await callee.load(20, 10_000, 650)
+  expect(callee.count('ok') + callee.count('OVERLOADED no')).toBe(callee.sent.length)
 })
