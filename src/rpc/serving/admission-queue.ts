@@ -34,6 +34,8 @@ const SLOT_WAIT_MS_MAX = 1_000
 const SKIPPED_MAX = 16
 /** A shorter wait for the event loop is scheduling noise and never a reason to shed a call. */
 const LOOP_WAIT_MS_MIN = 20
+/** The gap between two sweeps grows by 1 ms per this many queued calls, which bounds their share of the time. */
+const SWEPT_CALLS_PER_MS = 200
 
 export interface AdmissionQueueOptions {
   readonly server: CallServer
@@ -118,9 +120,11 @@ export class AdmissionQueue {
   /** Refuses a call that has waited too long, or whose source has ended it. `now` is when it was found to be late. */
   refuse(call: IncomingCall, now: number = this.#options.now()): void {
     this.#leave(call, ({ service, slot }) => {
+      const isOverBudget = now >= this.#shedAt(call, now)
       if (slot !== undefined) this.#options.reject(call, service, slot.refusal)
-      else if (now >= Math.min(call.deadlineAt, this.#shedAt(call, now))) {
-        if (!call.isLowPriority) this.#loopBudget.recordShed(call.timeoutMs, now)
+      else if (isOverBudget || now >= call.deadlineAt) {
+        // A time limit from an overload that has since ended must not begin the next overload.
+        if (isOverBudget && !call.isLowPriority) this.#loopBudget.recordShed(call.timeoutMs, now)
         this.#options.shed(call, service, now - (call.endsAt - call.timeoutMs))
       } else this.#options.drop(call, service)
     })
@@ -222,11 +226,11 @@ export class AdmissionQueue {
    */
   #shedLate(): void {
     const now = this.#options.now()
-    if (now < this.#nextSweepAt || !this.#loopBudget.isShedding(now)) return
+    if (now < this.#nextSweepAt) return
     this.#nextSweepAt = now + LOOP_WAIT_MS_MIN
     for (const queue of this.#loopQueues.values()) {
-      while (queue.first !== undefined && now >= this.#shedAt(queue.first.value, now))
-        this.refuse(queue.first.value, now)
+      this.#nextSweepAt += queue.size / SWEPT_CALLS_PER_MS
+      for (const { value: call } of [...queue]) if (now >= this.#shedAt(call, now)) this.refuse(call, now)
     }
   }
 

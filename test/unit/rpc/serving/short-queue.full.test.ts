@@ -1,4 +1,4 @@
-/** Lasting overloads and calls with low priority, in virtual time. Calls have the default timeout unless they set one. */
+/** Lasting overloads and calls with low priority, in virtual time. */
 import { afterEach, describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../../src/base/random.js'
 import type { CallCbOptions, ShoalNode } from '../../../../src/index.js'
@@ -26,7 +26,7 @@ async function start({ size = 1, meanMs = 100, maxInFlight = 1_000 } = {}, handl
 }
 
 const run = <Result>(work: Promise<Result>): Promise<Result> => net.run(work, { timeout: 600_000 })
-const send = (load: OpenLoad): Promise<CallResult[]> => run(sendLoad(net, [web], load))
+const send = (load: OpenLoad): Promise<CallResult[]> => run(sendLoad(net, [web], { timeout: 15_000, ...load }))
 
 function latencyMs(results: readonly CallResult[], quantile: number): number | undefined {
   const sorted = results.flatMap(({ outcome, ms }) => (outcome === 'ok' ? ms : [])).sort((a, b) => a - b)
@@ -141,7 +141,7 @@ describe('100 workers with low priority', () => {
 it('gives a free slot to a normal call before queued one-way calls with low priority, and runs them all', async () => {
   let runs = 0
   await start({ maxInFlight: 1 }, () => net.sleep(100).then(() => runs++))
-  for (let count = 0; count < 50; count++) void batch.cast('shop', 'work', [], LOW)
+  for (let count = 0; count < 50; count++) void batch.remote('shop', 'work', [], { ...LOW, oneWay: true })
   await net.advance(100)
   expect(latencyMs(await send({ perSecond: 0.01, forMs: 1 }), 0)).toBeLessThan(400)
   await net.advance(6_000)
