@@ -19,7 +19,7 @@
  *               gaveUp, while the instances shed load
  *     fifo  ------------------------------------------>  lifo
  *           <------------------------------------------
- *                 1 s after the last such event
+ *                 5 s after the last such event
  */
 import type { RpcError } from '../../base/errors.js'
 import { LinkedList, type ListNode } from '../../base/linked-list.js'
@@ -40,7 +40,8 @@ const SHEDDING_PROBE_INTERVAL_MS_MIN = 200
 const PROBE_SIZE_MAX = 1_024
 /** A refusal that took longer than this came from a callee that had queued the call (`serving/admission-queue.ts`). */
 const QUEUED_AT_CALLEE_MS = 100
-const LIFO_MS = 1_000
+/** In a mild overload, several seconds can pass between two calls that are given up. */
+const LIFO_MS = 5_000
 /** The most calls that one tick gives up, because creating their errors is expensive. */
 const LATE_CALLS_MAX = 1_000
 /**

@@ -6,19 +6,22 @@
  */
 
 /** The calls of a single burst can be shed for one timeout. */
-const BEGINS_AFTER = 1.5
+const BEGINS_AFTER = 1
 const EXPIRES_AFTER = 8
+/** Shedding pauses while callers hold calls back, and while a mild overload fills the long queue again. */
+const REFILLS_WITHIN = 4
+/** A call with less time left does not show that the queue is still too long. */
+const TIME_LEFT_MIN = 1 / 8
 
 export class LastingOverload {
-  readonly #gapMax: number
   #timeoutMs = 0
   #shedAt = Number.NEGATIVE_INFINITY
   /** When the queue may be long again. A new overload begins with a long queue. */
   #expiresAt = Number.NEGATIVE_INFINITY
 
-  /** Two shed calls belong to the same overload if they are at most `gapMax` timeouts apart. */
-  constructor(gapMax = 1) {
-    this.#gapMax = gapMax
+  /** Whether a call that is shed now belongs to the same overload as the previous one. */
+  isRecent(now: number): boolean {
+    return now - this.#shedAt <= REFILLS_WITHIN * this.#timeoutMs
   }
 
   isActive(now: number): boolean {
@@ -30,12 +33,11 @@ export class LastingOverload {
   }
 
   recordShed(timeoutMs: number, now: number): void {
-    if (now - this.#shedAt > this.#gapMax * this.#timeoutMs || timeoutMs > 2 * this.#timeoutMs) {
+    if (!this.isRecent(now) || timeoutMs > 2 * this.#timeoutMs) {
       this.#timeoutMs = timeoutMs
       this.#expiresAt = now
     }
-    // A call that has used most of its time at its caller does not show that the queue is still too long.
-    if (timeoutMs < this.#timeoutMs / 2) return
+    if (timeoutMs < TIME_LEFT_MIN * this.#timeoutMs) return
     this.#shedAt = now
     if (now < this.#expiresAt) return
     this.#timeoutMs = Math.max(this.#timeoutMs, timeoutMs)

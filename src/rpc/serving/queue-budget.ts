@@ -15,14 +15,12 @@ const OVERLOADED_SHARE = 1 / 4
 const OVERLOADED_WAIT_MS_MAX = 250
 /** How long a queue stays overloaded. Callers back off for up to a second between tries. */
 const OVERLOADED_MS = 3_000
-/** In a lasting overload, the queue outgrows the normal budget again within this many timeouts. */
-const REFILL_TIMEOUTS = 4
 /** One handler delays the reading of a call, and another its reply. The call must leave the queue in time for both. */
 const RESERVE_HANDLERS = 2.5
 const RESERVE_MS_MAX = 500
 
 export class QueueBudget {
-  readonly #lasting = new LastingOverload(REFILL_TIMEOUTS)
+  readonly #lasting = new LastingOverload()
   #overloadedUntil = Number.NEGATIVE_INFINITY
   /** The timeout of the call that began the current overload. */
   #shedTimeoutMs = 0

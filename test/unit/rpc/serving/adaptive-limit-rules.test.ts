@@ -43,6 +43,7 @@ const queued = (): Method => new Method().queue()
 
 it('admits 85 % of the calls that fit the timeout, and more before the first refusal', () => {
   expect(queued().shed().limit()).toBe(85)
+  expect(queued().shed().end(300, 50, 500).limit()).toBe(85)
   expect(queued().limit()).toBeGreaterThan(110)
 })
 
@@ -56,10 +57,6 @@ it('predicts nothing for a timeout far above the latency, or from old measuremen
   expect(method.limit(60_000)).toBe(NO_LIMIT)
   method.now += 3_000
   expect([method.limit(), method.adaptive.shortLimitFor(1_000, method.now, true)]).toEqual([NO_LIMIT, NO_LIMIT])
-})
-
-it('does not begin to shed while the queue is getting faster', () => {
-  expect(queued().end(8, 60, 450).limit()).toBe(NO_LIMIT)
 })
 
 it('does not begin to shed if most calls bypass the queue', () => {
@@ -109,8 +106,8 @@ it('measures one call in 16 of a very quick method', () => {
   expect(Array.from({ length: 32 }, () => adaptive.wantsSample(2)).filter(Boolean)).toHaveLength(2)
 })
 
-it('shortens the queue after 1.5 timeouts of shedding, and further for calls with low priority', () => {
-  const method = queued().end(1, 50, 501).shed().end(70, 50, 501).shed().end(70, 50, 501).shed()
+it('shortens the queue after one timeout of shedding, and further for calls with low priority', () => {
+  const method = queued().end(1, 50, 501).shed().end(90, 50, 501).shed()
   const limits = (): number[] => [false, true].map((isLow) => method.adaptive.shortLimitFor(1_000, method.now, isLow))
   expect(limits()).toEqual([NO_LIMIT, 50])
   method.end(10, 50, 501).shed()

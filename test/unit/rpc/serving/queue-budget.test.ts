@@ -22,7 +22,7 @@ it('keeps the queue short for eight timeouts once it has outgrown its budget twi
 
 it('ends a lasting overload after one timeout in which only calls with little time were shed', () => {
   const budget = shedUntil(30_000)
-  budget.recordShed(1_000, 33_000)
+  budget.recordShed(500, 33_000)
   expect([33_999, 34_000].map((now) => budget.waitMs(5_000, now))).toEqual([250, 4_500])
 })
 
