@@ -130,7 +130,7 @@ export class AdaptiveLimit {
 
   /** Records that a limit refused a call with normal priority, which had `timeoutMs` left. */
   recordShed(timeoutMs: number, now: number): void {
-    this.#lasting.recordShed(timeoutMs, now)
+    this.#lasting.recordShed(timeoutMs, now, this.#recent.latencyMs)
     if (!this.#isCurrent(this.#shedAt, now)) this.#sheddingSince = now
     this.#shedAt = now
   }

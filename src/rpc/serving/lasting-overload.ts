@@ -6,7 +6,9 @@
  */
 
 /** The calls of a single burst can be shed for one timeout. */
-const BEGINS_AFTER = 1
+const BEGINS_AFTER = 1.5
+/** If finished calls already take this long when shedding begins, the queue has grown slowly and not in a burst. */
+const SLOW_GROWTH_LATENCY = 0.6
 const EXPIRES_AFTER = 8
 /** Shedding pauses while callers hold calls back, and while a mild overload fills the long queue again. */
 const REFILLS_WITHIN = 4
@@ -16,7 +18,7 @@ const TIME_LEFT_MIN = 1 / 8
 export class LastingOverload {
   #timeoutMs = 0
   #shedAt = Number.NEGATIVE_INFINITY
-  /** When the queue may be long again. A new overload begins with a long queue. */
+  /** When the queue may be long again. */
   #expiresAt = Number.NEGATIVE_INFINITY
 
   /** Whether a call that is shed now belongs to the same overload as the previous one. */
@@ -32,10 +34,11 @@ export class LastingOverload {
     return this.isActive(now) && timeoutMs <= 2 * this.#timeoutMs
   }
 
-  recordShed(timeoutMs: number, now: number): void {
+  /** `latencyMs` is that of the finished calls. Pass it only if calls are shed as soon as they arrive. */
+  recordShed(timeoutMs: number, now: number, latencyMs = 0): void {
     if (!this.isRecent(now) || timeoutMs > 2 * this.#timeoutMs) {
       this.#timeoutMs = timeoutMs
-      this.#expiresAt = now
+      this.#expiresAt = latencyMs > SLOW_GROWTH_LATENCY * timeoutMs ? now + EXPIRES_AFTER * timeoutMs : now
     }
     if (timeoutMs < TIME_LEFT_MIN * this.#timeoutMs) return
     this.#shedAt = now

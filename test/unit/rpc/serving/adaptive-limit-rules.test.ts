@@ -106,13 +106,18 @@ it('measures one call in 16 of a very quick method', () => {
   expect(Array.from({ length: 32 }, () => adaptive.wantsSample(2)).filter(Boolean)).toHaveLength(2)
 })
 
-it('shortens the queue after one timeout of shedding, and further for calls with low priority', () => {
-  const method = queued().end(1, 50, 501).shed().end(90, 50, 501).shed()
+it('shortens the queue after 1.5 timeouts of shedding, and further for calls with low priority', () => {
+  const method = queued().end(1, 50, 501).shed().end(140, 50, 501).shed()
   const limits = (): number[] => [false, true].map((isLow) => method.adaptive.shortLimitFor(1_000, method.now, isLow))
   expect(limits()).toEqual([NO_LIMIT, 50])
   method.end(10, 50, 501).shed()
   expect(limits()).toEqual([50, 25])
   expect(method.adaptive.current(method.now)).toBe(50)
+})
+
+it('shortens a queue that has grown slowly at the first refusal', () => {
+  const method = queued().end(50, 70, 701).shed()
+  expect(method.adaptive.shortLimitFor(1_000, method.now)).toBe(50)
 })
 
 it('keeps enough calls in a short queue to fill a slow pool', () => {
