@@ -175,9 +175,9 @@ export class ShoalServer extends Server<ShoalEvents> implements CustomTransportS
         : targetOf(route, defaultService)
       const { methods, handlers }: Service = services.get(target.service) ?? { methods: {}, handlers: {} }
       services.set(target.service, { methods, handlers })
-      const { idempotent, timeout }: MethodOptions = run.extras ?? {}
+      const { idempotent, timeout, loadShedding = true }: MethodOptions = run.extras ?? {}
       const all = streamMethodOf(target.method)
-      methods[all] = stream({ idempotent, timeout })
+      methods[all] = stream({ idempotent, timeout, loadShedding })
       handlers[all] = (data, requestedPattern = route) => {
         const others = isEvent ? this.#events.filter((one) => one.route === route && one.run !== run) : []
         // Nest has logged their errors.
@@ -185,7 +185,7 @@ export class ShoalServer extends Server<ShoalEvents> implements CustomTransportS
         return this.#runHandler(run, data, String(requestedPattern))
       }
       if (isEvent) continue // an event handler receives `emit` through its subscription
-      methods[target.method] = method({ idempotent, timeout })
+      methods[target.method] = method({ idempotent, timeout, loadShedding })
       // Clients of earlier versions pass `wantsAll` to get all responses in one array.
       handlers[target.method] = async (data, wantsAll, requestedPattern = route) => {
         const responses = await this.#collectResponses(run, data, String(requestedPattern))

@@ -145,7 +145,7 @@ function outcomeOf(call: IncomingCall, error: RpcError | undefined, hasMostlyWai
 
 /** Whether the duration of a call says nothing about its handler's speed, because it has a stream or is a long poll. */
 function isOpenEnded(call: IncomingCall, ms: number): boolean {
-  if (call.output !== undefined || call.args.some(isAsyncIterable)) return true
+  if (call.isUntimedStream(ms) || call.args.some(isAsyncIterable)) return true
   return ms > LONG_POLL_MS && (call.watchesDrain || call.provided?.neverShed?.has(call.method) === true)
 }
 

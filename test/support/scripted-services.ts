@@ -26,7 +26,7 @@ export class ScriptedServices implements CallServer {
       entry.cancelled.push(reason)
       this.#onEnded(reason)
     }
-    call.holder = { ended, overdue: () => {}, resultNotSent: () => {}, now: () => 0 }
+    call.holder = { ended, overdue: () => {}, beforeFirstItem: () => {}, resultNotSent: () => {}, now: () => 0 }
     this.arrived.push(entry)
     this.#onCall(entry)
   }

@@ -2,6 +2,7 @@
  * The read-only methods that every node exposes to the CLI. They form an ordinary RPC module, so the `authorize` hook
  * decides who may call them. Calls are always counted, but they are timed only while the stats stream has a reader.
  */
+
 import { formatHostPort } from '../../base/address.js'
 import type { Clock } from '../../base/clock.js'
 import { invalidArgument } from '../../base/errors.js'
@@ -79,9 +80,10 @@ async function* streamStats(
   const { clock, rpc } = sources
   const [served, made] = [new Percentiles(), new Percentiles()]
   const lag = new LoopLag(clock)
-  const stopServed = rpc.onServed((ms, { service, output, eventHandler }, error) => {
+  const stopServed = rpc.onServed((ms, call, error) => {
+    const { service, eventHandler } = call
     const carriesEvent = service === EVENTS_SERVICE && eventHandler === undefined
-    if (hasRun(error) && output === undefined && service !== NODE_MODULE && !carriesEvent) served.add(ms)
+    if (hasRun(error) && !call.isUntimedStream(ms) && service !== NODE_MODULE && !carriesEvent) served.add(ms)
   })
   const stopMade = rpc.onCalled((ms, { service, stream, cast }) => {
     if (stream !== true && !cast && service !== NODE_MODULE) made.add(ms)

@@ -195,6 +195,7 @@ export class ProvidedServices {
       methodLimits: resolveMethodLimits(contract?.methods, options.methods, listMethods),
       loadShedding: options.loadShedding !== false && !isBuiltIn(name),
       neverShed: only?.filter((method) => contract?.methods[method]?.loadShedding === false),
+      shedStreams: only?.filter((method) => contract?.methods[method]?.loadShedding === true),
       only,
       streams: contract === undefined ? undefined : contractStreams(contract),
       schemas: contract === undefined ? undefined : contractSchemas(contract),

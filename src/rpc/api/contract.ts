@@ -270,7 +270,10 @@ export interface MethodOptions<Args extends readonly unknown[] = readonly unknow
    * service's limit applies.
    */
   readonly maxInFlight?: number | undefined
-  /** With `false`, calls to this method are never shed, and only `maxInFlight` limits them. Default true. */
+  /**
+   * With `false`, calls to this method are never shed, and only `maxInFlight` limits them. The default is `true` for a
+   * method and `false` for a stream. With `true`, a stream counts as a call that its first item answers.
+   */
   readonly loadShedding?: boolean | undefined
   /**
    * Computes an affinity key from the arguments, such as `(input) => input.id`. Calls with the same key prefer the same

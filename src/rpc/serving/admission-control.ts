@@ -48,6 +48,7 @@ export class AdmissionControl {
       this.#reject(call, service, handler as RpcError)
       return undefined
     }
+    call.isPlainStream = call.output !== undefined && !service.shedStreams.has(call.method)
     const method = call.eventHandler === undefined ? service.methodLoads.of(call.method) : undefined
     if (!this.#fitsLimits(call, service, method, now)) return undefined
     call.provided = service
@@ -69,16 +70,22 @@ export class AdmissionControl {
 
   /** Reports the latency of a handler to the adaptive limit. */
   measure(call: IncomingCall, thrown?: unknown): void {
-    const { methodLoad, concurrency, lookedAt = 0, output, share } = call
-    if (methodLoad === undefined || output !== undefined) return
+    const { methodLoad, concurrency, lookedAt = 0, share } = call
+    if (methodLoad === undefined || call.hasSentItem || call.isPlainStream) return
     if (!methodLoad.adaptive.wantsSample(concurrency)) return
     const now = this.#options.now()
     methodLoad.adaptive.recordEnd(concurrency, now - lookedAt, endingOf(call, thrown, now), now)
     if (methodLoad.adaptive.hasSeenQueueing) share?.watchLoop()
   }
 
-  freeSlot({ provided, methodLoad, places }: IncomingCall): void {
-    if (methodLoad !== undefined) methodLoad.count--
+  /** For the adaptive limit, a stream ends with its first item. The stream keeps its slots of the fixed limits. */
+  beforeFirstItem(call: IncomingCall): void {
+    this.measure(call)
+    if (call.methodLoad !== undefined) call.methodLoad.count--
+  }
+
+  freeSlot({ provided, methodLoad, places, hasSentItem }: IncomingCall): void {
+    if (methodLoad !== undefined && !hasSentItem) methodLoad.count--
     methodLoad?.capacity?.load.remove(places)
     provided?.load.remove(places)
     this.load.remove()
@@ -93,8 +100,8 @@ export class AdmissionControl {
   /** Whether the call may start now. If not, it has been queued or refused. */
   #fitsLimits(call: IncomingCall, service: CallableService, method: MethodSlots | undefined, now: number): boolean {
     const { share } = call
-    // The caller of a one-way call would not learn that it was shed, and the length of a stream is not latency.
-    if (service.loadShedding && !call.cast && call.output === undefined && !service.neverShed?.has(call.method)) {
+    // The caller of a one-way call would not learn that it was shed.
+    if (service.loadShedding && !call.cast && !call.isPlainStream && !service.neverShed?.has(call.method)) {
       call.shedsNewCalls = method?.adaptive.isMostlyBypassed === false
       if (method?.adaptive.hasSeenQueueing === true && !this.#fitsAdaptiveLimit(call, service, method, now))
         return false

@@ -245,7 +245,8 @@ class HandlerSink implements ItemSink {
   }
 
   send(item: unknown): void {
-    this.#call.hasSentItem = true
+    if (!this.#call.hasSentItem) this.#call.holder?.beforeFirstItem(this.#call)
+    this.#call.itemsSent++
     try {
       this.#output.send(item)
     } catch (error) {

@@ -56,6 +56,7 @@ export interface CallOwner {
   ended(call: IncomingCall, reason: CancelReason): void
   /** The call has reached the time limit for waiting in a queue, or for running on after it was cancelled. */
   overdue(call: IncomingCall): void
+  beforeFirstItem(call: IncomingCall): void
   /** The handler has succeeded, but its result cannot be sent. */
   resultNotSent(call: IncomingCall, error: RpcError): void
 }
@@ -97,6 +98,7 @@ export interface QueueEntry {
 export type IncomingState = 'arrived' | 'waiting' | 'asking' | 'running' | 'finished'
 
 const NO_ARGS: readonly unknown[] = []
+const SHORT_STREAM_MS = 1_000
 
 export class IncomingCall implements MiddlewareContext, ParentCall, Expiring {
   readonly source: CallSource
@@ -159,6 +161,8 @@ export class IncomingCall implements MiddlewareContext, ParentCall, Expiring {
   /** The slots of the call's method, of which `concurrency` were in use once this call was admitted. */
   methodLoad: MethodSlots | undefined
   concurrency = 0
+  /** The result is a stream that has not opted in to load shedding, so its duration is not latency. */
+  isPlainStream = false
 
   // Written by `AdmissionQueue`.
   waiting: QueueEntry | undefined
@@ -166,8 +170,7 @@ export class IncomingCall implements MiddlewareContext, ParentCall, Expiring {
   hasWaited = false
 
   // Written by `HandlerRunner`.
-  /** Once the result stream has sent an item, it is too late for reply metadata. */
-  hasSentItem = false
+  itemsSent = 0
   /** Sends the stream that the handler returned. A cancellation stops it, and `drainSignal` wakes it. */
   pump: { stop(): void; prefetch(): void } | undefined
   /** An error that shoal threw for this call, such as a schema violation. Middleware sees it like any other error. */
@@ -232,6 +235,10 @@ export class IncomingCall implements MiddlewareContext, ParentCall, Expiring {
     return this.waiting === undefined ? 'arrived' : 'waiting'
   }
 
+  get hasSentItem(): boolean {
+    return this.itemsSent > 0
+  }
+
   get isSettled(): boolean {
     return this.#isSettled
   }
@@ -282,6 +289,12 @@ export class IncomingCall implements MiddlewareContext, ParentCall, Expiring {
 
   isCancelled(): boolean {
     return this.#cancelledBy !== undefined
+  }
+
+  /** A stream with load shedding is timed like a call if it is short, or if it completes with at most one item. */
+  isUntimedStream(ms: number): boolean {
+    if (this.output === undefined) return false
+    return this.isPlainStream || (ms > SHORT_STREAM_MS && (this.itemsSent > 1 || this.isCancelled()))
   }
 
   /** Delivers the outcome to the source. Later outcomes are discarded. */

@@ -46,6 +46,8 @@ export interface Provided {
   readonly loadShedding?: boolean | undefined
   /** The methods that are exempt from load shedding. */
   readonly neverShed?: readonly string[] | undefined
+  /** @internal The methods whose streams are shed like calls until their first item. */
+  readonly shedStreams?: readonly string[] | undefined
   /** The methods that the contract declares. Without this list, every function of the implementation can be called. */
   readonly only?: readonly string[] | undefined
   /** The streaming methods that the contract declares. Without this list, these are the async generator functions. */
@@ -78,6 +80,7 @@ export interface CallableService {
   readonly loadShedding: boolean
   /** The methods that are exempt from load shedding, or `undefined` if there are none. */
   readonly neverShed: ReadonlySet<string> | undefined
+  readonly shedStreams: ReadonlySet<string>
   /** Calls that load shedding has refused. */
   shed: number
   readonly counter: CallCounter
@@ -150,6 +153,7 @@ export function callableService(
     methodLoads: new MethodSlotsTable(provided.methodLimits),
     loadShedding: provided.loadShedding ?? true,
     neverShed: provided.neverShed?.length ? new Set(provided.neverShed) : undefined,
+    shedStreams: new Set(provided.shedStreams),
     shed: 0,
     counter,
     carriesEvents: name === EVENTS_SERVICE,

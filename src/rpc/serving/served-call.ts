@@ -14,6 +14,8 @@ export interface ServedCall extends MiddlewareContext, DeprecatedCallMembers {
   /** The code of the error that the handler threw, if a contract lists that error. */
   listedError: string | undefined
   isCancelled(): boolean
+  /** @internal */
+  isUntimedStream(ms: number): boolean
   /** Returns the service, the method and the caller, for logs. */
   toJSON(): object
 }

@@ -245,6 +245,10 @@ export class Services implements ServiceTable, CallServer, CallOwner {
     call.settle(outcome)
   }
 
+  beforeFirstItem(call: IncomingCall): void {
+    this.#admission.beforeFirstItem(call)
+  }
+
   resultNotSent(call: IncomingCall, error: RpcError): void {
     call.provided?.counter.addFailure(error)
     this.#runner.reportNotSent(call, error)

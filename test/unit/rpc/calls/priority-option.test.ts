@@ -1,0 +1,68 @@
+/** How the option `priority` reaches a handler and the calls that the handler makes. */
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { createGateway } from '../../../../src/http/index.js'
+import { type CallOptions, defineService, detached, method, type ShoalNode, stream } from '../../../../src/index.js'
+import { activeCall } from '../../../../src/rpc/serving/current-call.js'
+import { createTestNetwork } from '../../../../src/testing/index.js'
+
+const Probe = defineService(
+  'probe',
+  { version: '1.0.0' },
+  {
+    isLow: method<[], boolean>({ http: 'POST /low' }),
+    follow: stream<[], boolean>(),
+    relay: method<[CallOptions], boolean[]>(),
+  },
+)
+const net = createTestNetwork()
+const isLow = () => activeCall()?.isLowPriority === true
+let nodes: Record<'local' | 'remote', ShoalNode>
+
+beforeAll(async () => {
+  nodes = { local: await net.node(), remote: await net.node() }
+  await nodes.local.provide(Probe, {
+    isLow,
+    async *follow() {
+      yield isLow()
+    },
+    relay(options) {
+      const probe = nodes.local.stub(Probe, options)
+      return Promise.all([probe.isLow(), probe.$with({ forceRemote: true }).isLow(), detached(() => probe.isLow())])
+    },
+  })
+  await net.settled()
+})
+afterAll(() => net.close())
+
+describe.each(['local', 'remote'] as const)('from a %s caller', (side) => {
+  it.each([undefined, 'normal', 'low'] as const)(
+    'priority %s reaches calls, streams and nested calls',
+    async (priority) => {
+      const probe = nodes[side].stub(Probe, { priority })
+      const expected = priority === 'low'
+      expect(await net.run(probe.isLow())).toBe(expected)
+      expect((await net.run(probe.follow().next())).value).toBe(expected)
+      expect(await net.run(probe.relay({}))).toEqual([expected, expected, expected])
+    },
+  )
+
+  it("'normal' overrides an inherited priority", async () => {
+    const probe = nodes[side].stub(Probe, { priority: 'low' })
+    expect(await net.run(probe.relay({ priority: 'normal' }))).toEqual([false, false, false])
+  })
+})
+
+it('an unknown priority is rejected with the valid values', async () => {
+  await expect(nodes.remote.stub(Probe, { priority: 'high' as 'low' }).isLow()).rejects.toThrow(/normal.*low.*high/)
+})
+
+it('an HTTP client cannot set the priority', async () => {
+  const headers = { priority: 'low', 'shoal-priority': 'low', 'content-type': 'application/json' }
+  const request = new Request('http://localhost/low?priority=low', {
+    method: 'POST',
+    headers,
+    body: '{"priority":"low"}',
+  })
+  const response = await net.run(createGateway(nodes.remote, [Probe]).fetch(request))
+  expect(await response.json()).toBe(false)
+})
