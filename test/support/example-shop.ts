@@ -27,6 +27,7 @@ export const DRILLS = {
   endSlow: ['drill.slow', '0'],
   overload: ['drill.load', '150'],
   endOverload: ['drill.load', '10'],
+  batch: ['drill.batch', '2000'],
   canary: ['drill.canary', '1'],
   endCanary: ['drill.canary', '0'],
   rollBackOne: ['drill.rollback', '1'],

@@ -90,7 +90,7 @@ export const Database = defineService(
   'database',
   { version, errors: checkoutErrors },
   {
-    readCart: method({ input: OfUser, output: z.array(Item), idempotent }),
+    readCart: method({ input: OfUser, output: z.array(Item), idempotent, maxInFlight: 16 }),
     writeCartItem: method({ input: CartChange, output: z.void(), idempotent }),
     findOrder: method({ input: OrderRequest, output: Order.optional(), idempotent }),
     insertOrder: method({ args: z.tuple([OrderDraft, TraceContext]), output: Order, idempotent }),

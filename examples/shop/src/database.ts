@@ -1,11 +1,14 @@
 /**
  * Stands in for a database server. The tables are in the memory of one process, so a crash of that process loses them.
- * Every handler is synchronous, which makes it atomic and isolated, like a serializable transaction.
+ * Every handler uses the tables in one synchronous step, which is atomic and isolated, like a serializable transaction.
  */
 import { randomUUID } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
 import type { ShoalNode } from 'shoal'
 import { Database, type Item, type Order, type OutboxRow, type SalesReport } from './contracts.js'
+
+/** Stands in for the time that a read from cold storage needs. */
+const ARCHIVE_MS = 250
 
 export function startDatabase(node: ShoalNode) {
   const carts = new Map<string, Item[]>()
@@ -17,7 +20,10 @@ export function startDatabase(node: ShoalNode) {
   const keyOf = (request: { user: string; idempotencyKey: string }) => `${request.user}/${request.idempotencyKey}`
 
   return node.provide(Database, {
-    readCart: ({ user }) => carts.get(user) ?? [],
+    async readCart({ user }) {
+      if (user.startsWith('archived-')) await node.clock.sleep(ARCHIVE_MS)
+      return carts.get(user) ?? []
+    },
     writeCartItem({ user, sku, quantity }) {
       const others = (carts.get(user) ?? []).filter((item) => item.sku !== sku)
       carts.set(user, quantity === 0 ? others : [...others, { sku, quantity }])

@@ -1,8 +1,9 @@
 /** Starts one process of the shop, in the role that its argument names. `shoal up` provides the cluster's settings. */
 import { createServer } from 'node:http'
-import { closeOnSignal, createNode } from 'shoal'
+import { closeOnSignal, createNode, detached } from 'shoal'
 import { createGateway } from 'shoal/http'
 import { startCart } from './cart.js'
+import { reviewCarts } from './cart-review.js'
 import { startCatalog } from './catalog.js'
 import { startCheckout } from './checkout.js'
 import { catalogContract, Frontend } from './contracts.js'
@@ -32,7 +33,13 @@ const roles: Record<string, () => Promise<unknown>> = {
   },
   cart: () => startCart(node),
   checkout: () => startCheckout(node),
-  jobs: () => Promise.all([startOutboxRelay(node), scheduleSalesReports(node)]),
+  async jobs() {
+    await onDrill(node, 'batch', (count) => {
+      // The job outlasts the event that starts it.
+      void detached(() => reviewCarts(node, count)).then((result) => log.info(result, 'the batch job has finished'))
+    })
+    await Promise.all([startOutboxRelay(node), scheduleSalesReports(node)])
+  },
   mailer: () => startMailer(node, (mail) => log.debug(mail, 'mail sent')),
   database: () => startDatabase(node),
   load: () => generateLoad(node, log),

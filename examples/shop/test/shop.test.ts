@@ -4,6 +4,7 @@ import test, { type TestContext } from 'node:test'
 import { isRpcError, type Middleware } from 'shoal'
 import { createTestNetwork } from 'shoal/testing'
 import { startCart } from '../src/cart.js'
+import { reviewCarts } from '../src/cart-review.js'
 import { startCatalog } from '../src/catalog.js'
 import { startCheckout } from '../src/checkout.js'
 import { Checkout, Database, Frontend } from '../src/contracts.js'
@@ -148,3 +149,16 @@ test('the sales report is written on schedule, and running it again changes noth
   await net.run(writeSalesReport(jobs, from))
   assert.deepEqual(await withSales(), expected)
 })
+
+for (const priority of ['low', 'normal'] as const) {
+  test(`a checkout ${priority === 'low' ? 'overtakes' : 'waits for'} a batch job with ${priority} priority`, async (t) => {
+    const { net, jobs, shop } = await openShop(t)
+    const job = reviewCarts(jobs, 400, priority)
+    await net.advance(2_000)
+    const startedAt = net.now()
+    await net.run(shop.order(ADA))
+    const ms = net.now() - startedAt
+    assert.ok(priority === 'low' ? ms < 500 : ms > 2_000, `the checkout took ${ms} ms`)
+    assert.deepEqual(await net.run(job), { reviewed: 400, failed: 0 })
+  })
+}
