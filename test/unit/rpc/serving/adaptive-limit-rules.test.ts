@@ -74,8 +74,18 @@ it('does not begin to shed at the concurrency at which an inner call was first s
 })
 
 it('tries a limit at once if most calls are late at a constant concurrency', () => {
-  const method = new Method().end(1_000, 50, 500).end(100, 50, 2_000, 'late')
+  const method = new Method().end(1_000, 50, 10).end(100, 50, 2_000, 'late')
   expect(method.limit()).toBe(21)
+})
+
+it('needs less evidence of a queue if calls are late', () => {
+  const callsUntilDetected = (ending: Ending): number => {
+    const method = new Method()
+    let count = 0
+    while (!method.adaptive.hasSeenQueueing && ++count < 100) method.end(1, count, count * (count % 2 ? 5 : 15), ending)
+    return count
+  }
+  expect(callsUntilDetected('late')).toBeLessThan(callsUntilDetected('inTime'))
 })
 
 it('lowers the limit only for late calls that it admitted itself, and only until shedding ends', () => {

@@ -3,6 +3,10 @@ import { describe, expect, it } from 'vitest'
 import { type Clock, systemClock } from '../../../../src/base/clock.js'
 import { Deadlines } from '../../../../src/base/deadlines.js'
 import type { CallRequest } from '../../../../src/rpc/api/call-request.js'
+import { MethodSlotsTable } from '../../../../src/rpc/serving/capacity.js'
+import { CheapCalls } from '../../../../src/rpc/serving/cheap-calls.js'
+import type { IncomingCall } from '../../../../src/rpc/serving/incoming-call.js'
+import type { CallableService } from '../../../../src/rpc/serving/provided.js'
 import { Services } from '../../../../src/rpc/serving/services.js'
 import { ManualEventLoop } from '../../../support/manual-event-loop.js'
 import { outcomeOf, SessionPair, type StartedCall } from '../../../support/session-pair.js'
@@ -31,9 +35,13 @@ class Callee {
     awaitsMs = 0,
     incomingCallsMax = 1_000,
     loadShedding = true,
+    clockReadMs = (): number => 0,
   } = {}) {
     const { loop } = this
-    const now = (): number => loop.now
+    const now = (): number => {
+      loop.now += clockReadMs()
+      return loop.now
+    }
     const clock: Clock = {
       ...systemClock,
       monotonicMs: now,
@@ -275,4 +283,42 @@ it('answers or refuses every call in time if a handler blocks for more than a te
   const callee = new Callee({ handlerMs: () => 100 })
   await callee.load(20, 10_000, 650)
   expect(callee.count('ok') + callee.count('OVERLOADED no')).toBe(callee.sent.length)
+})
+
+it('reports shed calls as OVERLOADED if the overload ends while it is refusing them', async () => {
+  let clockReadMs = 0
+  const callee = new Callee({ handlerMs: () => 100, clockReadMs: () => clockReadMs })
+  for (let count = 0; count < 900; count++) callee.send(0, count === 400 ? 10_000 : 20_000)
+  while (callee.loop.now < 8_800) await callee.iterate()
+  clockReadMs = 10 // Refusing the queue now takes longer than the overload lasts.
+  await callee.finish()
+  expect(callee.count('OVERLOADED no')).toBeGreaterThan(100)
+  expect(callee.count('CANCELLED no')).toBe(0)
+})
+
+it('sheds a call in time that waits behind calls with a longer timeout', async () => {
+  const callee = new Callee({ handlerMs: () => 100 })
+  for (let count = 0; count < 240; count++) callee.send(0, count < 40 ? 10_000 : 1_000)
+  await callee.finish()
+  expect([callee.count('ok'), callee.count('OVERLOADED no')]).toEqual([40, 200])
+})
+
+it('does not renew an overload because calls reach the time limit that the overload gave them', async () => {
+  const callee = new Callee()
+  await callee.load(300, 4_800, 1_000)
+  const isAnswered = ({ started }: Sent): boolean => outcomeOf(started) === 'ok'
+  // The overload ends after about 4.4 s. The calls from then on fit the normal budget.
+  expect(callee.sent.filter(({ sentAt }) => sentAt > 4_450 && sentAt < 4_650).every(isAnswered)).toBe(true)
+})
+
+it('soon treats a method as cheap that was expensive earlier in the same overload', () => {
+  const cheapCalls = new CheapCalls()
+  const service = { methodLoads: new MethodSlotsTable() } as CallableService
+  const [earlier, later] = [{ method: 'earlier' }, { method: 'later' }] as [IncomingCall, IncomingCall]
+  for (const call of [earlier, later]) cheapCalls.add(call, service)
+  for (let now = 0; now < 15_000; now += 100) {
+    cheapCalls.next(now, () => true)
+    cheapCalls.recordStart(now < 10_000 ? earlier : later, now)
+  }
+  expect(cheapCalls.next(15_000, () => true)).toBe(earlier)
 })

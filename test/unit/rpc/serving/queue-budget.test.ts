@@ -40,3 +40,10 @@ it('does not take two bursts that are far apart for a lasting overload', () => {
   for (const now of [0, 30_000]) budget.recordShed(5_000, now)
   expect(budget.waitMs(5_000, 33_000)).toBe(4_500)
 })
+
+it('measures how long an overload has lasted by the longest timeout of its shed calls', () => {
+  const budget = new QueueBudget()
+  budget.recordShed(5_000, 0)
+  budget.recordShed(10_000, 8_000)
+  expect(budget.waitMs(10_000, 12_000)).toBe(9_000)
+})

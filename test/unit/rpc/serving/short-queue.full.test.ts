@@ -117,11 +117,19 @@ describe('100 workers with low priority', () => {
   })
 
   it('are held back if a handler runs them, and do not shorten the queue for a burst of other calls', async () => {
-    await start({ size: 2 })
+    let started = 0
+    await start({}, () => {
+      started++
+      return query()
+    })
+    const query = pool(net, 2, () => 100)
     await net.run(batch.provide('jobs', { run: () => work(batch, 100, 30_000, () => ({ timeout: 8_000 })) }))
     const job = batch.remote('jobs', 'run', [], { priority: 'low', timeout: 60_000 })
     await net.advance(20_000)
-    const burst = send({ perSecond: 1_000, forMs: 50, timeout: 8_000 })
+    started = 0
+    const burst = sendLoad(net, [web], { perSecond: 1_000, forMs: 50, timeout: 8_000 })
+    await net.advance(100)
+    expect(started).toBeGreaterThanOrEqual((await run(burst)).length)
     expect(latencyMs(await burst, 0)).toBeLessThan(1_000)
     expect(shareOf(await burst, /ok/)).toBe(1)
     await run(job)
