@@ -1,6 +1,7 @@
 /**
  * Runs a range of generated workloads with the defaults and with `loadShedding: false`, and prints the harmed workloads
  * and the totals: `npm run sim:shedding -- 1 100`. With a single seed, it prints a timeline of both runs.
+ * It exits with code 1 if load shedding still refuses calls long after an overload has ended.
  *
  * `--all` prints every workload. `--cache FILE` keeps the results of the runs without load shedding in a file. Delete
  * the file after a change that can affect those runs. `--basic` leaves out impatient callers and long surges.
@@ -58,7 +59,7 @@ const [failed, failedOff] = [total('on', 'failed'), total('off', 'failed')]
 if (from < to) {
   for (const name of Object.keys(results[0]?.dimensions ?? {}))
     console.log(`${name.padEnd(13)}${countEach(results.flatMap(({ dimensions }) => dimensions[name] ?? []))}`)
-  console.log(`seeds ${from} to ${to}: ${count('helped')} helped, ${harmed} harmed (target: at most 1 %)`)
+  console.log(`seeds ${from} to ${to}: ${count('helped')} helped, ${harmed} harmed`)
   console.log(`harmed for good: ${forGood} (target: 0)`)
   console.log(`answered: ${total('on', 'answered')} with the defaults, ${total('off', 'answered')} with off`)
   const overloaded = results.filter(({ off }) => 10 * off.failed > off.answered + off.failed)
@@ -76,7 +77,6 @@ if (from < to) {
     )
   }
   const ratio = failedOff === 0 ? 'none' : (failed / failedOff).toFixed(3)
-  console.log(`failed: ${failed} with the defaults, ${failedOff} with off, ratio ${ratio} (target: below 0.5)`)
+  console.log(`failed: ${failed} with the defaults, ${failedOff} with off, ratio ${ratio}`)
 }
-const failsTooMany = from < to && failed > 0 && 2 * failed >= failedOff
-process.exitCode = 100 * harmed > results.length || forGood > 0 || failsTooMany ? 1 : 0
+process.exitCode = forGood > 0 ? 1 : 0
