@@ -51,12 +51,6 @@ for (const { commit } of RELEASES.slice(1)) {
       expect(described).toEqual(expected)
     })
 
-    if (side === 'server')
-      it('the server answers a call with low priority', async () => {
-        const record = new nestjs.ShoalRecord(7, { priority: 'low' })
-        expect(await firstValueFrom(client.send('shop.one', record))).toEqual({ id: 7 })
-      })
-
     it('unsubscribing after the first value cancels the handler', async () => {
       const first = firstValueFrom(client.send('shop.follow', 7))
       await until('the handler has a subscriber', () => updates.observed)

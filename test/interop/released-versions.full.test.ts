@@ -70,6 +70,13 @@ describe.each(RELEASES)('release $commit', ({ commit, hasEvents, knowsLimits }) 
   })
   beforeEach(({ skip }) => skip(!isAvailable, `commit ${commit} is not in the git history of this checkout`))
 
+  it('answers a call with low priority', async () => {
+    const { shop, web } = await startPair(released, current)
+    await shop.provide('shop', { get: () => 1 })
+    await web.waitForServices(['shop'], PATIENT)
+    expect(await web.callCb('shop', 'get', [], { ...PATIENT, priority: 'low' })).toBe(1)
+  })
+
   describe.each(['caller', 'provider'])('as the %s', (role) => {
     const start = () => (role === 'caller' ? startPair(current, released) : startPair(released, current))
 

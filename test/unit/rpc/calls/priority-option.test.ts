@@ -66,3 +66,12 @@ it('an HTTP client cannot set the priority', async () => {
   const response = await net.run(createGateway(nodes.remote, [Probe]).fetch(request))
   expect(await response.json()).toBe(false)
 })
+
+it('an event handler does not inherit the priority of the call that published the event', async () => {
+  const seen: boolean[] = []
+  for (const node of Object.values(nodes)) await net.run(node.subscribe('indexed', () => void seen.push(isLow())))
+  await net.run(nodes.local.provide('search', { reindex: () => nodes.local.publish('indexed', 1) }))
+  await net.settled()
+  await net.run(nodes.remote.remote('search', 'reindex', [], { priority: 'low' }))
+  expect(seen).toEqual([false, false])
+})
