@@ -22,6 +22,9 @@ export interface MapVertex {
   readonly kind: 'service' | 'group' | 'process'
   readonly name: string
   readonly verdict: Verdict
+  /** The position among all causes, with the most severe at 0. Only causes have this field and `isOnlySlow`. */
+  readonly causeRank?: number
+  readonly isOnlySlow?: boolean
   /** A short explanation, such as `own work takes 702 ms` or `waits for payments`. It is empty for `healthy`. */
   readonly reason: string
   /** The handled calls or events, or the outgoing calls of a process. It is `null` if no instance reports traffic. */
