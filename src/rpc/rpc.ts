@@ -26,6 +26,7 @@ import type { CallFunction, CallsStats } from './calls/calls.js'
 import type { AnyApi, ApiStub, ContractStub } from './calls/stub.js'
 import type { PeersStats } from './channel/peers.js'
 import type { RpcServerStats } from './channel/server.js'
+import type { UnreachableNode } from './channel/unreachable-nodes.js'
 import type { PayloadCodec } from './codec/codec.js'
 import type { CallContext } from './serving/call-context.js'
 import { type Startable, type StartedCall, startCall } from './serving/event-calls.js'
@@ -140,6 +141,11 @@ export class Rpc {
   /** The parts of `rpc.tls` that expire soon, or have expired. */
   expiring(): Expiring[] {
     return this.#parts.expiry?.expiring() ?? []
+  }
+
+  /** @internal */
+  unreachable(): UnreachableNode[] {
+    return this.#parts.unreachable.list(this.#parts.clock.monotonicMs())
   }
 
   /** Reports all further calls and attempts to the observer. Call this at most once. */
@@ -336,11 +342,8 @@ export class Rpc {
 /** Returns the expiry of each part as an ISO date. Parts that are absent or never expire are left out. */
 function expiryDatesOf(validity: TlsValidity): RpcStats['expires'] {
   const ends = Object.entries(validity) as [string, TlsValidity['crl']][]
-  const dates = ends.map(([part, span]) => [
-    part,
-    Number.isFinite(span?.to) ? new Date(span?.to ?? 0).toISOString() : '',
-  ])
-  return Object.fromEntries(dates.filter(([, date]) => date !== ''))
+  const finite = ends.filter(([, span]) => Number.isFinite(span?.to))
+  return Object.fromEntries(finite.map(([part, span]) => [part, new Date(span?.to ?? 0).toISOString()]))
 }
 
 /** The RPC statistics of a node, as returned by `node.inspect()`. */

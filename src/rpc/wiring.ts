@@ -91,6 +91,7 @@ export interface RpcParts {
   /** What `startCall` in `serving/event-calls.ts` needs to deliver events. */
   readonly serving: EventCallParts
   readonly peers: Peers
+  readonly unreachable: UnreachableNodes
   readonly calls: Calls
 }
 
@@ -177,6 +178,7 @@ export function wireRpc(options: RpcOptions): RpcParts {
     local,
     serving,
     peers,
+    unreachable,
     calls,
   }
 }

@@ -43,7 +43,7 @@ it.skipIf(networkMissing() !== undefined)(
         await untilFound('the way that is blocked is named', [oneWay])
       }
       network.fault(between([2], [3], UDP), between([3], [2], UDP))
-      const pair = `udp: 'h2' and 'h3' reach each other over TCP, but not over UDP in either direction: allow UDP from ${at(2)} to ${at(3)}, and back`
+      const pair = `udp: 'h2' and 'h3' do not reach each other over UDP in either direction: allow UDP from ${at(2)} to ${at(3)}, and back`
       await untilFound('both ways are named', [pair])
       network.heal()
       await untilFound('all is well again', [])

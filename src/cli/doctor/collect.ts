@@ -5,7 +5,7 @@
 import { connect } from 'node:tls'
 import { formatHostPort, tryParseHostPort } from '../../base/address.js'
 import { systemClock } from '../../base/clock.js'
-import { isRpcError } from '../../base/errors.js'
+import { isRpcError, RpcError } from '../../base/errors.js'
 import { messageOf } from '../../base/names.js'
 import { isLocalAddress, type Member, TAG_BOOT_ID } from '../../membership/index.js'
 import { GossipClient } from '../../membership/net/gossip-client.js'
@@ -285,7 +285,7 @@ async function withStatsAndReport(probe: Probe, rpc: Rpc, timeoutMs: number): Pr
     const timeout = timeoutMs + intervalMs
     for await (const stats of rpc.streamCb(NODE_MODULE, 'figures', [intervalMs, ...request], { ...options, timeout }))
       return stats
-    return LEAVING
+    throw new RpcError('DRAINING', 'the node is leaving', { executed: 'no' })
   }
   const [{ stats, statsAt }, report] = await Promise.all([
     responseOf(first(STATS_INTERVAL_MS), tryParseStats).then((stats) => ({ stats, statsAt: systemClock.wallMs() })),
@@ -301,15 +301,12 @@ async function withStatsAndReport(probe: Probe, rpc: Rpc, timeoutMs: number): Pr
   return { ...probe, stats, statsAt, report, certificateEndsAt, traffic }
 }
 
-const LEAVING: CallFailure = { code: 'DRAINING', message: 'the node is leaving' }
-
 async function responseOf<Answer>(
   call: Promise<unknown>,
   tryRead: (answer: unknown) => Answer | undefined,
 ): Promise<Answer | CallFailure> {
   try {
-    const answer = await call
-    return answer === LEAVING ? LEAVING : (tryRead(answer) ?? { code: 'REMOTE', message: 'the response is malformed' })
+    return tryRead(await call) ?? { code: 'REMOTE', message: 'the response is malformed' }
   } catch (error) {
     const message = clip(messageOf(error, 'no answer'))
     return isRpcError(error) ? { code: error.code, reason: error.reason, message } : { code: 'UNREACHABLE', message }

@@ -1,16 +1,20 @@
 /**
  * The `deaths` check of `doctor`. A death is a failure while it is recent and no other process has replaced the dead
- * one.
+ * one. A crash loop is a failure even while the process is running.
  */
 import type { Member } from '../../membership/index.js'
 import { TAG_BOOT_ID } from '../../membership/wire/tags.js'
-import type { Death } from '../../node/diagnostics/death-log.js'
+import type { Crash, Death } from '../../node/diagnostics/death-log.js'
+import { isBuiltIn } from '../../node/services/built-in.js'
 import type { Suggest } from '../suggestion.js'
 import { passed } from './coverage.js'
 import { type Finding, formatSpan, groupBy, type Problem, quoteNames, toFindings } from './finding.js'
 import type { InstanceLoss } from './services.js'
 import { isLive, RECENT_MS, type Snapshot } from './snapshot.js'
 
+const LOOP_CRASHES = 3
+/** A supervisor may start the next process this long before the crash is detected. */
+const DETECTION_MS = 10_000
 const FIX = 'read the end of its log, check for an out-of-memory kill, and start it again'
 const ADDRESS_HINT =
   ". No node ever reached it at that address: if it is running, set its 'advertise' option to an address that other nodes can reach"
@@ -27,6 +31,7 @@ export function deathFindings(snapshot: Snapshot, lost: readonly InstanceLoss[],
   const isRecent = new Set(recent.map(({ node }) => node))
   const earlier = [...snapshot.members.values()].filter(({ name, state }) => state === 'dead' && !isRecent.has(name))
   const problems = [
+    ...restartProblems(snapshot, lost, isRecent),
     ...snapshot.justCrashed.map(crashProblem),
     ...recent.flatMap((death) => deathProblem(death, snapshot, lost, suggest) ?? []),
   ]
@@ -36,6 +41,25 @@ export function deathFindings(snapshot: Snapshot, lost: readonly InstanceLoss[],
     text: (node) => `no ${node} has died in the last ${formatSpan(RECENT_MS)}`,
   })
   return toFindings('deaths', [...problems, ...earlierDeathsNote(earlier, snapshot, suggest)], ok)
+}
+
+/** Finds crash loops, and restarts that no node saw as a death. A process may get a new name with each restart. */
+function restartProblems({ reports, members }: Snapshot, lost: readonly InstanceLoss[], dead: Set<string>): Problem[] {
+  const reported = reports.flatMap(({ report }) => report.crashes ?? []).filter(({ node }) => members.has(node))
+  const crashes = groupBy(reported, ({ bootId }) => bootId).map(([crash]) => crash)
+  const roleOf = ({ node }: Crash): string =>
+    lost.find((each) => each.node === node && !isBuiltIn(each.service))?.service ?? node
+  crashes.sort((a, b) => a.agoMs - b.agoMs)
+  return groupBy(crashes, roleOf).flatMap(([latest, ...earlier]): Problem | [] => {
+    // The processes of a loop ran one after another, whereas the processes that one deploy kills ran side by side.
+    const loop: [Crash, ...Crash[]] = [latest]
+    for (const crash of earlier)
+      if (loop[0].agoMs + loop[0].upMs <= crash.agoMs + Math.min(DETECTION_MS, crash.upMs / 2)) loop.unshift(crash)
+    const ago = `${formatSpan(latest.agoMs)} ago`
+    const text = `crash loop: '${roleOf(latest)}' died ${loop.length} times in ${formatSpan(RECENT_MS)}, most recently ${ago}. Read the log of '${latest.node}', and check for an out-of-memory kill`
+    if (loop.length >= LOOP_CRASHES) return { text }
+    return dead.has(latest.node) ? [] : { text: `'${latest.node}' restarted ${ago}`, remark: true }
+  })
 }
 
 /** Merges the reports of several nodes about one death, which they all learn of at almost the same time. */

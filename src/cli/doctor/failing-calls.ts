@@ -2,6 +2,8 @@
  * Finds calls that fail or are refused, for the `calls` check of `doctor`. The callee's report is preferred. Reports of
  * callers add what a callee cannot see, such as calls that never arrive.
  */
+import { TAG_BOOT_ID } from '../../membership/wire/tags.js'
+import type { LastError } from '../../node/diagnostics/report.js'
 import type { FailingCalls } from '../../node/diagnostics/stats-history.js'
 import { isBuiltIn } from '../../node/services/built-in.js'
 import { formatSpan, groupBy, type Problem, percent, quoteNames } from './finding.js'
@@ -10,6 +12,9 @@ import type { Snapshot } from './snapshot.js'
 /** Below this count or this fraction of calls, failures produce only a note. */
 const COUNT_MIN = 2
 const SHARE_MIN = 0.05
+/** The thresholds for INVALID_ARGUMENT are higher, because a gateway forwards the bad input of its users. */
+const INVALID_MIN = [10, 0.2] as const
+const UNREACHABLE_MS = 2_000
 /**
  * A problem counts as resolved if this many more calls would have failed since the last failure, at the earlier failure
  * rate.
@@ -36,44 +41,75 @@ const FIXES: Readonly<Record<string, string>> = {
   DRAINING: 'Start another instance, or resume the drained node',
   UNREACHABLE: 'Check that the called node is running, and that its RPC port is open to this caller',
   CONNECTION_LOST: 'Check whether the called node crashed or stalled, and check the network between the nodes',
+  INVALID_ARGUMENT: 'Check that the callers and the service use compatible versions of the contract',
   TOO_LARGE: 'Send less data per call, or use a stream',
 }
 
 interface ReportedFailure extends FailingCalls {
   readonly reporter: string
+  readonly side: 'served' | 'made'
 }
 
-export function failingCallProblems({ reports }: Snapshot): Problem[] {
+export function failingCallProblems({ reports, members }: Snapshot): Problem[] {
+  const keyOf = ({ service, code }: LastError): string => `${service}\0${code}`
   const of = (side: 'served' | 'made'): ReportedFailure[] =>
-    reports.flatMap(({ name, report }) => report[side].map((failing) => ({ ...failing, reporter: name })))
-  const served = of('served').filter(({ code }) => CALLEE_CODES.has(code))
+    reports.flatMap(({ name, report }) => report[side].map((failing) => ({ ...failing, side, reporter: name })))
   const reporters = new Set(reports.map(({ name }) => name))
-  const made = of('made').filter(({ service, code, node }) => {
-    // INVALID_ARGUMENT is ignored, because a gateway forwards the bad input of its users. For REMOTE, only the callee
-    // knows for certain which errors its contract declares.
-    if (isBuiltIn(service) || code === 'INVALID_ARGUMENT' || (code === 'REMOTE' && reporters.has(node))) return false
-    return !served.some((failure) => failure.service === service && failure.code === code && isSerious(failure))
+  const countsAtCallee = ({ code }: LastError): boolean => CALLEE_CODES.has(code)
+  // For REMOTE, only the callee knows for certain which errors its contract declares.
+  const countsAtCaller = ({ service, code, node }: LastError): boolean =>
+    !isBuiltIn(service) && !(code === 'REMOTE' && reporters.has(node))
+  const served = of('served').filter(countsAtCallee)
+  const made = of('made').filter((failure) => {
+    if (!countsAtCaller(failure) || (failure.code === 'INVALID_ARGUMENT' && shareOf(failure) < SHARE_MIN)) return false
+    return !served.some((other) => keyOf(other) === keyOf(failure) && isSerious(other))
   })
-  const keyOf = (failure: ReportedFailure): string => `${failure.service}\0${failure.code}\0${isSerious(failure)}`
-  const problems = (failures: readonly ReportedFailure[], side: 'served' | 'made'): Problem[] =>
-    groupBy(failures, keyOf).map((group) => problemOf(group, side))
-  return [...problems(served, 'served'), ...problems(made, 'made')]
+  const groups = groupBy([...served, ...made], (failure) => `${keyOf(failure)} ${failure.side} ${isSerious(failure)}`)
+  // A service whose node has failing calls to another service may only pass errors on, which lengthens their message.
+  const outgoing = of('made').filter(isSerious)
+  const rankOf = ({ side, reporter, service }: ReportedFailure): number =>
+    Number(side === 'served' && outgoing.some((other) => other.reporter === reporter && other.service !== service))
+  groups.sort(([a], [b]) => rankOf(a) - rankOf(b) || rankOf(a) * (a.message.length - b.message.length))
+  const current = new Set([...served, ...made].map(keyOf))
+  const earlier = reports
+    .flatMap(({ report }) => report.lastErrors ?? [])
+    .flatMap((errors) => [...errors.served.filter(countsAtCallee), ...errors.made.filter(countsAtCaller)])
+    .filter((error) => !current.has(keyOf(error)) && !isBuiltIn(error.service) && error.code !== 'INVALID_ARGUMENT')
+    .sort((a, b) => a.agoMs - b.agoMs)
+  const notes = groupBy(earlier, keyOf).map(([{ service, code, agoMs, message }]) => ({
+    text: `a call of '${service}' last failed with ${code} ${formatSpan(agoMs)} ago: ${message}`,
+    remark: true,
+  }))
+  return [...linkProblems(reports, members), ...groups.map(problemOf), ...notes]
+}
+
+/** Finds nodes that answer this command but not their callers. Failover may hide that from the call counters. */
+function linkProblems(reports: Snapshot['reports'], members: Snapshot['members']): Problem[] {
+  return reports.flatMap(({ name: callee }) => {
+    const { tags, rpcAddress } = members.get(callee) ?? {}
+    const callers = reports.filter(({ report }) =>
+      report.unreachable?.some(({ bootId, forMs }) => bootId === tags?.[TAG_BOOT_ID] && forMs >= UNREACHABLE_MS),
+    )
+    const text = `${quoteNames(callers.map(({ name }) => name))} cannot reach '${callee}', which answers this command: allow TCP to ${rpcAddress}, and compare their TLS settings`
+    return callers.length === 0 ? [] : { text, recheckKey: `link ${callee}` }
+  })
 }
 
 function shareOf({ count, calls }: Pick<ReportedFailure, 'count' | 'calls'>): number {
   return count / Math.max(1, count, calls)
 }
 
-function isSerious(failure: ReportedFailure): boolean {
+function isSerious(failure: FailingCalls): boolean {
   const whileFailing = shareOf({ count: failure.count, calls: failure.calls - failure.callsSince })
   const isResolved = failure.agoMs > QUIET_MS && failure.callsSince * whileFailing >= MISSED_FAILURES
-  return failure.count >= COUNT_MIN && shareOf(failure) >= SHARE_MIN && !isResolved
+  const [countMin, shareMin] = failure.code === 'INVALID_ARGUMENT' ? INVALID_MIN : [COUNT_MIN, SHARE_MIN]
+  return failure.count >= countMin && shareOf(failure) >= shareMin && !isResolved
 }
 
-function problemOf(group: readonly [ReportedFailure, ...ReportedFailure[]], side: 'served' | 'made'): Problem {
+function problemOf(group: readonly [ReportedFailure, ...ReportedFailure[]]): Problem {
   const sum = (name: 'count' | 'calls'): number => group.reduce((total, failure) => total + failure[name], 0)
   const [count, calls] = [sum('count'), Math.max(sum('count'), sum('calls'))]
-  const { service, code, message, agoMs } = group.reduce((one, other) => (other.agoMs < one.agoMs ? other : one))
+  const { service, code, message, agoMs, side } = group.reduce((one, other) => (other.agoMs < one.agoMs ? other : one))
   const reporters = quoteNames(group.toSorted((a, b) => shareOf(b) - shareOf(a)).map(({ reporter }) => reporter))
   const callees = [...new Set(group.map(({ node }) => node))].filter((node) => node !== '')
   const to = callees.length === 0 ? '' : ` to ${quoteNames(callees)}`

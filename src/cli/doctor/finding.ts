@@ -60,16 +60,14 @@ export function confirmFindings(first: readonly Finding[], second: readonly Find
   })
 }
 
-/** Groups the findings by check, with failures before notes, and shortens long groups. */
+/** Puts all failures first, groups the findings by check, and shortens long groups. */
 export function limitFindings(findings: readonly Finding[]): Finding[] {
-  return [...new Set(findings.map(({ check }) => check))].flatMap((check) =>
-    [false, true].flatMap((ok) => {
-      const alike = findings.filter((finding) => finding.check === check && finding.ok === ok)
-      const [next, ...rest] = alike.slice(SHOWN_MAX)
-      if (next === undefined || rest.length === 0) return alike
-      return [...alike.slice(0, SHOWN_MAX), { ...next, text: `and ${rest.length + 1} more like these` }]
-    }),
-  )
+  const failuresFirst = findings.toSorted((a, b) => Number(a.ok) - Number(b.ok))
+  return groupBy(failuresFirst, ({ check, ok }) => `${check} ${ok}`).flatMap((alike) => {
+    const [next, ...rest] = alike.slice(SHOWN_MAX)
+    if (next === undefined || rest.length === 0) return alike
+    return [...alike.slice(0, SHOWN_MAX), { ...next, text: `and ${rest.length + 1} more like these` }]
+  })
 }
 
 export function quoteNames(names: readonly string[]): string {

@@ -38,17 +38,15 @@ export function processFindings(snapshot: Snapshot): Finding[] {
       covers: (probe) => reportOf(probe)?.limits.some(({ of }) => of === kind) === true,
       text: (node) => `no ${node} is near its limit`,
     })
-  const sameVersion =
-    nodes[0] === undefined
-      ? { text: 'no node reported its version' }
-      : byStats({ text: (node) => `all ${node}s run ${nodes[0]?.stats.version}` })
+  const sameVersion = byStats({ text: (node) => `all ${node}s run ${nodes[0]?.stats.version}` })
+  const unknown = { text: 'no node reported its version' }
   const clocksAgree = byStats({
     text: (node) => `the clock of every ${node} is within ${CLOCK_SKEW_MS / 1_000} s of the median`,
   })
   const loopsRun = byStats({ text: (node) => `no ${node} has an overloaded or blocked event loop`, needsAnswer: true })
   const loopProblems = nodes.flatMap((node) => loopProblem(node) ?? [])
   return [
-    ...toFindings('versions', versionNotes(snapshot, nodes), sameVersion),
+    ...toFindings('versions', versionNotes(snapshot, nodes), nodes.length > 0 ? sameVersion : unknown),
     ...toFindings('clocks', clockProblems(nodes), clocksAgree),
     ...toFindings('loops', loopProblems, loopsRun),
     ...toFindings('memory', memoryProblems(snapshot), belowLimit('heap')),

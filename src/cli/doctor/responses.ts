@@ -14,7 +14,8 @@ const STATS_SHAPE: NodeStats = {
   ...{ version: '', at: 0, callsPerSecond: 0, p50Ms: null, p99Ms: null },
   ...{ refusedPerSecond: 0, inFlight: 0, loopLagMs: 0 },
 }
-const FAILURE = { service: '', code: '', count: 0, calls: 0, forMs: 0, message: '', node: '', agoMs: 0, callsSince: 0 }
+const ERROR = { service: '', code: '', message: '', node: '', agoMs: 0 }
+const FAILURE = { ...ERROR, count: 0, calls: 0, forMs: 0, callsSince: 0 }
 const GROUP: GroupBacklog = {
   ...{ group: '', events: [''], members: 0, held: 0, heldWithoutMember: 0 },
   ...{ queued: 0, running: 0, expiresInMs: null },
@@ -29,25 +30,24 @@ const REPORT_SHAPE: NodeReport = {
   limits: [{ of: '', used: 0, limit: 0 }],
   expiring: [{ part: '', endsAt: 0 }],
 }
+const OPTIONAL_SHAPES: readonly Partial<NodeReport>[] = [
+  { lags: 0 },
+  { control: 'anyone' },
+  { groups: [GROUP] },
+  { lastErrors: { served: [ERROR], made: [ERROR] } },
+  { crashes: [{ node: '', bootId: '', agoMs: 0, upMs: 0 }] },
+  { unreachable: [{ node: '', bootId: '', forMs: 0 }] },
+]
 
 /** Returns undefined if the response is malformed. Earlier versions do not send `loopBusy`. */
 export function tryParseStats(response: unknown): NodeStats | undefined {
   return parse({ ...STATS_SHAPE, loopBusy: 0 }, response) ?? parse(STATS_SHAPE, response)
 }
 
-/** Returns undefined if the response is malformed. Earlier versions do not send `lags`, `control` and `groups`. */
+/** Returns undefined if the response is malformed. Earlier versions do not send the optional fields. */
 export function tryParseReport(response: unknown): NodeReport | undefined {
   const report = parse(REPORT_SHAPE, response)
-  const control = parse<Pick<NodeReport, 'control'>>({ control: 'anyone' }, response)
-  return report === undefined
-    ? undefined
-    : { ...report, ...parse({ lags: 0 }, response), ...control, ...tryParseGroups(response) }
-}
-
-function tryParseGroups(response: unknown): Pick<NodeReport, 'groups'> | undefined {
-  const parsed = parse({ groups: [GROUP] }, response)
-  const expiryAt = (index: number): number | null => parse(0, Object(response).groups[index].expiresInMs) ?? null
-  return parsed && { groups: parsed.groups.map((group, index) => ({ ...group, expiresInMs: expiryAt(index) })) }
+  return report && Object.assign(report, ...OPTIONAL_SHAPES.map((shape) => parse(shape, response)))
 }
 
 export function tryParseAddresses(response: unknown): readonly string[] | undefined {
@@ -60,10 +60,10 @@ export function clip(text: string): string {
 
 /**
  * Copies the fields of `shape` from `value`, and limits the length of strings and arrays. Returns undefined if a
- * field is missing or has another type. A field that is `null` in the shape is not read.
+ * field is missing or has another type. A field that is `null` in the shape is an optional number.
  */
 function parse<Value>(shape: Value, value: unknown): Value | undefined {
-  if (shape === null) return shape
+  if (shape === null) return (parse(0, value) ?? null) as Value
   if (typeof value !== typeof shape || value === null) return undefined
   if (typeof value === 'number') return value >= 0 && value <= Number.MAX_SAFE_INTEGER ? (value as Value) : undefined
   if (typeof value !== 'object') return (typeof value === 'string' ? clip(value) : value) as Value

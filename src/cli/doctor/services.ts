@@ -23,9 +23,6 @@ export interface InstanceLoss extends LostInstance {
  * is omitted once that node has been removed from the member lists, for example by `shoal forget`.
  */
 export function lostInstances({ reports, instances, members }: Snapshot): InstanceLoss[] {
-  const running = new Map(
-    groupBy(instances.filter(isRunning), ({ service }) => service).map((group) => [group[0].service, group.length]),
-  )
   const reported = groupBy(
     reports.flatMap(({ report }) => report.lost),
     ({ service, node }) => `${service}\0${node}`,
@@ -35,7 +32,8 @@ export function lostInstances({ reports, instances, members }: Snapshot): Instan
       const latest = group.reduce((one, other) => (other.agoMs < one.agoMs ? other : one))
       const before = Math.max(...group.map((lost) => lost.before))
       const hasDied = latest.hasDied && members.get(latest.node)?.state !== 'left'
-      return { ...latest, before, hasDied, isReplaced: (running.get(latest.service) ?? 0) >= before }
+      const running = instances.filter((each) => each.service === latest.service && isRunning(each))
+      return { ...latest, before, hasDied, isReplaced: running.length >= before }
     })
     .filter(({ node, hasDied }) => !hasDied || members.has(node))
     .sort((a, b) => a.agoMs - b.agoMs)

@@ -8,6 +8,7 @@ import type { NodeReport } from '../../node/diagnostics/report.js'
 import type { NodeStats } from '../../node/diagnostics/stats-service.js'
 import type { Instance } from '../../registry/index.js'
 import type { TrafficSample } from '../traffic-samples.js'
+import { groupBy } from './finding.js'
 
 /** How long a death counts as a failure. */
 export const RECENT_MS: number = 15 * 60_000
@@ -156,12 +157,8 @@ export function reportOf({ report }: Probe): NodeReport | undefined {
 
 /** Keeps one probe per node, because a seed may be a second address of a listed member. */
 function distinct(answered: readonly Probe[]): Probe[] {
-  const nodes = new Map<string, Probe>()
-  for (const probe of answered) {
-    const key = probe.own === undefined ? probe.address : bootKey(probe.own)
-    if (!nodes.has(key) || probe.address === probe.own?.address) nodes.set(key, probe)
-  }
-  return [...nodes.values()]
+  const nodes = groupBy(answered, ({ own, address }) => (own === undefined ? address : bootKey(own)))
+  return nodes.map((probes) => probes.findLast(({ own, address }) => address === own?.address) ?? probes[0])
 }
 
 /** Between two entries with the same incarnation, the state that is later in this list wins. */

@@ -9,16 +9,9 @@ export function udpFindings(snapshot: Snapshot): Finding[] {
 }
 
 function udpProblems(answered: readonly Probe[]): Problem[] {
-  const nodes = new Map(
-    answered.flatMap((probe) => (probe.own === undefined ? [] : [[probe.own.name, probe] as const])),
-  )
-  const pairs = new Map<string, string>()
-  for (const [name, { withoutUdp }] of nodes) {
-    for (const other of withoutUdp) {
-      const [one = '', two = ''] = [name, other].sort()
-      pairs.set(`${one}\n${two}`, describeBlockedPair(nodes.get(one), nodes.get(two)))
-    }
-  }
+  const nodes = new Map(answered.map((probe) => [probe.own?.name, probe]))
+  const blocked = answered.flatMap(({ own, withoutUdp }) => withoutUdp.map((other) => [own?.name, other].sort()))
+  const pairs = new Map(blocked.map(([a, b]) => [`${a}\n${b}`, describeBlockedPair(nodes.get(a), nodes.get(b))]))
   const addresses = new Set(answered.map(({ own }) => own?.address))
   return [
     ...answered
@@ -35,11 +28,8 @@ function udpProblems(answered: readonly Probe[]): Problem[] {
 function describeNoReply({ own, address, udpSources }: Probe, members: ReadonlySet<string | undefined>): string {
   if (udpSources?.some((from) => !members.has(from)))
     return `'${own?.name}' receives UDP from this machine, but its replies are lost: allow UDP from ${address} to this machine`
-  const lost =
-    udpSources === undefined
-      ? 'responds over TCP, but not over UDP'
-      : 'responds over TCP, but receives no UDP from this machine'
-  return `'${own?.name}' ${lost}: allow UDP from this machine to ${address}, and back`
+  const lost = udpSources === undefined ? 'not over UDP' : 'receives no UDP from this machine'
+  return `'${own?.name}' responds over TCP, but ${lost}: allow UDP from this machine to ${address}, and back`
 }
 
 function describeBlockedPair(one: Probe | undefined, two: Probe | undefined): string {
@@ -51,5 +41,5 @@ function describeBlockedPair(one: Probe | undefined, two: Probe | undefined): st
   if (there === true && back === false)
     return `UDP from ${other} does not reach ${name}: allow it from ${otherAt} to ${at}`
   const both = there === false && back === false ? ' in either direction' : ''
-  return `${name} and ${other} reach each other over TCP, but not over UDP${both}: allow UDP from ${at} to ${otherAt}, and back`
+  return `${name} and ${other} do not reach each other over UDP${both}: allow UDP from ${at} to ${otherAt}, and back`
 }

@@ -61,12 +61,9 @@ function viewProblem(group: readonly [View, ...View[]], largest: readonly [View,
       text: `${names} and ${others} do not know each other: give all nodes the same 'seeds', and allow TCP and UDP between them`,
       recheckKey,
     }
-  const parts = [list('does not see', lacks), list('sees', adds)].filter((part) => part !== '')
+  const differences = Object.entries({ 'does not see': lacks, sees: adds }).filter(([, nodes]) => nodes.length > 0)
+  const parts = differences.map(([verb, nodes]) => `${verb} ${quoteNames(nodes)}`)
   return { text: `${names} ${parts.join(' and ')}, unlike ${others}: check the network between them`, recheckKey }
-}
-
-function list(verb: string, names: readonly string[]): string {
-  return names.length === 0 ? '' : `${verb} ${quoteNames(names)}`
 }
 
 function namesOf(views: readonly View[]): string {
@@ -86,15 +83,9 @@ export function zoneFindings({ members }: Snapshot): Finding[] {
     .map(([{ name, tags }]) => {
       const alone = `'${name}' is the only node in zone '${tags[TAG_ZONE]}'`
       const gone = zoned.filter((other) => !isLive(other) && other.tags[TAG_ZONE] === tags[TAG_ZONE])
-      if (gone.length === 0)
-        return {
-          text: `${alone}: check its 'zone' option (SHOAL_ZONE) for a typo, or start a second node there`,
-          remark: true,
-        }
-      return {
-        text: `${alone}, which has lost ${quoteNames(gone.map((other) => other.name))}: start a second node there`,
-        remark: true,
-      }
+      const typo = `${alone}: check its 'zone' option (SHOAL_ZONE) for a typo, or start a second node there`
+      const loss = `${alone}, which has lost ${quoteNames(gone.map((other) => other.name))}: start a second node there`
+      return { text: gone.length === 0 ? typo : loss, remark: true }
     })
   return toFindings('zones', problems, zones.length === 0 ? undefined : { text: `${zones.length} in use` })
 }

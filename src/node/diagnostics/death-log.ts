@@ -1,7 +1,7 @@
 /**
  * Records which members have died and which instances have stopped, with the time and the previous count. Gossip does
- * not carry this history, so `shoal doctor` reads it from the nodes. The fields of `Death` and `LostInstance` are part
- * of the wire protocol.
+ * not carry this history, so `shoal doctor` reads it from the nodes. The fields of `Death`, `Crash` and
+ * `LostInstance` are part of the wire protocol.
  */
 import type { Clock } from '../../base/clock.js'
 import { type MemberEvent, type Membership, TAG_BOOT_ID } from '../../membership/index.js'
@@ -10,6 +10,8 @@ import type { Registry, RegistryEvent } from '../../registry/index.js'
 /** The size limit of each table. The oldest entry is evicted first. */
 const ENTRIES_MAX = 200
 const MINUTE_MS = 60_000
+/** How long crashes and failed calls are remembered. */
+export const RECENT_MS: number = 15 * MINUTE_MS
 /**
  * An instance that stops within this time of its node's death died with the node. Both events normally fire in the same
  * tick.
@@ -26,6 +28,9 @@ export interface Death {
   /** Whether the member ever answered this node, which proves that its advertised address was correct. */
   readonly wasReached: boolean
 }
+
+/** A process that was declared dead, or was restarted without leaving, `upMs` after it had started. */
+export type Crash = Pick<Death, 'node' | 'bootId' | 'agoMs'> & { readonly upMs: number }
 
 export interface LostInstance {
   readonly service: string
@@ -48,6 +53,9 @@ type Stored<Entry> = Omit<Entry, 'agoMs' | 'hasDied'> & { readonly at: number }
 export class DeathLog {
   readonly #sources: DeathLogSources
   readonly #deaths = new Map<string, Stored<Death>>()
+  readonly #crashes = new Map<string, Stored<Crash>>()
+  /** The boot ID of each live member, which reveals a restart that is faster than the failure detector. */
+  readonly #bootIds = new Map<string, string>()
   readonly #instances = new Map<string, Stored<LostInstance>>()
   /**
    * Recent starts of instances, and of members, which use the service name ''. The times come from the clock of the
@@ -62,6 +70,8 @@ export class DeathLog {
   readonly handleMember = ({ type, member }: MemberEvent): void => {
     const { name: node, state, tags, udpReachable } = member
     const bootId = tags[TAG_BOOT_ID] ?? ''
+    this.#trackProcess(node, state === 'dead' ? '' : bootId)
+    if (type === 'reap' || state === 'dead' || state === 'left') this.#bootIds.delete(node)
     // If the same process comes back, it did not die. A restart under the same name keeps the death on record.
     if (type === 'reap' || (state !== 'dead' && this.#deaths.get(node)?.bootId === bootId)) this.#deaths.delete(node)
     if (type === 'join') this.#recordStart(node, '', bootTimeOf(bootId))
@@ -90,6 +100,13 @@ export class DeathLog {
     return Array.from(this.#deaths.values(), ({ at, ...death }) => ({ ...death, agoMs: now - at }))
   }
 
+  /** Returns the recent crashes, oldest first. Unlike `deaths`, it has an entry for each crash of a node. */
+  crashes(): Crash[] {
+    const now = this.#sources.clock.monotonicMs()
+    const recent = [...this.#crashes.values()].filter(({ at }) => now - at < RECENT_MS)
+    return recent.map(({ at, ...crash }) => ({ ...crash, agoMs: now - at }))
+  }
+
   /** Returns the instances that died with their node, and all other instances that stopped in the last minute. */
   instances(): LostInstance[] {
     const now = this.#sources.clock.monotonicMs()
@@ -97,6 +114,15 @@ export class DeathLog {
       const diedAt = this.#deaths.get(lost.node)?.at ?? Number.NEGATIVE_INFINITY
       return { ...lost, agoMs: now - at, hasDied: Math.abs(diedAt - at) < SAME_DEATH_MS }
     }).filter(({ hasDied, agoMs }) => hasDied || agoMs < MINUTE_MS)
+  }
+
+  #trackProcess(node: string, currentBootId: string): void {
+    const bootId = this.#bootIds.get(node) ?? ''
+    this.#bootIds.set(node, currentBootId)
+    this.#crashes.delete(currentBootId)
+    if (bootId === '' || bootId === currentBootId) return
+    const upMs = Math.max(0, this.#sources.clock.wallMs() - bootTimeOf(bootId) || 0)
+    setBounded(this.#crashes, bootId, { node, bootId, upMs, at: this.#sources.clock.monotonicMs() })
   }
 
   #recordStart(key: string, service: string, wallAt: number): void {

@@ -4,9 +4,9 @@
  */
 import { isShoalError } from '../../base/errors.js'
 import type { Events } from '../../events/index.js'
-import type { Rpc } from '../../rpc/index.js'
+import type { Rpc, Tally } from '../../rpc/index.js'
 import type { ControlAccess } from '../operators.js'
-import { type Death, DeathLog, type DeathLogSources, type LostInstance } from './death-log.js'
+import { type Crash, type Death, DeathLog, type DeathLogSources, type LostInstance, RECENT_MS } from './death-log.js'
 import { type DescriptorUsage, descriptorUsage, memoryUsage } from './process-usage.js'
 import type { FailingCalls, StatsHistory } from './stats-history.js'
 import type { GroupBacklog } from './traffic.js'
@@ -14,6 +14,8 @@ import type { GroupBacklog } from './traffic.js'
 const STALLS_MAX = 60
 const FAILING_MAX = 100
 const MINUTE_MS = 60_000
+
+export type LastError = Pick<FailingCalls, 'service' | 'code' | 'message' | 'node' | 'agoMs'>
 
 export interface NodeReport {
   /** Failures of incoming (`served`) and outgoing (`made`) calls, with the most frequent first. */
@@ -35,6 +37,10 @@ export interface NodeReport {
   readonly control?: ControlAccess
   /** The consumer groups with members or waiting events on this node. Released versions do not report this. */
   readonly groups?: readonly GroupBacklog[]
+  /** The latest recent error of each service and code, newest first. Released versions omit this field and the rest. */
+  readonly lastErrors?: Readonly<Record<'served' | 'made', readonly LastError[]>>
+  readonly crashes?: readonly Crash[]
+  readonly unreachable?: readonly { readonly node: string; readonly bootId: string; readonly forMs: number }[]
 }
 
 export interface ReportSources extends DeathLogSources {
@@ -76,7 +82,19 @@ export class Reporter {
       expiring: rpc.expiring(),
       control: this.#sources.control,
       groups: this.#sources.events.groups(),
+      lastErrors: { served: this.#lastErrors(rpc.services.counters.all()), made: this.#lastErrors(rpc.counters.all()) },
+      crashes: this.losses.crashes(),
+      unreachable: rpc.unreachable().slice(0, FAILING_MAX),
     }
+  }
+
+  #lastErrors(counters: readonly Tally[]): LastError[] {
+    const now = this.#sources.clock.monotonicMs()
+    const errors = counters.flatMap(({ service, byCode }) =>
+      Array.from(byCode, ([code, { message, node, at }]) => ({ service, code, message, node, agoMs: now - at })),
+    )
+    const recent = errors.filter(({ agoMs }) => agoMs < RECENT_MS)
+    return recent.sort((a, b) => a.agoMs - b.agoMs).slice(0, FAILING_MAX)
   }
 }
 

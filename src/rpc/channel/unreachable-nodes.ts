@@ -19,7 +19,11 @@ interface Entry {
   readonly bootId: string
   backoffMs: number
   checkAt: number
+  firstCheckAt?: number
 }
+
+/** A node that calls need. It has answered none of the background checks, which span `forMs`. */
+export type UnreachableNode = Run & { readonly forMs: number }
 
 export class UnreachableNodes {
   /** How often a node has become unreachable. */
@@ -39,6 +43,7 @@ export class UnreachableNodes {
     if (now >= entry.checkAt) {
       entry.backoffMs = Math.min(CHECK_MS_MAX, 2 * entry.backoffMs)
       entry.checkAt = now + entry.backoffMs
+      entry.firstCheckAt ??= now
       this.#check(target)
     }
     return true
@@ -58,6 +63,12 @@ export class UnreachableNodes {
   }
 
   count(now: number): number {
-    return [...this.#nodes.values()].filter(({ checkAt }) => now < checkAt + COUNTED_MS).length
+    return this.list(now).length
+  }
+
+  list(now: number): UnreachableNode[] {
+    return [...this.#nodes].flatMap(([node, { bootId, checkAt, backoffMs, firstCheckAt = now }]) =>
+      now < checkAt + COUNTED_MS ? { node, bootId, forMs: Math.max(0, checkAt - backoffMs - firstCheckAt) } : [],
+    )
   }
 }

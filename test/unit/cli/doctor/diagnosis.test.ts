@@ -74,8 +74,8 @@ it('reports the direction in which UDP is blocked, between two nodes or between 
   const pair = (a: string[], b: string[]) => failures({ a: { withoutUdp: ['b'], udpSources: a }, b: { udpSources: b } })
   expect(pair([atB], [])).toEqual([`udp: UDP from 'a' does not reach 'b': allow it from ${atA} to ${atB}`])
   expect(pair([], [atA])).toEqual([`udp: UDP from 'b' does not reach 'a': allow it from ${atB} to ${atA}`])
-  expect(pair([], [])).toEqual([expect.stringContaining('not over UDP in either direction')])
-  expect(pair([atB], [atA])).toEqual([expect.stringContaining('not over UDP: allow')])
+  expect(pair([], [])).toEqual([expect.stringContaining('each other over UDP in either direction')])
+  expect(pair([atB], [atA])).toEqual([expect.stringContaining('each other over UDP: allow')])
   const noReply = (udpSources: string[]) => failures({ a: { udp: false, udpSources } })
   expect(noReply([atB])).toEqual([expect.stringContaining('receives no UDP from this machine')])
   expect(noReply([atB, here])).toEqual([
@@ -87,7 +87,7 @@ it('reports blocked UDP between two nodes once, with both addresses', () => {
   const a = { withoutUdp: ['b'] }
   const b = { withoutUdp: ['a'] }
   expect(failures({ a, b })).toEqual([
-    "udp: 'a' and 'b' reach each other over TCP, but not over UDP: allow UDP from 10.0.0.1:7946 to 10.0.0.2:7946, and back",
+    "udp: 'a' and 'b' do not reach each other over UDP: allow UDP from 10.0.0.1:7946 to 10.0.0.2:7946, and back",
   ])
 })
 
@@ -278,6 +278,12 @@ it('prints the failures of a check before its notes, and at most eight of each',
   const lines = limitFindings([...many(true), ...many(false)])
   expect(lines).toHaveLength(18)
   expect(lines[8]).toMatchObject({ ok: false, text: 'and 292 more like these' })
+})
+
+it('prints a failure before the notes of earlier checks', () => {
+  const slow = { check: 'latency', ok: true, remark: true, text: 'slow' } as const
+  const failure = { check: 'memory', ok: false, text: 'at its limit' } as const
+  expect(limitFindings([slow, failure])).toEqual([failure, slow])
 })
 
 it('does not report differing views because of a node that is just leaving', () => {

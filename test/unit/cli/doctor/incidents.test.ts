@@ -35,6 +35,27 @@ describe('the deaths check', () => {
     )
   })
 
+  it.each([
+    ['the same name', 20_000, () => 'users'],
+    ['the same name and immediate restarts', 0, () => 'users'],
+    ['a new name for each process', 1_000, (run: number) => `users-${run}`],
+  ])('fails for three crashes within 15 minutes, with %s', async (_, downMs, nameOf) => {
+    await using net = createTestNetwork()
+    const web = await net.node({ name: 'web' })
+    let users = await provider(net, nameOf(0))
+    for (const run of [1, 2, 3]) {
+      await net.advance(10_000)
+      expect((await runChecks(net, web, users)).join()).not.toContain('crash loop')
+      net.crash(users)
+      await net.advance(downMs)
+      users = await provider(net, nameOf(run))
+    }
+    await net.advance(10_000)
+    expect((await runChecks(net, web, users))[0]).toMatch(/^FAIL deaths: crash loop: 'users.* died 3 times/)
+    await net.advance(15 * 60_000)
+    expect((await runChecks(net, web, users)).join()).not.toContain('FAIL')
+  })
+
   it('does not report a partitioned node as dead', async () => {
     await using net = createTestNetwork()
     const [one, two] = [await provider(net, 'users-1'), await provider(net, 'users-2')]
@@ -60,6 +81,30 @@ describe('the checks during a deployment', () => {
     )
     await net.advance(61_000)
     expect(await runChecks(net, one)).toEqual(lines(paused))
+  })
+
+  it('pass when one node is redeployed three times', async () => {
+    await using net = createTestNetwork()
+    const web = await net.node({ name: 'web' })
+    for (let run = 0; run < 3; run++) {
+      const users = await provider(net, 'users')
+      await net.run(users.leave())
+      await net.run(users.close())
+    }
+    expect(await runChecks(net, web, await provider(net, 'users'))).toEqual([])
+  })
+
+  it('do not take three killed and replaced instances for a crash loop', async () => {
+    await using net = createTestNetwork()
+    const nodes = [await net.node({ name: 'web' })]
+    const old = [await provider(net, 'a'), await provider(net, 'b'), await provider(net, 'c')]
+    await net.advance(120_000)
+    for (const node of old) {
+      nodes.push(await provider(net, `${node.name}-new`))
+      net.crash(node)
+      await net.advance(15_000)
+    }
+    expect(await runChecks(net, ...nodes)).toEqual(lines('note deaths', 'note deaths', 'note deaths'))
   })
 
   it('print only a note when the old process is killed after its replacement has started', async () => {
@@ -92,7 +137,7 @@ describe('the calls check', () => {
     }
   }
 
-  it('names the failing node even at six calls per minute, and passes again after a minute', async () => {
+  it('names the failing node even at six calls per minute, and keeps a note for 15 minutes', async () => {
     await using net = createTestNetwork()
     const [web, good] = [await net.node({ name: 'web' }), await provider(net, 'good')]
     const bad = await provider(net, 'bad', { get: () => Promise.reject(new Error('disk full')) })
@@ -100,7 +145,9 @@ describe('the calls check', () => {
     expect(await runChecks(net, web, good, bad)).toEqual(
       lines("FAIL calls: 3 of 3 calls of 'users' on 'bad' failed with REMOTE .*disk full"),
     )
-    await net.advance(66_000)
+    await net.advance(14 * 60_000)
+    expect(await runChecks(net, web, good, bad)).toEqual(lines("note calls: .*'users' .* REMOTE 14 min ago.*disk full"))
+    await net.advance(60_000)
     expect(await runChecks(net, web, good, bad)).toEqual([])
   })
 
@@ -116,6 +163,42 @@ describe('the calls check', () => {
     isBroken = false
     await call(net, 40, 100, get)
     expect(await runChecks(net, api)).toEqual(lines('note calls: 4 of'))
+  })
+
+  it.each([
+    [1, ["FAIL calls: 100 of 100 calls of 'users' from 'web' to 'api' failed with INVALID_ARGUMENT.*contract"]],
+    [10, ['note calls: 10 of 100']],
+    [50, []],
+  ])('judges invalid arguments in one of %i calls by their share', async (every, expected) => {
+    const Users = defineService('users', { version: '1.0.0' }, { get: method({ input: z.string() }) })
+    await using net = createTestNetwork()
+    const [web, api] = [await net.node({ name: 'web' }), await net.node({ name: 'api' })]
+    await net.run(api.provide(Users, { get: () => {} }))
+    await net.settled()
+    let count = 0
+    await call(net, 100, 10, () => web.callCb('users', 'get', [count++ % every === 0 ? 42 : '42']))
+    expect(await runChecks(net, web, api)).toEqual(lines(...expected))
+  })
+
+  it('names a caller that cannot reach an instance while failover hides it, until the link heals', async () => {
+    await using net = createTestNetwork()
+    const [web, near, far] = [await net.node({ name: 'web' }), await provider(net, 'near'), await provider(net, 'far')]
+    net.cut(web, far)
+    await call(net, 40, 500, () => web.callCb('users', 'get', []))
+    expect(await runChecks(net, web, near, far)).toEqual(lines("FAIL calls: 'web' cannot reach 'far'"))
+    net.heal()
+    await call(net, 40, 500, () => web.callCb('users', 'get', []))
+    expect(await runChecks(net, web, near, far)).toEqual([])
+  })
+
+  it('lists a failing service before the services that fail because they call it', async () => {
+    await using net = createTestNetwork()
+    const [web, api] = [await net.node({ name: 'web' }), await net.node({ name: 'api' })]
+    await net.run(web.provide('cart', { get: () => web.callCb('orders', 'get', []) }))
+    await net.run(api.provide('orders', { get: () => api.callCb('users', 'get', []) }))
+    const bad = await provider(net, 'bad', { get: () => Promise.reject(new Error('disk full')) })
+    await call(net, 5, 100, () => web.callCb('cart', 'get', []))
+    expect(await runChecks(net, web, api, bad)).toEqual(lines("of 'users' on", "of 'orders' on", "of 'cart' on"))
   })
 
   it('names the caller for failures that only the caller sees', async () => {

@@ -8,7 +8,7 @@ import { Reporter, type ReportSources } from '../../../../src/node/diagnostics/r
 const noCalls = { counters: { all: () => [] } }
 const idleNode = {
   clock: systemClock,
-  rpc: { ...noCalls, services: noCalls, expiring: () => [] },
+  rpc: { ...noCalls, services: noCalls, expiring: () => [], unreachable: () => [] },
   events: { groups: () => [] },
   minute: { failing: () => [], loopBusy: () => 0 },
 } as unknown as ReportSources
