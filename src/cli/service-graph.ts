@@ -11,7 +11,7 @@ import { groupsOf } from './consumer-groups.js'
 import type { LostInstance } from './lost-instances.js'
 import { processNames } from './process-names.js'
 import type { NodeRow } from './stats-board.js'
-import type { Measured } from './traffic-summary.js'
+import { hasEnded, type Measured } from './traffic-summary.js'
 
 export interface Vertex {
   readonly id: string
@@ -81,7 +81,9 @@ export function graphOf(
 
 export function measuredOf({ name, traffic = [] }: Pick<NodeRow, 'name' | 'traffic'>): Measured[] {
   const windowMs = traffic.reduce((sum, { forMs }) => sum + forMs, 0)
-  return traffic.flatMap(({ rows }) => rows.map((row) => ({ row, node: name, windowMs })))
+  // Each sample repeats the calls that are still running.
+  const current = traffic.flatMap(({ rows }, index) => (index === traffic.length - 1 ? rows : rows.filter(hasEnded)))
+  return current.map((row) => ({ row, node: name, windowMs }))
 }
 
 class GraphBuilder {

@@ -15,6 +15,7 @@ interface MethodRow {
   readonly method: string
   readonly stats: TrafficStats | null
   readonly isCause: boolean
+  readonly isOnlySlow: boolean | undefined
 }
 
 const RANKS: Readonly<Record<Verdict, number>> = { absent: 0, cause: 0, waiting: 1, healthy: 2 }
@@ -31,19 +32,19 @@ const COLUMNS: readonly (readonly [keyof TrafficStats, string])[] = [
   ['ownMs', 'OWNms'],
 ]
 
-/** Renders the table within this width and height. Causes come first, and then the busiest rows. */
+/** Renders the table within this width and height. Failing causes come first, then slow ones, and then the busiest rows. */
 export function renderMapTable(map: ServiceMapView, by: RowKind, columns: number, height: number): Line[] {
   const nameOf = (name: string): string => (Number.isFinite(columns) ? truncate(sanitize(name), NAME_WIDTH_MAX) : name)
   const numberOf = (value: number | null = null): string => (value === null ? '' : formatNumber(value))
   const numbersOf = (stats: TrafficStats | null): string[] => COLUMNS.map(([key]) => numberOf(stats?.[key]))
-  const serviceRow = ({ name, kind, verdict, instances, stats, backlog, reason }: MapVertex) => {
+  const serviceRow = ({ name, kind, verdict, instances, stats, backlog, reason, isOnlySlow }: MapVertex) => {
     const running = String(instances.filter(({ status }) => status === 'running').length)
     const cells = [nameOf(name), kind, verdict, running, ...numbersOf(stats), numberOf(backlog), reason]
-    return { cells, style: STYLES[verdict] }
+    return { cells, style: STYLES[isOnlySlow ? 'waiting' : verdict] }
   }
-  const methodRow = ({ service, method, kind, isCause, stats }: MethodRow) => ({
+  const methodRow = ({ service, method, kind, isCause, isOnlySlow, stats }: MethodRow) => ({
     cells: [nameOf(service), nameOf(method), kind, isCause ? 'cause' : '', ...numbersOf(stats)],
-    style: isCause ? STYLES.cause : undefined,
+    style: isCause ? STYLES[isOnlySlow ? 'waiting' : 'cause'] : undefined,
   })
   const headers = COLUMNS.map(([, header]) => header)
   const [header, all] =
@@ -73,15 +74,24 @@ export function mapNotice({ nodesWithoutTraffic, isTruncated }: ServiceMapView):
 }
 
 function sortedVertices({ vertices }: ServiceMapView): MapVertex[] {
-  return [...vertices].sort((a, b) => RANKS[a.verdict] - RANKS[b.verdict] || byRate(a, b))
+  return [...vertices].sort(
+    (a, b) => RANKS[a.verdict] - RANKS[b.verdict] || (a.causeRank ?? 0) - (b.causeRank ?? 0) || byRate(a, b),
+  )
 }
 
-function sortedMethods({ vertices }: ServiceMapView): MethodRow[] {
-  return vertices
-    .flatMap(({ kind, name: service, methods }) =>
-      methods.map(({ name: method, stats, isCause }) => ({ kind, service, method, stats, isCause })),
+function sortedMethods(map: ServiceMapView): MethodRow[] {
+  return sortedVertices(map)
+    .flatMap(({ kind, name: service, methods, isOnlySlow }) =>
+      methods.map(({ name: method, stats, isCause }) => ({
+        kind,
+        service,
+        method,
+        stats,
+        isCause,
+        isOnlySlow: isCause ? isOnlySlow : undefined,
+      })),
     )
-    .sort((a, b) => Number(b.isCause) - Number(a.isCause) || byRate(a, b))
+    .sort((a, b) => Number(b.isCause) - Number(a.isCause) || (a.isCause ? 0 : byRate(a, b)))
 }
 
 /** Rates are rounded, so that rows with similar rates keep their order. */

@@ -25,7 +25,14 @@ export function serviceMapOf({ members, instances, rows, losses }: ServiceMapInp
   const graph = graphOf(rows, instances, losses?.instances ?? [])
   const { judgements, affected } = judge(graph)
   const zones = new Map(members.map(({ name, tags }) => [name, tags[TAG_ZONE]]))
-  const vertices = graph.vertices.map((vertex) => vertexView(vertex, judgements.get(vertex) ?? HEALTHY, graph, zones))
+  const causes = [...judgements].flatMap(([vertex, { verdict }]) => (verdict === 'waiting' ? [] : vertex))
+  const vertices = graph.vertices.map((vertex) => ({
+    ...vertexView(vertex, judgements.get(vertex) ?? HEALTHY, graph, zones),
+    ...(causes.includes(vertex) && {
+      causeRank: causes.indexOf(vertex),
+      isOnlySlow: !judgements.get(vertex)?.isFailing,
+    }),
+  }))
   const edges = graph.edges.map(
     (edge): MapEdge => ({
       ...{ id: edge.id, from: edge.from.id, to: edge.to.id, kind: edge.to.kind === 'service' ? 'call' : 'event' },

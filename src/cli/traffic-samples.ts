@@ -14,6 +14,7 @@ export interface TrafficRow {
   readonly failed: number
   readonly passedOn: number
   readonly refused: number
+  readonly code?: string | undefined
   readonly latency: FlatDurations
   readonly own: FlatDurations
 }
@@ -123,7 +124,8 @@ function tryParseRow(fields: Fields, isEdge: boolean): TrafficRow | undefined {
   if (!isName(method) || !isCount(count) || !isCount(failed) || !isCount(passedOn) || !isCount(refused))
     return undefined
   if (failed > count || passedOn > failed) return undefined
-  return { from, to, method, count, failed, passedOn, refused, latency, own }
+  const code = isName(fields['code']) && /^[A-Z_]{1,32}$/.test(fields['code']) ? fields['code'] : undefined
+  return { from, to, method, count, failed, passedOn, refused, code, latency, own }
 }
 
 function tryParseParty(value: unknown): Party | undefined {

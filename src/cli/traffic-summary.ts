@@ -1,6 +1,6 @@
 /** Adds up traffic rows from any number of nodes and seconds, and compares the totals with thresholds. */
 import { Percentiles } from '../node/diagnostics/percentiles.js'
-import type { FlatDurations, TrafficRow } from './traffic-samples.js'
+import type { TrafficRow } from './traffic-samples.js'
 
 /** A row with the node that reported it. */
 export interface Measured {
@@ -17,6 +17,8 @@ export interface Summary {
   readonly failed: number
   readonly passedOn: number
   readonly refused: number
+  /** The error code of the row with the most failed and refused calls, or '' if it is unknown. */
+  readonly code: string
   /** Undefined if no call was timed. */
   readonly latency: Timing | undefined
   readonly own: Timing | undefined
@@ -29,6 +31,8 @@ export interface Timing {
   readonly p99Ms: number
   /** The duration that the slowest tenth of the calls, and at least three calls, have reached. Otherwise it is 0. */
   readonly tailMs: number
+  /** Whether calls that are still running are included. */
+  readonly isLowerBound: boolean
 }
 
 /** The thresholds are absolute, because the trouble may have begun before the command started. */
@@ -40,15 +44,21 @@ const FAILING_SHARE = 0.05
 
 export function summarize(measured: readonly Measured[]): Summary {
   const sum = (read: (each: Measured) => number): number => measured.reduce((total, each) => total + read(each), 0)
+  const rows = measured.map(({ row }) => row).sort((a, b) => b.failed + b.refused - a.failed - a.refused)
   return {
     calls: sum(({ row }) => row.count + row.refused),
     perSecond: sum(({ row, windowMs }) => (1_000 * (row.count + row.refused)) / windowMs),
     failed: sum(({ row }) => row.failed),
     passedOn: sum(({ row }) => row.passedOn),
     refused: sum(({ row }) => row.refused),
-    latency: timingOf(measured.map(({ row }) => row.latency)),
-    own: timingOf(measured.map(({ row }) => row.own)),
+    code: rows[0]?.code ?? '',
+    latency: timingOf(rows, 'latency'),
+    own: timingOf(rows, 'own'),
   }
+}
+
+export function hasEnded({ count, refused }: TrafficRow): boolean {
+  return count + refused > 0
 }
 
 /** Returns how long the slow calls take, or undefined if too few calls are slow. */
@@ -64,10 +74,14 @@ export function isSignificant(count: number, calls: number, share: number = FAIL
 
 const histogram = new Percentiles()
 
-function timingOf(all: readonly FlatDurations[]): Timing | undefined {
+/** Running calls understate their duration, so they are left out once the calls that have ended are slow. */
+function timingOf(rows: readonly TrafficRow[], key: 'latency' | 'own'): Timing | undefined {
+  const isLowerBound = !rows.every(hasEnded)
+  const ended = isLowerBound ? timingOf(rows.filter(hasEnded), key) : undefined
+  if (slowMsOf(ended) !== undefined) return ended
   let [count, sumMs] = [0, 0]
   histogram.clear()
-  for (const durations of all) {
+  for (const { [key]: durations } of rows) {
     sumMs += durations.sumMs
     for (let at = 0; at < durations.buckets.length; at += 2) {
       const bucket = [durations.buckets[at] ?? 0, durations.buckets[at + 1] ?? 0] as const
@@ -78,5 +92,5 @@ function timingOf(all: readonly FlatDurations[]): Timing | undefined {
   if (count === 0) return undefined
   const at = (fraction: number): number => histogram.quantile(fraction) ?? 0
   const tailMs = count < CALLS_MIN ? 0 : at(1 - (Math.max(CALLS_MIN, Math.ceil(count / 10)) - 0.5) / count)
-  return { count, meanMs: sumMs / count, p50Ms: at(0.5), p99Ms: at(0.99), tailMs }
+  return { count, meanMs: sumMs / count, p50Ms: at(0.5), p99Ms: at(0.99), tailMs, isLowerBound }
 }

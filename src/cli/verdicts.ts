@@ -1,7 +1,7 @@
 /**
  * Decides which vertices of the service graph cause slow or failing calls, and which only wait for them.
  *
- * A *defect*, such as slow own work or a missing instance, always makes its vertex a cause. A *symptom*, such as refused
+ * A *defect*, such as slow own work or a missing instance, always makes its vertex a cause. A *symptom*, such as shed
  * calls or a backlog, also appears in a vertex whose concurrency slots are taken by calls that wait for another vertex.
  * A symptom therefore makes a cause only if no slow or failing edge leads on to a defect or to another symptom.
  *
@@ -13,22 +13,34 @@ import type { Edge, ServiceGraph, Vertex } from './service-graph.js'
 import type { Verdict } from './service-map-view.js'
 import type { NodeRow } from './stats-board.js'
 import { formatNumber, pluralize } from './text.js'
-import { CALLS_MIN, isSignificant, type Measured, type Summary, slowMsOf, summarize } from './traffic-summary.js'
+import {
+  CALLS_MIN,
+  hasEnded,
+  isSignificant,
+  type Measured,
+  type Summary,
+  slowMsOf,
+  summarize,
+} from './traffic-summary.js'
 
 export interface Judgement {
   readonly verdict: Verdict
   readonly reason: string
+  /** Whether a cause makes calls fail, and is not only slow. */
+  readonly isFailing?: boolean
   /** The methods and the nodes to which a `cause` is due, as far as they are known. */
   readonly methods?: readonly string[]
   readonly nodes?: readonly string[]
 }
 
 export interface Verdicts {
-  /** Healthy vertices have no entry. */
-  readonly judgements: ReadonlyMap<Vertex, Judgement>
+  /** The causes come first, with the most serious one at the start. Healthy vertices have no entry. */
+  readonly judgements: Judgements
   readonly affected: ReadonlySet<Edge>
 }
 
+type Judgements = ReadonlyMap<Vertex, Judgement>
+type Reach = ReadonlyMap<Vertex, ReadonlySet<Vertex>>
 type Nodes = ServiceGraph['nodes']
 
 /** An instance is an outlier if its median own time is this long, and this many times that of a typical instance. */
@@ -41,10 +53,16 @@ const OUTAGE_SHARE = 0.9
 const SATURATED_FACTOR = 1.25
 /** Callers and callees count in different intervals, so a smaller difference between their rates means nothing. */
 const UNANSWERED_SHARE = 0.1
+/** By this age, a call that has arrived is in the report of its callee. */
+const UNANSWERED_MS = 2_000
 /** A group is behind if this many events wait, and they are more than it handles in a second. */
 const BACKLOG_MIN = 10
 /** With this mean event loop lag, the latency that a caller measures says little about the callee. */
 const LAGGING_MS = 100
+/** The errors that a slow service can cause in other services. */
+const LOAD_CODES = ['DEADLINE_EXCEEDED', 'OVERLOADED']
+/** The errors of calls that never reach a handler, whatever the load. */
+const UNDELIVERED_CODES = ['NO_METHOD', 'NO_INSTANCES', 'UNREACHABLE', 'CONNECTION_LOST', 'INVALID_ARGUMENT']
 
 export function judge({ vertices, edges, nodes }: ServiceGraph): Verdicts {
   const bad = new Set(edges.filter((edge) => isBad(edge, nodes)))
@@ -54,9 +72,9 @@ export function judge({ vertices, edges, nodes }: ServiceGraph): Verdicts {
     const isTimed = vertex.kind === 'service' || isBehind(vertex)
     // Calls that wait for a concurrency slot inflate the own time, which is then only a symptom.
     const isInflated = vertex.outgoing.some((edge) => bad.has(edge)) && isSaturated(vertex)
-    const defect =
-      absence(vertex) ?? unresponsiveness(vertex, nodes) ?? ownProblem(vertex, nodes, isTimed && !isInflated)
-    const symptom = defect === undefined ? symptomOf(vertex, nodes) : undefined
+    const failing = absence(vertex) ?? unresponsiveness(vertex, nodes) ?? ownProblem(vertex, nodes) ?? rejection(vertex)
+    const defect = failing ?? (isTimed && !isInflated ? ownProblem(vertex, nodes, true) : undefined)
+    const symptom = failing === undefined ? symptomOf(vertex, nodes) : undefined
     if (defect !== undefined) defects.set(vertex, defect)
     if (symptom !== undefined) symptoms.set(vertex, symptom)
   }
@@ -64,27 +82,49 @@ export function judge({ vertices, edges, nodes }: ServiceGraph): Verdicts {
   const downstreamOf = (vertex: Vertex): Vertex[] => [...(reach.get(vertex) ?? [])]
   const starved = starvedVertices(edges, reach, nodes)
   for (const vertex of starved.keys()) {
-    if (!defects.delete(vertex) && !symptoms.delete(vertex)) starved.delete(vertex)
+    if (![defects.delete(vertex), symptoms.delete(vertex)].includes(true)) starved.delete(vertex)
   }
-  const timeTakers = new Set([...symptoms.keys()].filter(hasSlowOwnTime))
-  const causes = new Map(defects)
-  for (const [vertex, symptom] of symptoms) {
-    // In a cycle of symptoms, the own time shows where calls queue.
-    const explains = (other: Vertex): boolean =>
-      defects.has(other) ||
-      (symptoms.has(other) &&
-        (reach.get(other)?.has(vertex) !== true || (timeTakers.has(other) && !timeTakers.has(vertex))))
-    if (!downstreamOf(vertex).some(explains)) causes.set(vertex, symptom)
-  }
-  const judgements = new Map(causes)
+  const causes = causesOf(defects, symptoms, reach)
+  const isFailing = (vertex: Vertex): boolean => causes.get(vertex)?.isFailing === true
+  // A failing vertex may be the victim of another one that it calls. Vertices that are only slow come last.
+  const depthOf = (vertex: Vertex): number =>
+    isFailing(vertex) ? downstreamOf(vertex).filter(isFailing).length : vertices.length
+  const ranked = [...causes].map((entry) => ({ entry, depth: depthOf(entry[0]), impact: impactOf(...entry) }))
+  const judgements = new Map(ranked.sort((a, b) => a.depth - b.depth || b.impact - a.impact).map(({ entry }) => entry))
   for (const vertex of vertices.filter((each) => !causes.has(each))) {
-    const names = downstreamOf(vertex).flatMap((other) => (causes.has(other) ? other.name : []))
+    const found = downstreamOf(vertex).filter((other) => causes.has(other))
+    const names = (found.some(isFailing) ? found.filter(isFailing) : found).map(({ name }) => name)
     if (names.length > 0) judgements.set(vertex, { verdict: 'waiting', reason: `waits for ${listOf(names)}` })
   }
   for (const [vertex, { name }] of starved)
     judgements.set(vertex, { verdict: 'waiting', reason: `${name} uses up the deadline of its calls` })
   const isAffected = (edge: Edge): boolean => judgements.has(edge.to) && (bad.has(edge) || edge.to.backlog > 0)
   return { judgements, affected: new Set(edges.filter(isAffected)) }
+}
+
+/** Returns the defects, and the symptoms that nothing downstream explains. */
+function causesOf(defects: Judgements, symptoms: Judgements, reach: Reach): Judgements {
+  const timeTakers = new Set([...symptoms.keys()].filter(hasSlowOwnTime))
+  const causes = new Map(defects)
+  for (const [vertex, symptom] of symptoms) {
+    const slowness = defects.get(vertex)
+    const isSlowItself = symptom.methods?.some((method) => slowness?.methods?.includes(method))
+    // In a cycle of symptoms, the own time shows where calls queue.
+    const explains = (other: Vertex): boolean =>
+      (isSlowItself ? defects.get(other)?.isFailing : defects.has(other)) ||
+      (symptoms.has(other) &&
+        (reach.get(other)?.has(vertex) !== true || (timeTakers.has(other) && !timeTakers.has(vertex))))
+    if ([...(reach.get(vertex) ?? [])].some(explains) || (slowness !== undefined && !symptom.isFailing)) continue
+    const both = slowness && failure(`${symptom.reason}; ${slowness.reason}`, slowness.methods, slowness.nodes)
+    causes.set(vertex, both && isSlowItself ? both : symptom)
+  }
+  return causes
+}
+
+/** The failed calls of a failing vertex, or the own time that the slow methods of another vertex take. */
+function impactOf({ served, incoming }: Vertex, { isFailing, methods }: Judgement): number {
+  if (isFailing) return Math.max(summarize(served).failed, summarize(measuredOn(incoming)).failed)
+  return served.reduce((sum, { row }) => sum + (methods?.includes(row.method) ? row.own.sumMs : 0), 0)
 }
 
 /** Each method is judged separately, so that a busy healthy method does not hide a slow one. */
@@ -100,18 +140,17 @@ function isBad({ to, measured }: Edge, nodes: Nodes): boolean {
  * Finds the fast services whose calls may fail only because a slow service has used up the deadline of the request, and
  * maps each to that slow service. A service that fails nearly all of its calls has a problem of its own.
  */
-function starvedVertices(
-  edges: readonly Edge[],
-  reach: ReadonlyMap<Vertex, ReadonlySet<Vertex>>,
-  nodes: Nodes,
-): Map<Vertex, Vertex> {
+function starvedVertices(edges: readonly Edge[], reach: Reach, nodes: Nodes): Map<Vertex, Vertex> {
   const isSlow = ([, { latency }]: readonly [string, Summary]): boolean => slowMsOf(latency) !== undefined
   const timesOut = ({ measured }: Edge): boolean =>
+    measured.some(({ row }) => row.code === 'DEADLINE_EXCEEDED') &&
     byMethod(measured).some((method) => isSlow(method) && isSignificant(method[1].failed, method[1].calls))
   const takesTime = (vertex: Vertex): boolean => isSaturated(vertex) || hasSlowOwnTime(vertex)
   const mayStarve = (vertex: Vertex): boolean => {
     const { calls, failed, refused } = summarize(vertex.served)
     if (vertex.kind !== 'service' || failed + refused >= OUTAGE_SHARE * calls) return false
+    if (![vertex.incoming, vertex.outgoing].some((on) => LOAD_CODES.includes(summarize(measuredOn(on)).code)))
+      return false
     const isUp = absence(vertex) === undefined && unresponsiveness(vertex, nodes) === undefined
     return isUp && !vertex.incoming.some(({ measured }) => byMethod(measured).some(isSlow))
   }
@@ -131,15 +170,15 @@ function reachableFrom(start: Vertex, bad: ReadonlySet<Edge>): Set<Vertex> {
 function absence(vertex: Vertex): Judgement | undefined {
   const { kind, backlogWithoutMember, instances, incoming } = vertex
   if (backlogWithoutMember > 0)
-    return { verdict: 'absent', reason: `no member; ${pluralize(backlogWithoutMember, 'event')} waiting` }
+    return { ...failure(`no member; ${pluralize(backlogWithoutMember, 'event')} waiting`), verdict: 'absent' }
   if (kind !== 'service' || runningNodes(vertex).length > 0) return undefined
   const hasCrashed = [...instances.values()].some(({ status }) => status === 'lost' || status === 'failed')
-  return hasCrashed || incoming.length > 0 ? { verdict: 'absent', reason: 'no instance is running' } : undefined
+  return hasCrashed || incoming.length > 0 ? { ...failure('no instance is running'), verdict: 'absent' } : undefined
 }
 
 function unresponsiveness(vertex: Vertex, nodes: Nodes): Judgement | undefined {
   const stuck = runningNodes(vertex).filter((node) => isUnresponsive(nodes.get(node)))
-  return stuck.length === 0 ? undefined : cause(`no response from ${listOf(stuck)}`, [], stuck)
+  return stuck.length === 0 ? undefined : failure(`no response from ${listOf(stuck)}`, [], stuck)
 }
 
 /** A node that has never sent stats may only be out of this command's reach. */
@@ -147,14 +186,31 @@ function isUnresponsive(row: NodeRow | undefined): boolean {
   return row?.state === 'suspect' || (row?.missing === 'SILENT' && (row.samples?.length ?? 0) > 0)
 }
 
-/** Finds methods whose own work fails or is slow, on all instances or on some. */
-function ownProblem(vertex: Vertex, nodes: Nodes, isTimed: boolean): Judgement | undefined {
+/** Finds calls that a service refuses or never receives, for another reason than load. */
+function rejection({ served, incoming }: Vertex): Judgement | undefined {
+  for (const [method, { refused, calls, code }] of byMethod(served))
+    if ((code === 'UNAVAILABLE' || code === 'UNAUTHORIZED') && isSignificant(refused, calls))
+      return failure(`refuses ${percentOf(refused, calls)} of calls (${code})`, [method])
+  for (const { from, measured } of incoming)
+    for (const [method, { failed, calls, code }] of byMethod(measured)) {
+      // A gateway forwards the bad input of its users, so some invalid arguments are normal.
+      const isNormal = code === 'INVALID_ARGUMENT' && (failed < CALLS_MIN || failed < OUTAGE_SHARE * calls)
+      if (UNDELIVERED_CODES.includes(code) && !isNormal && isSignificant(failed, calls))
+        return failure(`${percentOf(failed, calls)} of calls from ${from.name} fail (${code})`, [method])
+    }
+  return undefined
+}
+
+/** Finds methods whose own work fails or, with `isTimed`, is slow, on all instances or on some. */
+function ownProblem(vertex: Vertex, nodes: Nodes, isTimed = false): Judgement | undefined {
+  const weightOf = (measured: readonly Measured[]): number =>
+    measured.reduce((sum, { row }) => sum + (isTimed ? row.own.sumMs : row.failed - row.passedOn), 0)
   const found = groupBy(vertex.served, ({ row }) => row.method)
-    .sort(([a], [b]) => (a.row.method < b.row.method ? -1 : 1))
+    .sort((a, b) => weightOf(b) - weightOf(a))
     .flatMap((measured) => methodProblem(measured, trialsOf(vertex, measured[0].row.method, nodes), isTimed) ?? [])
   if (found[0] === undefined) return undefined
   const all = (key: 'methods' | 'nodes'): string[] => found.flatMap((each) => each[key] ?? [])
-  return cause(found[0].reason, all('methods'), all('nodes'))
+  return (isTimed ? cause : failure)(found[0].reason, all('methods'), all('nodes'))
 }
 
 function trialsOf(vertex: Vertex, method: string, nodes: Nodes): Measured[] {
@@ -180,7 +236,7 @@ function methodProblem(
     if (isSignificant(failed - passedOn, calls, share)) return `${percentOf(failed - passedOn, calls)} fail`
     if (!isTimed || own === undefined) return undefined
     const slowMs = slowMsOf(own) ?? (own.count >= CALLS_MIN && own.p50Ms >= outlierMs ? own.meanMs : undefined)
-    return slowMs === undefined ? undefined : `own work takes ${formatMs(slowMs)}`
+    return slowMs === undefined ? undefined : `own work takes ${own.isLowerBound ? 'at least ' : ''}${formatMs(slowMs)}`
   }
   const overall = problemOf(total)
   const culprits = new Map<string, string>()
@@ -194,7 +250,7 @@ function methodProblem(
     const { failed, passedOn, calls, own } = summarize([trial])
     if (!isAvoided || culprits.has(trial.node)) continue
     if (failed - passedOn === calls) culprits.set(trial.node, 'calls fail')
-    else if (own !== undefined && own.meanMs >= outlierMs)
+    else if (isTimed && own !== undefined && own.meanMs >= outlierMs)
       culprits.set(trial.node, `own work takes ${formatMs(own.meanMs)}`)
   }
   const nodes = [...culprits.keys()].sort()
@@ -204,45 +260,55 @@ function methodProblem(
 }
 
 function symptomOf(vertex: Vertex, nodes: Nodes): Judgement | undefined {
-  const served = new Map(byMethod(vertex.served))
-  if (isBehind(vertex)) return cause(`${pluralize(vertex.backlog, 'event')} waiting`)
-  for (const [method, { refused, failed, calls }] of served) {
+  for (const [method, { refused, failed, calls, code }] of byMethod(vertex.served)) {
     // A busy member refuses events as a matter of course, and the publisher holds them.
-    if (vertex.kind === 'service' && isSignificant(refused, calls))
-      return cause(`refuses ${percentOf(refused, calls)} of calls`, [method])
-    if (isSignificant(failed, calls)) return cause(`${percentOf(failed, calls)} fail`, [method])
+    if (vertex.kind === 'service' && code !== 'DRAINING' && isSignificant(refused, calls))
+      return failure(`refuses ${percentOf(refused, calls)} of calls`, [method])
+    if (isSignificant(failed, calls)) return failure(`${percentOf(failed, calls)} fail`, [method])
   }
+  if (isBehind(vertex)) return cause(`${pluralize(vertex.backlog, 'event')} waiting`)
   const isLagging = ({ node }: Measured): boolean => meanLagMs(nodes.get(node)) >= LAGGING_MS
-  const lagging = vertex.outgoing.flatMap(({ measured }) => measured.filter(isLagging))
+  const lagging = measuredOn(vertex.outgoing).filter(isLagging)
   if (slowMsOf(summarize(lagging).latency) !== undefined)
     return cause('its event loop is overloaded', [], [...new Set(lagging.map(({ node }) => node))])
-  if (vertex.kind !== 'service') return undefined
+  const received = measuredOn(vertex.incoming).filter((each) => !isLagging(each))
+  return vertex.kind === 'service' ? callersSymptom(vertex, received, nodes) : undefined
+}
+
+function callersSymptom(vertex: Vertex, received: readonly Measured[], nodes: Nodes): Judgement | undefined {
+  const served = new Map(byMethod(vertex.served))
   const isMeasured = runningNodes(vertex).every((node) => nodes.get(node)?.traffic !== undefined)
-  const received = vertex.incoming.flatMap(({ measured }) => measured.filter((each) => !isLagging(each)))
-  for (const [method, seen] of byMethod(received)) {
-    const reason = callersProblem(seen, served.get(method))
-    if (reason !== undefined)
-      return cause(isMeasured ? reason : `${reason}; not all instances report details`, [method])
+  for (const [method, seen] of byMethod(received.filter(({ row }) => hasEnded(row)))) {
+    const found = callersProblem(seen, served.get(method))
+    const caveat = isMeasured ? '' : '; not all instances report details'
+    if (found !== undefined) return { ...found, reason: found.reason + caveat, methods: [method] }
+  }
+  for (const [method, { latency }] of byMethod(received.filter(({ row }) => !hasEnded(row)))) {
+    const isRunning = vertex.served.some(({ row }) => row.method === method && !hasEnded(row))
+    const mayHaveArrived = !isMeasured || isRunning || slowMsOf(served.get(method)?.latency) !== undefined
+    if (!mayHaveArrived && (latency?.tailMs ?? 0) >= UNANSWERED_MS)
+      return failure('calls to it get no answer', [method])
   }
   return undefined
 }
 
 /** Describes what callers see and the handlers do not: calls that queue, or that never reach a handler. */
-function callersProblem(seen: Summary, served: Summary | undefined): string | undefined {
+function callersProblem(seen: Summary, served: Summary | undefined): Judgement | undefined {
   const unanswered = 1 - (served?.perSecond ?? 0) / seen.perSecond
-  if (isSignificant(seen.failed, seen.calls) && unanswered >= UNANSWERED_SHARE)
-    return `${percentOf(seen.failed, seen.calls)} of calls to it fail`
+  const isAnswer = served !== undefined && (seen.code === 'REMOTE' || seen.code === 'INVALID_ARGUMENT')
+  if (isSignificant(seen.failed, seen.calls) && unanswered >= UNANSWERED_SHARE && !isAnswer)
+    return failure(`${percentOf(seen.failed, seen.calls)} of calls to it fail`)
   // Callers time a long poll, and its handler does not.
   if (served !== undefined && served.latency === undefined) return undefined
   const slowMs = slowMsOf(seen.latency)
   if (slowMs === undefined || (seen.latency?.meanMs ?? 0) < 2 * (served?.latency?.meanMs ?? 0)) return undefined
-  return served === undefined ? `calls take ${formatMs(slowMs)}` : `calls queue and take ${formatMs(slowMs)}`
+  return cause(`calls ${served === undefined ? 'take' : 'queue and take'} ${formatMs(slowMs)}`)
 }
 
 /** Whether a service refuses calls, or its callers wait noticeably longer than its handlers take. */
 function isSaturated({ kind, served, incoming }: Vertex): boolean {
   if (kind !== 'service') return false
-  const seen = new Map(byMethod(incoming.flatMap(({ measured }) => measured)))
+  const seen = new Map(byMethod(measuredOn(incoming).filter(({ row }) => hasEnded(row))))
   return byMethod(served).some(([method, { refused, calls, latency }]) => {
     const seenMs = slowMsOf(seen.get(method)?.latency) === undefined ? 0 : (seen.get(method)?.latency?.meanMs ?? 0)
     return isSignificant(refused, calls) || (latency !== undefined && seenMs > SATURATED_FACTOR * latency.meanMs)
@@ -267,14 +333,22 @@ function runningNodes({ instances }: Vertex): string[] {
   return [...instances].flatMap(([node, { status }]) => (status === 'running' ? node : []))
 }
 
+function measuredOn(edges: readonly Edge[]): Measured[] {
+  return edges.flatMap(({ measured }) => measured)
+}
+
 function byMethod(measured: readonly Measured[]): (readonly [string, Summary])[] {
   return groupBy(measured, ({ row }) => row.method)
     .map((rows) => [rows[0].row.method, summarize(rows)] as const)
-    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .sort(([, a], [, b]) => b.failed + b.refused - a.failed - a.refused)
 }
 
 function cause(reason: string, methods: readonly string[] = [], nodes: readonly string[] = []): Judgement {
   return { verdict: 'cause', reason, methods, nodes }
+}
+
+function failure(...details: Parameters<typeof cause>): Judgement {
+  return { ...cause(...details), isFailing: true }
 }
 
 function listOf(names: readonly string[]): string {

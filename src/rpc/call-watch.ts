@@ -15,6 +15,8 @@ import type { InstrumentedServices } from './serving/instrumented-services.js'
 
 /** A call of a method without load shedding that takes longer than this is taken for a long poll. */
 const LONG_POLL_MS = 1_000
+/** From this age on, a call is reported while it is still running. */
+const RUNNING_MS = 1_000
 
 /** The owner of a handler. Only an event handler has a `group`, which is empty if its subscription has none. */
 export interface HandlerOwner {
@@ -22,21 +24,24 @@ export interface HandlerOwner {
   readonly group: string | undefined
 }
 
-/** An incoming call or a run of an event handler that has ended. */
+/** An incoming call or a run of an event handler. */
 export interface HandledCall extends HandlerOwner {
   readonly method: string
-  readonly outcome: 'answered' | 'failed' | 'passed-on' | 'refused'
+  readonly outcome: 'answered' | 'failed' | 'passed-on' | 'refused' | 'running'
+  readonly code?: string | undefined
   /** Undefined for streams, long polls and refused calls, and for calls that started before the watch. */
   readonly ms: number | undefined
   readonly ownMs: number
 }
 
-/** An outgoing operation that has ended. */
+/** An outgoing operation that has ended, unless `isRunning` is set. */
 export interface EndedWork {
   /** Undefined outside handlers. */
   readonly from: HandlerOwner | undefined
   readonly ms: number
   readonly isFailed: boolean
+  readonly code?: string | undefined
+  readonly isRunning?: boolean
 }
 
 export interface WatchListener {
@@ -49,6 +54,9 @@ export class CallWatch implements CallWatcher {
   readonly #now: () => number
   readonly #outgoing: CallInstrumentation
   readonly #incoming: InstrumentedServices
+  /** The calls that have started during the watch and have not ended. */
+  readonly #handlers = new Map<IncomingCall, number>()
+  readonly #calls = new Map<Call, { readonly from: HandlerOwner | undefined; readonly startedAt: number }>()
   #listener: WatchListener | undefined
 
   constructor(now: () => number, outgoing: CallInstrumentation, incoming: InstrumentedServices) {
@@ -61,13 +69,34 @@ export class CallWatch implements CallWatcher {
   listen(listener: WatchListener): () => void {
     this.#listener = listener
     this.#outgoing.watcher = this
-    this.#incoming.onStart = startWaits
+    this.#incoming.onStart = (call) => {
+      call.waits = new CallWaits()
+      this.#handlers.set(call, this.#now())
+    }
     const stopServed = this.#incoming.listen((ms, call, error) => this.#handled(ms, call as IncomingCall, error))
     return () => {
       this.#listener = undefined
       this.#outgoing.watcher = undefined
       this.#incoming.onStart = undefined
+      this.#handlers.clear()
       stopServed()
+    }
+  }
+
+  /** Reports the calls that are still running, with their duration so far. */
+  reportRunning(listener: WatchListener): void {
+    const now = this.#now()
+    for (const [call, startedAt] of this.#handlers) {
+      const { service, group, method, waits, state, output } = call
+      const ms = now - startedAt
+      if (ms <= RUNNING_MS || output !== undefined) continue
+      const isTimed = state === 'running' && !isOpenEnded(call, ms)
+      const ownMs = Math.max(0, ms - (waits?.totalMs(now, true) ?? 0))
+      listener.handled({ service, group, method, outcome: 'running', ms: isTimed ? ms : undefined, ownMs })
+    }
+    for (const [call, { from, startedAt }] of this.#calls) {
+      const ms = now - startedAt
+      if (ms > RUNNING_MS) listener.called(call, { from, ms, isFailed: false, isRunning: true }, false)
     }
   }
 
@@ -86,7 +115,7 @@ export class CallWatch implements CallWatcher {
       const isFailed = isFailure(error, declaredErrors)
       waits?.end(wait, now)
       if (isFailed && !isCallersMistake(error)) waits?.recordFailure(error, now)
-      return { from, ms: now - wait.startedAt, isFailed }
+      return { from, ms: now - wait.startedAt, isFailed, code: isRpcError(error) ? error.code : undefined }
     }
   }
 
@@ -95,7 +124,9 @@ export class CallWatch implements CallWatcher {
     if (call.service === EVENTS_SERVICE) return undefined
     // A handler may do its own work between the items of a stream, so only the reads count as waiting.
     const end = this.begin(call.stream !== true)
+    if (call.stream !== true) this.#calls.set(call, { from: activeCall(), startedAt: this.#now() })
     return (given, value) => {
+      this.#calls.delete(call)
       const error = call.all === true && given === undefined ? firstFailure(call, value) : given
       const hasRun = error === undefined ? !call.cast && call.all !== true : isRpcError(error, 'REMOTE')
       const work = end(error, call.listed)
@@ -119,28 +150,29 @@ export class CallWatch implements CallWatcher {
   }
 
   #handled(ms: number, call: IncomingCall, error: RpcError | undefined): void {
+    this.#handlers.delete(call)
     // The names in a call to an unknown service or method are arbitrary, so such a call belongs to no handler.
     if (error?.code === 'NOT_PROVIDED' || error?.code === 'NO_METHOD') return
     const { service, group, method, waits } = call
     const waitedMs = Math.min(ms, waits?.totalMs(this.#now(), error !== undefined || call.isCancelled()) ?? 0)
+    const code = call.isCancelled() && call.remaining() < 1 ? 'DEADLINE_EXCEEDED' : error?.code
     const outcome = outcomeOf(call, error, waitedMs > ms / 2)
+    const ownMs = ms - waitedMs
     const isTimed = waits !== undefined && outcome !== 'refused' && !isOpenEnded(call, ms)
-    this.#listener?.handled({ service, group, method, outcome, ms: isTimed ? ms : undefined, ownMs: ms - waitedMs })
+    this.#listener?.handled({ service, group, method, outcome, code, ms: isTimed ? ms : undefined, ownMs })
   }
-}
-
-function startWaits(call: IncomingCall): void {
-  call.waits = new CallWaits()
 }
 
 function outcomeOf(call: IncomingCall, error: RpcError | undefined, hasMostlyWaited: boolean): HandledCall['outcome'] {
   if (isCallersMistake(error)) return 'answered'
   if (error?.executed === 'no') return 'refused'
   const hasTimedOut = error?.code === 'DEADLINE_EXCEEDED' || (call.isCancelled() && call.remaining() < 1)
+  // What a handler waited for before the watch is unknown, so its failure is not attributed to it.
+  const failed = call.waits === undefined ? 'passed-on' : 'failed'
   // A handler that has used up the time itself is at fault, even though its last call timed out too.
-  if (hasTimedOut) return hasMostlyWaited ? 'passed-on' : 'failed'
+  if (hasTimedOut) return hasMostlyWaited ? 'passed-on' : failed
   if (error === undefined || call.isCancelled() || call.listedError !== undefined) return 'answered'
-  return call.waits?.hasPassedOnError === true ? 'passed-on' : 'failed'
+  return call.waits?.hasPassedOnError === true ? 'passed-on' : failed
 }
 
 /** Whether the duration of a call says nothing about its handler's speed, because it has a stream or is a long poll. */

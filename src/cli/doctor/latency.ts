@@ -3,6 +3,7 @@
  * reports only notes, because a method may be slow by design.
  */
 import { isBuiltIn } from '../../node/services/built-in.js'
+import { measuredOf } from '../service-graph.js'
 import { type Measured, slowMsOf, summarize } from '../traffic-summary.js'
 import { type Finding, groupBy, type Problem, quoteNames, toFindings } from './finding.js'
 import { isCallFailure, type Probe, type Snapshot } from './snapshot.js'
@@ -13,19 +14,18 @@ export function mayBeSlow(stats: Probe['stats']): boolean {
 }
 
 export function latencyFindings({ answered }: Snapshot): Finding[] {
-  const served = answered.flatMap(({ own, traffic }): Measured[] =>
-    own === undefined || traffic === undefined
-      ? []
-      : traffic.rows
-          .filter(({ from, to }) => from === undefined && to.kind === 'service' && !isBuiltIn(to.name))
-          .map((row) => ({ row, node: own.name, windowMs: traffic.forMs })),
-  )
-  const slow = served.filter((each) => slowMsOf(summarize([each]).own) !== undefined)
-  const problems = groupBy(slow, ({ row }) => `${row.to.name}.${row.method}`).map((measured): Problem => {
-    const { to, method } = measured[0].row
-    const ms = Math.round(slowMsOf(summarize(measured).own) ?? 0)
-    const where = quoteNames(measured.map(({ node }) => node))
-    const text = `'${to.name}.${method}' takes ${ms} ms on ${where}, not counting its shoal calls: check its handler and what that handler waits for`
+  const served = answered
+    .flatMap(({ own, traffic }) => (own && traffic ? measuredOf({ name: own.name, traffic: [traffic] }) : []))
+    .filter(({ row: { from, to } }) => from === undefined && to.kind === 'service' && !isBuiltIn(to.name))
+    .sort((a, b) => b.row.own.sumMs - a.row.own.sumMs)
+  const nameOf = ({ row }: Measured): string => `${row.to.name}.${row.method}`
+  const byInstance = groupBy(served, (each) => `${each.node}\0${nameOf(each)}`)
+  const slow = byInstance.filter((measured) => slowMsOf(summarize(measured).own) !== undefined).flat()
+  const problems = groupBy(slow, nameOf).map((measured): Problem => {
+    const { own } = summarize(measured)
+    const ms = `${own?.isLowerBound ? 'at least ' : ''}${Math.round(slowMsOf(own) ?? 0)}`
+    const where = quoteNames([...new Set(measured.map(({ node }) => node))])
+    const text = `'${nameOf(measured[0])}' takes ${ms} ms on ${where}, not counting its shoal calls: check its handler and what that handler waits for`
     return { text, remark: true }
   })
   return toFindings('latency', problems, undefined)

@@ -7,7 +7,7 @@ import { EVENTS_SERVICE, type Events } from '../../events/index.js'
 import type { HandlerOwner, Rpc } from '../../rpc/index.js'
 import { isBuiltIn } from '../services/built-in.js'
 import type { Party, Traffic } from './traffic.js'
-import { type EdgeSample, TrafficTable } from './traffic-table.js'
+import { TrafficTable } from './traffic-table.js'
 
 /** Each reader costs memory, and CPU time for every call. Further readers get the stats without the traffic. */
 const READERS_MAX = 16
@@ -38,7 +38,7 @@ export class TrafficMeter {
   /** Returns undefined if there are too many readers. */
   tryOpen(): TrafficReader | undefined {
     if (this.#tables.length >= READERS_MAX) return undefined
-    const { clock, events } = this.#sources
+    const { clock, events, rpc } = this.#sources
     const table = new TrafficTable()
     let since = clock.monotonicMs()
     this.#tables = [...this.#tables, table]
@@ -47,6 +47,7 @@ export class TrafficMeter {
       take: () => {
         const forMs = clock.monotonicMs() - since
         since += forMs
+        rpc.watch.reportRunning(this.#listenerFor(() => [table]))
         return { forMs, ...table.take(), groups: events.groups() }
       },
       close: () => {
@@ -59,24 +60,13 @@ export class TrafficMeter {
   }
 
   #start(): () => void {
-    const { rpc, events, registry } = this.#sources
-    const stopCalls = rpc.watch.listen({
-      handled: (call) => {
-        if (call.group === undefined && isBuiltIn(call.service)) return
-        const by = partyOf(call)
-        for (const table of this.#tables) table.addServed(by, call)
-      },
-      called: ({ service, method, stream, input }, { from, ms, isFailed }, hasRun) => {
-        if (isBuiltIn(service)) return
-        const isKnown = hasRun || registry.hasMethod(service, method)
-        const to: Party = { kind: 'service', name: service }
-        const isTimed = stream !== true && input === undefined
-        this.#addEdge({ from: partyOf(from), to, method, isFailed, ms: isTimed ? ms : undefined, isKnown })
-      },
-    })
+    const { rpc, events } = this.#sources
+    const stopCalls = rpc.watch.listen(this.#listenerFor(() => this.#tables))
     const stopEvents = events.listen({
-      published: (method, group, { from, ms, isFailed }) =>
-        this.#addEdge({ from: partyOf(from), to: subscriberOf(group), method, isFailed, ms, isKnown: true }),
+      published: (method, group, { from, ms, isFailed }) => {
+        for (const table of this.#tables)
+          table.addEdge({ from: partyOf(from), to: subscriberOf(group), method, isFailed, ms, isKnown: true })
+      },
       refused: (method, group) => {
         for (const table of this.#tables)
           table.addServed(subscriberOf(group), { method, outcome: 'refused', ms: undefined, ownMs: 0 })
@@ -88,8 +78,20 @@ export class TrafficMeter {
     }
   }
 
-  #addEdge(sample: EdgeSample): void {
-    for (const table of this.#tables) table.addEdge(sample)
+  #listenerFor(tables: () => readonly TrafficTable[]): Parameters<Rpc['watch']['listen']>[0] {
+    return {
+      handled: (call) => {
+        if (call.group === undefined && isBuiltIn(call.service)) return
+        for (const table of tables()) table.addServed(partyOf(call), call)
+      },
+      called: ({ service, method, stream, input }, work, hasRun) => {
+        if (isBuiltIn(service)) return
+        const isKnown = hasRun || this.#sources.registry.hasMethod(service, method)
+        const to: Party = { kind: 'service', name: service }
+        const ms = stream !== true && input === undefined ? work.ms : undefined
+        for (const table of tables()) table.addEdge({ ...work, from: partyOf(work.from), to, method, ms, isKnown })
+      },
+    }
   }
 }
 

@@ -3,7 +3,7 @@
  * table also keeps arbitrary names from crowding out the services that exist.
  */
 import { OTHER } from '../../metrics/call-series.js'
-import type { HandledCall } from '../../rpc/index.js'
+import type { EndedWork, HandledCall } from '../../rpc/index.js'
 import { Percentiles } from './percentiles.js'
 import { type Durations, type Party, TRAFFIC_ROWS_MAX, type Traffic } from './traffic.js'
 
@@ -13,11 +13,10 @@ const NAMED_ROWS_MAX = 150
 const UNKNOWN_ROWS_MAX = 50
 
 /** One call, or one event for one group. */
-export interface EdgeSample {
+interface EdgeSample extends Omit<EndedWork, 'from' | 'ms'> {
   readonly from: Party
   readonly to: Party
   readonly method: string
-  readonly isFailed: boolean
   readonly ms: number | undefined
   /** Whether the method or the group is known to exist. */
   readonly isKnown: boolean
@@ -42,6 +41,7 @@ class ServedRow {
   failed = 0
   passedOn = 0
   refused = 0
+  code: string | undefined
   readonly latency = new DurationSum()
   readonly own = new DurationSum()
   readonly by: Party
@@ -56,6 +56,7 @@ class ServedRow {
 class EdgeRow {
   count = 0
   failed = 0
+  code: string | undefined
   readonly latency = new DurationSum()
   readonly from: Party
   readonly to: Party
@@ -74,14 +75,15 @@ export class TrafficTable {
   #unknownRows = 0
   #omitted = 0
 
-  addServed(by: Party, call: Pick<HandledCall, 'method' | 'outcome' | 'ms' | 'ownMs'>): void {
+  addServed(by: Party, call: Omit<HandledCall, 'service' | 'group'>): void {
     const { method, outcome, ms, ownMs } = call
-    const prefix = keyOf(by)
+    const prefix = (outcome === 'running' ? 'running' : '') + keyOf(by)
     const row =
       this.#served.get(prefix + method) ?? this.#addRow(this.#served, prefix, method, (name) => new ServedRow(by, name))
     if (row === undefined) return
     if (outcome === 'refused') row.refused++
-    else row.count++
+    else if (outcome !== 'running') row.count++
+    if (outcome !== 'answered') row.code = call.code
     if (outcome === 'failed' || outcome === 'passed-on') row.failed++
     if (outcome === 'passed-on') row.passedOn++
     if (ms === undefined) return
@@ -90,10 +92,11 @@ export class TrafficTable {
   }
 
   addEdge(sample: EdgeSample): void {
-    const prefix = keyOf(sample.from) + keyOf(sample.to)
+    const prefix = (sample.isRunning ? 'running' : '') + keyOf(sample.from) + keyOf(sample.to)
     const row = this.#edges.get(prefix + sample.method) ?? this.#addEdgeRow(prefix, sample)
     if (row === undefined) return
-    row.count++
+    if (!sample.isRunning) row.count++
+    if (sample.isFailed) row.code = sample.code
     if (sample.isFailed) row.failed++
     if (sample.ms !== undefined) row.latency.add(sample.ms)
   }

@@ -2,6 +2,8 @@
  * The traffic of one node by service, method and consumer group. A reader of the stats stream asks for it with
  * `figures(intervalMs, { traffic: true })`, and finds it in the field `traffic` of each item. Released versions ignore
  * the request. The field names are part of the wire protocol.
+ *
+ * Calls that are still running after a second have separate rows, with counts of 0 and the durations so far.
  */
 import type { GroupBacklog } from '../../events/index.js'
 import type { DurationBuckets } from './percentiles.js'
@@ -40,9 +42,11 @@ export interface ServedTraffic {
   readonly count: number
   /** Calls that failed or timed out. Cancellations and errors that the contract declares do not count. */
   readonly failed: number
-  /** How many of `failed` are due to a downstream call that failed or took most of the time. */
+  /** How many of `failed` are due to a downstream call that failed or took most of the time, or began unwatched. */
   readonly passedOn: number
   readonly refused: number
+  /** The error code of the latest call that failed or was refused. */
+  readonly code?: string | undefined
   /** Streams, long polls and refused calls are not timed. */
   readonly latency: Durations
   /** The part of `latency` in which the handler was not waiting for a shoal call or for `publish`. */
@@ -60,6 +64,7 @@ export interface EdgeTraffic {
   readonly count: number
   /** Includes calls that were refused, timed out or found no instance, and events that the group did not accept. */
   readonly failed: number
+  readonly code?: string | undefined
   /** For events, the duration of `publish`. Streams are not timed. */
   readonly latency: Durations
 }

@@ -55,11 +55,12 @@ export class CallWaits {
     this.#lastFailure = undefined
   }
 
-  /** Returns the total time of waiting. A handler that was interrupted also waited for the calls still in flight. */
-  totalMs(now: number, wasInterrupted: boolean): number {
-    const oldest = wasInterrupted ? this.#pending?.values().next().value : undefined
-    if (oldest !== undefined) this.#cover(oldest.startedAt, now)
-    return endOf(this.#periods.at(-1))
+  /** Returns the total time of waiting. A running or interrupted handler also waits for the calls in flight. */
+  totalMs(now: number, isUnfinished: boolean): number {
+    const oldest = isUnfinished ? this.#pending?.values().next().value : undefined
+    const since = oldest?.startedAt ?? now
+    const last = this.#periods.findLast(({ from }) => from < since)
+    return endOf(last) + now - Math.max(since, last?.to ?? since)
   }
 
   /** Adds a period that ends now, and merges it with the periods that it overlaps. */

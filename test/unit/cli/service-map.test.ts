@@ -115,19 +115,58 @@ describe('the service map', () => {
   })
 
   it('excuses failures that a slow service causes by using up the deadline, but not an outage', () => {
-    const verdictWith = (failed: number): string | undefined => {
+    const verdictWith = (failed: number, code = 'DEADLINE_EXCEEDED'): string | undefined => {
       const edges = [
-        edge(PROCESS, service('slow'), 3_000, { failed: 5 }),
-        edge(PROCESS, service('next'), 2, { failed }),
+        edge(PROCESS, service('slow'), 3_000, { failed: 5, code }),
+        edge(PROCESS, service('next'), 2, { failed, code }),
       ]
       const slow = reporting('slow', { served: [served(service('slow'), 3_000)] })
       const next = reporting('next', { served: [served(service('next'), 2, 2, { failed })] })
       return verdictsOf(mapOf([reporting('web', { edges }), slow, next], 'slow', 'next'))[1]
     }
-    expect([5, 20].map(verdictWith)).toEqual([
+    expect([verdictWith(5), verdictWith(20), verdictWith(5, 'REMOTE')]).toEqual([
       'next waiting slow uses up the deadline of its calls',
       'next cause 100% fail',
+      'next cause 25% fail',
     ])
+  })
+
+  it.each([
+    [{ failed: 20, code: 'REMOTE' }, '100% fail'],
+    [{ refused: 20, code: 'UNAVAILABLE' }, 'refuses 50% of calls (UNAVAILABLE)'],
+  ])('lists a service with %o before its slow method and its slow callee', (problem, reason) => {
+    const shop = reporting('shop', {
+      served: [served(service('shop'), 1_200, 600), served(service('shop'), 1, 1, { method: 'pay', ...problem })],
+      edges: [edge(service('shop'), service('pdf'), 600)],
+    })
+    const map = mapOf(
+      [shop, reporting('pdf', { served: [served(service('pdf'), 600, 600, { count: 900 })] })],
+      'shop',
+      'pdf',
+    )
+    expect(renderMapTable(map, 'service', 200, 9).slice(1)).toEqual([
+      { text: expect.stringContaining(reason), style: 'red' },
+      { text: expect.stringMatching(/^pdf /), style: 'yellow' },
+    ])
+  })
+
+  it.each([
+    [8, 'cart healthy'],
+    [20, 'cart cause 100% of calls from web fail (INVALID_ARGUMENT)'],
+  ])('judges %i invalid calls out of 20 as "%s"', (failed, verdict) => {
+    const web = reporting('web', { edges: [edge(PROCESS, service('cart'), 2, { failed, code: 'INVALID_ARGUMENT' })] })
+    expect(verdictsOf(mapOf([web, reporting('cart', { served: [served(service('cart'), 1)] })], 'cart'))[1]).toBe(
+      verdict,
+    )
+  })
+
+  it.each([
+    ['cart cause own work takes at least 2500 ms', [served(service('cart'), 2_500, 2_500, { count: 0 })]],
+    ['cart healthy', [served(service('cart'), 0, 0, { count: 0, latency: durations(0, 0), own: durations(0, 0) })]],
+    ['cart cause calls to it get no answer', []],
+  ])('concludes "%s" from calls that are still running', (verdict, rows) => {
+    const web = reporting('web', { edges: [edge(PROCESS, service('cart'), 2_500, { count: 0 })] })
+    expect(verdictsOf(mapOf([web, reporting('cart', { served: rows })], 'cart'))[1]).toBe(verdict)
   })
 
   it('blames a caller with an overloaded event loop instead of its callees', () => {

@@ -105,6 +105,15 @@ describe('the own time of a handler', () => {
     expect(latency.sumMs).toBeGreaterThan(290)
   })
 
+  it('is reported while the handler is still running', async () => {
+    await net.run(web.provide('front', { get: () => net.sleep(200).then(() => sleep(8_000)) }))
+    const { traffic } = await statsOf(web, () => cli.callCb('front', 'get', []), 3_000)
+    expect(traffic).toMatchObject({
+      served: [{ count: 0, own: { sumMs: expect.closeTo(200, -1) }, latency: { sumMs: expect.closeTo(2_900, -2) } }],
+      edges: [{ from: { name: 'front' }, count: 0, latency: { sumMs: expect.closeTo(2_700, -2) } }],
+    })
+  })
+
   it('is measured for each service of a chain of local calls', async () => {
     await net.run(web.provide('inner', { get: () => net.sleep(50).then(() => sleep(700)) }))
     await net.run(web.provide('outer', { get: () => web.callCb('inner', 'get', []).then(() => net.sleep(20)) }))

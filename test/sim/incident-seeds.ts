@@ -1,0 +1,25 @@
+/** Prints how often the service map and `doctor` name the injected fault first: `npm run sim:incidents -- 1 300`. */
+import { combined, type Incident, isRight, simulateIncident } from './incident-scenario.js'
+
+Error.stackTraceLimit = 0 // stack traces would only slow the simulation down
+const [from = 1, to = from] = process.argv.slice(2).map(Number)
+const runs: Incident[] = []
+for (let seed = from; seed <= to; seed++) {
+  const run = await simulateIncident(seed)
+  runs.push(run)
+  for (const tool of ['map', 'doctor'] as const)
+    if (from === to || !isRight(run, run[tool]))
+      console.log(`seed ${seed}, ${run.fault} (${run.culprit ?? 'healthy'}), ${tool}: ${run[tool]?.text ?? 'no cause'}`)
+}
+
+const scoreOf = (some: readonly Incident[]) => ({
+  runs: some.length,
+  map: some.filter((run) => isRight(run, run.map)).length,
+  doctor: some.filter((run) => isRight(run, run.doctor)).length,
+  either: some.filter((run) => isRight(run, run.map) || isRight(run, run.doctor)).length,
+  combined: some.filter((run) => isRight(run, combined(run))).length,
+})
+const scoreFor = (fault: string) => scoreOf(runs.filter((run) => run.fault === fault))
+const [incidents, healthy] = [scoreOf(runs.filter(({ fault }) => fault !== 'none')), scoreFor('none')]
+console.table({ ...Object.fromEntries(runs.map(({ fault }) => [fault, scoreFor(fault)])), incidents })
+process.exitCode = incidents.combined >= 0.95 * incidents.runs && healthy.combined >= 0.98 * healthy.runs ? 0 : 1
