@@ -58,7 +58,7 @@ function restartProblems({ reports, members }: Snapshot, lost: readonly Instance
     const ago = `${formatSpan(latest.agoMs)} ago`
     const text = `crash loop: '${roleOf(latest)}' died ${loop.length} times in ${formatSpan(RECENT_MS)}, most recently ${ago}. Read the log of '${latest.node}', and check for an out-of-memory kill`
     if (loop.length >= LOOP_CRASHES) return { text }
-    return dead.has(latest.node) ? [] : { text: `'${latest.node}' restarted ${ago}`, remark: true }
+    return dead.has(latest.node) ? [] : { text: `'${latest.node}' died or restarted ${ago}`, remark: true }
   })
 }
 

@@ -70,7 +70,8 @@ export class DeathLog {
   readonly handleMember = ({ type, member }: MemberEvent): void => {
     const { name: node, state, tags, udpReachable } = member
     const bootId = tags[TAG_BOOT_ID] ?? ''
-    this.#trackProcess(node, state === 'dead' ? '' : bootId)
+    // A process that restarts at another address declares its predecessor left, which must not erase the crash.
+    if (state !== 'left') this.#trackProcess(node, state === 'dead' ? '' : bootId)
     if (type === 'reap' || state === 'dead' || state === 'left') this.#bootIds.delete(node)
     // If the same process comes back, it did not die. A restart under the same name keeps the death on record.
     if (type === 'reap' || (state !== 'dead' && this.#deaths.get(node)?.bootId === bootId)) this.#deaths.delete(node)
