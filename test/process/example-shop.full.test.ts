@@ -103,6 +103,15 @@ describe.skipIf(shopMissing)('the running example', () => {
     return { route, body, text, traceId, mailLine }
   }
 
+  it('serves health and metrics from every process', async () => {
+    const urls = (): string[] => shop.output().match(/(?<=metrics are at )http:[^"]+/g) ?? []
+    await eventually('all addresses are logged', () => urls().length === read('Procfile').match(/main\.js/g)?.length)
+    for (const url of urls()) {
+      await eventually(`${url} is ready`, async () => (await fetch(`${url}/ready`)).ok)
+      expect(await (await fetch(`${url}/metrics`)).text()).toContain('shoal_members{')
+    }
+  })
+
   it('serves the page of shoal ui at the printed address', async () => {
     expect(await (await fetch(shop.uiUrl)).text()).toMatch(/<!doctype html>/i)
   })

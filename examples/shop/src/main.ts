@@ -55,10 +55,12 @@ const server = role === 'web' ? createServer() : undefined
 const { log, tracer, flush } = startTelemetry(role)
 const node = await createNode({
   versions: 'compatible', // no call reaches a provider with an older minor version
+  health: { bind: '127.0.0.1:9464-9563', metrics: true }, // each process takes the first free port
   tracer,
   logger: log.child({}, { level: 'warn' }),
   tags: server ? { url } : {}, // the load generator finds the shop by this tag
 })
 closeOnSignal(node, { server, afterClose: flush })
 await allowKilling(node)
+log.info(`/live, /ready and /metrics are at http://${node.healthAddress}`)
 await start()
