@@ -1,12 +1,12 @@
 /**
  * Creates OpenTelemetry spans for calls and events, following the semantic conventions. A call has one client span that
  * covers all attempts, and a server span on each node that serves or refuses it. An event has one producer span, and a
- * consumer span for each handler.
+ * consumer span for each handler. Calls to shoal's own services have no spans.
  */
 
-import { isRpcError } from '../base/errors.js'
+import { declaredCode, isRpcError } from '../base/errors.js'
 import { messageOf } from '../base/names.js'
-import { EVENTS_SERVICE, type PublishInSpan } from '../events/index.js'
+import type { PublishInSpan } from '../events/index.js'
 import { type CallSpans, currentCall, type IncomingCall, mergeHeaders, tryAddHeader } from '../rpc/index.js'
 import { hasRun, messagingAttributes, OTHER, SYSTEM } from './call-series.js'
 import {
@@ -57,29 +57,32 @@ const KINDS = { server: 1, client: 2, producer: 3, consumer: 4 } as const
 const ERROR = 2
 
 /** Creates the tracing hooks of a node. `hasMethod` returns whether a service is known to have a method. */
-export function tracerSpans(tracer: TracerLike, hasMethod: (service: string, method: string) => boolean): NodeSpans {
+export function tracerSpans(
+  tracer: TracerLike,
+  hasMethod: (service: string, method: string) => boolean,
+  isBuiltIn: (service: string) => boolean,
+): NodeSpans {
   const isKnown = ({ service, method }: MethodName): boolean => hasMethod(service, method)
   return {
     called: (trace) => {
-      // Calls that deliver events get no span, because the event's producer span is already in the headers.
-      if (trace.service === EVENTS_SERVICE) return () => {}
+      if (isBuiltIn(trace.service)) return () => {}
       const context = contextOfCaller(trace.headers)
       const call = new CallSpan(trace, isKnown(trace))
       const span = tracer.startSpan(call.name, { kind: KINDS.client, attributes: call.attributes }, context)
       injectContext(trace, context, span)
       return (error) => {
         span.setAttributes({ 'shoal.nodes': [...trace.nodes] })
-        call.end(span, error)
+        call.end(span, error, declaredCode(error, trace.listed))
       }
     },
     served: (served, serve) => {
       const context = extractContext(served.headers)
       if (served.eventHandler !== undefined) return inConsumerSpan(tracer, served, context, serve)
-      if (served.service === EVENTS_SERVICE) return serve(() => {})
+      if (isBuiltIn(served.service)) return serve(() => {})
       const call = new CallSpan(served, isKnown(served))
       const attributes = { ...call.attributes, 'shoal.caller': served.caller.node }
       return tracer.startActiveSpan(call.name, { kind: KINDS.server, attributes }, context, (span) =>
-        serve((error) => call.end(span, error)),
+        serve((error) => call.end(span, error, served.listedError)),
       )
     },
     published: async (event, own, send) => {
@@ -131,13 +134,16 @@ class CallSpan {
     return { 'rpc.system.name': SYSTEM, 'rpc.method': this.#isKnown ? this.#method : OTHER }
   }
 
-  end(span: SpanLike, error: unknown): void {
+  /** `listed` is the code of a typed error, which is a normal answer and does not mark the span as failed. */
+  end(span: SpanLike, error: unknown, listed: string | undefined): void {
     if (!this.#isKnown && !this.#isOneWay && hasRun(error)) {
       span.updateName?.(this.#method)
       span.setAttributes({ 'rpc.method': this.#method })
     } else if (!this.#isKnown) span.setAttributes({ 'rpc.method_original': this.#method })
     span.setAttributes({ 'rpc.status_code': error === undefined ? 'OK' : codeOf(error) })
-    end(span, error)
+    const isTyped = listed !== undefined && codeOf(error) === 'REMOTE'
+    if (isTyped) span.setAttributes({ 'shoal.listed_error': listed })
+    end(span, isTyped ? undefined : error)
   }
 }
 
@@ -160,12 +166,13 @@ class EventHeaders {
  */
 function inConsumerSpan<Result>(
   tracer: TracerLike,
-  { method: pattern, args }: IncomingCall,
+  { method: pattern, args, group }: IncomingCall,
   context: ContextLike,
   serve: (end: (error: unknown) => void) => Result,
 ): Result {
   const destination = { 'messaging.destination.name': String(args[1]), 'messaging.destination.template': pattern }
-  const attributes = { ...messagingAttributes('process', 'process'), ...destination }
+  const attributes: SpanAttributes = { ...messagingAttributes('process', 'process'), ...destination }
+  if (group) attributes['messaging.consumer.group.name'] = group
   const producer = spanOf(context)
   const links = producer === undefined ? [] : [{ context: producer }]
   return tracer.startActiveSpan(`process ${pattern}`, { kind: KINDS.consumer, attributes, links }, context, (span) =>

@@ -81,7 +81,7 @@ export function createParts(options: ResolvedOptions, rpcBind: HostPort, runtime
   })
   const { tracer } = options
   const hasMethod = (service: string, method: string): boolean => registry.hasMethod(service, method)
-  const spans = tracer === undefined ? undefined : tracerSpans(tracer, hasMethod)
+  const spans = tracer === undefined ? undefined : tracerSpans(tracer, hasMethod, isBuiltIn)
   const rpc: Rpc = new Rpc({
     ...rpcOptions(options, () => rpc.address),
     spans,

@@ -49,6 +49,8 @@ export interface CallTrace {
   readonly result?: unknown
   /** An `RpcError`, or the value that outgoing middleware threw. It is present from the `error` event on. */
   readonly error?: unknown
+  /** @internal The typed errors of the caller's contract. */
+  readonly listed?: object | undefined
 }
 
 /**
@@ -153,6 +155,10 @@ class TracedCall implements CallTrace {
     if (headers === undefined) return false
     this.headers = headers
     return true
+  }
+
+  get listed(): object | undefined {
+    return this.#call.listed
   }
 
   tried(node: string): void {

@@ -13,6 +13,8 @@ export interface ServedCall extends MiddlewareContext, DeprecatedCallMembers {
   cast: boolean
   /** The code of the error that the handler threw, if a contract lists that error. */
   listedError: string | undefined
+  /** @internal */
+  group: string | undefined
   isCancelled(): boolean
   /** @internal */
   isUntimedStream(ms: number): boolean

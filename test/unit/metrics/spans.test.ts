@@ -2,7 +2,9 @@
 import { context, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import type { ShoalNode } from '../../../src/index.js'
+import { z } from 'zod'
+import { defineService, method, type ShoalNode } from '../../../src/index.js'
+import { keepOne } from '../../../src/once/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { RecordedSpans } from '../../support/recorded-spans.js'
 
@@ -52,6 +54,41 @@ describe('OpenTelemetry spans', () => {
       'rpc.status_code': 'OK',
       'shoal.caller': 'orders',
     })
+  })
+
+  it('electing a worker, renewing its lease and handing it over create no spans', async () => {
+    const nodes = await Promise.all([start('a'), start('b'), start('c')])
+    for (const node of nodes)
+      await net.run(keepOne(node, 'relay', ({ signal }) => new Promise((end) => signal.addEventListener('abort', end))))
+    await net.advance(20_000)
+    await net.run(nodes[0].shutdown())
+    expect(recorded.tree()).toEqual([])
+  })
+
+  it('a typed error is named on both spans, and does not mark them as failed', async () => {
+    const [web, api] = await Promise.all([start('web'), start('api')])
+    const Users = defineService('users', { version: '1.0.0', errors: { NO_USER: z.string() } }, { get: method() })
+    await net.run(api.provide(Users, { get: () => Promise.reject(Users.errors.NO_USER('7')) }))
+    await net.settled()
+    await expect(net.run(web.stub(Users).get())).rejects.toThrow()
+    expect(recorded.all).toHaveLength(2)
+    for (const { status, attributes } of recorded.all) {
+      expect(status.code).toBe(SpanStatusCode.UNSET)
+      expect([attributes['shoal.listed_error'], attributes['error.type']]).toEqual(['NO_USER', undefined])
+    }
+  })
+
+  it('a consumer span names its group, if it has one', async () => {
+    const [web, worker] = await Promise.all([start('web'), start('worker')])
+    for (const options of [{ group: 'mail' }, {}]) await net.run(worker.subscribe('order.placed', () => {}, options))
+    await net.settled()
+    await net.run(web.publish('order.placed', 1))
+    await net.advance(100)
+    const consumers = recorded.all.filter(({ kind }) => kind === SpanKind.CONSUMER)
+    expect(consumers.map(({ attributes }) => attributes['messaging.consumer.group.name']).sort()).toEqual([
+      'mail',
+      undefined,
+    ])
   })
 
   it('the span of a retried call lists both nodes, and the span of a failed call has its error', async () => {
