@@ -18,6 +18,8 @@ import { escapeLine, escapeStack } from './logger.js'
 const codesToWarnAbout = new Set<string>([
   'JOIN_FAILED',
   'OWN_ADDRESS',
+  'NAME_CONFLICT',
+  'TLS_EXPIRES',
   'SERVICE_FAILED',
   'OTHER_MAJOR',
   'RESULT_DROPPED',

@@ -1,7 +1,9 @@
 /** What a node without a logger or a fault listener prints about common mistakes. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import { defineService, method } from '../../src/index.js'
+import { CertificateAuthority } from '../../harness/certificates.js'
+import { createNode, defineService, method } from '../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
+import { until } from '../support/until.js'
 
 let net: TestNetwork
 let warnings: [code: string | undefined, message: string][]
@@ -26,6 +28,23 @@ it('warns once if a contract reaches another major version', async () => {
   expect([await users.get(), await users.get()]).toEqual(['Ada', 'Ada'])
   await net.advance(1_000)
   expect(warnings).toEqual([['SHOAL_OTHER_MAJOR', expect.stringContaining("version 1.0.0 on 'shop'")]])
+})
+
+const LOCAL = { cluster: 'warnings', bind: '127.0.0.1:0', seeds: [] }
+const warningOf = (code: string) => until(code, () => warnings.find(([each]) => each === code)?.[1], { within: 60_000 })
+
+it('warns if the certificate expires soon', async () => {
+  const root = new CertificateAuthority('root')
+  const tls = { ...root.issue({ names: ['a'], validMs: [-3_600_000, 360_000] }), ca: root.ca }
+  await using _node = await createNode({ ...LOCAL, name: 'a', rpc: { tls } })
+  expect(await warningOf('SHOAL_TLS_EXPIRES')).toContain('renew it')
+})
+
+it('warns if a running node loses its name', async () => {
+  await using older = await createNode({ ...LOCAL, name: 'twin' })
+  await using newer = await createNode({ ...LOCAL, name: 'twin' })
+  await newer.join([older.address])
+  expect(await warningOf('SHOAL_NAME_CONFLICT')).toContain("the name 'twin' is taken")
 })
 
 it('names the deadlock if a stop hook awaits shutdown', async () => {
