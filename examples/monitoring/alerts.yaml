@@ -1,13 +1,78 @@
 # Alert rules for Prometheus. The rules assume one cluster. If your Prometheus scrapes several clusters, add the label
-# that identifies the cluster to each `by` clause.
+# that identifies the cluster to each `by` and `on` clause.
 groups:
   - name: shoal
     rules:
+      # Fires when more than 5% of the calls to a method have failed for 5 minutes, whatever the error code. Typed
+      # errors and cancelled calls do not count. The method `_OTHER` stands for methods that no known instance has.
+      # Response: Run `shoal doctor` or `shoal ui` to find the service that causes the failures.
+      - alert: ShoalHighErrorRate
+        # A caller without the contract cannot recognize typed errors. `REMOTE` is therefore ignored while the providers
+        # report typed errors and few other exceptions.
+        expr: >
+          sum by (rpc_method) (
+            rate(rpc_client_call_duration_seconds_count{rpc_status_code!~"OK|CANCELLED",shoal_listed_error="",rpc_method!~"shoal[.].*"}[5m])
+            unless on (rpc_method, rpc_status_code) (
+              rate(rpc_server_call_duration_seconds_count{shoal_listed_error!=""}[5m]) > 0
+              unless on (rpc_method)
+              sum by (rpc_method) (rate(rpc_server_call_duration_seconds_count{rpc_status_code="REMOTE",shoal_listed_error=""}[5m]))
+              / sum by (rpc_method) (rate(rpc_server_call_duration_seconds_count[5m])) > 0.05
+            )
+          ) / sum by (rpc_method) (rate(rpc_client_call_duration_seconds_count[5m])) > 0.05
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.rpc_method }}: {{ $value | humanizePercentage }} of calls fail"
+
+      # Fires when callers have cancelled more than half of the calls to a method for 5 minutes, and that is over twice
+      # the share of the last day. Methods that are always cancelled, such as endless streams, do not count.
+      # Response: Look for a handler that hangs, so that its callers give up before the timeout.
+      - alert: ShoalCallsCancelled
+        expr: >
+          sum by (rpc_method) (rate(rpc_client_call_duration_seconds_count{rpc_status_code="CANCELLED"}[5m]))
+          / sum by (rpc_method) (rate(rpc_client_call_duration_seconds_count[5m])) > 0.5
+          > 2 * sum by (rpc_method) (rate(rpc_client_call_duration_seconds_count{rpc_status_code="CANCELLED"}[1d]))
+          / sum by (rpc_method) (rate(rpc_client_call_duration_seconds_count[1d]))
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.rpc_method }}: {{ $value | humanizePercentage }} of calls are cancelled by their callers"
+
+      # Fires when more than 10% of the handler runs of a subscription have failed on one node for 5 minutes, whatever
+      # the error code. Each retry counts as a run.
+      # Response: Read the node's log, which has the error.
+      - alert: ShoalEventHandlersFail
+        expr: >
+          sum by (instance, messaging_destination_template) (rate(messaging_process_duration_seconds_count{error_type!=""}[5m]))
+          / sum by (instance, messaging_destination_template) (rate(messaging_process_duration_seconds_count[5m])) > 0.1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }}: {{ $value | humanizePercentage }} of the handlers for {{ $labels.messaging_destination_template }} fail"
+
+      # Fires when a node has seen no other live member for 5 minutes, although other nodes are running.
+      # Response: Check the node's seeds, keys and network. Its `JOIN_FAILED` fault gives the error of each seed.
+      - alert: ShoalNodeAlone
+        expr: shoal_members{shoal_member_state="alive"} == 1 and on () sum by () (shoal_info) > 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} sees no other member of the cluster"
+
+      # Fires when a certificate or revocation list of `rpc.tls` has less than 14 days and less than a fifth of its
+      # lifetime left.
+      # Response: Renew it and pass it to `setTls`. The `TLS_EXPIRES` fault names the part and the date.
+      - alert: ShoalCertificateExpiring
+        expr: shoal_tls_expiring > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has a certificate or revocation list that expires soon or has expired"
+
       # Fires when a service that nodes provide, call or wait for has had no running instance for 1 minute. Services
       # that were stopped on purpose, or whose nodes left gracefully, do not count.
       # Response: Start an instance. If its process is running, read `/ready`, because the service may have failed.
       - alert: ShoalServiceGone
-        expr: max by (shoal_service) (shoal_instances) == 0
+        expr: max by (shoal_service) (shoal_instances unless shoal_instances_tracked == 0) == 0
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -58,18 +123,18 @@ groups:
         annotations:
           summary: "{{ $labels.rpc_method }}: {{ $value | humanizePercentage }} of calls failed and may or may not have run"
 
-      # Fires when a handler has thrown in more than 10% of its calls on one node for 5 minutes. Typed errors, which
-      # have the label shoal_listed_error, do not count.
+      # Fires when one node has failed more than 10% of the calls to a method for 5 minutes. This includes one-way calls,
+      # and calls that then succeeded on another node. Typed errors, cancellation, overload and draining do not count.
       # Response: Run `shoal doctor` to see the latest error. If the handler throws on purpose, make the error a typed
       # error.
       - alert: ShoalCallsFail
         expr: >
-          sum by (instance, rpc_method) (rate(rpc_server_call_duration_seconds_count{rpc_status_code="REMOTE",shoal_listed_error=""}[5m]))
+          sum by (instance, rpc_method) (rate(rpc_server_call_duration_seconds_count{rpc_status_code!~"OK|CANCELLED|OVERLOADED|DRAINING",shoal_listed_error="",rpc_method!~"shoal[.].*"}[5m]))
           / sum by (instance, rpc_method) (rate(rpc_server_call_duration_seconds_count[5m])) > 0.1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }}: {{ $labels.rpc_method }} throws in {{ $value | humanizePercentage }} of its calls"
+          summary: "{{ $labels.instance }}: {{ $labels.rpc_method }} fails in {{ $value | humanizePercentage }} of its calls"
 
       # Fires when a process has used more than 85% of its heap or container limit for 5 minutes.
       # Response: Look for a memory leak, or raise `--max-old-space-size` or the container's limit.

@@ -2,7 +2,7 @@
  * Records the durations of a node's calls by method and outcome, and those of event handlers by pattern.
  *
  * Callers can send arbitrary method names, and each new name would create a permanent time series. To bound the
- * cardinality, a method is recorded as `_OTHER` until a call of it has run.
+ * cardinality, a method is recorded as `_OTHER` until a call of it has run, unless an instance advertises it.
  *
  * An error that a contract lists is a normal answer, so its series has the additional attribute `shoal.listed_error`.
  */
@@ -29,6 +29,7 @@ export interface CallSinks {
 export class CallSeries implements CallObserver {
   readonly #sinks: CallSinks
   readonly #onService: (service: string) => void
+  readonly #isAdvertised: (name: MethodName) => boolean
   readonly #other: MethodSeries
   readonly #methods = new Map<string, Map<string, MethodSeries>>()
   readonly #ofCalls = new Set<MethodSeries>()
@@ -36,10 +37,11 @@ export class CallSeries implements CallObserver {
   /** Caches the last lookup, because consecutive calls usually have the same method. */
   #last: MethodSeries
 
-  /** `onService` is called once per service, when the first call of one of its methods has run. */
-  constructor(sinks: CallSinks, onService: (service: string) => void) {
+  /** `onService` is called once per service, when the first of its methods is recorded by name. */
+  constructor(sinks: CallSinks, onService: (service: string) => void, isAdvertised: (name: MethodName) => boolean) {
     this.#sinks = sinks
     this.#onService = onService
+    this.#isAdvertised = isAdvertised
     this.#other = new MethodSeries({ service: '', method: '' }, OTHER, sinks)
     this.#last = this.#other
   }
@@ -95,7 +97,8 @@ export class CallSeries implements CallObserver {
   #seriesOf(name: MethodName, isKnown: boolean, table: Set<MethodSeries> = this.#ofCalls): MethodSeries {
     if (this.#last.method === name.method && this.#last.service === name.service) return this.#last
     const series = this.#methods.get(name.service)?.get(name.method)
-    if (series === undefined) return isKnown && table.size < NAMES_MAX ? this.#add(name, table) : this.#other
+    if (series === undefined)
+      return table.size < NAMES_MAX && (isKnown || this.#isAdvertised(name)) ? this.#add(name, table) : this.#other
     series.idleSince = undefined
     this.#last = series
     return series

@@ -16,6 +16,7 @@ export interface NodeState {
   readonly calls: CallSeries
   readonly probes: DurationHistogram
   readonly rpc: RpcStats
+  readonly expiringCertificates: number
   readonly events: EventStats
   readonly backlogs: ReadonlyMap<string, Backlog>
   readonly membership: MembershipStats
@@ -53,6 +54,8 @@ interface InstrumentInfo {
   readonly name: string
   readonly unit?: 's' | 'By'
   readonly about: string
+  /** Whether a series that disappears is set to 0 in OpenTelemetry, whose SDK would keep exporting its last value. */
+  readonly endsAtZero?: boolean
 }
 
 export type Instrument =
@@ -139,6 +142,9 @@ export const INSTRUMENTS: readonly Instrument[] = [
     'RPC frames and connections that were dropped or refused.',
     ({ rpc: { peers, server } }) => byLabel('shoal.reason', sum(peers.drops, server.drops)),
   ),
+  gauge('shoal.tls.expiring', 'Parts of rpc.tls (cert, ca, crl) that expire soon or have expired.', (state) =>
+    single(state.expiringCertificates),
+  ),
   counter('shoal.events.published', 'Events that this node published.', ({ events }) => single(events.published)),
   counter(
     'shoal.events.missed',
@@ -198,6 +204,9 @@ export const INSTRUMENTS: readonly Instrument[] = [
     'Running instances of each service that this node provides, calls or watches.',
     ({ instances }) => byLabel('shoal.service', instances),
   ),
+  gauge('shoal.instances.tracked', 'Whether this node still counts the instances of a service.', ({ instances }) =>
+    byLabel('shoal.service', instances).map(({ attributes }) => ({ value: 1, attributes })),
+  ),
   gauge('shoal.service.running', 'Whether each service of this node is running (1) or not (0).', ({ running }) =>
     byLabel('shoal.service', running),
   ),
@@ -214,7 +223,7 @@ export const INSTRUMENTS: readonly Instrument[] = [
   gauge('shoal.memory.utilization', 'Memory in use as a fraction of the heap or container limit.', ({ memory }) =>
     single(memory.used),
   ),
-  gauge('shoal.info', 'The shoal version, as a label. The value is always 1.', ({ version }) =>
+  gauge('shoal.info', 'The shoal version, as a label. The value is 1 while the node runs.', ({ version }) =>
     byLabel('shoal.version', { [version]: 1 }),
   ),
 ]
@@ -262,7 +271,7 @@ function counter(name: string, about: string, read: Read<Reading>, unit?: 's' | 
 }
 
 function gauge(name: string, about: string, read: Read<Reading>, unit?: 's' | 'By'): Instrument {
-  return { name, kind: 'gauge', about, read, ...(unit && { unit }) }
+  return { name, kind: 'gauge', about, read, endsAtZero: true, ...(unit && { unit }) }
 }
 
 function single(value: number): readonly Reading[] {

@@ -33,13 +33,15 @@ export interface MeterLike {
 export interface MeterRegistration {
   /** The function that records measurements for each histogram, by histogram name. */
   readonly sinks: ReadonlyMap<string, DurationSink>
-  /** Unregisters the instruments. The next collection still receives the final counter values. */
+  /** Unregisters the instruments. The next collection still receives the final counters, and 0 for shoal's gauges. */
   readonly close: () => void
 }
 
 interface Reader {
   readonly observable: ObservableLike
   readonly instrument: Extract<Instrument, { kind: 'counter' | 'gauge' }>
+  /** The series of the previous collection with the value 0, if the instrument has `endsAtZero`. */
+  zeros: readonly Reading[]
 }
 
 interface Observed {
@@ -68,21 +70,36 @@ export function registerInstruments(
       sinks.set(name, (seconds, attributes) => histogram.record(seconds, attributes))
     } else {
       const make = kind === 'counter' ? 'createObservableCounter' : 'createObservableGauge'
-      readers.push({ observable: meter[make](name, options), instrument })
+      readers.push({ observable: meter[make](name, options), instrument, zeros: [] })
     }
   }
   const read = (some: readonly Reader[]): Observed[] => {
     const now = state()
-    return some.map(({ observable, instrument }) => ({ observable, readings: instrument.read(now) }))
+    return some.map((reader) => ({ observable: reader.observable, readings: collect(reader, now) }))
   }
   const observables = readers.map(({ observable }) => observable)
   const readAll: ReadAll = (result) => observeAll(result, node, read(readers))
   meter.addBatchObservableCallback(readAll, observables)
   const close = (): void => {
     meter.removeBatchObservableCallback(readAll, observables)
-    observeFinal(meter, node, read(readers.filter(({ instrument }) => instrument.kind === 'counter')))
+    const counters = read(readers.filter(({ instrument }) => instrument.kind === 'counter'))
+    const gauges = readers.filter(({ zeros }) => zeros.length > 0)
+    observeFinal(meter, node, [
+      ...counters,
+      ...gauges.map(({ observable, zeros }) => ({ observable, readings: zeros })),
+    ])
   }
   return { sinks, close }
+}
+
+/** Returns the current readings, and a 0 for each series that has disappeared since the previous collection. */
+function collect(reader: Reader, state: NodeState): readonly Reading[] {
+  const readings = reader.instrument.read(state)
+  if (reader.instrument.endsAtZero !== true) return readings
+  const present = new Set(readings.map(({ attributes }) => JSON.stringify(attributes)))
+  const ended = reader.zeros.filter(({ attributes }) => !present.has(JSON.stringify(attributes)))
+  reader.zeros = readings.map(({ attributes }) => ({ value: 0, attributes }))
+  return [...readings, ...ended]
 }
 
 function observeAll(result: Parameters<ReadAll>[0], node: string, observed: readonly Observed[]): void {

@@ -24,6 +24,7 @@ export interface MetricsSources {
   readonly membership: Membership
   readonly events: Pick<Events, 'stats' | 'groups'>
   readonly countInstances: (service: string) => number
+  readonly hasMethod: (service: string, method: string) => boolean
   /**
    * Whether the service was stopped deliberately. Its instance count is then omitted, because a 0 would trigger an
    * alert.
@@ -124,14 +125,17 @@ export class NodeMetrics {
   }
 
   #createCollectors(meter: MeterLike | undefined): Collectors {
-    const { node, clock, rpc, membership, countInstances } = this.#sources
+    const { node, clock, rpc, membership, countInstances, hasMethod } = this.#sources
     const registration =
       meter === undefined ? undefined : registerInstruments(meter, node, this.#instruments, () => this.#state())
     const { client, server, handler, probe } = HISTOGRAMS
     const [called, served, processed] = [client, server, handler].map((name) => registration?.sinks.get(name))
-    const calls = new CallSeries({ called, served, processed }, (service) => {
+    const onService = (service: string): void => {
       if (countInstances(service) > 0) this.watch(service) // Exposed modules have no instances.
-    })
+    }
+    const calls = new CallSeries({ called, served, processed }, onService, (call) =>
+      hasMethod(call.service, call.method),
+    )
     const probes = new DurationHistogram({}, registration?.sinks.get(probe))
     rpc.observe(calls)
     membership.onProbed((ms) => probes.add(ms))
@@ -139,7 +143,7 @@ export class NodeMetrics {
     return { calls, probes, meter, registrations, lag: new RecentLag(clock, LAG_PERIOD_MS) }
   }
 
-  /** A group stays listed with 0 after its backlog has gone, because OpenTelemetry would keep exporting its last value. */
+  /** A group stays listed with 0 after its backlog has gone, so that its graph has no gaps. */
   #backlogs(): NodeState['backlogs'] {
     const backlogs = new Map<string, Backlog>(Array.from(this.#groups, (group) => [group, NO_BACKLOG]))
     for (const { group, held, queued, heldWithoutMember } of this.#sources.events.groups()) {
@@ -163,6 +167,7 @@ export class NodeMetrics {
       loopLagMs: lag.longestMs(),
       memory: this.#sources.memory(),
       rpc: rpc.stats(),
+      expiringCertificates: rpc.expiring().length,
       events: events.stats(),
       backlogs: this.#backlogs(),
       membership: membership.stats(),

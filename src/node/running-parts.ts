@@ -81,6 +81,7 @@ export function createRunningParts(parts: StartedParts): RunningParts {
   const metrics = new NodeMetrics({
     ...{ node: options.name, version: VERSION, clock, rpc, membership, events },
     countInstances: source.countInstances,
+    hasMethod: (service, method) => registry.hasMethod(service, method),
     isEnded: (service) => service === EVENTS_SERVICE || registry.isEnded(service),
     services: () => services.health(),
     memory: memoryUsage,

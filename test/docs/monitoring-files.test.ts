@@ -39,6 +39,7 @@ beforeAll(async () => {
   await net.run(node.provide(Users, { get: () => Promise.reject(Users.errors.NO_USER('7')) }))
   await net.run(node.subscribe('users.added', () => {}, { group: 'mail' }))
   node.metrics()
+  await net.run(node.publish('users.added', 1))
   for (const name of ['get', 'none']) await net.run(node.callCb('users', name, []).catch(() => {}))
   await net.run(runOnce(node, 'report:1', () => {}))
   await net.run(runOnce(node, 'report:2', () => Promise.reject(new Error('no database'))).catch(() => {}))
@@ -51,9 +52,9 @@ beforeAll(async () => {
 describe('monitoring', () => {
   it.each(queries)('%s', (_title, query) => {
     const asked: string[] = []
-    const grouped = /\b(?:by|without) \(([^)]*)\)/g
+    const grouped = /\b(?:by|without|on) \(([^)]*)\)/g
     const selected = /\{([^}]*)\}/g
-    for (const [, list = ''] of query.matchAll(grouped)) asked.push(...list.split(',').map((label) => label.trim()))
+    for (const [, list = ''] of query.matchAll(grouped)) asked.push(...(list.match(/\w+/g) ?? []))
     for (const [, list = ''] of query.matchAll(selected)) asked.push(...(list.match(/\w+(?=[=!])/g) ?? []))
     expect(asked.filter((label) => !labels.has(label))).toEqual([])
     const metrics =

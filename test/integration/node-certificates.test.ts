@@ -2,6 +2,7 @@
 import { afterEach, expect, it } from 'vitest'
 import { CertificateAuthority, type Identity } from '../../harness/certificates.js'
 import { currentCall, type RpcTlsOptions, type ShoalNode } from '../../src/index.js'
+import { isPromtoolMissing, Scrapes } from '../support/fired-alerts.js'
 import { onFault, rejection, stateOf, TestNodes } from '../support/test-nodes.js'
 import { until } from '../support/until.js'
 
@@ -153,6 +154,15 @@ it('a wildcard certificate admits its whole domain, but verifies no node name', 
   await untilConverged(a, b, both)
   expect(await b.callCb('at-a.shop.internal', 'who', [])).toMatchObject({ node: 'b.shop.internal', verified: false })
   expect(await both.callCb('at-a.shop.internal', 'who', [])).toMatchObject({ node: 'c.shop.internal', verified: true })
+})
+
+it.skipIf(isPromtoolMissing)('an alert fires for a certificate that expires soon, until it is renewed', async () => {
+  const a = await start('a', tls(root.issue({ names: ['a'], validMs: [-HOUR_MS, HOUR_MS / 10] })))
+  const [before, after] = [new Scrapes(), new Scrapes()]
+  before.add([a])
+  a.setTls(tls(identities.a))
+  after.add([a])
+  expect([before.firedAlerts(), after.firedAlerts()]).toEqual([['ShoalCertificateExpiring'], []])
 })
 
 it('inspect() reports when the certificate, CA and CRL expire, and a fault warns in advance', async () => {

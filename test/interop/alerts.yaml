@@ -8,6 +8,9 @@ tests:
       - { series: 'shoal_instances{shoal_service="users", instance="b"}', values: 1x5 0x20 }
       - { series: 'shoal_instances{shoal_service="orders", instance="a"}', values: 0x25 }
       - { series: 'shoal_instances{shoal_service="orders", instance="b"}', values: 1x25 }
+      # Through OpenTelemetry, a service that was stopped on purpose stays listed.
+      - { series: 'shoal_instances{shoal_service="retired", instance="a"}', values: 1x5 0x20 }
+      - { series: 'shoal_instances_tracked{shoal_service="retired", instance="a"}', values: 1x5 0x20 }
     alert_rule_test:
       - { eval_time: 5m, alertname: ShoalServiceGone }
       - eval_time: 10m
@@ -125,7 +128,7 @@ tests:
         alertname: ShoalCallsFail
         exp_alerts:
           - exp_labels: { severity: warning, instance: a, rpc_method: users/get }
-            exp_annotations: { summary: "a: users/get throws in 25% of its calls" }
+            exp_annotations: { summary: "a: users/get fails in 25% of its calls" }
       - eval_time: 25m
         alertname: ShoalMemoryNearLimit
         exp_alerts:

@@ -343,6 +343,29 @@ describe('an OpenTelemetry meter', () => {
     await provider.shutdown()
   })
 
+  it('reports 0 to each reader for a service that has left, and for a node that has closed', async () => {
+    const readers = [new ManualReader(), new ManualReader()]
+    const provider = new MeterProvider({ readers })
+    const { api, web } = await twoNodes({ meter: provider.getMeter('shoal') })
+    web.measure({ name: 'shop.stock', kind: 'gauge', about: 'Stock.', read: () => [{ value: 7, attributes: {} }] })
+    const expectGauges = async (expected: Record<string, number>): Promise<void> => {
+      for (const reader of readers) {
+        const theirs = parseMetrics(new PrometheusSerializer().serialize((await reader.collect()).resourceMetrics))
+        for (const [name, value] of Object.entries(expected)) expect(sampleValue(theirs, name), name).toBe(value)
+      }
+    }
+    await net.run(web.callCb('users', 'get', []))
+    await expectGauges({ shoal_instances: 1, shoal_instances_tracked: 1 })
+    await net.run(api.shutdown())
+    await net.settled()
+    await expectGauges({ shoal_instances: 0, shoal_instances_tracked: 0 })
+    await net.run(web.provide('users', { get: () => 1 }))
+    await expectGauges({ shoal_instances: 1, shoal_instances_tracked: 1, shoal_service_running: 1 })
+    await net.run(web.close())
+    await expectGauges({ shoal_instances: 0, shoal_service_running: 0, shop_stock: 7 })
+    await provider.shutdown()
+  })
+
   it('can be shut down before its node', async () => {
     const provider = new MeterProvider({ readers: [new ManualReader()] })
     const { web } = await twoNodes({ meter: provider.getMeter('shoal') })
