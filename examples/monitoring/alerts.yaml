@@ -59,6 +59,16 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} sees no other member of the cluster"
 
+      # Fires when a node has been unable to reach a peer that its calls need for 5 minutes, even if other instances
+      # answer those calls.
+      # Response: `shoal doctor` names both nodes. Check the firewall and the network policies for the RPC port.
+      - alert: ShoalPeerUnreachable
+        expr: max_over_time(shoal_rpc_client_unreachable[2m]) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach {{ $value }} of the nodes that it calls"
+
       # Fires when a certificate or revocation list of `rpc.tls` has less than 14 days and less than a fifth of its
       # lifetime left.
       # Response: Renew it and pass it to `setTls`. The `TLS_EXPIRES` fault names the part and the date.

@@ -16,6 +16,7 @@ export interface NodeState {
   readonly calls: CallSeries
   readonly probes: DurationHistogram
   readonly rpc: RpcStats
+  readonly unreachablePeers: number
   readonly expiringCertificates: number
   readonly events: EventStats
   readonly backlogs: ReadonlyMap<string, Backlog>
@@ -122,6 +123,11 @@ export const INSTRUMENTS: readonly Instrument[] = [
   ),
   gauge('shoal.rpc.client.ejected', 'Instances whose circuit breaker is open.', ({ rpc }) =>
     single(rpc.circuits.ejected),
+  ),
+  gauge(
+    'shoal.rpc.client.unreachable',
+    'Peers that calls need and that have been unreachable for 10 seconds.',
+    (state) => single(state.unreachablePeers),
   ),
   gauge('shoal.rpc.server.active_calls', 'Incoming calls in flight.', ({ rpc }) =>
     byLabel('shoal.service', rpc.handlers.inFlightByService),

@@ -39,6 +39,8 @@ export interface MetricsSources {
 const SERVICES_MAX = 200
 /** The maximum number of consumer groups that are reported by name. */
 const GROUPS_MAX = 200
+/** A crashed peer is unreachable too, but it is usually declared dead within this time. */
+const UNREACHABLE_MS_MIN = 10_000
 const LAG_PERIOD_MS = 30_000
 const NO_BACKLOG: Backlog = { waiting: 0, withoutMember: 0 }
 const CHANGES: ReadonlySet<string> = new Set(['join', 'alive', 'suspect', 'dead', 'leave'])
@@ -167,6 +169,7 @@ export class NodeMetrics {
       loopLagMs: lag.longestMs(),
       memory: this.#sources.memory(),
       rpc: rpc.stats(),
+      unreachablePeers: rpc.unreachable().filter(({ forMs }) => forMs >= UNREACHABLE_MS_MIN).length,
       expiringCertificates: rpc.expiring().length,
       events: events.stats(),
       backlogs: this.#backlogs(),

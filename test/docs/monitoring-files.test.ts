@@ -65,6 +65,7 @@ describe('monitoring', () => {
     const functions = [
       'avg_over_time',
       'last_over_time',
+      'max_over_time',
       'min_over_time',
       'histogram_quantile',
       '__rate_interval',

@@ -4,6 +4,7 @@ import { z } from 'zod'
 import { defineService, method, RpcError, type ShoalNode } from '../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
 import { isPromtoolMissing, Scrapes } from '../support/fired-alerts.js'
+import { longerForRelease } from '../support/suite-size.js'
 
 const contractOf = (input: z.ZodType) =>
   defineService(
@@ -31,6 +32,11 @@ async function startProvider(charge: () => unknown = succeed, contract = Payment
   node.metrics()
   await net.run(node.provide(contract, { charge }))
   return node
+}
+
+/** Defines a variant of another test. Variants run only for a release, because each takes about half a second. */
+function itForRelease(title: string, test: () => Promise<void>): void {
+  if (longerForRelease(0, 1) === 1) it(title, test)
 }
 
 const charge = (): Promise<unknown> => web.stub(Payments).charge(5)
@@ -78,7 +84,7 @@ describe.skipIf(isPromtoolMissing)('an alert fires', () => {
     expect(await alertsOf()).toContain(ERROR_RATE)
   })
 
-  it('when a handler throws between typed errors', async () => {
+  itForRelease('when a handler throws between typed errors', async () => {
     let calls = 0
     await startProvider(() => (calls++ % 3 === 0 ? fail() : decline()))
     expect(await alertsOf()).toContain(ERROR_RATE)
@@ -101,11 +107,11 @@ describe.skipIf(isPromtoolMissing)('an alert fires', () => {
     expect(await alertsOf()).toContain(NODE_FAILS)
   })
 
-  it('when a service has never had an instance', async () => {
+  itForRelease('when a service has never had an instance', async () => {
     expect(await alertsOf()).toEqual(['ShoalHighErrorRate _OTHER'])
   })
 
-  it('when the only instance has crashed', async () => {
+  itForRelease('when the only instance has crashed', async () => {
     const provider = await startProvider()
     await net.run(charge())
     net.crash(provider)
@@ -122,7 +128,7 @@ describe.skipIf(isPromtoolMissing)('an alert fires', () => {
     expect(await alertsOf()).toContain(ERROR_RATE)
   })
 
-  it('when one-way calls do not match the schema', async () => {
+  itForRelease('when one-way calls do not match the schema', async () => {
     await startProvider()
     expect(await alertsOf(() => web.callCb('payments', 'charge', ['5'], { oneWay: true }))).toEqual([NODE_FAILS])
   })
@@ -142,7 +148,14 @@ describe.skipIf(isPromtoolMissing)('an alert fires', () => {
     await net.node({ logger })
     await net.settled()
     net.cut(web, provider)
-    expect(await alertsOf()).toContain(ERROR_RATE)
+    expect(await alertsOf()).toEqual(expect.arrayContaining([ERROR_RATE, 'ShoalPeerUnreachable']))
+  })
+
+  itForRelease('when the link to one of two instances is cut, although calls succeed', async () => {
+    const [provider] = [await startProvider(), await startProvider()]
+    await net.settled()
+    net.cut(web, provider)
+    expect(await alertsOf()).toEqual(['ShoalPeerUnreachable'])
   })
 
   it('when an idle node is partitioned', async () => {
@@ -181,7 +194,7 @@ describe.skipIf(isPromtoolMissing)('no alert fires', () => {
     expect(await alertsOf(() => Promise.all([charge(), web.callCb('payments', 'charge', [5])]))).toEqual([])
   })
 
-  it('for a method that is always cancelled', async () => {
+  itForRelease('for a method that is always cancelled', async () => {
     await startProvider(() => net.sleep(1_000))
     expect(await alertsOf(chargeAndCancel)).toEqual([])
   })
