@@ -75,3 +75,29 @@ it('an event handler does not inherit the priority of the call that published th
   await net.run(nodes.remote.remote('search', 'reindex', [], { priority: 'low' }))
   expect(seen).toEqual([false, false])
 })
+
+it.each(['local', 'remote'] as const)(
+  'the callee reports a low-priority one-way call of a %s caller that expires behind other calls',
+  async (side) => {
+    const Mail = defineService(
+      `mail-${side}`,
+      { version: '1.0.0' },
+      { send: method<[], boolean>(), archive: method<[], void>() },
+    )
+    const faults: string[] = []
+    nodes.local.on('fault', ({ message }) => void faults.push(message))
+    let archived = 0
+    const handlers = { send: () => nodes.local.clock.sleep(400), archive: () => void archived++ }
+    await net.run(nodes.local.provide(Mail, handlers, { maxInFlight: 1 }))
+    await net.settled()
+    const until = net.now() + 35_000
+    const workers = Object.values(nodes).map(async (node) => {
+      while (net.now() < until) await node.stub(Mail).send()
+    })
+    await net.advance(1_000)
+    await net.run(nodes[side].stub(Mail, { priority: 'low', oneWay: true }).archive())
+    await net.run(Promise.all(workers))
+    expect(archived).toBe(0)
+    expect(faults).toEqual([expect.stringMatching(/archive.*concurrency limit/)])
+  },
+)
