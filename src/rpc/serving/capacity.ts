@@ -190,6 +190,6 @@ export function capacityProblem(
   const left = slotsMax - load.count - (hasWaited ? 0 : load.promised)
   const own = left * RESERVE_DIVISOR > slotsMax ? 0 : (caller?.at(load).count ?? 0)
   if (left <= 0) return `is at its concurrency limit (maxInFlight) of ${maxInFlight} calls`
-  if (load.callers < 2 || own * load.callers < slotsMax) return undefined
+  if (own * load.callers < slotsMax) return undefined
   return `is running ${own} calls from this caller, which is the caller's fair share of the limit of ${maxInFlight} calls`
 }

@@ -1,5 +1,11 @@
 import { expect, it } from 'vitest'
-import { CallerSlots, capacityProblem, exceedsLimit, Load } from '../../../../src/rpc/serving/capacity.js'
+import {
+  CallerSlots,
+  capacityProblem,
+  exceedsLimit,
+  Load,
+  MethodSlotsTable,
+} from '../../../../src/rpc/serving/capacity.js'
 
 it('a connection that has called thousands of services stays registered as a caller of only a few', () => {
   const caller = new CallerSlots()
@@ -35,4 +41,81 @@ it('only a caller with few calls may exceed an adaptive limit, and only by an ei
   quiet.at(service)
   expect([15, 16].map((count) => exceedsLimit(count, 16, service, busy))).toEqual([false, true])
   expect([17, 18].map((count) => exceedsLimit(count, 16, service, quiet))).toEqual([false, true])
+})
+
+/** Returns a service whose callers run the given numbers of calls, and the first of these callers. */
+function running(...counts: number[]): [Load, CallerSlots] {
+  const load = new Load()
+  const callers = counts.map((count) => {
+    const caller = new CallerSlots()
+    caller.at(load)
+    for (let i = 0; i < count; i++) load.add(caller)
+    return caller
+  })
+  return [load, callers[0]!]
+}
+
+it('the reserve of an adaptive limit needs two callers, and ends at half of a fair share', () => {
+  const exceeds = (...counts: number[]) => exceedsLimit(16, 16, ...running(...counts))
+  expect([exceeds(3, 13), exceeds(4, 12)]).toEqual([false, true])
+  expect(exceedsLimit(16, 16, running(16)[0], undefined)).toBe(true)
+})
+
+it('the last eighth of a fixed limit is reserved for callers below their fair share', () => {
+  const admits = (...counts: number[]) => {
+    const [load, caller] = running(...counts)
+    return capacityProblem({ load, maxInFlight: 16 }, caller, false) === undefined
+  }
+  expect([admits(13, 0), admits(7, 7), admits(15)]).toEqual([true, true, true])
+  expect([admits(14, 0), admits(8, 6), admits(0, 16)]).toEqual([false, false, false])
+})
+
+it('only a call that has waited may take a promised slot, even with low priority', () => {
+  const capacity = { load: running(15)[0], maxInFlight: 16 }
+  capacity.load.promised = 1
+  expect(capacityProblem(capacity, undefined, false)).toContain('concurrency limit')
+  expect(capacityProblem(capacity, undefined, true, true)).toBeUndefined()
+})
+
+it('a closed connection does not count as a caller, even if its calls start later', () => {
+  const [load, caller] = running(0, 0)
+  caller.close()
+  caller.close()
+  const later = Array.from({ length: 100 }, () => caller.at(new Load()).load)
+  expect([load.callers, later.some(({ callers }) => callers !== 0)]).toEqual([1, false])
+})
+
+it('a service tracks at most 1,024 methods, and keeps their fixed limits', () => {
+  const table = new MethodSlotsTable(new Map([['export', 5]]))
+  expect(table.of('export')?.capacity?.maxInFlight).toBe(5)
+  expect(table.of('get')?.capacity).toBeUndefined()
+  for (let i = 0; i < 1_100; i++) table.of(`method${i}`)
+  expect(table.byName.size).toBe(1_024)
+})
+
+it('a service reports each free slot, and is idle only once no call is running or queued', async () => {
+  const load = new Load()
+  const seen: string[] = []
+  load.onFree = () => seen.push('free')
+  for (const steps of [
+    ['remove', 'letGo'],
+    ['letGo', 'remove'],
+  ] as const) {
+    await load.idle()
+    load.add()
+    load.hold()
+    void load.idle().then(() => seen.push('idle'))
+    for (const step of steps) {
+      seen.push(step)
+      load[step]()
+      await Promise.resolve()
+    }
+  }
+  expect(seen.join(' ')).toBe('remove free letGo idle letGo remove free idle')
+})
+
+it('a connection that calls a few services keeps its fair share of each between calls', () => {
+  const [load, caller] = running(0)
+  caller.at(new Load())
+  expect(load.callers).toBe(1)
 })
