@@ -9,7 +9,9 @@ import { NODE_MODULE } from '../node/diagnostics/stats-service.js'
 import type { ClusterClient } from './cluster-client.js'
 import { startedAt } from './commands/members.js'
 import { type Change, pollChanges } from './commands/watch.js'
+import { tryParseReport } from './doctor/responses.js'
 import { LostInstances } from './lost-instances.js'
+import { RecentProblems } from './ui/recent-problems.js'
 
 /**
  * The view counts as stale once a poll is this late, which is long before the poll has tried all its fallback nodes.
@@ -20,6 +22,7 @@ const REPORTERS = 3
 
 export class ClusterPoller {
   readonly losses: LostInstances = new LostInstances()
+  readonly problems: RecentProblems = new RecentProblems()
   readonly #client: ClusterClient
   readonly #intervalMs: number
   #polledAt = 0
@@ -49,6 +52,8 @@ export class ClusterPoller {
     for await (const changes of pollChanges(this.#client, signal, this.#intervalMs)) {
       this.#failure = changes.find(({ kind, what }) => kind === 'watch' && what === 'lost')?.detail
       if (this.#failure === undefined) this.#handleSnapshot()
+      if (changes.some(({ what }) => what === 'restart' || what === 'alive'))
+        void this.fetchReport(this.#client.source.name, signal)
       if (changes.length > 0) onChanges(changes)
     }
   }
@@ -57,14 +62,17 @@ export class ClusterPoller {
   #fetchDeathHistory(signal: AbortSignal): void {
     const ageOf = (member: Member): number => -(startedAt(member) ?? Number.MAX_SAFE_INTEGER)
     const oldest = [...this.#client.live].sort((a, b) => ageOf(b) - ageOf(a)).slice(0, REPORTERS)
-    for (const { name } of oldest) {
-      this.#client
-        .rpc()
-        .then((rpc) => rpc.callCb(NODE_MODULE, 'report', [], { nodes: [name], signal }))
-        .then((report) => this.losses.handleReport(report, systemClock.monotonicMs()))
-        // The history is optional: older versions have no report, and `authorize` may refuse the call.
-        .catch(() => {})
-    }
+    for (const { name } of oldest)
+      void this.fetchReport(name, signal).then((report) => this.losses.handleReport(report, systemClock.monotonicMs()))
+  }
+
+  /** Adds the report of a node to `problems`, and returns the report. */
+  async fetchReport(name: string, signal: AbortSignal): Promise<unknown> {
+    const asked = this.#client.rpc().then((rpc) => rpc.callCb(NODE_MODULE, 'report', [], { nodes: [name], signal }))
+    // The history is optional: older versions have no report, and `authorize` may refuse the call.
+    const report = await asked.then(tryParseReport, () => undefined)
+    if (report !== undefined) this.problems.handleReport(report, systemClock.monotonicMs())
+    return report
   }
 
   #handleSnapshot(): void {

@@ -115,7 +115,7 @@ export interface Assessment {
 }
 
 /** Assesses the health of a node. `failedServices` names the node's services whose status is `failed`. */
-export function assessNode(row: NodeRow, failedServices: readonly string[] = []): Assessment {
+export function assessNode(row: NodeRow, failedServices: readonly string[] = [], restarts?: string): Assessment {
   const label = statusLabel(row)
   if (label === 'dead') return { mark: 'bad', problems: [], rank: 9, load: 0 }
   const gauges = recentGauges(row)
@@ -125,9 +125,12 @@ export function assessNode(row: NodeRow, failedServices: readonly string[] = [])
       const [mark, value] = [marks[gauge], gauges[gauge] ?? 0]
       if (mark === undefined) return []
       const text = threshold.text(formatNumber(value >= 1 ? Math.round(value) : value))
-      return { mark, label: threshold.label, text }
+      return { mark: isSlowness(threshold) ? 'odd' : mark, label: threshold.label, text }
     })
-    .sort((a, b) => Number(b.mark === 'bad') - Number(a.mark === 'bad'))
+    .concat(restarts === undefined ? [] : { mark: 'odd', label: 'restart', text: restarts })
+    .sort(
+      (a, b) => Number(b.mark === 'bad') - Number(a.mark === 'bad') || Number(isSlowness(a)) - Number(isSlowness(b)),
+    )
   problems.unshift(
     ...failedServices.map((name): NodeProblem => ({ mark: 'bad', label: 'failed', text: `${name} failed` })),
   )
@@ -137,8 +140,18 @@ export function assessNode(row: NodeRow, failedServices: readonly string[] = [])
   if (worst === undefined && label === 'garbled') return { mark: 'odd', problems, rank: 3, load }
   // A node that runs an older version, does not authorize this CLI or was skipped may well be healthy.
   if (worst === undefined)
-    return { mark: label === 'alive' ? 'good' : 'off', problems, rank: label === 'alive' ? 6 : 5, load }
+    return { mark: label === 'alive' ? 'good' : 'off', problems, rank: label === 'alive' ? 8 : 7, load }
   // A node whose outgoing calls fail or are slow ranks after the callee that causes the problem.
   const isCaller = worst.label === 'errors' || worst.label === 'waits'
-  return { mark: worst.mark, problems, rank: (worst.mark === 'bad' ? 1 : 3) + Number(isCaller), load }
+  return {
+    mark: worst.mark,
+    problems,
+    rank: (worst.mark === 'bad' ? 1 : isSlowness(worst) ? 5 : 3) + Number(isCaller),
+    load,
+  }
+}
+
+/** Slowness is at most a warning, and ranks after every failure. */
+function isSlowness({ label }: { readonly label: string }): boolean {
+  return label === 'slow' || label === 'waits'
 }

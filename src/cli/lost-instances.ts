@@ -15,7 +15,7 @@ export interface LostInstance {
 }
 
 /** How long a death counts as recent. */
-export const RECENT_DEATH_MS = 600_000
+export const RECENT_DEATH_MS = 900_000
 
 /** The maximum number of deaths, and of lost instances, that is accepted from one report. */
 const REPORTED_MAX = 200
@@ -28,7 +28,7 @@ export class LostInstances {
   #lost: readonly LostInstance[] = []
 
   /**
-   * Instances that died with their node. Each is listed for ten minutes, or for as long as its service has no other
+   * Instances that died with their node. Each is listed for 15 minutes, or for as long as its service has no other
    * instance.
    */
   get instances(): readonly LostInstance[] {

@@ -6,7 +6,6 @@ import { systemClock } from '../base/clock.js'
 import { isRpcError } from '../base/errors.js'
 import type { Member } from '../membership/index.js'
 import { NODE_MODULE, type NodeStats } from '../node/diagnostics/stats-service.js'
-import type { StatsRequest } from '../node/diagnostics/traffic.js'
 import type { Rpc } from '../rpc/index.js'
 import type { ClusterClient } from './cluster-client.js'
 import { connectionBudget, DESCRIPTORS_SHORTAGE, isDescriptorShortage } from './descriptors.js'
@@ -66,10 +65,13 @@ export interface BoardOptions {
   readonly isWanted?: (member: Member) => boolean
   /** Whether nodes also measure their traffic by service and method. The default is true. */
   readonly traffic?: boolean
+  /** Called when a node first answers, and when it has had new failures, at most every `ERRORS_MS`. */
+  readonly onErrors?: (name: string) => void
 }
 
 const INTERVAL_MS = 1_000
 const UNRESPONSIVE_MS = 3_500
+const ERRORS_MS = 2_500
 const RETRY_MS = 5_000
 /**
  * The most subscriptions that start at once. Thousands of TLS handshakes would block this process for so long that
@@ -95,8 +97,7 @@ export class StatsBoard {
   readonly #client: ClusterClient
   readonly #rpc: Rpc
   readonly #signal: AbortSignal
-  readonly #isWanted: (member: Member) => boolean
-  readonly #request: StatsRequest
+  readonly #options: BoardOptions
   readonly #subscriptions = new Map<string, Subscription>()
   /** Each open subscription needs a connection. */
   readonly #openMax = connectionBudget()
@@ -108,14 +109,8 @@ export class StatsBoard {
   /** When the latest subscription to a new node started. */
   lastStartedAt: number = systemClock.monotonicMs()
 
-  private constructor(
-    client: ClusterClient,
-    rpc: Rpc,
-    signal: AbortSignal,
-    { isWanted = () => true, traffic = true }: BoardOptions,
-  ) {
-    this.#isWanted = isWanted
-    this.#request = { traffic }
+  private constructor(client: ClusterClient, rpc: Rpc, signal: AbortSignal, options: BoardOptions) {
+    this.#options = options
     this.#client = client
     this.#rpc = rpc
     this.#signal = signal
@@ -131,7 +126,8 @@ export class StatsBoard {
   /** Returns one row for each wanted member that has not left. Also subscribes to new nodes and reopens streams. */
   rows(): NodeRow[] {
     const now = systemClock.monotonicMs()
-    const live = new Set(this.#client.live.filter(this.#isWanted).map(({ name }) => name))
+    const { isWanted = () => true } = this.#options
+    const live = new Set(this.#client.live.filter(isWanted).map(({ name }) => name))
     const broken = [...this.#subscriptions]
       .filter(([name, { isOpen, updatedAt }]) => live.has(name) && !isOpen && now - updatedAt > RETRY_MS)
       .sort(([, a], [, b]) => a.updatedAt - b.updatedAt)
@@ -145,7 +141,7 @@ export class StatsBoard {
     for (const [name, { isOpen, updatedAt }] of this.#subscriptions)
       if (!live.has(name) && !isOpen && now - updatedAt > HISTORY_MS) this.#subscriptions.delete(name)
     for (const subscription of this.#subscriptions.values()) this.#trimTraffic(subscription, now)
-    return this.#client.members.filter(this.#isWanted).flatMap(({ name, state }) => {
+    return this.#client.members.filter(isWanted).flatMap(({ name, state }) => {
       if (state === 'left') return []
       const subscription = this.#subscriptions.get(name)
       const { stats, missing, updatedAt = now } = state === 'dead' ? {} : (subscription ?? unsubscribed)
@@ -209,8 +205,10 @@ export class StatsBoard {
 
   async #read(name: string, subscription: Subscription): Promise<void> {
     const options = { nodes: [name], timeout: Number.POSITIVE_INFINITY, signal: this.#signal }
+    const request = { traffic: this.#options.traffic ?? true }
+    let errors = { isDue: true, notBefore: 0 }
     try {
-      for await (const response of this.#rpc.streamCb(NODE_MODULE, 'figures', [INTERVAL_MS, this.#request], options)) {
+      for await (const response of this.#rpc.streamCb(NODE_MODULE, 'figures', [INTERVAL_MS, request], options)) {
         const [stats, at] = [parseStats(response), systemClock.monotonicMs()]
         // The first sample after a stall covers the whole stall.
         const spanMs = Math.max(INTERVAL_MS, at - subscription.updatedAt)
@@ -223,6 +221,10 @@ export class StatsBoard {
         subscription.stats = stats
         subscription.missing = stats === undefined ? 'GARBLED' : undefined
         subscription.updatedAt = at
+        errors.isDue ||= Boolean(stats?.failedPerSecond || stats?.madeFailedPerSecond)
+        if (!errors.isDue || at < errors.notBefore) continue
+        errors = { isDue: false, notBefore: at + ERRORS_MS }
+        this.#options.onErrors?.(name)
       }
       subscription.missing = 'LEAVING'
     } catch (error) {

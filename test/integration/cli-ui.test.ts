@@ -149,6 +149,23 @@ it('the view shows a death from before the command started, the lost service, an
   expect(figures?.memory).toBeGreaterThan(1e6)
 })
 
+it('the view shows the last error from before and after the command started, unless authorize refuses', async () => {
+  const api = await cluster.start('api-1')
+  const seeds = [api.address]
+  const vault = await cluster.start('vault-1', { seeds, authorize: ({ method }) => method !== 'report' })
+  const handlers = { get: (message: string) => Promise.reject(new Error(message)) }
+  await Promise.all([api.provide('users', handlers), vault.provide('vault', handlers)])
+  await api.waitForServices(['users', 'vault'])
+  const fail = (service: string, message: string) => api.callCb(service, 'get', [message]).catch(() => {})
+  await Promise.all([fail('users', 'no database'), fail('vault', 'secret')])
+  const { url } = await openPage(api.address)
+  const shows = async (text: string) => JSON.stringify(await viewAt(url)).includes(text)
+  await until('the earlier error is shown', () => shows('no database'))
+  await fail('users', 'disk full')
+  await until('the new error is shown', () => shows('disk full'))
+  expect(await shows('secret')).toBe(false)
+})
+
 it('the view is marked as out of date when no node answers', async () => {
   const only = await cluster.start('api-1')
   const { url } = await openPage(only.address)

@@ -28,6 +28,20 @@ const TROUBLED = mapOf(
   HEALTHY.edges,
 )
 
+const ERROR = 'last error 3s ago, REMOTE: <img src=x>'
+
+type Box = Record<'left' | 'right' | 'top' | 'bottom', number>
+
+function overlapping(boxes: readonly Box[]): Box[] {
+  return boxes.filter((a) =>
+    boxes.some((b) => a !== b && a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom),
+  )
+}
+
+function withError(name: string): PageView['services'][number] {
+  return { name, mark: 'good', isBuiltIn: false, versions: [], running: [], others: [], lastError: ERROR }
+}
+
 describe.skipIf(Browser.isMissing())('the service map with fixture data, in Chromium', () => {
   let server: PageServer
   let page: Browser
@@ -35,8 +49,7 @@ describe.skipIf(Browser.isMissing())('the service map with fixture data, in Chro
   const all = <T>(selector: string, expression: string) =>
     page.read(`[...document.querySelectorAll('${selector}')].map((each) => ${expression})`) as Promise<T[]>
   const texts = (selector: string) => all<string>(selector, String.raw`each.innerText.replace(/\s+/g, ' ').trim()`)
-  const boxes = () =>
-    all<Record<'left' | 'right' | 'top' | 'bottom', number>>('.vertex', 'each.getBoundingClientRect().toJSON()')
+  const boxes = (selector = '.vertex') => all<Box>(selector, 'each.getBoundingClientRect().toJSON()')
   const card = (id: string): string => `#vertices [data-key="${id}"] button`
 
   async function show(map: ServiceMapView, services: PageView['services'] = []): Promise<void> {
@@ -82,6 +95,41 @@ describe.skipIf(Browser.isMissing())('the service map with fixture data, in Chro
     const others = [{ node: 'cart-3', status: 'lost', mark: 'bad' as const }]
     await show(HEALTHY, [{ name: 'cart', mark: 'odd', isBuiltIn: false, versions: [], running: [], others }])
     expect(await texts('#findings button')).toEqual(['Warning: cart lost its instance on cart-3'])
+  })
+
+  it('lists a failing service before three slow services, which look milder, and shows its error as text', async () => {
+    const slow = ['a', 'b', 'c'].map((name, index) =>
+      vertexOf(`service:${name}`, { verdict: 'cause', isOnlySlow: true, causeRank: 3 - index }),
+    )
+    await show(mapOf([...slow, vertexOf(STOCK, { verdict: 'cause', reason: '100% fail' })], []), [withError('stock')])
+    expect(await texts('#findings button')).toEqual(['Cause: stock 100% fail', 'Slow: c', 'Slow: b'])
+    expect(await texts('.vertex .badge')).toEqual(['SLOW', 'SLOW', 'SLOW', 'CAUSE'])
+    const fills = await all('.vertex', 'getComputedStyle(each).backgroundColor')
+    expect(fills[0]).not.toBe(fills[3])
+    expect(await texts('#last-error, .history')).toEqual([`stock: ${ERROR}`, ERROR])
+  })
+
+  it('names a service that has recovered before the caller that passed its errors on', async () => {
+    await show(HEALTHY, [withError('cart'), withError('stock')])
+    expect(await texts('#findings button')).toEqual(['Earlier: stock had errors', 'Earlier: cart had errors'])
+    await all(card(CART), 'each.click()')
+    expect(await texts('#last-error')).toEqual([`cart: ${ERROR}`])
+  })
+
+  it('keeps the labels of crossing edges apart, and shows the label of the failing edge', async () => {
+    const ids = [...'abcdefgh'].map((name) => `service:${name}`)
+    const links = ids.slice(0, 4).flatMap((from) => ids.slice(4).map((to) => edgeOf(from, to)))
+    links[13] = { ...links[13]!, isAffected: true, stats: trafficOf(20, 4, 100) }
+    await show(
+      mapOf(
+        ids.map((id) => vertexOf(id)),
+        links,
+      ),
+    )
+    const visible = '#edge-labels > :not([style*=hidden])'
+    expect(await texts(visible)).toContain('20/s 8 ms 100% fail')
+    expect((await boxes(visible)).length).toBeGreaterThanOrEqual(12)
+    expect(overlapping(await boxes(`.vertex, ${visible}`))).toEqual([])
   })
 
   it('keeps its layout while the stats change and while traffic pauses', async () => {
@@ -135,9 +183,6 @@ describe.skipIf(Browser.isMissing())('the service map with fixture data, in Chro
     expect(
       found.filter(({ left, right, top, bottom }) => left < 0 || top < 0 || right > 1_366 || bottom > 768),
     ).toEqual([])
-    const overlapping = found.filter((a) =>
-      found.some((b) => a !== b && a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom),
-    )
-    expect(overlapping).toEqual([])
+    expect(overlapping(found)).toEqual([])
   })
 })

@@ -4,6 +4,7 @@ import { type ClusterState, viewOf } from '../../src/cli/commands/ui.js'
 import { LostInstances } from '../../src/cli/lost-instances.js'
 import type { NodeRow } from '../../src/cli/stats-board.js'
 import type { PageView } from '../../src/cli/ui/page-view.js'
+import { RecentProblems } from '../../src/cli/ui/recent-problems.js'
 import type { Member } from '../../src/index.js'
 import type { NodeStats } from '../../src/node/diagnostics/stats-service.js'
 import type { Instance } from '../../src/registry/index.js'
@@ -44,6 +45,15 @@ export function pageOf({ rows = [], members = [], ...state }: Partial<ClusterSta
   const all = [...members, ...rows.map(({ name, state }) => memberNamed(name, state as Member['state']))]
   return {
     ...{ cluster: 'shop', seenBy: 'api-1', lost: null, events: [] },
-    ...viewOf({ rows, members: all, instances: [], losses: new LostInstances(), now: 0, wallMs: 0, ...state }),
+    ...viewOf({
+      rows,
+      members: all,
+      instances: [],
+      losses: new LostInstances(),
+      problems: new RecentProblems(),
+      now: 0,
+      wallMs: 0,
+      ...state,
+    }),
   }
 }

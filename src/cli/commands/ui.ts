@@ -13,10 +13,12 @@ import { assessNode, marksOf, recentGauges, statusLabel } from '../gauges.js'
 import { type LostInstances, RECENT_DEATH_MS } from '../lost-instances.js'
 import type { Screen } from '../screen.js'
 import { serviceMapOf } from '../service-map.js'
+import type { ServiceMapView } from '../service-map-view.js'
 import { type NodeRow, StatsBoard, type StatsSample, skippedNotice } from '../stats-board.js'
 import { formatDuration, sanitize } from '../text.js'
 import { PageServer } from '../ui/page-server.js'
 import type { EventView, Mark, NodeView, PageView, ServiceView, Trend } from '../ui/page-view.js'
+import type { RecentProblems } from '../ui/recent-problems.js'
 import { describeMember, startedAt } from './members.js'
 import type { Change } from './watch.js'
 
@@ -38,8 +40,9 @@ const WORST_FIRST: readonly Mark[] = ['bad', 'odd', 'good', 'off']
 const byName = new Intl.Collator('en', { numeric: true }).compare
 
 export async function ui(client: ClusterClient, screen: Screen, cluster: string): Promise<void> {
-  const board = await StatsBoard.open(client, screen.signal)
   const poller = new ClusterPoller(client, Math.max(POLL_MS, POLL_MS_PER_MEMBER * client.members.length))
+  const onErrors = (name: string): void => void poller.fetchReport(name, screen.signal)
+  const board = await StatsBoard.open(client, screen.signal, { onErrors })
   const server = await PageServer.open()
   let events: readonly EventView[] = []
   let hasNotedSkipped = false
@@ -53,6 +56,7 @@ export async function ui(client: ClusterClient, screen: Screen, cluster: string)
       ...viewOf({
         ...{ members: client.members, instances: client.instances(), rows, losses: poller.losses },
         ...{ now: systemClock.monotonicMs(), wallMs: systemClock.wallMs() },
+        problems: poller.problems,
       }),
     }
     server.show(JSON.stringify(view, (_key, value) => (typeof value === 'string' ? sanitize(value) : value)))
@@ -78,6 +82,7 @@ export interface ClusterState {
   readonly instances: readonly Instance[]
   readonly rows: readonly NodeRow[]
   readonly losses: LostInstances
+  readonly problems: RecentProblems
   /** The monotonic time, on the clock that `losses` uses. */
   readonly now: number
   readonly wallMs: number
@@ -86,10 +91,11 @@ export interface ClusterState {
 export function viewOf(input: ClusterState): Pick<PageView, 'map' | 'nodes' | 'services' | 'trend'> {
   const histories = input.rows.map(({ samples = [] }) => samples)
   const trend = trendOf(histories, ({ callsPerSecond, failedPerSecond = 0 }) => [callsPerSecond, failedPerSecond])
-  return { map: serviceMapOf(input), nodes: nodesOf(input), services: servicesOf(input), trend }
+  const map = serviceMapOf(input)
+  return { map, nodes: nodesOf(input), services: servicesOf(input, map), trend }
 }
 
-function nodesOf({ members, instances, rows, losses, now, wallMs }: ClusterState): NodeView[] {
+function nodesOf({ members, instances, rows, losses, problems: recent, now, wallMs }: ClusterState): NodeView[] {
   const rowsByName = new Map(rows.map((row) => [row.name, row]))
   const failed = instances.filter(({ status }) => status === 'failed')
   const living = members
@@ -97,7 +103,7 @@ function nodesOf({ members, instances, rows, losses, now, wallMs }: ClusterState
     .map((member) => {
       const row = rowsByName.get(member.name) ?? { ...member, stats: undefined, missing: undefined }
       const own = failed.filter(({ node }) => node === member.name).map(({ service }) => service)
-      return { member, row, ...assessNode(row, own) }
+      return { member, row, ...assessNode(row, own, recent.restarts(member, now)) }
     })
     .sort((a, b) => a.rank - b.rank || byName(a.member.name, b.member.name))
     .map(({ member, row, mark, problems }): NodeView => {
@@ -164,7 +170,9 @@ function trendOf(
   return { calls: calls.map(rounded), failed: failed.map(rounded) }
 }
 
-function servicesOf({ instances, rows, losses }: ClusterState): ServiceView[] {
+function servicesOf(state: ClusterState, { vertices }: ServiceMapView): ServiceView[] {
+  const { members, instances, rows, losses, problems, now } = state
+  const restarts = new Map(members.map((member) => [member.name, problems.restarts(member, now)]))
   const rowsByName = new Map(rows.map((row) => [row.name, row]))
   const problemOf = ({ node, status, reason }: Instance): ServiceView['others'] => {
     if (status !== 'running')
@@ -183,17 +191,24 @@ function servicesOf({ instances, rows, losses }: ClusterState): ServiceView[] {
       ...lost.map(({ node }) => ({ node, status: 'lost', mark: 'bad' as const })).reverse(),
       ...own.flatMap(problemOf),
     ].sort(byMark)
+    const restarted = own.filter(({ node }) => restarts.get(node) !== undefined)
+    const vertex = vertices.find(({ id }) => id === `service:${name}`)
+    const isDown = running.length === 0
     const hasProblems = others.some(({ mark }) => mark !== 'off')
+    const isCause = vertex?.verdict === 'cause'
+    const isFailing = isDown ? hasProblems : isCause && !vertex.isOnlySlow
     return {
       ...{ name, isBuiltIn: isBuiltIn(name), others, running: running.sort(byName) },
       versions: [...new Set((own.length > 0 ? own : lost).flatMap(({ version }) => version ?? []))],
-      mark: running.length === 0 ? (hasProblems ? 'bad' : 'odd') : hasProblems ? 'odd' : 'good',
+      mark: isFailing ? 'bad' : isDown || hasProblems || isCause || restarted.length > 0 ? 'odd' : 'good',
+      lastError: problems.lastError(name, now),
+      restarts: restarted.map(({ node }) => `${node}: ${restarts.get(node)}`).join('; ') || undefined,
     }
   })
   /** The fraction of a service's instances that is unavailable. An instance with a warning counts as half. */
-  const missing = ({ running, others }: ServiceView): number => {
+  const missing = ({ running, others, restarts }: ServiceView): number => {
     const count = (sought: Mark): number => others.filter(({ mark }) => mark === sought).length
-    return (count('bad') + count('odd') / 2) / Math.max(1, count('bad') + running.length)
+    return (count('bad') + (count('odd') + (restarts ? 1 : 0)) / 2) / Math.max(1, count('bad') + running.length)
   }
   return services.sort(
     (a, b) =>

@@ -79,6 +79,9 @@ export interface ServiceView {
   readonly running: readonly string[]
   /** The nodes on which the service is not running or has problems, with the most severe first. */
   readonly others: readonly { readonly node: string; readonly status: string; readonly mark: Mark }[]
+  /** Descriptions of the last error and of the restarts of its nodes, if there were any in the last 15 minutes. */
+  readonly lastError?: string | undefined
+  readonly restarts?: string | undefined
 }
 
 export interface EventView {

@@ -3,6 +3,9 @@ import { expect, it } from 'vitest'
 import type { ClusterClient } from '../../../src/cli/cluster-client.js'
 import { LostInstances, RECENT_DEATH_MS } from '../../../src/cli/lost-instances.js'
 import { parseStats, StatsBoard } from '../../../src/cli/stats-board.js'
+import { RecentProblems } from '../../../src/cli/ui/recent-problems.js'
+import { TAG_BOOT_ID } from '../../../src/membership/index.js'
+import type { NodeReport } from '../../../src/node/diagnostics/report.js'
 import { goneMembers, instanceAt, memberNamed, OLD_STATS, pageOf, rowNamed, STATS } from '../../support/cli-fixtures.js'
 import { until } from '../../support/until.js'
 
@@ -33,7 +36,35 @@ it('sorts live nodes by severity, before 300 former members', () => {
   expect(nodes[1]?.marks).toEqual({ failed: 'bad', p99: 'odd' })
 })
 
-it('highlights a death for ten minutes, and a service without instances for longer', () => {
+it('lists nodes with failures before a node that is only slow, however slow it is', () => {
+  const rows = [rowNamed('a', { p99Ms: 8_000 }), rowNamed('b', { failedPerSecond: 2, p99Ms: 8_000 })]
+  rows.push(rowNamed('c', { madePerSecond: 100, madeFailedPerSecond: 2 }))
+  expect(pageOf({ rows }).nodes.map(({ name, mark, troubles }) => [name, mark, troubles[0]])).toEqual([
+    ['b', 'odd', '2% fail'],
+    ['c', 'odd', 'outgoing: 2% fail'],
+    ['a', 'odd', 'p99 8000 ms'],
+  ])
+})
+
+it('remembers the last error and the restarts for 15 minutes, and ignores the refusals of a deployment', () => {
+  const errorOf = (code: string, agoMs: number) => ({ service: 'users', node: 'api-1', message: 'why', code, agoMs })
+  const report: Partial<NodeReport> = {
+    lastErrors: { served: [errorOf('DRAINING', 0), errorOf('REMOTE', 1_000)], made: [errorOf('NO_METHOD', 2_000)] },
+    crashes: ['first', 'second', 'current'].map((bootId) => ({ node: 'api-1', bootId, agoMs: 1_000, upMs: 0 })),
+  }
+  const problems = new RecentProblems()
+  for (const each of [report, report, { served: [], made: [] }]) problems.handleReport(each as NodeReport, 0)
+  const members = [memberNamed('api-1', 'alive', { [TAG_BOOT_ID]: 'current' })]
+  const after = (minutes: number) =>
+    pageOf({ problems, members, instances: [instanceAt('api-1', 'users')], now: minutes * 60_000 })
+  expect(after(14).services).toMatchObject([
+    { mark: 'odd', lastError: 'last error 14m ago, REMOTE: why', restarts: 'api-1: 2 restarts, last 14m ago' },
+  ])
+  expect(after(14).nodes).toMatchObject([{ mark: 'odd', troubles: ['2 restarts, last 14m ago'] }])
+  expect(after(15).services).toMatchObject([{ mark: 'good', lastError: undefined, restarts: undefined }])
+})
+
+it('highlights a death for 15 minutes, and a service without instances for longer', () => {
   const known = afterDeath()
   const { nodes, services } = pageOf({ ...known, now: 30_000 })
   expect(nodes[1]).toMatchObject({ name: 'mail-1', life: 'died', mark: 'bad', troubles: ['30s ago'] })

@@ -6,14 +6,15 @@
  */
 import { formatCount, formatGauge, formatRate, formatTime } from './format.js'
 import { byId, drawList, setAttribute, setText } from './lists.js'
-import { KINDS, reasonOf, VERDICT_MARKS } from './map-labels.js'
+import { KINDS, markOf, reasonOf } from './map-labels.js'
 
 const INSTANCE_TITLES = { service: 'Instance', group: 'Member', process: 'Replica' }
 
-/** @param {string} name @param {Pick<MapMethod, 'stats' | 'isCause'>} row @returns {Item} */
-function rowItem(name, { stats, isCause }) {
+/** @param {MapMethod} row @returns {Item} */
+function rowItem({ name, stats, isCause }) {
   return {
-    ...{ key: name, mark: isCause ? 'bad' : 'good', titles: { name } },
+    key: name,
+    titles: { name },
     texts: {
       ...{ name, badge: isCause ? 'cause' : '', rate: formatRate(stats?.perSecond) },
       ...{ failed: formatGauge('failed', stats?.failedPercent), refused: formatGauge('failed', stats?.refusedPercent) },
@@ -23,9 +24,8 @@ function rowItem(name, { stats, isCause }) {
 }
 
 /** @param {MapInstance} instance @returns {Item} */
-function instanceItem(instance) {
-  const { node, status, version, weight, zone } = instance
-  const item = rowItem(node, instance)
+function instanceItem({ node, status, version, weight, zone, stats, isCause }) {
+  const item = rowItem({ name: node, stats, isCause })
   return {
     ...item,
     marks: { status: status === 'lost' ? 'bad' : undefined },
@@ -40,16 +40,13 @@ export function drawDetails(vertex) {
   if (vertex === undefined) return
   const { kind, name, verdict, methods, instances, backlog } = vertex
   setAttribute(panel, 'data-kind', kind)
-  setAttribute(panel, 'data-mark', VERDICT_MARKS[verdict])
+  setAttribute(panel, 'data-mark', markOf(vertex))
   setText(byId('details-name'), name)
   const members = `, ${formatCount(instances.length, 'member')}, backlog of ${formatCount(backlog ?? 0, 'event')}`
   setText(byId('details-kind'), KINDS[kind] + (kind === 'group' ? members : ''))
   setText(byId('details-verdict'), reasonOf(vertex) || verdict)
   setText(byId('methods-title'), kind === 'group' ? 'Event' : 'Method')
   setText(byId('instances-title'), INSTANCE_TITLES[kind])
-  drawList(
-    'methods',
-    methods.map((method) => rowItem(method.name, method)),
-  )
+  drawList('methods', methods.map(rowItem))
   drawList('instances', instances.map(instanceItem))
 }

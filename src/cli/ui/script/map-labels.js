@@ -9,16 +9,25 @@
 import { formatCount, formatGauge, formatNumber, formatRate, formatTime, shortName } from './format.js'
 
 /** @type {Readonly<Record<Verdict, Mark>>} */
-export const VERDICT_MARKS = { healthy: 'good', waiting: 'odd', cause: 'bad', absent: 'bad' }
+const VERDICT_MARKS = { healthy: 'good', waiting: 'odd', cause: 'bad', absent: 'bad' }
 const BADGES = { healthy: '', waiting: 'waiting', cause: 'cause', absent: 'down' }
 export const KINDS = { service: 'service', group: 'consumer group', process: 'process' }
 const INSTANCE_NOUNS = { service: 'instance', group: 'member', process: 'replica' }
-const FINDINGS_MAX = 3
+export const FINDINGS_MAX = 3
+
+/** @param {MapVertex} vertex @returns {Mark} */
+export function markOf({ verdict, isOnlySlow }) {
+  return isOnlySlow ? 'odd' : VERDICT_MARKS[verdict]
+}
+
+/** @param {string | undefined} id The ID of a vertex. @param {PageView} view */
+export function serviceOf(id, { services }) {
+  return services.find(({ name }) => `service:${name}` === id)
+}
 
 /** Returns the nodes that recently died with an instance of this service. @param {MapVertex} vertex @param {PageView} view */
-function lostNodes({ kind, name }, { services }) {
-  const service = kind === 'service' ? services.find((each) => each.name === name) : undefined
-  return service?.others.filter(({ status }) => status === 'lost').map(({ node }) => node) ?? []
+function lostNodes({ id }, view) {
+  return serviceOf(id, view)?.others.flatMap(({ status, node }) => (status === 'lost' ? node : [])) ?? []
 }
 
 /**
@@ -39,6 +48,7 @@ function unsuccessfulPercent({ failedPercent, refusedPercent }) {
 export function cardItem(vertex, view) {
   const { id, kind, name, verdict, stats, instances, backlog } = vertex
   const lost = lostNodes(vertex, view).length
+  const crash = lost > 0 ? `${lost} lost` : serviceOf(id, view)?.restarts === undefined ? '' : 'restarted'
   const isIdle = stats === null || stats.perSecond === 0
   const failed = isIdle ? 0 : unsuccessfulPercent(stats)
   const queued = backlog ? `backlog ${formatNumber(backlog)}` : ''
@@ -47,12 +57,15 @@ export function cardItem(vertex, view) {
   const count = kind === 'service' && running < instances.length ? `${running} of ${all} running` : all
   const note = reasonOf(vertex) || (kind === 'service' ? count : `${kind}, ${count}`)
   return {
-    ...{ key: id, mark: VERDICT_MARKS[verdict] },
-    attributes: { 'data-verdict': verdict, 'data-kind': kind, 'data-lost': lost > 0 ? '' : undefined },
+    key: id,
+    mark: markOf(vertex),
+    attributes: { 'data-verdict': verdict, 'data-kind': kind, 'data-lost': crash || undefined },
     marks: { failed: failed >= 1 ? 'bad' : undefined },
     titles: { name: `${name} (${KINDS[kind]})`, reason: note },
     texts: {
-      ...{ name, reason: note, badge: BADGES[verdict] || (lost > 0 ? `${lost} lost` : '') },
+      name,
+      reason: note,
+      badge: vertex.isOnlySlow ? 'slow' : BADGES[verdict] || crash,
       rate: queued || (isIdle ? (stats === null ? 'no stats' : 'idle') : formatRate(stats.perSecond)),
       failed: isIdle || queued ? '' : formatGauge('failed', failed),
       latency: isIdle || stats.p99Ms === null ? '' : formatTime(stats.p99Ms),
@@ -65,6 +78,7 @@ export function edgeLabelItem({ id, stats, names }) {
   const failed = stats === null ? 0 : unsuccessfulPercent(stats)
   return {
     ...{ key: id, titles: { rate: names.join(', ') } },
+    mark: failed > 0 ? 'bad' : 'odd',
     texts: {
       rate: formatRate(stats?.perSecond ?? 0),
       latency: (stats?.p99Ms ?? null) === null ? '' : formatTime(stats?.p99Ms),
@@ -73,21 +87,25 @@ export function edgeLabelItem({ id, stats, names }) {
   }
 }
 
-/** Lists the causes, followed by the services that have lost an instance. @param {PageView} view @returns {Item[]} */
+/** Lists failures, then crashes, then slowness, and then earlier errors. @param {PageView} view @returns {Item[]} */
 export function findingItems(view) {
-  const { vertices } = view.map
-  const causes = vertices.filter(({ verdict }) => VERDICT_MARKS[verdict] === 'bad')
-  const losses = vertices.filter((vertex) => !causes.includes(vertex) && lostNodes(vertex, view).length > 0)
-  return [...causes, ...losses].slice(0, FINDINGS_MAX).map((vertex) => {
-    const isCause = causes.includes(vertex)
-    const reason = isCause
-      ? reasonOf(vertex)
-      : `lost its instance on ${lostNodes(vertex, view).map(shortName).join(', ')}`
-    return {
-      ...{ key: vertex.id, mark: isCause ? 'bad' : 'odd', titles: { reason } },
-      texts: { state: isCause ? 'Cause:' : 'Warning:', name: vertex.name, reason },
+  const { vertices, edges } = view.map
+  const findings = vertices.flatMap((vertex) => {
+    const { id, name, causeRank = vertices.length } = vertex
+    /** @param {number} rank @param {Mark} mark @param {string} state @param {string} reason */
+    const item = (rank, mark, state, reason) => {
+      return { key: id, rank, causeRank, mark, titles: { reason }, texts: { state, name, reason } }
     }
+    const lost = lostNodes(vertex, view).map(shortName).join(', ')
+    const warning = lost === '' ? serviceOf(id, view)?.restarts : `lost its instance on ${lost}`
+    if (markOf(vertex) === 'bad') return item(0, 'bad', 'Cause:', reasonOf(vertex))
+    if (warning !== undefined) return item(1, 'odd', 'Warning:', warning)
+    if (vertex.isOnlySlow) return item(2, 'odd', 'Slow:', reasonOf(vertex))
+    if (vertex.verdict !== 'healthy' || serviceOf(id, view)?.lastError === undefined) return []
+    const mayBePassedOn = edges.some(({ from, to }) => from === id && serviceOf(to, view)?.lastError !== undefined)
+    return item(mayBePassedOn ? 4 : 3, 'off', 'Earlier:', 'had errors')
   })
+  return findings.sort((a, b) => a.rank - b.rank || a.causeRank - b.causeRank)
 }
 
 /** Summarizes what the findings leave out. @param {ServiceMapView} map */

@@ -39,8 +39,8 @@ const ASPECT_RATIO = 2.3
 const SCALE_MIN = 0.75
 const SCALE_MAX = 1.25
 const STRETCH_MAX = 1.6
-/** The difference in height from which an edge counts as steep. */
-const STEEP = 90
+/** The positions that a label may have, as fractions of the length of its edge, with the preferred position first. */
+const LABEL_STOPS = [0.5, 0.4, 0.6, 0.3, 0.7, 0.2, 0.8, 0.12, 0.88]
 
 /**
  * Tries several layouts, and returns the one that fits a wide screen best. A later attempt must be clearly better.
@@ -115,7 +115,7 @@ export function fitted(natural, space) {
 }
 
 /**
- * Returns the SVG path of an edge, and the position of its label. The path leaves and enters the cards at their sides.
+ * Returns the SVG path of an edge. The path leaves and enters the cards at their sides.
  * @param {Layout} placed @param {{ id: string, from: string, to: string }} edge
  */
 export function curveOf({ card, centers, routes }, { id, from, to }) {
@@ -143,12 +143,19 @@ export function curveOf({ card, centers, routes }, { id, from, to }) {
     const middle = (last.x + x) / 2
     return `C${middle},${last.y} ${middle},${y} ${x},${y}`
   })
-  const next = points[1] ?? end
-  // A steep edge often crosses others halfway, so its label is on the first third of its curve.
-  const [alongX, alongY] = Math.abs(next.y - start.y) > STEEP ? [0.342, 0.216] : [0.5, 0.5]
-  const onCurve = { x: start.x + alongX * (next.x - start.x), y: start.y + alongY * (next.y - start.y) }
-  return {
-    path: `M${start.x},${start.y}${curves.join('')}`,
-    label: crossings[0] === undefined ? onCurve : { x: crossings[0].x + half, y: crossings[0].y },
+  return `M${start.x},${start.y}${curves.join('')}`
+}
+
+/**
+ * Finds a position on a path at which a label overlaps none of the given boxes. Returns undefined if there is none.
+ * @param {SVGPathElement} path @param {Size} label @param {readonly (Point & Size)[]} boxes Each point is a center.
+ */
+export function freeBoxOn(path, { width, height }, boxes) {
+  for (const stop of LABEL_STOPS) {
+    const { x, y } = path.getPointAtLength(stop * path.getTotalLength())
+    const overlaps = (/** @type {Point & Size} */ box) =>
+      Math.abs(box.x - x) < (box.width + width) / 2 + 1 && Math.abs(box.y - y) < (box.height + height) / 2 + 1
+    if (!boxes.some(overlaps)) return { x, y, width, height }
   }
+  return undefined
 }

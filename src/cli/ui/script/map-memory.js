@@ -35,14 +35,13 @@ function merge(seen, current, now, asIdle) {
 export function withIdleParts(map, now) {
   const vertices = merge(seenVertices, map.vertices, now, (vertex) => ({
     ...vertex,
-    ...{
-      verdict: /** @type {const} */ ('healthy'),
-      reason: '',
-      stats: null,
-      methods: [],
-      instances: [],
-      backlog: null,
-    },
+    verdict: /** @type {const} */ ('healthy'),
+    isOnlySlow: false,
+    reason: '',
+    stats: null,
+    methods: [],
+    instances: [],
+    backlog: null,
   }))
   const ids = new Set(vertices.map(({ id }) => id))
   const edges = merge(seenEdges, map.edges, now, (edge) => ({ ...edge, stats: null, isAffected: false }))

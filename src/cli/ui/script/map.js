@@ -7,8 +7,8 @@
  */
 import { byId, drawList, setAttribute, setText } from './lists.js'
 import { drawDetails } from './map-details.js'
-import { cardItem, edgeLabelItem, findingItems, gapsOf, summaryOf } from './map-labels.js'
-import { curveOf, fitted, layOut } from './map-layout.js'
+import { cardItem, edgeLabelItem, FINDINGS_MAX, findingItems, gapsOf, serviceOf, summaryOf } from './map-labels.js'
+import { curveOf, fitted, freeBoxOn, layOut } from './map-layout.js'
 import { withIdleParts } from './map-memory.js'
 
 /** @type {Readonly<Record<string, readonly [x: number, y: number]>>} */
@@ -25,16 +25,11 @@ let tabStop
 /** @type {((texts: readonly string[]) => boolean) | undefined} */
 let matches
 
-/** @param {PageView} view */
-export function showMap(view) {
+/** @param {PageView} view @param {typeof matches} predicate The filter. Vertices that it does not match are faded. */
+export function showMap(view, predicate) {
   const graph = withIdleParts(view.map, performance.now())
   const shape = JSON.stringify([graph.vertices, graph.edges].map((items) => items.map(({ id }) => id)))
   shown = { view, graph, shape, layout: shown?.shape === shape ? shown.layout : layOut(graph) }
-  draw()
-}
-
-/** Fades the vertices that the filter does not match. @param {typeof matches} predicate */
-export function highlightMatches(predicate) {
   matches = predicate
   draw()
 }
@@ -44,7 +39,11 @@ function draw() {
   const { view, graph, layout } = shown
   byId('map').classList.toggle('empty', graph.vertices.length === 0)
   byId('map').classList.toggle('compact', layout.isCompact)
-  drawList('findings', findingItems(view))
+  const findings = findingItems(view)
+  drawList('findings', findings.slice(0, FINDINGS_MAX))
+  const subjects = selected === undefined ? findings.map(({ key }) => key) : [selected]
+  const failed = subjects.map((id) => serviceOf(id, view)).find((service) => service?.lastError !== undefined)
+  setText(byId('last-error'), failed === undefined ? '' : `${failed.name}: ${failed.lastError}`)
   for (const finding of byId('findings').querySelectorAll('button')) finding.tabIndex = 0
   setText(byId('map-summary'), summaryOf(view.map))
   setText(byId('map-gaps'), gapsOf(view.map))
@@ -60,12 +59,10 @@ function draw() {
   drawEdges(graph, placed)
 }
 
-/** @param {string} id @param {readonly ({ x: number, y: number } | undefined)[]} points One for each row of the list. */
-function place(id, points) {
-  points.forEach((point, index) => {
-    const element = byId(id).children[index]
-    if (element instanceof HTMLElement) Object.assign(element.style, { left: `${point?.x}px`, top: `${point?.y}px` })
-  })
+/** Hides an element that has no point. @param {Element | undefined} element @param {{ x: number, y: number }} [point] */
+function place(element, point) {
+  const style = { left: `${point?.x}px`, top: `${point?.y}px`, visibility: point === undefined ? 'hidden' : '' }
+  if (element instanceof HTMLElement) Object.assign(element.style, style)
 }
 
 /** @param {Graph} graph @param {Layout} placed @param {PageView} view */
@@ -74,13 +71,10 @@ function drawVertices({ vertices }, { centers }, view) {
     'vertices',
     vertices.map((vertex) => cardItem(vertex, view)),
   )
-  place(
-    'vertices',
-    vertices.map(({ id }) => centers.get(id)),
-  )
   const [leftmost] = [...centers].sort(([, a], [, b]) => a.x - b.x || a.y - b.y)
   const stop = centers.has(tabStop ?? '') ? tabStop : leftmost?.[0]
   vertices.forEach(({ id, name, instances }, index) => {
+    place(byId('vertices').children[index], centers.get(id))
     const button = byId('vertices').children[index]?.querySelector('button') ?? null
     setAttribute(button, 'tabindex', id === stop ? '0' : '-1')
     setAttribute(button, 'aria-expanded', String(id === selected))
@@ -91,26 +85,27 @@ function drawVertices({ vertices }, { centers }, view) {
 /** @param {Graph} graph @param {Layout} placed */
 function drawEdges({ edges }, placed) {
   const subject = [pointed, selected].find((id) => placed.centers.has(id ?? ''))
-  const curves = edges.map((edge) => {
+  const items = edges.map((edge, index) => {
     const emphasis = subject === undefined ? undefined : [edge.from, edge.to].includes(subject) ? 'high' : 'low'
     const state = edge.stats === null ? 'idle' : edge.isAffected ? 'affected' : 'normal'
     const attributes = { 'data-kind': edge.kind, 'data-state': state, 'data-emphasis': emphasis }
-    return { edge, attributes, ...curveOf(placed, edge) }
+    // If not all labels fit, the most urgent labels are shown.
+    const urgency = emphasis === 'high' ? 3 : Number(edge.isAffected) + Math.sign(edge.stats?.failedPercent ?? 0)
+    return { ...edgeLabelItem(edge), attributes, urgency, index }
   })
-  drawList(
-    'edges',
-    curves.map(({ edge, attributes }) => ({ key: edge.id, texts: {}, attributes })),
-  )
-  for (const [index, { path }] of curves.entries())
-    setAttribute(byId('edges').children[index]?.querySelector('path') ?? null, 'd', path)
-  drawList(
-    'edge-labels',
-    curves.map(({ edge, attributes }) => ({ ...edgeLabelItem(edge), attributes })),
-  )
-  place(
-    'edge-labels',
-    curves.map(({ label }) => label),
-  )
+  drawList('edges', items)
+  const paths = byId('edges').querySelectorAll('path')
+  for (const [index, edge] of edges.entries()) setAttribute(paths[index] ?? null, 'd', curveOf(placed, edge))
+  drawList('edge-labels', items)
+  const labels = [...byId('edge-labels').children]
+  const sizes = labels.map((label) => ({ width: label.clientWidth, height: label.clientHeight }))
+  // A compact map has no room between its cards, so its labels may cover them.
+  const boxes = placed.isCompact ? [] : [...placed.centers.values()].map((center) => ({ ...center, ...placed.card }))
+  for (const { index } of items.sort((a, b) => b.urgency - a.urgency)) {
+    const box = sizes[index]?.width && paths[index] ? freeBoxOn(paths[index], sizes[index], boxes) : undefined
+    if (box !== undefined) boxes.push(box)
+    place(labels[index], box)
+  }
 }
 
 /** @param {EventTarget | null} target */

@@ -7,7 +7,7 @@
  */
 import { shortName } from './format.js'
 import { byId, drawList, setText } from './lists.js'
-import { highlightMatches, showMap } from './map.js'
+import { showMap } from './map.js'
 import { drawNodes, inOrder, setMouseOnRows, sortBy } from './node-table.js'
 import { drawServices } from './service-list.js'
 import { drawTotals } from './totals.js'
@@ -48,7 +48,7 @@ function draw() {
   const providers = new Set(services.filter(({ name }) => matches([name])).flatMap(nodesOf))
   const shownServices = services.filter((service) => matches([service.name, ...nodesOf(service)]))
   const isFiltered = filter.value.trim() !== ''
-  highlightMatches(isFiltered ? matches : undefined)
+  showMap(view, isFiltered ? matches : undefined)
   drawTotals(view)
   drawNodes(
     inOrder(nodes).filter(
@@ -82,14 +82,12 @@ function resetWatchdog() {
   watchdog = setTimeout(() => setStatus('bad', `no updates from shoal ui since ${since}`), STALE_MS)
 }
 
-/**
- * Scrolls a list to the first of these items, unless they are folded.
- * @param {string} id @param {readonly { name: string }[]} [items]
- */
-function scrollToFirst(id, items = []) {
-  const names = new Set(items.map(({ name }) => name))
-  const rows = [...byId(id).children]
-  rows.find((row) => names.has(row.getAttribute('data-key') ?? ''))?.scrollIntoView({ block: 'center' })
+/** Folds or unfolds the last rows of a list, and scrolls to the first unfolded row. @param {keyof typeof expanded} id */
+function toggleFold(id) {
+  const { length } = byId(id).children
+  expanded[id] = !expanded[id]
+  draw()
+  byId(id).children[length]?.scrollIntoView({ block: 'center' })
 }
 
 /** @param {EventTarget | null} target @returns {target is HTMLButtonElement} */
@@ -104,7 +102,6 @@ source.addEventListener('message', ({ data }) => {
   view = shown
   if (shown.lost === null) setStatus('good', `live, as seen by ${shortName(shown.seenBy)}`)
   else setStatus('bad', `out of date: ${shown.lost}`)
-  showMap(shown)
   draw()
   resetWatchdog()
 })
@@ -124,20 +121,10 @@ byId('processes').addEventListener('click', ({ target }) => {
   if (!(target instanceof HTMLButtonElement)) return
   const column = target.getAttribute('data-sort')
   if (column !== null) sortBy(column)
-  else if (target.id === 'fold') expanded.nodes = !expanded.nodes
-  else if (target.id === 'services-fold') expanded.services = !expanded.services
+  else if (target.id === 'fold') toggleFold('nodes')
+  else if (target.id === 'services-fold') toggleFold('services')
   else filter.value = filter.value === target.textContent ? '' : (target.textContent ?? '')
   draw()
-  if (target.id === 'fold')
-    scrollToFirst(
-      'nodes',
-      view?.nodes.filter(({ life }) => life === 'gone'),
-    )
-  if (target.id === 'services-fold')
-    scrollToFirst(
-      'services',
-      view?.services.filter(({ isBuiltIn }) => isBuiltIn),
-    )
 })
 document.addEventListener('keydown', (event) => {
   const { key, target } = event

@@ -8,7 +8,7 @@ import { shortName } from './format.js'
 import { byId, drawList, setAttribute, setText } from './lists.js'
 
 /** @param {ServiceView} service @returns {Item} */
-function serviceItem({ name, mark, versions, running, others }) {
+function serviceItem({ name, mark, versions, running, others, lastError = '', restarts = '' }) {
   const all = new Set([...running, ...others.map(({ node }) => node)]).size
   /** @param {Mark} wanted */
   const linesFor = (wanted) => {
@@ -20,10 +20,11 @@ function serviceItem({ name, mark, versions, running, others }) {
   const healthy = running.filter((node) => !others.some((other) => other.node === node))
   const share = running.length === all ? `on ${all}` : `on ${running.length} of ${all}`
   return {
-    ...{ key: name, mark, titles: { where: healthy.join(', ') } },
+    ...{ key: name, mark, titles: { where: healthy.join(', '), history: lastError } },
     texts: {
       ...{ name, versions: versions.join(', '), state: running.length === 0 ? 'not running' : share },
-      ...{ missing: linesFor('bad').join('\n'), ailing: linesFor('odd').join('\n') },
+      ...{ missing: linesFor('bad').join('\n'), ailing: [...linesFor('odd'), restarts].join('\n').trim() },
+      history: lastError,
       where: [...linesFor('off'), ...healthy.map(shortName)].join(', '),
     },
   }
