@@ -65,9 +65,11 @@ export class RolloutProcess {
       void this.#call(pick(random, this.#rollout.plan.services), pick(random, CALL_STYLES), false)
   }
 
-  /** Makes one call to each service. These calls must succeed. */
+  /** Makes a call to each service that must succeed, and another as a caller that was not rolled back. */
   async probeServices(): Promise<void> {
-    await Promise.all(this.#rollout.plan.services.map((service) => this.#call(service, 'plain call', true)))
+    const { services } = this.#rollout.plan
+    await Promise.all(services.map((service) => this.#call(service, 'plain call', true)))
+    await Promise.all(services.map((service) => this.#call(service, 'plain call', false, 'new')))
   }
 
   #provide(service: VersionedService, release: Release): Promise<{ stop(): Promise<unknown> }> {
@@ -98,13 +100,17 @@ export class RolloutProcess {
     return node.provide(contractOf(service, release), handlers, { maxInFlight: service.maxInFlight })
   }
 
-  async #call(service: VersionedService, wanted: CallStyle, mustSucceed: boolean): Promise<void> {
+  async #call(
+    service: VersionedService,
+    wanted: CallStyle,
+    mustSucceed: boolean,
+    release = this.#release,
+  ): Promise<void> {
     const { random, onMoment } = this.#world
     const { calls } = this.#rollout.history
     const process = this.#process
-    const release = this.#release
     const { isIdempotent, hasAmount } = service[release]
-    const routing = random() < 0.2 ? 'by name' : this.#routingOf(service)
+    const routing = random() < 0.2 ? 'by name' : this.#routingOf(service, release)
     const mayRepeat = isIdempotent || routing === 'by name'
     const call: VersionedCall = {
       id: `${service.name}:${calls.length}`,
@@ -161,9 +167,9 @@ export class RolloutProcess {
     return { outcome: 'ok' }
   }
 
-  #routingOf(service: VersionedService): Routing {
+  #routingOf(service: VersionedService, release: Release): Routing {
     if (this.#rollout.plan.nodeVersions[this.#process.replica] === 'compatible') return 'compatible node'
-    return service[this.#release].versions === 'compatible' ? 'compatible contract' : 'default'
+    return service[release].versions === 'compatible' ? 'compatible contract' : 'default'
   }
 
   /** A warning counts only if it names the service to its reader. */
