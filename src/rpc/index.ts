@@ -1,5 +1,6 @@
 /** The entry point of the RPC module. Other modules import only from this file. */
 
+export type { WithAnyHeaders } from '../base/header-collections.js'
 export type { BreakingChanges } from './api/breaking-changes.js'
 export { type CallCounts, type ServiceCounts as Tally, sumOf } from './api/call-counters.js'
 export type {
