@@ -20,6 +20,8 @@ const LATE_MS = 2_500
 /** The number of nodes that are asked about earlier deaths. */
 const REPORTERS = 3
 
+type History = RecentProblems | LostInstances
+
 export class ClusterPoller {
   readonly losses: LostInstances = new LostInstances()
   readonly problems: RecentProblems = new RecentProblems()
@@ -62,17 +64,15 @@ export class ClusterPoller {
   #fetchDeathHistory(signal: AbortSignal): void {
     const ageOf = (member: Member): number => -(startedAt(member) ?? Number.MAX_SAFE_INTEGER)
     const oldest = [...this.#client.live].sort((a, b) => ageOf(b) - ageOf(a)).slice(0, REPORTERS)
-    for (const { name } of oldest)
-      void this.fetchReport(name, signal).then((report) => this.losses.handleReport(report, systemClock.monotonicMs()))
+    for (const { name } of oldest) void this.fetchReport(name, signal, [this.problems, this.losses])
   }
 
-  /** Adds the report of a node to `problems`, and returns the report. */
-  async fetchReport(name: string, signal: AbortSignal): Promise<unknown> {
+  /** Adds the report of a node to each history. */
+  async fetchReport(name: string, signal: AbortSignal, histories: readonly History[] = [this.problems]): Promise<void> {
     const asked = this.#client.rpc().then((rpc) => rpc.callCb(NODE_MODULE, 'report', [], { nodes: [name], signal }))
     // The history is optional: older versions have no report, and `authorize` may refuse the call.
     const report = await asked.then(tryParseReport, () => undefined)
-    if (report !== undefined) this.problems.handleReport(report, systemClock.monotonicMs())
-    return report
+    if (report !== undefined) for (const history of histories) history.handleReport(report, systemClock.monotonicMs())
   }
 
   #handleSnapshot(): void {

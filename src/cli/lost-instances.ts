@@ -4,6 +4,8 @@
  * snapshot. Deaths from before the first snapshot are taken from the reports of nodes.
  */
 import type { Member } from '../membership/index.js'
+import { RECENT_MS } from '../node/diagnostics/death-log.js'
+import type { NodeReport } from '../node/diagnostics/report.js'
 import type { Instance } from '../registry/index.js'
 
 export interface LostInstance {
@@ -14,11 +16,6 @@ export interface LostInstance {
   readonly at: number
 }
 
-/** How long a death counts as recent. */
-export const RECENT_DEATH_MS = 900_000
-
-/** The maximum number of deaths, and of lost instances, that is accepted from one report. */
-const REPORTED_MAX = 200
 const EXPECTED_TO_RUN: readonly Instance['status'][] = ['starting', 'running', 'failed']
 
 export class LostInstances {
@@ -54,31 +51,20 @@ export class LostInstances {
       .map(({ service, node, version }) => ({ service, node, version, at: now }))
     this.#lost = [...this.#lost, ...newlyLost].filter(({ service, node, at }) => {
       if (!states.has(node) || providers.get(service)?.has(node) === true) return false
-      return now - at < RECENT_DEATH_MS || (!providers.has(service) && isDead(node))
+      return now - at < RECENT_MS || (!providers.has(service) && isDead(node))
     })
     this.#members = states
     this.#instances = instances
   }
 
-  /**
-   * Merges a `NodeReport`, which is untrusted and may be malformed. Only entries about members that are dead now are
-   * used.
-   */
-  handleReport(report: unknown, now: number): void {
-    const entriesOf = (key: 'deaths' | 'lost') => {
-      const list: unknown = Object(report)[key]
-      return (Array.isArray(list) ? list.slice(-REPORTED_MAX) : []).flatMap((entry: unknown) => {
-        const { node, service, agoMs, hasDied } = Object(entry) as Record<string, unknown>
-        const isDead = typeof node === 'string' && this.#members.get(node)?.state === 'dead'
-        return isDead && typeof agoMs === 'number' && agoMs >= 0 ? { node, service, hasDied, at: now - agoMs } : []
-      })
-    }
-    for (const { node, at } of entriesOf('deaths')) if (!this.#diedAt.has(node)) this.#diedAt.set(node, at)
-    for (const { node, service, hasDied, at } of entriesOf('lost')) {
-      if (hasDied !== true || typeof service !== 'string') continue
-      if (!this.#lost.some((lost) => lost.node === node && lost.service === service))
-        this.#lost = [...this.#lost, { service, node, version: undefined, at }]
-    }
+  /** Merges what a node reports about the members that are dead now. */
+  handleReport(report: Pick<NodeReport, 'deaths' | 'lost'>, now: number): void {
+    const isDead = ({ node }: { readonly node: string }): boolean => this.#members.get(node)?.state === 'dead'
+    for (const { node, agoMs } of report.deaths.filter(isDead))
+      if (!this.#diedAt.has(node)) this.#diedAt.set(node, now - agoMs)
+    for (const { node, service, hasDied, agoMs } of report.lost.filter(isDead))
+      if (hasDied && !this.#lost.some((lost) => lost.node === node && lost.service === service))
+        this.#lost = [...this.#lost, { service, node, version: undefined, at: now - agoMs }]
     this.handleSnapshot([...this.#members.values()], this.#instances, now)
   }
 }

@@ -29,7 +29,7 @@ export interface MapVertex {
   readonly reason: string
   /** The handled calls or events, or the outgoing calls of a process. It is `null` if no instance reports traffic. */
   readonly stats: TrafficStats | null
-  /** The methods of a service or the events of a group, sorted by name. It is empty for a process. */
+  /** The methods of a service or the events of a group: first the one that `reason` describes, and then by name. */
   readonly methods: readonly MapMethod[]
   /** The instances of a service, the members of a group or the replicas of a process, sorted by node. */
   readonly instances: readonly MapInstance[]

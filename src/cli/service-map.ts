@@ -53,7 +53,7 @@ export function serviceMapOf({ members, instances, rows, losses }: ServiceMapInp
 
 function vertexView(
   vertex: Vertex,
-  { verdict, reason, methods: slowMethods = [], nodes: slowNodes }: Judgement,
+  { verdict, reason, methods: causeMethods = [], nodes: causeNodeNames }: Judgement,
   { nodes }: ServiceGraph,
   zones: ReadonlyMap<string, string | undefined>,
 ): MapVertex {
@@ -64,7 +64,7 @@ function vertexView(
   const isMeasured = measured.length > 0 || [...vertex.instances.keys()].some(reports)
   const byNode = new Map(groupBy(measured, ({ node }) => node).map((rows) => [rows[0].node, rows]))
   const byMethod = new Map(groupBy(vertex.served, ({ row }) => row.method).map((rows) => [rows[0].row.method, rows]))
-  const causeNodes = new Set(slowNodes)
+  const causeNodes = new Set(causeNodeNames)
   const instances = [...vertex.instances].map(([node, { status, version, weight }]): MapInstance => {
     const row = nodes.get(node)
     const isSuspect = status === 'running' && row?.state === 'suspect'
@@ -75,16 +75,16 @@ function vertexView(
       isCause: causeNodes.has(node),
     }
   })
-  const methods = [...new Set([...slowMethods, ...byMethod.keys(), ...vertex.methods])]
+  const methods = [...new Set([...causeMethods, ...byMethod.keys(), ...vertex.methods])]
     .slice(0, METHODS_MAX)
     .map((method) => ({
       name: method,
       stats: isMeasured ? statsOf(byMethod.get(method) ?? []) : null,
-      isCause: slowMethods.includes(method),
+      isCause: causeMethods.includes(method),
     }))
   return {
     ...{ id, kind, name, verdict, reason, stats: isMeasured ? statsOf(measured) : null },
-    methods: methods.sort(ascending((method) => method.name)),
+    methods: methods.sort(ascending((method) => (method.name === causeMethods[0] ? '' : method.name))),
     instances: instances.sort(ascending(({ node }) => node)),
     backlog: kind === 'group' ? vertex.backlog : null,
   }

@@ -17,7 +17,7 @@ export interface Summary {
   readonly failed: number
   readonly passedOn: number
   readonly refused: number
-  /** The error code of the row with the most failed and refused calls, or '' if it is unknown. */
+  /** The most frequent error code of the failed and refused calls, or '' if it is unknown. */
   readonly code: string
   /** Undefined if no call was timed. */
   readonly latency: Timing | undefined
@@ -44,14 +44,16 @@ const FAILING_SHARE = 0.05
 
 export function summarize(measured: readonly Measured[]): Summary {
   const sum = (read: (each: Measured) => number): number => measured.reduce((total, each) => total + read(each), 0)
-  const rows = measured.map(({ row }) => row).sort((a, b) => b.failed + b.refused - a.failed - a.refused)
+  const rows = measured.map(({ row }) => row)
+  const errors = new Map<string, number>()
+  for (const { code = '', failed, refused } of rows) errors.set(code, (errors.get(code) ?? 0) + failed + refused)
   return {
     calls: sum(({ row }) => row.count + row.refused),
     perSecond: sum(({ row, windowMs }) => (1_000 * (row.count + row.refused)) / windowMs),
     failed: sum(({ row }) => row.failed),
     passedOn: sum(({ row }) => row.passedOn),
     refused: sum(({ row }) => row.refused),
-    code: rows[0]?.code ?? '',
+    code: [...errors].sort(([, a], [, b]) => b - a)[0]?.[0] ?? '',
     latency: timingOf(rows, 'latency'),
     own: timingOf(rows, 'own'),
   }

@@ -3,7 +3,6 @@
  * covers all attempts, and a server span on each node that serves or refuses it. An event has one producer span, and a
  * consumer span for each handler. Calls to shoal's own services have no spans.
  */
-
 import { declaredCode, isRpcError } from '../base/errors.js'
 import { messageOf } from '../base/names.js'
 import type { PublishInSpan } from '../events/index.js'

@@ -4,10 +4,11 @@
  */
 import { setTimeout as pause } from 'node:timers/promises'
 import { systemClock } from '../../base/clock.js'
+import { RECENT_MS } from '../../node/diagnostics/death-log.js'
 import type { ClusterClient } from '../cluster-client.js'
 import { ClusterPoller } from '../cluster-poller.js'
 import { type Assessment, assessNode, readGauges, statusLabel } from '../gauges.js'
-import { type LostInstances, RECENT_DEATH_MS } from '../lost-instances.js'
+import type { LostInstances } from '../lost-instances.js'
 import type { Screen } from '../screen.js'
 import { serviceMapOf } from '../service-map.js'
 import { type Line, mapJson, mapNotice, renderMapTable } from '../service-map-table.js'
@@ -140,7 +141,7 @@ function recentDeathsLine(rows: readonly NodeRow[], losses: LostInstances): stri
   const now = systemClock.monotonicMs()
   const deaths = rows
     .map(({ name }) => ({ name, agoMs: now - (losses.diedAt(name) ?? Number.NEGATIVE_INFINITY) }))
-    .filter(({ agoMs }) => agoMs < RECENT_DEATH_MS)
+    .filter(({ agoMs }) => agoMs < RECENT_MS)
     .sort((a, b) => a.agoMs - b.agoMs)
     .map(({ name, agoMs }) => `${name} ${formatDuration(agoMs)} ago`)
   return deaths.length === 0 ? undefined : `${deaths.length} died: ${deaths.join(', ')}`

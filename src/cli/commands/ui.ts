@@ -4,13 +4,14 @@
  */
 import { systemClock } from '../../base/clock.js'
 import type { Member } from '../../membership/index.js'
+import { RECENT_MS } from '../../node/diagnostics/death-log.js'
 import { isBuiltIn } from '../../node/services/built-in.js'
 import type { Instance } from '../../registry/index.js'
 import type { ClusterClient } from '../cluster-client.js'
 import { ClusterPoller } from '../cluster-poller.js'
 import { isLive } from '../doctor/snapshot.js'
 import { assessNode, marksOf, recentGauges, statusLabel } from '../gauges.js'
-import { type LostInstances, RECENT_DEATH_MS } from '../lost-instances.js'
+import type { LostInstances } from '../lost-instances.js'
 import type { Screen } from '../screen.js'
 import { serviceMapOf } from '../service-map.js'
 import type { ServiceMapView } from '../service-map-view.js'
@@ -125,7 +126,7 @@ function nodesOf({ members, instances, rows, losses, problems: recent, now, wall
     .map(({ member, diedAt }): NodeView => {
       const troubles = Number.isFinite(diedAt) ? [`${formatDuration(now - diedAt)} ago`] : []
       const view = { ...baseViewOf(member, rowsByName.get(member.name)), troubles }
-      return now - diedAt < RECENT_DEATH_MS ? { ...view, life: 'died', mark: 'bad' } : view
+      return now - diedAt < RECENT_MS ? { ...view, life: 'died', mark: 'bad' } : view
     })
   return [...living, ...former]
 }

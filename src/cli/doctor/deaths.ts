@@ -4,13 +4,13 @@
  */
 import type { Member } from '../../membership/index.js'
 import { TAG_BOOT_ID } from '../../membership/wire/tags.js'
-import type { Crash, Death } from '../../node/diagnostics/death-log.js'
+import { type Crash, type Death, RECENT_MS } from '../../node/diagnostics/death-log.js'
 import { isBuiltIn } from '../../node/services/built-in.js'
 import type { Suggest } from '../suggestion.js'
 import { passed } from './coverage.js'
 import { type Finding, formatSpan, groupBy, type Problem, quoteNames, toFindings } from './finding.js'
 import type { InstanceLoss } from './services.js'
-import { isLive, RECENT_MS, type Snapshot } from './snapshot.js'
+import { isLive, type Snapshot } from './snapshot.js'
 
 const LOOP_CRASHES = 3
 /** A supervisor may start the next process this long before the crash is detected. */

@@ -2,13 +2,13 @@
  * The `services` check of `doctor` finds services that have failed, have no running instance, or have lost instances.
  * An instance that was stopped deliberately produces only a note.
  */
-import type { LostInstance } from '../../node/diagnostics/death-log.js'
+import { type LostInstance, RECENT_MS } from '../../node/diagnostics/death-log.js'
 import { isBuiltIn } from '../../node/services/built-in.js'
 import type { Instance } from '../../registry/index.js'
 import type { Suggest } from '../suggestion.js'
 import { type Finding, formatSpan, groupBy, type Problem, quoteNames, toFindings } from './finding.js'
 import { clip } from './responses.js'
-import { RECENT_MS, type Snapshot } from './snapshot.js'
+import type { Snapshot } from './snapshot.js'
 
 /** A service that has been starting for longer than this counts as down. */
 const STARTING_MS = 60_000

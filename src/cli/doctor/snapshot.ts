@@ -10,9 +10,6 @@ import type { Instance } from '../../registry/index.js'
 import type { TrafficSample } from '../traffic-samples.js'
 import { groupBy } from './finding.js'
 
-/** How long a death counts as a failure. */
-export const RECENT_MS: number = 15 * 60_000
-
 /** The result of probing one address at which a node is expected. */
 export interface Probe {
   readonly address: string

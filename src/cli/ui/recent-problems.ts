@@ -4,16 +4,18 @@
  */
 import type { Member } from '../../membership/index.js'
 import { TAG_BOOT_ID } from '../../membership/wire/tags.js'
+import { RECENT_MS } from '../../node/diagnostics/death-log.js'
 import type { NodeReport } from '../../node/diagnostics/report.js'
-import { RECENT_DEATH_MS as RECENT_MS } from '../lost-instances.js'
 import { formatDuration, pluralize } from '../text.js'
 
 const ENTRIES_MAX = 500
 /** A callee's other codes are refusals, as in a deployment. They matter only if a caller reports that its call failed. */
 const HANDLER_CODES = ['REMOTE', 'DEADLINE_EXCEEDED']
+/** A gateway forwards the bad input of its users, so INVALID_ARGUMENT replaces another error only after this time. */
+const INVALID_DELAY_MS = 30_000
 
 export class RecentProblems {
-  readonly #errors = new Map<string, { readonly at: number; readonly text: string }>()
+  readonly #errors = new Map<string, { readonly at: number; readonly rank: number; readonly text: string }>()
   readonly #crashes = new Map<string, { readonly at: number; readonly node: string }>()
 
   handleReport(report: NodeReport, now: number): void {
@@ -25,7 +27,8 @@ export class RecentProblems {
     // A caller without the contract cannot distinguish a typed error from a failure of the handler.
     for (const { service, code, message, agoMs } of [...ofHandlers, ...made.filter(({ code }) => code !== 'REMOTE')]) {
       const at = now - agoMs
-      if (at >= (this.#errors.get(service)?.at ?? at)) this.#errors.set(service, { at, text: `${code}: ${message}` })
+      const error = { at, rank: code === 'INVALID_ARGUMENT' ? at - INVALID_DELAY_MS : at, text: `${code}: ${message}` }
+      if (error.rank >= (this.#errors.get(service) ?? error).rank) this.#errors.set(service, error)
     }
   }
 

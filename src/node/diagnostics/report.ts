@@ -37,7 +37,7 @@ export interface NodeReport {
   readonly control?: ControlAccess
   /** The consumer groups with members or waiting events on this node. Released versions do not report this. */
   readonly groups?: readonly GroupBacklog[]
-  /** The latest recent error of each service and code, newest first. Released versions omit this field and the rest. */
+  /** The last error of each service and code, newest first. Released versions omit it and the fields below. */
   readonly lastErrors?: Readonly<Record<'served' | 'made', readonly LastError[]>>
   readonly crashes?: readonly Crash[]
   readonly unreachable?: readonly { readonly node: string; readonly bootId: string; readonly forMs: number }[]

@@ -2,7 +2,6 @@
  * The read-only methods that every node exposes to the CLI. They form an ordinary RPC module, so the `authorize` hook
  * decides who may call them. Calls are always counted, but they are timed only while the stats stream has a reader.
  */
-
 import { formatHostPort } from '../../base/address.js'
 import type { Clock } from '../../base/clock.js'
 import { invalidArgument } from '../../base/errors.js'

@@ -36,33 +36,41 @@ class DurationSum {
   }
 }
 
-class ServedRow {
+class CallRow {
   count = 0
   failed = 0
-  passedOn = 0
-  refused = 0
   code: string | undefined
   readonly latency = new DurationSum()
+  #lead = 0
+
+  /** Keeps the code that the majority of the errors have, if there is one (Boyer-Moore majority vote). */
+  addCode(code: string | undefined): void {
+    if (this.#lead === 0) this.code = code
+    this.#lead += code === this.code ? 1 : -1
+  }
+}
+
+class ServedRow extends CallRow {
+  passedOn = 0
+  refused = 0
   readonly own = new DurationSum()
   readonly by: Party
   readonly method: string
 
   constructor(by: Party, method: string) {
+    super()
     this.by = by
     this.method = method
   }
 }
 
-class EdgeRow {
-  count = 0
-  failed = 0
-  code: string | undefined
-  readonly latency = new DurationSum()
+class EdgeRow extends CallRow {
   readonly from: Party
   readonly to: Party
   readonly method: string
 
   constructor({ from, to }: EdgeSample, method: string) {
+    super()
     this.from = from
     this.to = to
     this.method = method
@@ -83,7 +91,7 @@ export class TrafficTable {
     if (row === undefined) return
     if (outcome === 'refused') row.refused++
     else if (outcome !== 'running') row.count++
-    if (outcome !== 'answered') row.code = call.code
+    if (outcome !== 'answered') row.addCode(call.code)
     if (outcome === 'failed' || outcome === 'passed-on') row.failed++
     if (outcome === 'passed-on') row.passedOn++
     if (ms === undefined) return
@@ -96,7 +104,7 @@ export class TrafficTable {
     const row = this.#edges.get(prefix + sample.method) ?? this.#addEdgeRow(prefix, sample)
     if (row === undefined) return
     if (!sample.isRunning) row.count++
-    if (sample.isFailed) row.code = sample.code
+    if (sample.isFailed) row.addCode(sample.code)
     if (sample.isFailed) row.failed++
     if (sample.ms !== undefined) row.latency.add(sample.ms)
   }

@@ -45,7 +45,7 @@ export interface ServedTraffic {
   /** How many of `failed` are due to a downstream call that failed or took most of the time, or began unwatched. */
   readonly passedOn: number
   readonly refused: number
-  /** The error code of the latest call that failed or was refused. */
+  /** The error code of most failed and refused calls, or any of their codes if none has a majority. */
   readonly code?: string | undefined
   /** Streams, long polls and refused calls are not timed. */
   readonly latency: Durations

@@ -9,6 +9,7 @@ import type { NodeRow } from '../../../src/cli/stats-board.js'
 import { newestWithin, type TrafficSample, tryParseTraffic, updateTrials } from '../../../src/cli/traffic-samples.js'
 import { Percentiles } from '../../../src/node/diagnostics/percentiles.js'
 import type { Durations, Party } from '../../../src/node/diagnostics/traffic.js'
+import { TrafficTable } from '../../../src/node/diagnostics/traffic-table.js'
 import { instanceAt, rowNamed, STATS } from '../../support/cli-fixtures.js'
 
 const PROCESS: Party = { kind: 'process', name: '' }
@@ -105,6 +106,35 @@ describe('the service map', () => {
     const instances = [instanceAt('stable', 'cart'), { ...instanceAt('canary', 'cart'), weight }]
     const map = serviceMapOf({ members: [], rows: [stable, { ...reporting('canary', {}), trials }], instances })
     expect(map.vertices).toMatchObject([{ name: 'cart', verdict }])
+  })
+
+  it('lists first the method that the reason describes, which the page names in its headline', () => {
+    const rows = [
+      served(service('cart'), 1, 1, { method: 'add', failed: 4 }),
+      served(service('cart'), 1, 1, { failed: 20 }),
+    ]
+    expect(mapOf([reporting('cart', { served: rows })], 'cart').vertices).toMatchObject([
+      { reason: '100% fail', methods: [{ name: 'get' }, { name: 'add' }] },
+    ])
+  })
+
+  it.each([
+    ['ends a sample', [['REMOTE', 'REMOTE', 'REMOTE', 'INVALID_ARGUMENT']]],
+    ['is alone in its sample', [['INVALID_ARGUMENT'], ['REMOTE'], ['REMOTE'], ['REMOTE']]],
+  ] as const)('does not blame a service that passes errors on when one invalid call %s', (_, samples) => {
+    const table = new TrafficTable()
+    const call = { from: PROCESS, to: service('cart'), method: 'get', ms: 1, isFailed: true, isKnown: true }
+    const traffic = samples.map((codes) => {
+      for (const code of codes) table.addEdge({ ...call, code })
+      return sampleOf(table.take())
+    })
+    const cart = reporting('cart', {
+      served: [served(service('cart'), 1, 1, { failed: 20, passedOn: 20 })],
+      edges: [edge(service('cart'), service('db'), 1, { failed: 20 })],
+    })
+    const db = reporting('db', { served: [served(service('db'), 1, 1, { failed: 20 })] })
+    const map = mapOf([{ ...rowNamed('web'), traffic }, cart, db], 'cart', 'db')
+    expect(verdictsOf(map)).toContain('cart waiting waits for db')
   })
 
   it('does not take a long poll for a slow service', () => {

@@ -1,10 +1,11 @@
 /** Tests the view that `shoal ui` builds for a cluster with problems. */
 import { expect, it } from 'vitest'
 import type { ClusterClient } from '../../../src/cli/cluster-client.js'
-import { LostInstances, RECENT_DEATH_MS } from '../../../src/cli/lost-instances.js'
+import { LostInstances } from '../../../src/cli/lost-instances.js'
 import { parseStats, StatsBoard } from '../../../src/cli/stats-board.js'
 import { RecentProblems } from '../../../src/cli/ui/recent-problems.js'
 import { TAG_BOOT_ID } from '../../../src/membership/index.js'
+import { RECENT_MS } from '../../../src/node/diagnostics/death-log.js'
 import type { NodeReport } from '../../../src/node/diagnostics/report.js'
 import { goneMembers, instanceAt, memberNamed, OLD_STATS, pageOf, rowNamed, STATS } from '../../support/cli-fixtures.js'
 import { until } from '../../support/until.js'
@@ -64,6 +65,18 @@ it('remembers the last error and the restarts for 15 minutes, and ignores the re
   expect(after(15).services).toMatchObject([{ mark: 'good', lastError: undefined, restarts: undefined }])
 })
 
+it("keeps a service's failure as its last error when a user then sends invalid input", () => {
+  const errorOf = (code: string, agoMs: number) => ({ service: 'users', node: 'api-1', message: 'why', code, agoMs })
+  const reportOf = (...made: object[]) => ({ lastErrors: { served: [], made } }) as unknown as NodeReport
+  const problems = new RecentProblems()
+  problems.handleReport(reportOf(errorOf('INVALID_ARGUMENT', 0), errorOf('UNAVAILABLE', 5_000)), 0)
+  expect(problems.lastError('users', 0)).toContain('UNAVAILABLE')
+  problems.handleReport(reportOf(errorOf('INVALID_ARGUMENT', 0)), 1_000)
+  expect(problems.lastError('users', 1_000)).toContain('UNAVAILABLE')
+  problems.handleReport(reportOf(errorOf('INVALID_ARGUMENT', 0)), 60_000)
+  expect(problems.lastError('users', 60_000)).toContain('INVALID_ARGUMENT')
+})
+
 it('highlights a death for 15 minutes, and a service without instances for longer', () => {
   const known = afterDeath()
   const { nodes, services } = pageOf({ ...known, now: 30_000 })
@@ -74,8 +87,8 @@ it('highlights a death for 15 minutes, and a service without instances for longe
     { name: 'users', isBuiltIn: false, mark: 'odd', versions: ['1.0.0'], running: ['api-1'], others },
     { name: 'auth', isBuiltIn: false, mark: 'good', versions: ['1.0.0'], running: ['api-1'], others: [] },
   ])
-  known.losses.handleSnapshot(known.members, known.instances, RECENT_DEATH_MS)
-  const later = pageOf({ ...known, now: RECENT_DEATH_MS })
+  known.losses.handleSnapshot(known.members, known.instances, RECENT_MS)
+  const later = pageOf({ ...known, now: RECENT_MS })
   expect(later.nodes[1]).toMatchObject({ name: 'mail-1', life: 'gone' })
   expect(later.services.map(({ name, mark }) => `${name} ${mark}`)).toEqual(['mail bad', 'auth good', 'users good'])
 })
@@ -100,12 +113,12 @@ it('counts no lost instances for a node that leaves, returns with its services, 
   expect(losses.instances).toEqual([])
 })
 
-it('takes earlier deaths from a report, and ignores malformed entries', () => {
+it('takes earlier deaths from a report, and ignores entries about live members', () => {
   const losses = new LostInstances()
   losses.handleSnapshot([memberNamed('api-1'), memberNamed('mail-1', 'dead')], [], 0)
-  const entry = { node: 'mail-1', service: 'mail', agoMs: 5, hasDied: true }
-  const nonsense = [null, 7, { ...entry, agoMs: Number.NaN }, { ...entry, node: 'api-1' }]
-  for (const report of [null, 'x', { deaths: 1 }, { deaths: nonsense, lost: nonsense }]) losses.handleReport(report, 0)
+  const entry = { node: 'mail-1', service: 'mail', agoMs: 5, hasDied: true, bootId: '', before: 1, wasReached: true }
+  const live = [{ ...entry, node: 'api-1' }]
+  losses.handleReport({ deaths: live, lost: live }, 0)
   expect([losses.diedAt('mail-1'), losses.diedAt('api-1'), losses.instances]).toEqual([undefined, undefined, []])
   losses.handleReport({ deaths: [entry], lost: [entry, entry] }, 0)
   expect([losses.diedAt('mail-1'), losses.instances.length]).toEqual([-5, 1])
