@@ -452,6 +452,7 @@ export class SimNode implements Endpoint {
     return {
       broadcast: (broadcast) => swim.broadcast(broadcast, this.#now()),
       member: (name) => swim.member(name),
+      name: this.#options.name,
       nameContest: () => swim.nameContest(this.#now()),
       probeSoon: (name) => swim.probeSoon(name, this.#now()),
       send: (name, payload, mayBeLost = false) => swim.send(name, payload, this.#now(), mayBeLost),

@@ -4,35 +4,49 @@
  * time, including by `debug.enable`.
  */
 import type { Debugger } from 'debug'
+import { escapeLine } from './log-text.js'
 
-export interface Log {
-  (format: string, ...values: readonly unknown[]): void
+const RECHECK_MS = 1_000
+/** Local calls need no I/O, so a loop of them can keep `debug` from loading. Further lines are dropped meanwhile. */
+const BUFFERED_LINES_MAX = 10_000
+
+export class DebugLog {
+  readonly #namespace: string
+  readonly #buffered: string[] = []
+  #debugger: Debugger | 'missing' | undefined
+  #disabledAt = Number.NEGATIVE_INFINITY
+
+  constructor(namespace: string) {
+    this.#namespace = namespace
+  }
+
   /** False if lines would be dropped. Check it before you compute expensive values. */
-  readonly enabled: boolean
-}
+  get enabled(): boolean {
+    return Boolean(process.env['DEBUG']) && this.#debugger !== 'missing' && this.#debugger?.enabled !== false
+  }
 
-export function createLog(namespace: string): Log {
-  let log: Debugger | undefined
-  let loading: Promise<void> | undefined
-  const isEnabled = (): boolean => {
-    const names = process.env['DEBUG']
-    return names !== undefined && names !== '' && (log === undefined || log.enabled)
+  /** `enabled` for the call path. Reading the environment is slow, so a disabled log does that once per second. */
+  isEnabledAt(now: number): boolean {
+    if (Math.abs(now - this.#disabledAt) < RECHECK_MS) return false
+    if (this.enabled) return true
+    this.#disabledAt = now
+    return false
   }
-  const load = async (): Promise<void> => {
+
+  /** Writes an escaped line for the local node. Never pass arguments, headers, keys or the messages of handlers. */
+  write(node: string, text: string): void {
+    if (!this.enabled || this.#buffered.length >= BUFFERED_LINES_MAX) return
+    const line = escapeLine(`[${node}] ${text}`)
+    if (typeof this.#debugger === 'function') this.#debugger('%s', line)
+    else if (this.#buffered.push(line) === 1) void this.#load()
+  }
+
+  async #load(): Promise<void> {
     try {
-      log = (await import('debug')).default(namespace)
+      this.#debugger = (await import('debug')).default(this.#namespace)
+      for (const line of this.#buffered.splice(0)) this.#debugger('%s', line)
     } catch {
-      // The program was bundled without `debug`: it runs without debug output.
+      this.#debugger = 'missing' // The program was bundled without `debug`: it runs without debug output.
     }
   }
-  const write = (format: string, ...values: readonly unknown[]): void => {
-    if (!isEnabled()) return
-    if (log !== undefined) {
-      log(format, ...values)
-      return
-    }
-    loading ??= load()
-    void loading.then(() => log?.(format, ...values))
-  }
-  return Object.defineProperty(write, 'enabled', { get: isEnabled }) as Log
 }

@@ -8,7 +8,7 @@ import { EMPTY_BYTES } from '../base/bytes.js'
 import type { Clock } from '../base/clock.js'
 import { ShoalError } from '../base/errors.js'
 import type { Broadcast } from '../base/gossip-payload.js'
-import { createLog } from '../base/log.js'
+import { DebugLog } from '../base/log.js'
 import { type Runtime, systemRuntime } from '../base/runtime.js'
 import { type AdmissionHooks, askAdmissionHook, type Refusal } from './admission/hooks.js'
 import { AdvertisedAddress } from './advertise/follow.js'
@@ -27,7 +27,7 @@ import { assertName, type LeaveResult, type MembershipOptions, type MembershipSt
 import { PendingJoins } from './pending-joins.js'
 import { closedError, PendingPings, type PingOptions } from './pending-pings.js'
 import { systemResolver } from './seeds/resolver.js'
-import { absentSeeds, checkSeeds, type Seeds, seedProblems } from './seeds/seed.js'
+import { absentSeeds, checkSeeds, explainResults, type Seeds, seedProblems } from './seeds/seed.js'
 import { SeedJoiner, SnapshotMembers } from './seeds/seed-joiner.js'
 import { SeedLookup } from './seeds/seed-lookup.js'
 import { isWorkerPort, seedsOrOtherWorkers } from './seeds/seed-ports.js'
@@ -36,7 +36,7 @@ import { SnapshotWriter } from './seeds/snapshot-writer.js'
 import { Swim } from './swim.js'
 import { encodeTags } from './wire/tags.js'
 
-const log = createLog('shoal:membership')
+const log = new DebugLog('shoal:membership')
 
 export class Membership {
   readonly name: string
@@ -360,7 +360,7 @@ export class Membership {
       join: (to, done) => void this.#join(to, this.#isOwnRange(bound, to)).then(done),
       liveAddresses,
       onRound: (results, isWaiting) => {
-        if (log.enabled) log('%s seeds %o', options.name, results)
+        if (results.length > 0) log.write(this.name, `seeds: ${explainResults(results)}`)
         if (!isWaiting) this.#joins.status.handleRound(this.#livePeers().length, clock.monotonicMs())
         this.#driver.input((swim, now) => swim.seekSeeds(absentSeeds(results), now))
       },
@@ -400,6 +400,8 @@ export class Membership {
 
   #handleReport(report: Report): void {
     if (report.type === 'event') {
+      const { name, address, busy } = report.event.member
+      log.write(this.name, `${report.event.type}: '${name}' at ${address}${busy ? ', busy' : ''}`)
       this.#snapshot?.handleChange()
       this.#seedRefresh.handleEvent(report.event.type, this.#clock.monotonicMs())
       this.#seeds.handleEvent(report.event, this.#swim.stats().live <= 1)
@@ -426,17 +428,17 @@ export class Membership {
   }
 
   #notice(notice: Notice): void {
+    log.write(this.name, `notice: ${notice.kind}${'reason' in notice ? ` (${notice.reason})` : ''}`)
     this.#notify(notice, this.#listeners.onNotice)
   }
 
   #notify<T>(value: T, listener: ((value: T) => void) | undefined): void {
-    if (log.enabled) log('%s %o', this.name, value)
     try {
       listener?.(value)
-    } catch (error) {
+    } catch {
       // An exception from a listener must not break the timer or socket callback that called it.
       this.#listenerErrors++
-      log('%s listener failed: %o', this.name, error)
+      log.write(this.name, 'a listener threw an error')
     }
   }
 }

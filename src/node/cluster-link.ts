@@ -5,7 +5,7 @@
  */
 
 import type { Clock, Timer } from '../base/clock.js'
-import { createLog } from '../base/log.js'
+import { DebugLog } from '../base/log.js'
 import type { Random } from '../base/random.js'
 import {
   type MaybeFound,
@@ -43,7 +43,7 @@ export interface ClusterLinkOptions {
 /** The part of `Membership` that the link uses. */
 export type LinkedMembership = Pick<
   Membership,
-  'broadcast' | 'member' | 'nameContest' | 'probeSoon' | 'send' | 'setTags' | 'syncWith' | 'whyAlone'
+  'broadcast' | 'member' | 'name' | 'nameContest' | 'probeSoon' | 'send' | 'setTags' | 'syncWith' | 'whyAlone'
 >
 
 /** While the registry is missing updates of other nodes, it requests them at this interval. */
@@ -60,7 +60,7 @@ const RAISE_INTERVAL_MS = 10_000
  */
 const RIVAL_SETTLE_MS = 1_000
 
-const log = createLog('shoal:registry')
+const log = new DebugLog('shoal:registry')
 
 export class ClusterLink {
   readonly #options: ClusterLinkOptions
@@ -203,7 +203,14 @@ export class ClusterLink {
           if (effect.type === 'broadcast') membership.broadcast(effect.broadcast)
           else if (effect.type === 'sync') membership.syncWith(effect.node)
           else if (effect.type === 'send') membership.send(effect.node, effect.bytes, effect.mayBeLost)
-          else this.#options.onService(effect.event, effect.isCallableAgain === true)
+          else {
+            const { service, version, node, status } = effect.event.instance
+            log.write(
+              membership.name,
+              `${effect.event.type}: ${service}${version && `@${version}`} on '${node}' (${status})`,
+            )
+            this.#options.onService(effect.event, effect.isCallableAgain === true)
+          }
         }
       }
     } finally {
@@ -267,7 +274,7 @@ export class ClusterLink {
     if (now - (this.#rivalSeenAt ?? now) < RIVAL_SETTLE_MS || membership.nameContest() !== 'none') return
     const raised = raisedBootId(rival, this.#options.random)
     if (raised === undefined) return
-    log('boot id %s is older than the known %s, raised to %s', this.#bootId, rival, raised)
+    log.write(membership.name, `boot id ${this.#bootId} is older than the known ${rival}, raised to ${raised}`)
     this.#raisedAt = now
     this.#bootId = raised
     this.#options.rpc.setBootId(raised)

@@ -7,9 +7,9 @@
 import { systemClock } from '../base/clock.js'
 import { ErrorPlaces, type UnexpectedError } from '../base/error-places.js'
 import { isShoalError } from '../base/errors.js'
+import { escapeLine, escapeStack } from '../base/log-text.js'
 import { messageOf } from '../base/names.js'
 import { headlineOf, stackOf } from './handler-error-text.js'
-import { escapeLine, escapeStack } from './logger.js'
 
 /**
  * The codes that have not caused a warning yet. `FAULT` stands for any error that is not a `ShoalError`, such as the

@@ -1,4 +1,5 @@
 /** The `logger` option: its type, and how one record is passed to loggers with different conventions. */
+import { escapeCharacter, escapeLine, escapeStack } from '../base/log-text.js'
 import { messageOf } from '../base/names.js'
 import { mustBe, type Rule } from '../base/options.js'
 
@@ -22,10 +23,6 @@ export type LogLevel = keyof Logger
 export type OptionalFields = Readonly<Record<string, string | number | undefined>>
 
 const LEVELS: readonly LogLevel[] = ['debug', 'info', 'warn', 'error']
-/** A longer message or field is truncated to this many characters. */
-const TEXT_LENGTH_MAX = 4_000
-/** Control characters, line separators, and the characters that change the direction of text. */
-const UNPRINTABLE = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu
 /** `console` would replace such a specifier with the fields, and winston would drop the fields. */
 const FORMAT_SPECIFIER = /%(?=[scdfijoO%])/g
 
@@ -72,20 +69,4 @@ export class LogWriter {
     const cause = escapeLine(messageOf(error, 'no error message'))
     this.#onFailure(`the logger failed (${cause}). Further failures are not reported. The lost record was: ${message}`)
   }
-}
-
-/** Shortens a text, and escapes the characters that could start a new line or control a terminal. */
-export function escapeLine(text: string): string {
-  const shortened = text.length > TEXT_LENGTH_MAX ? `${text.slice(0, TEXT_LENGTH_MAX)}…` : text
-  return shortened.replace(UNPRINTABLE, escapeCharacter)
-}
-
-/** Keeps the line breaks, but indents every further line, so that no line can pass for a log record of its own. */
-export function escapeStack(stack: string): string {
-  const lines = stack.slice(0, TEXT_LENGTH_MAX).split('\n')
-  return lines.map((line) => escapeLine(line.trim())).join('\n    ')
-}
-
-function escapeCharacter(character: string): string {
-  return `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`
 }

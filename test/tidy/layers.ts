@@ -23,7 +23,6 @@ export type Capability =
 export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
   'src/base/clock.ts': ['clock', 'node', 'timers'],
   'src/base/deadlines.ts': [],
-  'src/base/log.ts': ['env', 'log'],
   'src/base/runtime.ts': ['node', 'random'],
   'src/base/trust-anchor.ts': ['node'],
   'src/cli/cluster-client.ts': ['node', 'random'],
@@ -225,10 +224,11 @@ export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
 }
 
 /**
- * Files that use a capability only for speed or safety. Their results do not depend on it, so pure files may import
- * them.
+ * Files that use a capability only for speed, safety or debug output. Their results do not depend on it, so pure files
+ * may import them.
  */
 export const EFFECTIVELY_PURE: Readonly<Record<string, readonly Capability[]>> = {
+  'src/base/log.ts': ['env', 'log'],
   // A file that loads a module through this one needs the capability 'node' itself.
   'src/base/platform.ts': ['node', 'process'],
   'src/rpc/codec/shapes.ts': ['code'],

@@ -73,6 +73,19 @@ export class Balancer {
     return this.#choose(groups, now) ?? this.#withOthers(undefined, groups, now)[0]
   }
 
+  /** Returns a debug line with the chosen instance, the routing rule, and the instances that are not healthy. */
+  explain({ service, method, selection }: CallRequest, chosen: Candidate, now: number): string {
+    const rule = selection?.nodes === undefined ? selection?.policy : 'option nodes'
+    const reasons: string[] = [rule ?? (chosen.local ? 'local' : 'by load')]
+    // Asking whether a node is unreachable can start a dial, which logging must not do.
+    const chooser = new Chooser(this.#random, () => false)
+    for (const [node, target] of chosen.load === undefined ? [] : this.health.of(service, method).byNode) {
+      const standing = chooser.standingOf(target, now)
+      if (standing !== Standing.healthy) reasons.push(`'${node}' is ${Object.keys(Standing)[standing]}`)
+    }
+    return `${service}.${method}: trying '${chosen.node}' (${reasons.join(', ')})`
+  }
+
   /** Records the failure of an attempt on a local instance that was not being measured. */
   recordLocalFailure(request: CallRequest, local: Candidate, error: RpcError, now: number): void {
     if (this.#directory.isListed?.(request.service, local.node) === false || isDeclaredError(error, { request })) return

@@ -123,7 +123,7 @@ export class Calls {
     this.#budget = new RetryBudget(now())
     this.#deadlines = new Deadlines(now, clock)
     this.#waiting = new WaitingCalls({ now, deadlines: this.#deadlines, aborts })
-    const parts = { budget: this.#budget, waiting: this.#waiting, clock }
+    const parts = { node: options.node, budget: this.#budget, waiting: this.#waiting, clock }
     this.#balancer = new Balancer({ directory, random, isUnreachable: (each, at) => unreachable.has(each, at) })
     this.#queue = new SlotQueue(parts)
     this.#backoffs = new Backoffs({ ...parts, random })

@@ -15,11 +15,11 @@ import { isRpcError, type RpcError } from '../../base/errors.js'
 import type { CallCounter } from '../api/call-counters.js'
 import { callError, rejectCall } from '../api/call-failure.js'
 import type { RetryPolicy } from '../api/call-options.js'
-import type { CallRequest } from '../api/call-request.js'
+import { type CallRequest, nameOf } from '../api/call-request.js'
 import type { Candidate, CircuitTarget } from '../api/directory.js'
 import { healthOf } from '../balancing/balancer.js'
 import { isKeyed } from '../balancing/query.js'
-import type { Call, NodeResult } from './call.js'
+import { type Call, callLog, type NodeResult } from './call.js'
 import { type Backoffs, RetryRounds } from './retry.js'
 import type { RetryBudget } from './retry-budget.js'
 import { AttemptHistory, isAtLimit } from './retry-rule.js'
@@ -27,6 +27,7 @@ import type { Rounds } from './round.js'
 import type { SlotQueue, Ticket } from './slot-queue.js'
 
 export interface DispatcherParts {
+  readonly node: string
   readonly rounds: Rounds
   readonly queue: SlotQueue
   readonly backoffs: Backoffs
@@ -72,7 +73,9 @@ export class Dispatcher {
 
   /** An attempt has ended. If its handler ran, the instance probably has a free slot for a queued call. */
   handleOutcome(request: CallRequest, target: CircuitTarget, error: RpcError | undefined): void {
-    const { queue } = this.#parts
+    const { node, queue } = this.#parts
+    if (callLog.isEnabledAt(request.triedAt ?? 0))
+      callLog.write(node, `${nameOf(request)}: attempt on '${target.node}': ${error ? describeFailure(error) : 'ok'}`)
     if (!queue.hasCalls(request.service) || (error !== undefined && error.executed !== 'yes')) return
     healthOf(target)?.recordFreeSlot()
     queue.handleAnswer(request, target.node)
@@ -89,7 +92,7 @@ export class Dispatcher {
 
   /** Continues a call whose first round has failed. */
   async #continue(call: Call, counter: CallCounter, policy: RetryPolicy | undefined, first: unknown): Promise<unknown> {
-    const { rounds, queue, backoffs, now } = this.#parts
+    const { node, rounds, queue, backoffs, now } = this.#parts
     const retries = policy === undefined ? undefined : new RetryRounds(call, policy)
     let history: AttemptHistory | undefined
     let ticket: Ticket | undefined
@@ -103,6 +106,7 @@ export class Dispatcher {
       // The final error must say whether any attempt may have run. Plain refusals are not recorded, to save memory.
       if (refusal !== undefined && refusal.executed !== 'no') record(refusal)
       ticket = queue.enter(call, () => slotCandidates(call, rounds.instances(call)), refusal, ticket)
+      if (callLog.isEnabledAt(now())) callLog.write(node, `${nameOf(call)}: waiting for a concurrency slot`)
       return queue.untilReleased(ticket)
     }
     /** Returns the wait before the next round. If it throws or rejects, the call ends. */
@@ -115,6 +119,7 @@ export class Dispatcher {
       const backoff = retries === undefined ? undefined : backoffs.after(error, retries)
       if (backoff === undefined) throw error
       record(error)
+      if (callLog.isEnabledAt(now())) callLog.write(node, `${nameOf(call)}: retry after ${describeFailure(error)}`)
       return backoff
     }
     // With `mayWait`, a callee at its limit may keep a call from the queue for a moment instead of refusing it.
@@ -129,12 +134,18 @@ export class Dispatcher {
     } catch (error) {
       const failure = history !== undefined && isRpcError(error) ? record(error).finalError(error) : error
       counter.addRejection(failure, call.listed)
+      if (callLog.isEnabledAt(now())) callLog.write(node, `${nameOf(call)}: failed with ${describeFailure(failure)}`)
       return await rejectCall(call, failure)
     } finally {
       call.mayHaveRun = false // Middleware that calls `next()` again has decided to make a new call.
       queue.leave(ticket)
     }
   }
+}
+
+/** Leaves out the message of the error, because handlers and schemas may quote arguments there. */
+function describeFailure(error: unknown): string {
+  return isRpcError(error) ? `${error.code} (executed: ${error.executed})` : 'an exception'
 }
 
 function rethrow(error: unknown): Promise<never> {

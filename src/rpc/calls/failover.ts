@@ -10,10 +10,10 @@ import { captureContext } from '../../base/async-context.js'
 import { withoutStack } from '../../base/error-values.js'
 import { RpcError } from '../../base/errors.js'
 import { isTransportFailure, type UnresponsiveAttempt, unresponsiveAttemptOf } from '../api/call-failure.js'
-import { type Attempt, type CallRequest, type Cancellable, isIdempotentOn } from '../api/call-request.js'
+import { type Attempt, type CallRequest, type Cancellable, isIdempotentOn, nameOf } from '../api/call-request.js'
 import type { Candidate } from '../api/directory.js'
 import { healthOf } from '../balancing/balancer.js'
-import { type Call, isCancelled } from './call.js'
+import { type Call, callLog, isCancelled } from './call.js'
 import {
   AttemptHistory,
   attributeFailure,
@@ -24,6 +24,7 @@ import {
 } from './retry-rule.js'
 
 export interface FailoverOptions {
+  readonly node: string
   readonly attempt: Attempt
   readonly now: () => number
   readonly setTimer: (callback: () => void, ms: number) => () => void
@@ -144,6 +145,10 @@ export class Failover {
   #startAttempt(candidate: Candidate): void {
     const attempt = this.#register(candidate)
     try {
+      if (this.#attempts.size > 1 && callLog.isEnabledAt(this.#options.now())) {
+        const action = this.#attemptsIn('running').length > 1 ? 'hedging' : 'failing over'
+        callLog.write(this.#options.node, `${nameOf(this.#call)}: ${action} to '${candidate.node}'`)
+      }
       this.#await(attempt, this.#options.attempt(candidate, this.#request))
     } catch (error) {
       this.#end(error) // An attempt throws synchronously only if the call stack is exhausted.

@@ -10,7 +10,7 @@ import type { Candidate, Directory } from '../api/directory.js'
 import { ignoreStreamErrors } from '../api/user-streams.js'
 import { type Balancer, healthOf } from '../balancing/balancer.js'
 import { isKeyed } from '../balancing/query.js'
-import type { Call } from './call.js'
+import { type Call, callLog } from './call.js'
 import { Failover, type FailoverOptions } from './failover.js'
 import { noInstances } from './no-instances.js'
 import type { RetryBudget } from './retry-budget.js'
@@ -18,6 +18,7 @@ import { attributeFailure, type FailedTry, isArgumentRefusal, mayRunLocallyInste
 import { lastTryAt } from './slot-lane.js'
 
 export interface RoundsOptions {
+  readonly node: string
   readonly directory: Directory
   readonly balancer: Balancer
   readonly attempt: Attempt
@@ -39,8 +40,9 @@ export class Rounds {
   readonly #failover: FailoverOptions
 
   constructor(options: RoundsOptions) {
-    const { directory, clock, budget, aborts } = options
+    const { node, balancer, directory, clock, budget, aborts } = options
     const attempt: Attempt = (candidate, request, at) => {
+      if (callLog.isEnabledAt(request.triedAt ?? 0)) callLog.write(node, balancer.explain(request, candidate, now()))
       const needed = request.selection?.contract?.version
       if (needed !== undefined && needed !== candidate.version)
         directory.handleOtherVersion?.(request.service, needed, candidate)
@@ -51,6 +53,7 @@ export class Rounds {
     this.#attempt = attempt
     this.#now = now
     this.#failover = {
+      node,
       attempt,
       now,
       setTimer: timerSetter(clock),

@@ -3,6 +3,7 @@
  * connection is open, dials a second connection in parallel when the first is stalled or unresponsive, and backs off
  * after a failed dial.
  */
+import { DebugLog } from '../../base/log.js'
 import { backoffMs, type Random } from '../../base/random.js'
 import type { CallRequest } from '../api/call-request.js'
 import type { Candidate, PeerEvidence } from '../api/directory.js'
@@ -61,6 +62,7 @@ const DRAINING_MAX = 8
  */
 const KEEP_DIALLING_MS = 30_000
 const NO_ANSWER = 'no connection within the time limit'
+const log = new DebugLog('shoal:connections')
 
 export class Peer implements ClientOwner, AttemptHolder {
   readonly target: PeerTarget
@@ -257,6 +259,7 @@ export class Peer implements ClientOwner, AttemptHolder {
   }
 
   connectionReady(connection: ClientSide): void {
+    this.#log('is open')
     this.#failures = 0
     this.#isUnresponsive = false
     this.#pickWinningDial(connection)
@@ -286,6 +289,7 @@ export class Peer implements ClientOwner, AttemptHolder {
   /** A router may have forgotten the connection, so a new one is dialled. Calls use the old one until that succeeds. */
   connectionStalled(connection: ClientSide): void {
     if (connection !== this.#current) return
+    this.#log('is stalled')
     this.#options.onReachable(false)
     if (!connection.wasReady || this.#rival !== undefined || this.#draining.size >= DRAINING_MAX) return
     if (this.#dial(this.#options.connection.now()) !== undefined) return
@@ -302,6 +306,7 @@ export class Peer implements ClientOwner, AttemptHolder {
   }
 
   connectionUnresponsive(connection: ClientSide): void {
+    this.#log('is unresponsive')
     if (!this.#respondsOnNewerConnection(connection)) {
       this.#isUnresponsive = true
       this.#options.onEvidence('silent')
@@ -332,6 +337,12 @@ export class Peer implements ClientOwner, AttemptHolder {
     else if (end.errorCode === 'ECONNREFUSED' && !this.#current.wasReady)
       this.#current.end('CONNECTION_LOST', end.message)
     this.#options.onClosed()
+    this.#log(`${end.wasReady ? 'closed' : 'failed'}: ${end.message}`)
+  }
+
+  #log(what: string): void {
+    const { node, address } = this.target
+    log.write(this.#options.connection.identity.node, `connection to '${node}' at ${address} ${what}`)
   }
 
   #connections(): ClientSide[] {

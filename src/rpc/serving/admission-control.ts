@@ -4,6 +4,7 @@
  */
 import { withoutStack } from '../../base/error-values.js'
 import { isRpcError, type OverloadLimit, RpcError } from '../../base/errors.js'
+import { DebugLog } from '../../base/log.js'
 import { describe } from '../../base/names.js'
 import { isCompatible } from '../../base/versions.js'
 import { nameOf } from '../api/call-request.js'
@@ -17,6 +18,7 @@ import type { CallableService } from './provided.js'
 
 /** A handler that ends this close to its deadline was ended by the deadline. */
 const CUT_SHORT_MS = 10
+const log = new DebugLog('shoal:shedding')
 
 export type AdmissionOptions = Pick<AdmissionQueueOptions, 'now' | 'clock' | 'deadlines'> & { readonly node: string }
 type Reject = (call: IncomingCall, service: CallableService | undefined, refusal: RpcError) => void
@@ -142,6 +144,7 @@ export class AdmissionControl {
   #shed(call: IncomingCall, service: CallableService, reason: string): void {
     service.shed++
     const what = `is overloaded and shed a call to ${nameOf(call)}, which ${reason}`
+    if (log.isEnabledAt(call.lookedAt ?? 0)) log.write(this.#options.node, what)
     this.#reject(call, service, this.refusal('OVERLOADED', what, 'adaptive'))
   }
 
