@@ -4,8 +4,8 @@
  * snapshot. Deaths from before the first snapshot are taken from the reports of nodes.
  */
 import type { Member } from '../membership/index.js'
-import { RECENT_MS } from '../node/diagnostics/death-log.js'
 import type { NodeReport } from '../node/diagnostics/report.js'
+import { RECENT_MS } from '../node/diagnostics/retention.js'
 import type { Instance } from '../registry/index.js'
 
 export interface LostInstance {

@@ -4,7 +4,7 @@
  */
 import { systemClock } from '../../base/clock.js'
 import type { Member } from '../../membership/index.js'
-import { RECENT_MS } from '../../node/diagnostics/death-log.js'
+import { RECENT_MS } from '../../node/diagnostics/retention.js'
 import { isBuiltIn } from '../../node/services/built-in.js'
 import type { Instance } from '../../registry/index.js'
 import type { ClusterClient } from '../cluster-client.js'

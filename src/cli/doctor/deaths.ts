@@ -4,7 +4,8 @@
  */
 import type { Member } from '../../membership/index.js'
 import { TAG_BOOT_ID } from '../../membership/wire/tags.js'
-import { type Crash, type Death, RECENT_MS } from '../../node/diagnostics/death-log.js'
+import type { Crash, Death } from '../../node/diagnostics/death-log.js'
+import { RECENT_MS } from '../../node/diagnostics/retention.js'
 import { isBuiltIn } from '../../node/services/built-in.js'
 import type { Suggest } from '../suggestion.js'
 import { passed } from './coverage.js'

@@ -4,8 +4,8 @@
  */
 import type { Member } from '../../membership/index.js'
 import { TAG_BOOT_ID } from '../../membership/wire/tags.js'
-import { RECENT_MS } from '../../node/diagnostics/death-log.js'
 import type { NodeReport } from '../../node/diagnostics/report.js'
+import { RECENT_MS } from '../../node/diagnostics/retention.js'
 import { formatDuration, pluralize } from '../text.js'
 
 const ENTRIES_MAX = 500

@@ -6,12 +6,11 @@
 import type { Clock } from '../../base/clock.js'
 import { type MemberEvent, type Membership, TAG_BOOT_ID } from '../../membership/index.js'
 import type { Registry, RegistryEvent } from '../../registry/index.js'
+import { RECENT_MS } from './retention.js'
 
 /** The size limit of each table. The oldest entry is evicted first. */
 const ENTRIES_MAX = 200
 const MINUTE_MS = 60_000
-/** How long crashes and failed calls are remembered. */
-export const RECENT_MS: number = 15 * MINUTE_MS
 /**
  * An instance that stops within this time of its node's death died with the node. Both events normally fire in the same
  * tick.
