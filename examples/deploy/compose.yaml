@@ -39,6 +39,6 @@ services:
       replicas: 3
   gateway:
     <<: *container
-    command: ["node", "--import", "tsx", "examples/deploy/gateway.ts"]
+    command: ["node", "gateway.js"]
     ports:
       - "127.0.0.1:3000:3000"

@@ -158,7 +158,7 @@ describe('the compose file', () => {
 
   it('runs the program without a shell in between, so that signals reach it', () => {
     const dockerfile = readFileSync(`${DEPLOY_FOLDER}Dockerfile`, 'utf8')
-    expect(dockerfile).toMatch(/^CMD \["node", .*"examples\/deploy\/server\.ts"\]$/m)
+    expect(dockerfile).toMatch(/^CMD \["node", "server\.js"\]$/m)
   })
 
   // `config` only reads the file, so it needs no Docker engine.

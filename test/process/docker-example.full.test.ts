@@ -43,9 +43,8 @@ const STEPS: Readonly<Record<string, (rest: string) => Promise<unknown> | undefi
       await cp(join(ROOT, from), join(image, to.endsWith('/') ? join(to, from) : to), { recursive: true, filter })
   },
   RUN: async (rest) => {
-    expect(rest, 'the only step that this test can carry out').toBe('npm ci')
-    await symlink(join(ROOT, 'node_modules'), join(image, 'node_modules'))
-    await promisify(execFile)('npm', ['run', 'prepare', '--if-present'], { cwd: image })
+    if (rest === 'npm ci --ignore-scripts') await symlink(join(ROOT, 'node_modules'), join(image, 'node_modules'))
+    else await promisify(execFile)('sh', ['-c', rest], { cwd: image })
   },
   CMD: async (rest) => {
     command = JSON.parse(rest)

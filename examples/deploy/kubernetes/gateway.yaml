@@ -33,7 +33,7 @@ spec:
         - name: gateway
           image: greeter:1.0.0
           # Replace this command with the one that starts your own gateway.
-          command: [node, --import, tsx, examples/deploy/gateway.ts]
+          command: [node, gateway.js]
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:
