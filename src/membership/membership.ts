@@ -346,6 +346,7 @@ export class Membership {
     const lookup = this.#seedLookup
     const liveAddresses = (): ReadonlySet<string> =>
       new Set(this.#swim.isUnanswered ? [] : this.#livePeers().map(({ address }) => address))
+    const readyAloneAt = clock.monotonicMs() + (options.readyAloneAfter ?? 0)
     return new SeedJoiner({
       clock,
       seeds: checkSeeds(seedsOrOtherWorkers(options.seeds ?? [], bound.requested, bound.advertised), DEFAULT_PORT),
@@ -361,7 +362,8 @@ export class Membership {
       liveAddresses,
       onRound: (results, isWaiting) => {
         if (results.length > 0) log.write(this.name, `seeds: ${explainResults(results)}`)
-        if (!isWaiting) this.#joins.status.handleRound(this.#livePeers().length, clock.monotonicMs())
+        const awaited = clock.monotonicMs() < readyAloneAt ? results : []
+        if (!isWaiting) this.#joins.status.handleRound(this.#livePeers().length, clock.monotonicMs(), awaited)
         this.#driver.input((swim, now) => swim.seekSeeds(absentSeeds(results), now))
       },
       onUnresponsive: (seeds) => this.#notice({ kind: 'seeds-silent', seeds }),

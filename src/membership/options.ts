@@ -34,6 +34,8 @@ export interface MembershipOptions extends AdmissionHooks {
   readonly seeds?: Seeds
   /** The ms between two calls of a seed function or the Kubernetes API in a healthy cluster. Default 60,000. */
   readonly seedInterval?: number
+  /** @internal The option of `createNode` with this name. */
+  readonly readyAloneAfter?: number
   /** Resolves the host names of seeds. Default: the system's resolver. */
   readonly resolver?: Resolver
   /**

@@ -41,6 +41,7 @@ export function withEnvironment(given: NodeOptions, env: Environment): NodeOptio
     seeds: () => splitSeeds(env['SHOAL_SEEDS'] ?? ''),
     seedInterval: () => durationFrom(env, 'SHOAL_SEED_INTERVAL'),
     requireSeed: () => flagFrom(env, 'SHOAL_REQUIRE_SEED'),
+    readyAloneAfter: () => durationFrom(env, 'SHOAL_READY_ALONE_AFTER'),
     snapshot: () => optionalText(env, 'SHOAL_SNAPSHOT'),
     profile: () => optionalText(env, 'SHOAL_PROFILE')?.toLowerCase(),
     zone: () => optionalText(env, 'SHOAL_ZONE'),

@@ -54,6 +54,11 @@ export interface NodeOptions extends AdmissionHooks {
   /** Reject with JOIN_FAILED if no seed and no member of the snapshot answers within 3 s. Default `SHOAL_REQUIRE_SEED`, or false. */
   readonly requireSeed?: boolean
   /**
+   * The ms for which a starting node stays unready while its seeds fail and it knows no other node. This holds up a
+   * rolling deploy whose new nodes are isolated. At most one day. Default `SHOAL_READY_ALONE_AFTER`, or 5 to 10 s.
+   */
+  readonly readyAloneAfter?: number
+  /**
    * The gossip timing preset for your kind of network: `lan`, `wan` or `local`. During development, `debug` keeps a
    * process and its calls alive while it is paused at a breakpoint, by raising timeouts to 24 hours. Default
    * `SHOAL_PROFILE`, or `lan`.

@@ -81,7 +81,7 @@ export interface OptionSources {
 }
 
 const GOSSIP_PORT = 7_946
-const SEED_INTERVAL_MS_MAX = 86_400_000
+const DAY_MS = 86_400_000
 /** The range of the default of `rpc.maxOutgoingConnections`. The maximum equals the limit of incoming connections. */
 const OUTGOING_CONNECTIONS = { min: 1_024, max: 4_096 } as const
 const RECHECK_MS = { default: 10_000, min: 100, max: 3_600_000 } as const
@@ -155,9 +155,10 @@ const OPTIONS: Rules<NodeOptions> = {
         (Array.isArray(value) && value.every((seed) => typeof seed === 'string' || typeof seed === 'function')),
     ),
   ),
-  seedInterval: or(null, ms(0, SEED_INTERVAL_MS_MAX)),
+  seedInterval: or(null, ms(0, DAY_MS)),
   snapshot: text,
   requireSeed: or(null, flag),
+  readyAloneAfter: or(null, ms(0, DAY_MS)),
   profile: unchecked,
   delegateProtocol: unchecked,
   tuning: unchecked,

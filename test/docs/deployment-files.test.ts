@@ -20,8 +20,8 @@ const MARGIN_MS = 5_000
 type Variables = Readonly<Record<string, string>>
 
 /** Returns the variables of a container, with the values that the kubelet would fill in. */
-function environment(container: Yaml): Variables {
-  const fields: Variables = { 'status.podIP': '10.1.2.3', 'metadata.name': 'pod-0' }
+function environment(container: Yaml, namespace = 'shop'): Variables {
+  const fields: Variables = { 'status.podIP': '10.1.2.3', 'metadata.name': 'pod-0', 'metadata.namespace': namespace }
   const secret: Variables = { keys: SECRETS.SHOAL_KEYS, 'operator-tokens': SECRETS.SHOAL_OPERATOR_TOKENS }
   const referencedValue = ({ fieldRef, secretKeyRef }: Yaml): string | undefined => {
     if (fieldRef !== undefined) return fields[fieldRef.fieldPath]
@@ -94,6 +94,14 @@ describe.each(['deployment', 'statefulset', 'gateway'])('the workload in %s.yaml
       ...SECURE_OPTIONS,
       seeds: [`dns://${seedService.metadata.name}:${GOSSIP_PORT}`],
     })
+  })
+
+  it('forms a separate cluster in another namespace', () => {
+    expect(optionsOf(environment(container, 'staging')).cluster).toBe('staging')
+  })
+
+  it('keeps an isolated pod unready until after the rollout is reported as stuck', () => {
+    expect(optionsOf(env).readyAloneAfter).toBeGreaterThan((workload.spec.progressDeadlineSeconds ?? 600) * 1_000)
   })
 
   it('declares the ports that it binds', () => {

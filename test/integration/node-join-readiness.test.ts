@@ -141,3 +141,36 @@ it('a minority of new nodes that know each other is not ready while more nodes r
   for (const host of ['10.0.0.1', '10.0.0.2', '10.0.0.3']) entry.handleRefusal({ host, port: 1 }, 'no', 3)
   expect(entry.whyOut(0, 4)).toBeUndefined() // Once a node has joined, later refusals do not make it unready.
 })
+
+it.for(['the network recovers', 'the seeds list only the node itself', 'the time is over'] as const)(
+  'an isolated node with readyAloneAfter is not ready until %s',
+  async (ending) => {
+    await using net = createTestNetwork()
+    const old = await net.node({ name: 'old' })
+    const seeds = [old]
+    net.setLoss(1)
+    const node = await net.node({ name: 'new', seeds, readyAloneAfter: 900_000 })
+    await net.advance(600_000)
+    expect(node.health()).toMatchObject({ ready: false, cluster: { why: expect.stringContaining(old.address) } })
+    if (ending === 'the network recovers') net.setLoss(0)
+    else if (ending === 'the time is over') await net.advance(300_000)
+    else seeds[0] = node
+    await net.advance(30_000)
+    expect(statesOf([node])).toEqual([true])
+    net.setLoss(1)
+    seeds[0] = old
+    await net.advance(120_000)
+    expect(statesOf([node])).toEqual([true])
+  },
+)
+
+it('readyAloneAfter waits for a failed lookup, but not for a first node or for snapshot members', async () => {
+  await using net = createTestNetwork()
+  const first = await net.node({ name: 'first', seeds: ['first'], readyAloneAfter: 900_000 })
+  expect(statesOf([first])).toEqual([true])
+  const status = new JoinStatus()
+  status.handleRound(0, 0, [{ seed: 'dns://pods', address: '', error: 'no DNS' }])
+  expect(status.whyOut(0, 0)).toContain('no DNS')
+  status.handleRound(0, 0, [{ seed: 'snapshot', address: '10.0.0.1:7946', error: 'no connection' }])
+  expect(status.whyOut(0, 0)).toBeUndefined()
+})

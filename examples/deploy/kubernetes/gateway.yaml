@@ -5,6 +5,10 @@ metadata:
   name: gateway
 spec:
   replicas: 2
+  # A pod that fails soon after it became ready also stops the rollout.
+  minReadySeconds: 10
+  # Report a stuck rollout well before SHOAL_READY_ALONE_AFTER lets it continue.
+  progressDeadlineSeconds: 300
   selector:
     matchLabels:
       app: gateway
@@ -39,12 +43,18 @@ spec:
             capabilities:
               drop: [ALL]
           env:
+            # Each namespace is its own cluster. Never change the name of a running cluster, because that splits it.
             - name: SHOAL_CLUSTER
-              value: shop
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
             - name: SHOAL_BIND
               value: 0.0.0.0:7946
             - name: SHOAL_SEEDS
               value: dns://greeter-gossip:7946
+            # A pod that reaches no other pod holds up the rollout for this long.
+            - name: SHOAL_READY_ALONE_AFTER
+              value: 15m
             - name: SHOAL_ADVERTISE
               valueFrom:
                 fieldRef:

@@ -7,6 +7,8 @@ metadata:
 spec:
   serviceName: greeter-gossip
   replicas: 3
+  # A pod that fails soon after it became ready also stops the rollout.
+  minReadySeconds: 10
   # Pods may start in any order.
   podManagementPolicy: Parallel
   selector:
@@ -37,12 +39,18 @@ spec:
             capabilities:
               drop: [ALL]
           env:
+            # Each namespace is its own cluster. Never change the name of a running cluster, because that splits it.
             - name: SHOAL_CLUSTER
-              value: shop
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
             - name: SHOAL_BIND
               value: 0.0.0.0:7946
             - name: SHOAL_SEEDS
               value: dns://greeter-gossip:7946
+            # A pod that reaches no other pod holds up the rollout for this long.
+            - name: SHOAL_READY_ALONE_AFTER
+              value: 15m
             - name: SHOAL_ADVERTISE
               valueFrom:
                 fieldRef:

@@ -2,12 +2,12 @@
  * Decides whether this node counts as having joined its cluster. It has not joined while the nodes that refuse it,
  * because of a different `cluster` or `keys`, outnumber the members that it knows. A Kubernetes API that does not
  * list the pods counts as such a node, because nothing then shows that this node is the first one. If no seed answers for a few
- * seconds, the node counts as the first member of a new cluster. The status never reverts, so that neither a partition
- * nor later nodes with other keys can take a running node out of service.
+ * seconds, or for `readyAloneAfter`, the node counts as the first member of a new cluster. The status never reverts, so
+ * that neither a partition nor later nodes with other keys can take a running node out of service.
  */
 import { formatHostPort, type HostPort } from '../../base/address.js'
 import type { JoinResult } from '../core/effects.js'
-import { explainResults } from './seed.js'
+import { explainResults, isFailure } from './seed.js'
 
 interface Refusal extends JoinResult {
   readonly at: number
@@ -22,7 +22,8 @@ const REFUSALS_MAX = 64
 
 export class JoinStatus {
   readonly #refusals = new Map<string, Refusal>()
-  #hasTriedSeeds = false
+  /** Why this node does not start a cluster of its own yet. */
+  #whyWaiting: string | undefined = 'no seed has answered yet'
   #hasJoined = false
 
   handleRefusal(by: HostPort, error: string, now: number): void {
@@ -41,9 +42,12 @@ export class JoinStatus {
 
   /**
    * Called after a round in which every seed was tried and none may still be starting. `others` counts the live peers.
+   * A node that is alone keeps waiting while a seed in `awaited` fails, because a cluster may be running there. Snapshot
+   * members do not count, because nothing removes them from the snapshot when they are gone.
    */
-  handleRound(others: number, now: number): void {
-    this.#hasTriedSeeds = true
+  handleRound(others: number, now: number, awaited: readonly JoinResult[] = []): void {
+    const failed = awaited.filter((result) => result.seed !== 'snapshot' && isFailure(result))
+    this.#whyWaiting = failed.length === 0 ? undefined : `no seed has answered yet: ${explainResults(failed)}`
     this.#hasJoined ||= this.whyOut(others, now) === undefined
   }
 
@@ -52,7 +56,7 @@ export class JoinStatus {
     if (this.#hasJoined) return undefined
     for (const [address, { at }] of this.#refusals) if (now - at > REFUSAL_TTL_MS) this.#refusals.delete(address)
     if (this.#refusals.size > others) return explainResults([...this.#refusals.values()])
-    return this.#hasTriedSeeds || others > 0 ? undefined : 'no seed has answered yet'
+    return others > 0 ? undefined : this.#whyWaiting
   }
 
   #addRefusal(refusal: Refusal): void {

@@ -170,13 +170,17 @@ export class SeedReports {
       KEPT_MAX,
     )
     if (!isAlone) this.#isReported = false
-    const hasFailed = results.some(({ error, reason }) => error !== undefined && reason !== 'no-other-node')
-    this.#aloneSince = isAlone && hasFailed ? (this.#aloneSince ?? now) : undefined
+    this.#aloneSince = isAlone && results.some(isFailure) ? (this.#aloneSince ?? now) : undefined
     this.#gracePeriodMs = results.some(isSlow) ? JOIN_TIMEOUT_MS : UNRESPONSIVE_GRACE_MS
     if (this.#isReported || this.#aloneSince === undefined || this.graceMs(now) > 0) return false
     this.#isReported = true
     return true
   }
+}
+
+/** Returns true if the join failed although there may be another node behind the seed. */
+export function isFailure({ error, reason }: JoinResult): boolean {
+  return error !== undefined && reason !== 'no-other-node'
 }
 
 /** Returns true if the seed accepted the connection but did not reply. */
