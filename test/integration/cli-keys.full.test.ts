@@ -2,6 +2,7 @@
  * Tests that `shoal keys rotate` locks out no node, even if the rotation is interrupted or nodes join, stall or crash.
  */
 import { randomBytes } from 'node:crypto'
+import { readFileSync } from 'node:fs'
 import { inspect } from 'node:util'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { CertificateAuthority } from '../../harness/certificates.js'
@@ -195,6 +196,24 @@ it('lets processes with the old or the new key join after a rotation with --keep
   const { code, out } = await cluster.shoal('keys rotate --ignore-dead --json', env)
   expect([code, keyrings()]).toEqual([0, ['new', 'new', 'new']])
   expect(JSON.parse(out)).toMatchObject({ done: true, rounds: [{ type: 'remove', nodes: ['a', 'before'] }] })
+})
+
+it('keeps all nodes connected if a process is replaced after each step of the documented rotation', async () => {
+  for (const name of ['a', 'b', 'c']) await cluster.start(name)
+  const guide = readFileSync(new URL('../../docs/guide/security.md', import.meta.url), 'utf8')
+  let keys = [OLD]
+  for (const [, step, list, command] of guide.matchAll(/^(\d)\. .*?`(?:((?:old|new|,)+)|npx shoal (keys .*?))`/gm)) {
+    if (list !== undefined) keys = list.split(',').map((key) => (key === 'new' ? NEW : OLD))
+    if (command !== undefined) expect(await cluster.shoal(command, env)).toMatchObject({ code: 0 })
+    const oldest = cluster.nodes.shift() as ShoalNode
+    await oldest.shutdown()
+    await cluster.waitForState(oldest.name, 'left')
+    await cluster.start(`after-step-${step}`, { keys })
+    const rings = cluster.nodes.map(({ keyring }) => keyring.list())
+    for (const [primary] of rings) for (const ring of rings) expect(ring).toContain(primary)
+    await expectFullConnectivity()
+  }
+  expect(keyrings()).toEqual(['new', 'new', 'new'])
 })
 
 it('rotates the gossip key of a cluster that uses TLS for calls', async () => {

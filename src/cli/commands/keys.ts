@@ -97,7 +97,7 @@ export async function rotateKeys(settings: Settings, screen: Screen, options: Ke
     throw new CliError('failed', `stopped: ${stopReason}`, state)
   }
   const next = keepsOld
-    ? 'next: set SHOAL_KEYS to the new key in your deployment, then run this again without --keep-old'
+    ? 'next: set SHOAL_KEYS to new,old in your deployment and repeat this command. Once that is done, set SHOAL_KEYS to the new key alone, and run the command without --keep-old'
     : 'set SHOAL_KEYS to the new key in your deployment and in this shell: a process that starts with the old key cannot join'
   screen.note(`the new key is in use on ${pluralize(survey.length, 'node')}`)
   screen.note(next)
