@@ -22,6 +22,8 @@ const PEERS_MAX = 16
 /** These addresses are reserved for documentation (RFC 5737 and RFC 3849), so only a default route leads to them. */
 const DOCUMENTATION_HOSTS: Readonly<Record<Family, string>> = { IPv4: '203.0.113.1', IPv6: '2001:db8::1' }
 const NO_HARDWARE_ADDRESS = '00:00:00:00:00:00'
+/** The default names of the bridges that lead only to this host's containers and virtual machines. */
+const HOST_ONLY_BRIDGE = /^(docker|br-[0-9a-f]{12}$|podman|cni|virbr|lx[cd]br|bridge1\d\d$|vEthernet \((WSL|Default))/
 
 const WILDCARDS: ReadonlySet<string> = new Set(['0.0.0.0', '::', ''])
 
@@ -109,13 +111,15 @@ function familyOf(host: string): Family {
 /**
  * Prefers the interface of the default route, which has the address `routeSource`, and then private addresses.
  * Link-local addresses come last. A VPN that takes over the default route is not preferred, because the nodes of the
- * local network cannot reach its address.
+ * local network cannot reach its address. It is still better than a bridge that no other host can reach.
  */
 export function bestOf(usable: readonly InterfaceAddress[], routeSource: string | undefined): string | undefined {
-  const device = usable.find(({ address, isTunnel }) => address === routeSource && !isTunnel)?.device
+  const route = usable.find(({ address }) => address === routeSource)
+  const device = route?.isTunnel ? undefined : route?.device
+  const candidates = route?.isTunnel ? usable.filter((each) => !HOST_ONLY_BRIDGE.test(each.device)) : usable
   const rank = (each: InterfaceAddress): number =>
     (each.device === device ? 0 : 4) + (isPrivate(each.address) ? 0 : each.address.startsWith('169.254.') ? 2 : 1)
-  return usable.toSorted((a, b) => rank(a) - rank(b))[0]?.address
+  return candidates.toSorted((a, b) => rank(a) - rank(b))[0]?.address
 }
 
 function interfaceAddresses(wanted: Family): InterfaceAddress[] {
