@@ -149,24 +149,24 @@ it.for(['the network recovers', 'the seeds list only the node itself', 'the time
     const old = await net.node({ name: 'old' })
     const seeds = [old]
     net.setLoss(1)
-    const node = await net.node({ name: 'new', seeds, readyAloneAfter: 900_000 })
-    await net.advance(600_000)
+    const node = await net.node({ name: 'new', seeds, readyAloneAfter: 120_000 })
+    await net.advance(40_000)
     expect(node.health()).toMatchObject({ ready: false, cluster: { why: expect.stringContaining(old.address) } })
     if (ending === 'the network recovers') net.setLoss(0)
-    else if (ending === 'the time is over') await net.advance(300_000)
+    else if (ending === 'the time is over') await net.advance(80_000)
     else seeds[0] = node
     await net.advance(30_000)
     expect(statesOf([node])).toEqual([true])
     net.setLoss(1)
     seeds[0] = old
-    await net.advance(120_000)
+    await net.advance(30_000)
     expect(statesOf([node])).toEqual([true])
   },
 )
 
 it('readyAloneAfter waits for a failed lookup, but not for a first node or for snapshot members', async () => {
   await using net = createTestNetwork()
-  const first = await net.node({ name: 'first', seeds: ['first'], readyAloneAfter: 900_000 })
+  const first = await net.node({ name: 'first', seeds: ['first'], readyAloneAfter: 120_000 })
   expect(statesOf([first])).toEqual([true])
   const status = new JoinStatus()
   status.handleRound(0, 0, [{ seed: 'dns://pods', address: '', error: 'no DNS' }])
