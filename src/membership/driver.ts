@@ -125,7 +125,7 @@ export class Driver {
   }
 
   /**
-   * Counts a dropped stream, and reports key mismatches. The label is checked first, so the peer is in our own cluster.
+   * Counts a dropped stream, and reports key mismatches. The label is checked first, so the peer has our cluster name.
    */
   #handleStreamDrop(reason: WireDrop, host: string): void {
     const { swim, clock, onReport } = this.#options

@@ -62,8 +62,10 @@ export function faultOf(notice: Notice, latestCall?: string, gcMs?: number): Mem
     }
     case 'other-keys': {
       const { peer, reason } = notice
-      const message = `the cluster is split: ${OTHER_KEYS[reason]}. The two sides merge once they share a key`
-      return fault('OTHER_KEYS', message.replace('PEER', peer), { peer, reason })
+      const message =
+        `a node at ${peer} ${OTHER_KEYS[reason]}. It may belong to another deployment with the same cluster name, ` +
+        "for example after an address was reused. Only if both nodes belong to one deployment, check their option 'keys'"
+      return fault('OTHER_KEYS', message, { peer, reason })
     }
     case 'own-address':
       if (notice.problem === 'missing') return missingAddress(notice.reason ?? '', notice.address)
@@ -103,10 +105,9 @@ export function missingAddress(missing: string, placeholder: string): Membership
 }
 
 const OTHER_KEYS = {
-  'bad-seal':
-    "a node at PEER uses different encryption keys: add the missing key on either node, with 'keyring.add' or the option 'keys'",
-  encrypted: "a node at PEER has keys and this node has none: start this node with the option 'keys'",
-  plaintext: "a node at PEER has no keys, but this node requires encryption: start that node with the option 'keys'",
+  'bad-seal': 'uses different encryption keys',
+  encrypted: 'has keys and this node has none',
+  plaintext: 'has no keys, but this node requires encryption',
 } as const
 
 function explainOwnAddress({ problem, address, now }: Notice & { readonly kind: 'own-address' }): string {

@@ -45,7 +45,7 @@ it.concurrent.for([
     'keys and none',
     [older],
     undefined,
-    [/has no keys, but this node requires encryption: start that/, /has keys and this node has none/],
+    [/has no keys, but this node requires encryption/, /has keys and this node has none/],
   ],
 ] as const)('two halves with %s both report the partition and its fix', async ([, one, other, messages], context) => {
   const nodes = ownNodes(context)

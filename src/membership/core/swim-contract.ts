@@ -40,7 +40,7 @@ export type DropReason =
 
 /**
  * The outcome of a TCP connection that brought no reply. `refused`: the peer's OS refused the connection. `accepted`:
- * the OS accepted it, but the process did not reply. `closed`: the connection was closed without a reply. `silent`: the
+ * the OS accepted it, but the process did not reply. `closed`: the connection ended with no valid reply. `silent`: the
  * connection attempt timed out. `untried`: the local OS had no free file descriptor or port, which says nothing about
  * the peer.
  */

@@ -182,7 +182,7 @@ const ERROR_REPLIES: Readonly<Partial<Record<WireDrop, string>>> = {
 
 const BAD_REPLIES: Readonly<Partial<Record<WireDrop, string>>> = {
   encrypted: 'the peer encrypts and this node has no keys',
-  plaintext: 'the peer does not encrypt, but this node requires encryption: give the peer the same keys',
+  plaintext: 'the peer does not encrypt, but this node requires encryption',
   'bad-seal': 'none of the keys of this node can decrypt the reply: the peer uses different keys',
 }
 

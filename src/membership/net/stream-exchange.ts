@@ -167,6 +167,7 @@ export function exchangeOver(
       const decoded = decoder.push(chunk)
       if (!decoded.done) return
       if ('drop' in decoded) {
+        outcome = 'closed' // A process that replies is not busy, and it may not be the member that had this address.
         onDrop(decoded.drop)
         fail(decoded.drop, explainBadReply(decoded.drop), isKeyMismatch(decoded.drop))
         return
