@@ -19,6 +19,7 @@ export {
   type ThrownError,
   WaitTimeoutError,
 } from './base/errors.js'
+export { type Client, type ClientOptions, createClient } from './client/create-client.js'
 export type {
   DeadLetter,
   DeadLetterHook,

@@ -4,9 +4,9 @@
  */
 import { once } from 'node:events'
 import { systemClock } from '../base/clock.js'
+import type { ClusterClient } from '../client/cluster-client.js'
 import type { Member } from '../membership/index.js'
 import { NODE_MODULE } from '../node/diagnostics/stats-service.js'
-import type { ClusterClient } from './cluster-client.js'
 import { startedAt } from './commands/members.js'
 import { type Change, pollChanges } from './commands/watch.js'
 import { tryParseReport } from './doctor/responses.js'

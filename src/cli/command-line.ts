@@ -4,15 +4,16 @@
  */
 import { type CAC, type Command, cac } from 'cac'
 import { systemClock } from '../base/clock.js'
+import type { ClusterClient } from '../client/cluster-client.js'
 import { type Environment, listFrom } from '../node/environment.js'
 import { unknownVariables } from '../node/known-variables.js'
 import { VERSION } from '../node/version.js'
 import { CliError } from './cli-error.js'
-import { ClusterClient } from './cluster-client.js'
 import { makeCall, parseCall, parseValue } from './commands/call.js'
 import { showMembers } from './commands/members.js'
 import { showServices } from './commands/services.js'
 import { watch } from './commands/watch.js'
+import { connectClient } from './connect-client.js'
 import type { Context } from './control-client.js'
 import { withEnvFiles } from './env-file.js'
 import type { Screen } from './screen.js'
@@ -109,7 +110,7 @@ async function completeWords(cli: CAC, argv: readonly string[], { env, screen }:
   const parsed = { seed: rawValues('seed', argv)[0], cluster: rawValues('cluster', argv)[0], timeout: 1 }
   // If the cluster is unreachable, completion offers no node or service names.
   const connect = async (): Promise<ClusterClient | undefined> =>
-    ClusterClient.connect(resolveSettings(parsed, argv, env())).catch(() => undefined)
+    connectClient(resolveSettings(parsed, argv, env())).catch(() => undefined)
   for (const word of await complete(cli, argv, connect)) screen.print(word)
 }
 
@@ -165,7 +166,7 @@ function createInvocation(argv: readonly string[], processEnv: Environment, scre
   }
   const withClient: Invocation['withClient'] = async (parsed, use) => {
     const settings = settingsOf(parsed)
-    const client = await ClusterClient.connect(settings)
+    const client = await connectClient(settings)
     const warning = sameNameWarning(settings, client.live)
     if (warning !== undefined) screen.note(warning)
     try {
@@ -196,6 +197,7 @@ function defineCommands(cli: CAC, { argv, env, screen, settingsOf, withClient }:
   cli
     .command('call <service.method> [...args]', 'Call a method; each argument is a JSON value')
     .option('--node <name>', 'Send the call to this node')
+    .option('--via <host:port>', 'Call the node behind this forwarded RPC address, without using seeds')
     .example(`  npx shoal call users.get ${quoteJson('"42"', process.platform)}`)
     .example('  npx shoal call stock.add "--" -5')
     .action((target: string, values: readonly unknown[], parsed: ParsedOptions) => {

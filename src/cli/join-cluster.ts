@@ -2,6 +2,7 @@
 
 import { formatHostPort, tryParseHostPort } from '../base/address.js'
 import { systemRuntime } from '../base/runtime.js'
+import type { ClusterClient } from '../client/cluster-client.js'
 import { isLoopback } from '../membership/index.js'
 import { startNode } from '../node/create-node.js'
 import { NODE_MODULE } from '../node/diagnostics/stats-service.js'
@@ -9,7 +10,6 @@ import type { NodeOptions } from '../node/options.js'
 import type { ShoalNode } from '../node/shoal-node.js'
 import type { Middleware } from '../rpc/index.js'
 import { CliError } from './cli-error.js'
-import type { ClusterClient } from './cluster-client.js'
 import { readTls } from './rpc-client.js'
 import type { Settings } from './settings.js'
 

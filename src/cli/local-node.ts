@@ -5,10 +5,11 @@
 import { formatHostPort, tryParseHostPort } from '../base/address.js'
 import { messageOf } from '../base/names.js'
 import { addressesIn, type HostPortRange, parseBind } from '../base/port-range.js'
+import type { ClusterClient } from '../client/cluster-client.js'
 import { isLocalAddress, isWildcard, type Member, resolveBind } from '../membership/index.js'
 import { type Environment, settingFrom } from '../node/environment.js'
 import { CliError } from './cli-error.js'
-import { ClusterClient } from './cluster-client.js'
+import { connectClient } from './connect-client.js'
 import { callControl, formatFailure, mapNodes } from './control-client.js'
 import { GOSSIP_PORT, type Settings } from './settings.js'
 import { formatNames } from './text.js'
@@ -76,13 +77,13 @@ async function connect(settings: Settings, bind: HostPortRange | undefined): Pro
     const host = isWildcard(bind.host) ? '127.0.0.1' : bind.host
     const seeds = addressesIn({ ...bind, host }).map(formatHostPort)
     try {
-      return { client: await ClusterClient.connect({ ...settings, seeds }), isDirect: true }
+      return { client: await connectClient({ ...settings, seeds }), isDirect: true }
     } catch (error) {
       // The option `allow` can make a node refuse loopback connections, although the seeds know the node.
       if (!isWildcard(bind.host)) throw error
     }
   }
-  return { client: await ClusterClient.connect(settings), isDirect: false }
+  return { client: await connectClient(settings), isDirect: false }
 }
 
 /** Whether the member advertises an address of this machine that `bind`, if there is one, includes. */

@@ -7,6 +7,7 @@ import { statSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import { utf8Encode } from '../base/bytes.js'
 import { NAME_BYTES_MAX } from '../base/names.js'
+import { GOSSIP_PORT } from '../client/view-source.js'
 import { splitSeeds } from '../membership/seeds/seed-list.js'
 import { type Environment, listFrom, settingFrom } from '../node/environment.js'
 import { keysFrom } from '../node/environment-keys.js'
@@ -18,6 +19,8 @@ export interface Settings {
   readonly cluster: string
   readonly keys: readonly string[] | undefined
   readonly seeds: readonly string[]
+  /** The forwarded RPC address of one node, which replaces the seeds. */
+  readonly via?: string | undefined
   /** The timeout of each request to a node. */
   readonly timeoutMs: number
   /** The caller name that nodes see. */
@@ -36,7 +39,8 @@ export interface Settings {
 /** Options as the argument parser returns them. */
 export type ParsedOptions = Readonly<Record<string, unknown>>
 
-export const GOSSIP_PORT = 7_946
+export { GOSSIP_PORT }
+
 const TIMEOUT_S_MAX = 600
 
 /** `argv` holds the raw command-line arguments. Throws a CliError for an invalid option. */
@@ -55,6 +59,7 @@ export function resolveSettings(parsed: ParsedOptions, argv: readonly string[], 
     cluster,
     keys: nonEmpty(keysFrom(env)),
     seeds: nonEmpty(seeds) ?? nonEmpty(splitSeeds(env['SHOAL_SEEDS'] ?? '')) ?? [`127.0.0.1:${GOSSIP_PORT}`],
+    via: text('via'),
     timeoutMs: parseTimeout(parsed['timeout']),
     name: textOr('name', 'SHOAL_CERT_NAME'),
     tls: parseTls(textOr('cert', 'SHOAL_CERT'), textOr('certKey', 'SHOAL_CERT_KEY'), textOr('ca', 'SHOAL_CA')),

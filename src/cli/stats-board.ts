@@ -4,10 +4,10 @@
  */
 import { systemClock } from '../base/clock.js'
 import { isRpcError } from '../base/errors.js'
+import type { ClusterClient } from '../client/cluster-client.js'
 import type { Member } from '../membership/index.js'
 import { NODE_MODULE, type NodeStats } from '../node/diagnostics/stats-service.js'
 import type { Rpc } from '../rpc/index.js'
-import type { ClusterClient } from './cluster-client.js'
 import { connectionBudget, DESCRIPTORS_SHORTAGE, isDescriptorShortage } from './descriptors.js'
 import { pluralize } from './text.js'
 import {

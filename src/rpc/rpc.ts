@@ -267,6 +267,11 @@ export class Rpc {
     this.#parts.server.probe(node)
   }
 
+  /** @internal Makes new calls open new connections. Calls in flight continue. */
+  renewConnections(): void {
+    this.#parts.peers.renewConnections()
+  }
+
   stats(): RpcStats {
     const { services, peers, server, security, local, calls } = this.#parts
     return {

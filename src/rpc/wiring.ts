@@ -17,7 +17,7 @@ import type { OutgoingMiddleware } from './calls/outgoing-middleware.js'
 import { Flusher } from './channel/flusher.js'
 import { Peers } from './channel/peers.js'
 import { RpcServer } from './channel/server.js'
-import { type Dial, dialOver, dialSecured } from './channel/socket.js'
+import { type Dial, dialOver, dialSecured, dialTcp, unreferenced } from './channel/socket.js'
 import { UnreachableNodes } from './channel/unreachable-nodes.js'
 import { type CodecChoice, type PayloadCodec, resolveCodec } from './codec/codec.js'
 import type { EventCallParts } from './serving/event-calls.js'
@@ -54,6 +54,8 @@ export interface RpcOptions extends ServingOptions {
   readonly runtime?: Runtime | undefined
   /** @internal Reports the first unexpected error of a handler from each place in the source code. */
   readonly onUnexpectedError?: ((error: UnexpectedError) => void) | undefined
+  /** @internal Whether the process may exit while outgoing connections are open. */
+  readonly unref?: boolean | undefined
   /** Middleware around every call that this node makes. */
   readonly useOutgoing?: readonly OutgoingMiddleware[] | undefined
   /** Creates tracing spans for outgoing and incoming calls. */
@@ -126,10 +128,11 @@ export function wireRpc(options: RpcOptions): RpcParts {
   const passing = options.local ?? 'reference'
   const address = (): string => self.address
   const local = new LocalCalls({ ...serving, node, address, passing, codec, onOutcome, onFault })
+  const dial = dialOf(security, sockets)
   const peers: Peers = new Peers({
     ...transport,
     random: options.random ?? random,
-    dial: dialOf(security, sockets),
+    dial: options.unref === true ? unreferenced(dial) : dial,
     onEvidence: (target, evidence) => {
       if (evidence === 'answered') unreachable.delete(target)
       else {
@@ -189,7 +192,7 @@ function securityOf(options: RpcOptions, clock: Clock): KeySecurity | Certificat
   return keys === undefined ? undefined : new KeySecurity(keys, cluster)
 }
 
-function dialOf(security: ChannelSecurity | undefined, sockets: Sockets | undefined): Dial | undefined {
+function dialOf(security: ChannelSecurity | undefined, sockets: Sockets | undefined): Dial {
   if (security !== undefined) return dialSecured(security)
-  return sockets === undefined ? undefined : dialOver(sockets.connect)
+  return sockets === undefined ? dialTcp : dialOver(sockets.connect)
 }

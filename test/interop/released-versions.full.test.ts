@@ -70,6 +70,15 @@ describe.each(RELEASES)('release $commit', ({ commit, hasEvents, knowsLimits }) 
   })
   beforeEach(({ skip }) => skip(!isAvailable, `commit ${commit} is not in the git history of this checkout`))
 
+  it('answers a client, both through a seed and through its RPC address', async () => {
+    const { shop } = await startPair(released, current)
+    await shop.provide('shop', { get: () => 1 })
+    for (const route of [{ seeds: [shop.address] }, { via: shop.rpcAddress }]) {
+      await using client = await current.createClient({ cluster: 'mixed', ...route })
+      expect(await client.stub<{ get(): number }>('shop').get()).toBe(1)
+    }
+  })
+
   it('answers a call with low priority', async () => {
     const { shop, web } = await startPair(released, current)
     await shop.provide('shop', { get: () => 1 })

@@ -5,7 +5,9 @@
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { createNode } from '../../src/index.js'
 import { BuiltPackage } from '../support/built-package.js'
+import { pause } from '../support/until.js'
 
 /** Only ends a program that hangs. */
 const HANG_GUARD = { limitMs: 25_000 }
@@ -209,4 +211,24 @@ console.log('done')
     'true true refused by cjs',
     'done',
   ])
+})
+
+it('a program with unclosed clients stays alive for its calls and streams, and then exits by itself', async () => {
+  const options = { cluster: 'exit', keys: [Buffer.alloc(32, 1).toString('base64')] }
+  await using node = await createNode({ ...options, bind: '127.0.0.1:0' })
+  await node.provide('slow', {
+    get: () => pause(200).then(() => 1),
+    async *items() {
+      yield 2
+      yield await pause(200).then(() => 3)
+    },
+  })
+  const source = `import { createClient, defineService, method, stream } from 'shoal'
+const Slow = defineService('slow', { version: '1.0.0' }, { get: method(), items: stream() })
+for (const route of [{ seeds: ['${node.address}'] }, { via: '${node.rpcAddress}' }]) {
+  const slow = (await createClient({ ...${JSON.stringify(options)}, ...route })).stub(Slow)
+  process.stdout.write(String(await slow.get()))
+  for await (const item of slow.items()) process.stdout.write(String(item))
+}`
+  expect(await built.run('mjs', source, HANG_GUARD)).toMatchObject({ code: 0, stdout: '123123', stderr: '' })
 })

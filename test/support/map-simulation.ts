@@ -5,10 +5,10 @@
 import { onTestFinished, vi } from 'vitest'
 import { systemClock } from '../../src/base/clock.js'
 import { randomInt, seededRandom } from '../../src/base/random.js'
-import type { ClusterClient } from '../../src/cli/cluster-client.js'
 import { serviceMapOf } from '../../src/cli/service-map.js'
 import type { ServiceMapView } from '../../src/cli/service-map-view.js'
 import { StatsBoard } from '../../src/cli/stats-board.js'
+import type { ClusterClient } from '../../src/client/cluster-client.js'
 import { currentCall, type ShoalNode } from '../../src/index.js'
 import { createTestNetwork } from '../../src/testing/index.js'
 

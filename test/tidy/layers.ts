@@ -25,7 +25,6 @@ export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
   'src/base/deadlines.ts': [],
   'src/base/runtime.ts': ['node', 'random'],
   'src/base/trust-anchor.ts': ['node'],
-  'src/cli/cluster-client.ts': ['node', 'random'],
   'src/cli/cluster-poller.ts': ['node'],
   'src/cli/command-line.ts': ['process'],
   'src/cli/commands/bench.ts': [],
@@ -45,6 +44,7 @@ export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
   'src/cli/commands/up.ts': ['node', 'process'],
   'src/cli/commands/wait.ts': ['timers'],
   'src/cli/commands/watch.ts': ['clock', 'node'],
+  'src/cli/connect-client.ts': ['node'],
   'src/cli/control-client.ts': ['node'],
   'src/cli/descriptors.ts': [],
   'src/cli/doctor/collect.ts': ['node', 'random'],
@@ -62,6 +62,11 @@ export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
   'src/cli/up/process-tree.ts': ['env', 'node', 'process', 'timers'],
   'src/cli/up/procfile.ts': [],
   'src/cli/up/supervised-process.ts': ['node', 'process', 'timers'],
+  'src/client/client-calls.ts': [],
+  'src/client/cluster-client.ts': ['random'],
+  'src/client/create-client.ts': ['env', 'node', 'random'],
+  'src/client/forwarded-node.ts': [],
+  'src/client/view-source.ts': ['node', 'random'],
   'src/events/adoption.ts': [],
   'src/events/contract-check.ts': ['node'],
   'src/events/dead-letters.ts': [],
@@ -240,9 +245,10 @@ export const EFFECTIVELY_PURE: Readonly<Record<string, readonly Capability[]>> =
  * import `base`. The add-ons follow a stricter rule instead; see `ADD_ONS`.
  */
 export const FOLDER_IMPORTS: Readonly<Record<string, readonly string[]>> = {
-  '': ['events', 'membership', 'metrics', 'node', 'node/services', 'registry', 'rpc'],
+  '': ['client', 'events', 'membership', 'metrics', 'node', 'node/services', 'registry', 'rpc'],
   base: [],
   cli: [
+    'client',
     'events',
     'membership',
     'membership/net',
@@ -254,6 +260,7 @@ export const FOLDER_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     'registry',
     'rpc',
   ],
+  client: ['membership', 'membership/net', 'membership/seeds', 'membership/wire', 'node', 'registry', 'rpc'],
   events: ['registry', 'rpc'],
   membership: [
     'membership/admission',

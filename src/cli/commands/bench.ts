@@ -4,11 +4,11 @@
  */
 import { systemClock } from '../../base/clock.js'
 import { isRpcError } from '../../base/errors.js'
+import type { ClusterClient } from '../../client/cluster-client.js'
 import { Percentiles } from '../../node/diagnostics/percentiles.js'
 import { NODE_MODULE } from '../../node/diagnostics/stats-service.js'
 import type { Rpc } from '../../rpc/index.js'
 import { CliError } from '../cli-error.js'
-import type { ClusterClient } from '../cluster-client.js'
 import type { Screen } from '../screen.js'
 import type { Suggest } from '../suggestion.js'
 import { formatTable, jsonLine, printTable } from '../text.js'

@@ -1,8 +1,8 @@
 /** The `call` command makes one RPC call and prints the result as JSON. For a stream, it prints one line per item. */
 import { platform } from 'node:os'
 import { isRpcError, type RpcError } from '../../base/errors.js'
+import type { ClusterClient } from '../../client/cluster-client.js'
 import { CliError } from '../cli-error.js'
-import type { ClusterClient } from '../cluster-client.js'
 import type { Screen } from '../screen.js'
 import { quoteJson } from '../suggestion.js'
 import { jsonLine } from '../text.js'
@@ -91,7 +91,8 @@ export async function makeCall(
     if (!isRpcError(error)) throw error
     if (isStream && screen.signal.aborted) return
     if (json) screen.print(jsonLine({ error: describeError(error) }))
-    const hint = error.code === 'NO_INSTANCES' ? otherServicesHint(service, client) : ''
+    const hint =
+      error.code === 'NO_INSTANCES' && client.forwarded === undefined ? otherServicesHint(service, client) : ''
     throw new CliError('failed', explain(error, isStream ? [] : methods) + hint, ...detailsOf(error))
   }
 }

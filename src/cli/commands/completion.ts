@@ -3,8 +3,8 @@
  * suggests commands, options and names from the cluster. Without a suggestion, the shell completes file names.
  */
 import type { CAC, Command } from 'cac'
+import type { ClusterClient } from '../../client/cluster-client.js'
 import { CliError } from '../cli-error.js'
-import type { ClusterClient } from '../cluster-client.js'
 
 const SCRIPTS: Readonly<Record<string, string>> = {
   bash: `_shoal() {

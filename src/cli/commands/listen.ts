@@ -1,6 +1,7 @@
 /** The `listen` command joins the cluster and prints the events that match a pattern. */
+
+import type { ClusterClient } from '../../client/cluster-client.js'
 import { currentCall } from '../../rpc/index.js'
-import type { ClusterClient } from '../cluster-client.js'
 import { joinCluster } from '../join-cluster.js'
 import type { Screen } from '../screen.js'
 import type { Settings } from '../settings.js'

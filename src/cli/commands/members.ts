@@ -1,9 +1,10 @@
 /** The `members` command lists the nodes of the cluster. Other commands reuse its filter and its member summary. */
+
+import type { ClusterClient } from '../../client/cluster-client.js'
 import type { Member } from '../../membership/index.js'
 import { TAG_BOOT_ID } from '../../membership/wire/tags.js'
 import { isBootId } from '../../registry/index.js'
 import { CliError } from '../cli-error.js'
-import type { ClusterClient } from '../cluster-client.js'
 import { isLive } from '../doctor/snapshot.js'
 import type { Screen } from '../screen.js'
 import { formatDuration, jsonLine, printTable, sanitize } from '../text.js'

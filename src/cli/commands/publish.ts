@@ -1,7 +1,7 @@
 /** The `publish` command joins the cluster, publishes one event and reports who accepted it. */
 import { isShoalError } from '../../base/errors.js'
+import type { ClusterClient } from '../../client/cluster-client.js'
 import { CliError } from '../cli-error.js'
-import type { ClusterClient } from '../cluster-client.js'
 import { joinCluster } from '../join-cluster.js'
 import { checkHeaders } from '../rpc-client.js'
 import type { Screen } from '../screen.js'

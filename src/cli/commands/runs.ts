@@ -2,10 +2,11 @@
  * The `runs` command shows the latest run and the latest success of each `shoal/once` job. Each node knows only some
  * runs, so their answers are merged.
  */
+
+import type { ClusterClient } from '../../client/cluster-client.js'
 import { type JobStatus, type LastRun, noOutcomes } from '../../once/job-log.js'
 import { ONCE_SERVICE, OUTCOMES } from '../../once/lease.js'
 import { CliError } from '../cli-error.js'
-import type { ClusterClient } from '../cluster-client.js'
 import type { Screen } from '../screen.js'
 import { formatDuration, jsonLine, printTable, sanitize } from '../text.js'
 import type { ListingOptions } from './members.js'

@@ -1,8 +1,9 @@
 /** The `services` command lists the service instances and consumer groups of the cluster as tables or as JSON. */
+
+import type { ClusterClient } from '../../client/cluster-client.js'
 import { EVENTS_SERVICE } from '../../events/announcement.js'
 import type { Instance } from '../../registry/index.js'
 import { CliError } from '../cli-error.js'
-import type { ClusterClient } from '../cluster-client.js'
 import { groupsOf } from '../consumer-groups.js'
 import { groupBy } from '../doctor/finding.js'
 import type { Screen } from '../screen.js'

@@ -4,8 +4,8 @@
  */
 import { setTimeout as pause } from 'node:timers/promises'
 import { systemClock } from '../../base/clock.js'
+import type { ClusterClient } from '../../client/cluster-client.js'
 import { RECENT_MS } from '../../node/diagnostics/retention.js'
-import type { ClusterClient } from '../cluster-client.js'
 import { ClusterPoller } from '../cluster-poller.js'
 import { type Assessment, assessNode, readGauges, statusLabel } from '../gauges.js'
 import type { LostInstances } from '../lost-instances.js'

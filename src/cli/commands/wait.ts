@@ -1,8 +1,10 @@
 /**
  * The `wait` command exits once a service has enough running instances. It retries while the seeds are still starting.
  */
+
+import type { ClusterClient } from '../../client/cluster-client.js'
 import { CliError, EXIT_CODES } from '../cli-error.js'
-import { ClusterClient } from '../cluster-client.js'
+import { connectClient } from '../connect-client.js'
 import { delay } from '../control-client.js'
 import type { Screen } from '../screen.js'
 import type { Settings } from '../settings.js'
@@ -30,7 +32,7 @@ export async function wait(settings: Settings, screen: Screen, options: WaitOpti
       try {
         if (client === undefined || connectError !== undefined) {
           await client?.close()
-          client = await ClusterClient.connect(settings)
+          client = await connectClient(settings)
         } else await client.refresh()
         connectError = undefined
         nodes = runningOn(client, service)

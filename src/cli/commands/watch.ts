@@ -1,9 +1,9 @@
 /** The `watch` command prints one line for each change of a member or service, until Ctrl-C. */
 import { setTimeout as pause } from 'node:timers/promises'
 import { messageOf } from '../../base/names.js'
+import type { ClusterClient } from '../../client/cluster-client.js'
 import type { Member } from '../../membership/index.js'
 import { TAG_BOOT_ID } from '../../membership/wire/tags.js'
-import type { ClusterClient } from '../cluster-client.js'
 import type { Screen } from '../screen.js'
 import { jsonLine, printLogLine, sanitize } from '../text.js'
 import { describeMember } from './members.js'

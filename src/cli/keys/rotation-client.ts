@@ -2,9 +2,11 @@
  * Calls nodes while their encryption keys are being rotated. It is not known in advance which keys a node accepts, so
  * each known key is tried in turn, starting with the key that worked last.
  */
+
+import type { ClusterClient } from '../../client/cluster-client.js'
 import type { Control, KeyState } from '../../node/diagnostics/control.js'
 import type { Rpc } from '../../rpc/index.js'
-import { ClusterClient } from '../cluster-client.js'
+import { connectClient } from '../connect-client.js'
 import { type ControlRequest, callControl, mapNodes, type NodeResult } from '../control-client.js'
 import type { Settings } from '../settings.js'
 
@@ -65,7 +67,7 @@ export class RotationClient {
     let failure: unknown
     for (const key of this.#keys) {
       try {
-        this.#client = await ClusterClient.connect({ ...this.#settings, seeds, keys: startingWith(key, this.#keys) })
+        this.#client = await connectClient({ ...this.#settings, seeds, keys: startingWith(key, this.#keys) })
         this.prefer(key)
         return this.#client
       } catch (error) {

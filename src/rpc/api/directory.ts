@@ -153,6 +153,8 @@ export interface Directory {
   hasMethod?(service: string, method: string): boolean
   /** Returns a sentence that explains why this node knows no other node, or `undefined` if it knows one. */
   whyAlone?(): string | undefined
+  /** @internal Returns the advice for a call that found no instance, if the advice for nodes does not apply. */
+  whyMissing?(service: string): string
   /** Whether `node` is unresponsive while its OS still accepts connections. Such a node may still answer. */
   isBusy?(node: string): boolean
   /** @internal Returns a lower bound for the timeouts of the calls to a service. A bound above 0 turns hedging off. */

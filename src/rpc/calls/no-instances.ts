@@ -25,7 +25,8 @@ export function noInstances(call: Call, directory: Directory, now: number): RpcE
     })
   }
   const whyAlone = selection.nodes === undefined ? directory.whyAlone?.() : undefined
-  const message = ofVersions ?? `${missing(name, selection)}; ${whyAlone ?? suggestedFix(selection)}`
+  const message =
+    ofVersions ?? `${missing(name, selection)}; ${whyAlone ?? directory.whyMissing?.(name) ?? suggestedFix(selection)}`
   return new RpcError('NO_INSTANCES', message, { executed: 'no' })
 }
 

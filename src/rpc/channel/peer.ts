@@ -196,7 +196,7 @@ export class Peer implements ClientOwner, AttemptHolder {
   sweep(now: number): number {
     for (const attempt of this.#waiting)
       if (attempt.deadlineAt <= now && this.#dequeue(attempt))
-        attempt.refuse('DEADLINE_EXCEEDED', 'no', `no connection to ${attempt.node} before the deadline`)
+        attempt.refuse('DEADLINE_EXCEEDED', 'no', `no connection to ${attempt.node || 'the node'} before the deadline`)
     if (this.#waiting.size > 0) this.#checkOverdue(now)
     let nextAt = this.#waiting.size > 0 ? now : Number.POSITIVE_INFINITY
     for (const connection of this.#draining) {

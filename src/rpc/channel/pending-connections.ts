@@ -76,10 +76,10 @@ const FAULT_INTERVAL_MS = 60_000
 
 /**
  * Reasons that occur in healthy clusters and cause no `fault`: a call meant for this node before its restart, a load
- * balancer's health check, and a connection attempt that lost the race against a parallel one.
+ * balancer's health check, a client's name query, and a connection attempt that lost the race against a parallel one.
  */
 function isExpected(reason: Refusal['reason']): reason is ExpectedReason {
-  return reason === 'wrong-boot' || reason === 'tls-nothing-said' || reason === 'tls-given-up'
+  return ['wrong-boot', 'name-query', 'tls-nothing-said', 'tls-given-up'].includes(reason)
 }
 
 export interface RefusalReporterOptions {

@@ -79,7 +79,8 @@ export class CertificateSecurity implements ChannelSecurity {
     if (certificate === undefined) return 'the peer presented no certificate'
     if (this.#certificates.isRevoked(certificate)) return 'its certificate is revoked'
     if (!this.#isSignedByCa(certificate)) return `its ${NOT_SIGNED_BY_CA}`
-    const nameCheck = checkName(certificate, node, this.#certificates)
+    // A caller that only asks for the node's name verifies that name on its next connection.
+    const nameCheck = node !== '' && checkName(certificate, node, this.#certificates)
     if (typeof nameCheck === 'string') return nameCheck
     this.#track(socket, certificate)
     return undefined

@@ -27,6 +27,7 @@ export interface Hello extends RpcIdentity {
   /** Longest frame that the caller accepts. */
   readonly frameBytesMax: number
   readonly codec: string
+  /** `''` asks for the node's name, which the node states in its refusal. */
   readonly expectedNode: string
   /** `''` accepts any boot id. */
   readonly expectedBootId: string
@@ -109,8 +110,12 @@ export function helloMismatch(hello: Hello, self: RpcIdentity, codec: string): R
       `protocol version: ${supported}, the caller supports ${hello.protocolMin} to ${hello.protocolMax}`,
     )
   }
+  // Clients read the name from this text, so its wording is part of the wire protocol.
   if (hello.expectedNode !== node)
-    return refusal('wrong-node', `node name: this is '${node}', the caller expects '${hello.expectedNode}'`)
+    return refusal(
+      hello.expectedNode === '' ? 'name-query' : 'wrong-node',
+      `node name: this is '${node}', the caller expects '${hello.expectedNode}'`,
+    )
   if (hello.expectedBootId !== '' && hello.expectedBootId !== bootId)
     return refusal(
       'wrong-boot',
@@ -173,7 +178,7 @@ export interface ConnectionProof {
 }
 
 /** The reasons for a refusal that occur in healthy clusters. */
-export type ExpectedReason = 'wrong-boot' | 'tls-nothing-said' | 'tls-given-up'
+export type ExpectedReason = 'wrong-boot' | 'name-query' | 'tls-nothing-said' | 'tls-given-up'
 
 /** By default, the refusal of a caller by this node. */
 export interface Refusal<Reason extends string = FaultReasons['CALLER_REFUSED'] | ExpectedReason> {

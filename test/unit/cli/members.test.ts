@@ -1,7 +1,7 @@
 /** Tests the sort order and the filters of the `members` command. */
 import { expect, it } from 'vitest'
-import type { ClusterClient } from '../../../src/cli/cluster-client.js'
 import { type MemberFilter, showMembers } from '../../../src/cli/commands/members.js'
+import type { ClusterClient } from '../../../src/client/cluster-client.js'
 import { goneMembers, memberNamed } from '../../support/cli-fixtures.js'
 import { recordingScreen } from '../../support/recording-screen.js'
 

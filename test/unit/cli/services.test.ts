@@ -1,8 +1,8 @@
 /** The output of `shoal services`. */
 import { describe, expect, test } from 'vitest'
-import type { ClusterClient } from '../../../src/cli/cluster-client.js'
 import { showServices } from '../../../src/cli/commands/services.js'
 import type { Screen } from '../../../src/cli/screen.js'
+import type { ClusterClient } from '../../../src/client/cluster-client.js'
 
 function show(weights: readonly number[], json = false): string[] {
   const common = {

@@ -1,8 +1,8 @@
 /** Tests how `top` and `ui` subscribe to the stats of a large cluster. */
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { RpcError } from '../../../src/base/errors.js'
-import type { ClusterClient } from '../../../src/cli/cluster-client.js'
 import { StatsBoard } from '../../../src/cli/stats-board.js'
+import type { ClusterClient } from '../../../src/client/cluster-client.js'
 import { memberNamed } from '../../support/cli-fixtures.js'
 
 const never = (): Promise<never> => new Promise(() => {})

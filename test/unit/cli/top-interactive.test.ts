@@ -1,7 +1,7 @@
 /** Tests `top` on a terminal when the cluster stops responding. */
 import { expect, it, onTestFinished, vi } from 'vitest'
-import type { ClusterClient } from '../../../src/cli/cluster-client.js'
 import { top } from '../../../src/cli/commands/top.js'
+import type { ClusterClient } from '../../../src/client/cluster-client.js'
 import { memberNamed } from '../../support/cli-fixtures.js'
 import { recordingScreen } from '../../support/recording-screen.js'
 

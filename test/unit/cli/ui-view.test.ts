@@ -1,9 +1,9 @@
 /** Tests the view that `shoal ui` builds for a cluster with problems. */
 import { expect, it } from 'vitest'
-import type { ClusterClient } from '../../../src/cli/cluster-client.js'
 import { LostInstances } from '../../../src/cli/lost-instances.js'
 import { parseStats, StatsBoard } from '../../../src/cli/stats-board.js'
 import { RecentProblems } from '../../../src/cli/ui/recent-problems.js'
+import type { ClusterClient } from '../../../src/client/cluster-client.js'
 import { TAG_BOOT_ID } from '../../../src/membership/index.js'
 import type { NodeReport } from '../../../src/node/diagnostics/report.js'
 import { RECENT_MS } from '../../../src/node/diagnostics/retention.js'

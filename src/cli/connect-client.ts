@@ -1,0 +1,27 @@
+/** Connects a command to its cluster, with the CLI's caller name, certificates and error messages. */
+import { randomBytes } from 'node:crypto'
+import { ClusterClient } from '../client/cluster-client.js'
+import { CliError } from './cli-error.js'
+import type { Settings } from './settings.js'
+
+/** If no seed answers, throws a CliError that lists the reason for each. */
+export async function connectClient(settings: Settings): Promise<ClusterClient> {
+  const node = callerName(settings)
+  const client: ClusterClient = new ClusterClient({
+    ...settings,
+    createRpc: async (bootId, directory, keys) => {
+      const { createRpcClient } = await import('./rpc-client.js') // The RPC stack is most of the bundle, so it loads lazily.
+      return createRpcClient({ ...settings, keys: keys as Settings['keys'] }, { node, bootId }, directory)
+    },
+    unreachable: (summary, reasons) => {
+      const hint = reasons.length === 0 ? [] : [`to find the cause, ${settings.suggest('doctor')}`]
+      return new CliError('unreachable', summary, ...reasons.map((reason) => `  ${reason}`), ...hint)
+    },
+  })
+  await client.refresh()
+  return client
+}
+
+export function callerName({ name }: Settings): string {
+  return name ?? `shoal-cli-${randomBytes(4).toString('hex')}`
+}

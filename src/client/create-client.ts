@@ -1,0 +1,113 @@
+/** Creates a client, which calls the services of a cluster without joining it. */
+import { hostname } from 'node:os'
+import { outsideCalls } from '../base/async-context.js'
+import { invalidOption, ShoalError } from '../base/errors.js'
+import { checkOptions, fields, type Rules, text, unchecked } from '../base/options.js'
+import { Keyring } from '../membership/index.js'
+import type { NodeOptions, RpcNodeOptions } from '../node/options.js'
+import { explainWithVariables, warnOfUnknownVariables } from '../node/process-environment.js'
+import { type ResolvedOptions, resolveOptions } from '../node/resolve-options.js'
+import type { ShoalNode } from '../node/shoal-node.js'
+import { Rpc, type RpcOptions } from '../rpc/index.js'
+import { ClientCalls } from './client-calls.js'
+import { ClusterClient } from './cluster-client.js'
+
+/** The options of `createClient`. Except for `via`, they work as for a node, and have the same `SHOAL_*` variables. */
+export interface ClientOptions extends Pick<NodeOptions, 'cluster' | 'seeds' | 'keys' | 'name' | 'zone' | 'versions'> {
+  /** The client's certificates, and the codec of the cluster. */
+  readonly rpc?: Pick<RpcNodeOptions, 'tls' | 'codec'>
+  /** A `host:port` that is forwarded to the RPC port of one node. The client calls only that node, and uses no seeds. */
+  readonly via?: string | undefined
+}
+
+/** Calls the services of a cluster without being a member. Its stubs work like the stubs of a node. */
+export interface Client extends Pick<ShoalNode, 'stub'> {
+  /**
+   * Rejects new calls with CLOSED, waits up to 5 s for pending calls and for the delivery of one-way calls, and closes
+   * the connections. Calls and streams that are still open then fail with CLOSED.
+   */
+  close(): Promise<void>
+  /** Calls `close` at the end of an `await using` block. */
+  [Symbol.asyncDispose](): Promise<void>
+}
+
+/** `resolveOptions` validates the options that are `unchecked` here. */
+const OPTIONS: Rules<ClientOptions> = {
+  cluster: unchecked,
+  seeds: unchecked,
+  keys: unchecked,
+  name: unchecked,
+  zone: unchecked,
+  versions: unchecked,
+  rpc: fields<NonNullable<ClientOptions['rpc']>>({ tls: unchecked, codec: unchecked }),
+  via: text,
+}
+const CLIENT_VARIABLE = /^SHOAL_(CLUSTER|SEEDS|KEYS|KEYS_FILE|ZONE|NAME|TLS_\w+)$/
+const VIEW_TIMEOUT_MS = 5_000
+
+/**
+ * Connects to a cluster without joining it, for scripts, serverless functions and laptops. The client listens on no
+ * port, and keeps the process alive only while a call or a stream is open.
+ *
+ * Rejects with INVALID_OPTION, or with JOIN_FAILED and the cause if no node answers. Nothing is left open then.
+ *
+ * @example
+ * ```ts
+ * const client = await createClient({ cluster: 'shop', seeds: ['10.0.0.5:7946'] })
+ * console.log(await client.stub(Users).get('42'))
+ * await client.close()
+ * ```
+ *
+ * @group Essentials
+ */
+export function createClient(options: ClientOptions = {}): Promise<Client> {
+  warnOfUnknownVariables(process.env)
+  return outsideCalls(() => connect(options)).catch((error: unknown) => {
+    throw explainWithVariables(error, process.env)
+  })
+}
+
+async function connect(given: ClientOptions): Promise<Client> {
+  const { via, ...shared } = checkOptions('createClient', given, OPTIONS, invalidOption)
+  const options = resolveClientOptions(shared)
+  if (via === undefined && [options.seeds].flat().length === 0)
+    throw invalidOption("createClient needs the address of a node: set 'seeds' or SHOAL_SEEDS, or set 'via'")
+  const common = {
+    cluster: options.cluster,
+    node: options.name,
+    bind: options.rpcBind,
+    keys: options.keys === undefined ? undefined : new Keyring(options.keys).keys,
+    tls: options.rpc?.tls,
+    codec: options.rpc?.codec,
+  } satisfies Partial<RpcOptions>
+  const cluster: ClusterClient = new ClusterClient({
+    ...options,
+    via,
+    timeoutMs: VIEW_TIMEOUT_MS,
+    pending: (node) => rpc.pending(node),
+    createRpc: async (bootId, directory) => new Rpc({ ...common, bootId, directory }),
+    unreachable: (summary, reasons) => {
+      const causes = ` (${reasons.join('; ')}). A seed is a gossip address; for an RPC address, set 'via'`
+      return new ShoalError('JOIN_FAILED', reasons.length === 0 ? summary : summary + causes)
+    },
+  })
+  const rpc: Rpc = new Rpc({
+    ...common,
+    bootId: cluster.bootId,
+    directory: { whyMissing: () => "list the instances with 'shoal services'", ...cluster.directory },
+    unref: true,
+    useOutgoing: [(call, next) => calls.run(call, next)],
+  })
+  await cluster.refresh()
+  const calls: ClientCalls = new ClientCalls(cluster, rpc)
+  const close = (): Promise<void> => calls.close()
+  return { stub: rpc.stub.bind(rpc) as Client['stub'], close, [Symbol.asyncDispose]: close }
+}
+
+function resolveClientOptions(given: NodeOptions): ResolvedOptions {
+  const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => CLIENT_VARIABLE.test(name)))
+  // A script in a node's container sees the node's `SHOAL_NAME`, and a node refuses callers with its own name. The name
+  // therefore gets a suffix, unless it has to match a certificate.
+  const isNameTaken = (): boolean => (given.rpc?.tls ?? env['SHOAL_TLS_CERT_FILE']) === undefined
+  return resolveOptions(given, { env, hostname: hostname(), random: Math.random, isNameTaken })
+}
