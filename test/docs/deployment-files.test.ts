@@ -27,9 +27,10 @@ function environment(container: Yaml, namespace = 'shop'): Variables {
     if (fieldRef !== undefined) return fields[fieldRef.fieldPath]
     return secretKeyRef.name === 'shoal' && !secretKeyRef.optional ? secret[secretKeyRef.key] : undefined
   }
-  return Object.fromEntries(
-    container.env.map(({ name, value, valueFrom }: Yaml) => [name, value ?? referencedValue(valueFrom)]),
-  )
+  const env: Record<string, string> = {}
+  const expand = (text: string): string => text.replace(/\$\((\w+)\)/g, (whole, name) => env[name] ?? whole)
+  for (const { name, value, valueFrom } of container.env) env[name] = expand(value ?? referencedValue(valueFrom) ?? '')
+  return env
 }
 
 /** Resolves the options as `createNode` does, and throws if `createNode` would reject them. */

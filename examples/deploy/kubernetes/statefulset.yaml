@@ -39,11 +39,13 @@ spec:
             capabilities:
               drop: [ALL]
           env:
-            # Each namespace is its own cluster. Never change the name of a running cluster, because that splits it.
-            - name: SHOAL_CLUSTER
+            - name: POD_NAMESPACE
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
+            # Each namespace is its own cluster. Never change the name of a running cluster, because that splits it.
+            - name: SHOAL_CLUSTER
+              value: $(POD_NAMESPACE)
             - name: SHOAL_BIND
               value: 0.0.0.0:7946
             - name: SHOAL_SEEDS
