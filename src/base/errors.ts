@@ -30,7 +30,7 @@ export type NodeErrorCode =
 export type MembershipFaultCode =
   | 'JOIN_FAILED' // the node is alone, and could not join any seed; emitted once until it has joined
   | 'UDP_BLOCKED' // a member answers over TCP but not over UDP; emitted once until it recovers
-  | 'OTHER_KEYS' // a node of this cluster has different keys or none, which splits the cluster; once a minute
+  | 'OTHER_KEYS' // a node with this cluster name has different keys or none; once a minute
   | 'OWN_ADDRESS' // other nodes cannot reach the address that this node advertises; see `local`
   | 'STALLED' // the event loop was blocked for 1 s or more; the message gives the duration and the last call
   | 'VERSION_CONFLICT' // another node speaks incompatible protocol versions; its state was not merged

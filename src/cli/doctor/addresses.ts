@@ -26,7 +26,7 @@ const CAUSES: readonly (readonly [readonly Probe['reason'][], (at: string, clust
   [
     ['closed-early'],
     (at, cluster) =>
-      `the node at ${at} is not in the cluster '${cluster}', or this is not a gossip port: 'cluster' (SHOAL_CLUSTER) must be the same everywhere`,
+      `the node at ${at} is not in the cluster '${cluster}', or this is not a gossip port: if it belongs to this deployment, check 'cluster' (SHOAL_CLUSTER)`,
   ],
   [
     ['encrypted'],
@@ -36,11 +36,11 @@ const CAUSES: readonly (readonly [readonly Probe['reason'][], (at: string, clust
   [
     ['plaintext'],
     (at) =>
-      `the node at ${at} has no keys, but this command uses encryption: 'keys' (SHOAL_KEYS) must be the same everywhere`,
+      `the node at ${at} has no keys, but this command uses encryption: if it belongs to this deployment, check 'keys' (SHOAL_KEYS)`,
   ],
   [
     ['bad-seal'],
-    (at) => `the node at ${at} uses different keys: 'keys' (SHOAL_KEYS) must have a key in common everywhere`,
+    (at) => `the node at ${at} uses different keys: if it belongs to this deployment, check 'keys' (SHOAL_KEYS)`,
   ],
   [
     ['no-reply'],
