@@ -59,7 +59,7 @@ export function resolveSettings(parsed: ParsedOptions, argv: readonly string[], 
     cluster,
     keys: nonEmpty(keysFrom(env)),
     seeds: nonEmpty(seeds) ?? nonEmpty(splitSeeds(env['SHOAL_SEEDS'] ?? '')) ?? [`127.0.0.1:${GOSSIP_PORT}`],
-    via: text('via'),
+    via: text('via') ?? rawValues('via', argv)[0], // An empty value must not send the call to the seeds instead.
     timeoutMs: parseTimeout(parsed['timeout']),
     name: textOr('name', 'SHOAL_CERT_NAME'),
     tls: parseTls(textOr('cert', 'SHOAL_CERT'), textOr('certKey', 'SHOAL_CERT_KEY'), textOr('ca', 'SHOAL_CA')),

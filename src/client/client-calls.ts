@@ -50,6 +50,12 @@ export class ClientCalls {
     return answer.finally(() => this.#pending.delete(answer))
   }
 
+  /** A stalled node stays suspect while its OS accepts connections. A view that cannot be refreshed proves nothing. */
+  isBusy(node: string): boolean {
+    const member = this.#cluster.members.find(({ name }) => name === node)
+    return member?.state === 'suspect' && this.#refreshFailure === undefined
+  }
+
   close(): Promise<void> {
     this.#closing ??= this.#close()
     return this.#closing

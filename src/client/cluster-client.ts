@@ -13,13 +13,6 @@ import type { Directory, Rpc } from '../rpc/index.js'
 import { ForwardedNode } from './forwarded-node.js'
 import { type ClientSettings, createRegistry, fetchView, isLive, type SourcedView } from './view-source.js'
 
-/** The node from which the member list was fetched. */
-export interface SourceNode {
-  readonly name: string
-  /** The `host:port` at which the node was queried. */
-  readonly address: string
-}
-
 type MemberUpdate = Pick<Member, 'name' | 'tags' | 'rpcAddress'> & { readonly state: Member['state'] | 'gone' }
 
 export class ClusterClient {
@@ -56,7 +49,8 @@ export class ClusterClient {
     return this.#members.filter(isLive)
   }
 
-  get source(): SourceNode {
+  /** The node from which the member list was fetched, and the `host:port` at which it was queried. */
+  get source(): Pick<Member, 'name' | 'address'> {
     const address = this.#sourceAddress ?? ''
     return { name: ownEntry(this.#members, address)?.name ?? '', address }
   }
@@ -72,7 +66,7 @@ export class ClusterClient {
   /** Returns the service instances of all live nodes, in any status. */
   instances(): Instance[] {
     const found = this.live.flatMap(({ name }) => this.#registry.instancesOf(name))
-    return found.sort((a, b) => compare(a.service, b.service) || compare(a.node, b.node))
+    return found.sort((a, b) => ((a.service === b.service ? a.node < b.node : a.service < b.service) ? -1 : 1))
   }
 
   /** Returns false if the view shows that the service has no running instance. */
@@ -122,8 +116,4 @@ export class ClusterClient {
 /** Finds the entry of the node that returned this member list. Falls back to the first entry if no address matches. */
 export function ownEntry(members: readonly Member[], address: string): Member | undefined {
   return members.find((member) => member.address === address) ?? members[0]
-}
-
-function compare(a: string, b: string): number {
-  return a < b ? -1 : a > b ? 1 : 0
 }

@@ -91,10 +91,11 @@ async function connect(given: ClientOptions): Promise<Client> {
       return new ShoalError('JOIN_FAILED', reasons.length === 0 ? summary : summary + causes)
     },
   })
+  const whyMissing = (): string => "list the instances with 'shoal services'"
   const rpc: Rpc = new Rpc({
     ...common,
     bootId: cluster.bootId,
-    directory: { whyMissing: () => "list the instances with 'shoal services'", ...cluster.directory },
+    directory: { whyMissing, ...cluster.directory, isBusy: (node) => calls.isBusy(node) },
     unref: true,
     useOutgoing: [(call, next) => calls.run(call, next)],
   })

@@ -30,7 +30,7 @@ export class ForwardedNode {
     this.#target = { node: '', bootId: '', address, local: false }
   }
 
-  /** Whether the node has refused to list its services. */
+  /** Whether the node has refused to list its services, or its list is unreadable. */
   get isOpaque(): boolean {
     return this.#inspection === undefined
   }
@@ -51,8 +51,13 @@ export class ForwardedNode {
       throw this.#settings.unreachable(`cannot call via ${address}: ${cause}${isExplained ? '' : `; ${hint}`}`, [])
     }
     this.#target = { ...this.#target, node }
-    this.#inspection = isRpcError(answer) ? undefined : answer
-    return isRpcError(answer) ? { address, members: [], state: EMPTY_BYTES } : viewOf(answer, address)
+    try {
+      this.#inspection = isRpcError(answer) ? undefined : answer
+      if (this.#inspection !== undefined) return viewOf(this.#inspection, address)
+    } catch {
+      this.#inspection = undefined // Middleware of the node may have wrapped or redacted the answer.
+    }
+    return { address, members: [], state: EMPTY_BYTES }
   }
 
   /** If only other nodes provide the service, returns a sentence that says which port to forward. */
@@ -61,7 +66,7 @@ export class ForwardedNode {
     const other = Object.hasOwn(services, service) ? services[service]?.[0] : undefined
     if (other === undefined || Object.hasOwn(health?.services ?? {}, service)) return undefined
     const { node, address } = this.#target
-    const port = tryParseHostPort(other.address)?.port
+    const port = tryParseHostPort(String(other.address))?.port
     return `${address} leads to '${node}', but '${service}' runs on '${other.node}' at ${other.address}: forward port ${port} of that node instead`
   }
 

@@ -260,6 +260,11 @@ describe('a client with via', () => {
     }
   })
 
+  it('calls a node whose middleware wraps every result, including the list of services', async () => {
+    const node = await startBank('a', { use: [async (_call, next) => ({ data: await next() })] })
+    expect(await (await open({ via: node.rpcAddress })).stub(Bank).pay(1)).toEqual({ data: 'a' })
+  })
+
   it('finds a service that has replaced another service', async () => {
     const node = await startBank('a')
     const first = await node.provide('first', { get: () => 1 })

@@ -1,7 +1,6 @@
 /**
  * The `wait` command exits once a service has enough running instances. It retries while the seeds are still starting.
  */
-
 import type { ClusterClient } from '../../client/cluster-client.js'
 import { CliError, EXIT_CODES } from '../cli-error.js'
 import { connectClient } from '../connect-client.js'

@@ -2,7 +2,6 @@
  * Calls nodes while their encryption keys are being rotated. It is not known in advance which keys a node accepts, so
  * each known key is tried in turn, starting with the key that worked last.
  */
-
 import type { ClusterClient } from '../../client/cluster-client.js'
 import type { Control, KeyState } from '../../node/diagnostics/control.js'
 import type { Rpc } from '../../rpc/index.js'

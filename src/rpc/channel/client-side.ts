@@ -317,10 +317,8 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
       ? "; the connection closed during the handshake: the peer may require 'keys' or 'rpc.tls', which this node lacks"
       : ''
     const reason = error?.reason ?? (isRefusal ? 'handshake-closed' : undefined)
-    return {
-      message: `no connection to ${node || 'the node'}: ${error?.message ?? 'the peer closed it'}${hint}`,
-      reason,
-    }
+    const cause = error?.message ?? 'the peer closed it'
+    return { message: `no connection to ${node || 'the node'}: ${cause}${hint}`, reason }
   }
 
   /** The callee is healthy, but this connection was silently dropped. Fails over the calls that are safe to repeat. */

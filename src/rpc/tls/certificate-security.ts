@@ -79,7 +79,7 @@ export class CertificateSecurity implements ChannelSecurity {
     if (certificate === undefined) return 'the peer presented no certificate'
     if (this.#certificates.isRevoked(certificate)) return 'its certificate is revoked'
     if (!this.#isSignedByCa(certificate)) return `its ${NOT_SIGNED_BY_CA}`
-    // A caller that only asks for the node's name verifies that name on its next connection.
+    // A connection that asks for the node's name never carries calls, because `readWelcome` rejects an empty name.
     const nameCheck = node !== '' && checkName(certificate, node, this.#certificates)
     if (typeof nameCheck === 'string') return nameCheck
     this.#track(socket, certificate)

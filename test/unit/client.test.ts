@@ -1,0 +1,41 @@
+/** The rules of a client that need no cluster. */
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { connectClient } from '../../src/cli/connect-client.js'
+import { resolveSettings } from '../../src/cli/settings.js'
+import { ClientCalls } from '../../src/client/client-calls.js'
+import { readWelcome } from '../../src/rpc/channel/requests.js'
+import { FrameKind } from '../../src/rpc/wire/frame.js'
+import { encodeWelcome, PROTOCOL_MAX } from '../../src/rpc/wire/hello.js'
+import { bodyOf } from '../support/scripted-callee.js'
+
+it('rejects an empty --via instead of using the seeds', async () => {
+  // The argument parser converts an empty value to 0.
+  const settings = resolveSettings({ via: 0 }, ['call', 'bank.pay', '--via', ''], {})
+  await expect(connectClient({ ...settings, seeds: [] })).rejects.toThrow('via must be a host and a port')
+})
+
+it('rejects a welcome without a node name, for which no certificate name was verified', () => {
+  const answerOf = (node: string): unknown => {
+    const target = { node, bootId: 'boot', address: '' }
+    const bytes = bodyOf((writer) =>
+      encodeWelcome(writer, { ...target, protocol: PROTOCOL_MAX, features: 0, frameBytesMax: 65_536 }),
+    )
+    return readWelcome(FrameKind.welcome, { bytes, start: 0, end: bytes.length }, target)
+  }
+  expect(['a', ''].map(answerOf)).toMatchObject([{ node: 'a' }, { reason: 'bad-welcome' }])
+})
+
+it('treats a suspect node as busy only while the view can be refreshed', async () => {
+  vi.useFakeTimers({ toFake: ['Date'] })
+  onTestFinished(() => void vi.useRealTimers())
+  const members = ['alive', 'suspect', 'dead'].map((state) => ({ name: state, state }))
+  const refresh = vi.fn().mockRejectedValue(new Error('no answer'))
+  const cluster = { members, refresh, serviceEvents: () => [], close: vi.fn() }
+  const rpc = { observe: vi.fn(), probe: vi.fn(), drainAll: vi.fn(), close: vi.fn() }
+  const calls = new ClientCalls(cluster as never, rpc as never)
+  expect(members.map(({ name }) => calls.isBusy(name))).toEqual([false, true, false])
+  vi.setSystemTime(Date.now() + 1_000)
+  await calls.run({ all: true, remaining: () => 1_000 } as never, async () => {})
+  await calls.close()
+  expect(calls.isBusy('suspect')).toBe(false)
+})
