@@ -11,6 +11,8 @@ export const GUEST_IP = '10.0.2.15'
 export const API_IP = '10.0.2.100'
 /** The limit for each command and each wait. It only guards against hanging, and emulation is slow. */
 const TIMEOUT_MS = 20 * 60_000
+/** Frequent polling would take much of the guest's CPU time. */
+const POLL_MS = 10_000
 
 const log = (entry: string): void => appendFileSync('commands.log', `${new Date().toISOString()} ${entry.trim()}\n`)
 
@@ -47,7 +49,7 @@ export async function eventually<T>(attempt: () => Promise<T>): Promise<T> {
       return await attempt()
     } catch (error) {
       if (Date.now() > deadline) throw error
-      await sleep(5_000)
+      await sleep(POLL_MS)
     }
   }
 }

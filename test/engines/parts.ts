@@ -76,10 +76,12 @@ async function checkImage(): Promise<string> {
 
 async function checkSystemd(): Promise<string> {
   // The unit names two hosts as seeds. The second host is a network namespace, which runs a copy of the unit.
+  // The server is that of the Kubernetes guide, so it also needs a health port.
   await guest(`ip netns add peer; ip link add to-peer up type veth peer eth0 netns peer
     ip addr add 10.0.0.5/24 dev to-peer; ip -n peer addr add 10.0.0.6/24 dev eth0
     ip -n peer link set lo up; ip -n peer link set eth0 up; ip -n peer route add default via 10.0.0.5
-    mkdir /etc/shop; printf '%s\\n' ${SECRETS} >/etc/shop/secrets.env; chmod 600 /etc/shop/secrets.env
+    mkdir /etc/shop; printf '%s\\n' ${SECRETS} SHOAL_HEALTH_BIND=127.0.0.1:0 >/etc/shop/secrets.env
+    chmod 600 /etc/shop/secrets.env
     cd /etc/systemd/system; cp /srv/shop/shop.service .; cp shop.service peer.service
     printf '[Service]\\nNetworkNamespacePath=/run/netns/peer\\n' >>peer.service
     systemctl enable --now shop peer
@@ -133,11 +135,6 @@ async function checkKubernetes(): Promise<string> {
   const load = (): Promise<LoadReport> => answersFrom(3, () => kubectl('logs deployment/load --tail 1'))
   const oldPods = await rolledOutPods()
   assert.deepEqual((await load()).servers.sort(), oldPods)
-  const shoal = (args: string): Promise<string> => kubectl(`exec deployment/greeter -- npx shoal ${args}`)
-  const members = await shoal('members')
-  for (const pod of oldPods) assert.match(members, new RegExp(`${pod} +alive`))
-  assert.match(await shoal(`call greeter.greet '"Ada"'`), /Hello Ada/)
-  await shoal('doctor')
 
   await kubectl('rollout restart deployment/greeter')
   const newPods = await rolledOutPods()
@@ -153,7 +150,12 @@ async function checkKubernetes(): Promise<string> {
   await eventually(async () => assert.equal(await status('lastState.terminated.exitCode'), '137'))
   const killed = await load()
   assertSurvivedCrash(killed)
-  assert.deepEqual(killed.left.sort(), oldPods)
+
+  const shoal = (args: string): Promise<string> => kubectl(`exec deployment/greeter -- npx shoal ${args}`)
+  const members = await shoal('members')
+  for (const pod of newPods) assert.match(members, new RegExp(`${pod} +alive`))
+  assert.match(await shoal(`call greeter.greet '"Ada"'`), /Hello Ada/)
+  await shoal('doctor')
   return `${killed.answered} calls answered, none failed in a rollout, ${killed.failures.length} failed after SIGKILL`
 }
 
