@@ -19,7 +19,7 @@ const log = (entry: string): void => appendFileSync('commands.log', `${new Date(
 /** Runs a script on the host, and returns its standard output. Throws if a command fails. */
 export async function host(script: string): Promise<string> {
   log(`host$ ${script}`)
-  const { stdout } = await promisify(execFile)('bash', ['-euo', 'pipefail', '-c', script], { timeout: TIMEOUT_MS })
+  const { stdout } = await promisify(execFile)('sh', ['-euc', script], { timeout: TIMEOUT_MS })
   log(stdout)
   return stdout.trim()
 }
@@ -38,7 +38,7 @@ export async function guest(script: string, timeoutMs: number = TIMEOUT_MS): Pro
 /** Starts a program on the host that runs until the check exits. */
 export function daemon(program: string, args: string): void {
   const output = openSync(`${program}.log`, 'w')
-  spawn('bash', ['-c', `exec ${program} ${args.replaceAll('\n', ' ')}`], { stdio: ['ignore', output, output] })
+  spawn('sh', ['-c', `exec ${program} ${args.replaceAll('\n', ' ')}`], { stdio: ['ignore', output, output] })
 }
 
 /** Repeats an attempt until it no longer throws. After the timeout, throws its last error. */

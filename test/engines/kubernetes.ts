@@ -30,7 +30,7 @@ const COREFILE = `.:53 {
 
 /** Runs `kubectl` in the namespace of the manifests. */
 export function kubectl(args: string): Promise<string> {
-  return host(`kubectl --kubeconfig share/kubeconfig --cache-dir kubectl-cache -n shop ${args}`)
+  return host(`kubectl --kubeconfig share/kubeconfig --cache-dir kubectl-cache --namespace shop ${args}`)
 }
 
 /** There is no kube-proxy, because the guide's only Service is headless. */
