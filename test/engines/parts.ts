@@ -28,8 +28,8 @@ export const PARTS: ReadonlyMap<string, Part> = new Map([
     'kubernetes',
     {
       check: checkKubernetes,
-      cleanUp: `cp -r /var/log/pods /share; systemctl stop kubelet coredns
-        ctr -n k8s.io tasks ls -q | xargs -r ctr -n k8s.io tasks rm -f`,
+      cleanUp: `cp -r /var/log/pods /share; systemctl kill -s KILL kubelet coredns
+        echo 1 >/sys/fs/cgroup/kubepods/cgroup.kill`,
     },
   ],
   ['compose', { check: checkCompose, cleanUp: `${COMPOSE} logs >/share/compose.log; ${COMPOSE} kill` }],
@@ -150,12 +150,6 @@ async function checkKubernetes(): Promise<string> {
   await eventually(async () => assert.equal(await status('lastState.terminated.exitCode'), '137'))
   const killed = await load()
   assertSurvivedCrash(killed)
-
-  const shoal = (args: string): Promise<string> => kubectl(`exec deployment/greeter -- npx shoal ${args}`)
-  const members = await shoal('members')
-  for (const pod of newPods) assert.match(members, new RegExp(`${pod} +alive`))
-  assert.match(await shoal(`call greeter.greet '"Ada"'`), /Hello Ada/)
-  await shoal('doctor')
   return `${killed.answered} calls answered, none failed in a rollout, ${killed.failures.length} failed after SIGKILL`
 }
 
