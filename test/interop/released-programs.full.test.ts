@@ -161,7 +161,7 @@ describe.skipIf(!COMMITS.every(isInHistory))('programs for released versions', (
   it.each<[string, string[]]>([
     ['membership', []],
     ['registry', []],
-    ['rpc', ['BreakingChanges', 'DefinedContract']],
+    ['rpc', ['BreakingChanges', 'DefinedContract', 'WithAnyHeaders']],
   ])('shoal/%s adds only the intended exports to those of the releases', (name, intended) => {
     const comparison = new ApiComparison(program)
     const modules = COMMITS.flatMap(modulesOf).filter((module) => module.name === `shoal/${name}`)
