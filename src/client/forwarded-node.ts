@@ -15,6 +15,8 @@ import { type ClientSettings, createRegistry, type SourcedView } from './view-so
 const NODE_MODULE = 'shoal.node'
 /** Matches the refusal in `rpc/wire/hello.ts`. */
 const STATED_NAME = /node name: this is '(.+?)', the caller expects '/s
+/** `inspect` does not list the provider's method options, so no method counts as idempotent on the provider. */
+const withoutRepeats = (candidate: Candidate): Candidate => ({ ...candidate, announced: new Map() })
 
 export class ForwardedNode {
   readonly #settings: ClientSettings
@@ -76,11 +78,11 @@ export class ForwardedNode {
     return {
       ...unbalanced,
       candidates: (service, method, selection, now) => {
-        if (!this.isOpaque) return directory.candidates(service, method, selection, now)
+        if (!this.isOpaque) return directory.candidates(service, method, selection, now).map(withoutRepeats)
         const { nodes, version, where, zone, contract } = selection
         const needsVersion = contract !== undefined && (contract.versions ?? directory.versions) !== 'any'
         const isFiltered = (version ?? where) !== undefined || zone === 'only' || needsVersion
-        return isFiltered || nodes?.includes(this.#target.node) === false ? [] : [this.#target]
+        return isFiltered || nodes?.includes(this.#target.node) === false ? [] : [withoutRepeats(this.#target)]
       },
       whyMissing: (service) =>
         this.elsewhere(service) ??

@@ -59,7 +59,7 @@ async function open(options: ClientOptions): Promise<Client> {
 const portOf = (address: string): number => Number(address.split(':')[1])
 
 /** Forwards a port to the RPC port of the first node. `forget` silently drops the traffic of the open connections. */
-async function forward(): Promise<{ via: string; forget: () => void }> {
+async function forward(): Promise<{ via: string; forget: () => void; cut: () => void }> {
   const sockets: Socket[] = []
   const server = createServer((near) => {
     const [node] = cluster.nodes
@@ -72,14 +72,17 @@ async function forward(): Promise<{ via: string; forget: () => void }> {
     near.pipe(far).pipe(near)
   }).listen(0, '127.0.0.1')
   await once(server, 'listening')
-  onTestFinished(() => {
+  const cut = (): void => {
     for (const socket of sockets) socket.destroy()
+  }
+  onTestFinished(() => {
+    cut()
     server.close()
   })
   const forget = (): void => {
     for (const socket of sockets) socket.unpipe().resume()
   }
-  return { via: `127.0.0.1:${(server.address() as AddressInfo).port}`, forget }
+  return { via: `127.0.0.1:${(server.address() as AddressInfo).port}`, forget, cut }
 }
 
 /** Advances only the wall clock, as the sleep of a machine does. */
@@ -258,6 +261,23 @@ describe('a client with via', () => {
       node = await startBank(name, options)
       expect(await bank.pay(1)).toBe(name)
     }
+  })
+
+  it.each([true, false])('repeats a lost call only on explicit request (inspect allowed: %s)', async (isAllowed) => {
+    const contract = (idempotent: boolean) =>
+      defineService('cards', { version: '1.0.0' }, { charge: method<[id: number], void>({ idempotent }) })
+    const node = await startBank('a', { authorize: ({ service }) => isAllowed || service === 'cards' })
+    const { via, cut } = await forward()
+    await node.provide(contract(false), {
+      charge(id) {
+        if (!paid.includes(id)) cut()
+        paid.push(id)
+      },
+    })
+    const cards = (await open({ via })).stub(contract(true), { retries: { error: 2 }, retryDelay: 300 })
+    await expect(cards.charge(1)).rejects.toMatchObject({ executed: 'maybe' })
+    await cards.$with({ idempotent: true }).charge(2)
+    expect(paid).toEqual([1, 2, 2])
   })
 
   it('calls a node whose middleware wraps every result, including the list of services', async () => {
