@@ -1,7 +1,6 @@
 /** `shoal/http`: an HTTP gateway that exposes the methods of contracts as routes, with an OpenAPI document. */
 
 export type { HttpOptions } from '../rpc/index.js'
-export type { UploadedFile } from './forms.js'
 export {
   createEdge,
   createGateway,
@@ -11,5 +10,6 @@ export {
   type GatewayOptions,
   type RequestTarget,
 } from './gateway.js'
-export type { OpenApiInfo } from './openapi.js'
-export { type ResponseOptions, setResponse } from './set-response.js'
+export type { UploadedFile } from './input/forms.js'
+export type { OpenApiInfo } from './openapi/openapi.js'
+export { type ResponseOptions, setResponse } from './responses/set-response.js'

@@ -8,7 +8,7 @@
  */
 import { nextTick } from 'node:process'
 import type { Clock } from '../base/clock.js'
-import { Problem } from './problem.js'
+import { Problem } from './responses/problem.js'
 
 /** The event loop is behind once it has been busy this long without a break. */
 const BUSY_MS = 10

@@ -2,8 +2,8 @@
 import { invalidInput } from '../base/errors.js'
 import { checkOptions, integer, mustBe, or, type Rule, type Rules, text } from '../base/options.js'
 import type { Contract, HttpOptions, Method, Stream } from '../rpc/index.js'
-import { Converter } from './converter.js'
-import { routeFormsRule } from './forms-option.js'
+import { Converter } from './input/converter.js'
+import { routeFormsRule } from './input/forms-option.js'
 import { branchesOf, type JsonSchema, jsonSchemaOf, NATIVE, typesOf } from './json-schema.js'
 
 export interface Route extends HttpOptions {

@@ -8,7 +8,7 @@
 import { TIMER_MS_MAX } from '../base/options.js'
 import type { NodeClock, ShoalNode } from '../index.js'
 import type { CallCbOptions, StreamCbOptions } from '../rpc/index.js'
-import { Problem } from './problem.js'
+import { Problem } from './responses/problem.js'
 import type { Route } from './routes.js'
 
 const IDLE_MS = 30_000

@@ -80,34 +80,34 @@ export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
   'src/events/subscription-hint.ts': [],
   'src/events/turn-requests.ts': [],
   'src/events/unresponsive-nodes.ts': [],
-  'src/http/body-bytes.ts': ['node', 'timers'],
-  'src/http/body-text.ts': [],
-  'src/http/body.ts': [],
-  'src/http/form-policy.ts': [],
-  'src/http/forms.ts': [],
-  'src/http/json-body.ts': [],
-  'src/http/multipart.ts': [],
-  'src/http/openapi-forms.ts': [],
-  'src/http/openapi-request.ts': [],
-  'src/http/fastify.ts': ['node'],
-  'src/http/fetch.ts': ['node'],
+  'src/http/input/body-bytes.ts': ['node', 'timers'],
+  'src/http/input/body-text.ts': [],
+  'src/http/input/body.ts': [],
+  'src/http/input/form-policy.ts': [],
+  'src/http/input/forms.ts': [],
+  'src/http/input/json-body.ts': [],
+  'src/http/input/multipart.ts': [],
+  'src/http/openapi/openapi-forms.ts': [],
+  'src/http/openapi/openapi-request.ts': [],
+  'src/http/adapters/fastify.ts': ['node'],
+  'src/http/adapters/fetch.ts': ['node'],
   'src/http/gateway.ts': ['node', 'process'],
-  'src/http/hono.ts': ['node'],
-  'src/http/inbound.ts': ['node'],
-  'src/http/input.ts': [],
-  'src/http/params.ts': [],
-  'src/http/lazy-request.ts': ['node'],
-  'src/http/listener.ts': ['node'],
+  'src/http/adapters/hono.ts': ['node'],
+  'src/http/adapters/inbound.ts': ['node'],
+  'src/http/input/input.ts': [],
+  'src/http/input/params.ts': [],
+  'src/http/adapters/lazy-request.ts': ['node'],
+  'src/http/adapters/listener.ts': ['node'],
   'src/http/loop-queue.ts': ['node'],
   'src/http/shed-routes.ts': [],
-  'src/http/node-request.ts': ['node', 'timers'],
-  'src/http/node-response.ts': ['node'],
-  'src/http/openapi.ts': [],
-  'src/http/openapi-responses.ts': ['node'],
-  'src/http/responder.ts': [],
-  'src/http/set-response.ts': [],
-  'src/http/problem.ts': ['node'],
-  'src/http/stream-replies.ts': ['node'],
+  'src/http/adapters/node-request.ts': ['node', 'timers'],
+  'src/http/adapters/node-response.ts': ['node'],
+  'src/http/openapi/openapi.ts': [],
+  'src/http/openapi/openapi-responses.ts': ['node'],
+  'src/http/responses/responder.ts': [],
+  'src/http/responses/set-response.ts': [],
+  'src/http/responses/problem.ts': ['node'],
+  'src/http/responses/stream-replies.ts': ['node'],
   'src/http/transfer.ts': [],
   'src/membership/advertise/follow.ts': [],
   'src/membership/advertise/host-history.ts': [],
@@ -366,7 +366,8 @@ export const PACKAGES: Readonly<Record<string, Capability | 'pure'>> = {
 }
 
 /**
- * Returns the folder of a path below `src/`, or '' for `src/index.ts`. Subfolders that only group the files of `cli` or `node` count as their parent.
+ * Returns the folder of a path below `src/`, or '' for `src/index.ts`. Subfolders that only group the files of `cli`,
+ * `http` or `node` count as their parent.
  */
 export function folderOf(path: string): string {
   return path
@@ -374,6 +375,7 @@ export function folderOf(path: string): string {
     .slice(1, -1)
     .join('/')
     .replace(/^cli\/(commands|doctor|keys|ui|ui\/script|up)$/, 'cli')
+    .replace(/^http\/(adapters|input|openapi|responses)$/, 'http')
     .replace(/^node\/diagnostics$/, 'node')
 }
 

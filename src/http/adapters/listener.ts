@@ -1,0 +1,80 @@
+/** Adapts the gateway to the request listener of `node:http`, which is also the signature of Express middleware. */
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { Reply } from '../responses/replies.js'
+import { type FastifyReply, fastifyCheckOf, ignoreEmptyRepliesUntil, replyThroughFastify, urlOf } from './fastify.js'
+import { ORIGIN, type RequestHandler, type RouterCheck } from './inbound.js'
+import { discardBodyAfter, inboundOf } from './node-request.js'
+import { abortResponse, replyOfResponse, send } from './node-response.js'
+
+export type Listener = (
+  request: IncomingMessage | { readonly raw: IncomingMessage },
+  response: ServerResponse | { readonly raw: ServerResponse; hijack(): unknown; getHeaders(): object },
+  next?: () => void,
+) => void
+
+interface ExpressRequest extends IncomingMessage {
+  readonly app: { enabled?(setting: string): boolean }
+  readonly baseUrl: string
+  readonly originalUrl: string
+  /** The path below `baseUrl`, as Express has parsed it. */
+  readonly path: string
+}
+
+export function listenerOf(handle: RequestHandler): Listener {
+  return (request, given, next) => {
+    const incoming = 'raw' in request ? request.raw : request
+    const { baseUrl = '' } = request as { baseUrl?: string }
+    const inbound = inboundOf(incoming, request, baseUrl, 'raw' in request ? urlOf(request) : (incoming.url ?? '/'))
+    // Middleware with a `data` listener has started the body stream. Its chunks would be lost while `headers` runs.
+    const isFlowing = incoming.readableFlowing === true && !incoming.readableDidRead
+    if (isFlowing) incoming.pause()
+    const replied = handle(
+      inbound,
+      next !== undefined,
+      'raw' in request ? fastifyCheckOf(request) : expressCheckOf(request),
+    )
+    if (replied === undefined) {
+      if (isFlowing) incoming.resume()
+      return next?.()
+    }
+    const fastifyReply = 'hijack' in given ? (given as unknown as FastifyReply) : undefined
+    if (fastifyReply !== undefined && !fastifyReply.sent)
+      return replyThroughFastify(fastifyReply, ignoreEmptyRepliesUntil(fastifyReply, replied), inbound)
+    const response = 'hijack' in given ? responseOfHijacked(given) : given
+    const abort = (error: unknown): void => abortResponse(incoming, response, error as Error)
+    const write = (reply: Reply | Response): void => {
+      try {
+        if ('arrayBuffer' in reply) return void replyOfResponse(reply).then(write, abort)
+        discardBodyAfter(response, incoming)
+        send(response, reply, inbound)?.catch(abort)
+      } catch (error) {
+        abort(error)
+      }
+    }
+    replied.then(write, abort)
+  }
+}
+
+/** Refuses the spellings that Express passes to middleware although they do not match its own routes. */
+function expressCheckOf(given: IncomingMessage): RouterCheck | undefined {
+  const request = given as ExpressRequest
+  if (request.app?.enabled === undefined) return undefined
+  const pathOf = (url: string): string => url.replace(ORIGIN, '').split('?', 1)[0] || '/'
+  return () => {
+    const { app, baseUrl, originalUrl, url = '/' } = request
+    const path = pathOf(url)
+    // Express takes a part of an unusual host for the start of the path.
+    if (url[0] !== '/' && path !== request.path) return false
+    // Only Express 4 has `param`. It removes a doubled slash after the mount path.
+    if ('param' in request && baseUrl !== '' && pathOf(originalUrl).startsWith(`${baseUrl}//`)) return false
+    const whole = path === '/' && baseUrl !== '' ? pathOf(originalUrl) : path
+    return whole === '/' || !whole.endsWith(app.enabled?.('strict routing') ? '/' : '//')
+  }
+}
+
+/** Fastify sends nothing after `reply.hijack()`, so the headers that its hooks have set are copied to the response. */
+function responseOfHijacked(reply: { readonly raw: ServerResponse; getHeaders(): object }): ServerResponse {
+  if (!reply.raw.headersSent)
+    for (const [name, value] of Object.entries(reply.getHeaders())) reply.raw.setHeader(name, value)
+  return reply.raw
+}

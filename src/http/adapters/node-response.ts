@@ -1,0 +1,73 @@
+/** Writes a reply to the response of a Node.js server. */
+import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http'
+import type { Reply } from '../responses/replies.js'
+import type { Inbound } from './inbound.js'
+
+/** If a `Response` came from `fetch`, these headers describe that connection and not ours. */
+const CONNECTION_HEADER = /^(content-length|(content|transfer)-encoding|connection|keep-alive)$/
+
+/** Converts a `Response` that the option `headers` has returned or thrown. */
+export async function replyOfResponse(response: Response): Promise<Reply> {
+  const bytes = Buffer.from(await response.clone().arrayBuffer())
+  const headers: Record<string, string> = {}
+  const cookies: string[] = []
+  for (const [name, value] of response.headers) {
+    if (name === 'set-cookie') cookies.push(value)
+    else if (!CONNECTION_HEADER.test(name)) headers[name] = value
+  }
+  return { status: response.status, headers, cookies, body: bytes.length > 0 ? bytes : undefined }
+}
+
+/** Returns the headers of a reply, with the cookies and the `Vary` entries that middleware has already set. */
+export function mergedHeaders(reply: Reply, response: Pick<ServerResponse, 'getHeader'>): OutgoingHttpHeaders {
+  const headers: OutgoingHttpHeaders = reply.headers
+  const vary = headers.vary && response.getHeader('vary')
+  if (vary) headers.vary = `${headers.vary}, ${vary}`
+  if (reply.cookies?.length)
+    headers['set-cookie'] = [response.getHeader('set-cookie') ?? [], reply.cookies].flat().map(String)
+  return headers
+}
+
+export function send(response: ServerResponse, reply: Reply, inbound: Inbound): Promise<void> | undefined {
+  const { status, body = '' } = reply
+  const headers = mergedHeaders(reply, response)
+  if (reply.chunks !== undefined) return sendChunks(response, reply, headers, inbound).finally(reply.cancel)
+  if (status !== 204 && status !== 304) headers['content-length'] = String(Buffer.byteLength(body))
+  response.writeHead(status, headers).end(body)
+  return undefined
+}
+
+async function sendChunks(
+  response: ServerResponse,
+  reply: Reply,
+  headers: OutgoingHttpHeaders,
+  inbound: Inbound,
+): Promise<void> {
+  response.writeHead(reply.status, headers)
+  if (inbound.method === 'HEAD' || inbound.signal.aborted) return void response.end()
+  response.flushHeaders()
+  let wake = (): void => {}
+  for (const event of ['drain', 'close']) response.on(event, () => wake())
+  response.once('close', () => reply.cancel?.())
+  const { expired } = reply
+  expired?.addEventListener('abort', () => abortResponse(inbound.incoming as IncomingMessage, response, expired.reason))
+  for await (const chunk of reply.chunks ?? []) {
+    if (inbound.signal.aborted || response.writableEnded) return // `closeOnSignal` ends event streams
+    if (!response.write(chunk)) await new Promise<void>((resolve) => (wake = resolve))
+  }
+  response.end()
+}
+
+/**
+ * Aborts a response so that the client can see that it is incomplete. In HTTP/2 and HTTP/1.0, an ordinary close would
+ * look like a complete response.
+ */
+export function abortResponse({ httpVersion, socket }: IncomingMessage, response: ServerResponse, error: Error): void {
+  if (response.writableEnded) return // other middleware has already responded
+  try {
+    if (httpVersion === '1.0') socket.resetAndDestroy()
+  } catch {
+    // TLS and Unix sockets cannot be reset.
+  }
+  response.destroy(httpVersion === '2.0' ? error : undefined)
+}

@@ -1,0 +1,116 @@
+/** Reads the bytes of a request body, within its size limit and timeout. It knows nothing about their format. */
+import { Readable } from 'node:stream'
+import { badRequest, Problem } from '../responses/problem.js'
+
+export interface BodyLimits {
+  readonly bytesMax: number
+  readonly timeoutMs: number
+}
+
+/** An unread body, or the bytes that a framework has already read. */
+export type BodySource = Readable | Uint8Array
+
+export const NO_BYTES: Buffer = Buffer.alloc(0)
+const CHANGES = ['readable', 'end', 'close']
+
+export function tooLarge({ bytesMax }: BodyLimits): Problem {
+  return new Problem(413, 'TOO_LARGE', { detail: `the body must not be larger than ${bytesMax} bytes` })
+}
+
+function tooSlow({ timeoutMs }: BodyLimits): Problem {
+  return new Problem(408, 'REQUEST_TIMEOUT', { detail: `the body did not arrive within ${timeoutMs} ms` })
+}
+
+function incomplete(): Problem {
+  return badRequest('the body is incomplete')
+}
+
+export function isSource(body: unknown): body is BodySource {
+  return body instanceof Readable || body instanceof Uint8Array
+}
+
+/**
+ * Copies chunks into one growing buffer. A list of a million one-byte chunks would use a hundred times their size in
+ * memory.
+ */
+export class GrowingBuffer {
+  #buffer = NO_BYTES
+  #size = 0
+
+  add(chunk: Buffer): void {
+    const at = this.#size
+    this.#size += chunk.length
+    if (at === 0) this.#buffer = chunk
+    else if (this.#size <= this.#buffer.length) chunk.copy(this.#buffer, at)
+    else this.#buffer = Buffer.concat([this.#buffer.subarray(0, at), chunk], 2 * this.#size)
+  }
+
+  bytes(): Buffer {
+    return this.#buffer.subarray(0, this.#size)
+  }
+}
+
+/** Reads a whole body. The timeout applies to the body as a whole. */
+export function readAll(body: BodySource, limits: BodyLimits): Promise<Buffer> {
+  if (body instanceof Uint8Array)
+    return body.length > limits.bytesMax ? Promise.reject(tooLarge(limits)) : Promise.resolve(bufferOf(body))
+  return new Promise((resolve, reject) => {
+    const all = new GrowingBuffer()
+    let size = 0
+    const end = (problem?: Problem): void => {
+      clearTimeout(timer)
+      if (problem === undefined) resolve(all.bytes())
+      else {
+        body.off('data', add).pause()
+        reject(problem)
+      }
+    }
+    const add = (chunk: Buffer): void => {
+      size += chunk.length
+      if (size > limits.bytesMax) end(tooLarge(limits))
+      else all.add(chunk)
+    }
+    const handleClose = (): unknown => body.readableEnded || end(incomplete())
+    const timer = setTimeout(() => end(tooSlow(limits)), limits.timeoutMs).unref()
+    body.on('data', add).on('end', end).on('close', handleClose).resume()
+    if (body.destroyed) handleClose()
+  })
+}
+
+/**
+ * Reads a body chunk by chunk, and only when the next chunk is asked for. The timeout applies to each chunk. Unlike the
+ * stream's own iterator, this holds no reader between chunks, so the server can discard the rest of an abandoned body.
+ */
+export async function* chunksOf(body: BodySource, limits: BodyLimits): AsyncGenerator<Buffer> {
+  if (body instanceof Uint8Array) {
+    if (body.length > 0) yield await readAll(body, limits)
+    return
+  }
+  body.on('error', () => {}) // an error also destroys the stream, which the loop reports
+  for (let size = 0; !body.readableEnded; ) {
+    if (body.destroyed) throw incomplete()
+    const chunk: Buffer | null = body.read()
+    size += chunk?.length ?? 0
+    if (size > limits.bytesMax) throw tooLarge(limits)
+    if (chunk === null) await waitForChange(body, limits)
+    else yield chunk
+  }
+}
+
+function waitForChange(body: Readable, limits: BodyLimits): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const end = (problem?: Problem): void => {
+      clearTimeout(timer)
+      for (const event of CHANGES) body.off(event, handleChange)
+      if (problem === undefined) resolve()
+      else reject(problem)
+    }
+    const handleChange = (): void => end()
+    const timer = setTimeout(() => end(tooSlow(limits)), limits.timeoutMs).unref()
+    for (const event of CHANGES) body.on(event, handleChange)
+  })
+}
+
+function bufferOf({ buffer, byteOffset, length }: Uint8Array): Buffer {
+  return Buffer.from(buffer, byteOffset, length)
+}

@@ -1,0 +1,47 @@
+/**
+ * Decides which routes accept forms, and from which web pages. Any page can make a browser post a form to any server,
+ * with the user's cookies and without a CORS preflight. Forms therefore need protection against cross-site request
+ * forgery (CSRF), which JSON does not need.
+ */
+import { invalidInput } from '../../base/errors.js'
+import type { Inbound } from '../adapters/inbound.js'
+import { Problem } from '../responses/problem.js'
+import type { Route } from '../routes.js'
+import { toJson } from '../values.js'
+import type { FormsOption } from './forms-option.js'
+import { quote } from './param-tree.js'
+
+/**
+ * Returns the route with its effective option `forms`. By default, only upload routes accept forms, because they accept
+ * every other media type too. Throws INVALID_ARGUMENT.
+ */
+export function withForms(route: Route, gatewayForms: FormsOption): Route {
+  const isUpload = route.definition.schemas?.upload === true
+  const forms = route.forms ?? gatewayForms
+  if (forms === 'raw' && !isUpload) throw invalidInput(`http of ${route.name}: forms: 'raw' needs upload: true`)
+  if (forms && toJson(route.input).includes('"contentEncoding":"binary"'))
+    throw invalidInput(
+      `the input of ${route.name} expects a File, which cannot be sent between nodes; use ` +
+        'z.object({ name: z.string(), type: z.string(), bytes: z.instanceof(Uint8Array) }) instead of z.file()',
+    )
+  return { ...route, forms: forms ?? isUpload }
+}
+
+/**
+ * Refuses a form that a page of another origin has posted, unless the route lists that origin. Pages cannot forge the
+ * two headers that this reads. A request with neither header does not come from a current browser, and is accepted.
+ */
+export function checkOrigin(request: Inbound, { forms }: Route): void {
+  const [site, origin] = [request.header('sec-fetch-site'), request.header('origin')]
+  if (site === 'same-origin' || site === 'none') return
+  if (typeof forms === 'object' && forms.origins.some((listed) => listed === '*' || listed === origin)) return
+  // Browsers send `Sec-Fetch-Site` only to HTTPS servers and to localhost.
+  if (site === undefined && (origin === undefined || hasHostOf(request, origin))) return
+  const source = origin === undefined ? 'another origin' : `the origin ${quote(origin)}`
+  const detail = `forms from ${source} are not accepted; the server can allow them with the option forms.origins`
+  throw new Problem(403, 'CROSS_ORIGIN', { detail })
+}
+
+function hasHostOf(request: Inbound, origin: string): boolean {
+  return URL.canParse(origin) && new URL(origin).host === new URL(request.request().url).host
+}

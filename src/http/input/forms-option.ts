@@ -1,0 +1,18 @@
+/** Validates the option `forms` of the gateway and of a route. */
+import { mustBe, type Rule } from '../../base/options.js'
+import type { HttpOptions } from '../../rpc/index.js'
+
+export type FormsOption = Exclude<HttpOptions['forms'], 'raw'>
+
+const FORMS = "true, false, or an object such as { origins: ['https://shop.example'] } whose origins have no path"
+
+export const formsRule: Rule = mustBe(FORMS, isFormsOption)
+export const routeFormsRule: Rule = mustBe(`'raw', ${FORMS}`, (value) => value === 'raw' || isFormsOption(value))
+
+function isFormsOption(value: unknown): boolean {
+  if (typeof value === 'boolean') return true
+  const { origins, ...others } = Object(value) as { origins?: unknown }
+  const isOrigin = (text: string): boolean =>
+    text === '*' || (!text.includes('*') && URL.canParse(text) && new URL(text).origin === text)
+  return Array.isArray(origins) && origins.every((one) => isOrigin(String(one))) && Object.keys(others).length === 0
+}

@@ -1,0 +1,94 @@
+/** Parses JSON, refuses values that are unsafe for a handler, and marks the numbers that parsing would change. */
+
+import { badRequest } from '../responses/problem.js'
+import { isExactNumber } from '../values.js'
+import { isUtf8, unsupported } from './body-text.js'
+import { markInexact } from './inexact-numbers.js'
+import { quote } from './param-tree.js'
+
+export interface JsonBody {
+  readonly body: unknown
+  /** Whether `body` can contain the markers of `markInexact`. */
+  readonly mayBeInexact: boolean
+}
+
+const DEPTH_MAX = 64
+const UTF8 = new TextDecoder('utf-8', { fatal: true })
+/** Escape sequences and quotes, which show where strings are, and numbers with enough digits to be rounded. */
+const TOKENS = /\\.|"|-?\d[\d.e+-]{15,}/gi
+/** JavaScript and most other languages write a float with an exponent from this magnitude on. */
+const EXPONENT_FROM = 1e21
+
+/**
+ * JSON is always UTF-8 (RFC 8259, sections 8.1 and 11), so `charset` serves only to explain a failure. `subject` names
+ * the JSON in error messages.
+ */
+export function parseJson(subject: string, bytes: Uint8Array, charset?: string): JsonBody {
+  let text: string
+  let value: unknown
+  try {
+    text = UTF8.decode(bytes)
+    value = JSON.parse(text)
+  } catch {
+    if (isUtf8(charset)) throw badRequest(`${subject} is not valid JSON in UTF-8`)
+    throw unsupported(
+      `${subject} is not valid JSON in UTF-8; the charset ${quote(`${charset}`)} is not supported for JSON`,
+    )
+  }
+  if (!checkValue(value, 0)) return { body: value, mayBeInexact: false }
+  // `JSON.parse` of Node.js 20 does not show a reviver the source text, and a reviver would slow down every body.
+  const subjectOf = (_large: number, digits: unknown) => typeof digits === 'string' && `the integer ${quote(digits)}`
+  return { body: marked(value, JSON.parse(quoteInexact(text)), subjectOf), mayBeInexact: true }
+}
+
+/** Checks a body that a framework has parsed. Its text is gone, so a large integer may already have been rounded. */
+export function checkParsedJson(value: unknown): JsonBody {
+  if (!checkValue(value, 0)) return { body: value, mayBeInexact: false }
+  const subjectOf = (large: number) => large < EXPONENT_FROM && `an integer near ${large}`
+  return { body: marked(value, value, subjectOf), mayBeInexact: true }
+}
+
+/**
+ * Refuses a value that is nested deeply enough to overflow a stack, or that could cause prototype pollution in a
+ * handler. Returns whether it has a number beyond the safe integers.
+ */
+function checkValue(value: unknown, depth: number): boolean {
+  if (typeof value === 'number') return !(Math.abs(value) <= Number.MAX_SAFE_INTEGER)
+  if (typeof value !== 'object' || value === null) return false
+  if (depth >= DEPTH_MAX) throw badRequest(`the input is nested deeper than ${DEPTH_MAX} levels`)
+  const inherited: unknown = value.constructor
+  if (Object.hasOwn(value, '__proto__') || (typeof inherited === 'object' && inherited && 'prototype' in inherited))
+    throw badRequest('the input must not have the keys __proto__ or constructor.prototype')
+  let hasLarge = false
+  for (const inner of Array.isArray(value) ? value : Object.values(value))
+    if (checkValue(inner, depth + 1)) hasLarge = true
+  return hasLarge
+}
+
+/** Returns the JSON text with each inexact number as a string. */
+function quoteInexact(json: string): string {
+  let isInString = false
+  return json.replace(TOKENS, (token) => {
+    if (token === '"') isInString = !isInString
+    else if (!isInString && !isExactNumber(token)) return `"${token}"`
+    return token
+  })
+}
+
+/**
+ * Returns a copy of `value` with a marker for each inexact number. `subjectOf` receives the magnitude of a large number
+ * and what `twin` has at the same position, and describes the number if it is inexact.
+ */
+function marked(value: unknown, twin: unknown, subjectOf: (large: number, twin: unknown) => string | false): unknown {
+  if (typeof value === 'number' && !Number.isFinite(value))
+    return markInexact('a number that is too large for a 64-bit float')
+  if (typeof value === 'number') {
+    const subject = Math.abs(value) > Number.MAX_SAFE_INTEGER && subjectOf(Math.abs(value), twin)
+    return subject === false ? value : markInexact(subject)
+  }
+  // The reviver of a body parser may have made dates or bytes.
+  if (typeof value !== 'object' || value === null || value instanceof Date || value instanceof Uint8Array) return value
+  const copy = (inner: unknown, key: string | number) => marked(inner, Reflect.get(twin as object, key), subjectOf)
+  if (Array.isArray(value)) return value.map(copy)
+  return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, copy(inner, key)]))
+}

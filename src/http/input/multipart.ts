@@ -1,0 +1,116 @@
+/**
+ * Splits a `multipart/form-data` body (RFC 7578) into its parts while it arrives. It uses Dicer, the parser underneath
+ * busboy, because busboy itself skips malformed parts and replaces invalid text without reporting either.
+ */
+import { Dicer } from '@fastify/busboy'
+import { parse as parseDisposition } from 'content-disposition'
+import { badRequest, Problem } from '../responses/problem.js'
+import { decoderOf, unsupported } from './body-text.js'
+import { quote } from './param-tree.js'
+
+/** The headers of a part. */
+export interface PartHead {
+  /** The name of the form field. */
+  readonly field: string
+  readonly filename: string | undefined
+  /** The `Content-Type` header, with its parameters. */
+  readonly type: string | undefined
+}
+
+type Headers = Readonly<Record<string, readonly string[] | undefined>>
+
+interface OpenPart {
+  readonly content: Dicer.PartStream
+  headers?: Headers
+  isYielded?: true
+}
+
+/** The most fields and files in a form. */
+export const FIELDS_MAX = 1_000
+const HEADER_BYTES_MAX = 8_192
+/** RFC 2046 allows 70 characters, and the parser about 250. */
+const BOUNDARY = /^[ -~]{1,200}$/
+/** The parser gets at most this many bytes at a time, which bounds the parts that it creates before they are counted. */
+const SLICE_BYTES = 65_536
+/**
+ * A quote inside a name, as Go and older versions of curl write it. Browsers write `%22` and do not escape backslashes,
+ * so this does not match a backslash at the end of a name.
+ */
+const ESCAPED_QUOTE = /\\"(?!$|; *[\w*]+=)/g
+
+export function tooManyFields(): Problem {
+  return new Problem(413, 'TOO_LARGE', { detail: `the form must not have more than ${FIELDS_MAX} fields` })
+}
+
+/**
+ * Yields the head of each part, followed by the chunks of its content. It returns only after the closing boundary, and
+ * throws a `Problem` for a malformed body.
+ */
+export async function* partsOf(chunks: AsyncIterable<Buffer>, boundary = ''): AsyncGenerator<PartHead | Buffer> {
+  if (!BOUNDARY.test(boundary))
+    throw badRequest('the Content-Type has no valid boundary; when you send FormData, do not set that header yourself')
+  // The parser truncates longer headers silently, so its limit lies above ours. Its buffers hold more than a slice, so
+  // that `write` always parses at once.
+  const parser = new Dicer({ boundary, maxHeaderSize: 2 * HEADER_BYTES_MAX, partHwm: 2 * SLICE_BYTES } as Dicer.Config)
+  const isComplete = new Promise((resolve) =>
+    parser.on('error', () => resolve(false)).on('finish', () => resolve(true)),
+  )
+  const open: OpenPart[] = []
+  let count = 0
+  parser.on('part', (content) => {
+    const part: OpenPart = { content }
+    content.on('header', (headers) => (part.headers = headers as Headers)).on('error', () => {}) // see `isComplete`
+    open.push(part)
+    count++
+  })
+
+  for await (const chunk of chunks)
+    for (let at = 0; at < chunk.length; at += SLICE_BYTES) {
+      parser.write(chunk.subarray(at, at + SLICE_BYTES))
+      if (count > FIELDS_MAX) throw tooManyFields()
+      yield* drain(open)
+    }
+  parser.end()
+  if (!(await isComplete)) throw badRequest('the multipart body ends before its closing boundary')
+  if (open[0] !== undefined && !open[0].isYielded) throw unnamedPart()
+}
+
+/** Yields what the parser has found so far. Only the last part stays open, because more of it may follow. */
+function* drain(open: OpenPart[]): Generator<PartHead | Buffer> {
+  for (const part of open) {
+    if (part.headers === undefined && part === open.at(-1)) break // its headers are still arriving
+    if (!part.isYielded) yield headOf(part.headers ?? {})
+    part.isYielded = true
+    // On Node.js 26, `read` returns only one of the buffered chunks.
+    for (let chunk: Buffer | null = part.content.read(); chunk !== null; chunk = part.content.read()) yield chunk
+  }
+  open.splice(0, open.length - 1)
+}
+
+function headOf(headers: Headers): PartHead {
+  const lines = Object.entries(headers).flatMap(([name, values = []]) => values.map((value) => `${name}: ${value}\r\n`))
+  if (lines.join('').length > HEADER_BYTES_MAX)
+    throw new Problem(413, 'TOO_LARGE', {
+      detail: `the headers of a multipart part must not be larger than ${HEADER_BYTES_MAX} bytes`,
+    })
+  const decode = decoderOf('a header of a multipart part')
+  const header = (name: string): string | undefined => {
+    const [value, second] = headers[name] ?? []
+    if (second !== undefined) throw badRequest(`a multipart part has more than one ${name} header`)
+    return value === undefined ? undefined : decode(Buffer.from(value, 'latin1')).trim()
+  }
+  const disposition = (header('content-disposition') ?? '').replace(ESCAPED_QUOTE, '%22')
+  const { type, parameters } = parseDisposition(disposition, { multipart: true })
+  const { name: field, filename } = parameters
+  if (type !== 'form-data' || field === undefined) throw unnamedPart()
+  for (const name of ['content-transfer-encoding', 'content-encoding']) {
+    const encoding = header(name) ?? ''
+    if (!/^(|7bit|8bit|binary|identity)$/i.test(encoding))
+      throw unsupported(`the field ${quote(field)} has the ${name} ${quote(encoding)}; send its bytes unencoded`)
+  }
+  return { field, filename, type: header('content-type') || undefined }
+}
+
+function unnamedPart(): Problem {
+  return badRequest('each multipart part needs a header such as Content-Disposition: form-data; name="title"')
+}

@@ -1,0 +1,36 @@
+/** Generates the OpenAPI 3.1 document for the routes of a gateway. */
+
+import type { JsonSchema } from '../json-schema.js'
+import { groupBy, type Route } from '../routes.js'
+import { Components } from './components.js'
+import { requestOf } from './openapi-request.js'
+import { PROBLEM, responsesOf } from './openapi-responses.js'
+
+/** The `info` object of the OpenAPI document. */
+export interface OpenApiInfo {
+  readonly title: string
+  readonly version: string
+  readonly description?: string | undefined
+}
+
+const OPEN: JsonSchema = { type: 'object', additionalProperties: {} }
+
+export function documentOf(routes: readonly Route[], info: OpenApiInfo): Record<string, unknown> {
+  const components = new Components()
+  const problem = components.add('Problem', PROBLEM)
+  const byName = groupBy(routes, ({ name }) => name)
+  const paths: Record<string, object> = {}
+  for (const route of routes) {
+    const path = `/${route.segments.join('/').replace(/:(\w+)/g, '{$1}')}`
+    const id = byName.get(route.name)?.length === 1 ? route.name : `${route.name}.v${route.contract.version}`
+    paths[path] = { ...paths[path], [route.verb.toLowerCase()]: operationOf(route, id, components, problem) }
+  }
+  return structuredClone({ openapi: '3.1.0', info, paths, components: { schemas: components.toObject() } })
+}
+
+function operationOf(route: Route, id: string, components: Components, problem: JsonSchema): object {
+  const request = requestOf(route, components.embedder(route.input ?? OPEN, id, 'Input'))
+  const output = route.output ?? (route.definition.schemas?.output === undefined ? {} : OPEN)
+  const responses = responsesOf(route, components.embedder(output, id, '')(output), problem)
+  return { operationId: id, tags: [route.contract.name], ...request, responses }
+}

@@ -1,0 +1,91 @@
+/**
+ * Encodes server-sent events so that an `EventSource` reconnects exactly when it should. The HTML standard
+ * ("Server-sent events", processing model) gives a server only these controls:
+ *
+ * - After a response with status 200 has ended, for whatever reason, the client reconnects.
+ * - After any other status, the client closes permanently.
+ * - On reconnecting, the client sends the latest `id` field that it has received as the header `Last-Event-ID`.
+ *
+ * A temporary failure is therefore sent with status 200. A stream that must not run again gets a reserved ID, and a
+ * request with that ID gets status 204. The gateway keeps no state for this, so any gateway can handle the reconnect.
+ */
+import { isRpcError } from '../../base/errors.js'
+import type { Inbound } from '../adapters/inbound.js'
+import type { Route } from '../routes.js'
+import { toJson } from '../values.js'
+import type { Problem } from './problem.js'
+import type { StreamFormat } from './stream-format.js'
+
+export const EVENTS = 'text/event-stream'
+export const LAST_EVENT_ID = 'last-event-id'
+/** The reserved event ID. No item can have this ID, because it is not valid percent-encoding. */
+export const FINAL_ID = '%end'
+const FINAL_ID_FIELD = `id: ${FINAL_ID}\n`
+
+/**
+ * Whether the request comes from an `EventSource`, which cannot see status codes. An `EventSource` accepts only events,
+ * and its cache mode `no-store` makes the browser add both cache headers.
+ */
+export function isEventSource(request: Inbound): boolean {
+  const { method } = request
+  const bypassesCache = request.header('cache-control') === 'no-cache' && request.header('pragma') === 'no-cache'
+  return method === 'GET' && request.header('accept') === EVENTS && bypassesCache
+}
+
+/** Whether a stream that failed in this way should be requested again. `error` is the cause of `problem`. */
+export function isTemporary(route: Route, problem: Problem, error: unknown): boolean {
+  if (runsOnce(route) && mayHaveRun(problem)) return false
+  // A handler that passes `drainSignal` to `setTimeout`, `on` or `fetch` throws one of these errors during a drain.
+  const thrown = isRpcError(error) ? error.remote : undefined
+  const wasAborted = problem.status === 500 && (thrown?.name === 'AbortError' || thrown?.code === 'CLOSED')
+  return wasAborted || [502, 503, 504].includes(problem.status)
+}
+
+/** Returns the format for one response. */
+export function eventFormat(route: Route, isEventSource: boolean): StreamFormat {
+  const { verb, definition, eventId = 'id' } = route
+  // Other clients do not need the reserved ID. But if a second run does harm, the gateway does not rely on the headers.
+  const finalId = isEventSource || (verb === 'GET' && !definition.idempotent) ? FINAL_ID_FIELD : ''
+  // Without IDs of its own, such a stream could only start from the beginning, however its response ends.
+  let fallbackId = runsOnce(route) ? finalId : ''
+  return {
+    item: (item) => {
+      const id = encodeEventId((item as Readonly<Record<string, unknown>> | null | undefined)?.[eventId])
+      if (id !== undefined) fallbackId = ''
+      return `${id === undefined ? fallbackId : `id: ${id}\n`}data: ${toJson(item)}\n\n`
+    },
+    // An endless feed that may have been ended by a drain must stay open to reconnects.
+    end: (reason) => `event: end\n${reason === 'unknown' && isFeed(route) ? '' : finalId}data:\n\n`,
+    error: (problem) => `event: error\n${mayHaveRun(problem) ? fallbackId : ''}data: ${problem.json}\n\n`,
+  }
+}
+
+function isFeed({ definition }: Route): boolean {
+  return definition.timeout === Number.POSITIVE_INFINITY
+}
+
+function runsOnce(route: Route): boolean {
+  return !route.definition.idempotent && !isFeed(route)
+}
+
+function mayHaveRun({ json }: Problem): boolean {
+  return (JSON.parse(json) as { readonly executed: string }).executed !== 'no'
+}
+
+/**
+ * Percent-encodes all characters except visible ASCII. A line break would end the field, and spaces and other
+ * characters would not survive the way back in a header. Returns `undefined` for a value that is not an ID.
+ */
+function encodeEventId(id: unknown): string | undefined {
+  if (typeof id !== 'string' && typeof id !== 'number' && typeof id !== 'bigint') return undefined
+  return String(id).replace(/[^!-$&-~]+/g, (text) => Buffer.from(text).toString('hex').replace(/../g, '%$&'))
+}
+
+/** Returns the ID of the item that the header `Last-Event-ID` refers to. */
+export function decodeEventId(header: string): string {
+  try {
+    return decodeURIComponent(header)
+  } catch {
+    return header // The client has chosen this value itself.
+  }
+}

@@ -1,0 +1,268 @@
+/**
+ * Calls streaming methods and encodes their items as server-sent events, JSON lines or raw bytes, independently of the
+ * server that sends the reply. A stream that fails, stalls or is ended by a drain never looks complete to the client.
+ */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { isUint8Array } from 'node:util/types'
+import { systemClock } from '../../base/clock.js'
+import { within } from '../../base/promises.js'
+import type { ShoalNode } from '../../index.js'
+import type { StreamEndReason } from '../../rpc/index.js'
+import type { Inbound } from '../adapters/inbound.js'
+import { branchesOf, NATIVE, typesOf } from '../json-schema.js'
+import type { Route } from '../routes.js'
+import { type PlannedCall, Transfer } from '../transfer.js'
+import {
+  decodeEventId,
+  EVENTS,
+  eventFormat,
+  FINAL_ID,
+  isEventSource,
+  isTemporary,
+  LAST_EVENT_ID,
+} from './event-source.js'
+import { Problem } from './problem.js'
+import { BYTES, type Reply, rawHeaders } from './replies.js'
+import { type Chunk, JSON_LINES, RAW, type StreamFormat } from './stream-format.js'
+
+export { EVENTS }
+export const LINES = 'application/x-ndjson'
+
+/**
+ * How long the response headers wait for the first item, so that an early failure gets its own status. After that time,
+ * the success status is sent.
+ */
+const FIRST_ITEM_WAIT_MS = 1_000
+/** Proxies close connections that stay idle for much longer than this. */
+const KEEP_ALIVE_MS = 15_000
+/** Time for the last line to be sent before the connection is aborted, which discards unsent bytes. */
+const FLUSH_MS = 20
+/** For this long after an event stream was interrupted, requests for its route wait for an instance. */
+const RESTART_WAIT_MS = 15_000
+/** Larger items are sent in parts, so that the progress of a slow client is visible. */
+const CHUNK_BYTES_MAX = 65_536
+const UNBUFFERED = { 'cache-control': 'no-cache, no-transform', 'x-accel-buffering': 'no' }
+
+/** Converts the errors of a stream for the client, and reports them on the server. */
+export interface StreamErrors {
+  /** Set if the response has started with the headers of a failed attempt. The stream then fails. */
+  readonly staleHead: Problem | undefined
+  problemOf(error: unknown): Problem
+  report(error: unknown, problem: Problem): void
+}
+
+/** Creates the replies of one gateway's streaming routes. */
+export class StreamReplies {
+  readonly #node: ShoalNode
+  /** When an event stream of each route last lost its instance. */
+  readonly #interruptedAt = new Map<Route, number>()
+
+  constructor(node: ShoalNode) {
+    this.#node = node
+  }
+
+  /** Rejects if the stream fails before the response headers are due, unless an `EventSource` should reconnect. */
+  async reply(request: Inbound, call: PlannedCall, errors: StreamErrors): Promise<Reply> {
+    const { route } = call
+    const preferred = preferredStreamType(request.header('accept') ?? '')
+    const isEvents = preferred === EVENTS
+    const isFromEventSource = isEventSource(request)
+    const lastEventId = request.header(LAST_EVENT_ID)
+    if (isEvents && lastEventId === FINAL_ID) return { status: 204, headers: { 'cache-control': 'no-store' } }
+    if (isEvents && !isFromEventSource) await this.#waitForRestart(route, request.signal)
+
+    const stream = new OpenStream(this.#node, withLastEventId(call, lastEventId), errors)
+    const next = stream.next()
+    const first = await (waitsForFirstItem(route, preferred) ? next : stream.within(next, FIRST_ITEM_WAIT_MS))
+    if (first?.kind === 'failed' && !(isFromEventSource && isTemporary(route, first.problem, first.error))) {
+      stream.cancel()
+      throw first.error ?? first.problem
+    }
+
+    const isRaw = preferred === undefined && (route.isRaw ?? (first?.kind === 'item' && isUint8Array(first.item)))
+    const isText = isRaw && hasStringItems(route, first)
+    const onFailed = ({ status }: Problem): void => {
+      const hasLostInstance = (status === 502 || status === 503) && !request.signal.aborted
+      if (hasLostInstance) this.#interruptedAt.set(route, this.#node.clock.now())
+    }
+    const chunks = isEvents
+      ? withKeepAlives(stream.chunks(next, eventFormat(route, isFromEventSource), onFailed), first === undefined)
+      : stream.chunks(next, isRaw ? RAW : JSON_LINES, abortAfterFlush)
+    const headers = {
+      ...rawHeaders(preferred ?? (isRaw ? (route.type ?? BYTES) : LINES), isText && route.type !== undefined),
+      ...UNBUFFERED,
+      vary: 'accept',
+    }
+    const { cancel, expired } = stream
+    const isFailure = first?.kind === 'failed'
+    return { status: route.status ?? 200, headers, isRaw, isText, isFailure, chunks, cancel, expired }
+  }
+
+  /**
+   * A client that reconnects by itself may not be recognizable as an `EventSource`, for example behind a proxy that
+   * removes its cache headers. Status 503 would close it permanently, and status 200 would mislead the clients that
+   * check the status. Waiting suits both kinds of client.
+   */
+  async #waitForRestart(route: Route, signal: AbortSignal): Promise<void> {
+    const interruptedAt = this.#interruptedAt.get(route) ?? Number.NEGATIVE_INFINITY
+    const timeout = Math.ceil(interruptedAt + RESTART_WAIT_MS - this.#node.clock.now())
+    // If no instance appears, the call fails and gives the reason.
+    if (timeout > 0) await this.#node.waitForServices([route.contract], { timeout, signal }).catch(() => {})
+  }
+}
+
+type Step = { readonly kind: 'item'; readonly item: unknown } | LastStep
+type LastStep =
+  | { readonly kind: 'end'; readonly reason: StreamEndReason }
+  // A stream that a drain has ended has no `error`, because a drain is not a fault.
+  | { readonly kind: 'failed'; readonly problem: Problem; readonly error?: unknown }
+
+/** The call of a streaming method, with the time limit of its transfer. */
+class OpenStream {
+  readonly expired: AbortSignal
+  readonly #transfer: Transfer
+  readonly #items: AsyncGenerator<unknown, void, undefined>
+  readonly #errors: StreamErrors
+  #endReason: StreamEndReason = 'unknown'
+
+  constructor(node: ShoalNode, call: PlannedCall, errors: StreamErrors) {
+    const transfer = new Transfer(node.clock, call)
+    const onEnd = (reason: StreamEndReason): void => {
+      this.#endReason = reason
+    }
+    this.expired = transfer.expired
+    this.#transfer = transfer
+    this.#items = node.streamCb(call.route.contract, call.route.method, transfer.args, { ...transfer.options, onEnd })
+    this.#errors = errors
+  }
+
+  readonly cancel = (): void => {
+    this.#transfer.close()
+    void this.#items.return()
+  }
+
+  /** Never rejects. */
+  async next(): Promise<Step> {
+    try {
+      const { done, value } = await this.#items.next()
+      this.#transfer.noteProgress()
+      if (this.#errors.staleHead !== undefined) return this.#failed(this.#errors.staleHead)
+      if (!done) return { kind: 'item', item: value }
+      if (this.#endReason !== 'drain') return { kind: 'end', reason: this.#endReason }
+      const detail = 'the stream is incomplete, because its service is draining; request it again'
+      return { kind: 'failed', problem: new Problem(503, 'UNAVAILABLE', { executed: 'yes', detail }) }
+    } catch (error) {
+      return this.#failed(error)
+    }
+  }
+
+  /** Resolves with the step, or with `undefined` after `ms`. */
+  within(step: Promise<Step>, ms: number): Promise<Step | undefined> {
+    return Promise.race([step, this.#transfer.sleep(ms).then((hasElapsed) => (hasElapsed ? undefined : step))])
+  }
+
+  /** Encodes the stream from its step `first` on. `onFailed` runs after the error has been encoded. */
+  async *chunks(
+    first: Promise<Step>,
+    format: StreamFormat,
+    onFailed: (problem: Problem) => unknown,
+  ): AsyncGenerator<Chunk, void> {
+    try {
+      const step = yield* this.#itemChunks(first, format)
+      if (step.kind === 'failed' && step.error !== undefined) this.#errors.report(step.error, step.problem)
+      const last = step.kind === 'end' ? format.end(step.reason) : format.error(step.problem)
+      if (last !== '') yield last
+      if (step.kind === 'failed') await onFailed(step.problem)
+    } finally {
+      this.cancel()
+    }
+  }
+
+  async *#itemChunks(first: Promise<Step>, format: StreamFormat): AsyncGenerator<Chunk, LastStep> {
+    try {
+      let step = await first
+      for (; step.kind === 'item'; step = await this.next())
+        for (const part of partsOf(format.item(step.item))) {
+          yield part
+          this.#transfer.noteProgress()
+        }
+      return step
+    } catch (error) {
+      return this.#failed(error) // The item cannot be encoded.
+    }
+  }
+
+  #failed(error: unknown): LastStep {
+    return { kind: 'failed', problem: this.#errors.problemOf(error), error }
+  }
+}
+
+/** Passes the ID of the last item that the client has received to the handler, unless `headers` has set that header. */
+function withLastEventId(call: PlannedCall, header: string | undefined): PlannedCall {
+  if (!header) return call
+  const headers = { [LAST_EVENT_ID]: decodeEventId(header), ...call.options.headers }
+  return { ...call, options: { ...call.options, headers } }
+}
+
+/**
+ * Whether the response headers wait for the first item however long it takes. Without a schema, that item decides the
+ * media type. The handler of a download may set a file name until then, but an endless stream may stay idle for hours.
+ */
+function waitsForFirstItem({ isRaw, definition }: Route, preferred: string | undefined): boolean {
+  if (preferred !== undefined) return false
+  return isRaw === undefined || (isRaw && definition.timeout !== Number.POSITIVE_INFINITY)
+}
+
+/** Decides by the first item, or by the schema if the response starts without an item. */
+function hasStringItems({ output }: Route, first: Step | undefined): boolean {
+  if (first?.kind === 'item') return typeof first.item === 'string'
+  return branchesOf(output).some((branch) => branch[NATIVE] === undefined && typesOf(branch).includes('string'))
+}
+
+function partsOf(chunk: Chunk): Chunk[] {
+  if (chunk.length <= CHUNK_BYTES_MAX) return [chunk]
+  const bytes = typeof chunk === 'string' ? Buffer.from(chunk) : chunk
+  const parts: Chunk[] = []
+  for (let at = 0; at < bytes.length; at += CHUNK_BYTES_MAX) parts.push(bytes.subarray(at, at + CHUNK_BYTES_MAX))
+  return parts
+}
+
+/** JSON lines and raw bytes have no marker for the end, so only an aborted connection shows that they are incomplete. */
+async function abortAfterFlush(problem: Problem): Promise<never> {
+  await sleep(FLUSH_MS)
+  throw problem
+}
+
+/** Inserts a server-sent comment as a keep-alive whenever no event has arrived for a while. */
+async function* withKeepAlives(events: AsyncGenerator<Chunk, void>, isIdle: boolean): AsyncGenerator<Chunk, void> {
+  if (isIdle) yield ':\n\n' // Some servers send the headers only with the first chunk.
+  for (;;) {
+    const next = events.next()
+    let hasSettled = false
+    let wake = (): void => {}
+    const handleSettled = (): void => {
+      hasSettled = true
+      wake()
+    }
+    // Subscribes only once. Awaiting `next` again after each keep-alive would accumulate callbacks for as long as the
+    // stream is idle.
+    next.then(handleSettled, handleSettled)
+    while (!hasSettled) {
+      await within(new Promise<void>((resolve) => (wake = resolve)), KEEP_ALIVE_MS, systemClock)
+      if (!hasSettled) yield ':\n\n'
+    }
+    const step = await next
+    if (step.done) return
+    yield step.value
+  }
+}
+
+/**
+ * Returns the media type for server-sent events or JSON lines that the `Accept` header prefers, or `undefined` if it
+ * lists neither.
+ */
+function preferredStreamType(accept: string): string | undefined {
+  const named = accept.toLowerCase().matchAll(/(text\/event-stream|application\/(?:x-ndjson|jsonl))\b([^,]*)/g)
+  const rated = [...named].map(([, type, rest = '']) => ({ type, q: Number(/q=([\d.]+)/.exec(rest)?.[1] ?? 1) }))
+  return rated.filter(({ q }) => q > 0).sort((a, b) => b.q - a.q)[0]?.type
+}

@@ -1,0 +1,56 @@
+/** The response headers of a stream that fails over before its first item. */
+import { afterEach, beforeEach, expect, it } from 'vitest'
+import { createGateway, setResponse } from '../../../../src/http/index.js'
+import { defineService, stream } from '../../../../src/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+
+const Reports = defineService(
+  'reports',
+  { version: '1.0.0' },
+  {
+    read: stream<[], string>({
+      idempotent: true,
+      timeout: Number.POSITIVE_INFINITY,
+      http: { route: 'GET /report', type: 'text/csv' },
+    }),
+  },
+)
+
+let net: TestNetwork
+beforeEach(() => {
+  net = createTestNetwork()
+})
+afterEach(() => net.close())
+
+/** The first instance sets the ETag "first" and crashes. The second sets `secondTag`, if given, and sends an item. */
+async function download(crashAfterMs: number, secondTag?: string) {
+  const gateway = await net.node()
+  gateway.on('fault', () => {})
+  let attempts = 0
+  for (const node of [await net.node(), await net.node()]) {
+    async function* read(): AsyncGenerator<string> {
+      const etag = ++attempts === 1 ? '"first"' : secondTag
+      if (etag !== undefined) setResponse({ headers: { etag } })
+      if (attempts === 1) await net.sleep(crashAfterMs).then(() => net.crash(node))
+      await net.sleep(2_000)
+      yield 'rows'
+    }
+    await net.run(node.provide(Reports, { read }))
+  }
+  await net.settled()
+  const response = await net.run(createGateway(gateway, [Reports]).fetch(new Request('http://shop.test/report')))
+  const body = await net.run(response.text().catch(() => 'aborted'))
+  return { etag: response.headers.get('etag'), body }
+}
+
+it('a response that starts after the failover has no header of the failed instance', async () => {
+  expect(await download(100)).toEqual({ etag: null, body: 'rows' })
+})
+
+it.each(['"second"', undefined])('a response that has started is aborted if the next ETag is %s', async (etag) => {
+  expect(await download(1_200, etag)).toEqual({ etag: '"first"', body: 'aborted' })
+})
+
+it('a response that has started continues if the next instance sets the same headers', async () => {
+  expect(await download(1_200, '"first"')).toEqual({ etag: '"first"', body: 'rows' })
+})
