@@ -57,17 +57,13 @@ export type {
 export type { Metric } from './metrics/custom-metric.js'
 export type { MeterLike } from './metrics/meter.js'
 export type { TracerLike } from './metrics/spans.js'
-export { type CloseOnSignalOptions, closeOnSignal } from './node/close-on-signal.js'
 export { createNode } from './node/create-node.js'
 export type { NodeInspection } from './node/diagnostics/inspection.js'
-export type { DrainContext, DrainHook } from './node/drain-hooks.js'
-export type { HandoverRecord } from './node/handover-records.js'
 export type { NodeHealth } from './node/health.js'
-export type { LeaveContext, LeaveHook } from './node/leave-hooks.js'
-export type { LogFields, Logger } from './node/logger.js'
+export type { LogFields, Logger } from './node/logging/logger.js'
 export type { NodeClock } from './node/node-clock.js'
 export type { NodeEvents } from './node/node-parts.js'
-export type { HealthNodeOptions, NodeOptions, OperatorOptions, RpcNodeOptions } from './node/options.js'
+export type { HealthNodeOptions, NodeOptions, OperatorOptions, RpcNodeOptions } from './node/options/options.js'
 export type {
   LeaveOptions,
   WaitForServicesOptions,
@@ -77,6 +73,10 @@ export type { ProvideOptions } from './node/services/provided-services.js'
 export type { Registration, ServiceHealth } from './node/services/registration.js'
 export type { ServiceHook } from './node/services/service-hooks.js'
 export type { ShoalNode } from './node/shoal-node.js'
+export { type CloseOnSignalOptions, closeOnSignal } from './node/shutdown/close-on-signal.js'
+export type { DrainContext, DrainHook } from './node/shutdown/drain-hooks.js'
+export type { HandoverRecord } from './node/shutdown/handover-records.js'
+export type { LeaveContext, LeaveHook } from './node/shutdown/leave-hooks.js'
 export type {
   AdminStatus,
   HealthCheckFunction,

@@ -6,8 +6,8 @@
 import { statSync } from 'node:fs'
 import { parse } from 'dotenv'
 import { messageOf } from '../base/names.js'
-import type { Environment } from '../node/environment.js'
-import { readTextFile } from '../node/setting-file.js'
+import type { Environment } from '../node/options/environment.js'
+import { readTextFile } from '../node/options/setting-file.js'
 import { CliError } from './cli-error.js'
 
 /** Merges files into the environment. Existing variables win, and a later file overrides an earlier one. */

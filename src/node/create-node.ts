@@ -25,19 +25,19 @@ import {
   untilBindable,
 } from '../membership/index.js'
 import { GcMonitor } from './diagnostics/gc-monitor.js'
-import type { Environment } from './environment.js'
 import { HealthEndpoint } from './health-endpoint.js'
 import { NameClaim } from './name-claim.js'
 import { createParts } from './node-parts.js'
-import type { NodeOptions } from './options.js'
+import type { Environment } from './options/environment.js'
+import type { NodeOptions } from './options/options.js'
 import {
   explainWithVariables,
   isNameTaken,
   sharedVariables,
   takeName,
   warnOfUnknownVariables,
-} from './process-environment.js'
-import { type ResolvedOptions, resolveOptions } from './resolve-options.js'
+} from './options/process-environment.js'
+import { type ResolvedOptions, resolveOptions } from './options/resolve-options.js'
 import { ShoalNode } from './shoal-node.js'
 
 /** `createNode` waits this long for the first seed to answer. */

@@ -4,7 +4,7 @@ import { createFault } from '../base/faults.js'
 import { isCompatible, isSameMajor } from '../base/versions.js'
 import type { Registry, SelectionWish } from '../registry/index.js'
 import type { Candidate, Directory, Selection } from '../rpc/index.js'
-import type { ResolvedOptions } from './resolve-options.js'
+import type { ResolvedOptions } from './options/resolve-options.js'
 
 /** The set of reported mismatches is cleared at this size, because versions come from the network. */
 const REPORTED_MAX = 4_096

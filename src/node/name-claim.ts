@@ -5,7 +5,7 @@
  */
 import { ShoalError } from '../base/errors.js'
 import type { Membership, Notice } from '../membership/index.js'
-import { LEAVE_TIMEOUT_MS } from './node-lifecycle.js'
+import { LEAVE_TIMEOUT_MS } from './shutdown/node-lifecycle.js'
 
 export class NameClaim {
   readonly #name: string

@@ -5,10 +5,10 @@ import type { NodeMetrics } from '../metrics/node-metrics.js'
 import type { Instance, ServiceSource, ServiceWatch, WaitOptions } from '../registry/index.js'
 import { waitForServices, watchService } from '../registry/index.js'
 import { type Contract, isContract, type ServiceRef } from '../rpc/index.js'
-import type { NodeLifecycle } from './node-lifecycle.js'
-import type { ResolvedOptions } from './resolve-options.js'
+import type { ResolvedOptions } from './options/resolve-options.js'
 import { nameOf, serviceList } from './service-names.js'
 import type { WaitForServicesOptions, WatchOptions } from './services/operation-options.js'
+import type { NodeLifecycle } from './shutdown/node-lifecycle.js'
 
 export interface ServiceWaiterParts extends Required<Pick<WaitOptions, 'setTimer' | 'whyMissing'>> {
   readonly source: ServiceSource

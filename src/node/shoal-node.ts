@@ -46,17 +46,12 @@ import type {
 import { controlModule } from './diagnostics/control.js'
 import { inspectNode, type NodeInspection } from './diagnostics/inspection.js'
 import { NODE_MODULE } from './diagnostics/stats-service.js'
-import type { DrainHook } from './drain-hooks.js'
-import { HANDOVER_TIMEOUT_MS } from './handover.js'
-import type { HandoverRecord } from './handover-records.js'
 import { type NodeHealth, nodeHealth } from './health.js'
-import type { LeaveHook } from './leave-hooks.js'
 import type { NodeClock } from './node-clock.js'
 import { NodeKeyring } from './node-keyring.js'
 import type { NodeEvents } from './node-parts.js'
-import { operatorGuard } from './operators.js'
-import { isShuttingDown, suppressClosedOnExit } from './process-shutdown.js'
-import { tagsRule } from './resolve-options.js'
+import { operatorGuard } from './options/operators.js'
+import { tagsRule } from './options/resolve-options.js'
 import { createRunningParts, type RunningParts, type StartedParts } from './running-parts.js'
 import { nameOf } from './service-names.js'
 import {
@@ -68,6 +63,11 @@ import {
 } from './services/operation-options.js'
 import type { ProvideOptions } from './services/provided-services.js'
 import type { Registration } from './services/registration.js'
+import type { DrainHook } from './shutdown/drain-hooks.js'
+import { HANDOVER_TIMEOUT_MS } from './shutdown/handover.js'
+import type { HandoverRecord } from './shutdown/handover-records.js'
+import type { LeaveHook } from './shutdown/leave-hooks.js'
+import { isShuttingDown, suppressClosedOnExit } from './shutdown/process-shutdown.js'
 
 const errorRule = mustBe('an Error', (value) => value instanceof Error)
 const memberRule = mustBe('a member from node.members()', (value) => typeof (value as Member)?.tags === 'object')

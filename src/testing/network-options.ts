@@ -1,7 +1,7 @@
 /** Declares and validates the options of a test network and its nodes. */
 import { invalidOption } from '../base/errors.js'
 import { checkOptions, ms, mustBe, number, oneOf, or, type Rule, type Rules, text } from '../base/options.js'
-import type { NodeOptions } from '../node/options.js'
+import type { NodeOptions } from '../node/options/options.js'
 import type { ShoalNode } from '../node/shoal-node.js'
 
 export interface TestNetworkOptions {

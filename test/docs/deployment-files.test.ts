@@ -2,9 +2,9 @@
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
-import { LEAVE_TIMEOUT_MS } from '../../src/node/node-lifecycle.js'
-import { resolveOptions } from '../../src/node/resolve-options.js'
+import { resolveOptions } from '../../src/node/options/resolve-options.js'
 import { STOP_HOOK_MS } from '../../src/node/services/service-runner.js'
+import { LEAVE_TIMEOUT_MS } from '../../src/node/shutdown/node-lifecycle.js'
 import { DEPLOY_FOLDER, parseDeployFile as parse, type Yaml } from '../support/deployment-files.js'
 import { temporaryFile } from '../support/temporary-file.js'
 

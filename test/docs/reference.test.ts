@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest'
 import { errorCodeFromWire, errorCodeToWire } from '../../src/base/error-codes.js'
 import { type Executed, RpcError } from '../../src/base/errors.js'
 import { PROFILES } from '../../src/membership/core/config.js'
-import { NODE_VARIABLES } from '../../src/node/known-variables.js'
+import { NODE_VARIABLES } from '../../src/node/options/known-variables.js'
 import { mayTryAgain } from '../../src/rpc/calls/retry-rule.js'
 import { FrameKind } from '../../src/rpc/wire/frame.js'
 import { manualPages } from '../support/code-blocks.js'
@@ -227,7 +227,9 @@ describe('the error reference', () => {
 
   it('has a row for every process warning, and for no other warning', () => {
     const direct = SOURCE_FILES.flatMap((path) => matches(read(`src/${path}`), /code: '(SHOAL_\w+)'/g))
-    const ofFaults = matches(read('src/node/fault-warnings.ts'), /^ {2}'([A-Z_]+)',$/gm).map((code) => `SHOAL_${code}`)
+    const ofFaults = matches(read('src/node/logging/fault-warnings.ts'), /^ {2}'([A-Z_]+)',$/gm).map(
+      (code) => `SHOAL_${code}`,
+    )
     expect(rowNames(section(ERRORS, '## Process warnings')).sort()).toEqual(sorted([...direct, ...ofFaults]))
   })
 

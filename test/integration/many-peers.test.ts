@@ -2,7 +2,7 @@
 import fs from 'node:fs'
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { mapNodes } from '../../src/cli/control-client.js'
-import { resolveOptions } from '../../src/node/resolve-options.js'
+import { resolveOptions } from '../../src/node/options/resolve-options.js'
 import { readIntoOwnBuffer } from '../../src/rpc/channel/socket.js'
 import { resolveRpcLimits } from '../../src/rpc/wire/limits.js'
 import { CliCluster } from '../support/cli-cluster.js'

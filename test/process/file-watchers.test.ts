@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
-import { isTsxWatchCommand } from '../../src/node/file-watcher.js'
+import { isTsxWatchCommand } from '../../src/node/shutdown/file-watcher.js'
 import { BuiltPackage } from '../support/built-package.js'
 import { until } from '../support/until.js'
 

@@ -10,7 +10,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } 
 import { z } from 'zod'
 import { createGateway, type RequestTarget } from '../../src/http/index.js'
 import { currentCall, defineService, method, type ShoalNode, stream } from '../../src/index.js'
-import { WebServer } from '../../src/node/web-server.js'
+import { WebServer } from '../../src/node/shutdown/web-server.js'
 import { Browser } from '../support/browser.js'
 import { WebServers } from '../support/http-shop.js'
 import { TestNodes } from '../support/test-nodes.js'

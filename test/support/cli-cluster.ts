@@ -2,7 +2,7 @@
 
 import type { CliError } from '../../src/cli/cli-error.js'
 import { createNode, type NodeOptions, type ShoalNode } from '../../src/index.js'
-import type { Environment } from '../../src/node/environment.js'
+import type { Environment } from '../../src/node/options/environment.js'
 import { type RecordingScreen, recordingScreen } from './recording-screen.js'
 import { runCli } from './run-cli.js'
 import { until } from './until.js'

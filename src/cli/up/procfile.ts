@@ -1,6 +1,6 @@
 /** Reads a Procfile, in which each line has the form `name: command`. */
 import { messageOf } from '../../base/names.js'
-import { readTextFile } from '../../node/setting-file.js'
+import { readTextFile } from '../../node/options/setting-file.js'
 import { CliError } from '../cli-error.js'
 
 export interface ProcfileEntry {

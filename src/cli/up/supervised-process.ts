@@ -1,6 +1,6 @@
 /** Runs one line of a Procfile: prefixes its output, reports how it ends, and stops or restarts it on request. */
 import { createInterface } from 'node:readline'
-import type { Environment } from '../../node/environment.js'
+import type { Environment } from '../../node/options/environment.js'
 import type { Screen } from '../screen.js'
 import { sanitize } from '../text.js'
 import { planLaunch } from './launch.js'

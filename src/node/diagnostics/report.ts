@@ -5,7 +5,7 @@
 import { isShoalError } from '../../base/errors.js'
 import type { Events } from '../../events/index.js'
 import type { Rpc, Tally } from '../../rpc/index.js'
-import type { ControlAccess } from '../operators.js'
+import type { ControlAccess } from '../options/operators.js'
 import { type Crash, type Death, DeathLog, type DeathLogSources, type LostInstance } from './death-log.js'
 import { type DescriptorUsage, descriptorUsage, memoryUsage } from './process-usage.js'
 import { RECENT_MS } from './retention.js'

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
 import { rawOption, resolveSettings } from '../../../src/cli/settings.js'
 import { formatDuration, formatTable, jsonLine, sanitize, truncate } from '../../../src/cli/text.js'
-import { resolveOptions } from '../../../src/node/resolve-options.js'
+import { resolveOptions } from '../../../src/node/options/resolve-options.js'
 import { VERSION } from '../../../src/node/version.js'
 
 describe('terminal formatting', () => {

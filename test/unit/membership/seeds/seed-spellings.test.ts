@@ -5,8 +5,8 @@ import { resolveSettings } from '../../../../src/cli/settings.js'
 import { resolveAdvertise } from '../../../../src/membership/index.js'
 import { checkSeeds, parseSeed } from '../../../../src/membership/seeds/seed.js'
 import { hostsOfSeeds, SeedLookup } from '../../../../src/membership/seeds/seed-lookup.js'
-import type { NodeOptions } from '../../../../src/node/options.js'
-import { type ResolvedOptions, resolveOptions } from '../../../../src/node/resolve-options.js'
+import type { NodeOptions } from '../../../../src/node/options/options.js'
+import { type ResolvedOptions, resolveOptions } from '../../../../src/node/options/resolve-options.js'
 import { TestResolver } from '../../../support/test-resolver.js'
 
 const PORT = 7_946

@@ -4,7 +4,7 @@ import { SpanStatusCode } from '@opentelemetry/api'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { defineService, isRpcError, method, type ShoalNode, stream } from '../../../../src/index.js'
-import type { LogFields } from '../../../../src/node/logger.js'
+import type { LogFields } from '../../../../src/node/logging/logger.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 import { RecordedSpans } from '../../../support/recorded-spans.js'
 

@@ -1,0 +1,55 @@
+/**
+ * Turns important faults into process warnings if a node has no `fault` listener. Otherwise a new user would see
+ * nothing until some timeout expires. Only the first fault with each code becomes a warning. The
+ * unexpected errors of handlers become warnings too, once for each place in the source code.
+ */
+
+import { systemClock } from '../../base/clock.js'
+import { ErrorPlaces, type UnexpectedError } from '../../base/error-places.js'
+import { isShoalError } from '../../base/errors.js'
+import { escapeLine, escapeStack } from '../../base/log-text.js'
+import { messageOf } from '../../base/names.js'
+import { headlineOf, stackOf } from './handler-error-text.js'
+
+/**
+ * The codes that have not caused a warning yet. `FAULT` stands for any error that is not a `ShoalError`, such as the
+ * error of a hook.
+ */
+const codesToWarnAbout = new Set<string>([
+  'JOIN_FAILED',
+  'OWN_ADDRESS',
+  'NAME_CONFLICT',
+  'TLS_EXPIRES',
+  'SERVICE_FAILED',
+  'OTHER_MAJOR',
+  'RESULT_DROPPED',
+  'CONTRACT_MISMATCH',
+  'EVENT_LOOP',
+  'EVENT_LOST',
+  'NOT_SENDABLE',
+  'NOT_RUN',
+  'REQUEST_FAILED',
+  'FAULT',
+])
+
+export function warnOfFault(error: Error): void {
+  const code = isShoalError(error) ? error.code : 'FAULT'
+  if (!codesToWarnAbout.delete(code)) return
+  const message = `${escapeLine(messageOf(error, 'no error message'))}. This warning appears only once: listen for the node's 'fault' event, or set the option 'logger', to see every fault`
+  const stack = error.cause instanceof Error ? error.cause.stack : undefined
+  const detail = typeof stack === 'string' ? escapeStack(stack) : undefined
+  process.emitWarning(message, { code: `SHOAL_${code}`, detail })
+}
+
+/** The places that have caused a warning. Several nodes of a process often run the same handlers. */
+const warnedPlaces = new ErrorPlaces(systemClock.monotonicMs)
+
+export function warnOfHandlerError(error: UnexpectedError): void {
+  if (!warnedPlaces.tryAdd(error.place)) return
+  const message = `${escapeLine(headlineOf(error))}. This warning appears once for each place in the source code: list an expected error in the contract or give it a code, or set the option 'logger' to log these errors instead`
+  process.emitWarning(message, { code: 'SHOAL_HANDLER_ERROR', detail: stackOf(error) })
+}
+
+export function warnOfLoggerFailure(message: string): void {
+  process.emitWarning(message, { code: 'SHOAL_LOGGER_FAILED' })
+}

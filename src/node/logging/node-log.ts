@@ -1,0 +1,148 @@
+/**
+ * Decides what a node writes to its `logger`: the message, fields and level for each fault and each change in the
+ * cluster.
+ */
+
+import type { Clock } from '../../base/clock.js'
+import type { UnexpectedError } from '../../base/error-places.js'
+import { isShoalError, MembershipFault } from '../../base/errors.js'
+import { messageOf } from '../../base/names.js'
+import { TokenBucket } from '../../base/token-bucket.js'
+import type { MemberEvent, MemberEventType } from '../../membership/index.js'
+import type { RegistryEvent } from '../../registry/index.js'
+import { isBuiltIn } from '../services/built-in.js'
+import { headlineOf, stackOf } from './handler-error-text.js'
+import type { LogLevel, LogWriter, OptionalFields } from './logger.js'
+
+export interface NodeLogParts {
+  readonly writer: LogWriter
+  readonly clock: Clock
+  readonly node: string
+  readonly cluster: string
+  readonly countInstances: (service: string) => number
+  /** `shoal up` shows the logs of all nodes together, where each join would appear once for every node. */
+  readonly sharesTerminal?: boolean
+}
+
+interface RateLimit {
+  readonly bucket: TokenBucket
+  /** When the log last said that this limit was reached. */
+  announcedAt: number
+}
+
+/**
+ * For each kind of record above the level `debug`. Every node sees every change, so a large cluster would flood its
+ * logs.
+ */
+const RATE = { burst: 20, perSecond: 1 } as const
+const ANNOUNCE_INTERVAL_MS = 60_000
+
+const MEMBER_RECORDS: Readonly<Record<MemberEventType, readonly [LogLevel, string]>> = {
+  join: ['info', 'joined the cluster'],
+  leave: ['info', 'left the cluster'],
+  dead: ['warn', 'was declared dead'],
+  conflict: ['warn', 'has a name that two nodes claim'],
+  suspect: ['debug', 'is suspected to have failed'],
+  alive: ['debug', 'is alive again'],
+  update: ['debug', 'was updated'],
+  reap: ['debug', 'was removed from the member list'],
+}
+
+/**
+ * Faults that mean that application code failed, work was lost, or the node has to leave. `FAULT` is not an error of
+ * shoal.
+ */
+const ERROR_CODES: ReadonlySet<string> = new Set([
+  'FAULT',
+  'SERVICE_FAILED',
+  'HOOK_FAILED',
+  'EVENT_LOST',
+  'NOT_RUN',
+  'REQUEST_FAILED',
+  'NAME_CONFLICT',
+])
+
+export class NodeLog {
+  readonly #parts: NodeLogParts
+  /** By event name or fault code. */
+  readonly #limits = new Map<string, RateLimit>()
+  /** The services that have a running instance. */
+  readonly #available = new Set<string>()
+  readonly #loggedEarly = new WeakSet<Error>()
+
+  constructor(parts: NodeLogParts) {
+    this.#parts = parts
+  }
+
+  /** Logs a fault of a starting node right away, because the start may fail. The node emits that fault again later. */
+  handleEarlyFault(error: Error): void {
+    this.handleFault(error)
+    this.#loggedEarly.add(error)
+  }
+
+  handleFault(error: Error): void {
+    if (this.#loggedEarly.delete(error)) return
+    const code = isShoalError(error) ? error.code : 'FAULT'
+    const cause = error.cause instanceof Error ? error.cause : undefined
+    const { member, peer } = error instanceof MembershipFault ? error : { member: undefined, peer: undefined }
+    // The stack of an error that shoal created says nothing about the application.
+    const stack = code === 'FAULT' ? error.stack : cause?.stack
+    const reason = isShoalError(error) ? error.reason : undefined
+    const fields = { event: 'fault', code, reason, member, peer, cause: cause && messageOf(cause), stack }
+    // Each route of the HTTP gateway has its own rate limit, so that failing routes do not hide each other.
+    const kind = isShoalError(error, 'REQUEST_FAILED') ? `${code} ${error.reason}` : code
+    this.#write(kind, ERROR_CODES.has(code) ? 'error' : 'warn', messageOf(error, 'no error message'), fields)
+  }
+
+  handleUnexpectedError(error: UnexpectedError): void {
+    const { service, method } = error
+    const event = 'handler.error'
+    this.#write(event, 'warn', headlineOf(error), { event, service, method, stack: stackOf(error) })
+  }
+
+  handleMember({ type, member }: MemberEvent): void {
+    const [level, what] = MEMBER_RECORDS[type]
+    const event = `member.${type}`
+    const fields = { event, member: member.name, address: member.address }
+    const isRoutine = this.#parts.sharesTerminal === true && (type === 'join' || type === 'leave')
+    this.#write(event, isRoutine ? 'debug' : level, `member '${member.name}' ${what}`, fields)
+  }
+
+  handleService({ type, instance }: RegistryEvent): void {
+    const { service, node: member, version, status, reason, local } = instance
+    const instances = this.#parts.countInstances(service)
+    const isFirst = type === 'up' && !this.#available.has(service)
+    if (isFirst) this.#available.add(service)
+    const isLast = type === 'down' && instances === 0 && this.#available.delete(service)
+    let level: LogLevel = 'debug'
+    if (type !== 'update' && !isBuiltIn(service)) {
+      if (local || isFirst) level = 'info'
+      else if (isLast) level = 'warn'
+    }
+    const event = `service.${type}`
+    const what = type === 'update' ? 'was updated' : `is ${type}`
+    const message = `service '${service}' ${what} on '${member}'${isLast ? ', and no instance is left' : ''}`
+    this.#write(event, level, message, { event, service, member, version, status, reason, instances })
+  }
+
+  /** Records above the rate limit of their kind are written at the level `debug`. */
+  #write(kind: string, level: LogLevel, message: string, fields: OptionalFields): void {
+    const { writer, node, cluster } = this.#parts
+    const isAllowed = level === 'debug' || this.#takeToken(kind, level)
+    writer.write(isAllowed ? level : 'debug', message, { ...fields, node, cluster })
+  }
+
+  #takeToken(kind: string, level: LogLevel): boolean {
+    const { writer, clock, node, cluster } = this.#parts
+    const now = clock.monotonicMs()
+    const limit = this.#limits.get(kind) ?? { bucket: new TokenBucket(RATE, now), announcedAt: -Infinity }
+    this.#limits.set(kind, limit)
+    if (limit.bucket.tryTake(now)) return true
+    if (now - limit.announcedAt >= ANNOUNCE_INTERVAL_MS) {
+      limit.announcedAt = now
+      const message = `too many ${kind} records: those above ${RATE.perSecond} per second are logged at debug level`
+      writer.write(level, message, { event: 'log.limited', kind, node, cluster })
+    }
+    return false
+  }
+}

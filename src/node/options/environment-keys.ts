@@ -1,0 +1,22 @@
+/** Reads the encryption keys from the environment, for a node and for the CLI. */
+import { invalidOption } from '../../base/errors.js'
+import { type Environment, itemsOf, listFrom, settingFrom } from './environment.js'
+import { readSettingFile } from './setting-file.js'
+
+/**
+ * Returns the keys in `SHOAL_KEYS` or in the file `SHOAL_KEYS_FILE`. The list is empty if the variables that are set
+ * are all empty. Throws INVALID_OPTION.
+ */
+export function keysFrom(env: Environment): string[] | undefined {
+  const listed = listFrom(env, 'SHOAL_KEYS')
+  const path = settingFrom(env, 'SHOAL_KEYS_FILE')
+  if (path === undefined) return listed
+  if (path === '') return listed ?? []
+  // Brackets are dropped, so that the file can be a JSON array, like Serf's keyring file.
+  const stored = itemsOf(readSettingFile('SHOAL_KEYS_FILE', path).replace(/#.*|[[\]]/g, ' '))
+  if (stored.length === 0)
+    throw invalidOption(`the file '${path}' in SHOAL_KEYS_FILE holds no key: write one key per line, the primary first`)
+  // An entrypoint script may have copied the file into the variable.
+  if (listed === undefined || listed.length === 0 || listed.join() === stored.join()) return stored
+  throw invalidOption('SHOAL_KEYS and the file in SHOAL_KEYS_FILE hold different keys: set only one of the variables')
+}

@@ -1,0 +1,116 @@
+/**
+ * Lists the `SHOAL_*` variables, and finds the variables in an environment that shoal would ignore. Messages contain
+ * only names, because any value may be a secret.
+ */
+import { invalidOption } from '../../base/errors.js'
+import type { Environment } from './environment.js'
+
+/** The variables that `createNode` reads. */
+export const NODE_VARIABLES: readonly string[] = [
+  'SHOAL_CLUSTER',
+  'SHOAL_NAME',
+  'SHOAL_ZONE',
+  'SHOAL_TAGS',
+  'SHOAL_BIND',
+  'SHOAL_ADVERTISE',
+  'SHOAL_RPC_BIND',
+  'SHOAL_RPC_ADVERTISE',
+  'SHOAL_SEEDS',
+  'SHOAL_SEED_INTERVAL',
+  'SHOAL_REQUIRE_SEED',
+  'SHOAL_READY_ALONE_AFTER',
+  'SHOAL_SNAPSHOT',
+  'SHOAL_PROFILE',
+  'SHOAL_KEYS',
+  'SHOAL_KEYS_FILE',
+  'SHOAL_TLS_CERT_FILE',
+  'SHOAL_TLS_KEY_FILE',
+  'SHOAL_TLS_CA_FILE',
+  'SHOAL_OPERATOR_TOKENS',
+  'SHOAL_OPERATOR_NAMES',
+  'SHOAL_ALLOW',
+  'SHOAL_HEALTH_BIND',
+  'SHOAL_HEALTH_SERVICES',
+  'SHOAL_HEALTH_METRICS',
+]
+
+/** The variables that only the CLI reads. A node may share its environment with the CLI. */
+const CLI_VARIABLES = ['SHOAL_NEW_KEY', 'SHOAL_CERT', 'SHOAL_CERT_KEY', 'SHOAL_CERT_NAME', 'SHOAL_CA', 'SHOAL_HEADERS']
+const VARIABLES = [...NODE_VARIABLES, ...CLI_VARIABLES]
+
+/** `shoal up` sets this variable to `name@address`, which shows the address that its `SHOAL_NAME` is meant for. */
+export const UP_NODE_VARIABLE = 'SHOAL_UP_NODE'
+
+/** The words that other systems use for a setting. Similar spelling would not find these settings. */
+const SYNONYMS: readonly (readonly [RegExp, string])[] = [
+  [/(?:PORT|HOST|LISTEN|ADDR|ADDRESS)$/, 'BIND'],
+  [/SECRETS?|PASSWORD|ENCRYPT(?:ION)?(?:_KEYS?)?/, 'KEYS'],
+  [/PEERS|JOIN/, 'SEEDS'],
+]
+
+/** Returns a warning for each variable that looks like a setting of shoal, but is not one. */
+export function unknownVariables(env: Environment): string[] {
+  return entriesOf(env).flatMap(([key, value]) => {
+    const name = /(?<!\w)SHOAL_[\w.-]*/i.exec(key)?.[0]
+    if (name === undefined || value === undefined || VARIABLES.includes(key) || isServiceLink(key, value)) return []
+    if (key === UP_NODE_VARIABLE) return []
+    // On Node.js 20, `node --env-file` adds a preceding line without `=` to the name. That line may be a secret.
+    if (VARIABLES.includes(name))
+      return [
+        `${name} is ignored, because its name has extra characters around it. Check that line and the one before it`,
+      ]
+    // On Windows, the names of variables are case-insensitive.
+    if (VARIABLES.includes(name.toUpperCase()) && env[name.toUpperCase()] === value) return []
+    return [`the environment variable ${name} is unknown and ignored. Did you mean ${nearestVariable(name)}?`]
+  })
+}
+
+/**
+ * Throws INVALID_OPTION if a variable has swallowed the next one, as in `SHOAL_CLUSTER=shopSHOAL_KEYS=…`. That happens
+ * when a line is appended to a file without a final line break. The node would run without the second setting, and
+ * would show its value in messages or gossip.
+ */
+export function checkSeparateVariables(env: Environment): void {
+  for (const name of NODE_VARIABLES) {
+    const swallowed = VARIABLES.find((other) => env[name]?.includes(`${other}=`))
+    if (swallowed === undefined) continue
+    throw invalidOption(
+      `the value of ${name} contains '${swallowed}=': set each variable on a line of its own, and check the quotes`,
+    )
+  }
+}
+
+function entriesOf(env: Environment): [string, string | undefined][] {
+  try {
+    return Object.entries(env)
+  } catch {
+    return [] // Deno refuses to list the environment if it may read only some variables.
+  }
+}
+
+/** Kubernetes gives every pod these variables for each Service named `shoal` or `shoal-…` in its namespace. */
+function isServiceLink(name: string, value: string): boolean {
+  if (name.endsWith('_PORT') && /^(tcp|udp|sctp):\/\//.test(value)) return true
+  return /_SERVICE_(HOST$|PORT($|_))|_PORT_\d+_(TCP|UDP|SCTP)($|_)/.test(name)
+}
+
+function nearestVariable(name: string): string {
+  const withoutPrefix = (text: string): string => text.slice('SHOAL_'.length)
+  const typed = SYNONYMS.reduce((text, [word, ours]) => text.replace(word, ours), withoutPrefix(name.toUpperCase()))
+  // The variables of nodes are preferred, so that SHOAL_NODE_NAME suggests SHOAL_NAME and not SHOAL_CERT_NAME.
+  const score = (known: string): number =>
+    similarity(typed, withoutPrefix(known)) - (CLI_VARIABLES.includes(known) ? 0.1 : 0)
+  return VARIABLES.reduce((best, known) => (score(known) > score(best) ? known : best))
+}
+
+/** The share of characters that belong to the longest common subsequence, from 0 to 1. */
+function similarity(a: string, b: string): number {
+  let previous: number[] = []
+  for (const letter of a) {
+    const row = [0]
+    for (let at = 0; at < b.length; at++)
+      row.push(letter === b[at] ? (previous[at] ?? 0) + 1 : Math.max(row[at] ?? 0, previous[at + 1] ?? 0))
+    previous = row
+  }
+  return (2 * (previous.at(-1) ?? 0)) / (a.length + b.length)
+}

@@ -1,0 +1,110 @@
+/**
+ * The option `operators`, which says who may drain a node, change its keys or make it forget a member. A caller proves
+ * that it is an operator with a token in a header, or with the name in its certificate.
+ */
+import { invalidOption } from '../../base/errors.js'
+import { describe, nameProblem } from '../../base/names.js'
+import { OPERATOR_TOKEN_HEADER } from '../../base/operator-token.js'
+import { fields, type Rule } from '../../base/options.js'
+import { builtinModule } from '../../base/platform.js'
+import type { CallContext } from '../../rpc/index.js'
+import type { Control } from '../diagnostics/control.js'
+import type { NodeOptions, OperatorOptions } from './options.js'
+
+/** What restricts the methods that change a node: nothing, only the `authorize` hook, or the option `operators`. */
+export type ControlAccess = 'anyone' | 'authorize' | 'operators'
+
+/** A new control method does not compile until it is classified here. */
+const CHANGES_NODE: Readonly<Record<keyof Control, boolean>> = {
+  drain: true,
+  resume: true,
+  addKey: true,
+  useKey: true,
+  removeKey: true,
+  forget: true,
+  drainState: false,
+  listKeys: false,
+  memberState: false,
+  faults: false,
+  inspect: false,
+}
+
+/** The characters of hex, base64, base64url and UUIDs. They exclude an unexpanded variable such as `${TOKEN}`. */
+const TOKEN = /^[\w.~+/=-]{16,256}$/
+
+/** Returns true for the methods of `shoal.node` that only operators may call. */
+export function needsOperator(method: string): boolean {
+  return CHANGES_NODE[method as keyof Control] === true
+}
+
+/** Its messages never include a value, because tokens are secret. */
+const tokenList: Rule = (value, name) => {
+  if (!Array.isArray(value)) return `${name} must be an array of strings, got a value of type ${typeof value}`
+  const index = value.findIndex((token) => typeof token !== 'string' || !TOKEN.test(token.trim()))
+  if (index === -1) return undefined
+  return (
+    `token ${index + 1} of ${name} (or SHOAL_OPERATOR_TOKENS) must have 16 to 256 letters, digits or the characters ` +
+    "._~+/=-, and its value is not shown because it is secret: generate a token with 'openssl rand -hex 32'"
+  )
+}
+
+const nameList: Rule = (value, name) => {
+  if (!Array.isArray(value)) return `${name} must be an array of certificate names, got ${describe(value)}`
+  for (const each of value) {
+    const problem = nameProblem(each)
+    if (problem !== undefined) return `each of ${name} ${problem}`
+    if (each.includes('*')) return `${name} has the wildcard ${describe(each)}: list each name in full`
+  }
+  return undefined
+}
+
+const operatorFields = fields<OperatorOptions>({ tokens: tokenList, names: nameList })
+
+/** The rule for the option. A value of the wrong type is not shown, because it may be a token. */
+export const operatorsRule: Rule = (value, name) =>
+  typeof value === 'object' && value !== null && !Array.isArray(value)
+    ? operatorFields(value, name)
+    : `${name} must be an object such as { tokens: [token] } or { names: ['ops'] }; {} allows no other process`
+
+/** Throws INVALID_OPTION if `operators.names` is set although no caller can prove its name. */
+export function checkOperatorNames({ operators, rpc }: Pick<NodeOptions, 'operators' | 'rpc'>): void {
+  const [name] = operators?.names ?? []
+  if (name === undefined || (rpc?.tls && rpc.tls.verifyName !== false)) return
+  const cause = rpc?.tls ? 'rpc.tls.verifyName is false' : 'rpc.tls is not set'
+  throw invalidOption(
+    `operators.names (or SHOAL_OPERATOR_NAMES) lists ${describe(name)}, but ${cause}, so any caller can claim that ` +
+      'name: use certificates with verified names, or use operators.tokens instead',
+  )
+}
+
+export function controlAccess({ operators, authorize }: Pick<NodeOptions, 'operators' | 'authorize'>): ControlAccess {
+  if (operators !== undefined) return 'operators'
+  return authorize === undefined ? 'anyone' : 'authorize'
+}
+
+/** Returns a function that gives the reason for refusing a call to `shoal.node`, or undefined to allow the call. */
+export function operatorGuard({ tokens = [], names = [] }: OperatorOptions): (call: CallContext) => string | undefined {
+  const digests = tokens.map((token) => digestOf(token.trim()))
+  const allowedNames = new Set(names)
+  const remedies = [
+    ...(tokens.length > 0 ? ['set SHOAL_OPERATOR_TOKENS to a token that the node accepts'] : []),
+    ...(names.length > 0 ? ["use an operator's certificate with --name, --cert, --cert-key and --ca"] : []),
+  ]
+  const remedy = remedies.join(', or ') || "the node has none, so start it with 'operators' or SHOAL_OPERATOR_TOKENS"
+  return ({ method, caller, headers }) => {
+    if (!needsOperator(method)) return undefined
+    // Only a call from the node itself is verified without a certificate.
+    if (caller.verified && (caller.certificate === undefined || allowedNames.has(caller.node))) return undefined
+    const token = headers[OPERATOR_TOKEN_HEADER]
+    if (token === undefined) return `only operators may change this node; ${remedy}`
+    const digest = digestOf(token)
+    const { timingSafeEqual } = builtinModule('node:crypto')
+    if (digests.some((each) => timingSafeEqual(each, digest))) return undefined
+    return `the operator token was not accepted; ${remedy}`
+  }
+}
+
+/** Digests have equal lengths, so the time of a comparison reveals nothing about a token. */
+function digestOf(token: string): Buffer {
+  return builtinModule('node:crypto').createHash('sha256').update(token).digest()
+}

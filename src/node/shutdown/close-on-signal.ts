@@ -1,0 +1,228 @@
+/**
+ * Shuts a node down gracefully when the process receives a termination signal. Users must opt in, because a signal
+ * handler changes the behaviour of the whole process.
+ */
+
+import type { Server } from 'node:net'
+import { constants } from 'node:os'
+import { systemClock } from '../../base/clock.js'
+import { asError, invalidInput } from '../../base/errors.js'
+import { createFault } from '../../base/faults.js'
+import { messageOf } from '../../base/names.js'
+import { callable, checkOptions, type Rules, unchecked, waitLimit } from '../../base/options.js'
+import { within } from '../../base/promises.js'
+import { DEFAULT_DRAIN_MS, type LeaveOptions } from '../services/operation-options.js'
+import type { ShoalNode } from '../shoal-node.js'
+import { runsUnderFileWatcher } from './file-watcher.js'
+import { deferNestShutdownHooks } from './nest-shutdown-hooks.js'
+import { ignoreDuplicateSignals, processShutdown, runStep } from './process-shutdown.js'
+import { type StopTimes, WebServer } from './web-server.js'
+
+export interface CloseOnSignalOptions extends LeaveOptions {
+  /**
+   * Whether the process exits, by the same signal, once the node is closed. With several nodes, the process exits after
+   * the last node has closed, if this option is true for any of them. Default true.
+   */
+  readonly exit?: boolean
+  /**
+   * A `node:http`, `https` or `http2` server that finishes its requests before the node leaves. Pass the result of
+   * `app.listen()` in Express, `app.server` in Fastify, or `app.getHttpServer()` in NestJS. For `localhost`, Fastify
+   * starts a second server, which is drained too unless Fastify's `forceCloseConnections` is true.
+   */
+  readonly server?: Server
+  /**
+   * How long `server` keeps accepting new connections after the signal, in ms. Load balancers need this time to notice
+   * that the node is not ready. Default 5,000 in Kubernetes, otherwise 0.
+   */
+  readonly delay?: number
+  /**
+   * Replaces `drain` when `tsx watch` or `node --watch` restarts the process with SIGTERM, so that a saved file is
+   * served soon. `delay` does not apply to such a restart. Default 250, or `drain` if that is shorter. It has no
+   * effect with `NODE_ENV=production`. A SIGTERM that the watcher only forwards, as from `docker stop`, also counts as a
+   * restart.
+   */
+  readonly watchDrain?: number
+  /**
+   * The application's last step, such as flushing spans or logs. It runs after the node has closed, and the process
+   * waits up to 10 s for it. If the function throws or takes longer, the node emits a `fault` and the shutdown
+   * continues.
+   */
+  readonly afterClose?: () => unknown
+}
+
+const OPTIONS: Rules<CloseOnSignalOptions> = {
+  drain: waitLimit,
+  exit: unchecked,
+  server: unchecked,
+  delay: waitLimit,
+  watchDrain: waitLimit,
+  afterClose: callable,
+}
+
+/** Windows never sends SIGTERM. It sends SIGBREAK for Ctrl-Break, and SIGHUP when the console is closed. */
+const DEFAULT_SIGNALS: readonly NodeJS.Signals[] =
+  process.platform === 'win32' ? ['SIGTERM', 'SIGINT', 'SIGBREAK', 'SIGHUP'] : ['SIGTERM', 'SIGINT']
+
+/**
+ * Kubernetes sends SIGTERM while it is still removing the pod from its load balancers. The removal usually takes less
+ * than this time.
+ */
+const KUBERNETES_DELAY_MS = 5_000
+
+const WATCH_DRAIN_MS = 250
+const AFTER_CLOSE_MS = 10_000
+
+/**
+ * Shuts a node down gracefully when the process receives a termination signal. First `server`, if given, finishes its
+ * requests. Then the node drains its services, leaves the cluster and closes, and `afterClose` runs. Finally the
+ * process exits by the same signal, unless `exit` is false. The hooks of NestJS's `enableShutdownHooks()` run after the
+ * node has left, and before it closes.
+ *
+ * The default signals are SIGTERM and SIGINT, and on Windows also SIGBREAK and SIGHUP. Further signals within half a
+ * second count as duplicates. A later signal terminates the process immediately.
+ *
+ * Returns a function that removes the signal listeners. Throws INVALID_ARGUMENT for an invalid option, an empty list of
+ * signals, or a signal that is unknown or cannot be caught.
+ *
+ * @example
+ * ```ts
+ * const node = await createNode({ cluster: 'shop' })
+ * closeOnSignal(node, { drain: 10_000 })
+ * ```
+ */
+export function closeOnSignal(node: ShoalNode, options?: CloseOnSignalOptions): () => void
+export function closeOnSignal(
+  node: ShoalNode,
+  signals: readonly NodeJS.Signals[] | undefined,
+  options?: CloseOnSignalOptions,
+): () => void
+export function closeOnSignal(
+  node: ShoalNode,
+  given: readonly NodeJS.Signals[] | CloseOnSignalOptions = DEFAULT_SIGNALS,
+  others: CloseOnSignalOptions = {},
+): () => void {
+  const [signals, options] = isOptions(given) ? [DEFAULT_SIGNALS, given] : [given, others]
+  checkSignals(signals)
+  const { exit = true, server, afterClose, ...limits } = checkOptions('closeOnSignal', options, OPTIONS)
+  const webServer = server === undefined ? undefined : new WebServer(server)
+  const stopWebServer = async (times: StopTimes): Promise<void> => {
+    const onDelayEnd = (): void => node.emitShutdown?.() // a node from an older copy of this package lacks the method
+    if (webServer === undefined) onDelayEnd()
+    else await webServer.stop({ ...times, onDelayEnd })
+  }
+  const stopDeferringNest = deferNestShutdownHooks()
+  const off = (): void => {
+    for (const signal of signals) process.removeListener(signal, onSignal)
+    webServer?.release()
+    stopDeferringNest()
+  }
+  const end = (signal: NodeJS.Signals): void => {
+    off()
+    terminateProcess(signal)
+  }
+  let isClosing = false
+  const onSignal = (signal: NodeJS.Signals): void => {
+    if (isClosing) {
+      if (!processShutdown.hasCopies) end(signal)
+      return
+    }
+    isClosing = true
+    processShutdown.mustExit ||= exit
+    processShutdown.nodes.add(node)
+    ignoreDuplicateSignals(signal)
+    const times = stopTimes(signal, limits)
+    const answered = runStep('answer', Promise.resolve(), () => stopWebServer(times))
+    // `leave` fails only if the node is already closed.
+    const left = runStep('leave', answered, () => node.leave({ drain: times.drainMs }).catch(() => {}))
+    // `afterClose` is part of this step, so that older copies of this package in the process wait for it too.
+    const close = async (): Promise<void> => {
+      await node.close()
+      if (afterClose !== undefined) await runAfterClose(node, afterClose)
+    }
+    void runStep('close', left, close).then(() => {
+      if (processShutdown.mustExit) return end(signal)
+      off()
+      processShutdown.signal = undefined
+      processShutdown.nodes.delete(node)
+    })
+  }
+  for (const signal of signals) process.on(signal, onSignal)
+  // The signal arrived while this node was being created. If the process does not exit, the node is left running,
+  // because it may be a replacement for a closed node.
+  if (processShutdown.signal !== undefined && processShutdown.mustExit) onSignal(processShutdown.signal)
+  return off
+}
+
+/** Never rejects: a failure is reported as a fault. */
+async function runAfterClose(node: ShoalNode, afterClose: () => unknown): Promise<void> {
+  const finished = Promise.resolve()
+    .then(afterClose)
+    .then(() => true)
+  try {
+    if (await within(finished, AFTER_CLOSE_MS, systemClock)) return
+    const message = `the afterClose function of closeOnSignal did not finish within ${AFTER_CLOSE_MS} ms`
+    node.report(createFault('SERVICE_FAILED', 'after-close-timeout', message))
+  } catch (cause) {
+    const message = `the afterClose function of closeOnSignal failed: ${messageOf(asError(cause))}`
+    node.report(createFault('SERVICE_FAILED', 'after-close-failed', message, cause))
+  }
+  // Node.js prints a process warning asynchronously, so the process must not exit in this turn.
+  await new Promise((resolve) => setImmediate(resolve))
+}
+
+function isOptions(given: readonly NodeJS.Signals[] | CloseOnSignalOptions): given is CloseOnSignalOptions {
+  return typeof given === 'object' && given !== null && !Array.isArray(given)
+}
+
+/** A file watcher restarts the process with SIGTERM. Ctrl-C stops it for good, so SIGINT keeps the full times. */
+function stopTimes(signal: NodeJS.Signals, options: CloseOnSignalOptions): StopTimes {
+  const { drain = DEFAULT_DRAIN_MS, delay, watchDrain = Math.min(drain, WATCH_DRAIN_MS) } = options
+  if (signal === 'SIGTERM' && runsUnderFileWatcher()) return { delayMs: 0, reuseMs: 0, drainMs: watchDrain }
+  const { KUBERNETES_SERVICE_HOST: kubernetes } = process.env
+  return { delayMs: delay ?? (kubernetes === undefined ? 0 : KUBERNETES_DELAY_MS), drainMs: drain }
+}
+
+/** Node.js accepts a listener for any name, so a misspelt signal would otherwise go unnoticed. */
+function checkSignals(signals: readonly unknown[]): void {
+  const isNonEmptyList = Array.isArray(signals) && signals.length > 0
+  const invalid = isNonEmptyList ? signals.find((signal) => !canBeCaught(signal)) : undefined
+  if (isNonEmptyList && invalid === undefined) return
+  const got = isNonEmptyList
+    ? `; ${typeof invalid === 'string' ? `'${invalid}'` : typeof invalid} is not a signal that can be caught`
+    : ''
+  throw invalidInput(`closeOnSignal needs signals such as ['SIGTERM', 'SIGINT']${got}`)
+}
+
+function canBeCaught(signal: unknown): boolean {
+  if (typeof signal !== 'string' || UNCATCHABLE.has(signal)) return false
+  return Object.hasOwn(constants.signals, signal) || PLATFORM_SPECIFIC.has(signal)
+}
+
+const UNCATCHABLE: ReadonlySet<string> = new Set(['SIGKILL', 'SIGSTOP'])
+
+/**
+ * SIGBREAK exists only on Windows, and the others only on other systems. They are accepted everywhere, so that a
+ * program stays portable.
+ */
+const PLATFORM_SPECIFIC: ReadonlySet<string> = new Set(['SIGBREAK', 'SIGUSR1', 'SIGUSR2', 'SIGQUIT'])
+
+/**
+ * If the signal has not terminated the process after this time, the process exits with the status that shells report
+ * for the signal.
+ */
+const EXIT_FALLBACK_MS = 100
+
+/**
+ * Terminates the process with the signal. The timer is a fallback for PID 1 in a container, which ignores signals that
+ * it sends to itself.
+ */
+function terminateProcess(signal: NodeJS.Signals): void {
+  processShutdown.hasCopies = false // other listeners must not ignore this signal as a duplicate
+  const exitCode = 128 + constants.signals[signal]
+  // Windows has no signals. There, `process.kill` would end the process with the exit code 1, like a crash.
+  if (process.platform === 'win32') process.exit(exitCode)
+  setTimeout(() => process.exit(exitCode), EXIT_FALLBACK_MS)
+  try {
+    process.kill(process.pid, signal)
+  } catch {} // A sandbox can forbid signals, in which case the timer ends the process.
+}

@@ -1,0 +1,147 @@
+/**
+ * The life cycle of a started node: leaving the cluster, rejoining it, and closing. This file decides the order in
+ * which the node's components stop.
+ */
+import type { Clock } from '../../base/clock.js'
+import type { Emitter } from '../../base/emitter.js'
+import { ShoalError } from '../../base/errors.js'
+import { EVENTS_SERVICE, type Events } from '../../events/index.js'
+import { type JoinResult, Membership } from '../../membership/index.js'
+import type { ServiceFeed } from '../../registry/index.js'
+import type { Rpc } from '../../rpc/index.js'
+import type { ClusterLink } from '../cluster-link.js'
+import type { HealthEndpoint } from '../health-endpoint.js'
+import type { ProvidedServices } from '../services/provided-services.js'
+import type { LeaveHooks } from './leave-hooks.js'
+
+export interface NodeLifecycleParts {
+  readonly clock: Clock
+  readonly membership: Membership
+  readonly feed: ServiceFeed
+  readonly rpc: Rpc
+  readonly link: ClusterLink
+  readonly emitter: Pick<Emitter<{ readonly fault: Error }>, 'clear'>
+  readonly endpoint: HealthEndpoint | undefined
+  readonly services: ProvidedServices
+  readonly events: Events
+  readonly leaveHooks: LeaveHooks
+  /** Ends all sleeps of `node.clock`. */
+  readonly closeClock: () => void
+  readonly metrics: { close(): void }
+  readonly minute: { close(): void }
+  readonly garbage: { close(): void } | undefined
+  /** Lets the next node of this process take the name in `SHOAL_NAME`. */
+  readonly freeName: () => void
+}
+
+/** How long a leaving node waits for its leave message to be gossiped. */
+export const LEAVE_TIMEOUT_MS = 2_000
+/** How long a leaving node tries to hand its held events to other nodes. The stop hooks have the same time limit. */
+const EVENT_HAND_OVER_MS = 10_000
+
+export class NodeLifecycle {
+  readonly #parts: NodeLifecycleParts
+  /** Set from `leave` until the node rejoins. */
+  #leaving: Promise<void> | undefined
+  #closed: Promise<void> | undefined
+
+  constructor(parts: NodeLifecycleParts) {
+    this.#parts = parts
+  }
+
+  get phase(): 'open' | 'leaving' | 'closed' {
+    if (this.#closed !== undefined) return 'closed'
+    return this.#leaving === undefined ? 'open' : 'leaving'
+  }
+
+  /** Throws CLOSED after `close`. */
+  assertOpen(): void {
+    if (this.#closed !== undefined) throw new ShoalError('CLOSED', `node '${this.#name}' is closed`)
+  }
+
+  /** Throws CLOSED after `close`, and from `leave` until the node rejoins. */
+  assertJoined(): void {
+    this.assertOpen()
+    if (this.#leaving !== undefined) {
+      throw new ShoalError('CLOSED', `node '${this.#name}' is leaving or has left its cluster: call 'join' to rejoin`)
+    }
+  }
+
+  async join(seeds: readonly string[]): Promise<readonly JoinResult[]> {
+    this.assertOpen()
+    Membership.assertSeeds(seeds)
+    for (let leaving = this.#leaving; leaving !== undefined; leaving = this.#leaving) {
+      await leaving
+      if (this.#leaving !== leaving) continue // a concurrent `join` was first, and the node may be leaving again
+      this.#leaving = undefined
+      this.#parts.services.removeAll()
+      this.#parts.events.clear()
+    }
+    this.assertOpen()
+    return this.#parts.membership.join(seeds)
+  }
+
+  leave(drainMs: number): Promise<void> {
+    this.#leaving ??= this.#leave(drainMs)
+    return this.#leaving
+  }
+
+  close(): Promise<void> {
+    // The work starts in a microtask, so that a hook or listener that calls `close` during the close finds this
+    // promise.
+    this.#closed ??= Promise.resolve().then(() => this.#close())
+    return this.#closed
+  }
+
+  get #name(): string {
+    return this.#parts.membership.name
+  }
+
+  /** The stop hooks run last, because they may be slow, and by then no calls arrive from other nodes. */
+  async #leave(drainMs: number): Promise<void> {
+    this.assertOpen()
+    const { services, rpc, events, membership, clock, leaveHooks } = this.#parts
+    const drainDeadline = clock.monotonicMs() + drainMs
+    const remainingMs = (): number => Math.max(0, drainDeadline - clock.monotonicMs())
+    // The node accepts calls during the hand-over, so the hooks must leave time for those calls to finish. Without
+    // hooks, the services are deregistered before `leave` returns its promise.
+    const background = leaveHooks.isEmpty ? [] : await leaveHooks.run(drainMs / 2)
+    await Promise.all([
+      events.drain(remainingMs()),
+      // The events service stays registered, because this node may have the only subscribers for events that it holds.
+      services.drain(remainingMs(), EVENTS_SERVICE),
+      rpc.drainAll(remainingMs()),
+      leaveHooks.wait(background, remainingMs()),
+    ])
+    await events.drain(remainingMs()) // the last calls may have published more events
+    await membership.leave(LEAVE_TIMEOUT_MS)
+    // The held events are handed over as late as possible, because a handler that is still running would run twice.
+    const handOverEndsAt = drainDeadline + LEAVE_TIMEOUT_MS + EVENT_HAND_OVER_MS
+    const handOverEvents = (): Promise<void> =>
+      events.handOver(Math.min(EVENT_HAND_OVER_MS, handOverEndsAt - clock.monotonicMs()), drainMs === 0)
+    const handedOver = handOverEvents()
+    // Nodes that had not yet learned of the leave may have sent one-way calls in the meantime.
+    await rpc.drainAll(remainingMs())
+    // The stop hooks run in sequence only during the time that the steps above have not used, so that each hook keeps
+    // its full 10 s.
+    await services.shutDown({ callsEndAt: drainDeadline, orderEndsAt: drainDeadline + LEAVE_TIMEOUT_MS })
+    await handedOver
+    await handOverEvents() // the stop hooks may have published more events
+  }
+
+  async #close(): Promise<void> {
+    const { services, link, feed, rpc, events, membership, endpoint, emitter, metrics, minute } = this.#parts
+    this.#parts.closeClock() // first, so that no stop hook delays the close by sleeping
+    await services.shutDown()
+    await events.close() // before RPC closes, so that dead-letter hooks can still make calls
+    link.close()
+    feed.close()
+    await rpc.close()
+    await Promise.all([membership.close(), endpoint?.close()])
+    metrics.close()
+    minute.close()
+    this.#parts.garbage?.close()
+    this.#parts.freeName()
+    emitter.clear()
+  }
+}
