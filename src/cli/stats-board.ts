@@ -9,7 +9,6 @@ import type { Member } from '../membership/index.js'
 import { NODE_MODULE, type NodeStats } from '../node/diagnostics/stats-service.js'
 import type { Rpc } from '../rpc/index.js'
 import { connectionBudget, DESCRIPTORS_SHORTAGE, isDescriptorShortage } from './descriptors.js'
-import { pluralize } from './text.js'
 import {
   newestWithin,
   TRAFFIC_BYTES_MAX,
@@ -18,7 +17,8 @@ import {
   type Trial,
   tryParseTraffic,
   updateTrials,
-} from './traffic-samples.js'
+} from './service-map/traffic-samples.js'
+import { pluralize } from './text.js'
 
 /** A node with its latest stats, or with the reason why there are none. */
 export interface NodeRow {

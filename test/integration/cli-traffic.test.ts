@@ -1,7 +1,7 @@
 /** Tests what `top`, `services` and `doctor` say about services and consumer groups, against nodes on loopback. */
 import { setTimeout as pause } from 'node:timers/promises'
 import { afterEach, expect, it, onTestFinished } from 'vitest'
-import type { MapVertex } from '../../src/cli/service-map-view.js'
+import type { MapVertex } from '../../src/cli/service-map/service-map-view.js'
 import { CliCluster } from '../support/cli-cluster.js'
 import { eventually } from '../support/run-cli.js'
 import { until } from '../support/until.js'

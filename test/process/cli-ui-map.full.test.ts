@@ -1,6 +1,6 @@
 /** Tests the service map of `shoal ui` in a real browser, with maps of fictitious clusters. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import type { ServiceMapView } from '../../src/cli/service-map-view.js'
+import type { ServiceMapView } from '../../src/cli/service-map/service-map-view.js'
 import { PageServer } from '../../src/cli/ui/page-server.js'
 import type { PageView } from '../../src/cli/ui/page-view.js'
 import { Browser } from '../support/browser.js'

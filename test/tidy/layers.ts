@@ -374,7 +374,7 @@ export function folderOf(path: string): string {
     .split('/')
     .slice(1, -1)
     .join('/')
-    .replace(/^cli\/(commands|doctor|keys|ui|ui\/script|up)$/, 'cli')
+    .replace(/^cli\/(commands|doctor|keys|service-map|ui|ui\/script|up)$/, 'cli')
     .replace(/^http\/(adapters|input|openapi|responses)$/, 'http')
     .replace(/^node\/(diagnostics|logging|options|shutdown)$/, 'node')
 }

@@ -3,8 +3,8 @@
  * reports only notes, because a method may be slow by design.
  */
 import { isBuiltIn } from '../../node/services/built-in.js'
-import { measuredOf } from '../service-graph.js'
-import { type Measured, slowMsOf, summarize } from '../traffic-summary.js'
+import { measuredOf } from '../service-map/service-graph.js'
+import { type Measured, slowMsOf, summarize } from '../service-map/traffic-summary.js'
 import { type Finding, groupBy, type Problem, quoteNames, toFindings } from './finding.js'
 import { isCallFailure, type Probe, type Snapshot } from './snapshot.js'
 

@@ -7,7 +7,7 @@ import { TAG_BOOT_ID } from '../../membership/wire/tags.js'
 import type { NodeReport } from '../../node/diagnostics/report.js'
 import type { NodeStats } from '../../node/diagnostics/stats-service.js'
 import type { Instance } from '../../registry/index.js'
-import type { TrafficSample } from '../traffic-samples.js'
+import type { TrafficSample } from '../service-map/traffic-samples.js'
 import { groupBy } from './finding.js'
 
 /** The result of probing one address at which a node is expected. */

@@ -1,7 +1,7 @@
 /**
  * The words on the service map: the cards, the labels of the edges, and the findings above the map.
  *
- * @import { MapVertex, ServiceMapView, TrafficStats, Verdict } from '../../service-map-view.js'
+ * @import { MapVertex, ServiceMapView, TrafficStats, Verdict } from '../../service-map/service-map-view.js'
  * @import { Mark, PageView } from '../page-view.js'
  * @import { Item } from './lists.js'
  * @import { Edge } from './map-memory.js'

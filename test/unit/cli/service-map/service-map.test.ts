@@ -1,16 +1,21 @@
 /** Tests the service map with handwritten traffic. `test/sim/service-map.test.ts` tests the verdicts on real nodes. */
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { processNames } from '../../../src/cli/process-names.js'
-import { serviceMapOf } from '../../../src/cli/service-map.js'
-import { renderMapTable } from '../../../src/cli/service-map-table.js'
-import type { ServiceMapView } from '../../../src/cli/service-map-view.js'
-import type { NodeRow } from '../../../src/cli/stats-board.js'
-import { newestWithin, type TrafficSample, tryParseTraffic, updateTrials } from '../../../src/cli/traffic-samples.js'
-import { Percentiles } from '../../../src/node/diagnostics/percentiles.js'
-import type { Durations, Party } from '../../../src/node/diagnostics/traffic.js'
-import { TrafficTable } from '../../../src/node/diagnostics/traffic-table.js'
-import { instanceAt, rowNamed, STATS } from '../../support/cli-fixtures.js'
+import { processNames } from '../../../../src/cli/service-map/process-names.js'
+import { serviceMapOf } from '../../../../src/cli/service-map/service-map.js'
+import { renderMapTable } from '../../../../src/cli/service-map/service-map-table.js'
+import type { ServiceMapView } from '../../../../src/cli/service-map/service-map-view.js'
+import {
+  newestWithin,
+  type TrafficSample,
+  tryParseTraffic,
+  updateTrials,
+} from '../../../../src/cli/service-map/traffic-samples.js'
+import type { NodeRow } from '../../../../src/cli/stats-board.js'
+import { Percentiles } from '../../../../src/node/diagnostics/percentiles.js'
+import type { Durations, Party } from '../../../../src/node/diagnostics/traffic.js'
+import { TrafficTable } from '../../../../src/node/diagnostics/traffic-table.js'
+import { instanceAt, rowNamed, STATS } from '../../../support/cli-fixtures.js'
 
 const PROCESS: Party = { kind: 'process', name: '' }
 const service = (name: string): Party => ({ kind: 'service', name })

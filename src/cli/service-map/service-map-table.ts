@@ -1,6 +1,7 @@
 /** Formats the service map for `top --by service` and `top --by method`. */
+
+import { formatNumber, formatTable, pluralize, sanitize, truncate } from '../text.js'
 import type { MapVertex, ServiceMapView, TrafficStats, Verdict } from './service-map-view.js'
-import { formatNumber, formatTable, pluralize, sanitize, truncate } from './text.js'
 
 export interface Line {
   readonly text: string

@@ -1,12 +1,12 @@
 /** Builds the service map that `ui` draws and `top` lists, from the state of the cluster and the rows of `StatsBoard`. */
-import type { Member } from '../membership/index.js'
-import { TAG_ZONE } from '../membership/wire/tags.js'
-import type { Instance } from '../registry/index.js'
-import { groupBy } from './doctor/finding.js'
-import type { LostInstances } from './lost-instances.js'
+import type { Member } from '../../membership/index.js'
+import { TAG_ZONE } from '../../membership/wire/tags.js'
+import type { Instance } from '../../registry/index.js'
+import { groupBy } from '../doctor/finding.js'
+import type { LostInstances } from '../lost-instances.js'
+import type { NodeRow } from '../stats-board.js'
 import { graphOf, type ServiceGraph, type Vertex } from './service-graph.js'
 import type { MapEdge, MapInstance, MapVertex, ServiceMapView, TrafficStats } from './service-map-view.js'
-import type { NodeRow } from './stats-board.js'
 import { type Measured, summarize } from './traffic-summary.js'
 import { type Judgement, judge } from './verdicts.js'
 

@@ -2,7 +2,7 @@
  * Validates the traffic that a node reports, converts it to a compact form, and limits how much of it is kept. Invalid
  * rows are counted and dropped.
  */
-import { type GroupBacklog, type Party, TRAFFIC_ROWS_MAX } from '../node/diagnostics/traffic.js'
+import { type GroupBacklog, type Party, TRAFFIC_ROWS_MAX } from '../../node/diagnostics/traffic.js'
 
 /** The fields have the meaning that they have in `ServedTraffic` and `EdgeTraffic`. */
 export interface TrafficRow {

@@ -8,11 +8,11 @@
  * Own time includes the wait for a concurrency slot, so a service whose slots all wait for a slow dependency can appear
  * as a second cause. An instance that callers already avoid is marked only after its next trial call.
  */
-import { groupBy } from './doctor/finding.js'
+import { groupBy } from '../doctor/finding.js'
+import type { NodeRow } from '../stats-board.js'
+import { formatNumber, pluralize } from '../text.js'
 import type { Edge, ServiceGraph, Vertex } from './service-graph.js'
 import type { Verdict } from './service-map-view.js'
-import type { NodeRow } from './stats-board.js'
-import { formatNumber, pluralize } from './text.js'
 import {
   CALLS_MIN,
   hasEnded,

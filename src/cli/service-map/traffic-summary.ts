@@ -1,5 +1,5 @@
 /** Adds up traffic rows from any number of nodes and seconds, and compares the totals with thresholds. */
-import { Percentiles } from '../node/diagnostics/percentiles.js'
+import { Percentiles } from '../../node/diagnostics/percentiles.js'
 import type { TrafficRow } from './traffic-samples.js'
 
 /** A row with the node that reported it. */
