@@ -111,7 +111,11 @@ async function start(options: WorkerOptions): Promise<Started> {
     return next()
   }
   node = await createNode({
-    ...{ name, cluster, bind, seeds, profile },
+    name,
+    cluster,
+    bind,
+    seeds,
+    profile,
     ...(keys === undefined ? {} : { keys }),
     ...(handicapUs > 0 ? { use: [handicap] } : {}),
   })

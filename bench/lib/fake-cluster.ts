@@ -75,7 +75,10 @@ export class FakeCluster {
     this.#registry.drain()
     this.instances += records.records.length
     this.#members.push({
-      ...{ name, addr: Uint8Array.of(127, 0, 0, 1), port, state: WIRE_STATE.alive },
+      name,
+      addr: Uint8Array.of(127, 0, 0, 1),
+      port,
+      state: WIRE_STATE.alive,
       meta: encodeTags({ [TAG_BOOT_ID]: bootId, [TAG_RPC_ADDRESS]: rpcAddress }),
       incarnation: Math.floor(bootAt / 1_000),
       vsn: Uint8Array.of(1, 5, 2, 0, 0, 0),

@@ -13,7 +13,11 @@ const DIGITS = 5
 export function publishedJson(result: Result): string {
   const { format, version, environment, options, seconds, complete, suites, figures, misses } = result
   const head: Omit<Result, 'figures'> = {
-    ...{ format, version, environment, seconds, complete },
+    format,
+    version,
+    environment,
+    seconds,
+    complete,
     options: Object.fromEntries(OPTIONS.map((name) => [name, options[name]])),
     suites: suites.map((suite) => ({ ...suite, notes: suite.notes.filter((note) => VERSION_NOTE.test(note)) })),
     charts: [],

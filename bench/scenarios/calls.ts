@@ -127,7 +127,10 @@ async function closedLoops(workers: Workers, options: CallsOptions, sink: CallsS
       const { caller } =
         to === 'another, TLS' ? workers.encrypted : to.endsWith('measured') ? workers.measured : workers
       const load: ClosedLoad = {
-        ...{ what, inFlight, durationMs, warmupMs },
+        what,
+        inFlight,
+        durationMs,
+        warmupMs,
         ...addressOf(workers, to),
         ...(beside === undefined ? {} : { background: beside }),
       }

@@ -54,7 +54,10 @@ async function probe({ seeds, cluster }: ProbeOptions, bench: Bench, repeat: num
   const keys = process.env['SHOAL_KEYS']?.split(',').map((key) => key.trim())
   const joinedAt = machineMs()
   const joining = createNode({
-    ...{ cluster, seeds, profile: bench.options.profile, requireSeed: true },
+    cluster,
+    seeds,
+    profile: bench.options.profile,
+    requireSeed: true,
     name: `bench-${randomBytes(4).toString('hex')}`,
     bind: process.env['SHOAL_BIND'] ?? (seeds.every(isLoopback) ? '127.0.0.1:0' : '0.0.0.0:0'),
     ...(keys === undefined ? {} : { keys }),

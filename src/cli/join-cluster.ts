@@ -35,7 +35,10 @@ export async function joinCluster(
     )
   const host = tryParseHostPort(source.address)?.host ?? ''
   const options: NodeOptions = {
-    ...{ cluster, seeds: [source.address], requireSeed: true, use: [declineHandOvers] },
+    cluster,
+    seeds: [source.address],
+    requireSeed: true,
+    use: [declineHandOvers],
     ...(keys === undefined ? {} : { keys }),
     ...(name === undefined ? {} : { name }),
     ...(tls === undefined ? {} : { rpc: { tls: await readTls(tls) } }),

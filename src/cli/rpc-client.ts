@@ -20,7 +20,10 @@ export async function createRpcClient(settings: Settings, caller: Caller, direct
   const { cluster, keys, tls } = settings
   const headers = checkHeaders(settings)
   const rpc = new Rpc({
-    ...{ cluster, ...caller, directory, bind: { host: '127.0.0.1', port: 0 } },
+    cluster,
+    ...caller,
+    directory,
+    bind: { host: '127.0.0.1', port: 0 },
     limits: { outgoingConnectionsMax: connectionBudget() },
     keys: keys === undefined ? undefined : new Keyring(keys).keys,
     tls: tls === undefined ? undefined : await readTls(tls),

@@ -148,7 +148,9 @@ export class StatsBoard {
       const isUnresponsive = now - updatedAt > UNRESPONSIVE_MS
       const samples = (subscription?.samples ?? []).map(({ at, ...sample }) => ({ ...sample, ageMs: now - at }))
       return {
-        ...{ name, state, stats: isUnresponsive ? undefined : stats },
+        name,
+        state,
+        stats: isUnresponsive ? undefined : stats,
         missing: missing ?? (isUnresponsive ? 'SILENT' : undefined),
         samples: samples.filter(({ ageMs }) => ageMs < HISTORY_MS),
         traffic: subscription?.traffic.length === 0 ? undefined : subscription?.traffic,

@@ -95,7 +95,9 @@ export class Publisher {
     this.#idPrefix = `${node}-${clock.wallMs().toString(36)}-`
     this.deadLetters = new DeadLetters({ clock, codec, drops: this.#drops, onFault })
     this.#held = new HeldEvents({
-      ...{ clock, random, turns: new TurnRequests(rpc) },
+      clock,
+      random,
+      turns: new TurnRequests(rpc),
       onGivenUp: (events, reason, detail) => this.deadLetters.report(events, reason, detail),
       choose: ({ event, group, failedOn, localFirst, waiter }, refusedBy) => {
         const listed = this.#index.match(event).get(group)?.nodes ?? []
@@ -114,7 +116,9 @@ export class Publisher {
       },
     })
     this.adoption = new Adoption({
-      ...{ codec, held: this.#held, isOpen },
+      codec,
+      held: this.#held,
+      isOpen,
       hasDeadLetterHook: () => this.deadLetters.hasHooks,
       hasPublished: () => this.#hasPublished,
     })

@@ -148,7 +148,8 @@ export class MethodSeries implements MethodName {
     this.name = name
     const call = { 'rpc.system.name': SYSTEM, 'rpc.method': name }
     this.called = new OutcomeHistograms({
-      ...{ attributes: call, sink: called },
+      attributes: call,
+      sink: called,
       attributesOf: (outcome) => ({
         ...statusOf(outcome),
         ...(outcome.executed && { 'shoal.executed': outcome.executed }),

@@ -159,7 +159,17 @@ function rpcOptions(
   const { tls, codec } = rpc ?? {}
   const limits = { ...rpcLimitsOf(options), outgoingConnectionsMax: options.maxOutgoingConnections }
   return {
-    ...{ cluster, node, keys: rawKeys, tls, codec, limits, local },
-    ...{ exposeStacks, use, useOutgoing, authorize, loadShedding },
+    cluster,
+    node,
+    keys: rawKeys,
+    tls,
+    codec,
+    limits,
+    local,
+    exposeStacks,
+    use,
+    useOutgoing,
+    authorize,
+    loadShedding,
   }
 }

@@ -61,7 +61,13 @@ export function createRunningParts(parts: StartedParts): RunningParts {
     subscribe: (listener) => feed.subscribe(listener),
   }
   const events: Events = new Events({
-    ...{ node: options.name, rpc, random, clock, publishInSpan: spans?.published, onFault, timeoutMsMin },
+    node: options.name,
+    rpc,
+    random,
+    clock,
+    publishInSpan: spans?.published,
+    onFault,
+    timeoutMsMin,
     registry: { ...source, isSuspect: (node) => registry.isSuspect(node) },
     isOpen: () => lifecycle.phase === 'open',
     listPeers: () =>
@@ -79,7 +85,12 @@ export function createRunningParts(parts: StartedParts): RunningParts {
   const drainHooks = new DrainHooks(onFault)
   drainHooks.add(({ signal }) => events.pauseGroups(signal))
   const metrics = new NodeMetrics({
-    ...{ node: options.name, version: VERSION, clock, rpc, membership, events },
+    node: options.name,
+    version: VERSION,
+    clock,
+    rpc,
+    membership,
+    events,
     countInstances: source.countInstances,
     hasMethod: (service, method) => registry.hasMethod(service, method),
     isEnded: (service) => service === EVENTS_SERVICE || registry.isEnded(service),
@@ -100,7 +111,13 @@ export function createRunningParts(parts: StartedParts): RunningParts {
   const leaveHooks = new LeaveHooks(nodeClock, onFault)
   const lifecycle = new NodeLifecycle({ ...parts, services, events, metrics, minute, leaveHooks, closeClock })
   const handover = new RecordHandover({
-    ...{ clock: nodeClock, membership, registry, rpc, services, leaveHooks, onFault },
+    clock: nodeClock,
+    membership,
+    registry,
+    rpc,
+    services,
+    leaveHooks,
+    onFault,
     assertJoined: () => lifecycle.assertJoined(),
   })
   const setTimer = (callback: () => void, ms: number): (() => void) => setStallAwareTimeout(clock, callback, ms)

@@ -112,8 +112,16 @@ export function wireRpc(options: RpcOptions): RpcParts {
 
   const deadlines = new Deadlines(now, clock)
   const services = new Services({
-    ...{ node, now, clock, deadlines, exposeStacks, use, authorize, loadShedding },
-    ...{ onFault, onUnexpectedError },
+    node,
+    now,
+    clock,
+    deadlines,
+    exposeStacks,
+    use,
+    authorize,
+    loadShedding,
+    onFault,
+    onUnexpectedError,
   })
   const instrumented = new InstrumentedServices({ services, now, inSpan: spans?.served })
   const serving = { services: instrumented, deadlines, now, clock }

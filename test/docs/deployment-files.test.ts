@@ -91,7 +91,9 @@ describe.each(['deployment', 'statefulset', 'gateway'])('the workload in %s.yaml
 
   it('sets valid options, with secrets from a required Secret and the headless service as the seed', () => {
     expect(optionsOf(env)).toMatchObject({
-      ...{ cluster: 'shop', name: 'pod-0', advertise: '10.1.2.3' },
+      cluster: 'shop',
+      name: 'pod-0',
+      advertise: '10.1.2.3',
       ...SECURE_OPTIONS,
       seeds: [`dns://${seedService.metadata.name}:${GOSSIP_PORT}`],
     })

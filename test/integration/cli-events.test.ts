@@ -70,12 +70,17 @@ it('publish fails if the event is lost before other subscribers have answered', 
     return true
   }
   await using slow = await createNode({
-    ...{ cluster: 'shop', name: 'api-2', bind: '127.0.0.1:0', seeds: [node.address], authorize: untilLost },
+    cluster: 'shop',
+    name: 'api-2',
+    bind: '127.0.0.1:0',
+    seeds: [node.address],
+    authorize: untilLost,
   })
   await slow.subscribe('orders.*', () => {})
   await until('it is known', () => node.getNodes('shoal.events').length === 2)
   await expect(run(['publish', 'orders.placed', '1'])).rejects.toMatchObject({
-    ...{ message: expect.stringContaining('no mail server'), exitCode: 1 },
+    message: expect.stringContaining('no mail server'),
+    exitCode: 1,
   })
 })
 
@@ -85,7 +90,8 @@ it('publish fails if a group has not handled the event in time, and says that an
   const client = { source: { address: node.address }, live: [] }
   const settings = { cluster: 'shop', event: 'orders.placed', data: 1, handledMs: 1 }
   await expect(publishEvent(client as never, recordingScreen(), settings as never)).rejects.toMatchObject({
-    ...{ message: expect.stringContaining('another node keeps trying'), exitCode: 1 },
+    message: expect.stringContaining('another node keeps trying'),
+    exitCode: 1,
   })
   expect(node.inspect().events.adopted).toBe(1)
 })

@@ -163,7 +163,9 @@ it.each(CALL_WAYS)(
     const fail = (kind: string): Promise<unknown> => rejection(node.callCb(Listed, 'fail', [kind], callOptions))
     const error = await fail('listed')
     expect(isRpcError(error, Listed.errors.NO_ORDER) && error.remote).toMatchObject({
-      ...{ code: 'NO_ORDER', message: 'no such order', data: { id: '7' } },
+      code: 'NO_ORDER',
+      message: 'no such order',
+      data: { id: '7' },
     })
     expect(isRpcError(error, Listed.errors.SOLD_OUT)).toBe(false)
     expect(isRpcError(await fail('by hand'), Listed.errors.NO_ORDER)).toBe(true)

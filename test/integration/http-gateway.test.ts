@@ -139,8 +139,16 @@ describe('input and results', () => {
       `/?count=-1.5&text=1+%2B+1&on=False&at=${iso}&iso=${iso}&big=9007199254740993&days[]=2026-02-01&limit=5&level=2&parent=null`,
     )
     expect(given.pop()).toEqual({
-      ...{ count: -1.5, text: '1 + 1', on: false, at: new Date(iso), iso, big: 9007199254740993n },
-      ...{ days: [new Date('2026-02-01')], limit: 5, level: 2, parent: null },
+      count: -1.5,
+      text: '1 + 1',
+      on: false,
+      at: new Date(iso),
+      iso,
+      big: 9007199254740993n,
+      days: [new Date('2026-02-01')],
+      limit: 5,
+      level: 2,
+      parent: null,
     })
     await ask('/?limit=all')
     expect(given.pop()).toEqual({ limit: 'all' })

@@ -49,7 +49,8 @@ describe('rpc.maxOutgoingConnections', () => {
     const held = caller.call('mail', 'hold', [], { nodes: ['a'] })
     await until('the call runs', () => releases.length === 1)
     await expect(caller.call('mail', 'ask', [], { nodes: ['b'], timeout: 300 })).rejects.toMatchObject({
-      ...{ code: 'OVERLOADED', executed: 'no' },
+      code: 'OVERLOADED',
+      executed: 'no',
       message: expect.stringMatching(/limit of 1 outgoing connections.*rpc\.maxOutgoingConnections/),
     })
     releases[0]?.()

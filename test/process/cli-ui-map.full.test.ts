@@ -19,7 +19,9 @@ const TROUBLED = mapOf(
     vertexOf(WEB),
     vertexOf(CART, { verdict: 'waiting', reason: 'waits for stock', stats: trafficOf(12_345, 700) }),
     vertexOf(STOCK, {
-      ...{ verdict: 'cause', reason: 'own work takes 700 ms', stats: trafficOf(3, 700, 25) },
+      verdict: 'cause',
+      reason: 'own work takes 700 ms',
+      stats: trafficOf(3, 700, 25),
       methods: [{ name: 'get', stats: null, isCause: true }],
       instances: [{ ...canary, stats: trafficOf(3, 700, 25) }],
     }),

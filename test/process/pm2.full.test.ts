@@ -56,8 +56,13 @@ it('pm2 reload replaces all workers without losing a call, and drops a retired k
   // PM2 starts two new workers before it stops the old ones.
   const [gossip, rpc] = [await freePortRange(WORKERS + 2), await freePortRange(WORKERS + 2)]
   const app = {
-    ...{ name: 'users', script: 'server.mjs', exec_mode: 'cluster', instances: WORKERS },
-    ...{ wait_ready: true, listen_timeout: 60_000, kill_timeout: 60_000 },
+    name: 'users',
+    script: 'server.mjs',
+    exec_mode: 'cluster',
+    instances: WORKERS,
+    wait_ready: true,
+    listen_timeout: 60_000,
+    kill_timeout: 60_000,
     env: { SHOAL_CLUSTER: 'pm2', SHOAL_BIND: gossip.text, SHOAL_SEEDS: gossip.text, RPC_RANGE: rpc.text },
   }
   await writeFile(join(folder, 'server.mjs'), SERVER)

@@ -11,7 +11,14 @@ import type { Instance } from '../../src/registry/index.js'
 import { instanceAt, memberNamed, STATS } from '../support/cli-fixtures.js'
 
 const REPORT: NodeReport = {
-  ...{ served: [], made: [], deaths: [], lost: [], loopBusy: 0, stalls: [], expiring: [], control: 'operators' },
+  served: [],
+  made: [],
+  deaths: [],
+  lost: [],
+  loopBusy: 0,
+  stalls: [],
+  expiring: [],
+  control: 'operators',
   limits: ['heap', 'descriptors'].map((of) => ({ of, used: 1, limit: 100 })),
 }
 const NO_ANSWER = { own: undefined, members: [], udp: undefined, stats: undefined, report: undefined, error: 'failed' }
@@ -75,7 +82,8 @@ function clusters(conditions: readonly Condition[]): fc.Arbitrary<Node[]> {
 function findingsOf(nodes: readonly Node[]): Finding[] {
   const members = nodes.map(({ name, state, zone }, at) => ({
     ...memberNamed(name, state),
-    ...{ address: `10.0.0.${at}:7946`, tags: { [TAG_BOOT_ID]: name, [TAG_ZONE]: zone } },
+    address: `10.0.0.${at}:7946`,
+    tags: { [TAG_BOOT_ID]: name, [TAG_ZONE]: zone },
   }))
   const dead = nodes.filter(({ state }) => state === 'dead')
   const loss = { agoMs: 40_000, before: nodes.length }
@@ -86,9 +94,18 @@ function findingsOf(nodes: readonly Node[]): Finding[] {
   const probes = nodes.map(({ condition, isSeed }, at): Probe => {
     const own = members[at] as Member
     const probe: Probe = {
-      ...{ address: own.address, seed: isSeed ? own.address : undefined, listed: isSeed ? undefined : own },
-      ...{ error: undefined, own, members, udp: true, withoutUdp: [], udpSources: undefined },
-      ...{ stats: STATS, statsAt: STATS.at, report: REPORT },
+      address: own.address,
+      seed: isSeed ? own.address : undefined,
+      listed: isSeed ? undefined : own,
+      error: undefined,
+      own,
+      members,
+      udp: true,
+      withoutUdp: [],
+      udpSources: undefined,
+      stats: STATS,
+      statsAt: STATS.at,
+      report: REPORT,
       ...CONDITIONS[condition][0],
     }
     return probe.report !== undefined && 'deaths' in probe.report

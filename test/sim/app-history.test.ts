@@ -24,8 +24,15 @@ const [a, b] = [process('a'), process('b')]
 /** A call from `a` to `b` that succeeded, with the given changes. */
 function call(fields: Partial<AppOperation> = {}, others: ProcessRecord[] = []): History {
   const operation: AppOperation = {
-    ...{ id: 'x', kind: 'call', caller: a, executors: [b], mustStayInZone: false, deliveryIds: [] },
-    ...{ deadline: 100, answeredAt: 20, answer: { outcome: 'ok' } },
+    id: 'x',
+    kind: 'call',
+    caller: a,
+    executors: [b],
+    mustStayInZone: false,
+    deliveryIds: [],
+    deadline: 100,
+    answeredAt: 20,
+    answer: { outcome: 'ok' },
     ...fields,
   }
   return { ...emptyHistory(), processes: [operation.caller, b, ...others], operations: [operation] }

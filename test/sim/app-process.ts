@@ -277,8 +277,11 @@ export class AppProcess {
     const isPublish = isEvent(step.endpoint)
     const hasDeadline = isPublish ? step.isHandled : !(kind === 'call' && step.isOneWay)
     const operation: AppOperation = {
-      ...{ id: `${step.endpoint.name}:${history.operations.length}`, kind, caller: this.record },
-      ...{ executors: [], deliveryIds: [] },
+      id: `${step.endpoint.name}:${history.operations.length}`,
+      kind,
+      caller: this.record,
+      executors: [],
+      deliveryIds: [],
       deadline: hasDeadline ? clock.now() + step.timeout : undefined,
       mustStayInZone: !isPublish && !step.hasKey && step.zone === 'only',
     }

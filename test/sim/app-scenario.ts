@@ -78,7 +78,9 @@ class Simulation {
     this.#net = net
     this.#rollout = { plan: rolloutPlan, history: { calls: [], warnings: [] } }
     this.#world = {
-      ...{ plan, random, history: emptyHistory() },
+      plan,
+      random,
+      history: emptyHistory(),
       count: (counter) => {
         // The rollout must not hide that the first phase has missed a situation.
         if (this.#release === undefined || counter.startsWith('rollout:')) this.counts[counter]++

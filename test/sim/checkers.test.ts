@@ -344,7 +344,11 @@ describe('the checkers of snapshots report violations and accept a converged clu
 it('a member that one input both raises and reaps is observed as raised first', () => {
   const told: string[] = []
   const watch = new MemberObserver({
-    ...{ name: 'a', life: 1, everyChange: true, boot: () => 'a1', now: () => 0 },
+    name: 'a',
+    life: 1,
+    everyChange: true,
+    boot: () => 'a1',
+    now: () => 0,
     observe: (seen) => told.push(seen.type === 'member' ? `${seen.event} ${seen.incarnation}` : seen.type),
   })
   const since = { meta: new Uint8Array(0), tags: {}, rpcAddress: undefined, rtt: undefined, since: 0 }

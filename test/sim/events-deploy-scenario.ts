@@ -41,8 +41,15 @@ const DRAINS_MS = [0, 100, 500, 2_000]
 
 export function noCounts(): DeployCounts {
   return {
-    ...{ events: 0, awaited: 0, leaves: 0, parallelLeaves: 0, freezes: 0, failures: 0 },
-    ...{ handedOver: 0, passedOn: 0, duplicates: 0 },
+    events: 0,
+    awaited: 0,
+    leaves: 0,
+    parallelLeaves: 0,
+    freezes: 0,
+    failures: 0,
+    handedOver: 0,
+    passedOn: 0,
+    duplicates: 0,
   }
 }
 

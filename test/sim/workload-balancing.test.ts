@@ -33,8 +33,18 @@ function small(fleet: Partial<Fleet>): FleetWorkload {
   const healthy = { zones: 0, linkMs: 0.5, hasLocalInstance: false, isIdempotent: false, failures: [] }
   return {
     ...generated,
-    ...{ callers: 1, instances: 2, loop: { kind: 'open' }, repeats: 'default', slowKey: undefined, disturbances: [] },
-    ...{ resource: 'plain wait', slots: 1, utilization: 0.2, latencyMs: 20, distribution: 'narrow', timeoutMs: 500 },
+    callers: 1,
+    instances: 2,
+    loop: { kind: 'open' },
+    repeats: 'default',
+    slowKey: undefined,
+    disturbances: [],
+    resource: 'plain wait',
+    slots: 1,
+    utilization: 0.2,
+    latencyMs: 20,
+    distribution: 'narrow',
+    timeoutMs: 500,
     fleet: { ...generated.fleet, ...healthy, durationMs: 3_000, ...fleet },
   }
 }

@@ -11,19 +11,39 @@ import type { Instance } from '../../src/registry/index.js'
 
 /** Stats from an earlier version, which sends only the required fields. */
 export const OLD_STATS: NodeStats = {
-  ...{ version: '0.1.0', at: 0, callsPerSecond: 100, p50Ms: 0.5, p99Ms: 12.34 },
-  ...{ refusedPerSecond: 0, inFlight: 3, loopLagMs: 2 },
+  version: '0.1.0',
+  at: 0,
+  callsPerSecond: 100,
+  p50Ms: 0.5,
+  p99Ms: 12.34,
+  refusedPerSecond: 0,
+  inFlight: 3,
+  loopLagMs: 2,
 }
 
 export const STATS: NodeStats = {
-  ...{ ...OLD_STATS, failedPerSecond: 0, madePerSecond: 0, madeFailedPerSecond: 0, madeP99Ms: null },
-  ...{ loopBusy: 0.2, memoryBytes: 200 * 2 ** 20, memoryUsed: 0.3 },
+  ...OLD_STATS,
+  failedPerSecond: 0,
+  madePerSecond: 0,
+  madeFailedPerSecond: 0,
+  madeP99Ms: null,
+  loopBusy: 0.2,
+  memoryBytes: 200 * 2 ** 20,
+  memoryUsed: 0.3,
 }
 
 export function memberNamed(name: string, state: Member['state'] = 'alive', tags: Member['tags'] = {}): Member {
   return {
-    ...{ name, state, tags, address: '10.0.0.1:7946', rpcAddress: undefined, incarnation: 1 },
-    ...{ meta: new Uint8Array(), rtt: undefined, udpReachable: undefined, since: 0 },
+    name,
+    state,
+    tags,
+    address: '10.0.0.1:7946',
+    rpcAddress: undefined,
+    incarnation: 1,
+    meta: new Uint8Array(),
+    rtt: undefined,
+    udpReachable: undefined,
+    since: 0,
   }
 }
 
@@ -44,7 +64,10 @@ export function instanceAt(node: string, service: string, status: Instance['stat
 export function pageOf({ rows = [], members = [], ...state }: Partial<ClusterState>): PageView {
   const all = [...members, ...rows.map(({ name, state }) => memberNamed(name, state as Member['state']))]
   return {
-    ...{ cluster: 'shop', seenBy: 'api-1', lost: null, events: [] },
+    cluster: 'shop',
+    seenBy: 'api-1',
+    lost: null,
+    events: [],
     ...viewOf({
       rows,
       members: all,

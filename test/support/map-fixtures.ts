@@ -12,7 +12,13 @@ export function vertexOf(id: string, changes: Partial<MapVertex> = {}): MapVerte
   const stats = changes.stats ?? trafficOf(20, 4)
   const instance = { status: 'running', version: '1.0.0', weight: 100, zone: 'a', stats, isCause: false }
   return {
-    ...{ id, kind, name, stats, verdict: 'healthy', reason: '', backlog: kind === 'group' ? 0 : null },
+    id,
+    kind,
+    name,
+    stats,
+    verdict: 'healthy',
+    reason: '',
+    backlog: kind === 'group' ? 0 : null,
     methods: kind === 'process' ? [] : [{ name: 'get', stats, isCause: false }],
     instances: [1, 2].map((replica) => ({ ...instance, node: `${name}-${replica}` })),
     ...changes,

@@ -34,7 +34,11 @@ async function openShop(t: TestContext, databaseMiddleware: Middleware[] = []) {
   await net.run(shop.setQuantity({ user: 'ada', sku: 'mug', quantity: 2 }))
   await net.run(shop.setQuantity({ user: 'bob', sku: 'kettle', quantity: 1 }))
   return {
-    ...{ net, web, checkouts, jobs, shop },
+    net,
+    web,
+    checkouts,
+    jobs,
+    shop,
     sales: () => net.run(database.sumSales({ from: 0, to: Number.MAX_SAFE_INTEGER })),
     outbox: () => net.run(database.readOutbox({ except: [], limit: 100 })),
   }

@@ -33,9 +33,18 @@ const REFRESH_MS = 1_000
 const TREND_SECONDS = 60
 
 const MARKS: Readonly<Record<string, Mark>> = {
-  ...{ alive: 'good', joined: 'good', up: 'good', back: 'good' },
-  ...{ dead: 'bad', lost: 'bad', failed: 'bad' },
-  ...{ left: 'off', leaving: 'off', down: 'off', update: 'off', stopped: 'off' },
+  alive: 'good',
+  joined: 'good',
+  up: 'good',
+  back: 'good',
+  dead: 'bad',
+  lost: 'bad',
+  failed: 'bad',
+  left: 'off',
+  leaving: 'off',
+  down: 'off',
+  update: 'off',
+  stopped: 'off',
 }
 const WORST_FIRST: readonly Mark[] = ['bad', 'odd', 'good', 'off']
 const byName = new Intl.Collator('en', { numeric: true }).compare
@@ -53,10 +62,17 @@ export async function ui(client: ClusterClient, screen: Screen, cluster: string)
     if (notice !== undefined) screen.note(notice)
     hasNotedSkipped ||= notice !== undefined
     const view: PageView = {
-      ...{ cluster, events, lost: poller.staleness() ?? null, seenBy: client.source.name },
+      cluster,
+      events,
+      lost: poller.staleness() ?? null,
+      seenBy: client.source.name,
       ...viewOf({
-        ...{ members: client.members, instances: client.instances(), rows, losses: poller.losses },
-        ...{ now: systemClock.monotonicMs(), wallMs: systemClock.wallMs() },
+        members: client.members,
+        instances: client.instances(),
+        rows,
+        losses: poller.losses,
+        now: systemClock.monotonicMs(),
+        wallMs: systemClock.wallMs(),
         problems: poller.problems,
       }),
     }
@@ -112,7 +128,10 @@ function nodesOf({ members, instances, rows, losses, problems: recent, now, wall
       const upMs = wallMs - (startedAt(member) ?? Number.NaN)
       return {
         ...baseViewOf(member, row),
-        ...{ mark, figures: stats, life: 'lives', state: statusLabel(row) },
+        mark,
+        figures: stats,
+        life: 'lives',
+        state: statusLabel(row),
         marks: stats === null ? {} : marksOf(stats),
         ...(Number.isNaN(upMs) ? {} : { upMs, up: formatDuration(upMs) }),
         troubles: problems.map(({ text }) => text),
@@ -135,8 +154,16 @@ function nodesOf({ members, instances, rows, losses, problems: recent, now, wall
 function baseViewOf(member: Member, row: NodeRow | undefined): NodeView {
   const { name, state, address, tags } = describeMember(member)
   return {
-    ...{ name, state, address, mark: 'off', life: 'gone', troubles: [] },
-    ...{ up: null, upMs: null, figures: null, marks: {} },
+    name,
+    state,
+    address,
+    mark: 'off',
+    life: 'gone',
+    troubles: [],
+    up: null,
+    upMs: null,
+    figures: null,
+    marks: {},
     tags: Object.entries(tags).map(([tag, value]) => `${tag}=${value}`),
     trend: trendOf([row?.samples ?? []], (stats) => [
       stats.callsPerSecond + (stats.madePerSecond ?? 0),
@@ -199,7 +226,10 @@ function servicesOf(state: ClusterState, { vertices }: ServiceMapView): ServiceV
     const isCause = vertex?.verdict === 'cause'
     const isFailing = isDown ? hasProblems : isCause && !vertex.isOnlySlow
     return {
-      ...{ name, isBuiltIn: isBuiltIn(name), others, running: running.sort(byName) },
+      name,
+      isBuiltIn: isBuiltIn(name),
+      others,
+      running: running.sort(byName),
       versions: [...new Set((own.length > 0 ? own : lost).flatMap(({ version }) => version ?? []))],
       mark: isFailing ? 'bad' : isDown || hasProblems || isCause || restarted.length > 0 ? 'odd' : 'good',
       lastError: problems.lastError(name, now),

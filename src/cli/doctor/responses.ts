@@ -11,14 +11,26 @@ const TEXT_LENGTH_MAX = 400
 const ITEMS_MAX = 1_000
 
 const STATS_SHAPE: NodeStats = {
-  ...{ version: '', at: 0, callsPerSecond: 0, p50Ms: null, p99Ms: null },
-  ...{ refusedPerSecond: 0, inFlight: 0, loopLagMs: 0 },
+  version: '',
+  at: 0,
+  callsPerSecond: 0,
+  p50Ms: null,
+  p99Ms: null,
+  refusedPerSecond: 0,
+  inFlight: 0,
+  loopLagMs: 0,
 }
 const ERROR = { service: '', code: '', message: '', node: '', agoMs: 0 }
 const FAILURE = { ...ERROR, count: 0, calls: 0, forMs: 0, callsSince: 0 }
 const GROUP: GroupBacklog = {
-  ...{ group: '', events: [''], members: 0, held: 0, heldWithoutMember: 0 },
-  ...{ queued: 0, running: 0, expiresInMs: null },
+  group: '',
+  events: [''],
+  members: 0,
+  held: 0,
+  heldWithoutMember: 0,
+  queued: 0,
+  running: 0,
+  expiresInMs: null,
 }
 const REPORT_SHAPE: NodeReport = {
   served: [FAILURE],

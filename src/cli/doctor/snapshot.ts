@@ -107,8 +107,15 @@ export function snapshotOf(probes: readonly Probe[], instances: readonly Instanc
       .map(({ service }) => service),
   }))
   return {
-    ...{ at, probes, answered, reports, members, justCrashed, unresponsive },
-    ...{ present: new Set(present), liveCount: living.size },
+    at,
+    probes,
+    answered,
+    reports,
+    members,
+    justCrashed,
+    unresponsive,
+    present: new Set(present),
+    liveCount: living.size,
     instances: instances.filter(({ node }) => living.has(node)),
   }
 }

@@ -109,8 +109,16 @@ class GraphBuilder {
     if (known !== undefined || (kind !== 'process' && isBuiltIn(name))) return known
     if (!this.#hasRoom(this.vertices, VERTICES_MAX)) return undefined
     const vertex: Vertex = {
-      ...{ id, kind, name, instances: new Map(), methods: new Set() },
-      ...{ served: [], incoming: [], outgoing: [], backlog: 0, backlogWithoutMember: 0 },
+      id,
+      kind,
+      name,
+      instances: new Map(),
+      methods: new Set(),
+      served: [],
+      incoming: [],
+      outgoing: [],
+      backlog: 0,
+      backlogWithoutMember: 0,
     }
     this.vertices.set(id, vertex)
     return vertex

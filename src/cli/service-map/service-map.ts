@@ -35,7 +35,10 @@ export function serviceMapOf({ members, instances, rows, losses }: ServiceMapInp
   }))
   const edges = graph.edges.map(
     (edge): MapEdge => ({
-      ...{ id: edge.id, from: edge.from.id, to: edge.to.id, kind: edge.to.kind === 'service' ? 'call' : 'event' },
+      id: edge.id,
+      from: edge.from.id,
+      to: edge.to.id,
+      kind: edge.to.kind === 'service' ? 'call' : 'event',
       names: [...new Set(edge.measured.map(({ row }) => row.method))].sort().slice(0, METHODS_MAX),
       stats: statsOf(edge.measured),
       isAffected: affected.has(edge),
@@ -69,7 +72,10 @@ function vertexView(
     const row = nodes.get(node)
     const isSuspect = status === 'running' && row?.state === 'suspect'
     return {
-      ...{ node, status: isSuspect ? 'suspect' : status, version: version || null, weight: weight ?? null },
+      node,
+      status: isSuspect ? 'suspect' : status,
+      version: version || null,
+      weight: weight ?? null,
       zone: zones.get(node) ?? null,
       stats: reports(node) && status !== 'lost' ? statsOf(byNode.get(node) ?? []) : null,
       isCause: causeNodes.has(node),
@@ -83,7 +89,12 @@ function vertexView(
       isCause: causeMethods.includes(method),
     }))
   return {
-    ...{ id, kind, name, verdict, reason, stats: isMeasured ? statsOf(measured) : null },
+    id,
+    kind,
+    name,
+    verdict,
+    reason,
+    stats: isMeasured ? statsOf(measured) : null,
     methods: methods.sort(ascending((method) => (method.name === causeMethods[0] ? '' : method.name))),
     instances: instances.sort(ascending(({ node }) => node)),
     backlog: kind === 'group' ? vertex.backlog : null,
@@ -98,7 +109,9 @@ function statsOf(measured: readonly Measured[]): TrafficStats {
     perSecond: rounded(perSecond),
     failedPercent: rounded((100 * failed) / Math.max(1, calls)),
     refusedPercent: rounded((100 * refused) / Math.max(1, calls)),
-    ...{ meanMs: time(latency?.meanMs), p50Ms: time(latency?.p50Ms), p99Ms: time(latency?.p99Ms) },
+    meanMs: time(latency?.meanMs),
+    p50Ms: time(latency?.p50Ms),
+    p99Ms: time(latency?.p99Ms),
     ownMs: time(own?.meanMs),
   }
 }

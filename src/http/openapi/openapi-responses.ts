@@ -29,7 +29,11 @@ export const PROBLEM: JsonSchema = {
   type: 'object',
   required: ['title', 'status', 'code', 'executed'],
   properties: {
-    ...{ title: STRING, status: { type: 'integer' }, code: STRING, detail: STRING, data: {} },
+    title: STRING,
+    status: { type: 'integer' },
+    code: STRING,
+    detail: STRING,
+    data: {},
     executed: { ...STRING, enum: ['no', 'maybe', 'yes'], description: 'Whether the handler has run.' },
     issues: { type: 'array', items: ISSUE },
   },

@@ -96,7 +96,10 @@ export class StatsHistory {
     // problem. It spans at least one interval, because a shorter window would contain too few calls.
     const from = this.#samples.slice(0, -1).findLast((sample) => countAt(sample) === countAt(oldest)) ?? oldest
     return {
-      ...{ service: tally.service, code, message: last.message, node: last.node },
+      service: tally.service,
+      code,
+      message: last.message,
+      node: last.node,
       count: last.count - countAt(from),
       calls: tally.calls + tally.refused - (from.counts.get(tally)?.calls ?? 0),
       forMs: now - from.reading.at,

@@ -39,7 +39,9 @@ it('starts a Windows program directly, and leaves batch files and operators to c
   for (const name of ['npx.cmd', 'echo.exe']) writeFileSync(join(dirname(command), name), '')
   const plan = (line: string) => planLaunch(line, '.', { Path: `missing;${dirname(command)}`, PORT: '1' }, 'win32')
   expect(plan('A=1 B="x y" node "a & b.js" $PORT')).toMatchObject({
-    ...{ command, args: '"a & b.js" 1', hasShell: false },
+    command,
+    args: '"a & b.js" 1',
+    hasShell: false,
     env: { A: '1', B: 'x y' },
   })
   expect(plan(`"${command}"`)).toMatchObject({ command, args: '' })

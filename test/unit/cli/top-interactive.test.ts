@@ -12,8 +12,13 @@ it('top keeps drawing its filtered rows with a warning while a poll hangs, and r
   const members = [memberNamed('web-1', 'alive', { role: 'web' }), memberNamed('db-1', 'alive', { role: 'db' })]
   const rpc = { callCb: never, streamCb: () => ({ [Symbol.asyncIterator]: () => ({ next: never }) }) }
   const client = {
-    ...{ members, live: members, source: { name: 'seed' }, refresh: never, rpc: async () => rpc },
-    ...{ instances: () => [], serviceEvents: () => [] },
+    members,
+    live: members,
+    source: { name: 'seed' },
+    refresh: never,
+    rpc: async () => rpc,
+    instances: () => [],
+    serviceEvents: () => [],
   } as unknown as ClusterClient
   const screen = { ...recordingScreen(80), isTerminal: true }
   const running = top(client, screen, false, { tags: ['role=web'] })

@@ -127,7 +127,8 @@ describe('a subscriber with validate', () => {
 
   it('needs a contract', async () => {
     expect(await rejection(shop.subscribe('orders.*', receive, { validate: true }))).toMatchObject({
-      ...{ code: 'INVALID_ARGUMENT', message: expect.stringContaining('subscribe with a contract') },
+      code: 'INVALID_ARGUMENT',
+      message: expect.stringContaining('subscribe with a contract'),
     })
   })
 })

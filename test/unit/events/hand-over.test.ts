@@ -218,8 +218,15 @@ describe('an authorize hook that restricts only deliver', () => {
 
 describe('a node that is asked to adopt events', () => {
   const record = {
-    ...{ event: 'order.placed', id: 'a', group: 'mailer', retries: 1, headers: {}, localFirst: true },
-    ...{ failures: 0, delayMs: 0, emptyMs: 0 },
+    event: 'order.placed',
+    id: 'a',
+    group: 'mailer',
+    retries: 1,
+    headers: {},
+    localFirst: true,
+    failures: 0,
+    delayMs: 0,
+    emptyMs: 0,
   }
   const adopt = (...args: unknown[]): Promise<unknown> =>
     net.run(shop.callCb('shoal.events', 'adopt', args, { nodes: ['shop'] }))
@@ -268,8 +275,14 @@ describe('a dead-letter hook', () => {
     await net.advance(10_000)
     expect(letters.sort((one, other) => one.id.localeCompare(other.id))).toEqual(
       receipts.map(({ id }, n) => ({
-        ...{ id, event: 'order.placed', group: 'mailer', data: { n }, headers: { tenant: 'acme' } },
-        ...{ node: 'other', attempts: 4, reason: 'retries-exhausted' },
+        id,
+        event: 'order.placed',
+        group: 'mailer',
+        data: { n },
+        headers: { tenant: 'acme' },
+        node: 'other',
+        attempts: 4,
+        reason: 'retries-exhausted',
         message: expect.stringContaining('no mail server'),
       })),
     )

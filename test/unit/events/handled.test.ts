@@ -93,7 +93,8 @@ describe('publish with handled', () => {
   it.each([0, 2])('rejects with the last error when a group with %d retries has failed', async (retries) => {
     await subscribe(fail, { group: 'mailer', retries })
     expect(await net.run(rejection(publish()))).toMatchObject({
-      ...{ code: 'REMOTE', executed: 'maybe' },
+      code: 'REMOTE',
+      executed: 'maybe',
       message: expect.stringContaining('no mail server'),
     })
     expect(attempts).toBe(retries + 1)

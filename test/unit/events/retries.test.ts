@@ -286,11 +286,14 @@ describe('a publisher', () => {
     await net.settled()
     const receipt = { receipt: true } as const
     expect(await net.run(shop.publish('order.placed', 1, receipt))).toEqual({
-      ...{ id: expect.stringMatching(/^shop-/), taken: 2, missed: [] },
+      id: expect.stringMatching(/^shop-/),
+      taken: 2,
+      missed: [],
       groups: expect.arrayContaining(['mailer', 'stock']),
     })
     expect(await net.run(shop.publish('order.placed', 2, receipt))).toMatchObject({
-      ...{ taken: 1, groups: ['mailer'] },
+      taken: 1,
+      groups: ['mailer'],
       missed: [{ node: 'c', group: 'stock', why: expect.stringContaining('maxInFlight') }],
     })
     expect(faults).toEqual([expect.stringContaining("did not reach group 'stock' on 'c'")])

@@ -54,7 +54,10 @@ describe('the Prometheus output', () => {
       [
         {
           ...call,
-          ...{ rpc_method: '_OTHER', rpc_status_code: 'NO_METHOD', error_type: 'NO_METHOD', shoal_executed: 'no' },
+          rpc_method: '_OTHER',
+          rpc_status_code: 'NO_METHOD',
+          error_type: 'NO_METHOD',
+          shoal_executed: 'no',
         },
         1,
       ],
@@ -62,7 +65,10 @@ describe('the Prometheus output', () => {
       [
         {
           ...call,
-          ...{ rpc_method: 'users/fail', rpc_status_code: 'REMOTE', error_type: 'REMOTE', shoal_executed: 'yes' },
+          rpc_method: 'users/fail',
+          rpc_status_code: 'REMOTE',
+          error_type: 'REMOTE',
+          shoal_executed: 'yes',
         },
         1,
       ],

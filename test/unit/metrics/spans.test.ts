@@ -252,12 +252,15 @@ describe('OpenTelemetry spans', () => {
     const event = { 'messaging.system': 'shoal', 'messaging.destination.name': 'orders.placed' }
     expect(sent?.attributes).toEqual({
       ...event,
-      ...{ 'messaging.operation.name': 'publish', 'messaging.operation.type': 'send' },
+      'messaging.operation.name': 'publish',
+      'messaging.operation.type': 'send',
     })
     expect(failed?.attributes).toMatchObject({
       ...event,
-      ...{ 'messaging.operation.name': 'process', 'messaging.operation.type': 'process' },
-      ...{ 'messaging.destination.template': 'orders.*', 'error.type': 'REMOTE' },
+      'messaging.operation.name': 'process',
+      'messaging.operation.type': 'process',
+      'messaging.destination.template': 'orders.*',
+      'error.type': 'REMOTE',
     })
     expect(failed?.status.code).toBe(SpanStatusCode.ERROR)
     expect(failed?.links.map((link) => link.context.spanId)).toEqual([sent?.spanContext().spanId])

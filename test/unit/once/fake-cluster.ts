@@ -40,7 +40,12 @@ export class FakeCluster {
       return entries
     }
     const node = {
-      ...{ name, clock: this.#clock, onLeave() {}, onDrain() {}, measure() {}, report() {} },
+      name,
+      clock: this.#clock,
+      onLeave() {},
+      onDrain() {},
+      measure() {},
+      report() {},
       on: (event: string, listener: () => void) => this.#emitters.set(name, emitter.on(event, listener)),
       members: () => list([...this.#members.values()]),
       bootIdOf: (member: FakeMember) => member.bootId,

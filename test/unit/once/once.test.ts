@@ -321,7 +321,10 @@ describe('the metrics', () => {
 
 describe('LeaseTable', () => {
   const lease = (id: string, node: string, phase: Lease['phase'], keepMs = 1_000): Lease => ({
-    ...{ id, node, phase, keepMs },
+    id,
+    node,
+    phase,
+    keepMs,
     step: ['asks', 'runs', 'ended', 'free'].indexOf(phase),
     boot: '1',
     run: 1,

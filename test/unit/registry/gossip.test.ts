@@ -128,8 +128,17 @@ describe('a change', () => {
     const [, b] = newCluster('a', 'b') as [Registry, Registry]
     const records = (count: number, base: number) =>
       Array.from({ length: count }, (_, i) => ({
-        ...{ node: 'a', bootId: BOOT_1, service: `s${base + i}`, version: '', status: 'running' as const, statusAt: 1 },
-        ...{ reason: undefined, methods: [], meta: {}, rev: base + i + 1, weight: 0 },
+        node: 'a',
+        bootId: BOOT_1,
+        service: `s${base + i}`,
+        version: '',
+        status: 'running' as const,
+        statusAt: 1,
+        reason: undefined,
+        methods: [],
+        meta: {},
+        rev: base + i + 1,
+        weight: 0,
       }))
     const change = { kind: 'change', node: 'a', bootId: BOOT_1, removed: [] } as const
     expect(b.handleMessage(encodeMessage({ ...change, base: 0, rev: 1_024, records: records(1_024, 0) })).fresh).toBe(

@@ -16,9 +16,14 @@ function rowItem({ name, stats, isCause }) {
     key: name,
     titles: { name },
     texts: {
-      ...{ name, badge: isCause ? 'cause' : '', rate: formatRate(stats?.perSecond) },
-      ...{ failed: formatGauge('failed', stats?.failedPercent), refused: formatGauge('failed', stats?.refusedPercent) },
-      ...{ p50: formatTime(stats?.p50Ms), p99: formatTime(stats?.p99Ms), own: formatTime(stats?.ownMs) },
+      name,
+      badge: isCause ? 'cause' : '',
+      rate: formatRate(stats?.perSecond),
+      failed: formatGauge('failed', stats?.failedPercent),
+      refused: formatGauge('failed', stats?.refusedPercent),
+      p50: formatTime(stats?.p50Ms),
+      p99: formatTime(stats?.p99Ms),
+      own: formatTime(stats?.ownMs),
     },
   }
 }

@@ -77,7 +77,8 @@ export function cardItem(vertex, view) {
 export function edgeLabelItem({ id, stats, names }) {
   const failed = stats === null ? 0 : unsuccessfulPercent(stats)
   return {
-    ...{ key: id, titles: { rate: names.join(', ') } },
+    key: id,
+    titles: { rate: names.join(', ') },
     mark: failed > 0 ? 'bad' : 'odd',
     texts: {
       rate: formatRate(stats?.perSecond ?? 0),

@@ -91,7 +91,9 @@ function attempt({ vertices, edges }, options, ties) {
   if (vertices.length > 0) layout(graph)
   const { width = 0, height = 0 } = graph.graph()
   return {
-    ...{ card, isCompact, size: { width, height } },
+    card,
+    isCompact,
+    size: { width, height },
     centers: new Map(vertices.map(({ id }) => [id, graph.node(keyOf(id))])),
     routes: new Map(links.map((link) => [link.id, graph.edge(link).points.slice(1, -1)])),
   }
@@ -108,7 +110,9 @@ export function fitted(natural, space) {
   const [byX, byY] = [stretch(space.width / width), stretch(space.height / height)]
   const move = (/** @type {Point} */ { x, y }) => ({ x: x * byX, y: y * byY })
   return {
-    ...{ ...natural, scale, size: { width: width * byX, height: height * byY } },
+    ...natural,
+    scale,
+    size: { width: width * byX, height: height * byY },
     centers: new Map([...natural.centers].map(([id, center]) => [id, move(center)])),
     routes: new Map([...natural.routes].map(([id, points]) => [id, points.map(move)])),
   }

@@ -81,10 +81,18 @@ export function inOrder(nodes) {
 function nodeItem({ name, mark, state, troubles, tags, up, figures, marks, address, trend }) {
   const readings = GAUGES.map((gauge) => [gauge, formatGauge(gauge, figures?.[gauge])])
   return {
-    ...{ key: name, mark, marks, trend },
+    key: name,
+    mark,
+    marks,
+    trend,
     titles: { troubles: troubles.join(', '), tags: tags.join(' ') },
     texts: {
-      ...{ name, state, address, tags: tags.join(' '), up: up ?? '–', troubles: firstOf(troubles) },
+      name,
+      state,
+      address,
+      tags: tags.join(' '),
+      up: up ?? '–',
+      troubles: firstOf(troubles),
       ...Object.fromEntries(readings),
       ...((figures?.memoryUsed ?? null) === null ? { memoryUsed: '' } : {}),
     },

@@ -20,10 +20,15 @@ function serviceItem({ name, mark, versions, running, others, lastError = '', re
   const healthy = running.filter((node) => !others.some((other) => other.node === node))
   const share = running.length === all ? `on ${all}` : `on ${running.length} of ${all}`
   return {
-    ...{ key: name, mark, titles: { where: healthy.join(', '), history: lastError } },
+    key: name,
+    mark,
+    titles: { where: healthy.join(', '), history: lastError },
     texts: {
-      ...{ name, versions: versions.join(', '), state: running.length === 0 ? 'not running' : share },
-      ...{ missing: linesFor('bad').join('\n'), ailing: [...linesFor('odd'), restarts].join('\n').trim() },
+      name,
+      versions: versions.join(', '),
+      state: running.length === 0 ? 'not running' : share,
+      missing: linesFor('bad').join('\n'),
+      ailing: [...linesFor('odd'), restarts].join('\n').trim(),
       history: lastError,
       where: [...linesFor('off'), ...healthy.map(shortName)].join(', '),
     },

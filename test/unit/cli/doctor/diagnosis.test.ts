@@ -10,14 +10,28 @@ import { TAG_ZONE } from '../../../../src/membership/wire/tags.js'
 import type { NodeStats } from '../../../../src/node/diagnostics/stats-service.js'
 
 const STATS: NodeStats = {
-  ...{ version: '0.2.0', at: 1_000_000, callsPerSecond: 1, p50Ms: 1, p99Ms: 1 },
-  ...{ refusedPerSecond: 0, inFlight: 0, loopLagMs: 1 },
+  version: '0.2.0',
+  at: 1_000_000,
+  callsPerSecond: 1,
+  p50Ms: 1,
+  p99Ms: 1,
+  refusedPerSecond: 0,
+  inFlight: 0,
+  loopLagMs: 1,
 }
 
 function member(name: string, host: string): Member {
   return {
-    ...{ name, address: `${host}:7946`, rpcAddress: `${host}:7947`, state: 'alive', incarnation: 1, since: 0 },
-    ...{ meta: new Uint8Array(), tags: { _b: name }, rtt: undefined, udpReachable: undefined },
+    name,
+    address: `${host}:7946`,
+    rpcAddress: `${host}:7947`,
+    state: 'alive',
+    incarnation: 1,
+    since: 0,
+    meta: new Uint8Array(),
+    tags: { _b: name },
+    rtt: undefined,
+    udpReachable: undefined,
   }
 }
 
@@ -25,18 +39,17 @@ const members = [member('a', '10.0.0.1'), member('b', '10.0.0.2'), member('c', '
 
 function probes(overrides: Partial<Record<string, Partial<Probe>>> = {}): Probe[] {
   return members.map((own) => ({
-    ...{
-      address: own.address,
-      seed: undefined,
-      listed: own,
-      error: undefined,
-      own,
-      members,
-      udp: true,
-      withoutUdp: [],
-      udpSources: undefined,
-    },
-    ...{ stats: STATS, statsAt: 1_000_010 },
+    address: own.address,
+    seed: undefined,
+    listed: own,
+    error: undefined,
+    own,
+    members,
+    udp: true,
+    withoutUdp: [],
+    udpSources: undefined,
+    stats: STATS,
+    statsAt: 1_000_010,
     ...overrides[own.name],
   }))
 }

@@ -57,8 +57,15 @@ describe('fields', () => {
   ])('%s form with checkboxes, multiple selects and empty fields is converted by the schema', async (_kind, body) => {
     const { post } = await bodyGateway(method({ http: 'POST /:id', input }), FORMS)
     expect((await post(body, {}, '/7')).input).toStrictEqual({
-      ...{ id: 7, title: 'a & €\r\n', note: '', isPublic: true, isUrgent: false },
-      ...{ sizes: [1, 2], colors: ['a,b'], tags: [], address: { zip: '007' } },
+      id: 7,
+      title: 'a & €\r\n',
+      note: '',
+      isPublic: true,
+      isUrgent: false,
+      sizes: [1, 2],
+      colors: ['a,b'],
+      tags: [],
+      address: { zip: '007' },
     })
   })
 

@@ -69,8 +69,11 @@ describe('query strings', () => {
     const shape = Object.fromEntries(Object.entries(lists).map(([name, item]) => [name, z.array(item)]))
     const ask = await routeWith('GET /', z.object({ ...shape, point: z.tuple([z.number(), z.number()]) }))
     expect(await ask(`/?words=a,b&uuids=${UUID},${UUID}&sizes=s,m&sizes=s&odd=a,b&point=1.5,2`)).toEqual({
-      ...{ words: ['a,b'], uuids: [UUID, UUID], sizes: ['s', 'm', 's'] },
-      ...{ odd: ['a,b'], point: [1.5, 2] },
+      words: ['a,b'],
+      uuids: [UUID, UUID],
+      sizes: ['s', 'm', 's'],
+      odd: ['a,b'],
+      point: [1.5, 2],
     })
   })
 

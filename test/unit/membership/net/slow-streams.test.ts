@@ -156,7 +156,9 @@ it('an exchange distinguishes a busy process, a proxy without a backend and a cl
   const failures = [closing, silent, (await refused) as Failure]
   expect(failures.map((failure) => failure?.reason)).toEqual(['closed-early', 'no-reply', 'ECONNREFUSED'])
   const seeds = failures.map((failure, i) => ({
-    ...{ seed: 's', address: `10.0.0.${i}:1`, error: 'any text' },
+    seed: 's',
+    address: `10.0.0.${i}:1`,
+    error: 'any text',
     ...(failure?.reason === 'no-reply' ? { reason: 'no-reply' as const } : {}),
   }))
   expect(absentSeeds(seeds).map(({ host }) => host)).toEqual(['10.0.0.0', '10.0.0.2']) // A slow seed is not pinged as well.

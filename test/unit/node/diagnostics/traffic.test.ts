@@ -258,8 +258,14 @@ describe('an event', () => {
     await net.advance(60_000)
     expect(await groupsOf(web)).toEqual([
       {
-        ...{ group: 'mail', events: ['orders.placed'], members: 0, held: 3, heldWithoutMember: 3 },
-        ...{ queued: 0, running: 0, expiresInMs: expect.closeTo(240_000, -3) },
+        group: 'mail',
+        events: ['orders.placed'],
+        members: 0,
+        held: 3,
+        heldWithoutMember: 3,
+        queued: 0,
+        running: 0,
+        expiresInMs: expect.closeTo(240_000, -3),
       },
     ])
     expect(gauges()).toMatchObject([ofMail(3), ofMail(3)])

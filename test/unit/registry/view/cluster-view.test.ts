@@ -149,16 +149,19 @@ describe('a service', () => {
     const before = b.getInstances('users')[0]!
     expect(Object.isFrozen(before)).toBe(true)
     expect(before).toEqual({
-      ...{ node: 'a', service: 'users', version: '1.0.0', status: 'running', statusAt: 1_000, reason: undefined },
-      ...{
-        methods: ['get', 'put'],
-        meta: {},
-        metaPending: false,
-        weight: 1,
-        hash: expect.stringMatching(/^[0-9a-f]{14}$/),
-        address: 'a:1',
-        local: false,
-      },
+      node: 'a',
+      service: 'users',
+      version: '1.0.0',
+      status: 'running',
+      statusAt: 1_000,
+      reason: undefined,
+      methods: ['get', 'put'],
+      meta: {},
+      metaPending: false,
+      weight: 1,
+      hash: expect.stringMatching(/^[0-9a-f]{14}$/),
+      address: 'a:1',
+      local: false,
     })
     provideRunning(a, 'billing')
     b.handleMessage(takeBroadcast(a))

@@ -141,9 +141,22 @@ describe('the envelope', () => {
 
   it('keeps the number of every error code', () => {
     const codes: Record<CallErrorCode, number> = {
-      ...{ NO_INSTANCES: 1, NOT_PROVIDED: 2, NO_METHOD: 3, UNAVAILABLE: 4, DRAINING: 5, OVERLOADED: 6, UNREACHABLE: 7 },
-      ...{ CONNECTION_LOST: 8, DEADLINE_EXCEEDED: 9, CANCELLED: 10, REMOTE: 11, INVALID_ARGUMENT: 12 },
-      ...{ UNAUTHORIZED: 13, SERVICE_ID_MISSING: 14, TOO_LARGE: 15, CLOSED: 16 },
+      NO_INSTANCES: 1,
+      NOT_PROVIDED: 2,
+      NO_METHOD: 3,
+      UNAVAILABLE: 4,
+      DRAINING: 5,
+      OVERLOADED: 6,
+      UNREACHABLE: 7,
+      CONNECTION_LOST: 8,
+      DEADLINE_EXCEEDED: 9,
+      CANCELLED: 10,
+      REMOTE: 11,
+      INVALID_ARGUMENT: 12,
+      UNAUTHORIZED: 13,
+      SERVICE_ID_MISSING: 14,
+      TOO_LARGE: 15,
+      CLOSED: 16,
     }
     const numbers = Object.keys(codes).map((code) => errorCodeToWire(code as CallErrorCode))
     expect(numbers).toEqual(Object.values(codes))
