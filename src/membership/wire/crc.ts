@@ -21,7 +21,7 @@ export function isCrcValid(packet: Uint8Array): boolean {
   )
 }
 
-/** The checksum of the bytes from `start` on. */
+/** The checksum of the bytes from `start` on. shoal runs on Bun 1.1, whose early releases have no `zlib.crc32`. */
 export function crc32(bytes: Uint8Array, start: number): number {
   let crc = -1
   for (let i = start; i < bytes.length; i++) crc = (TABLE[(crc ^ (bytes[i] as number)) & 255] as number) ^ (crc >>> 8)
