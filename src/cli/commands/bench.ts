@@ -49,7 +49,8 @@ export async function bench(client: ClusterClient, screen: Screen, settings: Ben
   if (settings.json) screen.print(jsonLine({ calls: settings.calls, nodes: measured, summary }))
   else {
     const rows = measured.map(({ node, firstMs, p50Ms, p99Ms, error }) => [
-      ...[node, ...[firstMs, p50Ms, p99Ms].map((ms) => ms?.toFixed(3) ?? '')],
+      node,
+      ...[firstMs, p50Ms, p99Ms].map((ms) => ms?.toFixed(3) ?? ''),
       error ?? 'ok',
     ])
     printTable(screen, [['NODE', 'FIRSTms', 'P50ms', 'P99ms', 'RESULT'], ...rows], screen.columns())

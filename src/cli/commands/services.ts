@@ -44,7 +44,9 @@ function printGroups(screen: Screen, instances: readonly Instance[]): void {
   const rows = groupBy(members, ({ group }) => group)
     .sort(([a], [b]) => (a.group < b.group ? -1 : 1))
     .map((own) => [
-      ...[own[0].group, String(own.length), formatNames(own.map(({ node }) => node))],
+      own[0].group,
+      String(own.length),
+      formatNames(own.map(({ node }) => node)),
       [...new Set(own.flatMap(({ events }) => events))].sort().join(' '),
     ])
   if (rows.length > 0) {
