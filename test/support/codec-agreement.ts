@@ -46,6 +46,15 @@ const similarObjects = (value: fc.Arbitrary<unknown>): fc.Arbitrary<unknown> =>
   fc
     .uniqueArray(fc.constantFrom('id', 'name', 'n', 'tags', 'is', 'nick', 'a b', 'constructor'), { maxLength: 4 })
     .chain((keys) => fc.record(Object.fromEntries(keys.map((each) => [each, value]))))
+/** Keys of every length up to just beyond the limit of the key table. Each pair differs in one character. */
+const SIMILAR_KEYS = Array.from({ length: 64 }, (_, i) => [
+  'k'.repeat(i + 1),
+  `${'k'.repeat(i >> 1)}x`.padEnd(i + 1, 'k'),
+]).flat()
+/** Generates arrays of equal wide objects, so that the key table and the constructors learn them within one value. */
+const wideObjects = fc
+  .tuple(fc.oneof(fc.subarray(SIMILAR_KEYS, { maxLength: 50 }), fc.subarray(SIMILAR_KEYS.slice(0, 16))), leaf)
+  .map(([keys, first]) => new Array(3).fill(Object.fromEntries(keys.map((each, i) => [each, i === 0 ? first : i]))))
 class Entity {
   readonly id: unknown
   constructor(id: unknown) {
@@ -69,6 +78,7 @@ const { value } = fc.letrec<{ value: unknown }>((tie) => ({
     { weight: 8, arbitrary: leaf },
     { weight: 2, arbitrary: rareLeaf },
     { weight: 4, arbitrary: fc.array(tie('value'), { maxLength: 20 }) },
+    { weight: 1, arbitrary: wideObjects },
     { weight: 6, arbitrary: similarObjects(tie('value')) },
     { weight: 2, arbitrary: fc.dictionary(key, tie('value'), { maxKeys: 20, noNullPrototype: true }) },
     {

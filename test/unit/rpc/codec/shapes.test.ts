@@ -1,6 +1,7 @@
-import { isDeepStrictEqual } from 'node:util'
+import { inspect, isDeepStrictEqual } from 'node:util'
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { MsgpackCodec, type PayloadCodec, PlainCodec } from '../../../../src/rpc/codec/codec.js'
+import { ConstructorCache } from '../../../../src/rpc/codec/shapes.js'
 
 const reference = new MsgpackCodec()
 /** Creates a codec that generates code on every cache miss. */
@@ -105,6 +106,50 @@ describe('objects with a cached shape', () => {
   })
 })
 
+function wide(prefix: string, count: number): Record<string, unknown> {
+  return Object.fromEntries(Array.from({ length: count }, (_, i) => [`${prefix}${i}`, i]))
+}
+
+describe.each([2, 40])('a recurring object with %i ordinary keys', (count) => {
+  const bytesWith = (extra: object): Buffer => Buffer.from(reference.encode({ ...wide('k', count), ...extra }, 'v'))
+
+  /** Decodes the bytes often enough to use the generic code first, and the generated code last. */
+  function expectDecodedAlike(bytes: Buffer): void {
+    const codec = learning()
+    const theirs = decoded(reference, bytes)
+    for (let i = 0; i < count + 5; i++) {
+      const ours = decoded(codec, bytes)
+      expect(inspect(ours, { showHidden: true })).toBe(inspect(theirs, { showHidden: true }))
+      expect(isDeepStrictEqual(ours, theirs)).toBe(true)
+    }
+  }
+
+  it.each(['constructor', 'toString', 'prototype', "'];throw 1//", '`*/}', '-1', '1e3', '1', '\ud800', 'k'.repeat(62)])(
+    'and the key %j prints and compares like a plain object',
+    (key) => expectDecodedAlike(bytesWith({ [key]: 1, last: undefined })),
+  )
+
+  it.each(['k0', '__proto__'])('and a final key %s is decoded or refused like the reference codec does', (key) => {
+    const placeholder = 'x'.repeat(key.length)
+    const bytes = bytesWith({ [placeholder]: { polluted: 1 } })
+    bytes.write(key, bytes.indexOf(placeholder))
+    expectDecodedAlike(bytes)
+  })
+
+  it.each<[string, PropertyDescriptor]>([
+    ['a setter', { set: () => {} }],
+    ['a read-only property', { value: 0 }],
+  ])('is decoded like the reference codec does if Object.prototype has %s', (_what, descriptor) => {
+    const bytes = bytesWith({ inherited: 1 })
+    Object.defineProperty(Object.prototype, 'inherited', { ...descriptor, configurable: true })
+    try {
+      expectDecodedAlike(bytes)
+    } finally {
+      Reflect.deleteProperty(Object.prototype, 'inherited')
+    }
+  })
+})
+
 describe('code for an object shape', () => {
   afterEach(() => vi.restoreAllMocks())
 
@@ -113,9 +158,39 @@ describe('code for an object shape', () => {
     const codec = new PlainCodec()
     const bytes = Array.from({ length: 20_000 }, (_, i) => Buffer.from(reference.encode({ id: 1, [`k${i}`]: i }, 'v')))
     for (let i = 0; i < 2_000; i++) codec.decode(bytes[0] as Buffer)
-    expect(make).toHaveBeenCalledTimes(1)
+    // These are the general constructor, and the shape's decoder with its own constructor.
+    expect(make).toHaveBeenCalledTimes(3)
     for (const each of bytes) codec.decode(each)
-    expect(make.mock.calls.length).toBeLessThan(10)
+    expect(make.mock.calls.length).toBeLessThan(15)
+  })
+
+  it('is generated ever more rarely for endless combinations of known keys', () => {
+    const make = vi.spyOn(globalThis, 'Function')
+    const cache = new ConstructorCache()
+    const keys = Object.keys(wide('k', 10))
+    const compiledFor = (firstHash: number): number => {
+      make.mockClear()
+      for (let i = 0; i < 50_000; i++) cache.find(keys, firstHash + i)
+      return make.mock.calls.length
+    }
+    expect(compiledFor(0)).toBeLessThan(400)
+    expect(compiledFor(50_000)).toBeLessThan(250)
+  })
+
+  it('is dropped when the cache of constructors is full', () => {
+    const cache = new ConstructorCache(1)
+    const keys = Object.keys(wide('k', 127))
+    for (let hash = 0; hash < 300; hash++) cache.find(keys, hash)
+    expect(cache.find(keys, 299)).toBeDefined()
+    expect(cache.find(keys, 0)).toBeUndefined()
+  })
+
+  it('is not used for other keys with the same hash', () => {
+    for (const other of [['a'], ['a', 'c'], ['b', 'a'], ['a', 'b', 'c']]) {
+      const cache = new ConstructorCache(1)
+      cache.find(['a', 'b'], 7)
+      expect(cache.find(other, 7)).toBeUndefined()
+    }
   })
 
   it.each([
@@ -126,15 +201,15 @@ describe('code for an object shape', () => {
     ['a line break', { 'a\n': 1 }],
     ['a line separator', { 'a\u2028': 1 }],
     ['other letters', { ключ: 1 }],
-    ['a long key', { ['k'.repeat(32)]: 1 }],
+    ['a long key', { ['k'.repeat(63)]: 1 }],
     ['a number', { 7: 1 }],
-    ['very many', Object.fromEntries(Array.from({ length: 33 }, (_, i) => [`k${i}`, i]))],
+    ['very many', Object.fromEntries(Array.from({ length: 128 }, (_, i) => [`k${i}`, i]))],
   ])('is not generated for unsafe or oversized keys: %s', (_what, object) => {
     const make = vi.spyOn(globalThis, 'Function')
     const codec = learning()
     for (let i = 0; i < 3; i++) expectSame(codec, object)
     expect(make).not.toHaveBeenCalled()
-    expectSame(codec, { plain: 1 })
+    for (let i = 0; i < 2; i++) expectSame(codec, { plain: 1 })
     expect(make).toHaveBeenCalled()
   })
 })
