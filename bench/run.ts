@@ -8,7 +8,7 @@
 
 import { ProcessOwner, removeStaleFolders } from '../harness/process.js'
 import { type BenchOptions, type Command, parseCommandLine } from './lib/options.js'
-import { publishResult, readResult, writeDocsCharts, writeResult } from './lib/output.js'
+import { publishResult, readFinalResult, readResult, writeDocsCharts, writeResult } from './lib/output.js'
 import { runSuites } from './lib/run-suites.js'
 import type { Suite } from './lib/suite.js'
 import { COMPARE_DEFAULTS, compareResults, renderComparison } from './report/compare.js'
@@ -26,11 +26,11 @@ async function main(args: readonly string[]): Promise<number> {
     case 'compare':
       return compare(command)
     case 'charts': {
-      const written = await writeDocsCharts(await Promise.all(command.files.map(readResult)))
+      const written = await writeDocsCharts(await Promise.all(command.files.map(readFinalResult)))
       return print(`Written: ${written.join(' ')}`, 0)
     }
     case 'publish':
-      return print(`Written: ${(await publishResult(await readResult(command.file))).join(' ')}`, 0)
+      return print(`Written: ${(await publishResult(await readFinalResult(command.file))).join(' ')}`, 0)
     case 'probe':
     case 'run': {
       const suites = command.do === 'probe' ? [probeSuite(command)] : suitesNamed(command.suites)

@@ -26,7 +26,7 @@ export interface Features {
   readonly discovery: string
 }
 
-const ECHO = { production: 'all', minimal: 'all' } as const
+const ECHO = { production: ['order'], minimal: 'all' } as const
 
 /**
  * A process idles while the other peers take their turns. V8 would then shrink its heap and discard optimized code,
@@ -55,7 +55,15 @@ export function callPeers(library: string, runId: string): readonly CallPeer[] {
     {
       name: 'shoal',
       needs: {},
-      parts: { ...ECHO, large: 'all', streams: 'all', 'fan-out': 'all', local: 'all' },
+      parts: {
+        ...ECHO,
+        production: 'all',
+        documents: 'all',
+        large: 'all',
+        streams: 'all',
+        'fan-out': 'all',
+        local: 'all',
+      },
       features: {
         format: 'MessagePack',
         validation: 'zod',
@@ -109,17 +117,18 @@ export function callPeers(library: string, runId: string): readonly CallPeer[] {
     {
       name: 'HTTP',
       needs: { nodeMajor: 22, npm: { folder: 'http', packages: ['undici'] } },
-      parts: { ...ECHO, streams: ['download', 'upload'] },
+      parts: { ...ECHO, production: 'all', streams: ['download', 'upload'] },
       features: { ...jsonOverTls, metrics: 'none', discovery: 'none' },
       launch: () => node('http/http.mjs'),
     },
     {
       name: 'JSON over TLS',
       needs: {},
-      parts: { production: 'all' },
+      parts: { production: ['order'] },
       features: { ...jsonOverTls, metrics: 'none', discovery: 'none' },
       launch: () => node('json-tls/json-tls.mjs'),
     },
+    { name: 'JSON over TCP', needs: {}, parts: { documents: 'all' }, launch: () => node('json-tls/json-tls.mjs') },
     {
       name: 'erpc',
       needs: {

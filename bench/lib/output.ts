@@ -6,7 +6,7 @@ import { DOCS_PAGES, withCurrentTables } from '../report/docs-tables.js'
 import { renderHtml } from '../report/html.js'
 import { renderMarkdown } from '../report/markdown.js'
 import { publishedJson } from '../report/published.js'
-import { parseResult, type Result } from '../report/result.js'
+import { parseResult, preliminaryReason, type Result } from '../report/result.js'
 
 const FOLDER = resolve(import.meta.dirname, '../results')
 export const ROOT: string = resolve(import.meta.dirname, '../..')
@@ -44,6 +44,14 @@ export async function publishResult(result: Result): Promise<string[]> {
 async function writeFiles(files: readonly (readonly [path: string, text: string])[]): Promise<string[]> {
   for (const [file, text] of files) await writeFile(file, text)
   return files.map(([file]) => relative(process.cwd(), file))
+}
+
+/** Reads a result for the docs. Throws if the result is preliminary. */
+export async function readFinalResult(file: string): Promise<Result> {
+  const result = await readResult(file)
+  const reason = preliminaryReason(result)
+  if (reason === undefined) return result
+  throw new Error(`${file} is preliminary, because ${reason}; publish a full run from an idle machine`)
 }
 
 export async function readResult(file: string): Promise<Result> {

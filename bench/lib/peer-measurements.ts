@@ -2,8 +2,9 @@
  * Lists the call measurements of the `peers` suite. They are grouped into parts. Each part has its own processes and
  * its own table, and `--only` selects parts.
  */
+import { DOCUMENT_KINDS } from '../peers/documents.mjs'
 
-export type CallPartName = 'production' | 'minimal' | 'large' | 'streams' | 'fan-out' | 'local'
+export type CallPartName = 'production' | 'documents' | 'minimal' | 'large' | 'streams' | 'fan-out' | 'local'
 
 export interface CallPart {
   readonly table: string
@@ -19,25 +20,28 @@ export interface CallMeasurement {
   readonly what: string
   /** The number of concurrent calls. 0 means that a stream is measured, with `perSecond` calls alongside. */
   readonly inFlight: number
+  /** The rate of the calls. By default, each call follows the previous reply at once. */
   readonly perSecond?: number
   /** V8 optimizes code after it has run often enough, so a slow peer needs a longer warm-up than a fast peer. */
   readonly warmupCalls: number
   /** The minimum duration of the warm-up. Default: 1. */
   readonly warmupSeconds?: number
-  /** The length of a turn as a multiple of `--seconds`, for measurements that yield few samples. Default: 1. */
+  /** The length of a turn as a multiple of `--seconds`. Default: 1. */
   readonly windows?: number
   readonly columns: readonly Column[]
 }
 
 export interface Column {
   readonly title: string
-  readonly measure: 'rate' | 'p50' | 'p99'
+  /** `cpu` is the CPU time per call, summed over caller and callee. */
+  readonly measure: 'rate' | 'p50' | 'p99' | 'cpu'
   readonly unit: string
   /** The factor that converts the measured value to `unit`. Default: 1. */
   readonly scale?: number
 }
 
 const IN_FLIGHT = 64
+const LOW_RATE_PER_SECOND = 70
 /**
  * A peer begins at less than half of its final speed, and on one core the JIT compiler also takes time from the calls.
  * grpc-js needs about 15,000 calls to reach a steady speed, which takes it 10 s or more.
@@ -53,10 +57,15 @@ function latency(title: string, measure: 'p50' | 'p99'): Column {
   return { title: `${title}, ${measure === 'p50' ? 'median' : measure}`, measure, unit: 'us' }
 }
 
+function cpuTime(title: string): Column {
+  return { title, measure: 'cpu', unit: 'us' }
+}
+
 type ColumnName =
   | 'throughput'
   | 'median'
   | 'p99'
+  | 'lowRate'
   | 'stringMedian'
   | 'stringP99'
   | 'bulk'
@@ -70,6 +79,7 @@ export const COLUMNS: Readonly<Record<ColumnName, Column>> = {
   throughput: rate(`${IN_FLIGHT} in flight`),
   median: latency('one at a time', 'p50'),
   p99: latency('one at a time', 'p99'),
+  lowRate: cpuTime(`CPU time at ${LOW_RATE_PER_SECOND} calls per second`),
   stringMedian: latency('64 KiB string', 'p50'),
   stringP99: latency('64 KiB string', 'p99'),
   bulk: { ...rate('16 MiB, each way', 'MiB/s'), scale: BULK_MIB },
@@ -102,8 +112,31 @@ export const CALL_PARTS: Readonly<Record<CallPartName, CallPart>> = {
   production: {
     table: 'Production profile',
     callees: 1,
-    seconds: 100,
-    measurements: [concurrent('order'), sequential('order')],
+    seconds: 115,
+    measurements: [
+      concurrent('order'),
+      sequential('order'),
+      {
+        what: 'pacedOrder',
+        inFlight: 1,
+        perSecond: LOW_RATE_PER_SECOND,
+        warmupCalls: 0,
+        windows: 2,
+        columns: [COLUMNS.lowRate],
+      },
+    ],
+  },
+  documents: {
+    table: 'CPU time with varied documents',
+    callees: 1,
+    seconds: 45,
+    measurements: DOCUMENT_KINDS.map((what) => ({
+      what,
+      inFlight: IN_FLIGHT,
+      warmupCalls: 3_000,
+      windows: 0.5,
+      columns: [cpuTime(what)],
+    })),
   },
   minimal: {
     table: 'Minimal payload',

@@ -22,11 +22,11 @@ interface PeerFlags {
 }
 
 const PARTS: readonly PartName[] = [...(Object.keys(CALL_PARTS) as CallPartName[]), 'membership']
-/** The parts that `--only calls` stands for. They give the call results of the README. */
-const CALLS: readonly PartName[] = ['production', 'minimal', 'large']
+/** The parts that `--only calls` stands for. They give the published results of calls. */
+const CALLS: readonly PartName[] = ['production', 'documents', 'minimal', 'large']
 
 export const PEER_HELP: string = `  --only A,B         peers: ${PARTS.join(', ')} (default ${CALLS.join(',')})
-  --with A,B         peers: measure only the peers whose name contains one of these texts, beside shoal and raw TCP
+  --with A,B         peers: measure only the peers whose name contains one of these texts, beside shoal and its baselines
   --seconds S        peers: the length of each turn (default 0.5)
   --unpinned         peers: use all cores; by default, client, server and broker share one core
   --install          peers: install missing programs as Debian packages (needs root)`

@@ -5,14 +5,24 @@
 import type { PeerCallSample } from '../scenarios/peer-calls.js'
 import { CALL_PARTS, type CallPartName, COLUMNS, type Column } from './peer-measurements.js'
 
-export interface Ratio {
+export type Ratio = SingleRatio | MeanRatio
+
+interface Target {
   readonly title: string
   readonly part: CallPartName
+  readonly atMost?: number
+  readonly atLeast?: number
+}
+
+interface SingleRatio extends Target {
   /** shoal's value in this column is divided by the value that `against` names. */
   readonly column: Column
   readonly against: { readonly peer: string; readonly column: Column }
-  readonly atMost?: number
-  readonly atLeast?: number
+}
+
+/** The arithmetic mean of several ratios of times. */
+interface MeanRatio extends Target {
+  readonly meanOf: readonly Ratio[]
 }
 
 type Bound = Pick<Ratio, 'atMost' | 'atLeast'>
@@ -27,12 +37,25 @@ function againstItself(part: CallPartName, column: Column, undisturbed: Column, 
   return { title, part, column, against: { peer: 'shoal', column: undisturbed }, ...bound }
 }
 
+const DOCUMENT_RATIOS = CALL_PARTS.documents.measurements
+  .flatMap(({ columns }) => columns)
+  .map((column) => againstPeer('documents', column, 'JSON over TCP'))
+
 /** A ratio without a bound is only reported. */
 export const RATIOS: readonly Ratio[] = [
   ...['Moleculer', 'NATS', 'grpc-js', 'HTTP'].map((peer) =>
     againstPeer('production', COLUMNS.throughput, peer, { atLeast: 2 }),
   ),
   againstPeer('production', COLUMNS.throughput, 'JSON over TLS'),
+  againstPeer('production', COLUMNS.p99, 'HTTP'),
+  againstPeer('production', COLUMNS.lowRate, 'HTTP'),
+  ...DOCUMENT_RATIOS,
+  {
+    title: `${CALL_PARTS.documents.table}: Mean, against JSON over TCP`,
+    part: 'documents',
+    meanOf: DOCUMENT_RATIOS,
+    atMost: 1.1,
+  },
   againstPeer('minimal', COLUMNS.throughput, 'Moleculer', { atLeast: 8 }),
   againstPeer('minimal', COLUMNS.throughput, 'erpc', { atLeast: 8 }),
   againstPeer('minimal', COLUMNS.throughput, 'grpc-js', { atLeast: 40 }),
@@ -47,8 +70,13 @@ export const RATIOS: readonly Ratio[] = [
   againstPeer('fan-out', COLUMNS.throughput, 'raw TCP'),
 ]
 
-/** `samples` are those of one round of the ratio's part. Returns `undefined` if either value was not measured. */
-export function ratioOf({ column, against }: Ratio, samples: readonly PeerCallSample[]): number | undefined {
+/** `samples` are those of one round of the ratio's part. Returns `undefined` if a value was not measured. */
+export function ratioOf(ratio: Ratio, samples: readonly PeerCallSample[]): number | undefined {
+  if ('meanOf' in ratio) {
+    const sum = ratio.meanOf.reduce((total, each) => total + (ratioOf(each, samples) ?? Number.NaN), 0)
+    return Number.isNaN(sum) ? undefined : sum / ratio.meanOf.length
+  }
+  const { column, against } = ratio
   const find = (peer: string, wanted: Column): number | undefined =>
     samples.find((sample) => sample.peer === peer && sample.column === wanted)?.value
   const [own, other] = [find('shoal', column), find(against.peer, against.column)]

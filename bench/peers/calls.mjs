@@ -3,8 +3,10 @@
  * `serve(count)`, which resolves to its addresses, and `connect(addresses)`, which resolves to `call(payload, resolved,
  * failed)`. The loops use callbacks, so that a peer without promises does not pay for them.
  */
+import { setTimeout as pause } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { invalidOrders, newOrders } from '../../harness/orders.mjs'
+import { newDocuments } from './documents.mjs'
 import { newHeaders } from './production.mjs'
 import { serveCommands } from './program.mjs'
 import { runStream } from './streams.mjs'
@@ -17,9 +19,10 @@ const ERRORS_MAX = 100
  */
 const LOCAL_BURST = 1_024
 
-/** Each function returns the values that the calls of a measurement send in rotation. */
+/** Each function returns the values that the calls of a measurement send in rotation. `documents.mjs` has more. */
 const PAYLOADS = {
   order: newOrders,
+  pacedOrder: newOrders,
   small: () => [{ id: 1, name: 'alice', tags: ['a', 'b'], n: 3.14 }],
   string: () => [{ text: 'x'.repeat(65_536) }],
   /** 16 MiB minus room for an envelope. */
@@ -38,7 +41,8 @@ export function runCallPeer({ serve, connect, connectLocal, streams, isRaw = fal
   /** Creates and verifies each payload once, so that the turns of a measurement spend their time on calls. */
   const payloadsOf = async (name) => {
     if (!payloads.has(name)) {
-      const values = PAYLOADS[name](format).map((value) => (isRaw ? bytesOf(name, value) : value))
+      const created = PAYLOADS[name]?.(format) ?? newDocuments(name)
+      const values = created.map((value) => (isRaw ? bytesOf(name, value) : value))
       for (const value of values) await checkEcho(call, value)
       if (name === 'order' && !isRaw) await checkValidation(call, format)
       payloads.set(name, values)
@@ -51,7 +55,9 @@ export function runCallPeer({ serve, connect, connectLocal, streams, isRaw = fal
       call = await connect(addresses.split(','))
       return { event: 'connected' }
     },
-    calls: async ({ what, inFlight, ms, warmupMs }) => {
+    cpu: () => ({ event: 'cpu', ...process.cpuUsage() }),
+    calls: async ({ what, inFlight, perSecond, ms, warmupMs }) => {
+      if (perSecond > 0) return { event: 'figures', ...(await runPaced(call, await payloadsOf(what), perSecond, ms)) }
       const local = what.startsWith('local')
       const values = await payloadsOf(local || what === 'besideBulk' ? 'small' : what)
       const loop = { call: local ? await connectLocal() : call, values, burst: local ? LOCAL_BURST : Infinity }
@@ -119,6 +125,17 @@ async function checkValidation(call, format) {
     )
     if (isAccepted) throw new Error(`the server accepted an order with ${fault}`)
   }
+}
+
+/** Makes `perSecond` calls per second, so that both processes are idle between the calls. */
+async function runPaced(call, values, perSecond, ms) {
+  const startedAt = performance.now()
+  const calls = Math.ceil((perSecond * ms) / 1_000)
+  for (let i = 1; i <= calls; i++) {
+    await pause(Math.max(0, startedAt + (1_000 * i) / perSecond - performance.now()))
+    await callOnce(call, values[i % values.length])
+  }
+  return { calls }
 }
 
 /** Makes one call at a time, and times each call. */

@@ -4,12 +4,12 @@
  * and Erlang peers use the same protocol.
  *
  * Commands:
- * - `{ do: serve, count }` and `{ do: connect, addresses }`
- * - `{ do: calls, what, inFlight, ms, warmupMs }` and `{ do: stream, what, perSecond, ms, warmupMs }`
+ * - `{ do: serve, count }`, `{ do: connect, addresses }` and `{ do: cpu }`
+ * - `{ do: calls, what, inFlight, perSecond, ms, warmupMs }` and `{ do: stream, what, perSecond, ms, warmupMs }`
  * - `{ do: start, name, seeds }` and `{ do: leave }`
  *
  * Reports:
- * - `{ event: ready, addresses }`, `{ event: connected }` and `{ event: figures, … }`
+ * - `{ event: ready, addresses }`, `{ event: connected }`, `{ event: cpu, user, system }` and `{ event: figures, … }`
  * - `{ event: started, address, calledAt }` and `{ event: left, calledAt }`
  * - `{ event: saw, what: join | gone, name, at }` and `{ event: failed, message }`
  *

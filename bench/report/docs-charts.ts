@@ -3,7 +3,7 @@
  * with its own background, so that it is legible on both light and dark pages.
  */
 import { CALL_PARTS, COLUMNS } from '../lib/peer-measurements.js'
-import { summarize } from '../lib/statistics.js'
+import { type Summary, summarize } from '../lib/statistics.js'
 import { formatNumber } from '../lib/table.js'
 import { type MetricTable, type Result, tablesOf } from './result.js'
 import { escapeText } from './svg.js'
@@ -37,7 +37,7 @@ const CHARTS: readonly DocsChart[] = [
 
 /** Raw TCP is a limit and not an alternative, and its bar would dwarf the others. */
 const OMITTED_ROW = 'raw TCP'
-const LAYOUT = { width: 680, margin: 20, barLeft: 230, barMax: 360, row: 24, heading: 36 } as const
+const LAYOUT = { width: 840, margin: 20, barLeft: 230, barMax: 360, row: 24, heading: 36 } as const
 const COLORS = { panel: '#17252e', border: '#3d5361', text: '#fff', faint: '#a9bcc8', shoal: '#3cc7c0' } as const
 
 /** Draws each chart from the last result that has its table. Throws if no chart can be drawn. */
@@ -59,20 +59,21 @@ function draw({ panels }: DocsChart, table: MetricTable, { environment }: Result
     y += heading
     parts.push(`<text x="${margin}" y="${y}" font-weight="700">${escapeText(title)}</text>`)
     const bars = barsOf(table, column)
-    const longest = Math.max(...bars.map(({ value }) => value))
-    for (const { name, value } of bars) {
+    const longest = Math.max(...bars.map(({ median }) => median))
+    for (const { name, median, min, max, count } of bars) {
       y += row
-      const length = Math.max(1, Math.round((barMax * value) / (longest || 1)))
+      const length = Math.max(1, Math.round((barMax * median) / (longest || 1)))
       const fill = name.startsWith('shoal') ? COLORS.shoal : COLORS.faint
       parts.push(
         `<text x="${barLeft - 10}" y="${y}" text-anchor="end">${escapeText(name)}</text>`,
         `<rect x="${barLeft}" y="${y - 13}" width="${length}" height="16" fill="${fill}"/>`,
-        `<text x="${barLeft + length + 8}" y="${y}">${formatNumber(value)}</text>`,
+        `<text x="${barLeft + length + 8}" y="${y}">${formatNumber(median)}</text>`,
+        `<text x="${width - margin}" y="${y}" text-anchor="end" font-size="12" fill="${COLORS.faint}">${formatNumber(min)} to ${formatNumber(max)}, n = ${count}</text>`,
       )
     }
   }
   y += heading
-  const source = `Medians. Node.js ${environment.node}, ${environment.cores} × ${environment.cpu}, ${environment.at.slice(0, 10)}`
+  const source = `Medians and ranges. Node.js ${environment.node}, ${environment.cores} × ${environment.cpu}, ${environment.at.slice(0, 10)}`
   const height = y + margin
   return `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${width} ${height}" width="${width}" height="${height}" role="img" font-family="system-ui, -apple-system, 'Segoe UI', Helvetica, Arial, sans-serif" font-size="14" fill="${COLORS.text}">
 <title>${escapeText(table.title)}</title>
@@ -83,9 +84,9 @@ ${parts.join('\n')}
 `
 }
 
-function barsOf(table: MetricTable, column: string): { readonly name: string; readonly value: number }[] {
+function barsOf(table: MetricTable, column: string): (Summary & { readonly name: string })[] {
   return table.rows.flatMap((name) => {
     const metric = name === OMITTED_ROW ? undefined : table.cell(name, column)
-    return metric === undefined ? [] : [{ name, value: summarize(metric.values).median }]
+    return metric === undefined ? [] : [{ name, ...summarize(metric.values) }]
   })
 }

@@ -3,22 +3,33 @@
  * rows, the columns and their wording. This file says which metric belongs in which cell.
  */
 import { CALL_PARTS, COLUMNS } from '../lib/peer-measurements.js'
-import { summarize } from '../lib/statistics.js'
+import { type Summary, summarize } from '../lib/statistics.js'
+import { DOCUMENT_KINDS } from '../peers/documents.mjs'
 import { metricId, type Result } from './result.js'
 
 export const DOCS_PAGES = ['README.md', 'docs/benchmarks.md'] as const
 type Page = (typeof DOCS_PAGES)[number]
 
-/** A cell shows the median of the metric whose ID matches. An `undefined` cell keeps its text. */
-type Cell = { readonly metric: RegExp; readonly format: (value: number) => string } | undefined
+/** A cell shows one statistic of the metric whose ID matches the pattern. An `undefined` cell keeps its text. */
+type Cell = { readonly pattern: string; readonly format: (samples: Summary) => string } | undefined
 /** The cells of each row after its label. A row is identified by the first cell of its table's header and its label. */
 type Tables = Readonly<Record<string, Readonly<Record<string, readonly Cell[]>>>>
 
-const { production, minimal } = CALL_PARTS
-const { throughput, median, p99 } = COLUMNS
+const { production, documents, minimal } = CALL_PARTS
+const { throughput, median, p99, lowRate } = COLUMNS
+/** The text of the cells of a new row, until a published run has the row's metric. */
+const NOT_MEASURED = 'unmeasured'
 
-function cell(pattern: string, format: (value: number) => string): Cell {
-  return { metric: new RegExp(`^${pattern}$`), format }
+function medianOf(pattern: string): Cell {
+  return { pattern, format: (samples) => rounded(samples.median) }
+}
+
+/** Returns the median, minimum and maximum of each metric, followed by the number of samples, which they share. */
+function withRanges(patterns: readonly string[], format: (value: number) => string = rounded): Cell[] {
+  const values = patterns.flatMap((pattern) =>
+    (['median', 'min', 'max'] as const).map((key): Cell => ({ pattern, format: (samples) => format(samples[key]) })),
+  )
+  return [...values, { pattern: patterns[0] as string, format: ({ count }) => `${count}` }]
 }
 
 function rounded(value: number): string {
@@ -29,20 +40,24 @@ function twoDecimals(value: number): string {
   return value.toFixed(2)
 }
 
-function summary(row: string, unit: string): Cell[] {
-  return [cell(`summary / .* / ${row} / summary`, (value) => `${rounded(value)} ${unit}`)]
+function summary(row: string): Cell[] {
+  return withRanges([`summary / .* / ${row} / summary`])
 }
 
-function peer(table: string, name: string, { title }: { readonly title: string }): Cell {
-  return cell(`peers / ${table} / ${name} / ${title}`, rounded)
+function peer(table: string, name: string, { title }: { readonly title: string }): string {
+  return `peers / ${table} / ${name} / ${title}`
 }
 
-function ratio(row: string): Cell {
-  return cell(`peers / Ratios / ${row} / ratio`, twoDecimals)
+function ratio(row: string): Cell[] {
+  return withRanges([`peers / Ratios / ${row} / ratio`], twoDecimals)
+}
+
+function convergence(title: string): Cell[] {
+  return ['shoal, lan', 'memberlist, LAN'].map((name) => medianOf(peer('Time until all 30 .*', name, { title })))
 }
 
 /** Maps the labels of the docs to the names of the peers. */
-const LIBRARIES = { Moleculer: 'Moleculer', NATS: 'NATS', 'grpc-js': 'grpc-js', 'HTTP with keep-alive': 'HTTP' }
+const LIBRARIES = { Moleculer: 'Moleculer', NATS: 'NATS', 'grpc-js': 'grpc-js', HTTP: 'HTTP' }
 const PRODUCTION_PEERS = { shoal: 'shoal', ...LIBRARIES, 'JSON over TLS': 'JSON over TLS', 'Raw TCP': 'raw TCP' }
 const MINIMAL_PEERS = { shoal: 'shoal', ...LIBRARIES, "Erlang's `erpc`": 'erpc', 'Raw TCP': 'raw TCP' }
 const README_PEERS = ['shoal', 'NATS', 'Moleculer', 'HTTP', 'grpc-js']
@@ -53,56 +68,67 @@ function rowsOf(peers: Readonly<Record<string, string>>, cells: (name: string) =
 
 const TABLES: Readonly<Record<Page, Tables>> = {
   'README.md': {
+    'Convergence of 30 processes': {
+      'A node joins (ms)': convergence('join'),
+      'A node leaves (ms)': convergence('leave'),
+      'A process is killed (ms)': convergence('kill'),
+    },
     'Production profile': {
-      'Calls per second, 64 in flight': README_PEERS.map((name) => peer(production.table, name, throughput)),
-      'Median latency, one call at a time (µs)': README_PEERS.map((name) => peer(production.table, name, median)),
-      'p99 latency (µs)': README_PEERS.map((name) => peer(production.table, name, p99)),
+      'Calls per second, 64 in flight': README_PEERS.map((name) => medianOf(peer(production.table, name, throughput))),
+      'Median latency, one call at a time (µs)': README_PEERS.map((name) =>
+        medianOf(peer(production.table, name, median)),
+      ),
+      'p99 latency (µs)': README_PEERS.map((name) => medianOf(peer(production.table, name, p99))),
     },
   },
   'docs/benchmarks.md': {
     Measurement: {
-      'Convergence after a node joins': summary('A node joins', 'ms'),
-      'Time until all nodes list the 1 to 15 services of a new process': summary('A new process provides .*', 'ms'),
-      'Convergence after a node leaves': summary('A node leaves', 'ms'),
-      'Convergence after a process is killed': summary('A process is killed', 'ms'),
-      'Time until all nodes suspect a frozen process': summary('A process freezes, and is suspected', 'ms'),
-      'Call latency, median': summary('Latency, median', 'µs'),
-      'Call latency, p99': summary('Latency, p99', 'µs'),
-      'Throughput with 64 calls in flight': summary('Throughput, 64 in flight', 'calls/s'),
-      'Failover of an idempotent call from a killed process': summary('From a killed process', 'ms'),
-      'Failover of an idempotent call from a frozen process': summary('From a frozen process', 'ms'),
-      'Packets that an idle process sends': summary('Packets sent', 'per second'),
-      'CPU time of an idle process': summary('CPU time', '% of a core'),
-      'Memory of an idle process': summary('Memory', 'MB'),
+      'Convergence after a join (ms)': summary('A node joins'),
+      'Convergence after 1 to 15 new services (ms)': summary('A new process provides .*'),
+      'Convergence after a leave (ms)': summary('A node leaves'),
+      'Convergence after a kill (ms)': summary('A process is killed'),
+      'All nodes suspect a frozen process (ms)': summary('A process freezes, and is suspected'),
+      'Call latency, median (µs)': summary('Latency, median'),
+      'Call latency, p99 (µs)': summary('Latency, p99'),
+      'Calls per second, 64 in flight': summary('Throughput, 64 in flight'),
+      'Failover from a killed process (ms)': summary('From a killed process'),
+      'Failover from a frozen process (ms)': summary('From a frozen process'),
+      'Idle process: packets sent per second': summary('Packets sent'),
+      'Idle process: CPU (% of a core)': summary('CPU time'),
+      'Idle process: memory (MB)': summary('Memory'),
     },
     'Production profile': rowsOf(PRODUCTION_PEERS, (name) =>
-      [throughput, median, p99].map((column) => peer(production.table, name, column)),
+      withRanges([throughput, median, p99].map((column) => peer(production.table, name, column))),
     ),
-    'Compared with': rowsOf({ ...LIBRARIES, 'JSON over TLS': 'JSON over TLS' }, (name) => [
-      ratio(`${production.table}: .*, against ${name}`),
-    ]),
+    "shoal's throughput, relative to": rowsOf({ ...LIBRARIES, 'JSON over TLS': 'JSON over TLS' }, (name) =>
+      ratio(`${production.table}: ${throughput.title}, against ${name}`),
+    ),
     'Minimal payload': rowsOf(MINIMAL_PEERS, (name) =>
-      [throughput, median].map((column) => peer(minimal.table, name, column)),
+      withRanges([throughput, median].map((column) => peer(minimal.table, name, column))),
     ),
-    Feature: {
-      'Throughput with 16 MiB values': [undefined, ratio('Large values: 16 MiB, each way, against erpc')],
-      'Median latency of a small call beside 16 MiB values': [undefined, ratio('small call beside 16 MiB, .*')],
-      'CPU time of a request over `shoal/nestjs`, 64 in flight': [
+    Documents: Object.fromEntries(
+      [...DOCUMENT_KINDS, 'Mean'].map((kind) => [kind, ratio(`${documents.table}: ${kind}, against .*`)]),
+    ),
+    Case: {
+      'CPU time at 70 calls per second': [undefined, ...ratio(`${production.table}: ${lowRate.title}, against HTTP`)],
+      'Throughput with 16 MiB values': [undefined, ...ratio('Large values: 16 MiB, each way, against erpc')],
+      'Median latency beside 16 MiB values': [undefined, ...ratio('small call beside 16 MiB, .*')],
+      'CPU time of `shoal/nestjs`, 64 in flight': [
         undefined,
-        cell('nestjs / .* against .* / 64 in flight / CPU time', twoDecimals),
+        ...withRanges(['nestjs / .* against .* / 64 in flight / CPU time'], twoDecimals),
       ],
-      'CPU time of a `GET` request in the HTTP gateway': [undefined, cell('gateway / .* / GET / ratio', twoDecimals)],
-      'CPU time of that request with the `headers` option': [
+      'CPU time of a gateway `GET`': [undefined, ...withRanges(['gateway / .* / GET / ratio'], twoDecimals)],
+      'CPU time of a gateway `GET` with `headers`': [
         undefined,
-        cell('gateway / .* / GET with .* / ratio', twoDecimals),
+        ...withRanges(['gateway / .* / GET with .* / ratio'], twoDecimals),
       ],
     },
   },
 }
 
-/** Returns the page with the medians of `result` in its tables. Throws if a row or a metric is missing. */
+/** Returns the page with the values, date and machine of `result`. Throws if a row or a metric is missing. */
 export function withCurrentTables(page: Page, text: string, result: Result): string {
-  const lines = text.split('\n')
+  const lines = text.replace(/That run took place .*/, describeRun(result)).split('\n')
   for (const [table, rows] of Object.entries(TABLES[page])) {
     const start = lines.findIndex((line) => line.startsWith(`| ${table} |`))
     const end = lines.findIndex((line, i) => i > start && !line.startsWith('|'))
@@ -110,17 +136,22 @@ export function withCurrentTables(page: Page, text: string, result: Result): str
       const at = lines.findIndex((line, i) => start >= 0 && i > start && i < end && line.startsWith(`| ${label} |`))
       const texts = lines[at]?.slice(2, -2).split(' | ').slice(1)
       if (texts === undefined) throw new Error(`${page} has no row '${label}' in the table '${table}'`)
-      const filled = texts.map((former, i) => textOf(cells[i], result) ?? former)
+      const filled = texts.map((former, i) => textOf(cells[i], former, result))
       lines[at] = `| ${[label, ...filled].join(' | ')} |`
     }
   }
   return lines.join('\n')
 }
 
-function textOf(wanted: Cell, { figures }: Result): string | undefined {
-  if (wanted === undefined) return undefined
-  const metric = figures.find((figure) => wanted.metric.test(metricId(figure)))
-  if (metric === undefined)
-    throw new Error(`the result has no metric '${wanted.metric.source}'; bench/README.md gives the command to run`)
-  return wanted.format(summarize(metric.values).median)
+function describeRun({ environment: { at, cores, cpu, platform, node, loadBefore } }: Result): string {
+  return `That run took place on ${at.slice(0, 10)}, on ${cores} cores (${cpu}, ${platform}) with Node.js ${node} and an initial load average of ${loadBefore}.`
+}
+
+function textOf(wanted: Cell, former: string, { figures }: Result): string {
+  if (wanted === undefined) return former
+  const id = new RegExp(`^${wanted.pattern}$`)
+  const metric = figures.find((figure) => id.test(metricId(figure)))
+  if (metric !== undefined) return wanted.format(summarize(metric.values))
+  if (former === NOT_MEASURED) return former
+  throw new Error(`the result has no metric '${wanted.pattern}'; bench/README.md gives the command to run`)
 }

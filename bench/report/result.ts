@@ -78,6 +78,15 @@ export interface Result {
   readonly misses: readonly string[]
 }
 
+/** Returns why a result is preliminary and must not be published, or `undefined` if the result is final. */
+export function preliminaryReason({ environment, options, complete, suites }: Result): string | undefined {
+  if (environment.loadBefore > 1)
+    return `the load average before the run was ${environment.loadBefore}, which is above 1`
+  if (options['quick'] === true) return 'the run used --quick'
+  if (!complete || suites.some((suite) => !suite.complete)) return 'the run did not finish'
+  return undefined
+}
+
 /** Returns the key by which a metric is matched between runs. */
 export function metricId({ suite, table, row, column }: MetricKey): string {
   return [suite, table, row, column].join(' / ')

@@ -1,7 +1,7 @@
 /** Renders a result as text for a terminal. The tables and notes of each suite come first, and the summary comes last. */
 import { summarize } from '../lib/statistics.js'
 import { formatNumber, renderTable } from '../lib/table.js'
-import { type Metric, type MetricTable, type Result, tablesOf } from './result.js'
+import { type Metric, type MetricTable, preliminaryReason, type Result, tablesOf } from './result.js'
 import { SUMMARY_HEAD, summaryOf } from './summary.js'
 
 export function renderTerminal(result: Result): string {
@@ -21,13 +21,15 @@ function renderSummary(result: Result): string[] {
   return rows.length === 0 ? [] : [renderTable(SUMMARY_HEAD, rows)]
 }
 
-export function headline({ environment, complete }: Result): string {
+export function headline(result: Result): string {
+  const { environment, complete } = result
   const { node, cpu, cores, commit, loadBefore, platform } = environment
-  const shared = loadBefore > 1 ? ' (above 1: the machine is busy, so the results are preliminary)' : ''
+  const reason = preliminaryReason(result)
+  const warning = reason === undefined ? '' : `\nThe results are preliminary, because ${reason}.`
   const cut = complete ? '' : '\nINTERRUPTED: the results are partial'
   // Windows has no load average, and Node.js always reports 0 there.
-  const load = platform.startsWith('win32') ? '' : `, load before ${loadBefore}${shared}`
-  return `Node ${node} on ${cores} x ${cpu}, commit ${commit}${load}${cut}`
+  const load = platform.startsWith('win32') ? '' : `, load before ${loadBefore}`
+  return `Node ${node} on ${cores} x ${cpu}, commit ${commit}${load}${warning}${cut}`
 }
 
 /** Formats the median, followed by the range if there was more than one repeat. */

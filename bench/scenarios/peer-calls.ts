@@ -80,7 +80,9 @@ export class PeerCalls {
       for (const contestant of [...contestants.slice(first), ...contestants.slice(0, first)]) {
         await this.#attempt(contestant, async () => {
           const ms = this.#options.windowMs * (measurement.windows ?? 1)
-          const report = await measure(contestant.caller, measurement, ms, SETTLE_MS)
+          const report = measurement.columns.some((column) => column.measure === 'cpu')
+            ? await measureCpu(contestant, measurement, ms)
+            : await measure(contestant.caller, measurement, ms, SETTLE_MS)
           for (const column of measurement.columns) {
             const sample = { peer: contestant.peer.name, column, value: readColumn(column, report) }
             samples.push(sample)
@@ -138,6 +140,18 @@ async function measure(
   const report = await caller.request(command, 'figures')
   if (Number(report['errors']) > 0) throw new Error(`${report['errors']} calls failed in the measurement '${what}'`)
   return report
+}
+
+/** Reports the microseconds of CPU time per call, in all threads of caller and callee. */
+async function measureCpu({ caller, callee }: Contestant, measurement: CallMeasurement, ms: number): Promise<Report> {
+  const usedUs = async (): Promise<number> => {
+    const usages = await Promise.all([caller, callee].map((side) => side.request({ do: 'cpu' }, 'cpu')))
+    return usages.reduce((sum, { user, system }) => sum + Number(user) + Number(system), 0)
+  }
+  await measure(caller, measurement, SETTLE_MS, 0)
+  const before = await usedUs()
+  const report = await measure(caller, measurement, ms, 0)
+  return { ...report, cpu: ((await usedUs()) - before) / Number(report['calls']) }
 }
 
 function readColumn({ measure, scale = 1 }: Column, report: Report): number {

@@ -25,7 +25,7 @@ import { MINIMAL_NOTE, placementNote, productionCharts, productionNotes } from '
 
 type Peer = CallPeer | MemberPeer
 
-const ALWAYS_MEASURED = ['shoal', 'raw TCP']
+const ALWAYS_MEASURED = ['shoal', 'shoal, lan', 'raw TCP', 'JSON over TCP']
 /** A part runs this many rounds even if it has used up its time budget, so that its median means something. */
 const ROUNDS_MIN = 3
 const QUICK_WARMUP_SHARE = 0.1
@@ -94,7 +94,7 @@ async function readyPeers<P extends Peer>(all: readonly P[], { options, note }: 
   const selected = all.filter(
     (peer) =>
       wanted === undefined ||
-      ALWAYS_MEASURED.includes(productOf(peer)) ||
+      ALWAYS_MEASURED.includes(peer.name) ||
       wanted.some((text) => peer.name.toLowerCase().includes(text)),
   )
   const ready = new Set<string>()
@@ -163,7 +163,7 @@ function recordRatios(part: CallPartName, round: readonly PeerCallSample[], { re
   for (const ratio of RATIOS.filter((candidate) => candidate.part === part)) {
     const value = ratioOf(ratio, round)
     if (value === undefined) continue
-    const better = ratio.column.measure === 'rate' ? 'higher' : 'lower'
+    const better = 'column' in ratio && ratio.column.measure === 'rate' ? 'higher' : 'lower'
     record({ table: 'Ratios', row: ratio.title, column: 'ratio', unit: '', better, value })
   }
 }

@@ -41,6 +41,28 @@ it('a peer that is too slow to finish its warm-up causes a warning, but no failu
   expect(warnings).toEqual([expect.stringContaining('slow made only 400 of 20000 warm-up calls')])
 })
 
+it('the CPU time of a call is the sum of caller and callee, without the calls that precede the turn', async () => {
+  let made = 0
+  const start = ({ command: role }: Launch) => ({
+    request: async (command: Report) => {
+      if (command['do'] === 'calls') made += 5_000
+      return { calls: 5_000, user: made * (role === 'caller' ? 30 : 10), system: made }
+    },
+  })
+  const calls = new PeerCalls(
+    { start } as unknown as PeerProcesses,
+    { part: 'documents', windowMs: 500, warmupShare: 1, core: undefined, env: {} },
+    { record: () => {}, miss: () => {}, warn: () => {} },
+  )
+  await calls.add({
+    name: 'a',
+    needs: {},
+    parts: { documents: ['Table rows'] },
+    launch: (command) => ({ command, args: [] }),
+  })
+  expect(await calls.runRound(0)).toMatchObject([{ value: 42 }])
+})
+
 it('the peers take turns in a rotating order, without a peer whose calls fail', async () => {
   const good = { calls: 10_000 }
   const { misses, order } = await compare({ a: good, broken: { ...good, errors: 3 }, b: good })

@@ -29,6 +29,19 @@ describe('a ratio between shoal and a peer', () => {
     expect(ratioOf(against('erpc', COLUMNS.bulk), [sample('shoal', COLUMNS.bulk, 800)])).toBeUndefined()
   })
 
+  it('over varied documents is the mean of the ratios of all kinds, and has no value if a kind is missing', () => {
+    const mean = RATIOS.find((ratio) => 'meanOf' in ratio) as Ratio
+    const round = CALL_PARTS.documents.measurements
+      .flatMap(({ columns }) => columns)
+      .flatMap((column, i) => [
+        sample('shoal', column, i === 0 ? 80 : 100),
+        sample('JSON over TCP', column, i === 0 ? 10 : 100),
+      ])
+    expect(ratioOf(mean, round)).toBe(2)
+    expect(meetsTarget(mean, 2)).toBe(false)
+    expect(ratioOf(mean, round.slice(1))).toBeUndefined()
+  })
+
   it('meets its target at the limit, and misses it beyond the limit', () => {
     const atMost = { ...against('erpc', COLUMNS.stringP99), atMost: 1.25 }
     const atLeast = { ...against('erpc', COLUMNS.bulk), atLeast: 0.9 }
@@ -49,7 +62,7 @@ describe('a ratio between shoal and a peer', () => {
 
 describe('the options of the peers suite', () => {
   it('select the parts behind the README by default, and leave out membership', () => {
-    expect(parsePeerOptions({}).parts).toEqual(['production', 'minimal', 'large'])
+    expect(parsePeerOptions({}).parts).toEqual(['production', 'documents', 'minimal', 'large'])
     expect(parsePeerOptions({ only: 'Membership, large' }).parts).toEqual(['large', 'membership'])
   })
 

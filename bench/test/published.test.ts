@@ -1,8 +1,12 @@
 /** Tests the committed copy of a result, and how its values reach the tables of the docs. */
-import { expect, it } from 'vitest'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, it, onTestFinished } from 'vitest'
+import { readFinalResult } from '../lib/output.js'
 import { withCurrentTables } from '../report/docs-tables.js'
 import { publishedJson } from '../report/published.js'
-import { type Metric, parseResult } from '../report/result.js'
+import { type Metric, parseResult, type Result } from '../report/result.js'
 import { benchResult } from './sample-result.js'
 
 const COLUMNS = ['64 in flight', 'one at a time, median', 'one at a time, p99']
@@ -17,6 +21,12 @@ const PAGE = `| Production profile | shoal | NATS | Moleculer | HTTP (undici) | 
 | Calls per second, 64 in flight | 0 | 0 | 0 | 0 | 0 |
 | Median latency, one call at a time (µs) | 0 | 0 | 0 | 0 | 0 |
 | p99 latency (µs) | 0 | 0 | 0 | 0 | 0 |
+
+| Convergence of 30 processes | shoal | memberlist |
+|---|--:|--:|
+| A node joins (ms) | unmeasured | unmeasured |
+| A node leaves (ms) | unmeasured | unmeasured |
+| A process is killed (ms) | unmeasured | unmeasured |
 `
 
 it('the published copy keeps all samples and the versions, but no text that can name the machine', () => {
@@ -40,13 +50,29 @@ it("the README's table gets the rounded median of each peer in that peer's colum
   expect(
     withCurrentTables('README.md', PAGE, benchResult({ figures: FIGURES }))
       .split('\n')
-      .slice(2),
+      .slice(2, 6),
   ).toEqual([
     '| Calls per second, 64 in flight | 1,230 | 3,700 | 2,470 | 6,170 | 4,940 |',
     '| Median latency, one call at a time (µs) | 123 | 370 | 247 | 617 | 494 |',
     '| p99 latency (µs) | 12 | 37 | 25 | 62 | 49 |',
     '',
   ])
+})
+
+it('a run is refused for the docs if it began on a busy machine, was quick or did not finish', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'shoal-result-'))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  const read = (parts: Partial<Result>): Promise<Result> => {
+    const file = join(folder, 'result.json')
+    writeFileSync(file, JSON.stringify(benchResult(parts)))
+    return readFinalResult(file)
+  }
+  const { environment } = await read({ misses: ['peers: a missed target'] })
+  await expect(read({ environment: { ...environment, loadBefore: 1.01 } })).rejects.toThrow(/preliminary.*1\.01/)
+  await expect(read({ options: { quick: true } })).rejects.toThrow('--quick')
+  await expect(read({ complete: false })).rejects.toThrow('did not finish')
+  const failed = { name: 'peers', seconds: 1, complete: false, notes: [], ownTables: false }
+  await expect(read({ suites: [failed] })).rejects.toThrow('did not finish')
 })
 
 it('a missing metric or row is an error, so that no table keeps an outdated value', () => {

@@ -111,7 +111,7 @@ describe('the charts of the docs', () => {
     const [chart, ...others] = docsCharts([benchResult({ figures })])
     expect([chart?.file, others]).toEqual(['bench-calls.svg', []])
     expect(chart?.svg.match(/(?<=width=")\d+(?=" height="16")/g)).toEqual(['360', '120'])
-    expect(chart?.svg).toMatch(/>3,000<.*>a &amp; b</s)
+    expect(chart?.svg).toMatch(/>3,000<.*>1\.00 to 9,000, n = 3<.*>a &amp; b</s)
   })
 
   it('names the commands to run if the results have no data for any chart', () => {

@@ -2,12 +2,15 @@
  * Hand-written RPC without a library: length-prefixed JSON messages over one TLS connection. It has call IDs, method
  * names, headers, validation, error replies and a timeout at the client. The messages of one event loop turn share one
  * write. It has no discovery, reconnection, failover, flow control or metrics.
+ *
+ * Outside the production profile, the server echoes values over plain TCP, without headers or validation.
  */
 import { once } from 'node:events'
+import * as net from 'node:net'
 import * as tls from 'node:tls'
 import { orderSchema } from '../../../harness/orders.mjs'
 import { runCallPeer } from '../calls.mjs'
-import { newHeaders, readPem, requireHeaders, TIMEOUT_MS } from '../production.mjs'
+import { isProduction, newHeaders, readPem, requireHeaders, TIMEOUT_MS } from '../production.mjs'
 
 const HEADER_BYTES = 4
 const MESSAGE_BYTES_MAX = 1_048_576
@@ -19,7 +22,10 @@ function place(order, headers) {
   return Order.parse(order)
 }
 
-const METHODS = new Map([['place', place]])
+const METHODS = new Map([
+  ['place', place],
+  ['echo', (value) => value],
+])
 
 /** Returns a function that sends a message. */
 function writerOf(socket) {
@@ -100,17 +106,22 @@ function clientOf(socket) {
 
 runCallPeer({
   serve: async () => {
-    const server = tls.createServer({ cert: readPem('cert'), key: readPem('key'), noDelay: true }, serveConnection)
+    const server = isProduction
+      ? tls.createServer({ cert: readPem('cert'), key: readPem('key'), noDelay: true }, serveConnection)
+      : net.createServer({ noDelay: true }, serveConnection)
     await once(server.listen(0, '127.0.0.1'), 'listening')
     return [`127.0.0.1:${server.address().port}`]
   },
   connect: async ([address]) => {
     const [host, port] = address.split(':')
-    const socket = tls.connect({ host, port: Number(port), ca: readPem('ca'), servername: 'localhost' })
-    await once(socket, 'secureConnect')
+    const socket = isProduction
+      ? tls.connect({ host, port: Number(port), ca: readPem('ca'), servername: 'localhost' })
+      : net.connect(Number(port), host)
+    await once(socket, isProduction ? 'secureConnect' : 'connect')
     const call = clientOf(socket.setNoDelay(true))
-    return (order, resolved, failed) => {
-      call('place', order, newHeaders()).then(resolved, failed)
+    return (payload, resolved, failed) => {
+      const reply = isProduction ? call('place', payload, newHeaders()) : call('echo', payload)
+      reply.then(resolved, failed)
     }
   },
 })

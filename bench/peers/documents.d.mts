@@ -1,0 +1,3 @@
+/** The types of `documents.mjs`. */
+export const DOCUMENT_KINDS: readonly string[]
+export function newDocuments(kind: string): Record<string, unknown>[]
