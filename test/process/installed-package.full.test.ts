@@ -3,13 +3,14 @@
  * emits declarations. `npm run test:full` builds the package first.
  */
 import { execFile } from 'node:child_process'
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
+import { mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 
 const ROOT = resolve(import.meta.dirname, '../..')
+const OLDEST_TYPESCRIPT = '5.4'
 
 let project: string
 
@@ -18,7 +19,10 @@ beforeAll(async () => {
   const packed = await run(ROOT, 'npm', 'pack', '--silent', '--ignore-scripts', '--pack-destination', project)
   await writeFile(join(project, 'package.json'), '{}')
   const quiet = ['--no-audit', '--no-fund', '--prefer-offline']
-  await run(project, 'npm', 'install', ...quiet, `./${packed.trim()}`, 'jest@30', 'typescript@5.4', '@types/node@20')
+  const tools = ['jest@30', `typescript@${OLDEST_TYPESCRIPT}`, '@types/node@20']
+  await run(project, 'npm', 'install', ...quiet, `./${packed.trim()}`, ...tools)
+  for (const name of ['@nestjs', 'rxjs', 'socket.io-adapter', 'zod'])
+    await symlink(join(ROOT, 'node_modules', name), join(project, 'node_modules', name))
 })
 
 afterAll(() => rm(project, { recursive: true, force: true }))
@@ -74,15 +78,44 @@ export const apps = swim.members().map(({ meta }) => meta.app)
 export const swim = new Swim({ local: { host: '127.0.0.1:11000' } })
 export const members = swim.members()
 `,
+  'shop.mts': `import { createServer } from 'node:http'
+import { createNode, defineService, event, method } from 'shoal'
+import { createGateway } from 'shoal/http'
+import { ShoalClient, ShoalServer } from 'shoal/nestjs'
+import { runOnce } from 'shoal/once'
+import { createAdapter } from 'shoal/socket.io'
+import { z } from 'zod'
+export { Membership } from 'shoal/membership'
+export { Registry } from 'shoal/registry'
+export { Rpc } from 'shoal/rpc'
+export const Orders = defineService('orders', { version: '1.0.0' }, {
+  total: method({ http: 'GET /orders/:id', input: z.object({ id: z.string() }), output: z.number() }),
+  placed: event<{ id: string }>(),
+})
+await using node = await createNode()
+await node.provide(Orders, { total: ({ id }) => id.length })
+await node.publish(Orders.events.placed, { id: '42' })
+export const report = await runOnce(node, 'report:1', () => node.stub(Orders).total({ id: '42' }))
+// @ts-expect-error The ID must be a string.
+await node.stub(Orders).total({ id: 42 })
+export const gateway = createGateway(node, [Orders])
+createServer(gateway.listener)
+export const adapter = createAdapter(node)
+export const nest = { strategy: new ShoalServer({ node }), client: new ShoalClient({ node }) }
+`,
 }
 
-it('has types that work with TypeScript 5.4 and in the declarations that users emit', async () => {
+it('has types that work with the oldest supported TypeScript and in the declarations that users emit', async () => {
+  expect(await readFile(join(ROOT, 'docs/stability.md'), 'utf8')).toContain(`TypeScript ${OLDEST_TYPESCRIPT} or later`)
+  const { exports } = JSON.parse(await readFile(join(ROOT, 'package.json'), 'utf8'))
+  for (const path of Object.keys(exports).filter((path) => path !== './package.json'))
+    expect(Object.values(DECLARED).join('')).toContain(`from '${path.replace('.', 'shoal')}'`)
   const options =
     '--strict --declaration --outDir out --target es2022 --module nodenext --types node --skipLibCheck false'
-  for (const [file, source] of Object.entries(DECLARED)) {
-    await writeFile(join(project, file), source)
-    await run(project, 'npx', 'tsc', ...options.split(' '), file)
-  }
+  for (const [file, source] of Object.entries(DECLARED)) await writeFile(join(project, file), source)
+  // In a single compilation, one entry point could supply a type that another entry point fails to export.
+  for (const files of [['shop.mts'], ['client.mts'], ['network.mts'], ['swim.mts', 'swim.cts']])
+    await run(project, 'npx', 'tsc', ...options.split(' '), ...files)
 })
 
 it('is built when npm installs it from a git URL', async () => {
