@@ -194,7 +194,8 @@ export class Swim {
   }
 
   /** Gossips a user message that this node has written. */
-  broadcast({ key, bytes, isRepeat = false, isRelayed = false }: Broadcast, now: number): void {
+  broadcast(message: Broadcast, now: number): void {
+    const { key, bytes, isRepeat = false, isRelayed = false } = message
     const { load, gossip } = this.#parts
     const isBulk = load?.mode(now) === 'bulk'
     if (isBulk && isRelayed) return
