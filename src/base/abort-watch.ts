@@ -12,11 +12,6 @@ export class AbortWatch<T> {
     this.#onAbort = onAbort
   }
 
-  /** Number of signals that are watched. A `LightSignal` keeps its own list of calls, and is not counted. */
-  get size(): number {
-    return this.#watched.size
-  }
-
   add(signal: AbortSignal, call: T): void {
     if (signal instanceof LightSignal) {
       signal.watch(call, this.#onAbort)

@@ -117,10 +117,6 @@ export class WatchQueue {
   readonly #known = new Set<string>()
   readonly #pending = new Map<string, RegistryEvent>()
 
-  get size(): number {
-    return this.#pending.size
-  }
-
   offer(event: RegistryEvent): void {
     const { node } = event.instance
     if (event.type === 'down' && !this.#known.has(node)) this.#pending.delete(node)

@@ -19,10 +19,6 @@ export class EventQueue {
     return this.#now
   }
 
-  get pending(): number {
-    return this.#heap.length
-  }
-
   at(instant: number, run: () => void): void {
     const scheduled: Scheduled = { at: Math.max(instant, this.#now), order: this.#order++, run }
     const heap = this.#heap

@@ -111,10 +111,6 @@ export class BroadcastQueue {
     this.#tierOf(item).append(item)
   }
 
-  has(key: string): boolean {
-    return this.#byKey.has(key)
-  }
-
   /**
    * Returns the broadcasts for one packet of `budget` bytes, and counts their transmission. Each broadcast takes
    * `overhead` bytes in addition to its length. A broadcast leaves the queue when it reaches `limit`, or its limit in

@@ -40,7 +40,7 @@ it('a broadcast is removed when it reaches the retransmit limit', () => {
   queue.add(relayed('a', bytes(10)))
   for (let i = 0; i < 4; i++) expect(queue.take(100, 2, 4)).toHaveLength(1)
   expect(queue.size).toBe(0)
-  expect(queue.has('a')).toBe(false)
+  expect(queue.take(100, 2, 4)).toEqual([])
 })
 
 it('a full queue drops the broadcast that was sent most often', () => {
@@ -49,7 +49,7 @@ it('a full queue drops the broadcast that was sent most often', () => {
   queue.take(12, 2, 9)
   queue.add(relayed('once', bytes(10, 2)))
   queue.add(relayed('never', bytes(10, 3)))
-  expect([queue.has('often'), queue.has('once'), queue.has('never')]).toEqual([false, true, true])
+  expect(fills(queue.take(100, 2, 9))).toEqual([2, 3])
   expect(queue.size).toBe(2)
   expect(queue.dropped).toBe(1)
 })
