@@ -9,7 +9,7 @@ import { utf8Encode } from '../base/bytes.js'
 import { NAME_BYTES_MAX } from '../base/names.js'
 import { GOSSIP_PORT } from '../client/view-source.js'
 import { splitSeeds } from '../membership/seeds/seed-list.js'
-import { type Environment, listFrom, settingFrom } from '../node/options/environment.js'
+import { type Environment, listFrom, nonEmpty, settingFrom } from '../node/options/environment.js'
 import { keysFrom } from '../node/options/environment-keys.js'
 import { CliError } from './cli-error.js'
 import { createSuggest, type Option, type Suggest } from './suggestion.js'
@@ -112,10 +112,6 @@ export function rawValues(option: string, argv: readonly string[]): string[] {
   const options = { [name]: { type: 'string', multiple: true } } as const
   const texts = parseArgs({ args: [...argv], options, strict: false }).values[name]
   return [texts ?? []].flat().map(String)
-}
-
-function nonEmpty(items: string[] | undefined): string[] | undefined {
-  return items?.length === 0 ? undefined : items
 }
 
 /** Converts `--timeout` to milliseconds. */

@@ -114,7 +114,7 @@ export class CallSeries implements CallObserver {
   }
 }
 
-interface MethodName {
+export interface MethodName {
   readonly service: string
   readonly method: string
 }

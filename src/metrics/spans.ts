@@ -7,7 +7,7 @@ import { declaredCode, isRpcError } from '../base/errors.js'
 import { messageOf } from '../base/names.js'
 import type { PublishInSpan } from '../events/index.js'
 import { type CallSpans, currentCall, type IncomingCall, mergeHeaders, tryAddHeader } from '../rpc/index.js'
-import { hasRun, messagingAttributes, OTHER, SYSTEM } from './call-series.js'
+import { hasRun, type MethodName, messagingAttributes, OTHER, SYSTEM } from './call-series.js'
 import {
   type ContextLike,
   contextOfCaller,
@@ -103,11 +103,6 @@ export function tracerSpans(
       }
     },
   }
-}
-
-interface MethodName {
-  readonly service: string
-  readonly method: string
 }
 
 /**

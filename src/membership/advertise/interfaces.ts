@@ -5,7 +5,7 @@
  */
 import { networkInterfaces } from 'node:os'
 import { canonicalHost, ipToBytes } from '../../base/address.js'
-import { ShoalError } from '../../base/errors.js'
+import { invalidOption } from '../../base/errors.js'
 import { routeSourceAddress } from '../net/udp-transport.js'
 
 type Family = 'IPv4' | 'IPv6'
@@ -49,8 +49,7 @@ export async function ownAddress(wildcard: string, peers: readonly string[]): Pr
     if (chosen !== undefined) return chosen
   }
   if (!lacksIPv4()) return undefined
-  throw new ShoalError(
-    'INVALID_OPTION',
+  throw invalidOption(
     `bound to ${wildcard}, which accepts IPv4 only, and this machine has only IPv6: set 'bind' to [::] and its port, as in [::]:7946`,
   )
 }

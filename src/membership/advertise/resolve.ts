@@ -9,7 +9,7 @@ import { isIP, isIPv4 } from 'node:net'
 import { uptime } from 'node:os'
 import { addressProblem, canonicalHost, type HostPort, hostProblem, tryParseHostPort } from '../../base/address.js'
 import { type Clock, systemClock } from '../../base/clock.js'
-import { ShoalError } from '../../base/errors.js'
+import { invalidOption, ShoalError } from '../../base/errors.js'
 import type { HostPortRange } from '../../base/port-range.js'
 import { within } from '../../base/promises.js'
 import { codeOf, UdpTransport } from '../net/udp-transport.js'
@@ -66,10 +66,10 @@ export async function resolveAdvertise(
       return { host: (await ownAddressOf(bound, peers)).host, port: requested.port, missing: found.message }
     host = found
   }
-  if (isWildcard(host)) throw invalid(`${option} '${advertise}' is not an address that others can reach`)
+  if (isWildcard(host)) throw invalidOption(`${option} '${advertise}' is not an address that others can reach`)
   if (!reaches(bound.host, host)) {
     const [own, other] = family === 4 ? ['IPv4', 'IPv6'] : ['IPv6', 'IPv4']
-    throw invalid(
+    throw invalidOption(
       `${option} '${advertise}' is ${other}, but ${bound.host} is bound, which accepts ${own} only: bind to [::]:port for both, or advertise an ${own} address`,
     )
   }
@@ -80,7 +80,7 @@ function parseAdvertise(option: string, text: string, defaultPort: number): Host
   const parsed = tryParseHostPort(text, defaultPort)
   const problem = addressProblem(text) ?? (parsed && hostProblem(parsed.host))
   if (problem === undefined && parsed !== undefined && parsed.port > 0) return parsed
-  throw invalid(
+  throw invalidOption(
     `${option} '${text}' ${problem ?? 'is neither host nor host:port'}. It must be host, host:port or [v6]:port, as in 10.0.0.5:7946`,
   )
 }
@@ -102,10 +102,6 @@ async function resolveName(option: string, name: string, family: 4 | 6): Promise
     const message = `${option}: the name '${name}' does not resolve (${code}): check the name and the DNS server, or set an IP address`
     throw new ShoalError('INVALID_OPTION', message, { cause })
   }
-}
-
-function invalid(message: string): ShoalError {
-  return new ShoalError('INVALID_OPTION', message)
 }
 
 export interface OwnEndpoints {

@@ -5,7 +5,7 @@
  * The `local` profile keeps a `retransmitMult` of 4. With memberlist's value of 2, a small cluster transmits a
  * broadcast only twice and often loses it.
  */
-import { invalidOption, ShoalError } from '../../base/errors.js'
+import { invalidOption } from '../../base/errors.js'
 import { checkNames } from '../../base/options.js'
 
 export type Profile = 'lan' | 'wan' | 'local' | 'debug'
@@ -137,18 +137,14 @@ export function versionsFor(delegate: DelegateProtocol): SwimConfig['vsn'] {
   if (delegate === 'plain') return [1, 5, 2, 0, 0, 0]
   if (delegate === 'serf') return [1, 5, 2, 2, 5, 4]
   if (!Array.isArray(delegate) || delegate.length !== 3) {
-    throw new ShoalError(
-      'INVALID_OPTION',
+    throw invalidOption(
       `delegateProtocol ${String(delegate)} is invalid: use one of 'plain', 'serf', [min, max, current]`,
     )
   }
   const [min, max, current] = delegate
   const inByte = delegate.every((version) => Number.isInteger(version) && version >= 0 && version <= 255)
   if (!inByte || min > current || current > max) {
-    throw new ShoalError(
-      'INVALID_OPTION',
-      `delegateProtocol [${delegate.join(', ')}] must be bytes with min <= current <= max`,
-    )
+    throw invalidOption(`delegateProtocol [${delegate.join(', ')}] must be bytes with min <= current <= max`)
   }
   return [1, 5, 2, min, max, current]
 }
@@ -171,16 +167,14 @@ const WHOLE: ReadonlySet<Tunable> = new Set([
  */
 export function resolveSwimConfig(profile: Profile, changes: Partial<SwimConfig> = {}): SwimConfig {
   const base = Object.hasOwn(PROFILES, profile) ? PROFILES[profile] : undefined
-  if (base === undefined)
-    throw new ShoalError('INVALID_OPTION', `profile '${profile}' is invalid: use one of lan, wan, local, debug`)
+  if (base === undefined) throw invalidOption(`profile '${profile}' is invalid: use one of lan, wan, local, debug`)
   checkNames('tuning', changes, TUNABLE, invalidOption)
   const config = { ...base, ...changes }
   for (const [key, value] of Object.entries(config)) {
     if (key !== 'vsn') assertNumber(key as Tunable, value as number)
   }
   if (config.probeTimeoutMs >= config.probeIntervalMs) {
-    throw new ShoalError(
-      'INVALID_OPTION',
+    throw invalidOption(
       `probeTimeoutMs (${config.probeTimeoutMs}) must be below probeIntervalMs (${config.probeIntervalMs})`,
     )
   }
@@ -192,6 +186,6 @@ function assertNumber(key: Tunable, value: number): void {
   const isWhole = WHOLE.has(key)
   if (!Number.isFinite(value) || value < least || (isWhole && !Number.isInteger(value))) {
     const kind = isWhole ? 'a whole number' : 'a number'
-    throw new ShoalError('INVALID_OPTION', `${key} is ${String(value)}, it must be ${kind} of at least ${least}`)
+    throw invalidOption(`${key} is ${String(value)}, it must be ${kind} of at least ${least}`)
   }
 }

@@ -1,12 +1,12 @@
 /** Implements the `allow` option, a list of the CIDR blocks from which gossip is accepted. */
 import { BlockList, isIP } from 'node:net'
-import { ShoalError } from '../../base/errors.js'
+import { invalidOption } from '../../base/errors.js'
 
 /** Returns a predicate for addresses, or undefined if all are allowed. Throws INVALID_OPTION for an invalid block. */
 export function resolveAllowList(allow: readonly string[] | undefined): ((host: string) => boolean) | undefined {
   if (allow === undefined) return undefined
-  if (!Array.isArray(allow)) throw new ShoalError('INVALID_OPTION', 'allow must be a list such as 10.0.0.0/8')
-  if (allow.length === 0) throw new ShoalError('INVALID_OPTION', 'allow is empty: leave it out to allow every address')
+  if (!Array.isArray(allow)) throw invalidOption('allow must be a list such as 10.0.0.0/8')
+  if (allow.length === 0) throw invalidOption('allow is empty: leave it out to allow every address')
   const blocks = new BlockList()
   for (const block of allow) addBlock(blocks, block)
   return (host) => {
@@ -22,14 +22,11 @@ function addBlock(blocks: BlockList, block: unknown): void {
   const width = family === 6 ? 128 : 32
   const prefix = bits === undefined ? width : Number(bits)
   if (family === 0 || prefix > width) {
-    throw new ShoalError(
-      'INVALID_OPTION',
-      `allow contains '${String(block)}', which is not a CIDR block such as 10.0.0.0/8 or fd00::/8`,
-    )
+    throw invalidOption(`allow contains '${String(block)}', which is not a CIDR block such as 10.0.0.0/8 or fd00::/8`)
   }
   const type = family === 6 ? 'ipv6' : 'ipv4'
   blocks.addSubnet(address, prefix, type)
   // The BlockList of Bun 1.1 matches nothing, so all gossip would be dropped.
   if (!blocks.check(address, type))
-    throw new ShoalError('INVALID_OPTION', 'allow needs net.BlockList, which this runtime lacks: upgrade the runtime')
+    throw invalidOption('allow needs net.BlockList, which this runtime lacks: upgrade the runtime')
 }

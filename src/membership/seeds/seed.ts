@@ -1,7 +1,7 @@
 /** Parses and validates seeds, and keeps and explains the results of joins. Name resolution is in `seed-lookup.ts`. */
 
 import { addressProblem, type HostPort, hostProblem, tryParseHostPort } from '../../base/address.js'
-import { ShoalError } from '../../base/errors.js'
+import { invalidOption } from '../../base/errors.js'
 import { splitPortRange } from '../../base/port-range.js'
 import type { JoinResult } from '../core/effects.js'
 import { JOIN_TIMEOUT_MS } from '../core/swim-contract.js'
@@ -91,13 +91,13 @@ function invalidSeed(cause: string): InvalidSeed {
 export function checkSeeds(seeds: Seeds, defaultPort: number): readonly (string | SeedSource)[] {
   const list = typeof seeds === 'function' ? [seeds] : seeds
   if (!Array.isArray(list))
-    throw invalid(`seeds must be an array of strings or a function that returns one, got ${typeof seeds}`)
+    throw invalidOption(`seeds must be an array of strings or a function that returns one, got ${typeof seeds}`)
   for (const seed of list as readonly unknown[]) {
     if (typeof seed !== 'string' && typeof seed !== 'function')
-      throw invalid(`a seed must be a string or a function, got ${typeof seed}`)
+      throw invalidOption(`a seed must be a string or a function, got ${typeof seed}`)
   }
   const problems = seedProblems(list, defaultPort)
-  if (problems[0] !== undefined && problems.length === list.length) throw invalid(problems[0])
+  if (problems[0] !== undefined && problems.length === list.length) throw invalidOption(problems[0])
   return list
 }
 
@@ -117,10 +117,6 @@ export function displayName(seed: unknown): string {
   if (typeof seed === 'function') return `function ${seed.name === '' ? '(no name)' : seed.name.slice(0, SHOWN_MAX)}`
   if (typeof seed !== 'string') return `(${seed === null ? 'null' : typeof seed})`
   return seed.length > SHOWN_MAX ? `${seed.slice(0, SHOWN_MAX)}…` : seed
-}
-
-function invalid(message: string): ShoalError {
-  return new ShoalError('INVALID_OPTION', message)
 }
 
 /**

@@ -6,7 +6,7 @@ import { invalidOption } from '../../base/errors.js'
 import { describe } from '../../base/names.js'
 import { placeholderProblem } from '../../base/placeholders.js'
 import { splitSeeds } from '../../membership/index.js'
-import { type Environment, listFrom, settingFrom } from './environment.js'
+import { type Environment, listFrom, nonEmpty, settingFrom } from './environment.js'
 import { keysFrom } from './environment-keys.js'
 import { checkSeparateVariables, UP_NODE_VARIABLE } from './known-variables.js'
 import type { NodeOptions, RpcNodeOptions } from './options.js'
@@ -100,10 +100,6 @@ function withFields<Options extends object>(given: Options, fields: object): Opt
 /** An empty variable counts as unset, because templates and Compose's `${NAME}` produce empty variables. */
 function optionalText(env: Environment, name: string): string | undefined {
   return settingFrom(env, name) || undefined
-}
-
-function nonEmpty(items: string[] | undefined): string[] | undefined {
-  return items?.length === 0 ? undefined : items
 }
 
 /** Rejects an empty security setting, so that a missing secret cannot turn a protection off. */

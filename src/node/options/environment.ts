@@ -23,3 +23,8 @@ export function listFrom(env: Environment, name: string): string[] | undefined {
 export function itemsOf(text: string): string[] {
   return text.split(/[\s,'"]+/).filter((item) => item !== '')
 }
+
+/** Treats an empty list as a setting that is not set. */
+export function nonEmpty(items: string[] | undefined): string[] | undefined {
+  return items?.length === 0 ? undefined : items
+}
