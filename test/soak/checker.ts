@@ -1,5 +1,5 @@
 /** Judges a soak from the journals of its processes, its faults and its heap samples. */
-import { type Answer, KINDS, type Kind, MAY_REPEAT, type TimedEntry } from './journal.js'
+import { type Answer, KINDS, type Kind, MAY_REPEAT, NO_SUBSCRIBER, type TimedEntry } from './journal.js'
 
 export const FAULTS = [
   'kill',
@@ -88,8 +88,12 @@ export function check({ journals, faults, heaps, isHeapJudged }: Evidence): Chec
         .filter(([, ms]) => ms > JOB_DURATION_MAX_MS)
         .map(([id, ms]) => `job ${id} took ${ms} ms`),
     },
+    checkNewSubscriptions(operations),
     ...(isHeapJudged ? [heapCheck] : []),
-    { rule: 'Every kind of traffic and fault occurred', violations: missingCoverage(operations, faults) },
+    {
+      rule: 'Every kind of traffic and fault occurred',
+      violations: missingCoverage(operations, faults, Object.keys(heaps)),
+    },
   ]
 }
 
@@ -122,6 +126,24 @@ export function checkOperations(operations: readonly Operation[], finished: Read
       ({ answer }) => answer?.outcome === 'wrong',
     ),
   ]
+}
+
+/** Counts the logins between two nodes of the current version, and those whose callee knew the new subscription. */
+export function countLogins(operations: readonly Operation[]): { total: number; known: number } {
+  const logins = operations.filter(({ kind, caller, answer, executors: [callee] }) => {
+    const isCurrent = caller.version === 'current' && callee?.version === 'current'
+    return kind === 'login' && answer?.outcome === 'ok' && isCurrent && callee !== caller
+  })
+  return { total: logins.length, known: logins.filter(({ answer }) => answer?.code !== NO_SUBSCRIBER).length }
+}
+
+/** A callee waits only one second for its caller's subscription list, so faults and packet loss cause some misses. */
+function checkNewSubscriptions(operations: readonly Operation[]): Check {
+  const { total, known } = countLogins(operations)
+  return {
+    rule: 'Most new subscriptions were known to the node that the subscriber called next',
+    violations: known > total / 2 ? [] : [`only ${known} of ${total} were known`],
+  }
 }
 
 /** Returns the ms that each answered call of `runOnce` took, by ID. A freeze of its caller counts toward the time. */
@@ -158,7 +180,11 @@ function heapViolations(name: string, samples: readonly number[]): string[] {
 }
 
 /** Lists what must have happened for the other rules to mean anything, but did not happen. */
-function missingCoverage(operations: readonly Operation[], faults: readonly Fault[]): string[] {
+function missingCoverage(
+  operations: readonly Operation[],
+  faults: readonly Fault[],
+  longLived: readonly string[],
+): string[] {
   const missing = FAULTS.filter((fault) => !faults.includes(fault)).map((fault) => `no ${fault} was completed`)
   const need = (message: string, matches: (operation: Operation) => boolean): void => {
     if (!operations.some(matches)) missing.push(message)
@@ -172,6 +198,13 @@ function missingCoverage(operations: readonly Operation[], faults: readonly Faul
     need(`no ${kind} was refused because of overload`, ({ answer, ...operation }) => {
       return operation.kind === kind && answer?.outcome === 'no' && answer.code === 'OVERLOADED'
     })
+  }
+  for (const name of longLived) {
+    for (const kind of ['login', 'logout'] as const) {
+      need(`no ${kind} succeeded in the long-lived process ${name}`, ({ caller, answer, ...operation }) => {
+        return operation.kind === kind && caller.process === name && answer?.outcome === 'ok'
+      })
+    }
   }
   need('no call lost its connection after it had run', ({ kind, answer, executors }) => {
     return kind === 'call' && answer?.code === 'CONNECTION_LOST' && executors.length > 0

@@ -113,6 +113,22 @@ export class Cluster {
     for (const observer of HOSTS) for (const subject of HOSTS) await this.untilSeen(observer, subject, 'alive')
   }
 
+  /**
+   * Subscribes to a new topic on every node of the current version, and waits until an event from each of these nodes
+   * reaches all of them. The previous version can stay behind for as long as subscriptions keep changing.
+   */
+  async untilSubscriptionsSpread(topic: string): Promise<void> {
+    const hosts = HOSTS.filter((host) => this.at(host).version === 'current')
+    await Promise.all(hosts.map((host) => this.request(host, 'subscribe', topic)))
+    for (const host of hosts) {
+      await until(
+        `an event from ${this.at(host).name} reaches all ${hosts.length} subscribers of ${topic}`,
+        async () => (await this.request(host, 'publish', topic)) === hosts.length,
+        { within: PATIENCE_MS, every: 250 },
+      )
+    }
+  }
+
   async #throwIfCrashed(): Promise<void> {
     const child = this.processes.find((each) => !each.child.isRunning && !this.#killed.has(each))?.child
     if (child !== undefined) throw new Error(`${child.name} ${(await child.exited).description}\n${child.stderr}`)

@@ -16,12 +16,18 @@ export const MAY_REPEAT = {
   'client stream': false,
   event: false,
   'retried event': true,
+  login: false,
+  logout: false,
+  'user event': false,
   job: false,
   'HTTP request': false,
 } as const
 
 export type Kind = keyof typeof MAY_REPEAT
 export const KINDS = Object.keys(MAY_REPEAT) as readonly Kind[]
+
+/** The code of a user event that found no subscriber, and of the login that caused this event. */
+export const NO_SUBSCRIBER = 'NO_SUBSCRIBER'
 
 export interface Answer {
   /**

@@ -7,6 +7,20 @@ export const LINK = { delayMs: 10, jitterMs: 5, lossPercent: 1 } as const
 
 const LOSS_RULE = `iifname "tun0" numgen random mod 100 < ${LINK.lossPercent} drop`
 
+/**
+ * Starts the relay and the tunnels in sessions of their own, like the nodes. Linux can share CPU time equally among
+ * sessions. In one session with other busy programs, the relay would add seconds of delay to every link.
+ */
+function inOwnSessions(hosts: SwitchedHosts): SwitchedHosts {
+  const used: Pick<SwitchedHosts, 'size' | 'switchAddress' | 'address' | 'enter'> = {
+    size: hosts.size,
+    switchAddress: hosts.switchAddress,
+    address: (host) => hosts.address(host),
+    enter: (host) => ['setsid', ...hosts.enter(host)],
+  }
+  return used as SwitchedHosts
+}
+
 /** Packets are dropped where they arrive, so the sender gets no error. */
 export class SoakNetwork {
   readonly #hosts: SwitchedHosts
@@ -19,7 +33,7 @@ export class SoakNetwork {
 
   static async make(size: number): Promise<SoakNetwork> {
     const hosts = await SwitchedHosts.make(size)
-    const overlay = await DelayedNetwork.over(hosts)
+    const overlay = await DelayedNetwork.over(inOwnSessions(hosts))
     overlay.set(LINK)
     const network = new SoakNetwork(hosts, overlay)
     network.heal()

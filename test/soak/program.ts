@@ -6,6 +6,7 @@ import { getHeapCodeStatistics } from 'node:v8'
 import { newOrders } from '../../harness/orders.mjs'
 import { serveRequests } from '../../harness/serve-requests.js'
 import { seededRandom } from '../../src/base/random.js'
+import type { Subscription } from '../../src/index.js'
 import { type Answer, type Kind, openJournal } from './journal.js'
 import type * as Library from './library.js'
 import { HTTP_PORT, startWorkload } from './workload.js'
@@ -29,6 +30,10 @@ export interface Requests {
   /** Returns the state of each member, by name. */
   members(): Record<string, string>
   setOverload(isOn: boolean): void
+  /** Subscribes to this topic instead of the topic of the previous request. */
+  subscribe(topic: string): Promise<void>
+  /** Returns the number of subscribers that accepted the event. */
+  publish(topic: string): Promise<number>
   /** Returns the bytes of heap and buffers that remain after garbage collection, without compiled code. */
   retainedBytes(): number
   /** Shuts the node down in the middle of its traffic, and waits for all answers. */
@@ -38,8 +43,8 @@ export interface Requests {
 }
 
 const TICK_MS = 400
-/** The average number of operations that start in each tick. */
-const TRAFFIC: Record<Kind, number> = {
+/** The average number of operations that start in each tick. Each login also causes a logout and two user events. */
+const TRAFFIC: Record<Exclude<Kind, 'logout' | 'user event'>, number> = {
   call: 2,
   'nested call': 0.3,
   'pooled call': 0.5,
@@ -48,6 +53,7 @@ const TRAFFIC: Record<Kind, number> = {
   'client stream': 0.2,
   event: 0.7,
   'retried event': 0.7,
+  login: 0.08,
   job: 0.15,
   'HTTP request': 0.7,
 }
@@ -67,13 +73,15 @@ const orders: object[] = newOrders('json')
 let started = 0
 let unanswered = 0
 let isOverloaded = false
+let isLeaving = false
+let probe: Subscription | undefined
 
 const node = await shoal.createNode({ cluster: 'soak', name, bind: `${host}:7946`, seeds: hosts, keys: [settings.key] })
 node.on('fault', (fault: Error & { code?: string }) => {
   write({ type: 'warning', code: fault.code ?? fault.name, message: fault.message })
 })
 node.metrics()
-const workload = startWorkload({ shoal, node, write, random, hosts, perform, isLongLived })
+const workload = startWorkload({ shoal, node, processId: settings.id, write, random, hosts, perform, isLongLived })
 createServer((await workload).gateway).listen(HTTP_PORT, host)
 
 const traffic = setInterval(() => {
@@ -88,18 +96,23 @@ function startOperations(rates: Partial<Record<Kind, number>>, waitMs: () => num
   }
 }
 
-async function perform(kind: Kind, waitMs: number): Promise<void> {
+async function perform(kind: Kind, waitMs: number, topic?: string): Promise<Answer> {
   const id = `${settings.id}:${++started}`
   write({ type: 'started', id, kind })
   const order = orders[started % orders.length]!
   unanswered++
   const { operations } = await workload
-  write({ type: 'answered', id, ...(await operations[kind]({ id, waitMs, order }).catch(answerOf)) })
+  const answer = await operations[kind]({ id, waitMs, order, topic }).catch((error) => answerOf(kind, error))
+  write({ type: 'answered', id, ...answer })
   unanswered--
+  return answer
 }
 
-function answerOf(error: unknown): Answer {
+function answerOf(kind: Kind, error: unknown): Answer {
   if (shoal.isRpcError(error)) return { outcome: error.executed, code: error.code }
+  // `subscribe` is not a call, so its errors have no field `executed`.
+  const isClosed = isLeaving && (error as { code?: string }).code === 'CLOSED'
+  if (kind === 'login' && isClosed) return { outcome: 'no', code: 'CLOSED' }
   return { outcome: 'wrong', code: String(error) }
 }
 
@@ -115,6 +128,11 @@ serveRequests({
   setOverload(isOn) {
     isOverloaded = isOn
   },
+  async subscribe(topic) {
+    await probe?.stop()
+    probe = await node.subscribe(topic, () => {})
+  },
+  publish: (topic) => node.publish(topic),
   retainedBytes() {
     // The second collection frees what the weak callbacks of the first one have released.
     gc!()
@@ -125,6 +143,7 @@ serveRequests({
     return heapUsed + arrayBuffers - code.code_and_metadata_size - code.bytecode_and_metadata_size
   },
   async leave() {
+    isLeaving = true
     await node.leave()
     await node.close()
     await finish()

@@ -1,5 +1,5 @@
 /** Formats the counts and the verdict of a soak. */
-import { type Check, type Evidence, heapMedians, jobDurations, MIB, operationsOf } from './checker.js'
+import { type Check, countLogins, type Evidence, heapMedians, jobDurations, MIB, operationsOf } from './checker.js'
 import { KINDS } from './journal.js'
 
 const EXAMPLES_MAX = 5
@@ -17,6 +17,7 @@ export function report({ journals, faults, heaps, isHeapJudged }: Evidence, chec
     return row(kind, [ofKind.length, executions, count('ok', 'accepted'), ...failures])
   })
   const jobs = entries.flatMap((entry) => (entry.type === 'executed' && entry.job !== undefined ? [entry.job] : []))
+  const logins = countLogins(operations)
   return [
     row('', COLUMNS),
     ...rows,
@@ -26,6 +27,7 @@ export function report({ journals, faults, heaps, isHeapJudged }: Evidence, chec
     `Error codes: ${tally(operations.flatMap(({ answer }) => answer?.code ?? []))}`,
     `Warnings of the nodes: ${tally(entries.flatMap((entry) => (entry.type === 'warning' ? [entry.code] : [])))}`,
     `Job IDs that ran on a second node (not judged, because jobs are best effort): ${jobs.length - new Set(jobs).size}`,
+    `New subscriptions that the next callee knew (current version only): ${logins.known} of ${logins.total}`,
     `Longest runOnce: ${[...jobDurations(journals).values()].reduce((a, b) => Math.max(a, b), 0)} ms`,
     ...Object.entries(heaps).flatMap(([name, samples]) => heapLine(name, samples)),
     ...(isHeapJudged ? [] : ['The heap is not judged, because the run was too short to get past the warm-up.']),

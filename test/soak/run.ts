@@ -15,7 +15,7 @@ import { readJournal } from './journal.js'
 import { LINK, SoakNetwork } from './network.js'
 import { report } from './report.js'
 
-const PREVIOUS_RELEASE = '633f2f7'
+const PREVIOUS_RELEASE = '40c64d2'
 const USAGE = 'Usage: npm run soak -- [--minutes 30] [--seed N]'
 /** The time between faults. It is longer than the timeout of the calls that a fault has delayed. */
 const CALM_MS = 6_000
@@ -99,13 +99,14 @@ async function injectAndRecover(fault: Fault): Promise<void> {
   process.stdout.write(`${new Date().toISOString().slice(11, 19)}  ${fault.padEnd(18)}`)
   await INJECT[fault](cluster, random)
   await cluster.untilAllAlive()
+  await cluster.untilSubscriptionsSpread(`probe.${faults.length}`)
   faults.push(fault)
   await pause(CALM_MS)
   for (const host of LONG_LIVED) {
-    const { name } = cluster.at(host)
+    const { id } = cluster.at(host)
     const bytes = await cluster.request(host, 'retainedBytes')
-    heaps[name] = [...(heaps[name] ?? []), bytes]
-    process.stdout.write(`  heap of ${name}: ${(bytes / MIB).toFixed(2)} MiB`)
+    heaps[id] = [...(heaps[id] ?? []), bytes]
+    process.stdout.write(`  heap of ${id}: ${(bytes / MIB).toFixed(2)} MiB`)
   }
   process.stdout.write('\n')
 }

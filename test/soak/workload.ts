@@ -5,8 +5,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { realisticServices } from '../../harness/realistic-services.js'
 import type { Random } from '../../src/base/random.js'
 import type { ShoalNode } from '../../src/index.js'
-import type { Answer, Kind, Write } from './journal.js'
+import { type Answer, type Kind, NO_SUBSCRIBER, type Write } from './journal.js'
 import type * as Library from './library.js'
+import { Sessions } from './sessions.js'
 
 export const HTTP_PORT = 8080
 const TIMEOUT_MS = 5_000
@@ -19,6 +20,8 @@ export interface Task {
   readonly waitMs: number
   /** A document of about 2 KB, so that most messages take several packets. */
   readonly order: object
+  /** Only a user event has a topic. */
+  readonly topic?: string | undefined
 }
 
 export interface Workload {
@@ -29,17 +32,18 @@ export interface Workload {
 interface WorkloadParts {
   readonly shoal: typeof Library
   readonly node: ShoalNode
+  readonly processId: string
   readonly write: Write
   readonly random: Random
   /** The addresses of all hosts. */
   readonly hosts: readonly string[]
   /** Runs an operation under a new ID, and records it in the journal. */
-  readonly perform: (kind: Kind, waitMs: number) => Promise<void>
+  readonly perform: (kind: Kind, waitMs: number, topic?: string) => Promise<Answer>
   readonly isLongLived: boolean
 }
 
 export async function startWorkload(parts: WorkloadParts): Promise<Workload> {
-  const { shoal, node, write, random, hosts, perform, isLongLived } = parts
+  const { shoal, node, processId, write, random, hosts, perform, isLongLived } = parts
   const { defineService, method, stream } = shoal
   const service = { version: '1.0.0', localFirst: false }
   const timeout = TIMEOUT_MS
@@ -47,6 +51,7 @@ export async function startWorkload(parts: WorkloadParts): Promise<Workload> {
   const Ledger = defineService('ledger', service, {
     charge: method<[Task], string>({ timeout, http: 'POST /charges' }),
     relay: method<[Task], string>({ timeout }),
+    notify: method<[Task, string], Answer>({ timeout }),
     read: method<[Task], string>({ timeout, idempotent: true }),
     download: stream<[Task], number>({ timeout, window: 8 }),
     upload: method<[Task, AsyncIterable<number>], number>({ timeout }),
@@ -75,6 +80,10 @@ export async function startWorkload(parts: WorkloadParts): Promise<Workload> {
         write({ type: 'executed', id: task.id })
         await perform('call', task.waitMs)
         return task.id
+      },
+      notify(task, topic) {
+        write({ type: 'executed', id: task.id })
+        return perform('user event', task.waitMs, topic)
       },
       async *download(task) {
         write({ type: 'executed', id: task.id })
@@ -107,6 +116,7 @@ export async function startWorkload(parts: WorkloadParts): Promise<Workload> {
 
   await node.subscribe('soak.plain', execute, { group: 'plain' })
   await node.subscribe('soak.retried', execute, { group: 'retried', retries: 20 })
+  const sessions = new Sessions(node, processId, execute)
 
   const ledger = node.stub(Ledger)
   const pool = node.stub(Pool)
@@ -135,6 +145,21 @@ export async function startWorkload(parts: WorkloadParts): Promise<Workload> {
         await node.publish('soak.retried', task, { localFirst: false })
         // The event must be handled unless the process that holds it crashes.
         return { outcome: isLongLived ? 'ok' : 'accepted' }
+      },
+      async login(task) {
+        // Each login replaces a user, so that the number of subscriptions has no effect on the heap samples.
+        void perform('logout', task.waitMs)
+        const { code } = await ledger.notify(task, await sessions.logIn())
+        return code === NO_SUBSCRIBER ? { outcome: 'ok', code } : { outcome: 'ok' }
+      },
+      async logout(task) {
+        const { outcome } = await ledger.notify(task, await sessions.logOut())
+        return outcome === 'accepted' ? { outcome: 'wrong', code: 'delivered after stop()' } : { outcome: 'ok' }
+      },
+      async 'user event'(task) {
+        const { taken, missed } = await node.publish(task.topic!, task, { receipt: true })
+        if (taken > 0) return { outcome: 'accepted' }
+        return missed.length > 0 ? { outcome: 'maybe', code: 'MISSED' } : { outcome: 'no', code: NO_SUBSCRIBER }
       },
       async job({ id, waitMs }) {
         const job = `tick:${Math.floor(Date.now() / 2_000)}`
@@ -182,6 +207,11 @@ async function post(host: string, task: Task): Promise<Answer> {
         .on('error', reject)
         .end(JSON.stringify(task))
     })
+    // Node.js itself answers without a body if a partition delays the request for too long.
+    if (response.statusCode === 408 && response.headers['content-type'] === undefined) {
+      response.resume()
+      return { outcome: 'maybe', code: 'HTTP_SERVER_TIMEOUT' }
+    }
     const body = await json(response)
     if (response.statusCode === 200) return compare(body, task.id)
     const { executed, code } = body as { executed?: 'no' | 'maybe' | 'yes'; code: string }

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { check, type Evidence, FAULTS, type Journal, MIB } from '../soak/checker.js'
-import { type Answer, KINDS, type Kind, readJournal, type TimedEntry } from '../soak/journal.js'
+import { type Answer, KINDS, type Kind, NO_SUBSCRIBER, readJournal, type TimedEntry } from '../soak/journal.js'
 import { report } from '../soak/report.js'
 
 type Name = 'old' | 'new' | 'killed'
@@ -24,7 +24,7 @@ const LOST: Answer = { outcome: 'maybe', code: 'CONNECTION_LOST' }
 
 /** The least that a soak needs to pass. */
 const HEALTHY: readonly Story[] = [
-  ...KINDS.map((kind): Story => ({ kind, ranOn: ['old'], answer: OK })),
+  ...KINDS.map((kind): Story => ({ kind, ranOn: [kind === 'login' ? 'killed' : 'old'], answer: OK })),
   { kind: 'call', from: 'old', ranOn: ['new'], answer: OK },
   { kind: 'call', ranOn: [], answer: REFUSED },
   { kind: 'HTTP request', ranOn: [], answer: REFUSED },
@@ -60,6 +60,7 @@ describe('the soak checker', () => {
     ['a repeated stream', { kind: 'server stream', ranOn: ['old', 'new'], answer: OK }, /ran twice/],
     ['a repeated HTTP request', { kind: 'HTTP request', ranOn: ['old', 'new'], answer: OK }, /ran twice/],
     ['a repeated event without retries', { kind: 'event', ranOn: ['old', 'new'], answer: OK }, /ran twice/],
+    ['a repeated user event', { kind: 'user event', ranOn: ['old', 'old'], answer: OK }, /ran twice/],
     ['a refused call that ran', { kind: 'call', ranOn: ['killed'], answer: REFUSED }, /'no'/],
     ['a refused idempotent call that ran', { kind: 'idempotent call', ranOn: ['old'], answer: REFUSED }, /'no'/],
     ['a refused HTTP request that ran', { kind: 'HTTP request', ranOn: ['old'], answer: REFUSED }, /'no'/],
@@ -117,8 +118,25 @@ describe('the soak checker', () => {
   it('fails a soak that lacks any one kind of traffic, or any one effect of the faults', () => {
     for (const missing of HEALTHY) {
       const failures = failuresOf(evidenceOf(HEALTHY.filter((story) => story !== missing)))
-      expect(failures).toEqual([expect.stringContaining(`occurred: no ${missing.kind} `)])
+      expect(failures).toContainEqual(expect.stringContaining(`occurred: no ${missing.kind} `))
     }
+  })
+
+  it('fails a soak in which a long-lived process changed no subscriptions', () => {
+    expect(failuresOf({ ...evidenceOf(HEALTHY), heaps: { old: [MIB, MIB, MIB] } })).toEqual([
+      expect.stringContaining('no login succeeded in the long-lived process old'),
+      expect.stringContaining('no logout succeeded in the long-lived process old'),
+    ])
+  })
+
+  it.each<[string, Name, Name, unknown[]]>([
+    ['counts a login between nodes of the current version', 'new', 'killed', [expect.stringContaining('only 1 of 2')]],
+    ['ignores a login on the previous version', 'old', 'new', []],
+    ['ignores a login that called the previous version', 'new', 'old', []],
+    ['ignores a login that called its own node', 'new', 'new', []],
+  ])('%s when it judges unknown subscriptions', (_, from, callee, expected) => {
+    const unknown: Story = { kind: 'login', from, ranOn: [callee], answer: { outcome: 'ok', code: NO_SUBSCRIBER } }
+    expect(failuresOf(evidenceOf([unknown, ...HEALTHY]))).toEqual(expected)
   })
 
   it('rejects an execution that no process started', () => {
