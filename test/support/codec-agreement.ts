@@ -51,7 +51,7 @@ const SIMILAR_KEYS = Array.from({ length: 64 }, (_, i) => [
   'k'.repeat(i + 1),
   `${'k'.repeat(i >> 1)}x`.padEnd(i + 1, 'k'),
 ]).flat()
-/** Generates arrays of equal wide objects, so that the key table and the constructors learn them within one value. */
+/** Generates arrays of equal wide objects, whose keys a codec learns over the course of several values. */
 const wideObjects = fc
   .tuple(fc.oneof(fc.subarray(SIMILAR_KEYS, { maxLength: 50 }), fc.subarray(SIMILAR_KEYS.slice(0, 16))), leaf)
   .map(([keys, first]) => new Array(3).fill(Object.fromEntries(keys.map((each, i) => [each, i === 0 ? first : i]))))

@@ -164,6 +164,19 @@ describe('code for an object shape', () => {
     expect(make.mock.calls.length).toBeLessThan(15)
   })
 
+  it('is generated for each of 20 equally frequent shapes, but not for 20 shapes that compete for one slot', () => {
+    const make = vi.spyOn(globalThis, 'Function')
+    const compiledFor = (objectOf: (letter: string) => object): number => {
+      const codec = new PlainCodec()
+      const objects = [...'abcdefghijklmnopqrst'].map(objectOf)
+      make.mockClear()
+      for (let i = 0; i < 1_100; i++) codec.encode(objects, 'v')
+      return make.mock.calls.length
+    }
+    expect(compiledFor((letter) => ({ [letter]: 1, id: 2 }))).toBe(20)
+    expect(compiledFor((letter) => ({ id: 1, [letter]: 2 }))).toBe(0)
+  })
+
   it('is generated ever more rarely for endless combinations of known keys', () => {
     const make = vi.spyOn(globalThis, 'Function')
     const cache = new ConstructorCache()
@@ -207,7 +220,8 @@ describe('code for an object shape', () => {
   ])('is not generated for unsafe or oversized keys: %s', (_what, object) => {
     const make = vi.spyOn(globalThis, 'Function')
     const codec = learning()
-    for (let i = 0; i < 3; i++) expectSame(codec, object)
+    // The key table admits two new keys in each pass.
+    for (let i = 0; i < 70; i++) expectSame(codec, object)
     expect(make).not.toHaveBeenCalled()
     for (let i = 0; i < 2; i++) expectSame(codec, { plain: 1 })
     expect(make).toHaveBeenCalled()
