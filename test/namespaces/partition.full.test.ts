@@ -34,8 +34,8 @@ describe.skipIf(missing !== undefined)('three nodes in a network namespace', () 
     expect(result.udpCutViews.b.c).toMatch(/^(alive|suspect)$/)
     const [byA, ...others] = result.diagnosed.filter(({ by }: { by: string }) => by === 'a')
     expect(byA).toMatchObject({ member: 'c', address: '127.0.0.3:7946', local: '127.0.0.1:7946' })
-    expect(others).toEqual([]) // It is reported only once, although UDP was blocked for dozens of probes.
-    expect(result.blockedFacts.slice(0, 2)).toEqual([false, false])
+    expect(others).toEqual([]) // It is reported only once, although UDP was blocked for many more probes.
+    expect(result.blockedFacts).toEqual([false, false])
     expect(result.pingAfterEperm).toBeGreaterThan(0)
   })
 })

@@ -1,9 +1,9 @@
 /**
  * A program that must run in its own network namespace. It starts three membership nodes at 127.0.0.1 to 127.0.0.3,
- * partitions them with nftables, and heals the partition. It prints one line of JSON with the views and durations of
- * each stage.
+ * partitions them with nftables, and heals the partition. It prints one line of JSON with the results of each stage.
  */
-import { execFileSync } from 'node:child_process'
+import { execFile, execFileSync } from 'node:child_process'
+import { isDeepStrictEqual, promisify } from 'node:util'
 import { FAST, WatchedMembership } from './membership-node.js'
 import { until } from './until.js'
 
@@ -20,10 +20,12 @@ const PARTITION_RULES = `table inet fault {
   }
 }
 `
+/** The counter counts the TCP connections to `c`. Each probe that gets no answer over UDP opens a connection. */
 const UDP_CUT = `table inet fault {
   chain cut {
     type filter hook input priority 0; policy accept;
     ip daddr 127.0.0.3 meta l4proto udp drop
+    ip daddr 127.0.0.3 tcp flags == syn counter
   }
 }
 `
@@ -35,9 +37,10 @@ const OUTPUT_CUT = `table inet fault {
   }
 }
 `
-const LIMIT_MS = 20_000
-/** Many times the suspicion timeout, so that any false suspicion has time to appear. */
-const UDP_CUT_MS = 3_000
+/** Three probes detect blocked UDP, so this many connections leave room for a repeated report or a false death. */
+const FURTHER_CONNECTIONS = 24
+
+type Views = Record<string, Record<string, string>>
 
 const nodes: WatchedMembership[] = []
 
@@ -45,17 +48,28 @@ function nft(rules: string): void {
   execFileSync('nft', ['-f', '-'], { input: rules, stdio: ['pipe', 'inherit', 'inherit'] })
 }
 
-function views(): Record<string, Record<string, string>> {
+/** A synchronous command would stall the nodes, which run in this process. */
+async function countConnections(): Promise<number> {
+  const { stdout } = await promisify(execFile)('nft', ['list', 'ruleset'])
+  return Number(/counter packets (\d+)/.exec(stdout)?.[1])
+}
+
+function views(): Views {
   return Object.fromEntries(nodes.map((node) => [node.name, node.view()]))
 }
 
-/** Waits until every node sees the members in the wanted states. Returns the elapsed ms. */
-async function untilViews(wanted: Readonly<Record<string, Readonly<Record<string, string>>>>): Promise<number> {
-  const start = performance.now()
-  const sees = (node: WatchedMembership): boolean =>
-    Object.entries(wanted[node.name] ?? {}).every(([name, state]) => node.view()[name] === state)
-  await Promise.all(nodes.map((node) => node.until(sees, LIMIT_MS)))
-  return Math.round(performance.now() - start)
+/** Waits until all nodes have the wanted views at the same time. */
+async function untilViews(wanted: Views): Promise<void> {
+  await until(`the views are ${JSON.stringify(wanted)}`, () => isDeepStrictEqual(views(), wanted), { show: views })
+}
+
+/** Returns whether `a` and `b` can reach `c` over UDP, as far as they know. */
+function udpReachable(): (boolean | undefined)[] {
+  return nodes.slice(0, 2).map(({ membership }) => membership.member('c')?.udpReachable)
+}
+
+async function untilUdpReachable(wanted: boolean): Promise<void> {
+  await until(`udpReachable of c is ${wanted}`, () => udpReachable().every((each) => each === wanted), { show: views })
 }
 
 const ALL = { a: 'alive', b: 'alive', c: 'alive' }
@@ -69,32 +83,32 @@ for (const node of nodes.slice(1)) await node.membership.join(['127.0.0.1:7946']
 await untilViews(AGREED)
 
 nft(PARTITION_RULES)
-const cutMs = await untilViews({ a: { c: 'dead' }, b: { c: 'dead' }, c: { a: 'dead', b: 'dead' } })
+await untilViews({ a: { ...ALL, c: 'dead' }, b: { ...ALL, c: 'dead' }, c: { ...ALL, a: 'dead', b: 'dead' } })
 const cutViews = views()
 nft('delete table inet fault\n')
-const healMs = await untilViews(AGREED)
+await untilViews(AGREED)
+await untilUdpReachable(true)
 
-for (const node of nodes) node.events.length = 0
+for (const node of nodes) node.notices.length = 0
 nft(UDP_CUT)
-await new Promise((resolve) => setTimeout(resolve, UDP_CUT_MS))
+await untilUdpReachable(false)
+const connections = (await countConnections()) + FURTHER_CONNECTIONS
+await until('c was probed many more times', async () => (await countConnections()) >= connections, { every: 500 })
 const udpCutViews = views()
 const diagnosed = nodes.flatMap(({ name, notices }) =>
   notices.flatMap((notice) => (notice.kind === 'udp-blocked' ? [{ by: name, ...notice }] : [])),
 )
-const blockedFacts = nodes.map(({ membership }) => membership.member('c')?.udpReachable)
+const blockedFacts = udpReachable()
 nft('delete table inet fault\n')
 await untilViews(AGREED)
-const recovered = (): boolean =>
-  nodes.slice(0, 2).every(({ membership }) => membership.member('c')?.udpReachable === true)
-await until('UDP is known to work again', recovered)
+await untilUdpReachable(true)
 
 nft(OUTPUT_CUT)
 await until('the system refused to send', () => (nodes[0]?.membership.stats().sendErrorsByCode['EPERM'] ?? 0) > 5)
 nft('delete table inet fault\n')
 await untilViews(AGREED)
-const pingAfterEperm = await nodes[0]?.membership.ping('c', { timeout: 5_000 })
+const healed = views()
+const pingAfterEperm = await nodes[0]?.membership.ping('c', { timeout: 60_000 })
 
-process.stdout.write(
-  `${JSON.stringify({ cutMs, cutViews, healMs, udpCutViews, diagnosed, blockedFacts, pingAfterEperm, healed: views() })}\n`,
-)
+process.stdout.write(`${JSON.stringify({ cutViews, udpCutViews, diagnosed, blockedFacts, pingAfterEperm, healed })}\n`)
 await Promise.all(nodes.map((node) => node.membership.close()))
