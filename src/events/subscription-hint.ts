@@ -1,9 +1,9 @@
 /**
- * Ensures that once `subscribe()` has resolved, any node that the subscriber calls knows about the subscription.
+ * Lets a new subscriber receive the events that its own calls cause on other nodes.
  *
  * A call can be faster than gossip. For a short time after subscribing, a node therefore adds a header to its calls
  * with the version of its latest subscription list. Nested calls inherit the header, and a handler that publishes an
- * event first waits until its own node has received that version.
+ * event first waits, for a limited time, until its own node has received that version.
  */
 import { tryHeadersBytes } from '../rpc/index.js'
 
