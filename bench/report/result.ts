@@ -84,6 +84,8 @@ export function preliminaryReason({ environment, options, complete, suites }: Re
     return `the load average before the run was ${environment.loadBefore}, which is above 1`
   if (options['quick'] === true) return 'the run used --quick'
   if (!complete || suites.some((suite) => !suite.complete)) return 'the run did not finish'
+  if (suites.some(({ notes }) => notes.some((note) => note.includes('Unreliable:'))))
+    return 'the run marked a measurement as unreliable'
   return undefined
 }
 

@@ -73,6 +73,8 @@ it('a run is refused for the docs if it began on a busy machine, was quick or di
   await expect(read({ complete: false })).rejects.toThrow('did not finish')
   const failed = { name: 'peers', seconds: 1, complete: false, notes: [], ownTables: false }
   await expect(read({ suites: [failed] })).rejects.toThrow('did not finish')
+  const cold = { ...failed, complete: true, notes: ['Unreliable: NATS did not warm up.'] }
+  await expect(read({ suites: [cold] })).rejects.toThrow('unreliable')
 })
 
 it('a missing metric or row is an error, so that no table keeps an outdated value', () => {
