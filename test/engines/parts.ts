@@ -150,6 +150,12 @@ async function checkKubernetes(): Promise<string> {
   await eventually(async () => assert.equal(await status('lastState.terminated.exitCode'), '137'))
   const killed = await load()
   assertSurvivedCrash(killed)
+
+  const shoal = (args: string): Promise<string> => kubectl(`exec deployment/greeter -- npx shoal ${args}`)
+  const members = await shoal('members')
+  for (const pod of newPods) assert.match(members, new RegExp(`${pod} +alive`))
+  assert.match(await shoal(`call greeter.greet '"Ada"'`), /Hello Ada/)
+  await shoal('doctor')
   return `${killed.answered} calls answered, none failed in a rollout, ${killed.failures.length} failed after SIGKILL`
 }
 
