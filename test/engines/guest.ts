@@ -38,7 +38,9 @@ export async function guest(script: string, timeoutMs: number = TIMEOUT_MS): Pro
 /** Starts a program on the host that runs until the check exits. */
 export function daemon(program: string, args: string): void {
   const output = openSync(`${program}.log`, 'w')
-  spawn('sh', ['-c', `exec ${program} ${args.replaceAll('\n', ' ')}`], { stdio: ['ignore', output, output] })
+  const command = `exec ${program} ${args.replaceAll('\n', ' ')}`
+  const child = spawn('sh', ['-c', command], { stdio: ['ignore', output, output] })
+  child.on('exit', (code) => assert.fail(`${program} exited with code ${code}; see ${program}.log`))
 }
 
 /** Repeats an attempt until it no longer throws. After the timeout, throws its last error. */

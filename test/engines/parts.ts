@@ -25,6 +25,14 @@ export const PARTS: ReadonlyMap<string, Part> = new Map([
   ['image', { check: checkImage, cleanUp: 'docker logs greeter &>/share/image.log; docker rm -f greeter' }],
   ['systemd', { check: checkSystemd, cleanUp: 'systemctl stop load shop peer' }],
   [
+    'compose',
+    {
+      check: checkCompose,
+      cleanUp: `(${COMPOSE} logs; docker inspect $(docker ps -q)) >/share/compose.log; ${COMPOSE} kill`,
+    },
+  ],
+  // This part is last, because its control plane runs until the check exits.
+  [
     'kubernetes',
     {
       check: checkKubernetes,
@@ -32,7 +40,6 @@ export const PARTS: ReadonlyMap<string, Part> = new Map([
         echo 1 >/sys/fs/cgroup/kubepods/cgroup.kill`,
     },
   ],
-  ['compose', { check: checkCompose, cleanUp: `${COMPOSE} logs >/share/compose.log; ${COMPOSE} kill` }],
 ])
 
 const buildOnce = (image: string, folder: string): Promise<string> =>
@@ -49,7 +56,7 @@ async function answersFrom(count: number, lastLine: () => Promise<string>): Prom
   const { sequence } = await eventually(read)
   return eventually(async () => {
     const report = await read()
-    assert(report.sequence > sequence + 1, 'the load has stopped reporting')
+    assert(report.oldestPending > sequence + 1, 'a call hangs, or the load has stopped reporting')
     assert.equal(report.servers.length, count, `expected answers from ${count} servers, got [${report.servers}]`)
     return report
   })
@@ -150,6 +157,7 @@ async function checkKubernetes(): Promise<string> {
   await eventually(async () => assert.equal(await status('lastState.terminated.exitCode'), '137'))
   const killed = await load()
   assertSurvivedCrash(killed)
+  assert.deepEqual(killed.left.sort(), oldPods, 'the load has restarted, and lost its counts')
 
   const shoal = (args: string): Promise<string> => kubectl(`exec deployment/greeter -- npx shoal ${args}`)
   const members = await shoal('members')
@@ -162,7 +170,8 @@ async function checkKubernetes(): Promise<string> {
 async function checkCompose(): Promise<string> {
   await buildOnce('node:24-slim', 'base-image')
   // Debian 12 has no buildx. The classic builder reuses layers only if it builds one service after the other.
-  await guest(`export DOCKER_BUILDKIT=0; ${COMPOSE} build greeter; ${COMPOSE} up --build --detach`)
+  await guest(`DOCKER_BUILDKIT=0 ${COMPOSE} build greeter`)
+  await guest(`DOCKER_BUILDKIT=0 ${COMPOSE} up --build --detach`)
   await eventually(async () => assert.equal(await guest('docker ps -q -f health=healthy | wc -l'), '4'))
   const requests = `curl -fsS --fail-early -w '\\n' '127.0.0.1:3000/greet/Ada[01-30]'`
   const countServers = async (): Promise<number> => new Set((await guest(requests)).match(/this is .*/g)).size

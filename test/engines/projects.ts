@@ -22,7 +22,10 @@ export function writeProjects(folder: string): void {
   }
   const run = (path: string, command: string): unknown => execSync(command, { cwd: join(folder, path), stdio: 'pipe' })
 
-  const server = firstBlock('kubernetes.md', 'ts')
+  // The handler takes 200 ms here, so that calls are in flight whenever a server stops.
+  const slowHandler = 'greet: (name) => new Promise((resolve) => setTimeout(resolve, 200, $1))'
+  const server = firstBlock('kubernetes.md', 'ts').replace(/greet: \(name\) => (`.*`)/, slowHandler)
+  assert(server.includes('setTimeout'), 'the handler in kubernetes.md has changed')
   write('shop/server.ts', server)
   write('shop/server.js', transformSync(server, { loader: 'ts' }).code)
   write('shop/load.ts', read('test/engines/load.ts').replace('../../src/index.js', 'shoal'))

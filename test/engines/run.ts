@@ -28,6 +28,6 @@ console.log(`The logs are in ${work}. commands.log shows the progress.`)
 writeProjects(join(work, 'share'))
 
 // The network namespace has only a loopback interface. The PID namespace stops every process when the check exits.
-const namespaces = ['--net', '--pid', '--mount-proc', '--kill-child']
+const namespaces = ['--pdeathsig', 'KILL', 'unshare', '--net', '--pid', '--mount-proc', '--kill-child']
 const check = [process.execPath, '--import', 'tsx', join(import.meta.dirname, 'check.ts'), cache, work, ...parts]
-process.exitCode = spawnSync('unshare', [...namespaces, ...check], { stdio: 'inherit' }).status ?? 1
+process.exitCode = spawnSync('setpriv', [...namespaces, ...check], { stdio: 'inherit' }).status ?? 1
