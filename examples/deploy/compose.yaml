@@ -24,9 +24,10 @@ x-container: &container
   # stop hooks, plus a margin.
   stop_grace_period: 45s
   healthcheck:
-    test: ["CMD", "node", "-e", "fetch('http://127.0.0.1:8080/ready').then((r) => process.exit(r.ok ? 0 : 1), () => process.exit(1))"]
+    # Each probe starts Node.js, which is slow on a busy host. Loading `fetch` would take even longer.
+    test: ["CMD", "node", "-e", "http.get('http://127.0.0.1:8080/ready', (r) => process.exit(r.statusCode === 200 ? 0 : 1))"]
     interval: 5s
-    timeout: 2s
+    timeout: 5s
     start_period: 10s
     retries: 3
   cap_drop: [ALL]
