@@ -376,3 +376,24 @@ function requestFrame(bytes: Uint8Array, method = 'echo'): (id: number) => Uint8
     return rawFrame(FrameKind.request, id, body)
   }
 }
+
+describe('an attempt that is refused before its handler runs', () => {
+  it.each([
+    ['its deadline has passed', 'DEADLINE_EXCEEDED', { deadlineAt: 0 }],
+    ['its headers are too large', 'INVALID_ARGUMENT', { headers: { a: 'x'.repeat(20_000) } }],
+    ['its arguments are not a list', 'INVALID_ARGUMENT', { args: { length: 1 } as never }],
+  ])('is reported as not executed if %s', async (_condition, code, change) => {
+    const { candidate, dispatcher } = await testbed.callee()
+    const { peers } = testbed.caller()
+    await expect(peers.attempt(candidate, request('echo', [], change))).rejects.toMatchObject({ code, executed: 'no' })
+    expect(await peers.attempt(candidate, request('echo', [1]))).toEqual([1])
+    expect(dispatcher.arrived).toHaveLength(1)
+  })
+
+  it('is reported as not executed if the caller has closed', async () => {
+    const { candidate } = await testbed.callee()
+    const { peers } = testbed.caller()
+    await peers.close()
+    await expect(peers.attempt(candidate, request('echo'))).rejects.toMatchObject({ code: 'CLOSED', executed: 'no' })
+  })
+})

@@ -185,3 +185,10 @@ describe('watching a service', () => {
     expect(source.isCleanedUp).toBe(true)
   })
 })
+
+test('a wait with a timeout of 0 rejects without a timer if the service is missing', async () => {
+  const source = new FakeSource()
+  const waiting = waitForServices(source, ['users'], { timeoutMs: 0, setTimer: source.setTimer })
+  expect(source.timers.size).toBe(0)
+  await expect(waiting).rejects.toBeInstanceOf(WaitTimeoutError)
+})

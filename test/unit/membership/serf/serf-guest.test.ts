@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import { SerfGuest } from '../../../../src/membership/serf/serf-guest.js'
 import { encodeSerfIntent, tryDecodeSerfIntent } from '../../../../src/membership/serf/serf-messages.js'
+import { SerfRelay } from '../../../../src/membership/serf/serf-relay.js'
 
 function guest(): { readonly serf: SerfGuest; readonly announced: string[] } {
   const announced: string[] = []
@@ -49,4 +50,13 @@ it('a node refutes a leave intent about itself only after it has rejoined', () =
   serf.rejoin(20)
   serf.handleMessage(encodeSerfIntent({ kind: 'leave', time: 15, node: 'me' }), 30)
   expect(announced).toEqual(['join me 10', 'join me 16'])
+})
+
+it('the relay remembers only the latest 4,096 broadcasts', () => {
+  const relay = new SerfRelay()
+  // A user event whose body is the MessagePack map { n }.
+  const event = (n: number): Uint8Array => Uint8Array.of(3, 0x81, 0xa1, 0x6e, 0xcd, n >> 8, n & 0xff)
+  for (let n = 0; n <= 4_096; n++) relay.classify(event(n))
+  expect(relay.classify(event(1))).toBe('seen')
+  expect(relay.classify(event(0))).toHaveProperty('key')
 })

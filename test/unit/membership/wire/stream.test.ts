@@ -230,3 +230,9 @@ test.each([1_400, 65_536])(
     expect(structsRead).toBeLessThanOrEqual(1 + nodes.length + Math.ceil(bytes.length / chunkBytes))
   },
 )
+
+test('a push/pull is dropped before its user state arrives if its nodes leave no room for that state', () => {
+  const bytes = encodePushPull({ type: 'pushPull', join: false, nodes: [nodeSample], userState: new Uint8Array(100) })
+  const decoder = new StreamDecoder({ ...LIMITS, maxBytes: bytes.length - 1 })
+  expect(decoder.push(bytes.subarray(0, -100))).toMatchObject({ done: true, drop: 'too-large' })
+})

@@ -1,7 +1,8 @@
 /** Metadata that does not fit in a packet is announced by its hash, and each node fetches it once over TCP. */
 import { describe, expect, test } from 'vitest'
-import { encodeMessage, encodeMeta } from '../../../../src/registry/records/codec.js'
-import { metaHash } from '../../../../src/registry/records/meta-fetcher.js'
+import { decodeMeta, encodeMessage, encodeMeta } from '../../../../src/registry/records/codec.js'
+import { MetaFetcher, metaHash } from '../../../../src/registry/records/meta-fetcher.js'
+import { MetaStore } from '../../../../src/registry/records/meta-store.js'
 import type { ServiceMeta } from '../../../../src/registry/records/record.js'
 import type { Registry } from '../../../../src/registry/registry.js'
 import {
@@ -325,3 +326,62 @@ function rebuildBroadcast(registry: Registry): Uint8Array {
   provideLarge(twin, large('one'))
   return takeBroadcast(twin)
 }
+
+describe('a metadata fetcher at its limits', () => {
+  const body = encodeMeta({ mark: 'wanted' })
+  const ref = { hash: metaHash(sha256, body), bytes: body.length }
+
+  function setup(otherHashes: number) {
+    const inUse = new Set<string>()
+    const announcers = ['a']
+    const store = new MetaStore({ weightMax: 10_000, inUse: () => inUse, dropPrevious: () => {} })
+    const fetcher: MetaFetcher = new MetaFetcher({
+      node: 'b',
+      store,
+      sha256,
+      random: () => 0,
+      send: () => {},
+      announcers: () => announcers,
+      forget: () => {},
+      enqueueAllMissing: () => fetcher.enqueue(ref),
+    })
+    for (let n = 0; n < otherHashes; n++) fetcher.enqueue({ hash: String(n).padStart(ref.hash.length, '0'), bytes: 1 })
+    return { fetcher, store, inUse, announcers }
+  }
+
+  test('queues a hash that overflowed once the queue has room', () => {
+    const { fetcher, announcers } = setup(4_096)
+    fetcher.enqueue(ref)
+    expect(fetcher.handleBody(body)).toBe('unwanted')
+    announcers.length = 0
+    fetcher.sendDueRequests()
+    expect(fetcher.isFetching).toBe(true)
+    fetcher.handleTick()
+    expect(fetcher.handleBody(body)).toEqual({ hash: ref.hash })
+    expect(fetcher.isFetching).toBe(false)
+  })
+
+  test('evicts a hash after three unanswered requests to make room for a new hash', () => {
+    const { fetcher } = setup(4_096)
+    for (let tick = 0; tick < 7; tick++) {
+      fetcher.sendDueRequests()
+      fetcher.handleTick()
+    }
+    fetcher.enqueue(ref)
+    expect(fetcher.handleBody(body)).toEqual({ hash: ref.hash })
+  })
+
+  test('drops metadata while the store is full, and accepts the metadata once there is room', () => {
+    const { fetcher, store, inUse } = setup(0)
+    inUse.add('other')
+    store.put('other', {}, 10_000)
+    fetcher.enqueue(ref)
+    expect([fetcher.handleBody(body), store.weight]).toEqual(['no-room', 10_000])
+    inUse.clear()
+    expect(fetcher.handleBody(body)).toEqual({ hash: ref.hash })
+  })
+})
+
+test('fetched metadata with the key __proto__ is rejected without throwing', () => {
+  expect(decodeMeta(encodeMeta(JSON.parse('{"__proto__":1}')))).toBeUndefined()
+})

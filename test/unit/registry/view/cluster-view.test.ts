@@ -1,7 +1,9 @@
 import { describe, expect, test } from 'vitest'
 import type { MemberView } from '../../../../src/registry/records/effects.js'
+import { NodeRecords } from '../../../../src/registry/records/node-records.js'
 import { SERVICE_STATUSES, type ServiceStatus } from '../../../../src/registry/records/record.js'
 import type { Registry } from '../../../../src/registry/registry.js'
+import { EarlyRecordBuffer } from '../../../../src/registry/view/early-records.js'
 import {
   BOOT_1,
   BOOT_2,
@@ -298,4 +300,11 @@ test('inspect() returns plain JSON', () => {
     early: 0,
     services: { users: 1, billing: 1 },
   })
+})
+
+test('the buffered records of a newer boot are not replaced by the records of an older boot', () => {
+  const buffer = new EarlyRecordBuffer({ nodesMax: 10, weightMax: 10_000 })
+  buffer.add(new NodeRecords('a', BOOT_2))
+  buffer.add(new NodeRecords('a', BOOT_1))
+  expect(buffer.get('a')?.bootId).toBe(BOOT_2)
 })

@@ -227,3 +227,9 @@ describe('streamCb', () => {
     expect([await items.next(), given.destroyed]).toEqual([{ done: true, value: undefined }, true])
   })
 })
+
+it('only the latest 4,096 unreachable nodes are remembered', () => {
+  const unreachable = new UnreachableNodes(() => {})
+  for (let n = 0; n <= 4_096; n++) unreachable.add({ node: `n${n}`, bootId: 'boot' }, 0)
+  expect([unreachable.count(0), unreachable.list(0)[0]?.node]).toEqual([4_096, 'n1'])
+})

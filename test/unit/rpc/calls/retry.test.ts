@@ -230,3 +230,10 @@ describe('a call in backoff', () => {
     expect(caller.stats().retryPauses).toBe(0)
   })
 })
+
+it('a call still reports that it may have run after that attempt has left the bounded history', async () => {
+  const { failed } = setup([lost, none])
+  const error = await failed(5_000, { idempotent: true, retryDelay: 1, retries: { unavailable: 200, error: 1 } })
+  expect(error).toMatchObject({ code: 'NO_INSTANCES', executed: 'maybe' })
+  expect(new Set(error.attempts.map(({ executed }) => executed))).toEqual(new Set(['no']))
+})

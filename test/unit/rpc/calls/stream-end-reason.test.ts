@@ -73,3 +73,16 @@ it('a stream that its reader closes during a read reports no reason', async () =
   await net.run(Promise.all([items.next(), items.return()]))
   expect(reasons).toEqual([])
 })
+
+it('throwing into a stream rejects with the error and stops the handler', async () => {
+  const [caller, callee] = [await net.node(), await net.node()]
+  await provideCounter(callee)
+  await net.settled()
+  const items = caller.streamCb('counter', 'count', [false])[Symbol.asyncIterator]()
+  await net.run(items.next())
+  const error = new Error('the reader failed')
+  await expect(items.throw?.(error)).rejects.toBe(error)
+  await net.advance(150)
+  expect(callee.inspect().rpc.handlers.inFlight).toBe(0)
+  expect(await net.run(items.next())).toMatchObject({ done: true })
+})

@@ -2,6 +2,7 @@
 import { describe, expect, it, vi } from 'vitest'
 import { concatBytes } from '../../../../src/base/bytes.js'
 import { FrameKind, MORE_FLAG } from '../../../../src/rpc/wire/frame.js'
+import { ByteBudget } from '../../../../src/rpc/wire/memory.js'
 import { ManualEventLoop } from '../../../support/manual-event-loop.js'
 import { ScriptedServices } from '../../../support/scripted-services.js'
 import { rawFrame, SessionPair } from '../../../support/session-pair.js'
@@ -133,4 +134,13 @@ describe('an incoming connection with deferred input', () => {
     expect(arrived).toEqual([1, 2, 3, 4])
     expect(Math.max(...unsent)).toBe(0)
   })
+})
+
+it('the connection that holds most memory cannot exceed the budget of the node or evict a smaller connection', () => {
+  const node = new ByteBudget(100)
+  const evict = vi.fn()
+  const [large, small] = [new ByteBudget(100, node, evict), new ByteBudget(100, node, evict)]
+  expect([large.tryTake(70), small.tryTake(20), large.tryTake(20)]).toEqual([true, true, false])
+  expect([large.taken, node.taken]).toEqual([70, 90])
+  expect(evict).not.toHaveBeenCalled()
 })
