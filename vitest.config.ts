@@ -1,11 +1,12 @@
 import { defineConfig, type ViteUserConfig } from 'vitest/config'
+import { fastImports } from './test/support/fast-imports.js'
 import FileOrder from './test/support/file-order.js'
 import { FAST, FULL_ONLY } from './test/support/suites.js'
 import { browserScript } from './tsup.config.js'
 
 /** The fast suite: tests in virtual time, and a smoke set with real sockets and processes. */
 const config: ViteUserConfig = defineConfig({
-  plugins: [browserScript],
+  plugins: [browserScript, fastImports],
   test: {
     include: FAST,
     exclude: [FULL_ONLY, '**/node_modules/**'],

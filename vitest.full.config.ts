@@ -1,7 +1,9 @@
 import { defineConfig, type TestProjectInlineConfiguration, type ViteUserConfig } from 'vitest/config'
+import { fastImports } from './test/support/fast-imports.js'
 import FileOrder from './test/support/file-order.js'
 import {
   ALONE,
+  FIXED_SIZE,
   FULL_ONLY,
   ISOLATED,
   LONG_VIRTUAL_TIME,
@@ -16,13 +18,17 @@ const IS_RELEASE = process.env['npm_lifecycle_event'] === 'test:release' || proc
 
 /** Defines a group of files. The groups run one after the other, so that none of them disturbs another. */
 function group(groupOrder: number, test: TestProjectInlineConfiguration['test'] = {}): TestProjectInlineConfiguration {
-  const exclude = [...(test.exclude ?? []), ...(IS_RELEASE ? [] : RELEASE_ONLY), '**/node_modules/**']
+  const exclude = [
+    ...(test.exclude ?? []),
+    ...(IS_RELEASE ? [] : [...RELEASE_ONLY, ...FIXED_SIZE]),
+    '**/node_modules/**',
+  ]
   return { extends: true, test: { ...test, exclude, sequence: { groupOrder } } }
 }
 
 /** The full suite: everything that the fast suite leaves out. Some files need root, `serf` or Chromium. */
 const config: ViteUserConfig = defineConfig({
-  plugins: [browserScript],
+  plugins: [browserScript, fastImports],
   test: {
     // The numbers of workers are meant for two cores. A group whose files often wait has more workers than that.
     projects: [

@@ -1,8 +1,9 @@
 /** The released versions of shoal, built from the git history of this repository. */
 import { execFile, spawnSync } from 'node:child_process'
-import { mkdtemp, rm, symlink, writeFile } from 'node:fs/promises'
+import { existsSync } from 'node:fs'
+import { cp, mkdtemp, rename, rm, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { join, resolve } from 'node:path'
+import { basename, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import { build } from 'tsup'
@@ -35,6 +36,8 @@ export const RELEASES: readonly Release[] = [
 ]
 
 const ROOT = resolve(import.meta.dirname, '../..')
+/** Vitest imports files below `node_modules` without transforming them. `npm ci` empties this cache. */
+const CACHE = join(ROOT, 'node_modules/.cache/releases')
 const run = promisify(execFile)
 
 /** False in a shallow clone, in a source archive, and on a machine without git. */
@@ -63,9 +66,18 @@ export function importReleaseWithNest(commit: string): Promise<Shoal & typeof ne
 }
 
 async function importEntryPoints<Exports>(commit: string, entryPoints: readonly string[]): Promise<Exports> {
+  const file = join(CACHE, `${[commit, ...entryPoints].join('-').replaceAll('/', '-')}.mjs`)
+  if (!existsSync(file)) await cacheRelease(commit, entryPoints, file)
+  return import(pathToFileURL(file).href)
+}
+
+async function cacheRelease(commit: string, entryPoints: readonly string[], file: string): Promise<void> {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-release-'))
   try {
-    return await import(pathToFileURL(await bundleRelease(commit, entryPoints, folder)).href)
+    // The rename is atomic, so another worker never imports a partly written file.
+    const partial = join(CACHE, basename(folder))
+    await cp(await bundleRelease(commit, entryPoints, folder), partial)
+    await rename(partial, file)
   } finally {
     await rm(folder, { recursive: true, force: true })
   }

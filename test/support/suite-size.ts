@@ -1,7 +1,7 @@
 /**
- * The simulations in `test/sim` run in both suites. `npm test` runs one small case of each, and `npm run test:full` adds
- * more seeds and large clusters. Set `FULL_SUITE=1` to run a single file at its full size. `npm run test:release` runs the
- * full suite with longer sweeps and more repetitions.
+ * The test files in `test/sim` that import this module run in both suites. `npm test` runs one small case of each, and
+ * `npm run test:full` adds more seeds and large clusters. Set `FULL_SUITE=1` to run a single file at its full size.
+ * `npm run test:release` runs the full suite with longer sweeps and more repetitions.
  */
 import { it } from 'vitest'
 

@@ -1,4 +1,6 @@
 /** Which test files belong to `npm test`, and which to `npm run test:full`. The Vitest configurations read these lists. */
+import { readFileSync } from 'node:fs'
+import { projectFiles } from './project-files.js'
 
 /** Files with this suffix run only in the full suite. */
 export const FULL_ONLY = '{test,bench/test}/**/*.full.test.ts'
@@ -27,6 +29,11 @@ export const ISOLATED: string[] = [
 
 /** CPU-bound files whose results do not depend on the machine's load. See `suite-size.ts` for the files in `test/sim`. */
 export const LONG_VIRTUAL_TIME: string[] = ['test/sim/**/*.test.ts', 'test/{unit,property,fuzz,docs}/**/*.full.test.ts']
+
+/** `npm run test:full` leaves these simulations out, because `npm test` already runs all of their cases. */
+export const FIXED_SIZE: string[] = projectFiles('test/sim', '.test.ts')
+  .filter((path) => !path.endsWith('.full.test.ts'))
+  .filter((path) => !readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8').includes('/suite-size.js'))
 
 /**
  * Files with small clusters that spend nearly all of their time waiting for protocol timeouts. They need little
