@@ -20,6 +20,7 @@ const ALLOWED_FILES = [
   /^docs\/.+\.(md|svg|png)$/,
   /^docs\/images\/bench-results\.json$/,
   /^examples\/(deploy|monitoring)\/(.+\.(md|ts|yaml)|Dockerfile|dashboard\.json)$/,
+  /^examples\/shop\/(Procfile|README\.md|(src|test)\/.+\.ts)$/,
   /^src\/[^/]+\/README\.md$/,
 ]
 
@@ -67,7 +68,7 @@ function deadLinks(pages: ReadonlyMap<string, Page>): string[] {
   )
 }
 
-it('the package contains only built code, types, docs and deployment examples', () => {
+it('the package contains only built code, types, docs and examples', () => {
   expect(files).toEqual(expect.arrayContaining(['LICENSE', 'dist/index.js', 'dist/cli.js']))
   expect(files.filter((file) => !ALLOWED_FILES.some((allowed) => allowed.test(file)))).toEqual([])
 })

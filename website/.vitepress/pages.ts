@@ -23,6 +23,7 @@ const ROOT_PAGES: Readonly<Record<string, string>> = {
 const EXAMPLES: Readonly<Record<string, string>> = {
   'examples/deploy': 'Deployment example files',
   'examples/monitoring': 'Monitoring example files',
+  'examples/shop': 'Example shop files',
 }
 /** Matches fenced code, which stays as it is, or the target of a link. */
 const CODE_OR_LINK = /^ *```.*?^ *```|\]\(([^)\s]+)\)/gms
@@ -74,10 +75,21 @@ export function translate(page: string): string {
   })
 }
 
+/** Lists the files of a folder that are in the package. The shop's folder can also hold dependencies and secrets. */
+function packagedFiles(folder: string): string[] {
+  const { files } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { files: string[] }
+  const expand = (path: string): string[] =>
+    statSync(join(ROOT, path)).isFile() ? [path] : filesIn(join(ROOT, path)).map((file) => `${path}/${file}`)
+  return files
+    .filter((path) => path.startsWith(folder))
+    .flatMap(expand)
+    .map((path) => posix.relative(folder, path))
+}
+
 function examplePage(folder: string, title: string): string {
-  const files = filesIn(join(ROOT, folder)).filter((file) => file !== 'README.md')
+  const files = packagedFiles(folder).filter((file) => file !== 'README.md')
   const sections = files.map((file) => {
-    const language = posix.extname(file).slice(1) || posix.basename(file).toLowerCase()
+    const language = posix.extname(file).slice(1) || (file === 'Dockerfile' ? 'dockerfile' : 'text')
     return `## ${file}\n\n\`\`\`\`${language}\n${readFileSync(join(ROOT, folder, file), 'utf8')}\`\`\`\`\n`
   })
   const introduction = `These files are in the folder \`${folder}\` of the repository and of the installed package.`
