@@ -41,7 +41,7 @@ const config: ViteUserConfig = defineConfig({
       }),
       group(2, { name: 'isolated', include: ISOLATED, maxWorkers: 3 }),
       group(3, { name: 'virtual-time', include: LONG_VIRTUAL_TIME, isolate: false, maxWorkers: 2 }),
-      group(4, { name: 'waiting', include: MOSTLY_WAITING, maxWorkers: 5 }),
+      group(4, { name: 'waiting', include: MOSTLY_WAITING, maxWorkers: 7 }),
       group(5, {
         name: 'clusters',
         include: [FULL_ONLY],

@@ -1,3 +1,4 @@
 import { codecsAgree } from '../support/codec-agreement.js'
+import { longerForRelease } from '../support/suite-size.js'
 
-codecsAgree(20)
+codecsAgree(longerForRelease(8, 20))
