@@ -17,8 +17,6 @@ type Tables = Readonly<Record<string, Readonly<Record<string, readonly Cell[]>>>
 
 const { production, documents, minimal } = CALL_PARTS
 const { throughput, median, p99, lowRate } = COLUMNS
-/** The text of the cells of a new row, until a published run has the row's metric. */
-const NOT_MEASURED = 'unmeasured'
 
 function medianOf(pattern: string): Cell {
   return { pattern, format: (samples) => rounded(samples.median) }
@@ -152,6 +150,5 @@ function textOf(wanted: Cell, former: string, { figures }: Result): string {
   const id = new RegExp(`^${wanted.pattern}$`)
   const metric = figures.find((figure) => id.test(metricId(figure)))
   if (metric !== undefined) return wanted.format(summarize(metric.values))
-  if (former === NOT_MEASURED) return former
   throw new Error(`the result has no metric '${wanted.pattern}'; bench/README.md gives the command to run`)
 }

@@ -10,12 +10,18 @@ import { type Metric, parseResult, type Result } from '../report/result.js'
 import { benchResult } from './sample-result.js'
 
 const COLUMNS = ['64 in flight', 'one at a time, median', 'one at a time, p99']
-const FIGURES = ['shoal', 'Moleculer', 'NATS', 'grpc-js', 'HTTP'].flatMap((row, i) =>
+const CALLS = ['shoal', 'Moleculer', 'NATS', 'grpc-js', 'HTTP'].flatMap((row, i) =>
   COLUMNS.map((column, j): Metric => {
     const values = [1, (1_234.5678 * (i + 1)) / 10 ** j, 99_999]
     return { suite: 'peers', table: 'Production profile', row, column, unit: '', better: 'lower', values }
   }),
 )
+const CONVERGENCE = ['shoal, lan', 'memberlist, LAN'].flatMap((row) =>
+  ['join', 'leave', 'kill'].map((column): Metric => {
+    return { suite: 'peers', table: 'Time until all 30 know', row, column, unit: 'ms', better: 'lower', values: [1] }
+  }),
+)
+const FIGURES = [...CALLS, ...CONVERGENCE]
 const PAGE = `| Production profile | shoal | NATS | Moleculer | HTTP (undici) | grpc-js |
 |---|--:|--:|--:|--:|--:|
 | Calls per second, 64 in flight | 0 | 0 | 0 | 0 | 0 |
@@ -24,9 +30,9 @@ const PAGE = `| Production profile | shoal | NATS | Moleculer | HTTP (undici) | 
 
 | Convergence of 30 processes | shoal | memberlist |
 |---|--:|--:|
-| A node joins (ms) | unmeasured | unmeasured |
-| A node leaves (ms) | unmeasured | unmeasured |
-| A process is killed (ms) | unmeasured | unmeasured |
+| A node joins (ms) | 0 | 0 |
+| A node leaves (ms) | 0 | 0 |
+| A process is killed (ms) | 0 | 0 |
 `
 
 it('the published copy keeps all samples and the versions, but no text that can name the machine', () => {
