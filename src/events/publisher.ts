@@ -57,6 +57,8 @@ interface PublishRequest extends Pick<PublishedEvent, 'event' | 'data' | 'stamp'
 
 /** How long `publish` waits for subscription lists that are known to exist but have not arrived yet. */
 const CATCH_UP_MS = 1_000
+/** The longer wait for a known subscriber's list. Large lists travel over TCP, which resends a lost SYN after 1 s. */
+const CATCH_UP_MS_MAX = 3_000
 const NO_GROUPS: readonly string[] = []
 const BACKLOG_FULL = `OVERLOADED: the node is unresponsive, and ${BACKLOG_BYTES_MAX / 2 ** 20} MiB of events are already queued for it`
 
@@ -289,19 +291,25 @@ export class Publisher {
     const { clock } = this.#parts
     const { handled = false, timeout = DEFAULT_TIMEOUT_MS } = options
     const startedAt = clock.monotonicMs()
-    const spent = this.#catchUp(this.#index, hint).then(() => clock.monotonicMs() - startedAt)
+    const availableMs = Math.min(timeout, currentCall()?.remaining() ?? 0)
+    const spent = this.#catchUp(hint, availableMs).then(() => clock.monotonicMs() - startedAt)
     const spentMs = await (handled === false ? spent : within(spent, timeout, clock))
     if (spentMs !== undefined) return spentMs
     const message = `'${event}' was not published: the timeout of ${timeout} ms passed while waiting for the subscriptions of other nodes`
     throw new RpcError('DEADLINE_EXCEEDED', message, { executed: 'no' })
   }
 
-  async #catchUp(index: SubscriptionIndex, hint: SubscriptionHint | undefined): Promise<void> {
+  /** The longer wait leaves most of the available time for the delivery and for the rest of the handler. */
+  async #catchUp(hint: SubscriptionHint | undefined, availableMs: number): Promise<void> {
     const { clock } = this.#parts
-    const endsAt = clock.monotonicMs() + CATCH_UP_MS
-    for (let leftMs = CATCH_UP_MS; leftMs > 0 && index.isBehind(hint); leftMs = endsAt - clock.monotonicMs())
+    const index = this.#index
+    const startedAt = clock.monotonicMs()
+    const longerMs = Math.max(CATCH_UP_MS, Math.min(CATCH_UP_MS_MAX, availableMs / 3))
+    while (index.isBehind(hint)) {
+      const leftMs = startedAt + (index.hasOlderList(hint) ? longerMs : CATCH_UP_MS) - clock.monotonicMs()
+      if (leftMs <= 0) return index.stopWaiting(hint)
       await within(index.nextChange(), leftMs, clock)
-    if (index.isBehind(hint)) index.stopWaiting(hint)
+    }
   }
 
   /** Chooses one of the nodes. Returns it as a list, which is empty if there are no nodes. */

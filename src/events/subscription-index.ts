@@ -119,6 +119,11 @@ export class SubscriptionIndex {
     return hint !== undefined && (this.#versions.get(hint.node) ?? 0) < hint.version && !this.#timedOut.has(hint.node)
   }
 
+  /** Whether the hint names a known subscriber, and a newer list than this index has. */
+  hasOlderList(hint: SubscriptionHint | undefined): boolean {
+    return hint !== undefined && (this.#versions.get(hint.node) ?? hint.version) < hint.version
+  }
+
   /** Stops waiting for the lists that `isBehind` reports as missing. */
   stopWaiting(hint: SubscriptionHint | undefined): void {
     this.#initiallyPending.clear()

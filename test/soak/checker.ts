@@ -137,7 +137,7 @@ export function countLogins(operations: readonly Operation[]): { total: number; 
   return { total: logins.length, known: logins.filter(({ answer }) => answer?.code !== NO_SUBSCRIBER).length }
 }
 
-/** A callee waits only one second for its caller's subscription list, so faults and packet loss cause some misses. */
+/** A callee waits only briefly for its caller's subscription list, so faults and packet loss cause some misses. */
 function checkNewSubscriptions(operations: readonly Operation[]): Check {
   const { total, known } = countLogins(operations)
   return {

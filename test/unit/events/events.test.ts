@@ -298,6 +298,38 @@ describe('a subscription', () => {
     },
   )
 
+  it('is known to the node that is called next if its large list takes over a second to arrive', async () => {
+    await Promise.all(Array.from({ length: 500 }, (_, n) => a.subscribe(`customer.${n}.**`, logAs('never'))))
+    await b.provide('jobs', { start: () => b.publish('job.started', 1) })
+    await net.settled()
+    expect(await net.run(a.callCb('jobs', 'start', []))).toBe(0)
+    net.setLatency(250)
+    await net.run(a.subscribe('job.started', logAs('a')))
+    await net.run(a.callCb('jobs', 'start', []))
+    await net.advance(2_000)
+    expect(takeReceived()).toEqual(['a:1'])
+  })
+
+  it.each([
+    { subscriber: 'a', callTimeout: 30_000, timeout: 30_000, waitMs: 3_000 },
+    { subscriber: 'a', callTimeout: 2_000, timeout: 30_000, waitMs: 1_000 },
+    { subscriber: 'a', callTimeout: 30_000, timeout: 6_000, waitMs: 2_000 },
+    { subscriber: 'unknown', callTimeout: 30_000, timeout: 30_000, waitMs: 1_000 },
+  ])('that never arrives delays only one publish: %o', async ({ subscriber, callTimeout, timeout, waitMs }) => {
+    await a.subscribe('tick', logAs('a'))
+    await b.provide('jobs', {
+      async start() {
+        const startedAt = net.now()
+        await b.publish('job.started', 1, { timeout })
+        return Math.round(net.now() - startedAt)
+      },
+    })
+    await net.settled()
+    const options = { headers: { 'shoal-subscribed': `9000000000000000 ${subscriber}` }, timeout: callTimeout }
+    expect(await net.run(c.callCb('jobs', 'start', [], options))).toBe(waitMs)
+    expect(await net.run(c.callCb('jobs', 'start', [], options))).toBe(0)
+  })
+
   it('is known to a new node before its first publish, even if the subscription list is large', async () => {
     for (let n = 0; n < 500; n++) void a.subscribe(`customer.${n}.**`, logAs(`${n}`))
     await net.settled()
