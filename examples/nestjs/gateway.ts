@@ -2,7 +2,7 @@
 import { Controller, Get, Inject, Module, Param } from '@nestjs/common'
 import { NestFactory } from '@nestjs/core'
 import { type ClientProxy, ClientsModule } from '@nestjs/microservices'
-import type { Observable } from 'rxjs'
+import { first, type Observable } from 'rxjs'
 import { type Order, SHOP, shopClient } from './shop.js'
 
 @Controller('orders')
@@ -11,7 +11,8 @@ class OrdersController {
 
   @Get(':id')
   get(@Param('id') id: string): Observable<Order> {
-    return this.shop.send('orders.get', id)
+    // Without first(), the request would fail if the server died between its response and the end of its stream.
+    return this.shop.send('orders.get', id).pipe(first())
   }
 }
 

@@ -2,7 +2,7 @@
 import { Controller, Inject, Module } from '@nestjs/common'
 import { NestFactory } from '@nestjs/core'
 import { type ClientProxy, ClientsModule, MessagePattern } from '@nestjs/microservices'
-import { map, type Observable } from 'rxjs'
+import { first, map, type Observable } from 'rxjs'
 import type { ShoalNode } from '../../src/index.js'
 import { ShoalServer } from '../../src/nestjs/index.js'
 import { node, type Order, SHOP, shopClient } from './shop.js'
@@ -14,7 +14,10 @@ class OrdersController {
   @MessagePattern('orders.get', { idempotent: true })
   get(id: string): Observable<Order> {
     const item = 'herring'
-    return this.shop.send<number>('stock.count', item).pipe(map((left) => ({ id, item, left })))
+    return this.shop.send<number>('stock.count', item).pipe(
+      first(),
+      map((left) => ({ id, item, left })),
+    )
   }
 }
 

@@ -42,6 +42,9 @@ export class ItemSender implements ItemSink {
   /** The remaining credit, in items and in bytes. */
   #itemCredit = 0
   #byteCredit = 0
+  #hasSent = false
+  /** Lets the end of a stream share a write with its only item, because a crash between the two cannot fail over. */
+  #skipsNextYield = false
   isClosed = false
   #wake: () => void = () => {}
 
@@ -65,7 +68,9 @@ export class ItemSender implements ItemSink {
     const { outlet, share } = this.#options
     const hasCredit = this.#hasCredit()
     const hasRoom = outlet.hasItemRoom()
-    if (hasCredit && hasRoom && !share.shouldYield()) return undefined
+    const skipsYield = this.#skipsNextYield
+    this.#skipsNextYield = false
+    if (hasCredit && hasRoom && (skipsYield || !share.shouldYield())) return undefined
     return new Promise((resolve) => {
       this.#wake = resolve
       if (!hasCredit) return
@@ -78,6 +83,8 @@ export class ItemSender implements ItemSink {
     if (this.isClosed) return
     const { id, outlet, onWritten } = this.#options
     const payload = this.#encode(item)
+    this.#skipsNextYield = !this.#hasSent
+    this.#hasSent = true
     this.#itemCredit--
     this.#byteCredit -= payload.length
     outlet.streamFrame(FrameKind.streamItem, id, payload)

@@ -88,6 +88,25 @@ describe('a caller that sends many requests at once', () => {
 })
 
 describe('a stream', () => {
+  it('with one item ends without yielding, even if that item has used up the time slice', async () => {
+    let isSliceOver = false
+    const share: FairShare = { ...UNLIMITED_SHARE, shouldYield: () => isSliceOver, later: () => {} }
+    const pair = new SessionPair({ callee: { turns: schedulerWith(share) } })
+    pair.handshake()
+    const sink = pair.startStream().taken.call.output!
+    const items = async function* (): AsyncGenerator<object> {
+      yield {
+        get readByTheCodec() {
+          isSliceOver = true
+          return 1
+        },
+      }
+    }
+    const run = new ItemPump({ iterator: items(), sink }).run().then(() => 'ended')
+    expect(await Promise.race([run, new Promise((resolve) => setImmediate(resolve, 'yielded'))])).toBe('ended')
+    expect(isSliceOver).toBe(true)
+  })
+
   it('yields to the event loop between items and loses none', async () => {
     const turns = new ManualEventLoop()
     const pair = new SessionPair({ callee: { turns: turns.scheduler, now: () => turns.now } })
