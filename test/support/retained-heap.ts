@@ -1,4 +1,4 @@
-/** Measures how much heap a list of objects retains. Each measurement runs two full garbage collections. */
+/** Measures how much heap a list of objects retains. Each measurement runs several full garbage collections. */
 import { getHeapCodeStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { expect } from 'vitest'
@@ -11,8 +11,21 @@ export const RECORDS = 10_000
 /** Without the protection, an object with the key "1023" takes 2,000 to 30,000 bytes. */
 export const BYTES_PER_RECORD_MAX = 1_200
 
-/** Measures the retained heap per object, as the memory that is freed when the objects are released. */
+/**
+ * Measures the retained heap per object, as the memory that is freed when the objects are released. V8 frees some
+ * garbage of earlier tests only after several collections, so the measurement is repeated until two results agree.
+ */
 export function bytesPerRecord(make: () => unknown): number {
+  const samples: number[] = []
+  while (samples.length < 20) {
+    const bytes = freedPerRecord(make)
+    if (samples.some((earlier) => Math.abs(earlier - bytes) < 0.05 * bytes)) return bytes
+    samples.push(bytes)
+  }
+  throw new Error(`no two measurements of the heap agree: ${samples.join(', ')} bytes per object`)
+}
+
+function freedPerRecord(make: () => unknown): number {
   let kept: unknown = make()
   expect((kept as readonly unknown[]).length).toBe(RECORDS)
   collect()
