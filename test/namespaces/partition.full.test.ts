@@ -32,9 +32,7 @@ describe.skipIf(missing !== undefined)('three nodes in a network namespace', () 
     // The node that UDP cannot reach still answers over TCP, and that is reported.
     expect(result.udpCutViews.a.c).toMatch(/^(alive|suspect)$/)
     expect(result.udpCutViews.b.c).toMatch(/^(alive|suspect)$/)
-    const [byA, ...others] = result.diagnosed.filter(
-      ({ by, member }: { by: string; member: string }) => by === 'a' && member === 'c',
-    )
+    const [byA, ...others] = result.diagnosed.filter(({ by }: { by: string }) => by === 'a')
     expect(byA).toMatchObject({ member: 'c', address: '127.0.0.3:7946', local: '127.0.0.1:7946' })
     expect(others).toEqual([]) // It is reported only once, although UDP was blocked for many more probes.
     expect(result.blockedFacts).toEqual([false, false])
