@@ -36,6 +36,7 @@ function call(fields: Partial<VersionedCall>, warnings: VersionWarning[] = []): 
     release: 'new',
     ranOn,
     executors: ranOn.map(() => b),
+    nodesWithOwnVersion: ['a'],
     expectedCents: 500,
     receivedCents: [500],
     answer: { outcome: 'ok' },
@@ -77,6 +78,7 @@ describe('the checker of the rollout', () => {
 
   it.each<[string, RolloutHistory]>([
     ['a repeat that all contracts allow', call({ ranOn: ['new', 'new'] })],
+    ['a wrong answer from a provider that has just changed', call({ ...overpaid, nodesWithOwnVersion: ['b'] })],
     ['a wrong answer with a warning', call(overpaid, [warning])],
     ['a wrong answer to a call by name, which has no version', call({ ...overpaid, routing: 'by name' })],
     ["a newer provider with 'compatible'", call({ routing: 'compatible node', release: 'old' })],

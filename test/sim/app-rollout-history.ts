@@ -14,6 +14,8 @@ export interface VersionedCall extends Operation {
   readonly release: Release
   /** The release of each execution, in the order of `executors`. */
   readonly ranOn: Release[]
+  /** The nodes that the caller listed with its own version of the service when it made the call. */
+  readonly nodesWithOwnVersion: readonly string[]
   readonly expectedCents: number
   /** The result or the items of the stream, as the caller's contract reads them. */
   readonly receivedCents: number[]
@@ -54,7 +56,8 @@ export function checkRollout({ calls, warnings }: RolloutHistory): string[] {
       return isRestricted(call) && (isWrong(call) || hasIncompatibleRun(call))
     }),
     forbid('The default gave no wrong answer without a warning', (call) => {
-      return call.routing === 'default' && isWrong(call) && !warnings.some((warning) => explains(warning, call))
+      if (call.routing !== 'default' || !isWrong(call) || hasUndiscoveredChange(call)) return false
+      return !warnings.some((warning) => explains(warning, call))
     }),
     forbid('Calls succeeded after the rollback', (call) => {
       return call.mustSucceed && (call.answer?.outcome !== 'ok' || isWrong(call))
@@ -95,6 +98,12 @@ function isRestricted({ routing }: VersionedCall): boolean {
 
 function isWrong({ expectedCents, receivedCents }: VersionedCall): boolean {
   return receivedCents.some((cents) => cents !== expectedCents)
+}
+
+/** A caller cannot warn about a provider that has changed its version until gossip reports that change. */
+function hasUndiscoveredChange({ executors, ranOn, release, nodesWithOwnVersion }: VersionedCall): boolean {
+  const others = executors.filter((_, index) => ranOn[index] !== release)
+  return others.length > 0 && others.every(({ process }) => nodesWithOwnVersion.includes(process.replace(/#.*/, '')))
 }
 
 function hasNonIdempotentRun({ service, ranOn }: VersionedCall): boolean {

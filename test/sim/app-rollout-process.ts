@@ -122,6 +122,10 @@ export class RolloutProcess {
       release,
       executors: [],
       ranOn: [],
+      nodesWithOwnVersion: process.node
+        .getInstances(service.name)
+        .filter(({ version }) => version === service[release].version)
+        .map(({ node }) => node),
       expectedCents: hasAmount && random() < 0.7 ? REFUND_CENTS : PRICE_CENTS,
       receivedCents: [],
       mustSucceed,
