@@ -43,7 +43,7 @@ export class ItemSender implements ItemSink {
   #itemCredit = 0
   #byteCredit = 0
   #hasSent = false
-  /** Lets the end of a stream share a write with its only item, because a crash between the two cannot fail over. */
+  /** Lets a single small item share a write with the end of its stream. A crash between the two cannot fail over. */
   #skipsNextYield = false
   isClosed = false
   #wake: () => void = () => {}
