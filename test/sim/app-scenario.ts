@@ -189,8 +189,9 @@ class Simulation {
     }
   }
 
+  /** A subscriber with one slot may work through a backlog in which each attempt takes up to 15 s. */
   async #untilIdle(): Promise<void> {
-    for (let waitedMs = 0; waitedMs < 60_000 && this.#isBusy(); waitedMs += 250) await this.#net.sleep(250)
+    for (let waitedMs = 0; waitedMs < 120_000 && this.#isBusy(); waitedMs += 250) await this.#net.sleep(250)
   }
 
   #isBusy(): boolean {
