@@ -50,6 +50,7 @@ const KNOWN_DIFFERENCES: Readonly<Record<string, readonly string[]>> = {
 }
 /** This example is a project with its own dependencies and compiler options. */
 const SHOP = 'examples/shop'
+const WITH_SHOP = ['40c64d2', '407c30c4']
 const run = promisify(execFile)
 
 /** The entry points of a release, each with its path below `src` or `dist`, without an extension. */
@@ -121,12 +122,15 @@ describe.skipIf(!COMMITS.every(isInHistory))('programs for released versions', (
   })
   afterAll(() => built.remove())
 
-  it.skipIf(!existsSync(join(ROOT, SHOP, 'node_modules')))('the shop of 40c64d2 compiles', async () => {
-    const cwd = join(folderOf('40c64d2'), SHOP)
-    await symlink(join(ROOT, SHOP, 'node_modules'), join(cwd, 'node_modules'), 'junction')
-    const compiling = run(process.execPath, [join(ROOT, 'node_modules/tsc/bin/tsc'), '--noEmit'], { cwd })
-    expect(await compiling).toMatchObject({ stdout: '' })
-  })
+  it.skipIf(!existsSync(join(ROOT, SHOP, 'node_modules'))).each(WITH_SHOP)(
+    'the shop of %s compiles',
+    async (commit) => {
+      const cwd = join(folderOf(commit), SHOP)
+      await symlink(join(ROOT, SHOP, 'node_modules'), join(cwd, 'node_modules'), 'junction')
+      const compiling = run(process.execPath, [join(ROOT, 'node_modules/tsc/bin/tsc'), '--noEmit'], { cwd })
+      expect(await compiling).toMatchObject({ stdout: '' })
+    },
+  )
 
   describe.each(COMMITS)('%s', (commit) => {
     it('finds every export and member in the current declarations', () => {
@@ -161,7 +165,7 @@ describe.skipIf(!COMMITS.every(isInHistory))('programs for released versions', (
   it.each<[string, string[]]>([
     ['membership', []],
     ['registry', []],
-    ['rpc', ['BreakingChanges', 'DefinedContract', 'WithAnyHeaders']],
+    ['rpc', []],
   ])('shoal/%s adds only the intended exports to those of the releases', (name, intended) => {
     const comparison = new ApiComparison(program)
     const modules = COMMITS.flatMap(modulesOf).filter((module) => module.name === `shoal/${name}`)

@@ -33,6 +33,7 @@ export const RELEASES: readonly Release[] = [
   { commit: '229a40d', hasEvents: true },
   { commit: '633f2f7', hasEvents: true, knowsLimits: true },
   { commit: '40c64d2', hasEvents: true, knowsLimits: true, hasWeights: true, reportsTraffic: true },
+  { commit: '407c30c4', hasEvents: true, knowsLimits: true, hasWeights: true, reportsTraffic: true },
 ]
 
 const ROOT = resolve(import.meta.dirname, '../..')
