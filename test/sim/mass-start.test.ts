@@ -2,6 +2,7 @@
  * Load control: many processes on one machine have updates at the same time, and every message costs processor time.
  */
 import { expect, it } from 'vitest'
+import { realisticService } from '../../harness/realistic-services.js'
 import { Cluster } from '../../harness/sim/cluster.js'
 import { runMassEvent } from '../../harness/sim/mass-start.js'
 import type { SimNode } from '../../harness/sim/sim-node.js'
@@ -31,6 +32,23 @@ it('a mass start of 30 slow nodes converges without false deaths', () => {
   const { settledMs, falseDeaths } = runMassEvent({ event: 'start', nodes: 30, speed: 1 / 4, seed: 1 })
   expect(settledMs).toBeLessThan(10_000)
   expect(falseDeaths).toBe(0)
+})
+
+it('a large service of a process that joins just after a mass start is listed within 2 s', () => {
+  const nodes = 20
+  const cluster = new Cluster({
+    nodes: nodes + 1,
+    seed: 1,
+    prices: { cores: 2, messageMs: 0.4, kilobyteMs: 1, bootMs: 0 },
+  })
+  cluster.provideRealisticMix(nodes)
+  for (const index of upTo(nodes)) cluster.clock.after(25 * index, () => cluster.start(index))
+  cluster.run(3_000)
+  cluster.start(nodes)
+  cluster.runUntil(() => cluster.node(nodes).hasJoined, 10_000)
+  cluster.provide(nodes, realisticService('Order', 80))
+  const isListed = (): boolean => upTo(nodes).every((each) => cluster.node(each).lists('Order', cluster.nameOf(nodes)))
+  expect(cluster.runUntil(isListed, 20_000)).toBeLessThan(2_000)
 })
 
 itInFullSuite(

@@ -63,6 +63,9 @@ const BOOT_GAP_MS = 5_000
 const SLOW_WARM_UP_MS = 15_000
 /** This many recent starts may also slow down the members that started before them. */
 const DISTURBING_STARTS = 4
+/** Up to this many members count as late starters, if they booted at least this long after all others. */
+const LATE_STARTS_MAX = 3
+const LATE_START_GAP_MS = 1_500
 
 // Detecting that this node is slow
 
@@ -159,6 +162,17 @@ export class LoadControl implements Load {
 
   isFetchedInBulk(entry: MemberEntry, now: number): boolean {
     return this.isStarting(entry, now) && this.mode(now) === 'bulk'
+  }
+
+  /**
+   * Whether the member is one of a few that booted after all others. Fetching records from every member of a mass start
+   * would slow the start down, but fetching them from a few members costs little.
+   */
+  isLateStarter(name: string): boolean {
+    const { members } = this.#context
+    const entry = members.get(name)
+    if (entry === undefined) return false
+    return members.count(({ bootAt }) => entry.bootAt - bootAt < LATE_START_GAP_MS) <= LATE_STARTS_MAX
   }
 
   /**

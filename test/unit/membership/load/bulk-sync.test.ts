@@ -1,14 +1,15 @@
 import { expect, it } from 'vitest'
 import { EMPTY_BYTES } from '../../../../src/base/bytes.js'
+import type { PayloadHandler } from '../../../../src/base/gossip-payload.js'
 import { WIRE_STATE } from '../../../../src/membership/wire/messages.js'
 import { encodeTags } from '../../../../src/membership/wire/tags.js'
-import { decodeStream, SwimHarness } from '../../../support/swim-harness.js'
+import { decodeStream, SwimHarness, TextPayload } from '../../../support/swim-harness.js'
 
 const SHOAL = { meta: encodeTags({ _b: 'boot-1' }) }
 
 /** A mass start: forty processes have started within one second. */
-function massStart(): SwimHarness {
-  const h = new SwimHarness({ tags: { _b: 'me' }, config: { pushPullIntervalMs: 1e9 } })
+function massStart(options: { readonly payload?: PayloadHandler } = {}): SwimHarness {
+  const h = new SwimHarness({ tags: { _b: 'me' }, config: { pushPullIntervalMs: 1e9 }, ...options })
   for (const name of ['first', ...Array.from({ length: 39 }, (_, i) => `n${i}`)])
     h.receive('a', h.alive(name, 1, SHOAL))
   h.clear()
@@ -57,6 +58,23 @@ it('during a mass start, a node starts no other push/pull and sends no best-effo
   h.swim.syncWith('n3', h.now)
   h.collect()
   expect(h.exchanges).toHaveLength(1)
+})
+
+it('during a mass start, a node fetches records only from a member that booted later, and no member list', () => {
+  let request: Uint8Array | undefined
+  const partial = { request: () => request, reply: () => undefined, merge: () => {} }
+  const h = massStart({ payload: Object.assign(new TextPayload(), { partial }) })
+  h.advance(3_000)
+  h.receive('a', h.alive('late', Math.floor(h.now / 1_000), SHOAL))
+  const syncWithBoth = (): unknown[] => {
+    h.clear()
+    for (const name of ['n3', 'late']) h.swim.syncWith(name, h.now)
+    h.collect()
+    return h.exchanges.map(({ to }) => to)
+  }
+  expect(syncWithBoth()).toEqual([])
+  request = Uint8Array.of(1)
+  expect(syncWithBoth()).toEqual([h.address('late')])
 })
 
 it('without `now`, `syncWith` and `send` use the time of the latest input', () => {
