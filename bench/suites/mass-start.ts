@@ -24,7 +24,9 @@ function jobsFor(options: BenchOptions): Job[] {
   const { quick, simulated: nodes, repeats } = options
   return seedsOr(options, quick ? 1 : repeats).flatMap((each) =>
     SPEEDS.flatMap((speed) =>
-      MASS_EVENTS.map((event): Job => ({ kind: 'mass-start', run: { event, nodes, speed, seed: each } })),
+      MASS_EVENTS.map(
+        (event): Job => ({ kind: 'mass-start', run: { event, nodes, speed, seed: each, isRealistic: true } }),
+      ),
     ),
   )
 }
@@ -50,6 +52,9 @@ function report(bench: Bench, jobs: readonly Job[], answers: JobResults): void {
     bench.record({ ...row, column: 'false deaths', unit: '', value: falseDeaths })
   }
   bench.note(
-    '\nVirtual time. There is one core per 50 nodes, and at least two. A message costs 0.1 ms plus 0.25 ms per kilobyte, and a start costs 100 ms. On TCP streams between members that know each other, a kilobyte costs 0.05 ms. All costs are divided by the speed.',
+    '\nEvery node provides one minimal service. Up to 100 nodes, every node also has 1 to 15 services of up to 80 methods. In larger clusters, 20 nodes have such services.',
+  )
+  bench.note(
+    'Virtual time. There is one core per 50 nodes, and at least two. A message costs 0.1 ms plus 0.25 ms per kilobyte, and a start costs 100 ms. On TCP streams between members that know each other, a kilobyte costs 0.05 ms. All costs are divided by the speed.',
   )
 }

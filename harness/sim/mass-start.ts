@@ -13,6 +13,8 @@ export interface MassEventRun {
   /** The relative speed of the processors, where 1 is the speed of a small virtual machine. */
   readonly speed: number
   readonly seed: number
+  /** Adds the services of `Cluster.provideRealisticMix` to the minimal service that every node provides. */
+  readonly isRealistic?: boolean
 }
 
 export interface MassEventResult {
@@ -47,12 +49,13 @@ const LEAVES_MS = 1_000
 const AFTERWARDS_MS = 5_000
 const POLL_MS = 20
 
-export function runMassEvent({ event, nodes, speed, seed }: MassEventRun): MassEventResult {
+export function runMassEvent({ event, nodes, speed, seed, isRealistic }: MassEventRun): MassEventResult {
   const cores = Math.max(CORES_MIN, Math.ceil(nodes / NODES_PER_CORE))
   // The start is free of cost unless it is the event that is measured.
   const prices = { cores, messageMs: 0, kilobyteMs: 0, bootMs: 0 }
   const cluster = new Cluster({ nodes, seed, prices, statsIntervalMs: Number.POSITIVE_INFINITY })
   for (let i = 0; i < nodes; i++) cluster.provide(i, `service-${i}`)
+  if (isRealistic) cluster.provideRealisticMix()
   const startAll = (): void => {
     cluster.startAll(STARTS_MS)
     cluster.runUntil(() => cluster.running().length === nodes, LIMIT_MS, POLL_MS)
@@ -116,5 +119,6 @@ function measure(cluster: Cluster, { act, count }: Event): MassEventResult {
 function hasConverged(cluster: Cluster, count: number): boolean {
   const nodes = cluster.running().map((index) => cluster.node(index))
   if (nodes.length !== count || nodes.some(({ aliveCount }) => aliveCount !== count)) return false
-  return nodes.every(({ listedCount }) => listedCount === count)
+  const provided = cluster.providedCount()
+  return nodes.every(({ listedCount }) => listedCount === provided)
 }
