@@ -13,7 +13,7 @@ import { Cluster } from '../../harness/sim/cluster.js'
 import type { Observation } from '../../harness/sim/observation.js'
 import type { HostPort } from '../../src/base/address.js'
 import { EMPTY_BYTES } from '../../src/base/bytes.js'
-import { seededRandom } from '../../src/base/random.js'
+import { seededRandom, shuffle } from '../../src/base/random.js'
 import { Envelope } from '../../src/membership/net/envelope.js'
 import { encodePushPull } from '../../src/membership/wire/encode.js'
 import type { PushNodeState } from '../../src/membership/wire/messages.js'
@@ -66,6 +66,8 @@ const LARGE_FROM = 200
 const LARGE_QUEUE = 16
 const STARTS_MS = 2_000
 const STALL_MS = 10_000
+/** Nodes are more patient with members that booted less than this long ago. */
+const WARM_UP_MS = 60_000
 const START_LIMIT_MS = 300_000
 const UPDATE_LIMIT_MS = 120_000
 const REST_LIMIT_MS = 60_000
@@ -131,6 +133,8 @@ class Growth {
       this.#stall(nodes - 1 - 2 * kills)
     }
     if (partition) this.#partition()
+    // The short queues of a large cluster cannot hold this many deaths.
+    if (failureDetection && nodes <= LARGE_FROM) this.#loseThirdOfHosts()
     const { user, system } = process.cpuUsage(before)
     return {
       spreads: this.#spreads,
@@ -316,6 +320,24 @@ class Growth {
     this.#gone.add(name)
     const isDead = (seen: Observation): string | undefined => isMember(seen, 'dead', name)
     this.#measureEvent(event, isDead, () => cluster.crash(index, silently), index)
+  }
+
+  /** Makes a random third of the hosts unreachable at once, in a new cluster that earlier events have not disturbed. */
+  #loseThirdOfHosts(): void {
+    this.#gone.clear()
+    this.#lastFalseDeathAt.clear()
+    this.#assemble()
+    const cluster = this.#cluster
+    cluster.run(WARM_UP_MS)
+    const lost = shuffle(cluster.running(), cluster.random).slice(0, Math.round(this.#run.nodes / 3))
+    const names = lost.map((index) => cluster.nameOf(index))
+    for (const name of names) this.#gone.add(name)
+    const hasDeclaredAllDead = (index: number): boolean =>
+      names.every((name) => (cluster.node(index).stateOf(name) ?? 'dead') === 'dead')
+    this.#withPacketLoss(() => {
+      for (const index of lost) cluster.crash(index, true)
+      this.#record('a third of the hosts unreachable: dead', this.#until(hasDeclaredAllDead, UPDATE_LIMIT_MS, 20))
+    })
   }
 
   /** Stalls a node's event loop. The node should be suspected, but not declared dead. */

@@ -30,6 +30,7 @@ const NOTES = [
   '\nThe real protocol code runs in virtual time. Packets take 0.5 to 1.5 ms, and TCP retransmits. Each event starts',
   'with empty gossip queues, and packets are lost until all nodes have seen it. If that takes over 120 s, "all" is omitted.',
   'Cold start and partition run with up to 100 nodes. Larger clusters start with full member lists and queues of 16.',
+  'A third of the hosts is lost at once in clusters of up to 200 nodes. The time runs until a node has declared all of them dead.',
   'Up to 100 nodes, every node has 1 to 15 services of up to 80 methods. In larger clusters, 20 nodes have such services.',
   'A new process provides its services as soon as it has joined, and the time runs until a node lists all of them.',
   'The bytes of a join cover 3 s: the UDP payload of all nodes beyond idle traffic, and all TCP payload to and from the new node.',
