@@ -131,6 +131,21 @@ export class SwitchedHosts {
     this.fault()
   }
 
+  /**
+   * Gives every host permanent ARP entries for all others. A partition then causes only timeouts, whereas a failed ARP
+   * request causes an ICMP error. Permanent entries are also exempt from the size limit of the kernel's ARP table.
+   */
+  pinArpEntries(): void {
+    const hosts = this.#hosts.map((_namespace, index) => index + 1)
+    const macOf = (host: number): string => `02:00:00:00:00:${host.toString(16).padStart(2, '0')}`
+    for (const host of hosts) {
+      const entries = hosts
+        .filter((other) => other !== host)
+        .map((other) => `neigh replace ${this.address(other)} lladdr ${macOf(other)} dev eth0 nud permanent\n`)
+      this.run(host, ['ip', '-batch', '-'], `link set eth0 address ${macOf(host)}\n${entries.join('')}`)
+    }
+  }
+
   /** Takes the host's interface down or up. The host keeps its address. */
   setLink(host: number, state: 'up' | 'down'): void {
     this.run(host, ['ip', 'link', 'set', 'eth0', state])

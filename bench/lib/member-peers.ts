@@ -19,13 +19,15 @@ export interface MemberSpec {
   readonly name: string
   /** A number that is unique within the run. */
   readonly number: number
+  /** The IP address of the node's host. The default is a loopback address. */
+  readonly host?: string | undefined
   readonly seeds: string
 }
 
 /** The `start` and `leave` functions for programs that speak the line protocol. */
 const LINE_PROTOCOL = {
-  start: async (process: LineProcess, { name, seeds }: MemberSpec) => {
-    const { address, calledAt } = await process.request({ do: 'start', name, seeds }, 'started')
+  start: async (process: LineProcess, { name, host = '127.0.0.1', seeds }: MemberSpec) => {
+    const { address, calledAt } = await process.request({ do: 'start', name, host, seeds }, 'started')
     return { address: String(address), at: Number(calledAt) }
   },
   leave: async (process: LineProcess) => Number((await process.request({ do: 'leave' }, 'left'))['calledAt']),
@@ -68,8 +70,8 @@ export function memberPeers(library: string, runId: string): readonly MemberPeer
       name: 'serf, lan',
       product: 'serf',
       needs: { debian: ['serf'] },
-      launch: ({ name, number, seeds }) => {
-        return launchSerf(name, `${network}.${Math.floor(number / 250)}.${1 + (number % 250)}`, seeds)
+      launch: ({ name, number, host, seeds }) => {
+        return launchSerf(name, host ?? `${network}.${Math.floor(number / 250)}.${1 + (number % 250)}`, seeds)
       },
       start: async (process) => {
         const { address, calledAt } = await process.waitFor('started')

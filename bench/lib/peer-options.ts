@@ -1,7 +1,7 @@
 /** The command-line options that only the `peers` suite uses. */
 import { CALL_PARTS, type CallPartName } from './peer-measurements.js'
 
-export type PartName = CallPartName | 'membership'
+export type PartName = CallPartName | 'membership' | 'host-loss'
 
 export interface PeerOptions {
   readonly parts: readonly PartName[]
@@ -21,7 +21,7 @@ interface PeerFlags {
   readonly unpinned?: boolean | undefined
 }
 
-const PARTS: readonly PartName[] = [...(Object.keys(CALL_PARTS) as CallPartName[]), 'membership']
+const PARTS: readonly PartName[] = [...(Object.keys(CALL_PARTS) as CallPartName[]), 'membership', 'host-loss']
 /** The parts that `--only calls` stands for. They give the published results of calls. */
 const CALLS: readonly PartName[] = ['production', 'documents', 'minimal', 'large']
 

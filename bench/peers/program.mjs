@@ -6,7 +6,7 @@
  * Commands:
  * - `{ do: serve, count }`, `{ do: connect, addresses }` and `{ do: cpu }`
  * - `{ do: calls, what, inFlight, perSecond, ms, warmupMs }` and `{ do: stream, what, perSecond, ms, warmupMs }`
- * - `{ do: start, name, seeds }` and `{ do: leave }`
+ * - `{ do: start, name, host, seeds }` and `{ do: leave }`
  *
  * Reports:
  * - `{ event: ready, addresses }`, `{ event: connected }`, `{ event: cpu, user, system }` and `{ event: figures, … }`

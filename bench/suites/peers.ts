@@ -8,10 +8,12 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { CertificateAuthority } from '../../harness/certificates.js'
+import { networkMissing } from '../../harness/switched-hosts.js'
 import { type CallPeer, callPeers } from '../lib/call-peers.js'
 import { PeerProcesses } from '../lib/line-process.js'
 import { type MemberPeer, memberPeers } from '../lib/member-peers.js'
 import { type BenchOptions, hasTimeBudget } from '../lib/options.js'
+import type { MembershipMeasurement, MembershipSink } from '../lib/peer-cluster.js'
 import { CALL_PARTS, type CallPartName } from '../lib/peer-measurements.js'
 import type { PartName } from '../lib/peer-options.js'
 import { prepare } from '../lib/peer-requirements.js'
@@ -20,7 +22,7 @@ import { summarize } from '../lib/statistics.js'
 import type { Bench, Suite } from '../lib/suite.js'
 import { formatNumber } from '../lib/table.js'
 import { type PeerCallSample, PeerCalls } from '../scenarios/peer-calls.js'
-import { type MembershipMeasurement, runPeerMembership } from '../scenarios/peer-membership.js'
+import { runHostLoss, runPeerMembership } from '../scenarios/peer-membership.js'
 import { MINIMAL_NOTE, placementNote, productionCharts, productionNotes } from './peers-report.js'
 
 type Peer = CallPeer | MemberPeer
@@ -32,12 +34,19 @@ const QUICK_WARMUP_SHARE = 0.1
 /** Each cluster is measured for this many joins and leaves before a new cluster is started. */
 const REPEATS_PER_CLUSTER = 3
 const MEMBERSHIP_SECONDS = 360
+const HOST_LOSS_SECONDS_PER_CLUSTER = 70
+/** On a slow machine, shoal is more patient with unresponsive members for 15 s after a mass start. */
+const HOST_LOSS_IDLE_MS = { usual: 20_000, quick: 1_000 } as const
+const HOST_LOSS_NOTE =
+  '\nEach process has a host of its own. A lost host sends nothing: no TCP reset, no reply to a connect and no ICMP error.'
 
 const MEMBERSHIP_COLUMNS: Readonly<Record<MembershipMeasurement, string>> = {
   boot: 'cold start',
   join: 'join',
   leave: 'leave',
   kill: 'kill',
+  'one-host': 'one host',
+  'third-of-hosts': 'a third of the hosts',
 }
 
 export const peersSuite: Suite = {
@@ -58,6 +67,10 @@ function planOf(part: PartName, { repeats }: BenchOptions): { steps: number; sec
   if (part === 'membership') {
     return { steps: clustersFor(repeats) * memberPeers('', '').length, seconds: MEMBERSHIP_SECONDS }
   }
+  if (part === 'host-loss') {
+    const steps = repeats * memberPeers('', '').length
+    return { steps, seconds: steps * HOST_LOSS_SECONDS_PER_CLUSTER }
+  }
   const warmups = callPeers('', '').filter(({ parts }) => part in parts).length
   return { steps: warmups + repeats, seconds: CALL_PARTS[part].seconds }
 }
@@ -71,11 +84,11 @@ async function runPeers(bench: Bench): Promise<void> {
   // The peer programs pass this value to `import()`, which does not accept a Windows path.
   const library = pathToFileURL(await bench.program('library')).href
   const runId = randomBytes(6).toString('hex')
-  const callParts = parts.filter((part) => part !== 'membership')
+  const callParts = parts.filter((part) => part !== 'membership' && part !== 'host-loss')
   const candidates = callPeers(library, runId).filter((peer) => callParts.some((part) => part in peer.parts))
   bench.note(`\nVersions, on Node.js ${process.versions.node}:`)
   const peers = await readyPeers(candidates, bench)
-  const members = parts.includes('membership') ? await readyPeers(memberPeers(library, runId), bench) : []
+  const members = parts.length > callParts.length ? await readyPeers(memberPeers(library, runId), bench) : []
   const core = isPinned ? pinnableCore() : undefined
   if (callParts.length > 0) bench.note(placementNote(core))
   if (callParts.length > 0 && bench.options.quick) {
@@ -85,7 +98,8 @@ async function runPeers(bench: Bench): Promise<void> {
     const participants = peers.filter((peer) => part in peer.parts)
     await measureCalls(part, participants, core, bench)
   }
-  if (members.length > 0) await measureMembership(members, bench)
+  if (parts.includes('membership')) await measureMembership(members, bench)
+  if (parts.includes('host-loss')) await measureHostLoss(members, bench)
 }
 
 /** Prepares the selected peers, notes the version of each product, and returns the peers that can be measured. */
@@ -187,22 +201,40 @@ function writeCertificates(folder: string): string {
 
 async function measureMembership(peers: readonly MemberPeer[], bench: Bench): Promise<void> {
   const { nodes, quick, repeats } = bench.options
-  const table = `Time until all ${nodes} processes have seen a change`
   await runPeerMembership(
     peers,
     new PeerProcesses(bench.owner),
     { nodes, kills: quick ? 1 : 2, repeats: REPEATS_PER_CLUSTER, rounds: clustersFor(repeats) },
-    {
-      step: bench.step,
-      miss: bench.miss,
-      record: (peer, measurement, value) =>
-        bench.record({ table, row: peer, column: MEMBERSHIP_COLUMNS[measurement], unit: 'ms', better: 'lower', value }),
-      falseDeaths: (peer, value) => {
-        bench.record({ table: 'False deaths', row: peer, column: 'per cluster', unit: '', better: 'lower', value })
-        if (value > 0 && peer.startsWith('shoal')) bench.miss(`${peer}: ${value} dead events for live processes`)
-      },
-    },
+    membershipSink(bench, `Time until all ${nodes} processes have seen a change`, 'per cluster'),
   )
+}
+
+async function measureHostLoss(peers: readonly MemberPeer[], bench: Bench): Promise<void> {
+  const missing = networkMissing()
+  if (missing !== undefined) return bench.note(`\nHOST LOSS NOT MEASURED: each host is a network namespace. ${missing}`)
+  const { nodes, quick, repeats, seed } = bench.options
+  const sink = membershipSink(bench, `Time until lost hosts are dead everywhere, ${nodes} hosts`, 'with lost hosts')
+  bench.note(HOST_LOSS_NOTE)
+  await runHostLoss(
+    peers,
+    new PeerProcesses(bench.owner),
+    { nodes, rounds: repeats, seed, idleMs: quick ? HOST_LOSS_IDLE_MS.quick : HOST_LOSS_IDLE_MS.usual },
+    // Only the membership part reports the cold start.
+    { ...sink, record: (peer, measurement, ms) => measurement !== 'boot' && sink.record(peer, measurement, ms) },
+  )
+}
+
+function membershipSink({ step, miss, record }: Bench, table: string, falseDeathsColumn: string): MembershipSink {
+  return {
+    step,
+    miss,
+    record: (peer, measurement, value) =>
+      record({ table, row: peer, column: MEMBERSHIP_COLUMNS[measurement], unit: 'ms', better: 'lower', value }),
+    falseDeaths: (peer, value) => {
+      record({ table: 'False deaths', row: peer, column: falseDeathsColumn, unit: '', better: 'lower', value })
+      if (value > 0 && peer.startsWith('shoal')) miss(`${peer}: ${value} dead events for live processes`)
+    },
+  }
 }
 
 /** Returns the last core that this process may use, or `undefined` if `taskset` is unavailable. */

@@ -1,23 +1,29 @@
 /** Runs the `peers` suite with the programs that need no installed package, and checks the files of the others. */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { ProcessOwner } from '../../harness/process.js'
+import { networkMissing } from '../../harness/switched-hosts.js'
 import { parseCommandLine } from '../lib/options.js'
 import { PEERS_FOLDER, prepare } from '../lib/peer-requirements.js'
 import { runSuites } from '../lib/run-suites.js'
-import { tablesOf } from '../report/result.js'
+import { type Result, tablesOf } from '../report/result.js'
 import { peersSuite } from '../suites/peers.js'
 
 const SILENT = { install: false, log: () => {} }
 
-it('measures the production profile and large values, and prints what each peer does', async () => {
-  const args = ['--only', 'production,large', '--with', 'tls', '--quick', '--repeats', '1', '--seconds', '0.02']
+async function runPeers(args: readonly string[]): Promise<Result> {
   const command = parseCommandLine(['peers', '--unpinned', ...args], ['peers'], () => [])
   if (command.do !== 'run') throw new Error('no run')
   const owner = new ProcessOwner()
   const result = await runSuites([peersSuite], command.options, owner, new AbortController().signal)
   await owner.stop()
+  return result
+}
+
+it('measures the production profile and large values, and prints what each peer does', async () => {
+  const args = ['--only', 'production,large', '--with', 'tls', '--quick', '--repeats', '1', '--seconds', '0.02']
+  const result = await runPeers(args)
 
   expect(result.misses).toEqual([])
   expect(Object.fromEntries(tablesOf(result.figures, 'peers').map(({ title, rows }) => [title, rows]))).toEqual({
@@ -31,6 +37,33 @@ it('measures the production profile and large values, and prints what each peer 
   })
   expect(result.figures.filter(({ values }) => !values.every((value) => value > 0))).toEqual([])
   expect(result.suites[0]?.notes.join('\n')).toMatch(/^shoal +MessagePack +zod +TLS 1.3 +counters/m)
+})
+
+const HOST_LOSS = ['--only', 'host-loss', '--with', 'none', '--quick', '--repeats', '1', '--nodes', '6']
+
+it.skipIf(networkMissing() !== undefined)('measures the loss of hosts that close no connection', async () => {
+  const result = await runPeers(HOST_LOSS)
+  expect(result.misses).toEqual([])
+  // shoal notices a closed or refused connection well within a second.
+  const byTimeout = [expect.toSatisfy((ms) => ms > 1_000)]
+  expect(Object.fromEntries(result.figures.map(({ column, values }) => [column, values]))).toEqual({
+    'one host': byTimeout,
+    'a third of the hosts': byTimeout,
+    'with lost hosts': [0],
+  })
+})
+
+it('skips the loss of hosts without failing, and says why, if it cannot create network namespaces', async () => {
+  vi.stubEnv('PATH', '')
+  // The warning on stderr would suggest that a test was skipped.
+  const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true)
+  onTestFinished(() => {
+    vi.unstubAllEnvs()
+    write.mockRestore()
+  })
+  const result = await runPeers(HOST_LOSS)
+  expect(result).toMatchObject({ misses: [], figures: [] })
+  expect(result.suites[0]?.notes.join('\n')).toMatch(/HOST LOSS NOT MEASURED: .*Linux, root/)
 })
 
 it('reports the version that a program on the PATH prints, or that the program is missing', async () => {

@@ -21,6 +21,7 @@ const leaveTimeout = 10 * time.Second
 type order struct {
 	Do    string `json:"do"`
 	Name  string `json:"name"`
+	Host  string `json:"host"`
 	Seeds string `json:"seeds"`
 }
 
@@ -51,9 +52,9 @@ func machineMs() float64 {
 func start(o order) (*memberlist.Memberlist, error) {
 	config := memberlist.DefaultLANConfig()
 	config.Name = o.Name
-	config.BindAddr = "127.0.0.1"
+	config.BindAddr = o.Host
 	config.BindPort = 0
-	config.AdvertiseAddr = "127.0.0.1"
+	config.AdvertiseAddr = o.Host
 	config.Events = events{}
 	config.LogOutput = ioutil.Discard
 	calledAt := machineMs()

@@ -6,12 +6,12 @@ const profile = process.argv[2]
 let node
 
 serveCommands({
-  start: async ({ name, seeds }) => {
+  start: async ({ name, host, seeds }) => {
     const calledAt = machineMs()
     node = await createNode({
       name,
       cluster: process.env.BENCH_SHOAL_CLUSTER,
-      bind: '127.0.0.1:0',
+      bind: `${host}:0`,
       seeds: seeds === '' ? [] : seeds.split(','),
       profile,
     })

@@ -28,9 +28,9 @@ const FAULTY = 2
 let swim
 
 /** swim-js cannot bind to port 0, so a free port is found first and released just before the start. */
-async function freePort() {
+async function freePort(ip) {
   const socket = createSocket('udp4')
-  socket.bind(0, '127.0.0.1')
+  socket.bind(0, ip)
   await once(socket, 'listening')
   const { port } = socket.address()
   socket.close()
@@ -39,8 +39,8 @@ async function freePort() {
 }
 
 serveCommands({
-  start: async ({ name, seeds }) => {
-    const host = `127.0.0.1:${await freePort()}`
+  start: async ({ name, host: ip, seeds }) => {
+    const host = `${ip}:${await freePort(ip)}`
     swim = new Swim({ local: { host, meta: { name } }, codec: 'msgpack', disseminationFactor: 15, ...OPTIONS })
     const known = new Map()
     const look = ({ meta, host: address, state }) => {
