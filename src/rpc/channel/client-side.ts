@@ -46,7 +46,7 @@ export interface ClientOptions extends LivenessOptions {
 }
 
 export interface ClientOwner extends LivenessOwner<ClientSide> {
-  /** The handshake has finished, or the callee has answered the ping that revalidates an idle connection. */
+  /** The handshake has finished, or the callee has answered the ping that revalidates the connection. */
   connectionReady(connection: ClientSide): void
   /** The callee has sent a going-away frame, so no new call may use the connection. */
   connectionLeaving(connection: ClientSide): void
@@ -61,6 +61,8 @@ export interface ConnectionEnd {
   readonly wasReady: boolean
   /** Neither side closed it on purpose. */
   readonly unexpected: boolean
+  /** The callee may have closed it only because this process was paused, so a new dial is likely to succeed. */
+  readonly isAfterPause: boolean
 }
 
 export interface ConnectionStats extends ChannelStats {
@@ -74,6 +76,13 @@ export interface ConnectionStats extends ChannelStats {
  * have dropped it. Some routers do so after 20 s.
  */
 const REVALIDATE_AFTER_MS = 5_000
+/**
+ * Connections are swept at least once a second, so a gap of this length means that this process was paused. The callee
+ * may have closed the connection meanwhile, because the hello was late or this node was declared dead.
+ */
+const PAUSE_MS = 4_000
+/** The ID of the ping after a pause. Only its pong counts, because other input may have arrived before the close. */
+const PAUSE_PING_ID = 0xffff_ffff
 
 export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, AttemptHolder {
   readonly liveness: Liveness<ClientSide>
@@ -100,8 +109,12 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
   #end: { readonly code: CallErrorCode; readonly message: string; readonly reason?: string | undefined } | undefined
   /** When the last call was sent. The timestamps start as numbers, so that V8 does not allocate on each update. */
   lastUsedAt = 0
-  /** True while new calls wait for the pong that revalidates an idle connection. */
+  /** True while new calls wait for the pong that revalidates the connection. */
   #isRevalidating = false
+  /** When this process was last seen running. */
+  #awakeAt = 0
+  /** True from a pause of this process until the callee has answered a later ping. */
+  #wasPaused = false
   readonly #dialledAt: number
   /** Whether `onAnswer` was already called for the current socket read. */
   #hasReportedAnswer = false
@@ -113,6 +126,7 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
     this.#pending = new PendingCalls(limits.outgoingCallsMax)
     const budget = new ByteBudget(limits.receivedBytesMax, memory.received)
     this.lastUsedAt = now()
+    this.#awakeAt = this.lastUsedAt
     this.#dialledAt = steadyNow()
     this.#channel = new Channel(options, { link: dial(address, this, target.node), budget, keepalive: limits }, this)
     this.#requests = new RequestWriter(this.#channel.writer)
@@ -216,14 +230,25 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
   }
 
   /**
-   * Whether the connection has been idle for so long that it may have been dropped. If so, this pings the callee, and
-   * `connectionReady` reports the answer.
+   * Whether calls must wait, because this process was paused or the connection has been idle for so long that it may
+   * have been dropped. If so, this pings the callee, and `connectionReady` reports the answer.
    */
-  revalidateIfIdle(now: number): boolean {
-    if (now - this.liveness.lastReceivedAt < REVALIDATE_AFTER_MS) return false
-    this.#isRevalidating = true
-    this.#channel.requirePong(this.#options.limits.silenceMs)
+  revalidateIfStale(now: number, ignoresIdleness = false): boolean {
+    this.#detectPause(now)
+    const isIdle = !ignoresIdleness && now - this.liveness.lastReceivedAt >= REVALIDATE_AFTER_MS
+    if (!isIdle && !this.#wasPaused) return false
+    this.#revalidate()
     return true
+  }
+
+  #revalidate(): void {
+    this.#isRevalidating = true
+    this.#channel.requirePong(this.#options.limits.silenceMs, this.#wasPaused ? PAUSE_PING_ID : 0)
+  }
+
+  #detectPause(now: number): void {
+    if (now - this.#awakeAt >= PAUSE_MS) this.#wasPaused = true
+    this.#awakeAt = now
   }
 
   abort(attempt: RemoteAttempt): void {
@@ -238,6 +263,7 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
   sweep(now: number): number {
     const channel = this.#channel
     if (channel.state === 'closed') return Number.POSITIVE_INFINITY
+    this.#detectPause(now)
     channel.sweep(now)
     this.#sentOneWayCalls.sweep(now)
     const expired = this.#pending.sweep(now)
@@ -283,9 +309,12 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
     if (!channel.isLive()) return
     this.#hasReportedAnswer = false
     this.liveness.handleActivity()
+    this.#detectPause(this.liveness.lastReceivedAt)
     channel.read(chunk, length)
     if (!channel.isLive()) return
-    if ((!this.wasReady || this.#isRevalidating) && this.isReady) {
+    const isAwaited = (!this.wasReady || this.#isRevalidating) && this.isReady
+    if (isAwaited && this.#wasPaused) this.#revalidate()
+    else if (isAwaited) {
       this.wasReady = true
       this.#isRevalidating = false
       this.#owner.connectionReady(this)
@@ -305,7 +334,11 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
     this.#failAll(code, message)
     this.#channel.handleClosed()
     const unexpected = (this.#end === undefined || this.liveness.hasPingTimedOut) && !this.#isLeaving
-    this.#owner.connectionClosed(this, { message, reason, errorCode: error?.code, wasReady: this.wasReady, unexpected })
+    this.#detectPause(this.#options.now())
+    const errorCode = error?.code
+    const isAfterPause = this.#wasPaused && this.#end === undefined && errorCode !== 'ECONNREFUSED'
+    const { wasReady } = this
+    this.#owner.connectionClosed(this, { message, reason, errorCode, wasReady, unexpected, isAfterPause })
   }
 
   #describeLoss(error: LinkError | undefined): Pick<ConnectionEnd, 'message' | 'reason'> {
@@ -407,6 +440,7 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
     if (kind === FrameKind.goingAway) return this.#handleGoingAway(body)
     if (kind === FrameKind.replyMetadata) return this.#handleReplyMetadata(id, body)
     if (kind === FrameKind.pong && id === this.#confirmationId) this.#confirmationId = 0
+    if (kind === FrameKind.pong && id === PAUSE_PING_ID) this.#wasPaused = false
     return this.#channel.handleShared(kind, id, body)
   }
 

@@ -43,9 +43,10 @@ export class Keepalive {
     return this.#ping?.isUnresponsive === true
   }
 
-  /** Records that the peer sent or read something. This only sets a flag, which the next sweep evaluates. */
+  /** Records that the peer sent or read something, which also answers an outstanding ping. */
   noteActivity(): void {
     this.#hasActivity = true
+    this.#ping = undefined
   }
 
   /**
@@ -58,8 +59,6 @@ export class Keepalive {
       outstanding.expiresAt = Math.min(outstanding.expiresAt, now + withinMs)
       return false
     }
-    // Earlier activity does not count as an answer to this ping.
-    this.#hasActivity = false
     this.#ping = { sentAt: now, expiresAt: now + withinMs, isUnresponsive: false, droppedAt: Number.POSITIVE_INFINITY }
     return true
   }
@@ -83,7 +82,6 @@ export class Keepalive {
   sweep(now: number, isAwaited: boolean): KeepaliveAction {
     if (this.#hasActivity) {
       this.#hasActivity = false
-      this.#ping = undefined
       this.#waitingSince = now
     }
     const ping = this.#ping

@@ -155,7 +155,7 @@ export class Peer implements ClientOwner, AttemptHolder {
     // Queued calls go first. An idempotent call can be retried, so it need not wait until an idle connection is
     // revalidated.
     const canSendNow = current?.isReady && this.#waiting.size === 0
-    if (canSendNow && (attempt.isIdempotent || !current.revalidateIfIdle(now))) current.send(attempt, payload, now)
+    if (canSendNow && !current.revalidateIfStale(now, attempt.isIdempotent)) current.send(attempt, payload, now)
     else this.#enqueue(attempt, payload, now)
   }
 
@@ -183,7 +183,7 @@ export class Peer implements ClientOwner, AttemptHolder {
     attempt.payload = new Uint8Array(payload)
     this.#waiting.add(attempt)
     this.#waitingBytes += payload.length
-    if (this.#current?.isReady && !this.#current.revalidateIfIdle(now)) this.#sendSoon(attempt, this.#current)
+    if (this.#current?.isReady && !this.#current.revalidateIfStale(now)) this.#sendSoon(attempt, this.#current)
   }
 
   abort(attempt: RemoteAttempt): void {
@@ -331,7 +331,7 @@ export class Peer implements ClientOwner, AttemptHolder {
     if (end.errorCode === 'ECONNREFUSED') this.#options.onEvidence('refused')
     else if (!isPeerHealthy && end.unexpected && (end.wasReady || end.errorCode === 'ECONNRESET'))
       this.#options.onEvidence('reset')
-    if (end.wasReady) this.#dialForWaiting()
+    if (end.wasReady || end.isAfterPause) this.#dialForWaiting()
     else if (this.#current === undefined) this.#dialFailed(end.message, end.reason)
     // Nothing listens on that port, so the parallel dial would be refused too, only later.
     else if (end.errorCode === 'ECONNREFUSED' && !this.#current.wasReady)

@@ -1,0 +1,34 @@
+/** A caller or a provider is paused at any moment of a connection's life. See `pause-scenario.ts`. */
+import { describe, expect, it } from 'vitest'
+import { longerForRelease, seeds } from '../support/suite-size.js'
+import { describePlan, type PausePlan, PHASES, planPause, ROLES, simulatePause } from './pause-scenario.js'
+
+function callerPause(phaseName: string, pauseMs: number): PausePlan {
+  const phase = PHASES.find(({ name }) => name === phaseName)
+  if (phase === undefined) throw new Error(`there is no phase '${phaseName}'`)
+  return { seed: 1, phase, paused: 'caller', pauseMs, start: 'at once', latencyMs: 1, otherNodes: 0, callsInPause: 0 }
+}
+
+describe('a caller that calls right after a pause', () => {
+  it('is not held up by a ping that was answered just before the pause', async () => {
+    expect(await simulatePause(callerPause('revalidation: reply received', 6_001))).toEqual([])
+  })
+
+  it('dials again at once if the provider has stopped waiting for its hello', async () => {
+    expect(await simulatePause(callerPause('connecting: accepted', 6_001))).toEqual([])
+  })
+
+  it('does not take an old pong as proof that the provider has kept the connection open', async () => {
+    expect(await simulatePause(callerPause('keepalive: pong sent', 45_000))).toEqual([])
+  })
+})
+
+describe('after a pause, calls, streams, one-way calls and events go through within 2 s', () => {
+  const plans = seeds(PHASES.length * ROLES.length * longerForRelease(2, 10)).map(planPause)
+  for (const plan of plans) it(describePlan(plan), async () => expect(await simulatePause(plan)).toEqual([]))
+
+  it('the simulation fails if the connection does not reach the phase', async () => {
+    const phase = { name: 'impossible', isReached: () => false }
+    await expect(simulatePause({ ...planPause(1), phase })).rejects.toThrow("never reached the phase 'impossible'")
+  })
+})
