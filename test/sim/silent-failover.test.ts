@@ -29,7 +29,7 @@ async function start(instances = 3, seed = 1, latencyMs = 1): Promise<void> {
   runs = new Map()
   work = () => net.sleep(5)
   web = await net.node({ name: 'web' })
-  for (const name of ['a', 'b', 'c'].slice(0, instances)) {
+  for (const name of [...'abcdef'].slice(0, instances)) {
     const node = await net.node({ name })
     const get = async (id: number): Promise<string> => {
       runs.set(id, [...(runs.get(id) ?? []), name])
@@ -184,6 +184,25 @@ describe('an unreachable node', () => {
   })
 })
 
+describe('when five of six hosts are lost', () => {
+  it.each([
+    { options: {}, withinMs: 4_000 },
+    { options: { nodes: [...'abcdef'] }, withinMs: 15_000 },
+    { options: { key: 'k' }, withinMs: 15_000 },
+  ])('every idempotent call with $options reaches the last one within $withinMs ms', async ({ options, withinMs }) => {
+    await start(6)
+    for (const name of ['db', 'cache', 'queue', 'search']) await net.node({ name })
+    await load(50, 2_000)
+    const [owner] = await net.run(call({ ...options }).then(() => runs.get(lastId) ?? []))
+    const survivor = owner === 'f' ? 'a' : 'f'
+    net.partition([...'abcdef'].filter((name) => name !== survivor))
+    const results = await load(50, 3_000, { ...options, idempotent: true, timeout: 15_000 })
+    expect(failuresOf(results)).toEqual([])
+    expect(slowestOf(results)).toBeGreaterThan(400)
+    expect(slowestOf(results)).toBeLessThanOrEqual(withinMs)
+  })
+})
+
 describe('the last responsive instance', () => {
   /** Makes one call that blocks its instance for 3 s, amid 100 calls a second that take `usualMs`. */
   async function blockAmidLoad(usualMs: number): Promise<{ ranOn: string[] | undefined; late: Result[] }> {
@@ -229,6 +248,16 @@ describe('the last responsive instance', () => {
     const results = await load(20, 2_000, { idempotent: true, timeout: 8_000 })
     expect(failuresOf(results)).toEqual([])
     expect(results.filter(({ ms }) => ms > 1_000).map(({ ms }) => Math.round(ms / 1_000))).toEqual([4])
+  })
+
+  it('gets every hedged call of a frozen process after the hedge delay', async () => {
+    await start(2)
+    await load(20, 2_000)
+    net.freeze('a')
+    const results = await load(20, 2_000, { idempotent: true, timeout: 8_000, hedge: 200 })
+    expect(failuresOf(results)).toEqual([])
+    expect(slowestOf(results)).toBeGreaterThan(200)
+    expect(slowestOf(results)).toBeLessThan(300)
   })
 })
 

@@ -64,7 +64,12 @@ export function unresponsive(node: string): {
   const cancel = (): void => {
     isCancelled = true
   }
-  const error = asUnresponsive(failure('CONNECTION_LOST', 'maybe', node), { answer, cancel, stage: 'final' })
+  const error = asUnresponsive(failure('CONNECTION_LOST', 'maybe', node), {
+    answer,
+    cancel,
+    stage: 'final',
+    isHostLost: false,
+  })
   return { error, answer: settle[0], fail: settle[1], isCancelled: () => isCancelled }
 }
 

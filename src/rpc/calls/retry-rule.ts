@@ -18,7 +18,7 @@ const ATTEMPTS_MAX = 128
 export interface FailedTry {
   readonly from: Candidate
   readonly error: RpcError
-  /** Attempts so far that ended with `executed: 'maybe'`. */
+  /** Attempts so far that ended with `executed: 'maybe'`, except those on lost hosts. */
   readonly maybeCount: number
 }
 

@@ -263,9 +263,10 @@ describe('an idempotent call whose callee is unresponsive', () => {
   })
 
   it.each([
-    { idempotent: true, begun: ['a', 'b'] },
-    { idempotent: false, begun: ['a'] },
-  ])('with idempotent: $idempotent starts on $begun when no callee can answer', async ({ idempotent, begun }) => {
+    { idempotent: true, fault: 'blocks each callee', begun: ['a', 'b'] },
+    { idempotent: true, fault: 'finds each host lost', begun: ['a', 'b', 'c'] },
+    { idempotent: false, fault: 'finds each host lost', begun: ['a'] },
+  ])('with idempotent: $idempotent starts on $begun if it $fault', async ({ idempotent, fault, begun }) => {
     vi.useRealTimers()
     await using net = createTestNetwork()
     const began: string[] = []
@@ -273,14 +274,21 @@ describe('an idempotent call whose callee is unresponsive', () => {
     await net.node({ name: 'helper' })
     for (const name of ['a', 'b', 'c']) {
       const provider = await net.node({ name })
-      await provider.provide('reports', { make: () => void began.push(name) })
+      const make = async (blocks?: boolean): Promise<void> => {
+        began.push(name)
+        if (!blocks) return
+        net.freeze(name)
+        await net.sleep(1)
+      }
+      await provider.provide('reports', { make })
     }
     await net.settled()
     const nodes = ['a', 'b', 'c']
     for (const node of nodes) await caller.callCb('reports', 'make', [], { nodes: [node] })
     began.length = 0
-    net.cut(nodes, 'caller')
-    const failed = rejection(caller.callCb('reports', 'make', [], { nodes, idempotent, timeout: 60_000 }))
+    const blocks = fault === 'blocks each callee'
+    if (!blocks) net.cut(nodes, 'caller')
+    const failed = rejection(caller.callCb('reports', 'make', [blocks], { nodes, idempotent, timeout: 60_000 }))
     await net.advance(61_000)
     expect(await failed).toMatchObject({ executed: 'maybe', attempts: begun.map((node) => ({ node })) })
     expect(began).toEqual(begun)
