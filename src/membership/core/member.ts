@@ -105,7 +105,7 @@ export interface MemberEntry extends HostPort {
   validated: boolean
   /** The bytes of gossip that were sent to the address while it was not validated. */
   unvalidatedBytes: number
-  /** The cached position on the ring that assigns monitors (`verify/monitor.ts`). */
+  /** The cached position on the ring that assigns monitors (`verify/ring.ts`). */
   ringPosition: number | undefined
   snapshot: Member | undefined
 }

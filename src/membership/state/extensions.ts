@@ -17,8 +17,8 @@ export type Evidence =
 export interface FailureVerifier {
   /** Returns true if the verifier takes over the decision. Otherwise the caller applies the plain SWIM rule. */
   tryVerify(entry: MemberEntry, evidence: Evidence): boolean
-  /** Whether this node has its own recent evidence that the member is running, which outweighs a `dead` message. */
-  isKnownRunning(entry: MemberEntry, now: number): boolean
+  /** Whether a `dead` message about this member counts only as a suspicion, until this node has verified it. */
+  doubtsDeath(entry: MemberEntry, now: number): boolean
   /** True while no member answers this node, so that its own verdicts are unreliable. */
   readonly isIsolated: boolean
   handleProbe(target: MemberEntry, phase: 'started' | 'failed'): void
@@ -26,7 +26,7 @@ export interface FailureVerifier {
 
 export const NO_VERIFIER: FailureVerifier = {
   tryVerify: () => false,
-  isKnownRunning: () => false,
+  doubtsDeath: () => false,
   isIsolated: false,
   handleProbe: () => {},
 }

@@ -56,6 +56,7 @@ export class State {
   #listedBySeed: Set<string> | undefined
   #revision = 0
   #lastChangeAt = Number.NEGATIVE_INFINITY
+  #disruptedAt = Number.NEGATIVE_INFINITY
   #liveCount = 0
   #shoalCount = 0
   #deadCount = 0
@@ -108,6 +109,11 @@ export class State {
 
   get lastChangeAt(): number {
     return this.#lastChangeAt
+  }
+
+  /** When a member last became a suspect, or turned out to be running after it had been suspected or declared dead. */
+  get disruptedAt(): number {
+    return this.#disruptedAt
   }
 
   /** Whether this node has received a member list. */
@@ -206,7 +212,7 @@ export class State {
     if (accuserState === 'dead' || accuserState === 'suspect') {
       // When a partition heals, each side receives the deaths that the other side declared. Those must not be believed.
       this.handleListedDown({ ...dead, type: 'suspect' }, now)
-    } else if (!isLeave && entry !== undefined && verifier.isKnownRunning(entry, now)) {
+    } else if (!isLeave && entry !== undefined && verifier.doubtsDeath(entry, now)) {
       this.#applySuspect({ ...dead, type: 'suspect' }, now)
       if (entry.state === 'suspect') verifier.tryVerify(entry, 'dead-message')
     } else this.#applyDead(dead, now)
@@ -332,7 +338,9 @@ export class State {
     const wasLive = isLive(entry)
     const wasSuspect = entry.state === 'suspect'
     const isUpdated = !equalBytes(entry.meta, alive.meta) || !isSameAddress(entry, alive)
-    if (!wasLive || bootIdOf(entry.meta) !== bootIdOf(alive.meta)) {
+    const isSameBoot = bootIdOf(entry.meta) === bootIdOf(alive.meta)
+    if (entry.incarnation >= 0 && entry.state !== 'alive' && isSameBoot) this.#disruptedAt = now
+    if (!wasLive || !isSameBoot) {
       entry.joinedAt = now
       entry.bootAt = bootTimeOf(alive.incarnation, wallOffsetMs, now)
       load.handleArrival(entry, now)
@@ -353,6 +361,7 @@ export class State {
     const { config, outbound } = this.#context
     this.#exitState(entry)
     this.#enterState(entry, 'suspect', incarnation, now)
+    this.#disruptedAt = now
     this.suspicions.start(entry, new Suspicion(from, suspicionLimits(config, this.#liveCount), now))
     outbound.event('suspect', entry)
   }

@@ -12,12 +12,13 @@
  * `test/sim/verification.test.ts` measures the detection time.
  */
 import type { HostPort } from '../../base/address.js'
-import { isLive, isShoalNode, type MemberEntry, observeAck, validateAddress } from '../core/member.js'
+import { type MemberEntry, observeAck, validateAddress } from '../core/member.js'
 import { NEVER, type Timer } from '../core/timers.js'
 import type { Prober } from '../probe/probe.js'
 import type { SwimContext } from '../state/context.js'
 import type { State } from '../state/state.js'
 import { encodeMessage } from '../wire/encode.js'
+import { MONITORED_COUNT, predecessorsOf } from './ring.js'
 import { hasJustStarted, type Verifier } from './verifier.js'
 
 /** An event of a monitor connection: its ping was answered, it could not be established, or it has closed. */
@@ -45,9 +46,6 @@ interface Target extends HostPort {
   backoffMs: number
 }
 
-/** The number of members that each node monitors, and by which each node is monitored. */
-const MONITORED_COUNT = 3
-const RING_SIZE = 2 ** 32
 const BACKOFF_MS_MIN = 1_000
 const BACKOFF_MS_MAX = 300_000
 /** A connection that stayed open for this long resets the backoff. */
@@ -140,7 +138,7 @@ export class Monitor {
   #selectTargets(now: number): void {
     const { members, self } = this.#context
     this.#selectedRevision = this.#parts.state.revision
-    const selected = monitoredBy(self.name, members.values())
+    const selected = predecessorsOf(self.name, members.values(), MONITORED_COUNT)
     for (const target of this.#targets.values()) {
       const { entry, host, port } = target
       if (!selected.includes(entry) || entry.host !== host || entry.port !== port) this.#remove(target)
@@ -212,29 +210,4 @@ export class Monitor {
     target.seqNo = undefined
     target.pingTimer.set(NEVER)
   }
-}
-
-/** Returns the predecessors of `self` on the ring, nearest first. A change of members affects only their neighbours. */
-export function monitoredBy(self: string, members: Iterable<MemberEntry>): MemberEntry[] {
-  const own = ringPositionOf(self)
-  const nearest: { readonly entry: MemberEntry; readonly distance: number }[] = []
-  for (const entry of members) {
-    if (entry.name === self || !isLive(entry) || !isShoalNode(entry)) continue
-    entry.ringPosition ??= ringPositionOf(entry.name)
-    const distance = (own - entry.ringPosition + RING_SIZE) % RING_SIZE
-    if (distance >= (nearest[MONITORED_COUNT - 1]?.distance ?? RING_SIZE)) continue
-    const at = nearest.findIndex((other) => distance < other.distance)
-    nearest.splice(at < 0 ? nearest.length : at, 0, { entry, distance })
-    if (nearest.length > MONITORED_COUNT) nearest.pop()
-  }
-  return nearest.map(({ entry }) => entry)
-}
-
-/** FNV-1a followed by the MurmurHash3 finalizer, because names often differ only in their last character. */
-function ringPositionOf(name: string): number {
-  let hash = 0x811c9dc5
-  for (let i = 0; i < name.length; i++) hash = Math.imul(hash ^ name.charCodeAt(i), 0x01000193)
-  hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b)
-  hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35)
-  return (hash ^ (hash >>> 16)) >>> 0
 }

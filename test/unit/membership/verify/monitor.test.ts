@@ -5,7 +5,7 @@
 import { expect, it } from 'vitest'
 import { formatHostPort } from '../../../../src/base/address.js'
 import { createEntry, type MemberEntry } from '../../../../src/membership/core/member.js'
-import { monitoredBy } from '../../../../src/membership/verify/monitor.js'
+import { MONITORED_COUNT, predecessorsOf } from '../../../../src/membership/verify/ring.js'
 import { encodeTags } from '../../../../src/membership/wire/tags.js'
 import { decodeStream, SwimHarness, VSN } from '../../../support/swim-harness.js'
 
@@ -25,7 +25,7 @@ it('each node monitors three others and is monitored by three, based only on the
   const entries = entriesOf(100)
   const watchers = new Map<string, number>()
   for (const { name } of entries) {
-    const watched = monitoredBy(name, entries)
+    const watched = predecessorsOf(name, entries, MONITORED_COUNT)
     expect(new Set(watched.map(({ name: other }) => other)).size).toBe(3)
     for (const other of watched) watchers.set(other.name, (watchers.get(other.name) ?? 0) + 1)
   }
@@ -37,7 +37,7 @@ it('dead members and memberlist nodes are not monitored', () => {
   dead!.state = 'dead'
   foreign!.tags = {}
   expect(
-    monitoredBy('me', [dead!, foreign!, ...others])
+    predecessorsOf('me', [dead!, foreign!, ...others], MONITORED_COUNT)
       .map(({ name }) => name)
       .sort(),
   ).toEqual(['api-2', 'api-3', 'api-4'])
@@ -84,7 +84,7 @@ it('during a mass start, a node monitors the first three members and rebalances 
   h.advance(1_100)
   const entries = names.map((name) => ({ ...entriesOf(1)[0]!, name }))
   expect(watched()).toEqual(
-    monitoredBy('me', entries)
+    predecessorsOf('me', entries, MONITORED_COUNT)
       .map(({ name }) => name)
       .sort(),
   )
