@@ -1,5 +1,6 @@
 /** Connects a command to its cluster, with the CLI's caller name, certificates and error messages. */
 import { randomBytes } from 'node:crypto'
+import { systemRuntime } from '../base/runtime.js'
 import { ClusterClient } from '../client/cluster-client.js'
 import { CliError } from './cli-error.js'
 import type { Settings } from './settings.js'
@@ -9,6 +10,7 @@ export async function connectClient(settings: Settings): Promise<ClusterClient> 
   const node = callerName(settings)
   const client: ClusterClient = new ClusterClient({
     ...settings,
+    runtime: systemRuntime,
     createRpc: async (bootId, directory, keys) => {
       const { createRpcClient } = await import('./rpc-client.js') // The RPC stack is most of the bundle, so it loads lazily.
       return createRpcClient({ ...settings, keys: keys as Settings['keys'] }, { node, bootId }, directory)

@@ -3,7 +3,7 @@
  * the view. An idle client has no such timer and sends nothing, so its next call may have to wait for a new view.
  */
 import { outsideCalls } from '../base/async-context.js'
-import { systemClock, type Timer } from '../base/clock.js'
+import type { Clock, Timer } from '../base/clock.js'
 import { retryScope } from '../base/error-codes.js'
 import { isRpcError, RpcError } from '../base/errors.js'
 import { messageOf } from '../base/names.js'
@@ -21,16 +21,19 @@ const CLOSE_WAIT_MS = 5_000
 export class ClientCalls {
   readonly #cluster: ClusterClient
   readonly #rpc: Rpc
+  readonly #clock: Clock
   readonly #pending = new Set<Promise<unknown>>()
   #timer: Timer | undefined
   /** When the last refresh ended. This is wall-clock time, because monotonic time stops while a machine sleeps. */
-  #refreshedAt = systemClock.wallMs()
+  #refreshedAt: number
   #refreshing: Promise<void> | undefined
   #refreshFailure: string | undefined
   #hasFailed = false
   #closing: Promise<void> | undefined
 
-  constructor(cluster: ClusterClient, rpc: Rpc) {
+  constructor(cluster: ClusterClient, rpc: Rpc, clock: Clock) {
+    this.#clock = clock
+    this.#refreshedAt = clock.wallMs()
     this.#cluster = cluster
     this.#rpc = rpc
     const attempted = (_call: unknown, error: RpcError | undefined): void => {
@@ -44,7 +47,7 @@ export class ClientCalls {
   run(call: OutgoingContext, next: () => Promise<unknown>): Promise<unknown> {
     if (this.#closing !== undefined)
       throw new RpcError('CLOSED', 'the client is closed, so the call was not sent', { executed: 'no' })
-    this.#timer ??= systemClock.setInterval(() => this.#tick(), TICK_MS)
+    this.#timer ??= this.#clock.setInterval(() => this.#tick(), TICK_MS)
     const answer = this.#send(call, next)
     this.#pending.add(answer)
     return answer.finally(() => this.#pending.delete(answer))
@@ -62,10 +65,10 @@ export class ClientCalls {
   }
 
   async #close(): Promise<void> {
-    const endAt = systemClock.monotonicMs() + CLOSE_WAIT_MS
-    await within(Promise.allSettled(this.#pending), CLOSE_WAIT_MS, systemClock)
-    await this.#rpc.drainAll(endAt - systemClock.monotonicMs())
-    systemClock.clearTimer(this.#timer)
+    const endAt = this.#clock.monotonicMs() + CLOSE_WAIT_MS
+    await within(Promise.allSettled(this.#pending), CLOSE_WAIT_MS, this.#clock)
+    await this.#rpc.drainAll(endAt - this.#clock.monotonicMs())
+    this.#clock.clearTimer(this.#timer)
     await Promise.all([this.#rpc.close(), this.#cluster.close()])
   }
 
@@ -74,7 +77,7 @@ export class ClientCalls {
     // A call to all instances is not retried, so it cannot profit from a later refresh.
     const needsCurrentView = call.all || !this.#cluster.mayProvide(call.service)
     if (this.#ageMs() >= (needsCurrentView ? AGE_MS.failed : AGE_MS.stale))
-      await within(this.#refresh(), Math.min(VIEW_WAIT_MS, call.remaining() / 2), systemClock)
+      await within(this.#refresh(), Math.min(VIEW_WAIT_MS, call.remaining() / 2), this.#clock)
     else this.#refreshIfOld()
     const elsewhere = forwarded?.elsewhere(call.service)
     if (elsewhere !== undefined) throw new RpcError('NO_INSTANCES', elsewhere, { executed: 'no' })
@@ -99,13 +102,13 @@ export class ClientCalls {
   }
 
   #ageMs(): number {
-    return Math.abs(systemClock.wallMs() - this.#refreshedAt)
+    return Math.abs(this.#clock.wallMs() - this.#refreshedAt)
   }
 
   #tick(): void {
     const { peers, retryPauses } = this.#rpc.stats()
     if (this.#pending.size + peers.inFlight + peers.streams === 0) {
-      systemClock.clearTimer(this.#timer)
+      this.#clock.clearTimer(this.#timer)
       this.#timer = undefined
     } else this.#refreshIfOld(retryPauses > 0)
   }
@@ -124,7 +127,7 @@ export class ClientCalls {
         () => undefined,
         (error) => messageOf(error, 'no answer'),
       )
-      this.#refreshedAt = systemClock.wallMs()
+      this.#refreshedAt = this.#clock.wallMs()
       this.#refreshing = undefined
       for (const { type, instance } of this.#cluster.serviceEvents())
         if (type !== 'down') this.#rpc.handleInstance(instance.service)

@@ -2,7 +2,6 @@
  * A view of a cluster from outside, for `createClient` and the CLI. It holds the member list and the service registry of
  * one node, and opens RPC connections to nodes. It does not join the cluster, so it causes no membership events.
  */
-import { systemClock } from '../base/clock.js'
 import type { Member } from '../membership/index.js'
 import { GossipClient } from '../membership/net/gossip-client.js'
 import { TAG_BOOT_ID, TAG_ZONE } from '../membership/wire/tags.js'
@@ -20,7 +19,7 @@ export class ClusterClient {
   /** The only node that is called, if the setting `via` is given. */
   readonly forwarded: ForwardedNode | undefined
   readonly directory: Directory
-  readonly bootId: string = makeBootId(systemClock.wallMs(), Math.random)
+  readonly bootId: string
   readonly #settings: ClientSettings
   readonly #registry: Registry
   readonly #closed = new AbortController()
@@ -31,12 +30,13 @@ export class ClusterClient {
 
   /** The view is empty until the first `refresh`. */
   constructor(settings: ClientSettings) {
-    const { cluster, keys, via, zone, pending, versions = 'any' } = settings
+    const { cluster, keys, via, zone, runtime, versions = 'any' } = settings
+    this.bootId = makeBootId(runtime.clock.wallMs(), runtime.random)
     this.#settings = settings
-    this.gossip = new GossipClient(cluster, keys)
+    this.gossip = new GossipClient(cluster, keys, runtime)
     this.forwarded = via === undefined ? undefined : new ForwardedNode(via, settings, this.bootId)
     // A registry ignores the records that carry its own name, and the caller may have the name of a node.
-    this.#registry = createRegistry(`client-${this.bootId}`, this.bootId, { zone, pending })
+    this.#registry = createRegistry(`client-${this.bootId}`, this.bootId, settings)
     const directory = directoryOf(this.#registry, { versions, zone }, warnOfFault)
     this.directory = this.forwarded?.restrict(directory) ?? directory
   }

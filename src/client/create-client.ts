@@ -3,7 +3,9 @@ import { hostname } from 'node:os'
 import { outsideCalls } from '../base/async-context.js'
 import { invalidOption, ShoalError } from '../base/errors.js'
 import { checkOptions, fields, type Rules, text, unchecked } from '../base/options.js'
+import { type Runtime, systemRuntime } from '../base/runtime.js'
 import { Keyring } from '../membership/index.js'
+import type { Environment } from '../node/options/environment.js'
 import type { NodeOptions, RpcNodeOptions } from '../node/options/options.js'
 import { explainWithVariables, warnOfUnknownVariables } from '../node/options/process-environment.js'
 import { type ResolvedOptions, resolveOptions } from '../node/options/resolve-options.js'
@@ -62,17 +64,23 @@ const VIEW_TIMEOUT_MS = 5_000
  */
 export function createClient(options: ClientOptions = {}): Promise<Client> {
   warnOfUnknownVariables(process.env)
-  return outsideCalls(() => connect(options)).catch((error: unknown) => {
+  return startClient(options, systemRuntime, process.env).catch((error: unknown) => {
     throw explainWithVariables(error, process.env)
   })
 }
 
-async function connect(given: ClientOptions): Promise<Client> {
+/** Like `createClient`, but on any runtime and with any environment. */
+export function startClient(options: ClientOptions, runtime: Runtime, env: Environment): Promise<Client> {
+  return outsideCalls(() => connect(options, runtime, env))
+}
+
+async function connect(given: ClientOptions, runtime: Runtime, env: Environment): Promise<Client> {
   const { via, ...shared } = checkOptions('createClient', given, OPTIONS, invalidOption)
-  const options = resolveClientOptions(shared)
+  const options = resolveClientOptions(shared, runtime, env)
   if (via === undefined && [options.seeds].flat().length === 0)
     throw invalidOption("createClient needs the address of a node: set 'seeds' or SHOAL_SEEDS, or set 'via'")
   const common = {
+    runtime,
     cluster: options.cluster,
     node: options.name,
     bind: options.rpcBind,
@@ -82,6 +90,7 @@ async function connect(given: ClientOptions): Promise<Client> {
   } satisfies Partial<RpcOptions>
   const cluster: ClusterClient = new ClusterClient({
     ...options,
+    runtime,
     via,
     timeoutMs: VIEW_TIMEOUT_MS,
     pending: (node) => rpc.pending(node),
@@ -100,15 +109,15 @@ async function connect(given: ClientOptions): Promise<Client> {
     useOutgoing: [(call, next) => calls.run(call, next)],
   })
   await cluster.refresh()
-  const calls: ClientCalls = new ClientCalls(cluster, rpc)
+  const calls: ClientCalls = new ClientCalls(cluster, rpc, runtime.clock)
   const close = (): Promise<void> => calls.close()
   return { stub: rpc.stub.bind(rpc) as Client['stub'], close, [Symbol.asyncDispose]: close }
 }
 
-function resolveClientOptions(given: NodeOptions): ResolvedOptions {
-  const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => CLIENT_VARIABLE.test(name)))
+function resolveClientOptions(given: NodeOptions, { random }: Runtime, variables: Environment): ResolvedOptions {
+  const env = Object.fromEntries(Object.entries(variables).filter(([name]) => CLIENT_VARIABLE.test(name)))
   // A script in a node's container sees the node's `SHOAL_NAME`, and a node refuses callers with its own name. The name
   // therefore gets a suffix, unless it has to match a certificate.
   const isNameTaken = (): boolean => (given.rpc?.tls ?? env['SHOAL_TLS_CERT_FILE']) === undefined
-  return resolveOptions(given, { env, hostname: hostname(), random: Math.random, isNameTaken })
+  return resolveOptions(given, { env, hostname: hostname(), random, isNameTaken })
 }

@@ -55,7 +55,7 @@ export class ForwardedNode {
     this.#target = { ...this.#target, node }
     try {
       this.#inspection = isRpcError(answer) ? undefined : answer
-      if (this.#inspection !== undefined) return viewOf(this.#inspection, address)
+      if (this.#inspection !== undefined) return viewOf(this.#inspection, address, this.#settings)
     } catch {
       this.#inspection = undefined // Middleware of the node may have wrapped or redacted the answer.
     }
@@ -99,12 +99,16 @@ export class ForwardedNode {
   }
 }
 
-function viewOf({ name, bootId, members, services }: NodeInspection, address: string): SourcedView {
+function viewOf(
+  { name, bootId, members, services }: NodeInspection,
+  address: string,
+  settings: ClientSettings,
+): SourcedView {
   const own = members.filter((member) => member.name === name)
   const instances = Object.values(services)
     .flat()
     .filter(({ node }) => node === name)
-  const records = createRegistry(name, bootId)
+  const records = createRegistry(name, bootId, { runtime: settings.runtime })
   for (const instance of instances) records.provide(instance, instance.statusAt)
   const state = records.localState(EMPTY_BYTES)
   return { address, state, members: own.map((member) => ({ ...member, meta: EMPTY_BYTES, rpcAddress: address })) }

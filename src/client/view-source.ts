@@ -1,10 +1,11 @@
 /** Chooses the node from which a client gets its view of the cluster, and fetches the view from its gossip port. */
 import { formatHostPort, type HostPort, tryParseHostPort } from '../base/address.js'
-import { systemClock } from '../base/clock.js'
+import type { Clock } from '../base/clock.js'
 import { messageOf } from '../base/names.js'
 import { builtinModule } from '../base/platform.js'
 import { within } from '../base/promises.js'
 import type { Random } from '../base/random.js'
+import { type Runtime, systemRuntime } from '../base/runtime.js'
 import type { GossipKey, Member, Seeds } from '../membership/index.js'
 import { GossipClient, type MemberView } from '../membership/net/gossip-client.js'
 import { systemResolver } from '../membership/seeds/resolver.js'
@@ -13,6 +14,7 @@ import { Registry } from '../registry/index.js'
 import type { Directory, Rpc } from '../rpc/index.js'
 
 export interface ClientSettings {
+  readonly runtime: Runtime
   readonly cluster: string
   readonly keys: readonly GossipKey[] | undefined
   readonly seeds: Seeds
@@ -47,7 +49,8 @@ const FIRST_NODES = 3
 
 /** Asks the previous source, and then other known nodes and the seeds, which are resolved again. */
 export async function fetchView(settings: ClientSettings, known: Known, signal: AbortSignal): Promise<SourcedView> {
-  const gossip = new GossipClient(settings.cluster, settings.keys)
+  const { clock, random } = settings.runtime
+  const gossip = new GossipClient(settings.cluster, settings.keys, settings.runtime)
   const asked = new Set<string>()
   const reasons = new Map<string, string>()
   let isDone = signal.aborted
@@ -67,9 +70,11 @@ export async function fetchView(settings: ClientSettings, known: Known, signal: 
     }
   }
   const askInStages = (addresses: readonly string[], count: number): Promise<SourcedView> =>
-    hedged(bestOf(addresses.slice(0, FIRST_NODES).map(ask)), () => addresses.slice(FIRST_NODES, count).map(ask))
+    hedged(clock, bestOf(clock, addresses.slice(0, FIRST_NODES).map(ask)), () =>
+      addresses.slice(FIRST_NODES, count).map(ask),
+    )
   const askSeeds = async (): Promise<SourcedView> => {
-    const { targets, failures } = await findSeeds(settings, Math.random)
+    const { targets, failures } = await findSeeds(settings, random, clock)
     for (const { seed, error } of failures) reasons.set(seed, error)
     const addresses = targets.map(({ address }) => formatHostPort(address))
     return askInStages(addresses, addresses.length)
@@ -78,7 +83,7 @@ export async function fetchView(settings: ClientSettings, known: Known, signal: 
   signal.addEventListener('abort', finish)
   try {
     if (source === undefined) return await askSeeds()
-    return await hedged(ask(source), () => (isDone ? [] : [askInStages(others, 2 * FIRST_NODES), askSeeds()]))
+    return await hedged(clock, ask(source), () => (isDone ? [] : [askInStages(others, 2 * FIRST_NODES), askSeeds()]))
   } catch {
     if (source !== undefined)
       throw settings.unreachable(`lost contact with all nodes: ${reasons.get(source) ?? 'no answer'}`, [])
@@ -90,16 +95,20 @@ export async function fetchView(settings: ClientSettings, known: Known, signal: 
   }
 }
 
-async function hedged(first: Promise<SourcedView>, askMore: () => Promise<SourcedView>[]): Promise<SourcedView> {
-  const view = await within(first, HEDGE_MS, systemClock).catch(() => undefined)
-  return view === undefined || isAlone(view) ? bestOf([first, ...askMore()]) : view
+async function hedged(
+  clock: Clock,
+  first: Promise<SourcedView>,
+  askMore: () => Promise<SourcedView>[],
+): Promise<SourcedView> {
+  const view = await within(first, HEDGE_MS, clock).catch(() => undefined)
+  return view === undefined || isAlone(view) ? bestOf(clock, [first, ...askMore()]) : view
 }
 
 /** Returns the first view. A node that is alone may not have joined yet, so the other nodes get time to answer. */
-async function bestOf(views: readonly Promise<SourcedView>[]): Promise<SourcedView> {
+async function bestOf(clock: Clock, views: readonly Promise<SourcedView>[]): Promise<SourcedView> {
   const first = await Promise.any(views)
   const joined = Promise.any(views.map(async (view) => (isAlone(await view) ? Promise.reject() : view)))
-  return (await within(joined, HEDGE_MS, systemClock).catch(() => undefined)) ?? first
+  return (await within(joined, HEDGE_MS, clock).catch(() => undefined)) ?? first
 }
 
 function isAlone({ members }: MemberView): boolean {
@@ -113,8 +122,10 @@ export function isLive({ state }: Member): boolean {
 export async function findSeeds(
   { seeds, timeoutMs }: Pick<ClientSettings, 'seeds' | 'timeoutMs'>,
   random: Random = () => 0,
+  clock?: Clock,
 ): Promise<FoundSeeds> {
   const lookup = new SeedLookup({
+    clock,
     resolver: systemResolver,
     random,
     defaultPort: GOSSIP_PORT,
@@ -129,9 +140,9 @@ export async function findSeeds(
 export function createRegistry(
   node: string,
   bootId: string,
-  { zone, pending = () => 0 }: Pick<ClientSettings, 'zone' | 'pending'> = {},
+  { zone, pending = () => 0, runtime = systemRuntime }: Partial<ClientSettings> = {},
 ): Registry {
   const sha256 = (bytes: Uint8Array): string =>
     builtinModule('node:crypto').createHash('sha256').update(bytes).digest('hex')
-  return new Registry({ node, bootId, rpcAddress: '', random: Math.random, sha256, zone, pending })
+  return new Registry({ node, bootId, rpcAddress: '', random: runtime.random, sha256, zone, pending })
 }

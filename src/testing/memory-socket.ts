@@ -69,6 +69,11 @@ export class MemorySocket extends Duplex {
     resumeWrite?.()
   }
 
+  /** A simulated socket never keeps the process alive. */
+  unref(): this {
+    return this
+  }
+
   /** Completes the connection on the client side, and emits `connect`. */
   open(peer: MemorySocket): void {
     this.pairWith(peer)

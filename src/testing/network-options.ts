@@ -1,6 +1,7 @@
 /** Declares and validates the options of a test network and its nodes. */
 import { invalidOption } from '../base/errors.js'
 import { checkOptions, ms, mustBe, number, oneOf, or, type Rule, type Rules, text } from '../base/options.js'
+import type { ClientOptions } from '../client/create-client.js'
 import type { NodeOptions } from '../node/options/options.js'
 import type { ShoalNode } from '../node/shoal-node.js'
 
@@ -28,6 +29,14 @@ export interface TestNetworkOptions {
 export interface TestNodeOptions extends Omit<NodeOptions, 'bind' | 'advertise' | 'seeds'> {
   /** The nodes to join, or their names. They do not have to be running yet. Default: all nodes that are running. */
   readonly seeds?: readonly (string | ShoalNode)[]
+}
+
+/** Options as for `createClient`, except that nodes take the place of addresses. */
+export interface TestClientOptions extends Omit<ClientOptions, 'seeds' | 'via'> {
+  /** The nodes to ask for the view of the cluster, or their names. Default: the nodes that are running at the time. */
+  readonly seeds?: readonly (string | ShoalNode)[]
+  /** The only node to call, or its name, as if its RPC port were forwarded. The node must be running. */
+  readonly via?: string | ShoalNode
 }
 
 export interface ResolvedNetworkOptions {
@@ -74,13 +83,14 @@ export function resolveNetworkOptions(given: TestNetworkOptions): ResolvedNetwor
 }
 
 /** Throws INVALID_OPTION for options that the network sets itself or cannot support. */
-export function checkNodeOptions(options: TestNodeOptions, time: 'virtual' | 'real'): void {
-  if (typeof options !== 'object' || options === null) throw invalidOption('the options of a node must be an object')
+export function checkNodeOptions(options: TestNodeOptions | TestClientOptions, time: 'virtual' | 'real'): void {
+  if (typeof options !== 'object' || options === null)
+    throw invalidOption('the options of a node or a client must be an object')
   for (const name of ['bind', 'advertise']) {
     if (name in options) throw invalidOption(`the network assigns the address of each node: leave '${name}' out`)
   }
   for (const [name, why] of Object.entries(REAL_TIME_ONLY)) {
-    if (time === 'virtual' && name in options && options[name as keyof TestNodeOptions] !== undefined)
+    if (time === 'virtual' && Reflect.get(options, name) !== undefined)
       throw invalidOption(`'${name}' ${why}, which works only with time: 'real'`)
   }
   if (options.keys !== undefined || options.rpc?.tls !== undefined)

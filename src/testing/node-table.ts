@@ -1,8 +1,9 @@
 /**
- * The table of a test network's nodes and their addresses. Tests refer to a node by its object or its name, and this
- * table resolves either.
+ * The table of a test network's nodes and clients, and their addresses. Tests refer to them by object or by name, and
+ * this table resolves either.
  */
 import { invalidInput } from '../base/errors.js'
+import type { Client } from '../client/create-client.js'
 import type { ShoalNode } from '../node/shoal-node.js'
 import type { AddressedNode } from './convergence.js'
 import type { MemoryHost } from './memory-host.js'
@@ -16,10 +17,21 @@ export interface NodeEntry extends AddressedNode {
   readonly hasOwnSeeds: boolean
 }
 
+/** A node or a client, and the host on which it runs. */
+export interface Process {
+  readonly node: ShoalNode | Client
+  readonly host: MemoryHost
+}
+
+/** A client has no property with its name. */
+const clientNames = new WeakMap<object, string>()
+
 export class NodeTable {
   /** The addresses by node name. A restarted node keeps its address. */
   readonly #addresses = new Map<string, string>()
   readonly #entries = new Set<NodeEntry>()
+  /** The open clients, by name. */
+  readonly clients = new Map<string, Process>()
 
   /** Also releases the nodes that have closed, so that a test can replace any number of nodes. */
   add(entry: NodeEntry): void {
@@ -27,12 +39,22 @@ export class NodeTable {
     this.#entries.add(entry)
   }
 
-  remove(entry: NodeEntry): void {
-    this.#entries.delete(entry)
+  /** Lists the client until it has closed. */
+  addClient(name: string, client: Client, host: MemoryHost): void {
+    const { close } = client
+    clientNames.set(client, name)
+    this.clients.set(name, { node: client, host })
+    client.close = () => close().finally(() => this.clients.get(name)?.node === client && this.clients.delete(name))
+    client[Symbol.asyncDispose] = () => client.close()
+  }
+
+  remove(entry: Process): void {
+    this.#entries.delete(entry as NodeEntry)
+    this.clients.delete(nameOf(entry.node))
   }
 
   async closeAll(): Promise<void> {
-    await Promise.all([...this.#entries].map(({ node }) => node.close()))
+    await Promise.all([...this.#entries, ...this.clients.values()].map(({ node }) => node.close()))
     this.#entries.clear()
   }
 
@@ -41,10 +63,10 @@ export class NodeTable {
     return [...this.#entries].filter(({ host }) => host.isUp)
   }
 
-  /** Throws INVALID_ARGUMENT if the node is not running. */
-  find(ref: NodeRef): NodeEntry {
+  /** Throws INVALID_ARGUMENT if the node or client is not running. */
+  find(ref: NodeRef | Client): Process {
     const name = nameOf(ref)
-    const entry = this.running().find(({ node }) => node.name === name)
+    const entry = this.running().find(({ node }) => node.name === name) ?? this.clients.get(name)
     if (entry !== undefined) return entry
     throw invalidInput(`node ${shown(ref)} is not running: ${this.#describeRunning()}`)
   }
@@ -63,9 +85,17 @@ export class NodeTable {
     return address
   }
 
+  /** Throws INVALID_ARGUMENT if the node is not running. */
+  rpcAddressOf(ref: NodeRef): string {
+    const { node } = this.find(ref)
+    const own = 'members' in node ? node.members().find(({ name }) => name === node.name) : undefined
+    if (own?.rpcAddress === undefined) throw invalidInput(`via must be a node, but ${shown(ref)} is a client`)
+    return own.rpcAddress
+  }
+
   /** Throws INVALID_ARGUMENT for a name that no node of this network ever had. */
-  knownAddresses(refs: NodeRef | readonly NodeRef[]): ReadonlySet<string> {
-    const list: readonly NodeRef[] = Array.isArray(refs) ? refs : [refs as NodeRef]
+  knownAddresses(refs: NodeRef | Client | readonly (NodeRef | Client)[]): ReadonlySet<string> {
+    const list: readonly (NodeRef | Client)[] = Array.isArray(refs) ? refs : [refs as NodeRef]
     return new Set(
       list.map((ref) => {
         const address = this.#addresses.get(nameOf(ref))
@@ -81,11 +111,11 @@ export class NodeTable {
   }
 }
 
-function nameOf(ref: NodeRef): string {
-  return typeof ref === 'string' ? ref : ref?.name
+function nameOf(ref: NodeRef | Client): string {
+  return typeof ref === 'string' ? ref : (clientNames.get(ref) ?? (ref as ShoalNode)?.name)
 }
 
-function shown(ref: NodeRef): string {
+function shown(ref: NodeRef | Client): string {
   const name = nameOf(ref)
   return typeof name === 'string' ? `'${name}'` : String(ref)
 }

@@ -7,6 +7,8 @@ import type { Clock } from '../base/clock.js'
 import { invalidInput, invalidOption, ShoalError } from '../base/errors.js'
 import { checkValue, ms as time } from '../base/options.js'
 import { type Random, randomInt, seededRandom } from '../base/random.js'
+import type { Runtime } from '../base/runtime.js'
+import { type Client, startClient } from '../client/create-client.js'
 import { startNode } from '../node/create-node.js'
 import type { ShoalNode } from '../node/shoal-node.js'
 import { currentCall, type IncomingCall } from '../rpc/index.js'
@@ -21,11 +23,12 @@ import {
   fraction,
   type ResolvedNetworkOptions,
   resolveNetworkOptions,
+  type TestClientOptions,
   type TestNetworkOptions,
   type TestNodeOptions,
   type TimeLimit,
 } from './network-options.js'
-import { type NodeEntry, type NodeRef, NodeTable } from './node-table.js'
+import { type NodeEntry, type NodeRef, NodeTable, type Process } from './node-table.js'
 import { SimulatedLinks } from './simulated-links.js'
 import { closedError, RealTime, type TimeSource } from './time-source.js'
 import { VirtualTime } from './virtual-time.js'
@@ -47,8 +50,8 @@ export interface TestNetworkStats {
 const GOSSIP_PORT = 7_946
 /** Interval at which `settled` compares the nodes. */
 const POLL_MS = 10
-/** The nodes whose `leave` and `close` methods `thawBeforeShutdown` has wrapped. */
-const wrapped = new WeakSet<ShoalNode>()
+/** The nodes and clients whose `leave` and `close` methods `thawBeforeShutdown` has wrapped. */
+const wrapped = new WeakSet<ShoalNode | Client>()
 
 /**
  * Creates an in-memory network on which real nodes run in virtual time, for tests. Add nodes with `net.node()`. Throws
@@ -82,9 +85,10 @@ export class TestNetwork implements AsyncDisposable {
   readonly #nodes = new NodeTable()
   /** Crashed nodes that are still closing. */
   readonly #closing = new Set<Promise<void>>()
-  /** Nodes that are starting, by address. */
-  readonly #starting = new Map<string, Promise<ShoalNode>>()
+  /** Nodes and clients that are starting, by address. */
+  readonly #starting = new Map<string, Promise<unknown>>()
   #unnamed = 0
+  #unnamedClients = 0
   #closed: Promise<void> | undefined
 
   /** @internal Use `createTestNetwork`. */
@@ -107,12 +111,9 @@ export class TestNetwork implements AsyncDisposable {
     this.#assertOpen()
     checkNodeOptions(options, this.#options.time)
     const { seeds, name = `node-${++this.#unnamed}`, cluster = this.#options.cluster, ...rest } = options
-    const address = this.#nodes.addressOf(name)
-    if (this.#hosts.get(address)?.isUp === true || this.#starting.has(address))
-      throw invalidOption(`a node named '${name}' is already running: crash or close it, or choose another name`)
-    const host = new MemoryHost(this.#network, this.#hosts, address)
+    const { host, runtime } = this.#createHost(name)
+    const { address } = host
     const bind = `${address}:${GOSSIP_PORT}`
-    const runtime = { clock: host.loop.clock, random: seededRandom(this.#nextSeed()), sockets: host }
     const before = new Set(this.#nodes.running())
     const isDefault = (each: NodeEntry): boolean => before.has(each) || !each.hasOwnSeeds
     const seedsNow = (): string[] => {
@@ -127,13 +128,29 @@ export class TestNetwork implements AsyncDisposable {
       this.#nodes.add({ node, host, address, hasOwnSeeds: seeds !== undefined })
       return node
     })
-    this.#starting.set(address, starting)
-    const node = await this.#untilSettled(
-      starting.finally(() => this.#starting.delete(address)),
-      DEFAULT_LIMIT_MS,
-    )
+    return this.#untilStarted(address, starting)
+  }
+
+  /**
+   * Creates a client like `createClient`, and lets time pass until it has connected. `crash`, `freeze`, `thaw`,
+   * `partition` and `cut` accept the client or its name, which is `client-1`, `client-2` and so on by default. Rejects
+   * like `createClient`, and with INVALID_OPTION for a name that is in use.
+   */
+  async client(options: TestClientOptions = {}): Promise<Client> {
     this.#assertOpen()
-    return node
+    checkNodeOptions(options, this.#options.time)
+    const { seeds, via, name = `client-${++this.#unnamedClients}`, cluster = this.#options.cluster, ...rest } = options
+    const seedsNow = (): string[] => {
+      const wanted = seeds?.map((seed) => this.#nodes.addressOf(seed)) ?? this.#addressesIn(cluster, () => true)
+      return wanted.map((each) => `${each}:${GOSSIP_PORT}`)
+    }
+    const target = via === undefined ? { seeds: seedsNow } : { via: this.#nodes.rpcAddressOf(via) }
+    const { host, runtime } = this.#createHost(name)
+    const starting = startClient({ ...rest, ...target, name, cluster }, runtime, {}).then((client) => {
+      this.#nodes.addClient(name, client, host)
+      return client
+    })
+    return this.#untilStarted(host.address, starting)
   }
 
   /** The running nodes, in the order in which they were started. */
@@ -145,7 +162,7 @@ export class TestNetwork implements AsyncDisposable {
    * Simulates a crash: the node sends nothing more, and its connections are reset. Its own calls are rejected, and its
    * stop hooks run, so that your test leaves nothing open. A new node with the same name gets the same address.
    */
-  crash(node: NodeRef): void {
+  crash(node: NodeRef | Client): void {
     this.#assertOpen()
     const entry = this.#nodes.find(node)
     entry.host.crash()
@@ -161,7 +178,7 @@ export class TestNetwork implements AsyncDisposable {
    * Your own timers and promises go on, and so do the methods that you call on the node. `leave` and `close` thaw it
    * first.
    */
-  freeze(node: NodeRef): void {
+  freeze(node: NodeRef | Client): void {
     this.#assertOpen()
     const entry = this.#nodes.find(node)
     entry.host.loop.freeze()
@@ -172,7 +189,7 @@ export class TestNetwork implements AsyncDisposable {
    * Resumes a frozen node like SIGCONT: its expired timers run first, then it reads what has arrived. Has no effect on
    * a node that is not frozen.
    */
-  thaw(node: NodeRef): void {
+  thaw(node: NodeRef | Client): void {
     this.#assertOpen()
     this.#nodes.find(node).host.loop.thaw()
   }
@@ -181,7 +198,7 @@ export class TestNetwork implements AsyncDisposable {
    * Drops all packets between these groups. All other nodes, later ones included, form one more group: `partition([a])`
    * isolates `a`. Earlier partitions and cuts stay in place.
    */
-  partition(...groups: readonly (readonly NodeRef[])[]): void {
+  partition(...groups: readonly (readonly (NodeRef | Client)[])[]): void {
     this.#assertOpen()
     if (groups.length === 0 || !groups.every((group) => Array.isArray(group)))
       throw invalidInput('partition needs arrays of nodes or names, such as partition([a], [b, c])')
@@ -189,7 +206,10 @@ export class TestNetwork implements AsyncDisposable {
   }
 
   /** Drops packets from one set of nodes to another. The opposite direction stays open. */
-  cut(from: NodeRef | readonly NodeRef[], to: NodeRef | readonly NodeRef[]): void {
+  cut(
+    from: NodeRef | Client | readonly (NodeRef | Client)[],
+    to: NodeRef | Client | readonly (NodeRef | Client)[],
+  ): void {
     this.#assertOpen()
     this.#network.links.cut(this.#nodes.knownAddresses(from), this.#nodes.knownAddresses(to))
   }
@@ -281,7 +301,7 @@ export class TestNetwork implements AsyncDisposable {
     return { ...this.#network.counts, nodes: this.#nodes.running().length, pending: this.#time.pending() }
   }
 
-  /** Closes all nodes without `leave`, and the network. */
+  /** Closes all clients, all nodes without `leave`, and the network. */
   close(): Promise<void> {
     this.#closed ??= this.#close()
     return this.#closed
@@ -295,6 +315,24 @@ export class TestNetwork implements AsyncDisposable {
     await this.#untilSettled(Promise.allSettled([...this.#starting.values()]), DEFAULT_LIMIT_MS)
     await this.#untilSettled(Promise.all([this.#nodes.closeAll(), ...this.#closing]), DEFAULT_LIMIT_MS)
     this.#time.close()
+  }
+
+  #createHost(name: string): { host: MemoryHost; runtime: Runtime } {
+    const address = this.#nodes.addressOf(name)
+    if (this.#hosts.get(address)?.isUp === true || this.#starting.has(address) || this.#nodes.clients.has(name))
+      throw invalidOption(`a node named '${name}' is already running: crash or close it, or choose another name`)
+    const host = new MemoryHost(this.#network, this.#hosts, address)
+    return { host, runtime: { clock: host.loop.clock, random: seededRandom(this.#nextSeed()), sockets: host } }
+  }
+
+  async #untilStarted<T>(address: string, starting: Promise<T>): Promise<T> {
+    this.#starting.set(address, starting)
+    const started = await this.#untilSettled(
+      starting.finally(() => this.#starting.delete(address)),
+      DEFAULT_LIMIT_MS,
+    )
+    this.#assertOpen()
+    return started
   }
 
   async #untilSettled<T>(work: PromiseLike<T>, limitMs: number): Promise<T> {
@@ -340,17 +378,19 @@ export class TestNetwork implements AsyncDisposable {
 }
 
 /** A node needs its timers to shut down, so the clean-up of a test would hang on a node that stayed frozen. */
-function thawBeforeShutdown({ node, host }: NodeEntry): void {
+function thawBeforeShutdown({ node, host }: Process): void {
   if (wrapped.has(node)) return
   wrapped.add(node)
-  const [leave, close] = [node.leave.bind(node), node.close.bind(node)]
-  node.leave = (options) => {
-    host.loop.thaw()
-    return leave(options)
-  }
+  const close = node.close.bind(node)
   node.close = () => {
     host.loop.thaw()
     return close()
+  }
+  if (!('leave' in node)) return
+  const leave = node.leave.bind(node)
+  node.leave = (options) => {
+    host.loop.thaw()
+    return leave(options)
   }
 }
 

@@ -62,11 +62,10 @@ export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
   'src/cli/up/process-tree.ts': ['env', 'node', 'process', 'timers'],
   'src/cli/up/procfile.ts': [],
   'src/cli/up/supervised-process.ts': ['node', 'process', 'timers'],
-  'src/client/client-calls.ts': [],
-  'src/client/cluster-client.ts': ['random'],
-  'src/client/create-client.ts': ['env', 'node', 'random'],
+  'src/client/cluster-client.ts': [],
+  'src/client/create-client.ts': ['env', 'node'],
   'src/client/forwarded-node.ts': [],
-  'src/client/view-source.ts': ['node', 'random'],
+  'src/client/view-source.ts': ['node'],
   'src/events/adoption.ts': [],
   'src/events/contract-check.ts': ['node'],
   'src/events/dead-letters.ts': [],
@@ -320,7 +319,7 @@ export const FOLDER_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   'rpc/tls': ['rpc/wire'],
   'rpc/wire': [],
   swim: ['membership', 'registry'],
-  testing: ['node', 'rpc'],
+  testing: ['client', 'node', 'rpc'],
 }
 
 /** The folders that may import only the package's entry points and the stateless utilities of `src/base`. */

@@ -1,5 +1,6 @@
 /** The rules of a client that need no cluster. */
 import { expect, it, onTestFinished, vi } from 'vitest'
+import { systemClock } from '../../src/base/clock.js'
 import { connectClient } from '../../src/cli/connect-client.js'
 import { resolveSettings } from '../../src/cli/settings.js'
 import { ClientCalls } from '../../src/client/client-calls.js'
@@ -32,7 +33,7 @@ it('treats a suspect node as busy only while the view can be refreshed', async (
   const refresh = vi.fn().mockRejectedValue(new Error('no answer'))
   const cluster = { members, refresh, serviceEvents: () => [], close: vi.fn() }
   const rpc = { observe: vi.fn(), probe: vi.fn(), drainAll: vi.fn(), close: vi.fn() }
-  const calls = new ClientCalls(cluster as never, rpc as never)
+  const calls = new ClientCalls(cluster as never, rpc as never, systemClock)
   expect(members.map(({ name }) => calls.isBusy(name))).toEqual([false, true, false])
   vi.setSystemTime(Date.now() + 1_000)
   await calls.run({ all: true, remaining: () => 1_000 } as never, async () => {})

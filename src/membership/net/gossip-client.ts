@@ -1,11 +1,12 @@
 /**
  * Queries cluster members through their gossip ports without joining the cluster. Its requests list no member, so the
- * nodes do not learn of the client and emit no events. The CLI uses it, and interprets the answers.
+ * nodes do not learn of the client and emit no events. Clients and the CLI use it, and interpret the answers.
  */
 import { connect, type Socket } from 'node:net'
 import { formatHostPort, type HostPort, ipToBytes } from '../../base/address.js'
 import { EMPTY_BYTES } from '../../base/bytes.js'
-import { systemClock } from '../../base/clock.js'
+import type { Clock } from '../../base/clock.js'
+import { type Runtime, systemRuntime } from '../../base/runtime.js'
 import type { Member } from '../core/member.js'
 import { memberOf } from '../sync/merge.js'
 import { decodePacket } from '../wire/decode.js'
@@ -31,10 +32,12 @@ const TRIES = 3
 
 export class GossipClient {
   readonly #envelope: Envelope
+  readonly #runtime: Runtime
   readonly #open = new Set<Socket>()
 
   /** Throws INVALID_OPTION for an invalid cluster name or key. */
-  constructor(cluster: string, keys: readonly GossipKey[] | undefined) {
+  constructor(cluster: string, keys: readonly GossipKey[] | undefined, runtime: Runtime = systemRuntime) {
+    this.#runtime = runtime
     const encryption =
       keys === undefined
         ? undefined
@@ -49,13 +52,15 @@ export class GossipClient {
    */
   async fetchState(at: HostPort, timeoutMs: number, state: Uint8Array = EMPTY_BYTES): Promise<MemberView> {
     const bytes = encodePushPull({ type: 'pushPull', join: false, nodes: [], userState: state })
-    const context = { envelope: this.#envelope, clock: systemClock, onDrop: () => {}, open: this.#open }
-    const result = await exchangeOver(connect, { to: at, bytes, expectReply: true, timeoutMs }, context)
+    const { clock, sockets } = this.#runtime
+    const context = { envelope: this.#envelope, clock, onDrop: () => {}, open: this.#open }
+    const request = { to: at, bytes, expectReply: true, timeoutMs }
+    const result = await exchangeOver(sockets?.connect ?? connect, request, context)
     if (!result.ok) throw Object.assign(new Error(result.error), { reason: result.reason })
     const { message } = result
     if (message?.type === 'pushPull') {
-      const now = systemClock.monotonicMs()
-      const members = message.nodes.map((node) => memberOf(node, systemClock.wallMs() - now, now))
+      const now = clock.monotonicMs()
+      const members = message.nodes.map((node) => memberOf(node, clock.wallMs() - now, now))
       return { members, state: message.userState }
     }
     throw new Error(
@@ -102,11 +107,12 @@ export class GossipClient {
     timeoutMs: number,
     createRequest: (seqNo: number) => PacketMessage,
   ): Promise<'ack' | 'nack' | undefined> {
-    const udp = await UdpTransport.bind({ host: at.host.includes(':') ? '::' : '0.0.0.0', port: 0 })
+    const { clock, sockets } = this.#runtime
+    const udp = await UdpTransport.bind({ host: at.host.includes(':') ? '::' : '0.0.0.0', port: 0 }, sockets)
     let last: 'nack' | undefined
     try {
       for (let seqNo = 1; seqNo <= TRIES; seqNo++) {
-        const answer = nextAckOrNack(udp, this.#envelope, timeoutMs)
+        const answer = nextAckOrNack(udp, this.#envelope, timeoutMs, clock)
         udp.send(this.#envelope.wrapPacket(encodeMessage(createRequest(seqNo))), at)
         const type = await answer
         if (type === 'ack') return type
@@ -122,15 +128,20 @@ export class GossipClient {
 /**
  * Resolves with the type of the next ack or nack, whatever its sequence number, or with undefined after the timeout.
  */
-function nextAckOrNack(udp: UdpTransport, envelope: Envelope, timeoutMs: number): Promise<'ack' | 'nack' | undefined> {
+function nextAckOrNack(
+  udp: UdpTransport,
+  envelope: Envelope,
+  timeoutMs: number,
+  clock: Clock,
+): Promise<'ack' | 'nack' | undefined> {
   return new Promise((resolve) => {
-    const timer = systemClock.setTimeout(() => resolve(undefined), timeoutMs)
+    const timer = clock.setTimeout(() => resolve(undefined), timeoutMs)
     const take = (bytes: Uint8Array): void => {
       const opened = envelope.unwrapPacket(bytes)
       const messages = opened.ok ? decodePacket(opened.rest).messages : []
       for (const { type } of messages) {
         if (type !== 'ack' && type !== 'nack') continue
-        systemClock.clearTimer(timer)
+        clock.clearTimer(timer)
         resolve(type)
       }
     }
