@@ -31,7 +31,7 @@ export class NodeTable {
   readonly #addresses = new Map<string, string>()
   readonly #entries = new Set<NodeEntry>()
   /** The open clients, by name. */
-  readonly clients = new Map<string, Process>()
+  readonly clients: Map<string, Process> = new Map()
 
   /** Also releases the nodes that have closed, so that a test can replace any number of nodes. */
   add(entry: NodeEntry): void {
