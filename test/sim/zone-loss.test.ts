@@ -77,6 +77,16 @@ describe('the failure detector', () => {
     }
   })
 
+  it('declares each killed process dead within 200 ms in the seconds after a host was lost', () => {
+    const { cluster, zone } = startCluster(24, 4, 1)
+    for (const [turn, index] of zone.entries()) {
+      cluster.crash(index, turn === 0)
+      cluster.run(turn === 0 ? 5_000 : 200)
+      expect(new Set(cluster.running().map((each) => cluster.node(each).liveCount))).toEqual(new Set([23 - turn]))
+      cluster.run(3_000)
+    }
+  })
+
   it.each(cases<{ nodes: number; lost: number }>([{ nodes: 24, lost: 8 }], [{ nodes: 12, lost: 2 }]))(
     'declares none of the other members dead after a short partition of $lost of $nodes',
     ({ nodes, lost }) => {

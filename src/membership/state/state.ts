@@ -56,7 +56,7 @@ export class State {
   #listedBySeed: Set<string> | undefined
   #revision = 0
   #lastChangeAt = Number.NEGATIVE_INFINITY
-  #disruptedAt = Number.NEGATIVE_INFINITY
+  #recoveredAt = Number.NEGATIVE_INFINITY
   #liveCount = 0
   #shoalCount = 0
   #deadCount = 0
@@ -111,9 +111,9 @@ export class State {
     return this.#lastChangeAt
   }
 
-  /** When a member last became a suspect, or turned out to be running after it had been suspected or declared dead. */
-  get disruptedAt(): number {
-    return this.#disruptedAt
+  /** When a member last turned out to be running after it had been suspected or declared dead. */
+  get recoveredAt(): number {
+    return this.#recoveredAt
   }
 
   /** Whether this node has received a member list. */
@@ -339,7 +339,7 @@ export class State {
     const wasSuspect = entry.state === 'suspect'
     const isUpdated = !equalBytes(entry.meta, alive.meta) || !isSameAddress(entry, alive)
     const isSameBoot = bootIdOf(entry.meta) === bootIdOf(alive.meta)
-    if (entry.incarnation >= 0 && entry.state !== 'alive' && isSameBoot) this.#disruptedAt = now
+    if (entry.incarnation >= 0 && entry.state !== 'alive' && isSameBoot) this.#recoveredAt = now
     if (!wasLive || !isSameBoot) {
       entry.joinedAt = now
       entry.bootAt = bootTimeOf(alive.incarnation, wallOffsetMs, now)
@@ -361,7 +361,6 @@ export class State {
     const { config, outbound } = this.#context
     this.#exitState(entry)
     this.#enterState(entry, 'suspect', incarnation, now)
-    this.#disruptedAt = now
     this.suspicions.start(entry, new Suspicion(from, suspicionLimits(config, this.#liveCount), now))
     outbound.event('suspect', entry)
   }
