@@ -1,5 +1,6 @@
 /** A caller or a provider is paused at any moment of a connection's life. See `pause-scenario.ts`. */
 import { describe, expect, it } from 'vitest'
+import { createTestNetwork } from '../../src/testing/index.js'
 import { longerForRelease, seeds } from '../support/suite-size.js'
 import { describePlan, type PausePlan, PHASES, planPause, ROLES, simulatePause } from './pause-scenario.js'
 
@@ -20,6 +21,24 @@ describe('a caller that calls right after a pause', () => {
 
   it('does not take an old pong as proof that the provider has kept the connection open', async () => {
     expect(await simulatePause(callerPause('keepalive: pong sent', 45_000))).toEqual([])
+  })
+
+  it('does not trust the pong that arrived before a second, longer pause', async () => {
+    await using net = createTestNetwork({ latencyMs: 1 })
+    const [caller, provider] = [await net.node(), await net.node(), await net.node()]
+    await provider.provide('orders', { place: () => 'placed' })
+    await net.settled()
+    const place = () => caller.callCb('orders', 'place', [], { timeout: 120_000 })
+    await net.run(place())
+    net.freeze(caller)
+    await net.advance(5_200)
+    net.thaw(caller)
+    const placed = place()
+    await net.advance(0.5)
+    net.freeze(caller)
+    await net.advance(45_000)
+    net.thaw(caller)
+    expect(await net.run(placed)).toBe('placed')
   })
 })
 

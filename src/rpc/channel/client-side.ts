@@ -83,6 +83,11 @@ const REVALIDATE_AFTER_MS = 5_000
 const PAUSE_MS = 4_000
 /** The ID of the ping after a pause. Only its pong counts, because other input may have arrived before the close. */
 const PAUSE_PING_ID = 0xffff_ffff
+/**
+ * A pause that is long enough to be declared dead changes that ID, because an earlier pong proves nothing then. Shorter
+ * pauses keep it, or a process that is blocked again and again would never send a call.
+ */
+const LONG_PAUSE_MS = 30_000
 
 export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, AttemptHolder {
   readonly liveness: Liveness<ClientSide>
@@ -115,6 +120,7 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
   #awakeAt = 0
   /** True from a pause of this process until the callee has answered a later ping. */
   #wasPaused = false
+  #pausePingId = PAUSE_PING_ID
   readonly #dialledAt: number
   /** Whether `onAnswer` was already called for the current socket read. */
   #hasReportedAnswer = false
@@ -243,11 +249,12 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
 
   #revalidate(): void {
     this.#isRevalidating = true
-    this.#channel.requirePong(this.#options.limits.silenceMs, this.#wasPaused ? PAUSE_PING_ID : 0)
+    this.#channel.requirePong(this.#options.limits.silenceMs, this.#wasPaused ? this.#pausePingId : 0)
   }
 
   #detectPause(now: number): void {
     if (now - this.#awakeAt >= PAUSE_MS) this.#wasPaused = true
+    if (now - this.#awakeAt >= LONG_PAUSE_MS) this.#pausePingId--
     this.#awakeAt = now
   }
 
@@ -440,7 +447,7 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
     if (kind === FrameKind.goingAway) return this.#handleGoingAway(body)
     if (kind === FrameKind.replyMetadata) return this.#handleReplyMetadata(id, body)
     if (kind === FrameKind.pong && id === this.#confirmationId) this.#confirmationId = 0
-    if (kind === FrameKind.pong && id === PAUSE_PING_ID) this.#wasPaused = false
+    if (kind === FrameKind.pong && id === this.#pausePingId) this.#wasPaused = false
     return this.#channel.handleShared(kind, id, body)
   }
 
