@@ -349,6 +349,21 @@ describe('early failover does no harm', () => {
     expect(runs.get(lastId)).toHaveLength(2)
   })
 
+  it.each([
+    { options: { nodes: [...'abcde'], timeout: 10_000 }, latencyMs: 100 },
+    { options: { key: 'k', timeout: 6_000 }, latencyMs: 80 },
+  ])(
+    'a blocking call with $options goes to two instances that are $latencyMs ms away',
+    async ({ options, latencyMs }) => {
+      await start(5, 1, latencyMs)
+      await load(20, 2_000)
+      work = (node) => block(node, 12_000)
+      await net.run(call({ ...options, idempotent: true }))
+      await net.advance(13_000)
+      expect(runs.get(lastId)).toHaveLength(2)
+    },
+  )
+
   it('a pause of the caller causes no duplicate', async () => {
     await start()
     await load(20, 2_000)
