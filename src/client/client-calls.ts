@@ -8,6 +8,7 @@ import { retryScope } from '../base/error-codes.js'
 import { isRpcError, RpcError } from '../base/errors.js'
 import { messageOf } from '../base/names.js'
 import { within } from '../base/promises.js'
+import type { RegistryEvent } from '../registry/index.js'
 import type { OutgoingContext, Rpc } from '../rpc/index.js'
 import type { ClusterClient } from './cluster-client.js'
 
@@ -19,6 +20,8 @@ const VIEW_WAIT_MS = 2_000
 const CLOSE_WAIT_MS = 5_000
 
 export class ClientCalls {
+  /** Called after each refresh with the changes of the services, and with the cause if the refresh has failed. */
+  onRefresh: (events: readonly RegistryEvent[], failure: string | undefined) => void = () => {}
   readonly #cluster: ClusterClient
   readonly #rpc: Rpc
   readonly #clock: Clock
@@ -59,14 +62,19 @@ export class ClientCalls {
     return member?.state === 'suspect' && this.#refreshFailure === undefined
   }
 
-  close(): Promise<void> {
-    this.#closing ??= this.#close()
+  /** Refreshes the view now. Resolves with the cause if that fails. */
+  refresh(): Promise<string | undefined> {
+    return this.#refresh().then(() => this.#refreshFailure)
+  }
+
+  close(waitMs: number = CLOSE_WAIT_MS): Promise<void> {
+    this.#closing ??= this.#close(waitMs)
     return this.#closing
   }
 
-  async #close(): Promise<void> {
-    const endAt = this.#clock.monotonicMs() + CLOSE_WAIT_MS
-    await within(Promise.allSettled(this.#pending), CLOSE_WAIT_MS, this.#clock)
+  async #close(waitMs: number): Promise<void> {
+    const endAt = this.#clock.monotonicMs() + waitMs
+    await within(Promise.allSettled(this.#pending), waitMs, this.#clock)
     await this.#rpc.drainAll(endAt - this.#clock.monotonicMs())
     this.#clock.clearTimer(this.#timer)
     await Promise.all([this.#rpc.close(), this.#cluster.close()])
@@ -129,8 +137,9 @@ export class ClientCalls {
       )
       this.#refreshedAt = this.#clock.wallMs()
       this.#refreshing = undefined
-      for (const { type, instance } of this.#cluster.serviceEvents())
-        if (type !== 'down') this.#rpc.handleInstance(instance.service)
+      const events = this.#cluster.serviceEvents()
+      if (this.#closing === undefined) this.onRefresh(events, this.#refreshFailure)
+      for (const { type, instance } of events) if (type !== 'down') this.#rpc.handleInstance(instance.service)
       for (const { name, state } of this.#cluster.members) if (state === 'dead') this.#rpc.probe(name)
     })
     return this.#refreshing

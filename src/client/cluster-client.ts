@@ -37,7 +37,7 @@ export class ClusterClient {
     this.forwarded = via === undefined ? undefined : new ForwardedNode(via, settings, this.bootId)
     // A registry ignores the records that carry its own name, and the caller may have the name of a node.
     this.#registry = createRegistry(`client-${this.bootId}`, this.bootId, settings)
-    const directory = directoryOf(this.#registry, { versions, zone }, warnOfFault)
+    const directory = directoryOf(this.#registry, { versions, zone }, settings.onFault ?? warnOfFault)
     this.directory = this.forwarded?.restrict(directory) ?? directory
   }
 
@@ -67,6 +67,11 @@ export class ClusterClient {
   instances(): Instance[] {
     const found = this.live.flatMap(({ name }) => this.#registry.instancesOf(name))
     return found.sort((a, b) => ((a.service === b.service ? a.node < b.node : a.service < b.service) ? -1 : 1))
+  }
+
+  /** Counts the running instances of a service. */
+  countInstances(service: string): number {
+    return this.#registry.countInstances(service)
   }
 
   /** Returns false if the view shows that the service has no running instance. */

@@ -2,20 +2,27 @@
 import { hostname } from 'node:os'
 import { outsideCalls } from '../base/async-context.js'
 import { invalidOption, ShoalError } from '../base/errors.js'
-import { checkOptions, fields, type Rules, text, unchecked } from '../base/options.js'
+import { checkOptions, fields, type Rules, TIMER_MS_MAX, text, unchecked } from '../base/options.js'
 import { type Runtime, systemRuntime } from '../base/runtime.js'
-import { Keyring } from '../membership/index.js'
+import { Keyring, resolveSwimConfig } from '../membership/index.js'
+import { createLog } from '../node/logging/create-log.js'
+import { warnOfFault } from '../node/logging/fault-warnings.js'
+import { callTimeoutMsMinOf, rpcLimitsOf, timeoutMsMinOf } from '../node/options/debug-profile.js'
 import type { Environment } from '../node/options/environment.js'
 import type { NodeOptions, RpcNodeOptions } from '../node/options/options.js'
 import { explainWithVariables, warnOfUnknownVariables } from '../node/options/process-environment.js'
 import { type ResolvedOptions, resolveOptions } from '../node/options/resolve-options.js'
 import type { ShoalNode } from '../node/shoal-node.js'
+import type { NodeOrClient } from '../node/shutdown/close-on-signal.js'
+import { suppressClosedOnExit } from '../node/shutdown/process-shutdown.js'
 import { Rpc, type RpcOptions } from '../rpc/index.js'
 import { ClientCalls } from './client-calls.js'
+import { ClientWaiter } from './client-waiter.js'
 import { ClusterClient } from './cluster-client.js'
 
 /** The options of `createClient`. Except for `via`, they work as for a node, and have the same `SHOAL_*` variables. */
-export interface ClientOptions extends Pick<NodeOptions, 'cluster' | 'seeds' | 'keys' | 'name' | 'zone' | 'versions'> {
+export interface ClientOptions
+  extends Pick<NodeOptions, 'cluster' | 'seeds' | 'keys' | 'name' | 'zone' | 'versions' | 'logger' | 'profile'> {
   /** The client's certificates, and the codec of the cluster. */
   readonly rpc?: Pick<RpcNodeOptions, 'tls' | 'codec'>
   /** A `host:port` that is forwarded to the RPC port of one node. The client calls only that node, and uses no seeds. */
@@ -25,12 +32,23 @@ export interface ClientOptions extends Pick<NodeOptions, 'cluster' | 'seeds' | '
 /** Calls the services of a cluster without being a member. Its stubs work like the stubs of a node. */
 export interface Client extends Pick<ShoalNode, 'stub'> {
   /**
+   * Resolves once each of these services has at least `min` running instances, and rejects like the method of a node.
+   * Meanwhile the client refreshes its view twice a second, and keeps the process alive.
+   */
+  waitForServices: ShoalNode['waitForServices']
+  /** Replaces the certificates of a client that was created with `rpc.tls`, like the method of a node. */
+  setTls: ShoalNode['setTls']
+  /**
    * Rejects new calls with CLOSED, waits up to 5 s for pending calls and for the delivery of one-way calls, and closes
    * the connections. Calls and streams that are still open then fail with CLOSED.
    */
   close(): Promise<void>
   /** Calls `close` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void>
+  /** @internal For `closeOnSignal`. Waits for pending calls. `close` then waits only for the rest of `drain`. */
+  leave: NodeOrClient['leave']
+  /** @internal */
+  report: NodeOrClient['report']
 }
 
 /** `resolveOptions` validates the options that are `unchecked` here. */
@@ -41,15 +59,17 @@ const OPTIONS: Rules<ClientOptions> = {
   name: unchecked,
   zone: unchecked,
   versions: unchecked,
+  logger: unchecked,
+  profile: unchecked,
   rpc: fields<NonNullable<ClientOptions['rpc']>>({ tls: unchecked, codec: unchecked }),
   via: text,
 }
-const CLIENT_VARIABLE = /^SHOAL_(CLUSTER|SEEDS|KEYS|KEYS_FILE|ZONE|NAME|TLS_\w+)$/
+const CLIENT_VARIABLE = /^SHOAL_(CLUSTER|SEEDS|KEYS|KEYS_FILE|ZONE|NAME|PROFILE|TLS_\w+)$/
 const VIEW_TIMEOUT_MS = 5_000
 
 /**
  * Connects to a cluster without joining it, for scripts, serverless functions and laptops. The client listens on no
- * port, and keeps the process alive only while a call or a stream is open.
+ * port, and keeps the process alive only while a call, a stream or `waitForServices` is pending.
  *
  * Rejects with INVALID_OPTION, or with JOIN_FAILED and the cause if no node answers. Nothing is left open then.
  *
@@ -79,6 +99,10 @@ async function connect(given: ClientOptions, runtime: Runtime, env: Environment)
   const options = resolveClientOptions(shared, runtime, env)
   if (via === undefined && [options.seeds].flat().length === 0)
     throw invalidOption("createClient needs the address of a node: set 'seeds' or SHOAL_SEEDS, or set 'via'")
+  resolveSwimConfig(options.profile ?? 'lan') // rejects an unknown profile
+  const { clock } = runtime
+  const log = createLog(options, clock, (service) => cluster.countInstances(service))
+  const report = (error: Error): void => (log === undefined ? warnOfFault(error) : log.handleFault(error))
   const common = {
     runtime,
     cluster: options.cluster,
@@ -87,12 +111,14 @@ async function connect(given: ClientOptions, runtime: Runtime, env: Environment)
     keys: options.keys === undefined ? undefined : new Keyring(options.keys).keys,
     tls: options.rpc?.tls,
     codec: options.rpc?.codec,
+    limits: rpcLimitsOf(options),
   } satisfies Partial<RpcOptions>
   const cluster: ClusterClient = new ClusterClient({
     ...options,
     runtime,
     via,
-    timeoutMs: VIEW_TIMEOUT_MS,
+    timeoutMs: Math.max(VIEW_TIMEOUT_MS, timeoutMsMinOf(options)),
+    onFault: report,
     pending: (node) => rpc.pending(node),
     createRpc: async (bootId, directory) => new Rpc({ ...common, bootId, directory }),
     unreachable: (summary, reasons) => {
@@ -104,14 +130,52 @@ async function connect(given: ClientOptions, runtime: Runtime, env: Environment)
   const rpc: Rpc = new Rpc({
     ...common,
     bootId: cluster.bootId,
-    directory: { whyMissing, ...cluster.directory, isBusy: (node) => calls.isBusy(node) },
+    directory: {
+      whyMissing,
+      ...cluster.directory,
+      isBusy: (node) => calls.isBusy(node),
+      timeoutMsMin: callTimeoutMsMinOf(options),
+    },
+    onFault: report,
     unref: true,
     useOutgoing: [(call, next) => calls.run(call, next)],
   })
-  await cluster.refresh()
-  const calls: ClientCalls = new ClientCalls(cluster, rpc, runtime.clock)
-  const close = (): Promise<void> => calls.close()
-  return { stub: rpc.stub.bind(rpc) as Client['stub'], close, [Symbol.asyncDispose]: close }
+  rpc.watchExpiry()
+  await cluster.refresh().catch(async (error: unknown) => {
+    await Promise.all([rpc.close(), cluster.close()])
+    throw error
+  })
+  const calls: ClientCalls = new ClientCalls(cluster, rpc, clock)
+  let hadFailed = false
+  calls.onRefresh = (events, failure) => {
+    for (const event of events) log?.handleService(event)
+    if (failure !== undefined && !hadFailed) log?.handleFault(new ShoalError('JOIN_FAILED', failure))
+    hadFailed = failure !== undefined
+  }
+  calls.onRefresh(cluster.serviceEvents(), undefined)
+  const waiter = new ClientWaiter({ cluster, calls, clock, versions: options.versions })
+  let drainEndsAt: number | undefined
+  const close = (): Promise<void> => {
+    waiter.close()
+    return calls.close(drainEndsAt && Math.max(0, drainEndsAt - clock.monotonicMs()))
+  }
+  const client: Client = {
+    stub: rpc.stub.bind(rpc) as Client['stub'],
+    waitForServices: (services, limits = {}) => suppressClosedOnExit(client, () => waiter.wait(services, limits)),
+    setTls: (tls) => {
+      waiter.assertOpen()
+      rpc.setTls(tls)
+      common.tls = tls
+    },
+    leave: ({ drain }) => {
+      drainEndsAt = clock.monotonicMs() + Math.min(drain, TIMER_MS_MAX)
+      return rpc.drainAll(drain)
+    },
+    report,
+    close,
+    [Symbol.asyncDispose]: close,
+  }
+  return client
 }
 
 function resolveClientOptions(given: NodeOptions, { random }: Runtime, variables: Environment): ResolvedOptions {

@@ -25,6 +25,8 @@ export interface ClientSettings {
   readonly versions?: 'any' | 'major' | 'compatible'
   /** Returns the number of calls in flight at a node. */
   readonly pending?: ((node: string) => number) | undefined
+  /** Receives the faults about versions. Default: process warnings. */
+  readonly onFault?: (error: Error) => void
   readonly createRpc: (bootId: string, directory: Directory, keys: ClientSettings['keys']) => Promise<Rpc>
   /** Creates the error for a view that cannot be fetched. `reasons` has an entry for each seed. */
   readonly unreachable: (summary: string, reasons: readonly string[]) => Error

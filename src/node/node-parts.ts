@@ -16,11 +16,9 @@ import { makeBootId, Registry, type RegistryEvent, ServiceFeed } from '../regist
 import { type CallContext, outsideRequest, Rpc, type RpcOptions } from '../rpc/index.js'
 import { ClusterLink } from './cluster-link.js'
 import { directoryOf } from './directory.js'
-import { warnOfFault, warnOfHandlerError, warnOfLoggerFailure } from './logging/fault-warnings.js'
-import { LogWriter } from './logging/logger.js'
-import { NodeLog } from './logging/node-log.js'
+import { createLog } from './logging/create-log.js'
+import { warnOfFault, warnOfHandlerError } from './logging/fault-warnings.js'
 import { StartupFaultBuffer } from './logging/startup-fault-buffer.js'
-import { terseIfConsole } from './logging/terse-console.js'
 import { callTimeoutMsMinOf, rpcLimitsOf } from './options/debug-profile.js'
 import type { ResolvedOptions } from './options/resolve-options.js'
 import { isBuiltIn } from './services/built-in.js'
@@ -60,7 +58,13 @@ const REGISTRY_BYTES_MAX = 1_200
 export function createParts(options: ResolvedOptions, rpcBind: HostPort, runtime: Runtime): NodeParts {
   const { clock, random } = runtime
   const emitter = new Emitter<NodeEvents>(['member', 'service', 'fault', 'shutdown'], warnOfFault, outsideRequest)
-  const log = attachLog(options, emitter, clock, (service) => registry.countInstances(service))
+  const log = createLog(options, clock, (service) => registry.countInstances(service))
+  if (log !== undefined) {
+    // The log is a `fault` listener, so a fault that is logged does not also become a process warning.
+    emitter.on('fault', (error) => log.handleFault(error))
+    emitter.on('member', (event) => log.handleMember(event))
+    emitter.on('service', (event) => log.handleService(event))
+  }
   const emitFault = (error: Error): void => emitter.emit('fault', error)
   const faults = new StartupFaultBuffer(emitFault, clock, (error) => log?.handleEarlyFault(error))
   const feed = new ServiceFeed()
@@ -123,22 +127,6 @@ export function createParts(options: ResolvedOptions, rpcBind: HostPort, runtime
   attached.rpc = rpc
   attached.link = link
   return { clock, random, options, registry, rpc, link, emitter, faults, feed, spans }
-}
-
-/** The log is a `fault` listener, so a fault that is logged does not also become a process warning. */
-function attachLog(
-  { logger, name: node, cluster, sharesTerminal }: ResolvedOptions,
-  emitter: Emitter<NodeEvents>,
-  clock: Clock,
-  countInstances: (service: string) => number,
-): NodeLog | undefined {
-  if (logger === undefined) return undefined
-  const writer = new LogWriter(sharesTerminal ? terseIfConsole(logger) : logger, warnOfLoggerFailure)
-  const log = new NodeLog({ writer, clock, node, cluster, countInstances, sharesTerminal })
-  emitter.on('fault', (error) => log.handleFault(error))
-  emitter.on('member', (event) => log.handleMember(event))
-  emitter.on('service', (event) => log.handleService(event))
-  return log
 }
 
 /** Selects the RPC options that come from the user. */

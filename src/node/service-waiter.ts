@@ -1,4 +1,4 @@
-/** Implements `node.waitForServices` and `node.watch`: validates the arguments, and passes them to the registry. */
+/** Implements `waitForServices` and `watch`: validates the arguments, and passes them to the registry. */
 import { abortSignal, checkOptions, checkValue, unchecked } from '../base/options.js'
 import { incompatibilityOf, isCompatible } from '../base/versions.js'
 import type { NodeMetrics } from '../metrics/node-metrics.js'
@@ -13,9 +13,9 @@ import type { NodeLifecycle } from './shutdown/node-lifecycle.js'
 export interface ServiceWaiterParts extends Required<Pick<WaitOptions, 'setTimer' | 'whyMissing'>> {
   readonly source: ServiceSource
   /** Returns the delisted instance of this node, if the caller can still call it. */
-  readonly leavingInstances: (service: string) => readonly Instance[]
+  readonly leavingInstances?: (service: string) => readonly Instance[]
   readonly versions: ResolvedOptions['versions']
-  readonly metrics: Pick<NodeMetrics, 'watch'>
+  readonly metrics?: Pick<NodeMetrics, 'watch'>
   readonly lifecycle: Pick<NodeLifecycle, 'assertOpen'>
 }
 
@@ -34,7 +34,7 @@ export class ServiceWaiter {
     const { source, metrics, lifecycle, setTimer, versions } = this.#parts
     lifecycle.assertOpen()
     const names = checkValue('services', services, serviceList).map(nameOf)
-    for (const name of names) metrics.watch(name)
+    for (const name of names) metrics?.watch(name)
     const { timeout, retries, min, signal } = checkOptions('waitForServices', options, WAIT_OPTIONS)
     const timeoutMs = timeout ?? (retries === undefined ? DEFAULT_WAIT_MS : retries * 1_000)
     const contracts = services
@@ -47,14 +47,14 @@ export class ServiceWaiter {
 
   /** Counts the callable instances. If `contracts` has versions of the service, the one with the fewest instances counts. */
   #count(service: string, contracts: readonly Contract[]): number {
-    const { source, leavingInstances } = this.#parts
+    const { source, leavingInstances = () => [] } = this.#parts
     const all = source.countInstances(service) + leavingInstances(service).length
     return all - Math.max(0, ...contracts.map((each) => (each.name === service ? this.#incompatible(each).length : 0)))
   }
 
   /** Returns the version of each instance that calls through the contract cannot use. */
   #incompatible({ name, version: needed }: Contract): string[] {
-    const instances = [...this.#parts.source.getInstances(name), ...this.#parts.leavingInstances(name)]
+    const instances = [...this.#parts.source.getInstances(name), ...(this.#parts.leavingInstances?.(name) ?? [])]
     return instances.map(({ version }) => version).filter((version) => !isCompatible(version, needed))
   }
 
@@ -66,7 +66,7 @@ export class ServiceWaiter {
 
   watch(service: ServiceRef, options: WatchOptions): ServiceWatch {
     const name = nameOf(service)
-    this.#parts.metrics.watch(name)
+    this.#parts.metrics?.watch(name)
     return watchService(this.#parts.source, name, checkOptions('watch', options, { signal: abortSignal }))
   }
 }

@@ -63,8 +63,11 @@ export async function waitForServices(
   if (signal !== undefined) checkValue('signal', signal, abortSignal)
   if (signal?.aborted) throw cancelled(signal)
   const list = new WaitList(services, min)
-  for (const service of list.services()) list.update(service, source.countInstances(service))
-  if (list.missing().length === 0) return
+  const isComplete = (): boolean => {
+    for (const service of list.services()) list.update(service, source.countInstances(service))
+    return list.missing().length === 0
+  }
+  if (isComplete()) return
   const timeoutError = (): WaitTimeoutError => new WaitTimeoutError(list.missing(), timeoutMs, options.whyMissing?.())
   if (timeoutMs === 0) throw timeoutError()
 
@@ -73,11 +76,8 @@ export async function waitForServices(
     await new Promise<void>((resolve, reject) => {
       const listener: FeedListener = (event) => {
         if (event === undefined)
-          return reject(new ShoalError('CLOSED', 'the node was closed while waiting for services'))
-        const { service } = event.instance
-        if (!list.has(service)) return
-        list.update(service, source.countInstances(service))
-        if (list.missing().length === 0) resolve()
+          return reject(new ShoalError('CLOSED', 'the node or client was closed while waiting for services'))
+        if (list.has(event.instance.service) && isComplete()) resolve()
       }
       cleanups.push(source.subscribe(listener))
       if (Number.isFinite(timeoutMs)) {

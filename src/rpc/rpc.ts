@@ -89,8 +89,13 @@ export class Rpc {
     const { server, self } = this.#parts
     const bound = await server.listen(address)
     self.address = formatHostPort(bound)
-    this.#parts.expiry?.start()
+    this.watchExpiry()
     return bound
+  }
+
+  /** @internal Reports a fault before a part of `rpc.tls` expires. `listen` calls this method. */
+  watchExpiry(): void {
+    this.#parts.expiry?.start()
   }
 
   /** Runs a local function as an incoming call. See `startCall`. */

@@ -386,7 +386,7 @@ function thawBeforeShutdown({ node, host }: Process): void {
     host.loop.thaw()
     return close()
   }
-  if (!('leave' in node)) return
+  if (!('join' in node)) return
   const leave = node.leave.bind(node)
   node.leave = (options) => {
     host.loop.thaw()

@@ -319,4 +319,35 @@ describe('a client with via', () => {
     const misnamed = await cluster.start('b', { rpc: { tls: { ...tls('c'), verifyName: false } } })
     await expect(open({ ...options, via: misnamed.rpcAddress })).rejects.toThrow("does not name the node 'b'")
   })
+
+  it.each(['seeds', 'via'])(
+    'with %s logs an expiring certificate, and uses the certificate of setTls',
+    async (route) => {
+      const [root, next] = [new CertificateAuthority('root'), new CertificateAuthority('next')]
+      const ca = `${root.ca}\n${next.ca}`
+      const own = root.issue({ names: ['a'] })
+      const node = await startBank('a', { rpc: { tls: { ...own, ca } } })
+      const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() }
+      const tls = { ...root.issue({ names: ['ada'], validMs: [-3_600_000, 360_000] }), ca }
+      const target = route === 'via' ? { via: node.rpcAddress } : { seeds: [node.address] }
+      const client = await open({ ...target, name: 'ada', rpc: { tls }, logger })
+      expect(logger.warn.mock.calls).toMatchObject([[expect.stringContaining('setTls'), { code: 'TLS_EXPIRES' }]])
+      expect(() => client.setTls({ ...tls, cert: 'no certificate' })).toThrow('cert')
+      expect(await client.stub(Bank).pay(1)).toBe('a')
+
+      client.setTls({ ...next.issue({ names: ['ada'] }), ca })
+      node.setTls({ ...next.issue({ names: ['a'] }), ca: next.ca })
+      await client.waitForServices([Bank])
+      expect(await client.stub(Bank).pay(2)).toBe('a')
+      expect(logger.warn).toHaveBeenCalledOnce()
+      await client.close()
+      expect(() => client.setTls(tls)).toThrow('the client is closed')
+    },
+  )
+
+  it('reads SHOAL_PROFILE', async () => {
+    const { address } = await startBank('a')
+    vi.stubEnv('SHOAL_PROFILE', 'debgu')
+    await expect(open({ seeds: [address] })).rejects.toThrow("profile 'debgu' is invalid")
+  })
 })

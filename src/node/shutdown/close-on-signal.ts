@@ -1,6 +1,6 @@
 /**
- * Shuts a node down gracefully when the process receives a termination signal. Users must opt in, because a signal
- * handler changes the behaviour of the whole process.
+ * Shuts a node or a client down gracefully when the process receives a termination signal. Users must opt in, because
+ * a signal handler changes the behaviour of the whole process.
  */
 
 import type { Server } from 'node:net'
@@ -17,6 +17,16 @@ import { runsUnderFileWatcher } from './file-watcher.js'
 import { deferNestShutdownHooks } from './nest-shutdown-hooks.js'
 import { ignoreDuplicateSignals, processShutdown, runStep } from './process-shutdown.js'
 import { type StopTimes, WebServer } from './web-server.js'
+
+/** A node, or a client from `createClient`. */
+export interface NodeOrClient extends Pick<ShoalNode, 'stub' | 'close'> {
+  /** @internal */
+  leave(options: Required<LeaveOptions>): Promise<void>
+  /** @internal */
+  report(error: Error): void
+  /** @internal A client lacks this method, and so does a node from an older copy of this package. */
+  emitShutdown?(): void
+}
 
 export interface CloseOnSignalOptions extends LeaveOptions {
   /**
@@ -78,6 +88,8 @@ const AFTER_CLOSE_MS = 10_000
  * process exits by the same signal, unless `exit` is false. The hooks of NestJS's `enableShutdownHooks()` run after the
  * node has left, and before it closes.
  *
+ * It also accepts a client, which waits up to `drain` for its calls and then closes.
+ *
  * The default signals are SIGTERM and SIGINT, and on Windows also SIGBREAK and SIGHUP. Further signals within half a
  * second count as duplicates. A later signal terminates the process immediately.
  *
@@ -90,14 +102,14 @@ const AFTER_CLOSE_MS = 10_000
  * closeOnSignal(node, { drain: 10_000 })
  * ```
  */
-export function closeOnSignal(node: ShoalNode, options?: CloseOnSignalOptions): () => void
+export function closeOnSignal(node: NodeOrClient, options?: CloseOnSignalOptions): () => void
 export function closeOnSignal(
-  node: ShoalNode,
+  node: NodeOrClient,
   signals: readonly NodeJS.Signals[] | undefined,
   options?: CloseOnSignalOptions,
 ): () => void
 export function closeOnSignal(
-  node: ShoalNode,
+  node: NodeOrClient,
   given: readonly NodeJS.Signals[] | CloseOnSignalOptions = DEFAULT_SIGNALS,
   others: CloseOnSignalOptions = {},
 ): () => void {
@@ -106,7 +118,7 @@ export function closeOnSignal(
   const { exit = true, server, afterClose, ...limits } = checkOptions('closeOnSignal', options, OPTIONS)
   const webServer = server === undefined ? undefined : new WebServer(server)
   const stopWebServer = async (times: StopTimes): Promise<void> => {
-    const onDelayEnd = (): void => node.emitShutdown?.() // a node from an older copy of this package lacks the method
+    const onDelayEnd = (): void => node.emitShutdown?.()
     if (webServer === undefined) onDelayEnd()
     else await webServer.stop({ ...times, onDelayEnd })
   }
@@ -154,7 +166,7 @@ export function closeOnSignal(
 }
 
 /** Never rejects: a failure is reported as a fault. */
-async function runAfterClose(node: ShoalNode, afterClose: () => unknown): Promise<void> {
+async function runAfterClose(node: NodeOrClient, afterClose: () => unknown): Promise<void> {
   const finished = Promise.resolve()
     .then(afterClose)
     .then(() => true)

@@ -1,0 +1,67 @@
+/** Implements `client.waitForServices`. A client receives no gossip, so each wait polls for a new view. */
+import type { Clock } from '../base/clock.js'
+import { ShoalError } from '../base/errors.js'
+import { setStallAwareTimeout } from '../base/stall.js'
+import { nameOf } from '../node/service-names.js'
+import { ServiceWaiter, type ServiceWaiterParts } from '../node/service-waiter.js'
+import { type Instance, ServiceFeed, type ServiceSource } from '../registry/index.js'
+import type { ClientCalls } from './client-calls.js'
+import type { ClusterClient } from './cluster-client.js'
+
+interface ClientWaiterParts extends Pick<ServiceWaiterParts, 'versions'> {
+  readonly cluster: ClusterClient
+  readonly calls: ClientCalls
+  readonly clock: Clock
+}
+
+const POLL_MS = 500
+
+export class ClientWaiter {
+  readonly #parts: ClientWaiterParts
+  readonly #feed = new ServiceFeed()
+  #isClosed = false
+
+  constructor(parts: ClientWaiterParts) {
+    this.#parts = parts
+  }
+
+  /** Counts only the instances in a view that was fetched during this wait, because an idle client's view is old. */
+  async wait(...[services, options]: Parameters<ServiceWaiter['wait']>): Promise<void> {
+    const { cluster, calls, clock, versions } = this.#parts
+    let running: Instance[] = []
+    let failure: string | undefined = 'no node has answered yet'
+    const poll = async (): Promise<void> => {
+      failure = await calls.refresh()
+      running = failure === undefined ? cluster.instances().filter(({ status }) => status === 'running') : []
+      for (const instance of running) this.#feed.publish({ type: 'update', instance })
+    }
+    const source: ServiceSource = {
+      getInstances: (name) => running.filter(({ service }) => service === name),
+      countInstances: (name) => source.getInstances(name).length,
+      subscribe: (listener) => {
+        const unsubscribe = this.#feed.subscribe(listener)
+        const timer = clock.setInterval(() => void poll(), POLL_MS)
+        void poll()
+        return () => {
+          unsubscribe()
+          clock.clearTimer(timer)
+        }
+      },
+    }
+    if (!this.#isClosed && (options?.timeout ?? options?.retries) === 0) await poll()
+    const setTimer = (callback: () => void, ms: number): (() => void) => setStallAwareTimeout(clock, callback, ms)
+    const whyMissing = (): string | undefined =>
+      failure ?? cluster.directory.whyMissing?.(services.map(nameOf).find((name) => !source.countInstances(name)) ?? '')
+    return new ServiceWaiter({ source, versions, setTimer, whyMissing, lifecycle: this }).wait(services, options)
+  }
+
+  assertOpen(): void {
+    if (this.#isClosed) throw new ShoalError('CLOSED', 'the client is closed')
+  }
+
+  /** Rejects the pending waits with CLOSED. */
+  close(): void {
+    this.#isClosed = true
+    this.#feed.close()
+  }
+}
