@@ -1,7 +1,7 @@
 /** The loss of a whole zone: generated applications, and the failure detector by itself in larger clusters. */
 import { describe, expect, it } from 'vitest'
 import { Cluster } from '../../harness/sim/cluster.js'
-import { cases, longerForRelease, seeds } from '../support/suite-size.js'
+import { cases, itInFullSuite, longerForRelease, seeds } from '../support/suite-size.js'
 import { planZoneLoss, type ZoneLossPlan } from './zone-loss-plan.js'
 import { simulateZoneLoss } from './zone-loss-scenario.js'
 import { problemsOf } from './zone-loss-verdict.js'
@@ -30,6 +30,11 @@ describe('an application that loses a zone', () => {
       const plan = { ...planZoneLoss(seed), disturbances: {} }
       expect(problemsOf({ plan, result: await simulateZoneLoss(plan) })).toEqual([])
     })
+
+  itInFullSuite('answers a call that meets two expiring connections just after a short partition', async () => {
+    const plan = planZoneLoss(2027)
+    expect(problemsOf({ plan, result: await simulateZoneLoss(plan) })).toEqual([])
+  })
 
   it('is reported by the judge if the other nodes cannot reach each other either', async () => {
     const plan = { ...SMALL, nodes: 8, lost: 2, callsPerSecond: 2 }
