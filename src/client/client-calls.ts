@@ -9,7 +9,7 @@ import { isRpcError, RpcError } from '../base/errors.js'
 import { messageOf } from '../base/names.js'
 import { within } from '../base/promises.js'
 import type { RegistryEvent } from '../registry/index.js'
-import type { OutgoingContext, Rpc } from '../rpc/index.js'
+import type { OutgoingContext, Rpc, Selection } from '../rpc/index.js'
 import type { ClusterClient } from './cluster-client.js'
 
 const TICK_MS = 50
@@ -27,16 +27,20 @@ export class ClientCalls {
   readonly #clock: Clock
   readonly #pending = new Set<Promise<unknown>>()
   #timer: Timer | undefined
-  /** When the last refresh ended. This is wall-clock time, because monotonic time stops while a machine sleeps. */
+  /** The calls that wait for a refresh after a failure. */
+  readonly #failed = new Set<{ readonly service: string; hasChanged: boolean }>()
+  /** When the view was requested. This is wall-clock time, because monotonic time stops while a machine sleeps. */
   #refreshedAt: number
+  #renewedAt = Number.NEGATIVE_INFINITY
   #refreshing: Promise<void> | undefined
   #refreshFailure: string | undefined
   #hasFailed = false
+  #isClosed = false
   #closing: Promise<void> | undefined
 
-  constructor(cluster: ClusterClient, rpc: Rpc, clock: Clock) {
+  constructor(cluster: ClusterClient, rpc: Rpc, clock: Clock, requestedAt: number) {
     this.#clock = clock
-    this.#refreshedAt = clock.wallMs()
+    this.#refreshedAt = requestedAt
     this.#cluster = cluster
     this.#rpc = rpc
     const attempted = (_call: unknown, error: RpcError | undefined): void => {
@@ -50,10 +54,20 @@ export class ClientCalls {
   run(call: OutgoingContext, next: () => Promise<unknown>): Promise<unknown> {
     if (this.#closing !== undefined)
       throw new RpcError('CLOSED', 'the client is closed, so the call was not sent', { executed: 'no' })
-    this.#timer ??= this.#clock.setInterval(() => this.#tick(), TICK_MS)
-    const answer = this.#send(call, next)
-    this.#pending.add(answer)
-    return answer.finally(() => this.#pending.delete(answer))
+    return this.#track(this.#send(call, next))
+  }
+
+  /** Implements `Directory.refresh`. */
+  refreshFor(service: string, { where }: Selection, remainingMs: number): Promise<boolean> {
+    const failed = { service, hasChanged: false }
+    const loadMeta = async (): Promise<void> => {
+      if (where !== undefined && (await this.#cluster.largeMeta.load(service))) failed.hasChanged = true
+    }
+    this.#failed.add(failed)
+    const refreshed = this.#refreshSince(this.#clock.wallMs()).then(loadMeta)
+    const ended = this.#waitFor(refreshed, remainingMs).then(() => this.#failed.delete(failed) && failed.hasChanged)
+    void this.#track(ended)
+    return ended
   }
 
   /** A stalled node stays suspect while its OS accepts connections. A view that cannot be refreshed proves nothing. */
@@ -64,7 +78,7 @@ export class ClientCalls {
 
   /** Refreshes the view now. Resolves with the cause if that fails. */
   refresh(): Promise<string | undefined> {
-    return this.#refresh().then(() => this.#refreshFailure)
+    return this.#refreshSince(this.#clock.wallMs()).then(() => this.#refreshFailure)
   }
 
   close(waitMs: number = CLOSE_WAIT_MS): Promise<void> {
@@ -74,20 +88,28 @@ export class ClientCalls {
 
   async #close(waitMs: number): Promise<void> {
     const endAt = this.#clock.monotonicMs() + waitMs
-    await within(Promise.allSettled(this.#pending), waitMs, this.#clock)
-    await this.#rpc.drainAll(endAt - this.#clock.monotonicMs())
+    const leftMs = (): number => endAt - this.#clock.monotonicMs()
+    // The drain may reveal that a one-way call was refused. That call then waits for a refresh, and is sent again.
+    do {
+      await within(Promise.allSettled(this.#pending), leftMs(), this.#clock)
+      await this.#rpc.drainAll(leftMs())
+    } while (this.#pending.size > 0 && leftMs() > 0)
+    this.#isClosed = true
     this.#clock.clearTimer(this.#timer)
     await Promise.all([this.#rpc.close(), this.#cluster.close()])
   }
 
   async #send(call: OutgoingContext, next: () => Promise<unknown>): Promise<unknown> {
-    const { forwarded } = this.#cluster
+    const { forwarded, largeMeta } = this.#cluster
+    const { service, method, selection } = call
     // A call to all instances is not retried, so it cannot profit from a later refresh.
-    const needsCurrentView = call.all || !this.#cluster.mayProvide(call.service)
-    if (this.#ageMs() >= (needsCurrentView ? AGE_MS.failed : AGE_MS.stale))
-      await within(this.#refresh(), Math.min(VIEW_WAIT_MS, call.remaining() / 2), this.#clock)
+    const needsCurrentView = call.all || !this.#cluster.mayProvide(service, method)
+    const ageMsMax = forwarded?.elsewhere(service) !== undefined ? 0 : needsCurrentView ? AGE_MS.failed : AGE_MS.stale
+    if (this.#ageMs() >= ageMsMax) await this.#waitForView(call, ageMsMax)
     else this.#refreshIfOld()
-    const elsewhere = forwarded?.elsewhere(call.service)
+    const meta = selection.where === undefined ? undefined : largeMeta.load(service)
+    if (meta !== undefined) await this.#waitFor(meta, call.remaining())
+    const elsewhere = forwarded?.elsewhere(service)
     if (elsewhere !== undefined) throw new RpcError('NO_INSTANCES', elsewhere, { executed: 'no' })
     try {
       return await next()
@@ -109,8 +131,38 @@ export class ClientCalls {
     Object.assign(error, { stack: error.stack?.replace(error.message, () => message), message })
   }
 
-  #ageMs(): number {
-    return Math.abs(this.#clock.wallMs() - this.#refreshedAt)
+  /** Keeps the process alive, and makes `close` wait, until the work has ended. */
+  #track(work: Promise<unknown>): Promise<unknown> {
+    if (!this.#isClosed) this.#timer ??= this.#clock.setInterval(() => this.#tick(), TICK_MS)
+    this.#pending.add(work)
+    return work.finally(() => this.#pending.delete(work))
+  }
+
+  /** If the process is frozen during the wait, the view that arrives is old, so the wait begins again. */
+  async #waitForView(call: OutgoingContext, ageMsMax: number): Promise<void> {
+    const startedAt = this.#clock.wallMs()
+    this.#renewIfStale()
+    await this.#waitFor(this.#refreshSince(startedAt - ageMsMax), call.remaining())
+    if (this.#clock.wallMs() - startedAt >= 2 * VIEW_WAIT_MS && call.remaining() > 0)
+      await this.#waitForView(call, ageMsMax)
+  }
+
+  /** Counts in ticks, so that a freeze of this process does not use up the wait. */
+  async #waitFor(work: Promise<unknown>, remainingMs: number): Promise<void> {
+    const ended = work.then(() => true)
+    for (let leftMs = Math.min(VIEW_WAIT_MS, remainingMs / 2); leftMs > 0; leftMs -= TICK_MS)
+      if (await within(ended, Math.min(TICK_MS, leftMs), this.#clock)) return
+  }
+
+  /** A NAT or the peer may have dropped the connections unnoticed, and a call that is sent there has an unknown outcome. */
+  #renewIfStale(): void {
+    if (this.#ageMs() < AGE_MS.stale || this.#ageMs(this.#renewedAt) < AGE_MS.stale) return
+    this.#renewedAt = this.#clock.wallMs()
+    this.#rpc.renewConnections()
+  }
+
+  #ageMs(since = this.#refreshedAt): number {
+    return Math.abs(this.#clock.wallMs() - since)
   }
 
   #tick(): void {
@@ -118,28 +170,48 @@ export class ClientCalls {
     if (this.#pending.size + peers.inFlight + peers.streams === 0) {
       this.#clock.clearTimer(this.#timer)
       this.#timer = undefined
-    } else this.#refreshIfOld(retryPauses > 0)
+      return
+    }
+    // A node that does not accept a connection at once may be gone.
+    const isConnecting = peers.peers.some(({ waiting }) => waiting > 0)
+    if (isConnecting) this.#rpc.reroute((target) => !this.#cluster.isAlive(target))
+    this.#refreshIfOld(isConnecting || retryPauses > 0)
   }
 
   #refreshIfOld(isRetrying = false): void {
     if (this.#ageMs() >= (this.#hasFailed || isRetrying ? AGE_MS.failed : AGE_MS.old)) void this.#refresh()
   }
 
+  /** Waits for a refresh that began at or after `at`. The refresh in progress may be older, as after a freeze. */
+  async #refreshSince(at: number): Promise<void> {
+    await this.#refresh()
+    if (this.#refreshedAt < at) await this.#refresh()
+  }
+
   /** Concurrent callers share one refresh. Never rejects. */
   #refresh(): Promise<void> {
     this.#refreshing ??= outsideCalls(async () => {
-      // A NAT or the peer may have dropped the connections unnoticed, and a call that is sent there has an unknown outcome.
-      if (this.#ageMs() >= AGE_MS.stale) this.#rpc.renewConnections()
+      const delayMs = AGE_MS.failed - this.#ageMs()
+      if (delayMs > 0) await new Promise<void>((resolve) => this.#clock.setTimeout(resolve, delayMs).unref())
+      if (this.#isClosed) return
+      this.#renewIfStale()
       this.#hasFailed = false
+      const startedAt = this.#clock.wallMs()
       this.#refreshFailure = await this.#cluster.refresh().then(
         () => undefined,
         (error) => messageOf(error, 'no answer'),
       )
-      this.#refreshedAt = this.#clock.wallMs()
+      // A failure counts from its end, or every call would wait while gossip ports time out. A failure that took much
+      // longer than the timeouts is due to a freeze of this process.
+      const endedAt = this.#clock.wallMs()
+      const isUnreachable = this.#refreshFailure !== undefined && endedAt - startedAt < 2 * AGE_MS.stale
+      this.#refreshedAt = isUnreachable ? endedAt : startedAt
       this.#refreshing = undefined
       const events = this.#cluster.serviceEvents()
       if (this.#closing === undefined) this.onRefresh(events, this.#refreshFailure)
-      for (const { type, instance } of events) if (type !== 'down') this.#rpc.handleInstance(instance.service)
+      const changed = new Set(events.filter(({ type }) => type !== 'down').map(({ instance }) => instance.service))
+      for (const service of changed) this.#rpc.handleInstance(service)
+      for (const failed of this.#failed) failed.hasChanged ||= changed.has(failed.service)
       for (const { name, state } of this.#cluster.members) if (state === 'dead') this.#rpc.probe(name)
     })
     return this.#refreshing

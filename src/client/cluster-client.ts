@@ -8,9 +8,11 @@ import { TAG_BOOT_ID, TAG_ZONE } from '../membership/wire/tags.js'
 import { directoryOf } from '../node/directory.js'
 import { warnOfFault } from '../node/logging/fault-warnings.js'
 import { type Instance, makeBootId, type Registry, type RegistryEvent } from '../registry/index.js'
-import type { Directory, Rpc } from '../rpc/index.js'
+import type { Candidate, Directory, Rpc } from '../rpc/index.js'
 import { ForwardedNode } from './forwarded-node.js'
-import { type ClientSettings, createRegistry, fetchView, isLive, type SourcedView } from './view-source.js'
+import { type Inspect, inspect } from './inspect.js'
+import { LargeMeta } from './large-meta.js'
+import { type ClientSettings, createRegistry, fetchView, isLive, ownEntry, type SourcedView } from './view-source.js'
 
 type MemberUpdate = Pick<Member, 'name' | 'tags' | 'rpcAddress'> & { readonly state: Member['state'] | 'gone' }
 
@@ -19,11 +21,13 @@ export class ClusterClient {
   /** The only node that is called, if the setting `via` is given. */
   readonly forwarded: ForwardedNode | undefined
   readonly directory: Directory
+  readonly largeMeta: LargeMeta
   readonly bootId: string
   readonly #settings: ClientSettings
   readonly #registry: Registry
   readonly #closed = new AbortController()
-  #sourceAddress: string | undefined
+  #source: Pick<SourcedView, 'address' | 'tookMs'> | undefined
+  #events: RegistryEvent[] = []
   #members: readonly Member[] = []
   /** RPC clients, indexed by the primary encryption key of their connections. */
   readonly #rpcClients = new Map<unknown, Promise<Rpc>>()
@@ -34,11 +38,15 @@ export class ClusterClient {
     this.bootId = makeBootId(runtime.clock.wallMs(), runtime.random)
     this.#settings = settings
     this.gossip = new GossipClient(cluster, keys, runtime)
-    this.forwarded = via === undefined ? undefined : new ForwardedNode(via, settings, this.bootId)
+    const inspectNodes: Inspect = async (nodes) => inspect(await this.rpc(), settings.timeoutMs, nodes)
+    this.forwarded = via === undefined ? undefined : new ForwardedNode(via, settings, inspectNodes)
     // A registry ignores the records that carry its own name, and the caller may have the name of a node.
     this.#registry = createRegistry(`client-${this.bootId}`, this.bootId, settings)
-    const directory = directoryOf(this.#registry, { versions, zone }, settings.onFault ?? warnOfFault)
-    this.directory = this.forwarded?.restrict(directory) ?? directory
+    this.largeMeta = new LargeMeta(this.#registry, inspectNodes)
+    const onFault = settings.onFault ?? warnOfFault
+    this.directory =
+      this.forwarded?.directory(onFault) ??
+      this.largeMeta.applyTo(directoryOf(this.#registry, { versions, zone }, onFault))
   }
 
   get members(): readonly Member[] {
@@ -51,37 +59,52 @@ export class ClusterClient {
 
   /** The node from which the member list was fetched, and the `host:port` at which it was queried. */
   get source(): Pick<Member, 'name' | 'address'> {
-    const address = this.#sourceAddress ?? ''
+    const address = this.#source?.address ?? ''
     return { name: ownEntry(this.#members, address)?.name ?? '', address }
   }
 
   /** Fetches the view. If no node answers, rejects with the error of `settings.unreachable` and keeps the old view. */
   async refresh(): Promise<void> {
-    const { signal } = this.#closed
-    const others = this.live.map(({ address }) => address)
-    const known = { source: this.#sourceAddress, others, digest: this.#registry.localState(undefined) }
-    this.#applyView(await (this.forwarded?.fetchView(signal) ?? fetchView(this.#settings, known, signal)))
+    if (this.forwarded !== undefined) this.#events = await this.forwarded.refresh()
+    else {
+      const others = this.live.map(({ address }) => address)
+      const known = { source: this.#source, others, digest: this.#registry.localState(undefined) }
+      this.#applyView(await fetchView(this.#settings, known, this.#closed.signal))
+    }
   }
 
   /** Returns the service instances of all live nodes, in any status. */
   instances(): Instance[] {
     const found = this.live.flatMap(({ name }) => this.#registry.instancesOf(name))
+    found.push(...(this.forwarded?.instances.values() ?? []))
     return found.sort((a, b) => ((a.service === b.service ? a.node < b.node : a.service < b.service) ? -1 : 1))
   }
 
   /** Counts the running instances of a service. */
   countInstances(service: string): number {
-    return this.#registry.countInstances(service)
+    return this.forwarded?.instances.has(service) ? 1 : this.#registry.countInstances(service)
   }
 
-  /** Returns false if the view shows that the service has no running instance. */
-  mayProvide(service: string): boolean {
-    return this.forwarded?.isOpaque === true || this.#registry.countInstances(service) > 0
+  /** Returns false if the view shows that no instance has the method. */
+  mayProvide(service: string, method: string): boolean {
+    return (
+      this.forwarded?.isOpaque === true ||
+      (this.countInstances(service) > 0 && this.directory.hasMethod?.(service, method) === true)
+    )
   }
 
-  /** Returns the service events that have occurred since the previous call. */
+  /** Whether the view lists this boot of the node as alive. */
+  isAlive({ node, bootId }: Pick<Candidate, 'node' | 'bootId'>): boolean {
+    if (this.forwarded !== undefined)
+      return node === this.forwarded.target.node && bootId === this.forwarded.target.bootId
+    return this.#members.some(
+      ({ name, state, tags }) => name === node && state === 'alive' && tags[TAG_BOOT_ID] === bootId,
+    )
+  }
+
+  /** Takes the service events of the latest refresh. */
   serviceEvents(): RegistryEvent[] {
-    return this.#registry.drain().flatMap((effect) => (effect.type === 'event' ? [effect.event] : []))
+    return this.#events.splice(0)
   }
 
   /** Returns a shared RPC client, which `close` closes. Its connections are encrypted with the first of `keys`. */
@@ -97,15 +120,17 @@ export class ClusterClient {
     await Promise.all([...this.#rpcClients.values()].map(async (rpc) => (await rpc).close()))
   }
 
-  #applyView({ address, members, state }: SourcedView): void {
+  #applyView({ address, tookMs, members, state }: SourcedView): void {
     const listed = new Set(members.map(({ name }) => name))
-    // The records of a forwarded node have no revision that could be compared, so they are replaced.
-    const gone = this.#members.filter(({ name }) => !listed.has(name) || this.forwarded !== undefined)
+    const gone = this.#members.filter(({ name }) => !listed.has(name))
     for (const { name } of gone) this.#updateRegistry({ name, state: 'gone', tags: {}, rpcAddress: undefined })
     for (const member of members) this.#updateRegistry(member)
     if (state.length > 0) this.#registry.mergeState(state)
     this.#members = members
-    this.#sourceAddress = address
+    this.#source = { address, tookMs }
+    this.#registry.handleTick()
+    this.#events = this.#registry.drain().flatMap((effect) => (effect.type === 'event' ? [effect.event] : []))
+    this.largeMeta.handleNewView()
   }
 
   #updateRegistry({ name, state, tags, rpcAddress }: MemberUpdate): void {
@@ -116,9 +141,4 @@ export class ClusterClient {
   createRpc(keys: ClientSettings['keys'] = this.#settings.keys): Promise<Rpc> {
     return this.#settings.createRpc(this.bootId, this.directory, keys)
   }
-}
-
-/** Finds the entry of the node that returned this member list. Falls back to the first entry if no address matches. */
-export function ownEntry(members: readonly Member[], address: string): Member | undefined {
-  return members.find((member) => member.address === address) ?? members[0]
 }

@@ -117,6 +117,7 @@ async function connect(given: ClientOptions, runtime: Runtime, env: Environment)
     ...options,
     runtime,
     via,
+    isRecentOnly: true,
     timeoutMs: Math.max(VIEW_TIMEOUT_MS, timeoutMsMinOf(options)),
     onFault: report,
     pending: (node) => rpc.pending(node),
@@ -134,6 +135,7 @@ async function connect(given: ClientOptions, runtime: Runtime, env: Environment)
       whyMissing,
       ...cluster.directory,
       isBusy: (node) => calls.isBusy(node),
+      refresh: (...call) => calls.refreshFor(...call),
       timeoutMsMin: callTimeoutMsMinOf(options),
     },
     onFault: report,
@@ -141,11 +143,12 @@ async function connect(given: ClientOptions, runtime: Runtime, env: Environment)
     useOutgoing: [(call, next) => calls.run(call, next)],
   })
   rpc.watchExpiry()
+  const requestedAt = clock.wallMs()
   await cluster.refresh().catch(async (error: unknown) => {
     await Promise.all([rpc.close(), cluster.close()])
     throw error
   })
-  const calls: ClientCalls = new ClientCalls(cluster, rpc, clock)
+  const calls: ClientCalls = new ClientCalls(cluster, rpc, clock, requestedAt)
   let hadFailed = false
   calls.onRefresh = (events, failure) => {
     for (const event of events) log?.handleService(event)
@@ -166,6 +169,7 @@ async function connect(given: ClientOptions, runtime: Runtime, env: Environment)
       waiter.assertOpen()
       rpc.setTls(tls)
       common.tls = tls
+      void cluster.rpc().then((inspecting) => inspecting.setTls(tls))
     },
     leave: ({ drain }) => {
       drainEndsAt = clock.monotonicMs() + Math.min(drain, TIMER_MS_MAX)

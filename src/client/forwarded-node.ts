@@ -3,33 +3,34 @@
  * and `shoal.node.inspect` lists its services. If the node refuses that method, every call is simply sent to the node.
  */
 import { tryParseHostPort } from '../base/address.js'
-import { EMPTY_BYTES } from '../base/bytes.js'
 import { isNoReplyCode } from '../base/error-codes.js'
-import { invalidOption, isRpcError, type RpcError } from '../base/errors.js'
+import { invalidOption, isRpcError } from '../base/errors.js'
 import { describe } from '../base/names.js'
 import type { NodeInspection } from '../node/diagnostics/inspection.js'
+import { criteriaFor, mismatchReporter } from '../node/directory.js'
+import { type Instance, isFiltered, matches, type RegistryEvent } from '../registry/index.js'
 import type { Candidate, Directory } from '../rpc/index.js'
-import { type ClientSettings, createRegistry, type SourcedView } from './view-source.js'
+import { type Inspect, NODE_MODULE } from './inspect.js'
+import type { ClientSettings } from './view-source.js'
 
-/** Importing this name from the node would make every CLI command load the RPC stack. */
-const NODE_MODULE = 'shoal.node'
-/** Matches the refusal in `rpc/wire/hello.ts`. */
-const STATED_NAME = /node name: this is '(.+?)', the caller expects '/s
-/** `inspect` does not list the provider's method options, so no method counts as idempotent on the provider. */
-const withoutRepeats = (candidate: Candidate): Candidate => ({ ...candidate, announced: new Map() })
+type Instances = ReadonlyMap<string, Instance>
 
 export class ForwardedNode {
+  /** The node's running instances, by service. */
+  instances: Instances = new Map()
+  /** `inspect` does not list the provider's method options, so no method counts as idempotent on the provider. */
+  target: Candidate
   readonly #settings: ClientSettings
-  readonly #bootId: string
-  #target: Candidate
+  readonly #inspect: Inspect
+  #statedName = ''
   #inspection: NodeInspection | undefined
 
-  constructor(address: string, settings: ClientSettings, bootId: string) {
+  constructor(address: string, settings: ClientSettings, inspect: Inspect) {
     if (!tryParseHostPort(address)?.port)
       throw invalidOption(`via must be a host and a port, such as 127.0.0.1:7947, got ${describe(address)}`)
     this.#settings = settings
-    this.#bootId = bootId
-    this.#target = { node: '', bootId: '', address, local: false }
+    this.#inspect = inspect
+    this.target = { node: '', bootId: '', address, local: false, announced: new Map() }
   }
 
   /** Whether the node has refused to list its services, or its list is unreadable. */
@@ -37,29 +38,29 @@ export class ForwardedNode {
     return this.#inspection === undefined
   }
 
-  /** Returns a view with only this node, which has the forwarded address. */
-  async fetchView(signal: AbortSignal): Promise<SourcedView> {
-    let { node, address } = this.#target
-    let answer = node === '' ? undefined : await this.#inspect(node, signal)
+  /** Asks the node for its instances, and returns their changes. */
+  async refresh(): Promise<RegistryEvent[]> {
+    const { bootId, address } = this.target
+    let answer = this.#statedName === '' ? undefined : await this.#inspect()
     if (answer === undefined || isRpcError(answer, 'UNREACHABLE')) {
-      const refusal = (await this.#inspect('', signal)) as RpcError
-      node = STATED_NAME.exec(refusal.message)?.[1] ?? ''
-      answer = node === '' ? refusal : await this.#inspect(node, signal)
+      this.#statedName = ''
+      answer = await this.#inspect() // The node refuses with its name, and the call fails over to that name.
     }
+    const node = this.#statedName
     if (isRpcError(answer) && (isNoReplyCode(answer.code) || answer.code === 'DRAINING')) {
       const hint = "check that the address leads to a node's RPC port (rpc.bind), and not to its gossip port"
       const isExplained = /wrong|refused|trusted|expired|certificate/.test(answer.reason ?? '')
       const cause = answer.message.replace(`${NODE_MODULE}.inspect: `, '')
       throw this.#settings.unreachable(`cannot call via ${address}: ${cause}${isExplained ? '' : `; ${hint}`}`, [])
     }
-    this.#target = { ...this.#target, node }
-    try {
-      this.#inspection = isRpcError(answer) ? undefined : answer
-      if (this.#inspection !== undefined) return viewOf(this.#inspection, address, this.#settings)
-    } catch {
-      this.#inspection = undefined // Middleware of the node may have wrapped or redacted the answer.
-    }
-    return { address, members: [], state: EMPTY_BYTES }
+    this.#inspection = isRpcError(answer) ? undefined : answer
+    this.target = { ...this.target, node, bootId: this.#inspection?.bootId ?? '' }
+    const before = this.instances
+    const own = Object.values(this.#inspection?.services ?? {}).flatMap((all) =>
+      all.filter((each) => each.node === node),
+    )
+    this.instances = new Map(own.map((each) => [each.service, { ...each, address, local: false }]))
+    return changesBetween(before, this.instances, bootId === this.target.bootId)
   }
 
   /** If only other nodes provide the service, returns a sentence that says which port to forward. */
@@ -67,49 +68,50 @@ export class ForwardedNode {
     const { services = {}, health } = this.#inspection ?? {}
     const other = Object.hasOwn(services, service) ? services[service]?.[0] : undefined
     if (other === undefined || Object.hasOwn(health?.services ?? {}, service)) return undefined
-    const { node, address } = this.#target
+    const { node, address } = this.target
     const port = tryParseHostPort(String(other.address))?.port
     return `${address} leads to '${node}', but '${service}' runs on '${other.node}' at ${other.address}: forward port ${port} of that node instead`
   }
 
-  /** Adapts the directory of the view, which is empty while the node is opaque. */
-  restrict(directory: Directory): Directory {
-    const { first, shortlist, isListed, ...unbalanced } = directory
+  directory(onFault: (error: Error) => void): Directory {
+    const { versions = 'any', zone } = this.#settings
+    const criteriaOf = criteriaFor({ versions, zone })
     return {
-      ...unbalanced,
-      candidates: (service, method, selection, now) => {
-        if (!this.isOpaque) return directory.candidates(service, method, selection, now).map(withoutRepeats)
-        const { nodes, version, where, zone, contract } = selection
-        const needsVersion = contract !== undefined && (contract.versions ?? directory.versions) !== 'any'
-        const isFiltered = (version ?? where) !== undefined || zone === 'only' || needsVersion
-        return isFiltered || nodes?.includes(this.#target.node) === false ? [] : [withoutRepeats(this.#target)]
+      candidates: (service, method, selection) => {
+        const { nodes } = selection
+        // The address may lead to another node or boot by now, and `refresh` has to reach it.
+        if (service === NODE_MODULE) return [{ ...this.target, node: this.#statedName, bootId: '' }]
+        const criteria = criteriaOf(method, selection)
+        const instance = this.instances.get(service)
+        const isCallable =
+          instance === undefined
+            ? !isFiltered(criteria) && (this.isOpaque || nodes !== undefined)
+            : matches(instance, criteria) && (instance.weight !== 0 || nodes !== undefined)
+        return isCallable && nodes?.includes(this.target.node) !== false
+          ? [{ ...this.target, version: instance?.version }]
+          : []
+      },
+      hasWeightZero: (service) => this.instances.get(service)?.weight === 0,
+      hasMethod: (service, method) => this.instances.get(service)?.methods.includes(method) === true,
+      versions,
+      handleOtherVersion: mismatchReporter(onFault),
+      handleStatedName: (node) => {
+        this.#statedName = node
       },
       whyMissing: (service) =>
         this.elsewhere(service) ??
-        `via reaches only '${this.#target.node}'${this.isOpaque ? `, which must allow ${NODE_MODULE}.inspect for calls with a filter or version routing` : ''}`,
+        `via reaches only '${this.target.node}'${this.isOpaque ? `, which must allow ${NODE_MODULE}.inspect for calls with a filter or version routing` : ''}`,
     }
-  }
-
-  /** Uses a new connection, because the address may lead to another node by now. */
-  async #inspect(node: string, signal: AbortSignal): Promise<NodeInspection | RpcError> {
-    const { createRpc, keys, timeoutMs: timeout } = this.#settings
-    const rpc = await createRpc(this.#bootId, { candidates: () => [{ ...this.#target, node }] }, keys)
-    const answer = rpc.callCb(NODE_MODULE, 'inspect', [], { timeout, signal }) as Promise<NodeInspection>
-    return answer.catch((error: RpcError) => error).finally(() => rpc.close())
   }
 }
 
-function viewOf(
-  { name, bootId, members, services }: NodeInspection,
-  address: string,
-  settings: ClientSettings,
-): SourcedView {
-  const own = members.filter((member) => member.name === name)
-  const instances = Object.values(services)
-    .flat()
-    .filter(({ node }) => node === name)
-  const records = createRegistry(name, bootId, { runtime: settings.runtime })
-  for (const instance of instances) records.provide(instance, instance.statusAt)
-  const state = records.localState(EMPTY_BYTES)
-  return { address, state, members: own.map((member) => ({ ...member, meta: EMPTY_BYTES, rpcAddress: address })) }
+function changesBetween(before: Instances, after: Instances, isSameBoot: boolean): RegistryEvent[] {
+  const events: RegistryEvent[] = []
+  for (const [service, instance] of before)
+    if (!isSameBoot || !after.has(service)) events.push({ type: 'down', instance })
+  for (const [service, instance] of after) {
+    const old = isSameBoot ? before.get(service) : undefined
+    if (old?.hash !== instance.hash) events.push({ type: old === undefined ? 'up' : 'update', instance })
+  }
+  return events
 }

@@ -1,14 +1,14 @@
 /** Chooses the node from which a client gets its view of the cluster, and fetches the view from its gossip port. */
 import { formatHostPort, type HostPort, tryParseHostPort } from '../base/address.js'
-import type { Clock } from '../base/clock.js'
+import type { Timer } from '../base/clock.js'
 import { messageOf } from '../base/names.js'
 import { builtinModule } from '../base/platform.js'
-import { within } from '../base/promises.js'
-import type { Random } from '../base/random.js'
+import { shuffle } from '../base/random.js'
 import { type Runtime, systemRuntime } from '../base/runtime.js'
 import type { GossipKey, Member, Seeds } from '../membership/index.js'
 import { GossipClient, type MemberView } from '../membership/net/gossip-client.js'
 import { systemResolver } from '../membership/seeds/resolver.js'
+import type { SeedSource } from '../membership/seeds/seed.js'
 import { type FoundSeeds, SeedLookup } from '../membership/seeds/seed-lookup.js'
 import { Registry } from '../registry/index.js'
 import type { Directory, Rpc } from '../rpc/index.js'
@@ -21,6 +21,8 @@ export interface ClientSettings {
   readonly via?: string | undefined
   /** The timeout of each request for the view. */
   readonly timeoutMs: number
+  /** Whether the view may omit the members that departed long ago. */
+  readonly isRecentOnly?: boolean
   readonly zone?: string | undefined
   readonly versions?: 'any' | 'major' | 'compatible'
   /** Returns the number of calls in flight at a node. */
@@ -35,82 +37,157 @@ export interface ClientSettings {
 export interface SourcedView extends MemberView {
   /** The `host:port` that returned the view. */
   readonly address: string
+  /** How long the request took. */
+  readonly tookMs: number
 }
 
-/** What the previous view provides: the gossip addresses of its source and its live nodes, and the registry digest. */
+/** What the previous view provides: its source, the gossip addresses of its live nodes, and the registry digest. */
 interface Known {
-  readonly source: string | undefined
+  readonly source: Pick<SourcedView, 'address' | 'tookMs'> | undefined
   readonly others: readonly string[]
   readonly digest: Uint8Array
 }
 
 export const GOSSIP_PORT = 7_946
-/** How long the preferred nodes have to answer before further nodes are asked. */
-const HEDGE_MS = 500
+/** How long the preferred nodes have to answer before further nodes are asked. A source that was fast gets less time. */
+const HEDGE_MS = { min: 100, max: 500 } as const
 const FIRST_NODES = 3
 
 /** Asks the previous source, and then other known nodes and the seeds, which are resolved again. */
 export async function fetchView(settings: ClientSettings, known: Known, signal: AbortSignal): Promise<SourcedView> {
-  const { clock, random } = settings.runtime
-  const gossip = new GossipClient(settings.cluster, settings.keys, settings.runtime)
-  const asked = new Set<string>()
-  const reasons = new Map<string, string>()
-  let isDone = signal.aborted
-  const finish = (): void => {
-    isDone = true
-    gossip.close()
+  const search = new ViewSearch(settings, known)
+  const abort = (): void => search.end()
+  signal.addEventListener('abort', abort)
+  const view = signal.aborted ? undefined : await search.run()
+  signal.removeEventListener('abort', abort)
+  if (view !== undefined) return view
+  const { reasons } = search
+  if (known.source !== undefined)
+    throw settings.unreachable(`lost contact with all nodes: ${reasons.get(known.source.address) ?? 'no answer'}`, [])
+  const lines = Array.from(reasons, ([seed, reason]) => `${seed}: ${reason}`)
+  throw settings.unreachable('no seed answered', lines)
+}
+
+/** One search for a view. It asks a few nodes at a time, in the order in which their addresses become known. */
+class ViewSearch {
+  /** Why each address or seed has returned no view. */
+  readonly reasons = new Map<string, string>()
+  readonly #settings: ClientSettings
+  readonly #known: Known
+  readonly #gossip: GossipClient
+  readonly #lookup: SeedLookup
+  readonly #timers: Timer[] = []
+  readonly #asked = new Set<string>()
+  readonly #queue: string[] = []
+  /** Further known nodes, which are asked only after the seeds. */
+  readonly #spare: string[] = []
+  #requests = 0
+  #requestsMax = FIRST_NODES
+  #lookups = 0
+  #stage: 'source' | 'others' | 'ended' = 'source'
+  /** The view of a node that is alone. That node may not have joined yet, so the other nodes get time to answer. */
+  #fallback: SourcedView | undefined
+  #resolve: (view: SourcedView | undefined) => void = () => {}
+
+  constructor(settings: ClientSettings, known: Known) {
+    this.#settings = settings
+    this.#known = known
+    this.#gossip = new GossipClient(settings.cluster, settings.keys, settings.runtime)
+    this.#lookup = createLookup(settings.timeoutMs, settings.runtime, (found) => this.#add(found.map(formatHostPort)))
   }
-  const ask = async (address: string): Promise<SourcedView> => {
-    if (isDone || asked.has(address)) throw new Error('skipped')
-    asked.add(address)
+
+  run(): Promise<SourcedView | undefined> {
+    const { source } = this.#known
+    return new Promise((resolve) => {
+      this.#resolve = resolve
+      if (source !== undefined)
+        this.#after(Math.min(HEDGE_MS.max, HEDGE_MS.min + 2 * source.tookMs), () => this.#askOthers())
+      this.#add(source === undefined ? [] : [source.address])
+    })
+  }
+
+  end(view = this.#fallback): void {
+    this.#stage = 'ended'
+    for (const timer of this.#timers) this.#settings.runtime.clock.clearTimer(timer)
+    this.#gossip.close()
+    this.#lookup.close()
+    this.#resolve(view)
+  }
+
+  #askOthers(): void {
+    if (this.#stage !== 'source') return
+    this.#stage = 'others'
+    const { seeds, runtime } = this.#settings
+    const others = shuffle(
+      this.#known.others.filter((each) => !this.#asked.has(each)),
+      runtime.random,
+    )
+    // Known nodes that are gone must not take the places of the seeds.
+    this.#requestsMax += this.#requests + Math.min(others.length, FIRST_NODES)
+    this.#after(HEDGE_MS.max, () => {
+      this.#requestsMax = Number.POSITIVE_INFINITY
+      this.#add(this.#spare.splice(0))
+    })
+    for (const seed of shuffle([seeds].flat(), runtime.random)) void this.#lookUp(seed)
+    this.#spare.push(...others.slice(FIRST_NODES, 2 * FIRST_NODES))
+    this.#add(others.slice(0, FIRST_NODES))
+  }
+
+  async #lookUp(seed: string | SeedSource): Promise<void> {
+    this.#lookups++
+    for (const failure of (await this.#lookup.find([seed])).failures) this.reasons.set(failure.seed, failure.error)
+    this.#lookups--
+    this.#add([])
+  }
+
+  /** Queues the addresses, and continues or ends the search. */
+  #add(addresses: readonly string[]): void {
+    if (this.#stage === 'ended') return
+    this.#queue.push(...shuffle([...addresses], this.#settings.runtime.random))
+    while (this.#requests < this.#requestsMax && this.#queue.length > 0) {
+      const address = this.#queue.shift() as string
+      if (!this.#asked.has(address)) void this.#ask(address)
+    }
+    if (this.#requests + this.#lookups > 0) return
+    if (this.#stage === 'source') this.#askOthers()
+    else if (this.#spare.length > 0) this.#add(this.#spare.splice(0))
+    else this.end()
+  }
+
+  async #ask(address: string): Promise<void> {
+    const { timeoutMs, runtime, isRecentOnly } = this.#settings
+    const startedAt = runtime.clock.monotonicMs()
+    let referrals: string[] = []
+    this.#asked.add(address)
+    this.#requests++
     try {
       const at = tryParseHostPort(address) as HostPort
-      return { ...(await gossip.fetchState(at, settings.timeoutMs, known.digest)), address }
+      const answer = await this.#gossip.fetchState(at, timeoutMs, this.#known.digest, isRecentOnly)
+      const view = { ...answer, address, tookMs: runtime.clock.monotonicMs() - startedAt }
+      if (ownEntry(view.members, address)?.state === 'left') {
+        // Its view no longer changes, but the nodes in it may still run.
+        this.reasons.set(address, 'the node has left the cluster')
+        referrals = view.members.filter(isLive).map((member) => member.address)
+      } else if (!isAlone(view)) this.end(view)
+      else if (this.#fallback === undefined) {
+        this.#fallback = view
+        this.#after(HEDGE_MS.max, () => this.end())
+      }
     } catch (error) {
-      reasons.set(address, messageOf(error, 'no answer'))
-      throw error
+      this.reasons.set(address, messageOf(error, 'no answer'))
     }
+    this.#requests--
+    this.#add(referrals.slice(0, FIRST_NODES))
   }
-  const askInStages = (addresses: readonly string[], count: number): Promise<SourcedView> =>
-    hedged(clock, bestOf(clock, addresses.slice(0, FIRST_NODES).map(ask)), () =>
-      addresses.slice(FIRST_NODES, count).map(ask),
-    )
-  const askSeeds = async (): Promise<SourcedView> => {
-    const { targets, failures } = await findSeeds(settings, random, clock)
-    for (const { seed, error } of failures) reasons.set(seed, error)
-    const addresses = targets.map(({ address }) => formatHostPort(address))
-    return askInStages(addresses, addresses.length)
-  }
-  const { source, others } = known
-  signal.addEventListener('abort', finish)
-  try {
-    if (source === undefined) return await askSeeds()
-    return await hedged(clock, ask(source), () => (isDone ? [] : [askInStages(others, 2 * FIRST_NODES), askSeeds()]))
-  } catch {
-    if (source !== undefined)
-      throw settings.unreachable(`lost contact with all nodes: ${reasons.get(source) ?? 'no answer'}`, [])
-    const lines = Array.from(reasons, ([seed, reason]) => `${seed}: ${reason}`)
-    throw settings.unreachable('no seed answered', lines)
-  } finally {
-    signal.removeEventListener('abort', finish)
-    finish()
+
+  #after(ms: number, callback: () => void): void {
+    if (this.#stage !== 'ended') this.#timers.push(this.#settings.runtime.clock.setTimeout(callback, ms))
   }
 }
 
-async function hedged(
-  clock: Clock,
-  first: Promise<SourcedView>,
-  askMore: () => Promise<SourcedView>[],
-): Promise<SourcedView> {
-  const view = await within(first, HEDGE_MS, clock).catch(() => undefined)
-  return view === undefined || isAlone(view) ? bestOf(clock, [first, ...askMore()]) : view
-}
-
-/** Returns the first view. A node that is alone may not have joined yet, so the other nodes get time to answer. */
-async function bestOf(clock: Clock, views: readonly Promise<SourcedView>[]): Promise<SourcedView> {
-  const first = await Promise.any(views)
-  const joined = Promise.any(views.map(async (view) => (isAlone(await view) ? Promise.reject() : view)))
-  return (await within(joined, HEDGE_MS, clock).catch(() => undefined)) ?? first
+/** Finds the entry of the node that returned this member list. Falls back to the first entry if no address matches. */
+export function ownEntry(members: readonly Member[], address: string): Member | undefined {
+  return members.find((member) => member.address === address) ?? members[0]
 }
 
 function isAlone({ members }: MemberView): boolean {
@@ -121,21 +198,29 @@ export function isLive({ state }: Member): boolean {
   return state === 'alive' || state === 'suspect'
 }
 
-export async function findSeeds(
-  { seeds, timeoutMs }: Pick<ClientSettings, 'seeds' | 'timeoutMs'>,
-  random: Random = () => 0,
-  clock?: Clock,
-): Promise<FoundSeeds> {
-  const lookup = new SeedLookup({
-    clock,
-    resolver: systemResolver,
-    random,
-    defaultPort: GOSSIP_PORT,
-    isOwn: () => false,
-    reaches: () => true,
-    timeoutMs,
-  })
+export async function findSeeds({
+  seeds,
+  timeoutMs,
+}: Pick<ClientSettings, 'seeds' | 'timeoutMs'>): Promise<FoundSeeds> {
+  const lookup = createLookup(timeoutMs, { ...systemRuntime, random: () => 0 }, () => {})
   return lookup.find([seeds].flat()).finally(() => lookup.close())
+}
+
+function createLookup(
+  timeoutMs: number,
+  { clock, random }: Runtime,
+  onResolved: (found: readonly HostPort[]) => void,
+): SeedLookup {
+  const anywhere = { isOwn: () => false, reaches: () => true }
+  return new SeedLookup({
+    ...anywhere,
+    resolver: systemResolver,
+    defaultPort: GOSSIP_PORT,
+    clock,
+    random,
+    timeoutMs,
+    onResolved,
+  })
 }
 
 /** Creates a registry that takes no part in gossip. */
@@ -146,5 +231,14 @@ export function createRegistry(
 ): Registry {
   const sha256 = (bytes: Uint8Array): string =>
     builtinModule('node:crypto').createHash('sha256').update(bytes).digest('hex')
-  return new Registry({ node, bootId, rpcAddress: '', random: runtime.random, sha256, zone, pending })
+  return new Registry({
+    node,
+    bootId,
+    rpcAddress: '',
+    random: runtime.random,
+    sha256,
+    zone,
+    pending,
+    fetchesMeta: false,
+  })
 }

@@ -9,12 +9,14 @@ import type { ResolvedOptions } from './options/resolve-options.js'
 /** The set of reported mismatches is cleared at this size, because versions come from the network. */
 const REPORTED_MAX = 4_096
 
-export function directoryOf(
-  registry: Registry,
-  { versions, zone: ownZone }: Pick<ResolvedOptions, 'versions' | 'zone'>,
-  onFault: (error: Error) => void,
-): Directory {
-  const criteria = (method: string | undefined, given: Selection): SelectionWish => {
+type RoutingOptions = Pick<ResolvedOptions, 'versions' | 'zone'>
+
+/** Returns the function that converts the routing options of a call to the selection criteria of the registry. */
+export function criteriaFor({
+  versions,
+  zone: ownZone,
+}: RoutingOptions): (method: string | undefined, given: Selection) => SelectionWish {
+  return (method, given) => {
     const { version, where, policy, key, localFirst, contract, zone } = given
     if (zone === 'only' && ownZone === undefined)
       throw invalidArgument("zone 'only' needs a node with a zone: set the option zone of createNode, or SHOAL_ZONE")
@@ -25,6 +27,10 @@ export function directoryOf(
     // The fields are listed one by one, because an object spread would add a tenth to the time of a local call.
     return { version, where, policy, key, localFirst, major, compatibleWith, method, inZone, isAnyZone: zone === 'any' }
   }
+}
+
+export function directoryOf(registry: Registry, options: RoutingOptions, onFault: (error: Error) => void): Directory {
+  const criteria = criteriaFor(options)
   return {
     candidates: (service, method, selection) =>
       registry.candidates(service, criteria(method, selection), selection.nodes),
@@ -35,13 +41,13 @@ export function directoryOf(
     hasWeightZero: (service, selection) => registry.hasWeightZero(service, criteria(undefined, selection)),
     hasMethod: (service, method) => registry.hasMethod(service, method),
     announced: (service, method) => registry.announced(service, method),
-    versions,
+    versions: options.versions,
     handleOtherVersion: mismatchReporter(onFault),
   }
 }
 
 /** Reports another major version once for each service, and an older minor version once for each service and version. */
-function mismatchReporter(onFault: (error: Error) => void): NonNullable<Directory['handleOtherVersion']> {
+export function mismatchReporter(onFault: (error: Error) => void): NonNullable<Directory['handleOtherVersion']> {
   // A provider that is newer than its callers is normal, so the versions are not parsed again for each call.
   const checked = new WeakMap<Candidate, string>()
   const reported = new Set<string>()

@@ -457,14 +457,15 @@ export class Registry implements PayloadHandler {
     return new OwnRecords(node, bootId, { packetBytesMax, recentMs, storeMeta })
   }
 
-  #createView({ rpcAddress, zone, earlyNodesMax = 4_096, earlyBytesMax = 16 * MIB }: RegistryOptions): ClusterView {
+  #createView(options: RegistryOptions): ClusterView {
+    const { rpcAddress, zone, earlyNodesMax = 4_096, earlyBytesMax = 16 * MIB, fetchesMeta = true } = options
     return new ClusterView(this.#own.records, rpcAddress, {
       zone,
       early: { nodesMax: earlyNodesMax, weightMax: earlyBytesMax },
       emit: (effect) =>
         effect.type === 'sync' ? this.#recordFetcher.catchUp(effect.node) : this.#effects.push(effect),
       largeMeta: (hash) => this.#metas.get(hash),
-      fetchMeta: (ref) => this.#metaFetcher.enqueue(ref),
+      fetchMeta: fetchesMeta ? (ref) => this.#metaFetcher.enqueue(ref) : undefined,
     })
   }
 

@@ -24,6 +24,7 @@ import type { NodeResult } from './calls/call.js'
 import type { CallObserver } from './calls/call-instrumentation.js'
 import type { CallFunction, CallsStats } from './calls/calls.js'
 import type { AnyApi, ApiStub, ContractStub } from './calls/stub.js'
+import type { PeerTarget } from './channel/peer.js'
 import type { PeersStats } from './channel/peers.js'
 import type { RpcServerStats } from './channel/server.js'
 import type { UnreachableNode } from './channel/unreachable-nodes.js'
@@ -270,6 +271,11 @@ export class Rpc {
   probe(node: string): void {
     this.#parts.peers.probe(node)
     this.#parts.server.probe(node)
+  }
+
+  /** @internal Lets the calls that wait for a connection to these targets try another instance. */
+  reroute(isOutdated: (target: PeerTarget) => boolean): void {
+    this.#parts.peers.reroute(isOutdated)
   }
 
   /** @internal Makes new calls open new connections. Calls in flight continue. */

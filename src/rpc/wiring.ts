@@ -152,6 +152,7 @@ export function wireRpc(options: RpcOptions): RpcParts {
     onReachable: (target, isReachable) => (isReachable ? unreachable.delete(target) : unreachable.add(target, now())),
     onOutcome,
     headersFor: ({ headers }) => self.addHeaders?.(headers),
+    onStatedName: directory.handleStatedName,
     isBusy: (node) => options.directory.isBusy?.(node) === true,
   })
   const attempt: Attempt = (candidate, request, at = now()) => {

@@ -334,6 +334,7 @@ describe('a client with via', () => {
       expect(logger.warn.mock.calls).toMatchObject([[expect.stringContaining('setTls'), { code: 'TLS_EXPIRES' }]])
       expect(() => client.setTls({ ...tls, cert: 'no certificate' })).toThrow('cert')
       expect(await client.stub(Bank).pay(1)).toBe('a')
+      await client.waitForServices([Bank]) // No refresh with the old certificate is in progress afterwards.
 
       client.setTls({ ...next.issue({ names: ['ada'] }), ca })
       node.setTls({ ...next.issue({ names: ['a'] }), ca: next.ca })

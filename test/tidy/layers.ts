@@ -65,7 +65,6 @@ export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
   'src/client/client-waiter.ts': [],
   'src/client/cluster-client.ts': [],
   'src/client/create-client.ts': ['env', 'node'],
-  'src/client/forwarded-node.ts': [],
   'src/client/view-source.ts': ['node'],
   'src/events/adoption.ts': [],
   'src/events/contract-check.ts': ['node'],

@@ -48,10 +48,15 @@ export class GossipClient {
   /**
    * Fetches a node's member list with a push/pull. If `state` is a registry digest, the reply contains the records
    * which that registry lacks. Rejects with an error that describes the failure. If the exchange itself failed, the
-   * error's `reason` is an `ExchangeFailureReason`.
+   * error's `reason` is an `ExchangeFailureReason`. With `recent`, the node omits the members that departed long ago.
    */
-  async fetchState(at: HostPort, timeoutMs: number, state: Uint8Array = EMPTY_BYTES): Promise<MemberView> {
-    const bytes = encodePushPull({ type: 'pushPull', join: false, nodes: [], userState: state })
+  async fetchState(
+    at: HostPort,
+    timeoutMs: number,
+    state: Uint8Array = EMPTY_BYTES,
+    recent = false,
+  ): Promise<MemberView> {
+    const bytes = encodePushPull({ type: 'pushPull', join: false, recent, nodes: [], userState: state })
     const { clock, sockets } = this.#runtime
     const context = { envelope: this.#envelope, clock, onDrop: () => {}, open: this.#open }
     const request = { to: at, bytes, expectReply: true, timeoutMs }

@@ -52,6 +52,8 @@ export interface SeedLookupOptions {
   readonly reaches: (host: string) => boolean
   /** The timeout for one seed function or DNS lookup. The default is 5 s. */
   readonly timeoutMs?: number
+  /** Receives the addresses of each seed as soon as it has resolved, without waiting for the other seeds. */
+  readonly onResolved?: (addresses: readonly HostPort[]) => void
   /** Called after each lookup of a `k8s://` seed, with the reason if it has failed. */
   readonly onPodsListed?: (seed: string, error: string | undefined) => void
 }
@@ -101,6 +103,7 @@ export class SeedLookup {
       const seed = displayName(text)
       try {
         const addresses = await this.#resolve(text, ports, mayReuse)
+        this.#options.onResolved?.(addresses)
         for (const address of addresses) targets.push({ seed, address })
         if (addresses.length === 0) this.#order.markTried(seed)
       } catch (error) {

@@ -8,7 +8,7 @@ import { unreachable } from '../../base/errors.js'
 import { createEntry, type Member, type MemberEntry, type MemberState, snapshotOf } from '../core/member.js'
 import type { MemberTable } from '../state/member-table.js'
 import type { State } from '../state/state.js'
-import { type PushNodeState, WIRE_STATE, type WireState } from '../wire/messages.js'
+import { type PushNodeState, type PushPull, WIRE_STATE, type WireState } from '../wire/messages.js'
 
 /** `self` is the name of this node, which is recorded as the accuser of the suspects. */
 export function mergeList(nodes: readonly PushNodeState[], state: State, self: string, now: number): void {
@@ -44,15 +44,18 @@ export function listForRequest(members: MemberTable, peer: MemberEntry): PushNod
 
 /**
  * Returns the list that answers a request. It corrects each old departure that the request lists in another state. A
- * request without members comes from a tool such as the CLI, which gets the whole table.
+ * request without members comes from a tool such as the CLI, which gets the whole table unless it sets `recent`.
  */
-export function listForReply(members: MemberTable, request: readonly PushNodeState[]): PushNodeState[] {
+export function listForReply(
+  members: MemberTable,
+  { nodes, recent }: Pick<PushPull, 'nodes' | 'recent'>,
+): PushNodeState[] {
   const disputed = new Set<MemberEntry>()
-  for (const { name, state } of request) {
+  for (const { name, state } of nodes) {
     const entry = members.get(name)
     if (entry !== undefined && WIRE_STATE[entry.state] !== state) disputed.add(entry)
   }
-  return listOf(members, (entry) => request.length === 0 || disputed.has(entry))
+  return listOf(members, (entry) => (nodes.length === 0 && recent !== true) || disputed.has(entry))
 }
 
 function listOf(members: MemberTable, isNeeded: (oldDeparture: MemberEntry) => boolean): PushNodeState[] {

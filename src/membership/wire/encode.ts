@@ -26,13 +26,17 @@ export function encodeMessage(message: PacketMessage): Uint8Array {
   return writer.finish()
 }
 
-export function encodePushPull({ join, refer = false, nodes, userState }: PushPull): Uint8Array {
+export function encodePushPull({ join, refer = false, recent = false, nodes, userState }: PushPull): Uint8Array {
   writer.begin()
   writer.byte(MESSAGE_TYPE.pushPull)
-  writer.mapHead(refer ? 4 : 3)
+  writer.mapHead(3 + Number(refer) + Number(recent))
   writer.text('Join')
   writer.bool(join)
   writeUint('Nodes', nodes.length)
+  if (recent) {
+    writer.text('Recent')
+    writer.bool(recent)
+  }
   if (refer) {
     writer.text('Refer')
     writer.bool(refer)

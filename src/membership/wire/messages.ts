@@ -122,6 +122,8 @@ export interface PushPull {
    * means that `nodes` lists the members to ask instead.
    */
   readonly refer?: boolean
+  /** A shoal extension. A request without members sets it if it does not need the members that departed long ago. */
+  readonly recent?: boolean
   readonly nodes: readonly PushNodeState[]
   /** Empty if there is none. */
   readonly userState: Uint8Array

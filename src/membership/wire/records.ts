@@ -23,7 +23,7 @@ const ACK = structSchema('SeqNo', 'Payload')
 const NACK = structSchema('SeqNo')
 const SUSPECT_OR_DEAD = structSchema('Incarnation', 'Node', 'From')
 const ALIVE = structSchema('Incarnation', 'Node', 'Addr', 'Port', 'Meta', 'Vsn')
-const PUSH_PULL_HEADER = structSchema('Nodes', 'UserStateLen', 'Join', 'Refer')
+const PUSH_PULL_HEADER = structSchema('Nodes', 'UserStateLen', 'Join', 'Refer', 'Recent')
 const NODE_STATE = structSchema('Name', 'Addr', 'Port', 'Meta', 'Incarnation', 'State', 'Vsn')
 const USER_HEADER = structSchema('UserMsgLen')
 const ERROR_REPLY = structSchema('Error')
@@ -151,6 +151,7 @@ function completeSource(reader: MsgpackReader, source: SourceFields): Source | u
 export interface PushPullHeader {
   readonly join: boolean
   readonly refer: boolean
+  readonly recent: boolean
   readonly nodeCount: number
   readonly userStateBytes: number
 }
@@ -158,16 +159,18 @@ export interface PushPullHeader {
 export function readPushPullHeader(reader: MsgpackReader): PushPullHeader {
   let join = false
   let refer = false
+  let recent = false
   let nodeCount = 0
   let userStateBytes = 0
   reader.openStruct()
   for (let key = reader.nextField(PUSH_PULL_HEADER); key !== undefined; key = reader.nextField(PUSH_PULL_HEADER)) {
     if (key === 'Join') join = reader.readBool()
     else if (key === 'Refer') refer = reader.readBool()
+    else if (key === 'Recent') recent = reader.readBool()
     else if (key === 'Nodes') nodeCount = reader.readUint(U32_MAX)
     else userStateBytes = reader.readUint(U32_MAX)
   }
-  return { join, refer, nodeCount, userStateBytes }
+  return { join, refer, recent, nodeCount, userStateBytes }
 }
 
 export function readNodeState(reader: MsgpackReader): PushNodeState {

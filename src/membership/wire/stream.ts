@@ -177,8 +177,15 @@ export class StreamDecoder {
 
   #readUserState(header: PushPullHeader): void {
     const userState = this.#take(header.userStateBytes)
-    const { join, refer } = header
-    this.#finish({ type: 'pushPull', join, ...(refer && { refer }), nodes: this.#nodes, userState })
+    const { join, refer, recent } = header
+    this.#finish({
+      type: 'pushPull',
+      join,
+      ...(refer && { refer }),
+      ...(recent && { recent }),
+      nodes: this.#nodes,
+      userState,
+    })
   }
 
   #readUserHeader(): void {

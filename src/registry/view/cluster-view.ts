@@ -49,8 +49,8 @@ export interface ClusterViewOptions {
   readonly emit: (effect: RegistryEffect) => void
   /** Returns large metadata by its hash, if it is stored locally. */
   readonly largeMeta: (hash: string) => ServiceMeta | undefined
-  /** Requests large metadata that is missing. */
-  readonly fetchMeta: (ref: MetaRef) => void
+  /** Requests large metadata that is missing. Without it, missing metadata is not tracked. */
+  readonly fetchMeta: ((ref: MetaRef) => void) | undefined
 }
 
 export class ClusterView {
@@ -310,7 +310,7 @@ export class ClusterView {
     for (const hash of this.#awaitingMeta.keys()) {
       const [first] = this.#recordsAwaiting(hash)
       if (first?.stored.record.metaRef === undefined) this.#awaitingMeta.delete(hash)
-      else this.#options.fetchMeta(first.stored.record.metaRef)
+      else this.#options.fetchMeta?.(first.stored.record.metaRef)
     }
   }
 
@@ -386,7 +386,7 @@ export class ClusterView {
       const meta = this.#metaOf(complete.record) ?? NO_META
       stored.instance = makeInstance(member, member.address, { ...record, meta }, metaPending)
     }
-    if (metaRef !== undefined && stored.instance.metaPending) {
+    if (metaRef !== undefined && stored.instance.metaPending && this.#options.fetchMeta !== undefined) {
       const pending = this.#awaitingMeta.get(metaRef.hash) ?? new Map<string, StoredRecord>()
       this.#awaitingMeta.set(metaRef.hash, pending.set(`${stored.record.service}\0${member.node}`, stored))
       this.#options.fetchMeta(metaRef)

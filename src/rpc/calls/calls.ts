@@ -126,7 +126,7 @@ export class Calls {
     const parts = { node: options.node, budget: this.#budget, waiting: this.#waiting, clock }
     this.#balancer = new Balancer({ directory, random, isUnreachable: (each, at) => unreachable.has(each, at) })
     this.#queue = new SlotQueue(parts)
-    this.#backoffs = new Backoffs({ ...parts, random })
+    this.#backoffs = new Backoffs({ ...parts, directory, random })
     const rounds = new Rounds({ ...parts, directory, balancer: this.#balancer, attempt, aborts })
     this.#dispatcher = new Dispatcher({ ...parts, rounds, queue: this.#queue, backoffs: this.#backoffs, now })
     const runner = new MiddlewareRunner('useOutgoing', options.onFault)

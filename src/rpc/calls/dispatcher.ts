@@ -5,6 +5,7 @@
  *       |
  *       +--all instances at their limit--> wait for a slot --> round
  *       +--retryable, rounds left--------> backoff ----------> round
+ *       +--a client's view was outdated--> refresh, once ----> round
  *       +--otherwise--> rejected
  *
  * `round.ts` makes a round. `slot-queue.ts` and `retry.ts` decide how long the two waits are. `p-retry` drives the loop,
@@ -96,6 +97,7 @@ export class Dispatcher {
     const retries = policy === undefined ? undefined : new RetryRounds(call, policy)
     let history: AttemptHistory | undefined
     let ticket: Ticket | undefined
+    let hasRefreshed = false
     const record = (error: RpcError): AttemptHistory => {
       history ??= new AttemptHistory(call)
       history.addRound(error)
@@ -109,6 +111,15 @@ export class Dispatcher {
       if (callLog.isEnabledAt(now())) callLog.write(node, `${nameOf(call)}: waiting for a concurrency slot`)
       return queue.untilReleased(ticket)
     }
+    const waitForView = (error: RpcError): Promise<void> => {
+      const refreshed = hasRefreshed ? undefined : backoffs.refreshAfter(error, call)
+      if (refreshed === undefined) throw error
+      hasRefreshed = true
+      return refreshed.then((hasChanged) => {
+        if (!hasChanged) throw error
+        record(error)
+      })
+    }
     /** Returns the wait before the next round. If it throws or rejects, the call ends. */
     const waitAfter = (error: unknown): Promise<void> => {
       if (error === CALLS_AHEAD) return waitForSlot(undefined)
@@ -117,7 +128,7 @@ export class Dispatcher {
       queue.leave(ticket)
       ticket = undefined
       const backoff = retries === undefined ? undefined : backoffs.after(error, retries)
-      if (backoff === undefined) throw error
+      if (backoff === undefined) return waitForView(error)
       record(error)
       if (callLog.isEnabledAt(now())) callLog.write(node, `${nameOf(call)}: retry after ${describeFailure(error)}`)
       return backoff

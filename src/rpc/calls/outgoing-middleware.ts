@@ -6,6 +6,7 @@
 import { type Executed, invalidArgument, isRpcError, type RpcError } from '../../base/errors.js'
 import { rejectCall } from '../api/call-failure.js'
 import { remainingMs } from '../api/call-options.js'
+import type { Selection } from '../api/directory.js'
 import { closeStreams } from '../api/user-streams.js'
 import type { Layer, MiddlewareRunner } from '../serving/middleware.js'
 import { NO_HEADERS } from '../wire/envelope.js'
@@ -33,6 +34,8 @@ export interface OutgoingContext {
   readonly cast: boolean
   /** Whether every instance is called (`callCbAll`). The result is then an array with one entry for each instance. */
   readonly all: boolean
+  /** @internal */
+  readonly selection: Selection
   /** Adds or replaces a header. Throws INVALID_ARGUMENT if the header is invalid or `next()` was already called. */
   setHeader(name: string, value: string): void
 }
@@ -145,6 +148,10 @@ class OutgoingCallContext implements OutgoingContext {
 
   get all(): boolean {
     return this.#call.all === true
+  }
+
+  get selection(): Selection {
+    return this.#call.selection
   }
 
   get cast(): boolean {

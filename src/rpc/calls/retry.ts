@@ -13,9 +13,10 @@ import type { RpcError } from '../../base/errors.js'
 import { backoffMs, type Random } from '../../base/random.js'
 import { TaskBatcher } from '../../base/task-batcher.js'
 import type { RetryPolicy } from '../api/call-options.js'
+import type { Directory } from '../api/directory.js'
 import type { Call } from './call.js'
 import type { RetryBudget } from './retry-budget.js'
-import { mayTryAgain } from './retry-rule.js'
+import { isArgumentRefusal, mayTryAgain } from './retry-rule.js'
 import type { WaitingCalls } from './waiting-calls.js'
 
 /** When the timeout is divided among the backoffs, at most this many rounds are assumed, even for unlimited retries. */
@@ -26,6 +27,7 @@ const DOUBLINGS_MAX = 2
 const IN_BACKOFF_MAX = 10_000
 
 export interface BackoffsOptions {
+  readonly directory: Directory
   readonly waiting: WaitingCalls
   readonly budget: RetryBudget
   readonly random: Random
@@ -65,6 +67,25 @@ export class Backoffs {
     const waitMs = rounds.backoffAfter(error, now, random)
     if (waitMs === undefined || this.#inBackoff.size >= IN_BACKOFF_MAX) return undefined
     return reachedNoInstance(error) || budget.tryTake(now) ? this.#backOff(rounds, waitMs) : undefined
+  }
+
+  /**
+   * Waits for a client's new view after the last round of a call. Resolves with whether the view justifies another
+   * round. Returns `undefined` on a node, and if no other instance could help.
+   */
+  refreshAfter(error: RpcError, call: Call): Promise<boolean> | undefined {
+    const { directory, waiting, clock } = this.#options
+    const { refresh } = directory
+    if (refresh === undefined || call.all || !(mayTryAgain(error, call) || isArgumentRefusal(error))) return undefined
+    const remainingMs = call.deadlineAt - clock.monotonicMs()
+    if (remainingMs <= 0 || error.code === 'OVERLOADED') return undefined
+    return new Promise((resolve, onEnd) => {
+      const wait = waiting.add(call, { activity: 'it waited for a new view', executed: error.executed, onEnd })
+      void refresh(call.service, call.selection, remainingMs).then((hasChanged) => {
+        wait.resume()
+        resolve(hasChanged)
+      })
+    })
   }
 
   /** Waits for the backoff. Rejects if the call times out, is cancelled or is closed first. */

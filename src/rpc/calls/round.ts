@@ -133,25 +133,40 @@ export class Rounds {
 
   /**
    * Returns the handler for a one-way call that is refused after it was sent. The handler tries each other instance
-   * once.
+   * once. A client also refreshes its view, and starts over if the view was outdated and no instance is left.
    */
   #oneWayFailover(call: Call): Call['onRefused'] {
     let tried: Set<string | undefined> | undefined
     const refusedBy = new Set<string | undefined>()
+    let refreshed: Promise<boolean> | undefined
+    let hasStartedOver = false
     const failOver = (error: unknown, readArgs = (): unknown => call.args): void => {
-      if (!isRpcError(error) || this.#now() >= call.deadlineAt) return
+      const remainingMs = call.deadlineAt - this.#now()
+      if (!isRpcError(error) || remainingMs <= 0) return
       const isOfVersion = isArgumentRefusal(error)
       if (!isOfVersion && !mayTryAgain(error, { ...call, idempotent: false })) return
+      if (error.code !== 'OVERLOADED')
+        refreshed ??= this.#options.directory.refresh?.(call.service, call.selection, remainingMs)
       tried ??= new Set()
       tried.add(error.node)
       const listed = this.instances(call)
       if (isOfVersion) refusedBy.add(listed.find(({ node }) => node === error.node)?.version)
+      if (sendToNext(listed, readArgs) || hasStartedOver) return
+      hasStartedOver = refreshed !== undefined
+      const startOver = (hasChanged: boolean): void => {
+        tried?.clear()
+        if (hasChanged) sendToNext(this.instances(call), readArgs)
+      }
+      refreshed?.then(startOver).catch(() => {}) // The user's `where` filter may throw.
+    }
+    const sendToNext = (listed: readonly Candidate[], readArgs: () => unknown): boolean => {
       const next = listed.find(({ node, version }) => tried?.has(node) === false && !refusedBy.has(version))
-      if (next === undefined) return
-      tried.add(next.node)
+      if (next === undefined) return false
+      tried?.add(next.node)
       // The function is async, so that arguments which cannot be decoded end the failover instead of throwing.
       const send = async (): Promise<unknown> => this.#attempt(next, { ...call, args: readArgs() as unknown[] })
       send().catch((failure: unknown) => failOver(failure, readArgs))
+      return true
     }
     return failOver
   }

@@ -25,6 +25,7 @@ import type { CallStreams } from './channel-streams.js'
 import { Liveness, type LivenessOptions, type LivenessOwner } from './liveness.js'
 import { PendingCalls, SentOneWayCalls } from './pending-calls.js'
 import {
+  nameInRefusedHello,
   type RequestRefusal,
   RequestWriter,
   readWelcome,
@@ -43,6 +44,8 @@ export interface ClientOptions extends LivenessOptions {
   readonly isOnlyCall: () => boolean
   /** Called when the callee replies with a result or an error, at most once per socket read. */
   readonly onAnswer: () => void
+  /** Receives the callee's name if the target's name is empty. */
+  readonly onStatedName?: ((node: string) => void) | undefined
 }
 
 export interface ClientOwner extends LivenessOwner<ClientSide> {
@@ -423,6 +426,8 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
   handleFirstFrame(kind: number, body: Span): boolean {
     const welcome = readWelcome(kind, body, this.#options.target)
     if ('reason' in welcome) {
+      if (kind === FrameKind.error && this.#options.target.node === '')
+        this.#options.onStatedName?.(nameInRefusedHello(body, this.#options.codec))
       this.#options.counters.add(welcome.reason)
       this.destroyWith(
         welcome.message,

@@ -87,6 +87,8 @@ export class Peer implements ClientOwner, AttemptHolder {
   #isUnresponsive = false
   /** Calls that were failed over because of that. A call that returns has no other instance, so it is queued. */
   readonly #failedOver = new WeakSet<CallRequest>()
+  /** Connections that were closed because no call needed them. An unfinished dial among them has not failed. */
+  readonly #unneeded = new WeakSet<ClientSide>()
   #failures = 0
   #retryAt = Number.NEGATIVE_INFINITY
   #lastFailure: Omit<DialProblem, 'code'> = { message: '' }
@@ -232,6 +234,17 @@ export class Peer implements ClientOwner, AttemptHolder {
     for (const connection of this.#draining) connection.liveness.probe()
   }
 
+  /** Lets the calls that wait for a connection try another instance, once. */
+  reroute(): void {
+    this.#failOverWaiting((attempt) => !this.#failedOver.has(attempt.request))
+  }
+
+  /** Like `retire`, and also ends the backoff, because the next dial may succeed where the last one failed. */
+  renew(): void {
+    this.retire()
+    this.#retryAt = Number.NEGATIVE_INFINITY
+  }
+
   /** Stops using the current connection for new calls. Calls in flight continue on it. */
   retire(): void {
     const retired = [this.#rival, this.#current]
@@ -240,8 +253,9 @@ export class Peer implements ClientOwner, AttemptHolder {
     for (const connection of retired) {
       if (connection === undefined) continue
       this.#draining.add(connection)
-      if (connection.pendingCount === 0 && this.#waiting.size === 0)
-        connection.end('CONNECTION_LOST', 'the connection was idle')
+      if (connection.pendingCount > 0 || this.#waiting.size > 0) continue
+      this.#unneeded.add(connection)
+      connection.end('CONNECTION_LOST', 'the connection was idle')
     }
   }
 
@@ -331,7 +345,7 @@ export class Peer implements ClientOwner, AttemptHolder {
     if (end.errorCode === 'ECONNREFUSED') this.#options.onEvidence('refused')
     else if (!isPeerHealthy && end.unexpected && (end.wasReady || end.errorCode === 'ECONNRESET'))
       this.#options.onEvidence('reset')
-    if (end.wasReady || end.isAfterPause) this.#dialForWaiting()
+    if (end.wasReady || end.isAfterPause || this.#unneeded.has(connection)) this.#dialForWaiting()
     else if (this.#current === undefined) this.#dialFailed(end.message, end.reason)
     // Nothing listens on that port, so the parallel dial would be refused too, only later.
     else if (end.errorCode === 'ECONNREFUSED' && !this.#current.wasReady)

@@ -27,6 +27,7 @@ export interface PeersOptions extends Transport {
   readonly dial?: Dial | undefined
   /** Whether membership has found that node's process to be busy. Calls in flight to a busy node are kept. */
   readonly isBusy?: ((node: string) => boolean) | undefined
+  readonly onStatedName?: ((node: string) => void) | undefined
   /** Called when an attempt ends. `error` is undefined if it succeeded. */
   readonly onOutcome?: ((request: CallRequest, target: CircuitTarget, error: RpcError | undefined) => void) | undefined
   /** Returns the headers to send with a call. */
@@ -135,6 +136,11 @@ export class Peers implements AttemptOwner {
     this.#requestSweep()
   }
 
+  /** Lets the calls that wait for a connection to these peers try another instance. */
+  reroute(isOutdated: (target: PeerTarget) => boolean): void {
+    for (const peer of this.#all()) if (peer.pending > 0 && isOutdated(peer.target)) peer.reroute()
+  }
+
   /** Pings or dials a peer in the background. `onReachable` reports its answer. */
   checkReachable(target: PeerTarget): void {
     if (this.#closing !== undefined) return
@@ -144,7 +150,7 @@ export class Peers implements AttemptOwner {
 
   /** Makes new calls open new connections. Calls in flight continue on the existing ones. */
   renewConnections(): void {
-    for (const peer of this.#peers.values()) peer.retire()
+    for (const peer of this.#peers.values()) peer.renew()
     this.#requestSweep()
   }
 
@@ -284,6 +290,7 @@ export class Peers implements AttemptOwner {
         target,
         isOnlyCall: () => this.#inFlight <= 1,
         isBusy: () => this.#options.isBusy?.(node) === true,
+        onStatedName: this.#options.onStatedName,
         onAnswer: () => onEvidence('answered'),
       },
     })

@@ -18,7 +18,7 @@ import type { FrameWriter } from './frame-writer.js'
 /** The space reserved in an error frame for everything but the payload. It fits the longest message in UTF-8. */
 const ERROR_HEAD_BYTES_MAX = 25_000
 
-type ErrorFields = Partial<Pick<RpcError, 'data' | 'limit' | 'reason'>>
+type ErrorFields = Partial<Pick<RpcError, 'data' | 'limit' | 'reason'>> & { readonly statedName?: string | undefined }
 
 export class ReplyWriter {
   readonly #writer: FrameWriter
@@ -60,11 +60,11 @@ export class ReplyWriter {
     this.#writer.closeWith(mark, payload)
   }
 
-  #errorPayload({ data, limit, reason }: ErrorFields, remote: RemoteFailure | undefined): Uint8Array {
+  #errorPayload({ data, limit, reason, statedName }: ErrorFields, remote: RemoteFailure | undefined): Uint8Array {
     const bytesMax = this.frameBytesMax - ERROR_HEAD_BYTES_MAX
     if (remote !== undefined) return remoteFailureToPayload(this.#codec, remote, bytesMax)
     if (limit === undefined && reason === undefined) return refusalToPayload(this.#codec, data, bytesMax)
-    return detailsToPayload(this.#codec, { limit, reason }, bytesMax)
+    return detailsToPayload(this.#codec, { limit, reason, ...(statedName && { statedName }) }, bytesMax)
   }
 
   /** Writes a result, or writes nothing and returns the error to send instead. */

@@ -48,20 +48,23 @@ export function refusalFromPayload(codec: PayloadCodec, payload: Uint8Array): Re
 export interface ErrorDetails {
   readonly limit?: OverloadLimit | undefined
   readonly reason?: string | undefined
+  /** The callee's name, in the refusal of a hello that asks for it. */
+  readonly statedName?: string | undefined
 }
 
 /** The payload is an object. Earlier versions ignore every error payload that is not an array. */
-export function detailsToPayload(codec: PayloadCodec, { limit, reason }: ErrorDetails, bytesMax: number): Uint8Array {
-  return tryEncode(codec, { limit, reason }, bytesMax) ?? EMPTY_BYTES
+export function detailsToPayload(codec: PayloadCodec, details: ErrorDetails, bytesMax: number): Uint8Array {
+  return tryEncode(codec, details, bytesMax) ?? EMPTY_BYTES
 }
 
 /** Leaves out the fields that are invalid. `RpcError` truncates a reason that is too long. */
 export function detailsFromPayload(codec: PayloadCodec, code: CallErrorCode, payload: Uint8Array): ErrorDetails {
   const details = payload.length === 0 ? undefined : tryDecode(codec, payload)
-  const { limit, reason } = Object(details) as Readonly<Record<string, unknown>>
+  const { limit, reason, statedName } = Object(details) as Readonly<Record<string, unknown>>
   return {
     limit: code === 'OVERLOADED' && (limit === 'method' || limit === 'adaptive') ? limit : undefined,
     reason: typeof reason === 'string' ? reason : undefined,
+    ...(typeof statedName === 'string' && { statedName }),
   }
 }
 

@@ -1,13 +1,13 @@
 /** The rules of a client that need no cluster. */
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { systemClock } from '../../src/base/clock.js'
-import { connectClient } from '../../src/cli/connect-client.js'
-import { resolveSettings } from '../../src/cli/settings.js'
-import { ClientCalls } from '../../src/client/client-calls.js'
-import { readWelcome } from '../../src/rpc/channel/requests.js'
-import { FrameKind } from '../../src/rpc/wire/frame.js'
-import { encodeWelcome, PROTOCOL_MAX } from '../../src/rpc/wire/hello.js'
-import { bodyOf } from '../support/scripted-callee.js'
+import { systemClock } from '../../../src/base/clock.js'
+import { connectClient } from '../../../src/cli/connect-client.js'
+import { resolveSettings } from '../../../src/cli/settings.js'
+import { ClientCalls } from '../../../src/client/client-calls.js'
+import { readWelcome } from '../../../src/rpc/channel/requests.js'
+import { FrameKind } from '../../../src/rpc/wire/frame.js'
+import { encodeWelcome, PROTOCOL_MAX } from '../../../src/rpc/wire/hello.js'
+import { bodyOf } from '../../support/scripted-callee.js'
 
 it('rejects an empty --via instead of using the seeds', async () => {
   // The argument parser converts an empty value to 0.
@@ -33,10 +33,10 @@ it('treats a suspect node as busy only while the view can be refreshed', async (
   const refresh = vi.fn().mockRejectedValue(new Error('no answer'))
   const cluster = { members, refresh, serviceEvents: () => [], close: vi.fn() }
   const rpc = { observe: vi.fn(), probe: vi.fn(), drainAll: vi.fn(), close: vi.fn() }
-  const calls = new ClientCalls(cluster as never, rpc as never, systemClock)
+  const calls = new ClientCalls(cluster as never, rpc as never, systemClock, Date.now())
   expect(members.map(({ name }) => calls.isBusy(name))).toEqual([false, true, false])
   vi.setSystemTime(Date.now() + 1_000)
-  await calls.run({ all: true, remaining: () => 1_000 } as never, async () => {})
+  await calls.run({ all: true, selection: {}, remaining: () => 1_000 } as never, async () => {})
   await calls.close()
   expect(calls.isBusy('suspect')).toBe(false)
 })

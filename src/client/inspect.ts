@@ -1,0 +1,34 @@
+/** Calls `shoal.node.inspect`, through which a client learns what a gossip port does not return. */
+import { RpcError } from '../base/errors.js'
+import type { NodeInspection } from '../node/diagnostics/inspection.js'
+import type { Rpc } from '../rpc/index.js'
+
+/** Importing this name from the node would make every CLI command load the RPC stack. */
+export const NODE_MODULE = 'shoal.node'
+const HEDGE_MS = 250
+
+/** Resolves with the first answer of these nodes, or with the error. */
+export type Inspect = (nodes?: readonly string[]) => Promise<NodeInspection | RpcError>
+
+/** Closes the connection afterwards, because it would keep the process alive, and its address may get another node. */
+export async function inspect(
+  rpc: Rpc,
+  timeout: number,
+  nodes?: readonly string[],
+): Promise<NodeInspection | RpcError> {
+  const options = { nodes, timeout, ...(nodes !== undefined && { idempotent: true, hedge: HEDGE_MS }) }
+  try {
+    const answer = (await rpc.callCb(NODE_MODULE, 'inspect', [], options)) as NodeInspection
+    // Middleware of the node may have wrapped or redacted the answer.
+    const isReadable = typeof answer?.bootId === 'string' && Object.values(answer.services ?? [0]).every(isInstanceList)
+    return isReadable ? answer : new RpcError('REMOTE', 'the list of services is unreadable', { executed: 'yes' })
+  } catch (error) {
+    return error as RpcError
+  } finally {
+    rpc.renewConnections()
+  }
+}
+
+function isInstanceList(list: unknown): boolean {
+  return Array.isArray(list) && list.every((each) => Array.isArray(each?.methods) && typeof each.version === 'string')
+}

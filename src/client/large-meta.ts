@@ -1,0 +1,77 @@
+/**
+ * Fetches the metadata that is too large for gossip, for a client's `where` filters. Nodes send such metadata through
+ * gossip only to members, so a client asks a provider over RPC, and only once a filter needs the metadata.
+ */
+import { isRpcError } from '../base/errors.js'
+import type { Instance, Registry } from '../registry/index.js'
+import type { Directory, Selection } from '../rpc/index.js'
+import type { Inspect } from './inspect.js'
+
+const NODES_ASKED_MAX = 3
+
+export class LargeMeta {
+  readonly #registry: Registry
+  readonly #inspect: Inspect
+  /** The instances as a node lists them. The registry replaces an instance object whenever its record changes. */
+  readonly #fetched = new WeakMap<object, Instance>()
+  #requests = new WeakMap<Instance, Promise<boolean>>()
+
+  constructor(registry: Registry, inspect: Inspect) {
+    this.#registry = registry
+    this.#inspect = inspect
+  }
+
+  /** Allows one more request for each instance whose metadata is still missing. */
+  handleNewView(): void {
+    this.#requests = new WeakMap()
+  }
+
+  /** Resolves with whether any metadata has arrived. Returns `undefined` if none is missing. */
+  load(service: string): Promise<boolean> | undefined {
+    const missing = this.#registry.getInstances(service).filter((instance) => {
+      const fetched = this.#fetched.get(instance)
+      return instance.metaPending && (fetched?.hash !== instance.hash || fetched.metaPending)
+    })
+    if (missing.length === 0) return undefined
+    const unasked = missing.filter((instance) => !this.#requests.has(instance))
+    const request = unasked.length === 0 ? undefined : this.#fetch(service, unasked).catch(() => false)
+    if (request !== undefined) for (const instance of unasked) this.#requests.set(instance, request)
+    return Promise.all(missing.map((instance) => this.#requests.get(instance))).then((all) => all.includes(true))
+  }
+
+  /** Makes filters see the fetched metadata. An instance whose metadata is missing passes no filter. */
+  applyTo(directory: Directory): Directory {
+    const { first, shortlist, hasWeightZero, candidates } = directory as Required<Directory>
+    return {
+      ...directory,
+      candidates: (service, method, given, now) => candidates(service, method, this.#withMeta(given), now),
+      first: (service, method, given, now) => first(service, method, this.#withMeta(given), now),
+      shortlist: (service, method, given, now) => shortlist(service, method, this.#withMeta(given), now),
+      hasWeightZero: (service, given) => hasWeightZero(service, this.#withMeta(given)),
+    }
+  }
+
+  #withMeta(selection: Selection): Selection {
+    const { where } = selection
+    if (where === undefined) return selection
+    const filter: typeof where = (instance) => {
+      if (!(instance as Instance).metaPending) return where(instance)
+      const fetched = this.#fetched.get(instance)
+      // A call that is already retrying has not waited for the metadata of this view.
+      if (fetched === undefined && !this.#requests.has(instance as Instance)) void this.load(instance.service)
+      return fetched !== undefined && where({ ...instance, meta: fetched.meta })
+    }
+    return { ...selection, where: filter }
+  }
+
+  async #fetch(service: string, instances: readonly Instance[]): Promise<boolean> {
+    const answer = await this.#inspect(instances.slice(0, NODES_ASKED_MAX).map(({ node }) => node))
+    if (isRpcError(answer)) return false
+    const listed = new Map(answer.services[service]?.map((each) => [each.node, each]))
+    for (const instance of instances) {
+      const fetched = listed.get(instance.node)
+      if (fetched !== undefined) this.#fetched.set(instance, fetched)
+    }
+    return true
+  }
+}

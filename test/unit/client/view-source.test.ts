@@ -1,0 +1,74 @@
+/** How a client finds a node, and what it downloads from that node. */
+import { afterEach, beforeEach, expect, test } from 'vitest'
+import { seededRandom } from '../../../src/base/random.js'
+import type { Runtime } from '../../../src/base/runtime.js'
+import { startClient } from '../../../src/client/create-client.js'
+import { GossipClient } from '../../../src/membership/net/gossip-client.js'
+import { startNode } from '../../../src/node/create-node.js'
+import type { ShoalNode } from '../../../src/node/shoal-node.js'
+import { MemoryHost } from '../../../src/testing/memory-host.js'
+import { MemoryNetwork } from '../../../src/testing/memory-network.js'
+import { SimulatedLinks } from '../../../src/testing/simulated-links.js'
+import { VirtualTime } from '../../../src/testing/virtual-time.js'
+
+const SEED = '127.7.0.1:7946'
+let time: VirtualTime
+let runtimeAt: (address: string) => Runtime & { readonly sockets: MemoryHost }
+let nodes: ShoalNode[]
+
+async function run<T>(work: Promise<T>): Promise<T> {
+  let isSettled = false
+  work.finally(() => (isSettled = true)).catch(() => {})
+  expect(await time.until(() => isSettled, 60_000)).toBe(true)
+  return work
+}
+
+async function addNode(name: string): Promise<ShoalNode> {
+  const host = `127.7.0.${nodes.length + 1}`
+  const options = { cluster: 'test', name, bind: `${host}:7946`, seeds: [SEED], rpc: { advertise: host } }
+  const node = await run(startNode(options, runtimeAt(host)))
+  nodes.push(node)
+  return node
+}
+
+beforeEach(async () => {
+  time = new VirtualTime()
+  nodes = []
+  const hosts = new Map<string, MemoryHost>()
+  const links = new SimulatedLinks({ latencyMs: 1, jitterMs: 0, loss: 0 }, seededRandom(1))
+  const network = new MemoryNetwork(time.clock, links)
+  runtimeAt = (address) => {
+    const sockets = new MemoryHost(network, hosts, address)
+    return { clock: time.clock, random: seededRandom(hosts.size), sockets }
+  }
+  await addNode('seed')
+  await addNode('other')
+  await time.advance(1_000)
+})
+
+afterEach(async () => {
+  await run(Promise.all(nodes.map((node) => node.close())))
+  time.close()
+})
+
+test('a seed that never resolves does not delay a seed that answers', async () => {
+  const seeds = [() => new Promise<string[]>(() => {}), SEED]
+  const startedAt = time.now()
+  const client = await run(startClient({ cluster: 'test', seeds }, runtimeAt('127.7.1.1'), {}))
+  expect(time.now() - startedAt).toBeLessThan(20)
+  await run(client.close())
+})
+
+test('a client does not download the members that departed long ago, but the CLI does', async () => {
+  await run((await addNode('departed-long-ago')).shutdown())
+  await time.advance(20 * 60_000)
+  const runtime = runtimeAt('127.7.1.1')
+  const { connect } = runtime.sockets
+  let received = ''
+  runtime.sockets.connect = (options) => connect(options).on('data', (chunk) => (received += chunk))
+  await run((await run(startClient({ cluster: 'test', seeds: [SEED] }, runtime, {}))).close())
+  expect(received).toContain('other')
+  expect(received).not.toContain('departed-long-ago')
+  await run(new GossipClient('test', undefined, runtime).fetchState({ host: '127.7.0.1', port: 7946 }, 1_000))
+  expect(received).toContain('departed-long-ago')
+})
