@@ -1,5 +1,6 @@
 /** Certificates in a running cluster: revocation, CA rotation, name verification and expiry warnings. */
-import { afterEach, expect, it } from 'vitest'
+import { connect } from 'node:tls'
+import { afterEach, expect, it, onTestFinished } from 'vitest'
 import { CertificateAuthority, type Identity } from '../../harness/certificates.js'
 import { currentCall, type RpcTlsOptions, type ShoalNode } from '../../src/index.js'
 import { isPromtoolMissing, Scrapes } from '../support/fired-alerts.js'
@@ -184,4 +185,20 @@ it('inspect() reports when the certificate, CA and CRL expire, and a fault warns
   })
   a.setTls(tls(identities.a))
   expect(Object.keys(a.inspect().rpc.expires ?? {})).toEqual(['cert', 'ca'])
+})
+
+it('refuses a caller that hides its revoked intermediate CA behind an expired copy', async () => {
+  const middle = new CertificateAuthority('middle', root)
+  const { cert, key } = middle.issue({ names: ['b'] })
+  const crl = root.crl([{ cert: middle.ca, key: '' }])
+  const a = await start('a', tls(identities.a, { crl }))
+  const faults: Error[] = []
+  onFault(a, (fault) => faults.push(fault))
+  const decoy = middle.renewed([-2 * HOUR_MS, -HOUR_MS], root)
+  const port = Number(a.members()[0]?.rpcAddress?.split(':').at(-1))
+  const socket = connect({ host: '127.0.0.1', port, cert: cert + decoy + middle.ca, key, rejectUnauthorized: false })
+  onTestFinished(() => void socket.destroy())
+  socket.on('error', () => {})
+  await until('the caller is refused', () => faults.length > 0)
+  expect(faults[0]).toMatchObject({ reason: 'tls-untrusted', message: expect.stringContaining('is revoked') })
 })

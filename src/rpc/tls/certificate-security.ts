@@ -4,9 +4,9 @@
  * error frame, so that it learns the reason.
  */
 import type { X509Certificate } from 'node:crypto'
-import type { ConnectionOptions, TLSSocket, TlsOptions } from 'node:tls'
+import type { ConnectionOptions, DetailedPeerCertificate, TLSSocket, TlsOptions } from 'node:tls'
 import { type Clock, systemClock } from '../../base/clock.js'
-import { runtimeName, runtimeVersion } from '../../base/platform.js'
+import { builtinModule, runtimeName, runtimeVersion } from '../../base/platform.js'
 import { type ConnectionProof, NOTHING_PROVEN, type PeerCertificate, type Refusal } from '../wire/hello.js'
 import { Certificates, type RpcTlsOptions, type TlsValidity, unusableTls } from './certificates.js'
 import { type ChannelSecurity, TLS_VERSION } from './channel-security.js'
@@ -75,7 +75,7 @@ export class CertificateSecurity implements ChannelSecurity {
   }
 
   verifyCallee(socket: TLSSocket, node: string): string | undefined {
-    const certificate = socket.getPeerX509Certificate()
+    const certificate = this.#certificateOf(socket)
     if (certificate === undefined) return 'the peer presented no certificate'
     if (this.#certificates.isRevoked(certificate)) return 'its certificate is revoked'
     if (!this.#isSignedByCa(certificate)) return `its ${NOT_SIGNED_BY_CA}`
@@ -87,7 +87,7 @@ export class CertificateSecurity implements ChannelSecurity {
   }
 
   verifyCaller(socket: TLSSocket): ConnectionProof {
-    const certificate = socket.getPeerX509Certificate()
+    const certificate = this.#certificateOf(socket)
     const refusal = refusalOf(socket, certificate)
     if (certificate === undefined || refusal !== undefined) return { ...NOTHING_PROVEN, refusal }
     if (this.#certificates.isRevoked(certificate)) return { ...NOTHING_PROVEN, refusal: REVOKED }
@@ -100,6 +100,17 @@ export class CertificateSecurity implements ChannelSecurity {
       checkName: (node) => checkName(certificate, node, this.#certificates),
       isTrusted: () => this.#certificates.trusts(certificate, this.#now()),
     }
+  }
+
+  /**
+   * On Node.js, `getPeerX509Certificate` leaks about 4 KB of native memory for each CA certificate that the peer presents.
+   * `getPeerCertificate` does not leak, but it picks issuers by name, so a decoy could hide a revoked CA from it.
+   */
+  #certificateOf(socket: TLSSocket): X509Certificate | undefined {
+    if (runtimeName() !== 'Node.js') return socket.getPeerX509Certificate()
+    const certificate = parseChain(socket.getPeerCertificate(true))
+    const isComplete = !socket.authorized || (certificate && this.#certificates.hasChain(certificate, this.#now()))
+    return isComplete ? certificate : socket.getPeerX509Certificate()
   }
 
   /**
@@ -132,6 +143,14 @@ export class CertificateSecurity implements ChannelSecurity {
 const REVOKED: Refusal = { reason: 'tls-untrusted', message: 'your certificate is revoked' }
 const NOT_SIGNED_BY_CA =
   'certificate is not accepted, because no CA in ca signed it; on Bun, ca must also contain the intermediate CAs'
+
+/** A root is its own issuer. `peer` is empty if the peer presented no certificate, and null if the socket has closed. */
+function parseChain(peer: DetailedPeerCertificate | undefined): X509Certificate | undefined {
+  if (peer?.raw === undefined) return undefined
+  const { X509Certificate } = builtinModule('node:crypto')
+  const issuer = peer.issuerCertificate === peer ? undefined : parseChain(peer.issuerCertificate)
+  return Object.defineProperty(new X509Certificate(peer.raw), 'issuerCertificate', { value: issuer })
+}
 
 function refusalOf(socket: TLSSocket, certificate: X509Certificate | undefined): Refusal | undefined {
   if (certificate === undefined)

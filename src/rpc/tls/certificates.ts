@@ -152,10 +152,7 @@ export class Certificates {
 
   /** Whether a handshake with this certificate of another node would succeed at `now`. */
   trusts(certificate: X509Certificate, now: number): boolean {
-    return (
-      this.#buildChain(certificate, this.#intermediatesFor(certificate), now) !== undefined &&
-      !this.isRevoked(certificate)
-    )
+    return this.hasChain(certificate, now) && !this.isRevoked(certificate)
   }
 
   /** Whether this certificate of another node, or any certificate of its chain, is revoked. */
@@ -168,8 +165,8 @@ export class Certificates {
   }
 
   /** Whether a chain of signatures leads from this certificate of another node to a certificate in `ca`. */
-  hasChain(certificate: X509Certificate): boolean {
-    return this.#buildChain(certificate, this.#intermediatesFor(certificate)) !== undefined
+  hasChain(certificate: X509Certificate, validAt?: number): boolean {
+    return this.#buildChain(certificate, this.#intermediatesFor(certificate), validAt) !== undefined
   }
 
   /** Bun does not reveal the intermediate certificates of a peer, which usually has the same ones as this node. */
