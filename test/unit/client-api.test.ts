@@ -90,6 +90,7 @@ describe.each([
     await net.advance(20_000)
     net.thaw(paused)
     const client = await starting
+    await net.run(client.stub(Bank).pay())
     net.freeze(paused)
     const call = client.stub(Bank).pay()
     await net.advance(40_000)
