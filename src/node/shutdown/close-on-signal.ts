@@ -28,6 +28,7 @@ export interface NodeOrClient extends Pick<ShoalNode, 'stub' | 'close'> {
   emitShutdown?(): void
 }
 
+/** The options of `closeOnSignal`. */
 export interface CloseOnSignalOptions extends LeaveOptions {
   /**
    * Whether the process exits, by the same signal, once the node is closed. With several nodes, the process exits after
