@@ -61,7 +61,7 @@ function blockingHandler(): { started: string[]; handler: (id: string) => Promis
   return { started, handler, release: open }
 }
 
-describe.each(RELEASES)('release $commit', ({ commit, hasEvents, knowsLimits }) => {
+describe.each(RELEASES)('release $commit', ({ commit, servesInspect, hasEvents, knowsLimits }) => {
   const isAvailable = isInHistory(commit)
   let released: Shoal
 
@@ -72,10 +72,13 @@ describe.each(RELEASES)('release $commit', ({ commit, hasEvents, knowsLimits }) 
 
   it('answers a client, both through a seed and through its RPC address', async () => {
     const { shop } = await startPair(released, current)
-    await shop.provide('shop', { get: () => 1 })
+    const meta = { role: 'primary', shards: 'x'.repeat(2_000) } // too large for gossip
+    await shop.provide('shop', { get: () => 1 }, { meta })
     for (const route of [{ seeds: [shop.address] }, { via: shop.rpcAddress }]) {
       await using client = await current.createClient({ cluster: 'mixed', ...route })
       expect(await client.stub<{ get(): number }>('shop').get()).toBe(1)
+      const primary = client.stub<{ get(): number }>('shop', { where: (each) => each.meta['role'] === meta.role })
+      if (servesInspect) expect(await primary.get()).toBe(1)
     }
   })
 

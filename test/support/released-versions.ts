@@ -21,6 +21,8 @@ export type ShoalWithAddOns = Shoal & typeof once & typeof socketIo
 export interface Release {
   readonly commit: string
   readonly hasEvents: boolean
+  /** Whether `shoal.node` has the method `inspect`, through which a client reads large metadata. */
+  readonly servesInspect?: boolean
   /** Whether its `OVERLOADED` errors have the field `limit`. */
   readonly knowsLimits?: boolean
   readonly hasWeights?: boolean
@@ -30,10 +32,24 @@ export interface Release {
 export const RELEASES: readonly Release[] = [
   { commit: '854cc6f', hasEvents: false },
   { commit: '86b4625', hasEvents: true },
-  { commit: '229a40d', hasEvents: true },
-  { commit: '633f2f7', hasEvents: true, knowsLimits: true },
-  { commit: '40c64d2', hasEvents: true, knowsLimits: true, hasWeights: true, reportsTraffic: true },
-  { commit: '407c30c4', hasEvents: true, knowsLimits: true, hasWeights: true, reportsTraffic: true },
+  { commit: '229a40d', hasEvents: true, servesInspect: true },
+  { commit: '633f2f7', hasEvents: true, servesInspect: true, knowsLimits: true },
+  {
+    commit: '40c64d2',
+    hasEvents: true,
+    servesInspect: true,
+    knowsLimits: true,
+    hasWeights: true,
+    reportsTraffic: true,
+  },
+  {
+    commit: '407c30c4',
+    hasEvents: true,
+    servesInspect: true,
+    knowsLimits: true,
+    hasWeights: true,
+    reportsTraffic: true,
+  },
 ]
 
 const ROOT = resolve(import.meta.dirname, '../..')
