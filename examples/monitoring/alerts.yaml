@@ -71,7 +71,7 @@ groups:
 
       # Fires when a certificate or revocation list of `rpc.tls` has less than 14 days and less than a fifth of its
       # lifetime left.
-      # Response: Renew it and pass it to `setTls`. The `TLS_EXPIRES` fault names the part and the date.
+      # Response: Renew it in its files or with `setTls`. The `TLS_EXPIRES` fault names the part and the date.
       - alert: ShoalCertificateExpiring
         expr: shoal_tls_expiring > 0
         labels: { severity: warning }

@@ -7,6 +7,7 @@ import { type Runtime, systemRuntime } from '../base/runtime.js'
 import { Keyring, resolveSwimConfig } from '../membership/index.js'
 import { createLog } from '../node/logging/create-log.js'
 import { warnOfFault } from '../node/logging/fault-warnings.js'
+import { CertificateFiles } from '../node/options/certificate-files.js'
 import { callTimeoutMsMinOf, rpcLimitsOf, timeoutMsMinOf } from '../node/options/debug-profile.js'
 import type { Environment } from '../node/options/environment.js'
 import type { NodeOptions, RpcNodeOptions } from '../node/options/options.js'
@@ -15,7 +16,7 @@ import { type ResolvedOptions, resolveOptions } from '../node/options/resolve-op
 import type { ShoalNode } from '../node/shoal-node.js'
 import type { NodeOrClient } from '../node/shutdown/close-on-signal.js'
 import { suppressClosedOnExit } from '../node/shutdown/process-shutdown.js'
-import { Rpc, type RpcOptions } from '../rpc/index.js'
+import { Rpc, type RpcOptions, type RpcTlsOptions } from '../rpc/index.js'
 import { ClientCalls } from './client-calls.js'
 import { ClientWaiter } from './client-waiter.js'
 import { ClusterClient } from './cluster-client.js'
@@ -140,7 +141,12 @@ async function connect(given: ClientOptions, runtime: Runtime, env: Environment)
     },
     onFault: report,
     unref: true,
-    useOutgoing: [(call, next) => calls.run(call, next)],
+    useOutgoing: [
+      (call, next) => {
+        tlsFiles?.check()
+        return calls.run(call, next)
+      },
+    ],
   })
   rpc.watchExpiry()
   const requestedAt = clock.wallMs()
@@ -157,19 +163,35 @@ async function connect(given: ClientOptions, runtime: Runtime, env: Environment)
   }
   calls.onRefresh(cluster.serviceEvents(), undefined)
   const waiter = new ClientWaiter({ cluster, calls, clock, versions: options.versions })
+  const useForInspection = (tls: RpcTlsOptions): void => {
+    common.tls = tls
+    void cluster
+      .rpc()
+      .then((inspecting) => inspecting.setTls(tls))
+      .catch(report)
+  }
+  const renew = (tls: RpcTlsOptions): void => {
+    rpc.renewTls(tls)
+    useForInspection(tls)
+  }
+  const tlsFiles = options.tlsSource && new CertificateFiles(options.tlsSource, { clock, renew, onFault: report })
   let drainEndsAt: number | undefined
   const close = (): Promise<void> => {
+    tlsFiles?.close()
     waiter.close()
     return calls.close(drainEndsAt && Math.max(0, drainEndsAt - clock.monotonicMs()))
   }
   const client: Client = {
     stub: rpc.stub.bind(rpc) as Client['stub'],
-    waitForServices: (services, limits = {}) => suppressClosedOnExit(client, () => waiter.wait(services, limits)),
+    waitForServices: (services, limits = {}) => {
+      tlsFiles?.check()
+      return suppressClosedOnExit(client, () => waiter.wait(services, limits))
+    },
     setTls: (tls) => {
       waiter.assertOpen()
       rpc.setTls(tls)
-      common.tls = tls
-      void cluster.rpc().then((inspecting) => inspecting.setTls(tls))
+      useForInspection(tls)
+      tlsFiles?.close()
     },
     leave: ({ drain }) => {
       drainEndsAt = clock.monotonicMs() + Math.min(drain, TIMER_MS_MAX)

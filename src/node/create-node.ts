@@ -28,6 +28,7 @@ import { GcMonitor } from './diagnostics/gc-monitor.js'
 import { HealthEndpoint } from './health-endpoint.js'
 import { NameClaim } from './name-claim.js'
 import { createParts } from './node-parts.js'
+import { CertificateFiles } from './options/certificate-files.js'
 import type { Environment } from './options/environment.js'
 import type { NodeOptions } from './options/options.js'
 import {
@@ -117,6 +118,8 @@ async function startComponents(
   warnIfExposed(advertised.missing === undefined ? advertised.host : rpcBind.host, options)
   // GC pauses are measured in real time, which says nothing about stalls in the virtual time of a test network.
   const garbage = runtime.sockets === undefined ? new GcMonitor() : undefined
+  const renewal = { clock, renew: rpc.renewTls.bind(rpc), onFault: (error: Error) => faults.report(error) }
+  const tlsFiles = options.tlsSource && new CertificateFiles(options.tlsSource, renewal)
   let node: ShoalNode | undefined
   try {
     const { port: bound } = await bindFirstFree(bindOption, rpcBind, (address) => rpc.listen(address))
@@ -148,7 +151,7 @@ async function startComponents(
         else reportFault()
       },
     })
-    const started = new ShoalNode({ ...parts, membership, endpoint, garbage, freeName })
+    const started = new ShoalNode({ ...parts, membership, endpoint, garbage, tlsFiles, freeName })
     node = started
     link.attach(membership)
     if (advertised.missing !== undefined) {
@@ -167,6 +170,7 @@ async function startComponents(
     return started
   } catch (error) {
     garbage?.close()
+    tlsFiles?.close()
     await (node ?? rpc).close()
     throw error
   }

@@ -31,6 +31,7 @@ export interface StartedParts extends NodeParts {
   readonly membership: Membership
   readonly endpoint: HealthEndpoint | undefined
   readonly garbage: { close(): void } | undefined
+  readonly tlsFiles: { close(): void } | undefined
   readonly freeName: () => void
 }
 

@@ -472,11 +472,13 @@ export class ShoalNode implements AsyncDisposable {
   /**
    * Replaces the certificates of a node that was started with `rpc.tls`. New calls use new connections, and in-flight
    * calls finish on the existing ones. Throws INVALID_OPTION, and the previous certificates then stay in effect. Bun
-   * cannot replace certificates, so the method always throws there.
+   * cannot replace certificates, so the method always throws there. After a successful call, the node no longer
+   * reloads the files in `SHOAL_TLS_*`.
    */
   setTls(tls: RpcTlsOptions): void {
     this.#parts.lifecycle.assertOpen()
     this.#rpc.setTls(tls)
+    this.#parts.tlsFiles?.close()
   }
 
   /** Whether this node is alive and ready for traffic, and the state of each service it provides. */

@@ -264,6 +264,13 @@ export class Rpc {
     this.#revoking.unref()
   }
 
+  /** @internal Like `setTls`, but also throws if the new certificate does not prove the name that the old one proves. */
+  renewTls(tls: RpcTlsOptions): void {
+    const { security } = this.#parts
+    if (security?.kind === 'certificates') security.assertSameName(tls)
+    this.setTls(tls)
+  }
+
   /**
    * Pings the connections to and from a node that membership declared dead, and closes those that do not reply within a
    * second.

@@ -136,6 +136,7 @@ export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
   'src/node/shutdown/close-on-signal.ts': ['env', 'node', 'process', 'timers'],
   'src/node/cluster-link.ts': ['timers'],
   'src/node/create-node.ts': ['env', 'node', 'process'],
+  'src/node/options/certificate-files.ts': ['node'],
   'src/node/options/debug-profile.ts': [],
   'src/node/diagnostics/control.ts': ['process'],
   'src/node/diagnostics/death-log.ts': [],

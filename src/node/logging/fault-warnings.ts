@@ -20,6 +20,7 @@ const codesToWarnAbout = new Set<string>([
   'OWN_ADDRESS',
   'NAME_CONFLICT',
   'TLS_EXPIRES',
+  'TLS_NOT_RENEWED',
   'SERVICE_FAILED',
   'OTHER_MAJOR',
   'RESULT_DROPPED',

@@ -32,6 +32,7 @@ import type { Middleware, OutgoingMiddleware } from '../../rpc/index.js'
 import { descriptorUsage } from '../diagnostics/process-usage.js'
 import { loggerRule } from '../logging/logger.js'
 import { nameOf, serviceList } from '../service-names.js'
+import { type CertificateSource, certificateSource } from './certificate-files.js'
 import { type Environment, settingFrom } from './environment.js'
 import { explainOverrides, withEnvironment } from './environment-options.js'
 import { UP_NODE_VARIABLE } from './known-variables.js'
@@ -58,6 +59,8 @@ export interface ResolvedOptions extends Omit<NodeOptions, 'advertise' | 'keys' 
   readonly rpcBind: HostPortRange
   /** The advertised RPC address. If undefined, the node advertises the host of `advertise` with the bound port. */
   readonly rpcAdvertise: string | undefined
+  /** Set if `rpc.tls` comes from the files in `SHOAL_TLS_*`. */
+  readonly tlsSource: CertificateSource | undefined
   readonly exposeStacks: boolean
   readonly maxOutgoingConnections: number
   readonly healthBind: HostPortRange | undefined
@@ -217,6 +220,7 @@ export function resolveOptions(given: NodeOptions, sources: OptionSources): Reso
     useOutgoing: [...(options.useOutgoing ?? [])],
     rpcBind: resolveRpcBind(rpc?.bind, bind),
     rpcAdvertise: rpc?.advertise ?? undefined,
+    tlsSource: rpc?.tls && !given.rpc?.tls ? certificateSource(rpc.tls, sources.env) : undefined,
     healthBind: health === undefined ? undefined : resolveHealthBind(health.bind),
     compress: options.compress ?? false,
     loadShedding: options.loadShedding ?? options.profile !== 'debug',

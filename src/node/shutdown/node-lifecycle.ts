@@ -30,6 +30,7 @@ export interface NodeLifecycleParts {
   readonly metrics: { close(): void }
   readonly minute: { close(): void }
   readonly garbage: { close(): void } | undefined
+  readonly tlsFiles: { close(): void } | undefined
   /** Lets the next node of this process take the name in `SHOAL_NAME`. */
   readonly freeName: () => void
 }
@@ -136,6 +137,7 @@ export class NodeLifecycle {
     await events.close() // before RPC closes, so that dead-letter hooks can still make calls
     link.close()
     feed.close()
+    this.#parts.tlsFiles?.close()
     await rpc.close()
     await Promise.all([membership.close(), endpoint?.close()])
     metrics.close()

@@ -44,6 +44,16 @@ export class CertificateSecurity implements ChannelSecurity {
     this.#certificates = this.#read(options)
   }
 
+  /** Throws INVALID_OPTION if these options would replace a certificate that proves the node's name with a wildcard. */
+  assertSameName(options: RpcTlsOptions): void {
+    const { node = '' } = this.#owner
+    const provesName = (each: Certificates): boolean => checkName(each.leaf, node, each) === true
+    if (provesName(this.#certificates) && !provesName(this.#read(options)))
+      throw unusableTls(
+        `cert does not prove the name '${node}': issue it with the subject alternative name DNS:${node}`,
+      )
+  }
+
   /** The validity periods of the certificates and revocation lists in use. */
   get validity(): TlsValidity {
     return this.#certificates.validity

@@ -84,7 +84,8 @@ export class ExpiryWatch {
   #warn(part: keyof typeof MESSAGE_PARTS, endsAt: number, isExpired: boolean): void {
     const [what, consequence] = MESSAGE_PARTS[part]
     const when = `${isExpired ? 'expired' : 'expires'} on ${new Date(endsAt).toISOString()}`
-    const message = `${what} of rpc.tls (${part}) ${when}: renew it and pass it to setTls, because ${consequence}`
+    const fix = part === 'cert' ? 'renew it in SHOAL_TLS_CERT_FILE or with setTls' : 'renew it and pass it to setTls'
+    const message = `${what} of rpc.tls (${part}) ${when}: ${fix}, because ${consequence}`
     this.#options.onFault(createFault('TLS_EXPIRES', part, message))
   }
 }
