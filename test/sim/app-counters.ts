@@ -56,6 +56,53 @@ const ROLLOUT_SITUATIONS = [
   'only the caller says idempotent: no method options',
 ] as const
 
+export const HABITS = ['busy', 'idle', 'frozen', 'short-lived'] as const
+export type Habit = (typeof HABITS)[number]
+const ACCESSES = ['seeds', 'via'] as const
+type Access = (typeof ACCESSES)[number]
+const CLIENT_SITUATIONS = [
+  'busy',
+  'idle for minutes',
+  'frozen between calls',
+  'frozen during a call',
+  'frozen during a refresh',
+  'short-lived',
+  'killed',
+] as const
+export type ClientSituation = (typeof CLIENT_SITUATIONS)[number]
+
+/** The calls that a client and a member both make. */
+export const PAIR_STYLES = [
+  'two-way',
+  'idempotent',
+  'one-way',
+  'server stream',
+  'client stream',
+  'all',
+  'where',
+  'key',
+  'version',
+  'compatible version',
+  'missing version',
+  'new method',
+] as const
+export type PairStyle = (typeof PAIR_STYLES)[number]
+const CHANGES = [
+  'deploy',
+  'rollback',
+  'services replaced in place',
+  'node that has left still answers',
+  'deleted pod',
+  'small meta',
+  'large meta',
+  'lost host',
+  'crash',
+] as const
+
+/** The differences between a client and a member that the guide lists. */
+const DIFFERENCES = ['filter', 'all', 'key', 'lost host'] as const
+export type Difference = (typeof DIFFERENCES)[number]
+
 export type Counter =
   | `fault: ${(typeof FAULTS)[number]}`
   | `aimed at: ${Moment}`
@@ -66,6 +113,10 @@ export type Counter =
   | `rollout: fault with mixed releases: ${(typeof FAULTS)[number]}`
   | `rollout: reached the other release: ${CallStyle | Routing}`
   | `rollout: ${(typeof ROLLOUT_SITUATIONS)[number]}`
+  | `client with ${Access}: ${ClientSituation}`
+  | `oracle: ${(typeof CHANGES)[number]}`
+  | `oracle: compared with ${Access}: ${PairStyle}`
+  | `oracle: allowed difference: ${Difference}`
 
 export const COUNTERS: readonly Counter[] = [
   ...FAULTS.map((fault) => `fault: ${fault}` as const),
@@ -77,6 +128,10 @@ export const COUNTERS: readonly Counter[] = [
   ...FAULTS.map((fault) => `rollout: fault with mixed releases: ${fault}` as const),
   ...[...CALL_STYLES, ...ROUTINGS].map((kind) => `rollout: reached the other release: ${kind}` as const),
   ...ROLLOUT_SITUATIONS.map((situation) => `rollout: ${situation}` as const),
+  ...ACCESSES.flatMap((access) => CLIENT_SITUATIONS.map((each) => `client with ${access}: ${each}` as const)),
+  ...CHANGES.map((change) => `oracle: ${change}` as const),
+  ...ACCESSES.flatMap((access) => PAIR_STYLES.map((style) => `oracle: compared with ${access}: ${style}` as const)),
+  ...DIFFERENCES.map((difference) => `oracle: allowed difference: ${difference}` as const),
 ]
 export type Counts = Record<Counter, number>
 

@@ -1,18 +1,17 @@
 /** One process of a generated application. It runs the handlers and the traffic of the plan, and records what they do. */
-import { type Random, randomInt } from '../../src/base/random.js'
+import type { Random } from '../../src/base/random.js'
 import {
+  type Client,
   currentCall,
-  defineService,
   type EventDelivery,
   isRpcError,
-  method,
+  type NodeClock,
   RpcError,
   type ShoalError,
   type ShoalNode,
-  stream,
 } from '../../src/index.js'
 import { cronCoordinator, runOnce } from '../../src/once/index.js'
-import type { Answer } from '../soak/journal.js'
+import { AppCaller, type Caller, contractOf } from './app-caller.js'
 import type { Counter, Moment } from './app-counters.js'
 import {
   type AppJob,
@@ -31,7 +30,7 @@ export interface World {
   readonly history: History
   readonly count: (counter: Counter) => void
   readonly log: (line: string) => void
-  readonly onMoment: (moment: Moment, process: AppProcess) => void
+  readonly onMoment: (moment: Moment, process: Caller) => void
 }
 
 /** A job has a new ID after each interval. */
@@ -42,20 +41,10 @@ const BACKLOG_DATA = new Uint8Array(2 ** 22)
 /** All of these groups receive a large export, and only the first group receives a small export. */
 const BACKLOG_GROUPS = 16
 
-function contractOf({ name, kind, window }: Endpoint) {
-  return defineService(
-    name,
-    { version: '1.0.0' },
-    {
-      call: method<[id: string], string[]>({ idempotent: kind === 'idempotent call' }),
-      download: stream<[id: string], string>({ window }),
-      upload: method<[id: string, items: AsyncIterable<string>], string[]>(),
-    },
-  )
-}
-
-export class AppProcess {
+export class AppProcess implements Caller {
   readonly node: ShoalNode
+  readonly stub: Client['stub']
+  readonly clock: NodeClock
   readonly replica: number
   readonly record: ProcessRecord
   /** The number of handlers, jobs and operations that have not ended. */
@@ -63,6 +52,7 @@ export class AppProcess {
   /** When this process last sent a confirmation for each job ID. Empty if the application has no middleware. */
   readonly confirmedAt: Map<string, number> = new Map()
   readonly #world: World
+  readonly #caller: AppCaller
   readonly #inFlight = new Map<Endpoint, number>()
   #isStopping = false
 
@@ -74,6 +64,9 @@ export class AppProcess {
     const process = `${node.name}#${history.processes.length}`
     this.record = { process, version: 'current', zone: plan.zones[replica], freezes: [], minorities: [] }
     history.processes.push(this.record)
+    this.stub = node.stub.bind(node) as Client['stub']
+    this.clock = node.clock
+    this.#caller = new AppCaller(world, this)
   }
 
   get isStopping(): boolean {
@@ -265,78 +258,10 @@ export class AppProcess {
     this.pending++
     try {
       if (endpoint.kind === 'job') await this.runJob(this.#currentJob(endpoint))
-      else await this.#request(step, endpoint.kind)
+      else if (isEvent(endpoint)) await this.#caller.request(step, (...args) => this.#publish(step, ...args))
+      else await this.#caller.request(step)
     } finally {
       this.pending--
-    }
-  }
-
-  async #request(step: Step, kind: AppOperation['kind']): Promise<void> {
-    const { history, onMoment } = this.#world
-    const { clock } = this.node
-    const isPublish = isEvent(step.endpoint)
-    const hasDeadline = isPublish ? step.isHandled : !(kind === 'call' && step.isOneWay)
-    const operation: AppOperation = {
-      id: `${step.endpoint.name}:${history.operations.length}`,
-      kind,
-      caller: this.record,
-      executors: [],
-      deliveryIds: [],
-      deadline: hasDeadline ? clock.now() + step.timeout : undefined,
-      mustStayInZone: !isPublish && !step.hasKey && step.zone === 'only',
-    }
-    history.operations.push(operation)
-    this.#log(`sends ${operation.id}`)
-    onMoment('request', this)
-    const cancel = step.cancelAfterMs === undefined ? undefined : new AbortController()
-    if (cancel !== undefined) void clock.sleep(step.cancelAfterMs ?? 0).then(() => cancel.abort())
-    const answer = (given: Answer): void => {
-      if (this.#hasCrashed) return
-      operation.answer = given
-      operation.answeredAt = clock.now()
-      this.#log(`gets ${given.outcome} ${given.code ?? ''} for ${operation.id}`)
-    }
-    try {
-      const sending = isPublish
-        ? this.#publish(step, operation, cancel?.signal)
-        : this.#call(step, operation, cancel?.signal)
-      answer({ outcome: await sending })
-    } catch (error) {
-      answer(isRpcError(error) ? { outcome: error.executed, code: error.code } : { outcome: 'wrong', code: `${error}` })
-      throw error
-    }
-  }
-
-  async #call(step: Step, operation: AppOperation, signal: AbortSignal | undefined): Promise<'ok' | 'accepted'> {
-    const { random, count } = this.#world
-    const { endpoint, timeout, localFirst, zone } = step
-    const { id, kind } = operation
-    const routing = step.hasKey ? { key: `customer-${randomInt(random, 3)}` } : { localFirst, zone }
-    if (step.hasKey) count('call with a key')
-    const stub = this.node.stub(contractOf(endpoint), routing)
-    if (kind === 'call' && step.isOneWay) {
-      count('one-way call')
-      await stub.$with({ oneWay: true }).call(id)
-      return 'accepted'
-    }
-    const hedge = kind === 'idempotent call' ? step.hedge : undefined
-    const service = stub.$with({ timeout, signal, hedge })
-    const failoverAt = this.node.clock.now() + timeout / 2
-    const items: string[] = []
-    operation.items = items
-    if (kind === 'server stream') for await (const item of service.download(id)) items.push(item)
-    else items.push(...(await (kind === 'client stream' ? service.upload(id, this.#upload(id)) : service.call(id))))
-    // Without hedging, a second instance runs the call only after half of the timeout or after the first one has exited.
-    const instances = operation.executors.filter(({ exit }) => exit === undefined).length
-    if (hedge !== undefined && instances > 1 && this.node.clock.now() < failoverAt) count('call hedged')
-    return 'ok'
-  }
-
-  async *#upload(id: string): AsyncGenerator<string> {
-    for (const item of itemsOf(id)) {
-      await this.node.clock.sleep(20 * this.#world.random())
-      this.#world.onMoment('stream item', this)
-      yield item
     }
   }
 

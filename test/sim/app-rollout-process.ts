@@ -1,9 +1,9 @@
 /** The part of a process that differs between two releases. It provides and calls the versioned services. */
-import { defineService, isRpcError, isShoalError, method, stream } from '../../src/index.js'
-import type { Answer } from '../soak/journal.js'
+import { isShoalError } from '../../src/index.js'
 import { CALL_STYLES, type CallStyle, type Routing } from './app-counters.js'
 import { pick } from './app-plan.js'
 import type { AppProcess, World } from './app-process.js'
+import { contractOf, PRICE_CENTS, RolloutCaller } from './app-rollout-caller.js'
 import type { RolloutHistory, VersionedCall } from './app-rollout-history.js'
 import type { Release, RolloutPlan, VersionedService } from './app-rollout-plan.js'
 
@@ -13,27 +13,13 @@ export interface Rollout {
   readonly history: RolloutHistory
 }
 
-const PRICE_CENTS = 10_000
-const REFUND_CENTS = 500
 const CALL_INTERVAL_MS_MAX = 300
-
-function contractOf(service: VersionedService, release: Release) {
-  const { version, versions, isIdempotent } = service[release]
-  return defineService(
-    service.name,
-    { version, versions },
-    {
-      refund: method<[id: string, amount?: number], number>({ idempotent: isIdempotent }),
-      refundWithProgress: stream<[id: string, amount?: number], number>({ idempotent: isIdempotent }),
-      status: method<[], string>({ idempotent: service.hasOtherIdempotentMethod }),
-    },
-  )
-}
 
 export class RolloutProcess {
   readonly #world: World
   readonly #rollout: Rollout
   readonly #process: AppProcess
+  readonly #caller: RolloutCaller
   #release: Release = 'old'
   #provided: { stop(): Promise<unknown> }[] = []
 
@@ -41,6 +27,7 @@ export class RolloutProcess {
     this.#world = world
     this.#rollout = rollout
     this.#process = process
+    this.#caller = new RolloutCaller(world, rollout.history, process)
     process.node.on('fault', (error) => this.#recordWarning(error))
   }
 
@@ -102,73 +89,14 @@ export class RolloutProcess {
 
   async #call(
     service: VersionedService,
-    wanted: CallStyle,
+    style: CallStyle,
     mustSucceed: boolean,
     release = this.#release,
   ): Promise<void> {
-    const { random, onMoment } = this.#world
-    const { calls } = this.#rollout.history
-    const process = this.#process
-    const { isIdempotent, hasAmount } = service[release]
-    const routing = random() < 0.2 ? 'by name' : this.#routingOf(service, release)
-    const mayRepeat = isIdempotent || routing === 'by name'
-    const call: VersionedCall = {
-      id: `${service.name}:${calls.length}`,
-      kind: mayRepeat ? 'idempotent call' : 'call',
-      caller: process.record,
-      service,
-      style: wanted === 'hedged call' && !mayRepeat ? 'plain call' : wanted,
-      routing,
-      release,
-      executors: [],
-      ranOn: [],
-      nodesWithOwnVersion: process.node
-        .getInstances(service.name)
-        .filter(({ version }) => version === service[release].version)
-        .map(({ node }) => node),
-      expectedCents: hasAmount && random() < 0.7 ? REFUND_CENTS : PRICE_CENTS,
-      receivedCents: [],
-      mustSucceed,
-    }
-    calls.push(call)
-    this.#log(`sends ${call.id} as a ${call.style} (${routing})`)
-    onMoment('request', process)
-    process.pending++
-    const answer = await this.#send(call).catch((error: unknown) => answerOf(error, call))
-    process.pending--
-    if (process.record.exit?.how === 'crash') return
-    call.answer = answer
-    this.#log(`gets ${answer.outcome} ${answer.code ?? ''} for ${call.id}`)
-  }
-
-  async #send(call: VersionedCall): Promise<Answer> {
-    const { random } = this.#world
-    const { node } = this.#process
-    const { id, service, release, style, expectedCents, receivedCents } = call
-    const { centsPerUnit } = service[release]
-    const args: [string, number?] = expectedCents === PRICE_CENTS ? [id] : [id, expectedCents / centsPerUnit]
-    const selection = random() < 0.2 ? { key: id } : { localFirst: random() < 0.25 }
-    const typed = node.stub(contractOf(service, release), selection)
-    const stub = call.routing === 'by name' ? (node.stub(service.name, selection) as unknown as typeof typed) : typed
-    if (style === 'one-way call') {
-      await stub.$with({ oneWay: true }).refund(...args)
-      return { outcome: 'accepted' }
-    }
-    const options = {
-      timeout: call.mustSucceed ? 30_000 : pick(random, [400, 1_500, 4_000]),
-      retries: random() < 0.3 ? { error: 2 } : undefined,
-    }
-    if (style === 'stream') {
-      const items =
-        call.routing === 'by name'
-          ? node.streamCb<number>(service.name, 'refundWithProgress', args, { ...selection, ...options })
-          : typed.$with(options).refundWithProgress(...args)
-      for await (const paid of items) receivedCents.push(paid * centsPerUnit)
-    } else {
-      const hedge = style === 'hedged call' ? pick(random, [5, 50, 300]) : undefined
-      receivedCents.push((await stub.$with({ ...options, hedge }).refund(...args)) * centsPerUnit)
-    }
-    return { outcome: 'ok' }
+    const routing = this.#world.random() < 0.2 ? 'by name' : this.#routingOf(service, release)
+    this.#process.pending++
+    await this.#caller.call({ service, style, routing, release, mustSucceed })
+    this.#process.pending--
   }
 
   #routingOf(service: VersionedService, release: Release): Routing {
@@ -190,11 +118,4 @@ export class RolloutProcess {
   #log(line: string): void {
     this.#world.log(`${this.#process.record.process} ${line}`)
   }
-}
-
-function answerOf(error: unknown, { routing, style }: VersionedCall): Answer {
-  if (isRpcError(error)) return { outcome: error.executed, code: error.code }
-  // A call by name may be hedged only while all instances announce the method as idempotent.
-  const isHedgeRefused = routing === 'by name' && style === 'hedged call' && isShoalError(error, 'INVALID_ARGUMENT')
-  return { outcome: isHedgeRefused ? 'no' : 'wrong', code: `${error}` }
 }

@@ -5,15 +5,31 @@
  *
  * The same cluster then rolls a new release forward and back under the same kinds of faults (`app-rollout-*.ts`). The
  * rollout is a separate phase, because several guarantees of jobs and events make exceptions for processes that exit.
+ *
+ * Clients (`app-client.ts`) make the same calls as the members in both phases, and the same checks apply to them. In a
+ * last phase, a member is the oracle for clients (`app-oracle-*.ts`).
  */
 import { type Random, randomInt, seededRandom, shuffle } from '../../src/base/random.js'
 import type { OutgoingMiddleware } from '../../src/index.js'
 import { type Lease, ONCE_SERVICE } from '../../src/once/lease.js'
 import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
-import { type Counter, type Counts, emptyCounts, FAULTS, MOMENTS, type Moment } from './app-counters.js'
+import { AppCaller } from './app-caller.js'
+import { type AppClient, type ClientStage, ClientUser } from './app-client.js'
+import {
+  CALL_STYLES,
+  type Counter,
+  type Counts,
+  emptyCounts,
+  FAULTS,
+  HABITS,
+  MOMENTS,
+  type Moment,
+} from './app-counters.js'
 import { type AppOperation, checkHistory, emptyHistory } from './app-history.js'
+import { simulateOracle } from './app-oracle-scenario.js'
 import { type EndpointKind, generatePlan, type Plan, pick } from './app-plan.js'
 import { AppProcess, type World } from './app-process.js'
+import { RolloutCaller } from './app-rollout-caller.js'
 import { checkRollout, countersOfRollout } from './app-rollout-history.js'
 import { generateRolloutPlan, type Release, type RolloutPlan } from './app-rollout-plan.js'
 import { type Rollout, RolloutProcess } from './app-rollout-process.js'
@@ -31,27 +47,34 @@ const AFTER_PARTITION_MS = 15_000
 const LONG_FREEZE_MS = 40_000
 /** How long a fault waits for its moment before it hits a random process. */
 const AIM_MS_MAX = 2_000
+/** Long enough for the view of a client to become stale. Longer pauses are left to the phase with the oracle. */
+const CLIENT_PAUSE_MS_MAX = 15_000
 
 export interface AppOptions {
   /** Receives a line for each step, to debug a seed. */
   readonly log?: ((line: string) => void) | undefined
   /** Whether the rollout follows the first phase. The default is `true`. */
   readonly hasRollout?: boolean
+  /** Whether the phase follows in which a member is the oracle for clients. The default is `true`. */
+  readonly hasOracle?: boolean
 }
 
 export async function simulateApp(seed: number, options: AppOptions = {}): Promise<AppFindings> {
-  const { log = () => {}, hasRollout = true } = options
+  const { log = () => {}, hasRollout = true, hasOracle = true } = options
   const random = seededRandom(seed)
   const plan = generatePlan(random)
   await using net = createTestNetwork({ seed, latencyMs: plan.latencyMs, jitterMs: plan.latencyMs * random() })
   const rolloutPlan = generateRolloutPlan(seededRandom(~seed), plan.zones.length)
   const simulation = new Simulation(net, plan, rolloutPlan, random, log)
-  const run = async (): Promise<string[]> => [
-    ...(await simulation.run()),
-    ...(hasRollout ? await simulation.rollForwardAndBack() : []),
-  ]
+  const run = async (): Promise<string[]> => {
+    const problems = [...(await simulation.run()), ...(hasRollout ? await simulation.rollForwardAndBack() : [])]
+    await simulation.closeClients()
+    return problems
+  }
   const problems = await net.run(run(), { timeout: 600_000 }).catch((error: Error) => [error.message])
-  return { problems, counts: { ...simulation.counts } }
+  const counts = { ...simulation.counts }
+  if (hasOracle) problems.push(...(await simulateOracle(seed, (counter) => counts[counter]++, log)))
+  return { problems, counts }
 }
 
 class Simulation {
@@ -67,6 +90,9 @@ class Simulation {
   readonly #traffic: Promise<void>[] = []
   readonly #rollout: Rollout
   readonly #installed = new Map<AppProcess, RolloutProcess>()
+  readonly #users: ClientUser[] = []
+  readonly #clientRuns: Promise<void>[] = []
+  #areClientsOver = false
   /** The release that new processes get. Undefined before and after the rollout. */
   #release: Release | undefined
   #trafficEndsAt = 0
@@ -87,6 +113,7 @@ class Simulation {
       },
       log: (line) => log(`${Math.round(net.now())} ${line}`),
       onMoment: (moment, process) => {
+        if (!(process instanceof AppProcess)) return
         for (const aim of this.#aims) if (aim.moment === moment && this.#isFree(process)) aim.hit(process)
       },
     }
@@ -103,6 +130,7 @@ class Simulation {
     net.setLoss(plan.loss)
     this.#trafficEndsAt = net.now() + TRAFFIC_MS
     for (const process of this.#running) this.#traffic.push(process.sendTraffic(this.#trafficEndsAt))
+    this.#startClients()
     const inject = (_: unknown, index: number) => this.#injectFault(plan.hasLongFreeze && index === 0)
     await Promise.all(Array.from({ length: pick(random, [1, 2, 2, 3]) }, inject))
     await Promise.all(this.#traffic)
@@ -146,6 +174,61 @@ class Simulation {
     await Promise.all([...this.#running].map((process) => this.#installed.get(process)?.probeServices()))
     for (const counter of countersOfRollout(history)) count(counter)
     return checkRollout(history)
+  }
+
+  async closeClients(): Promise<void> {
+    this.#areClientsOver = true
+    await Promise.all(this.#clientRuns)
+  }
+
+  #startClients(): void {
+    const net = this.#net
+    const { plan, random, history, count, log } = this.#world
+    const hasTraffic = (): boolean => net.now() < this.#trafficEndsAt || this.#release !== undefined
+    const stage: ClientStage = {
+      net,
+      random,
+      latencyMs: plan.latencyMs,
+      processes: history.processes,
+      count,
+      log,
+      pauseMsMax: CLIENT_PAUSE_MS_MAX,
+      optionsOf: (usesVia) => {
+        const names = [...this.#running].filter(({ isStopping }) => !isStopping).map(({ node }) => node.name)
+        if (names.length === 0) return undefined
+        const zone = pick(random, plan.zones)
+        const access = usesVia ? { via: pick(random, names) } : {}
+        return { ...access, ...(zone === undefined ? {} : { zone }), versions: 'compatible' }
+      },
+      isGone: (name) => !net.nodes().some((node) => node.name === name),
+      untilTraffic: async () => {
+        while (!hasTraffic() && !this.#areClientsOver) await net.sleep(500)
+        return !this.#areClientsOver
+      },
+      call: async (client) => {
+        if (hasTraffic()) await this.#callFrom(client)
+      },
+    }
+    for (const habit of shuffle([...HABITS], random).slice(0, 2)) {
+      const user = new ClientUser(stage, habit, random() < 0.3)
+      this.#users.push(user)
+      this.#clientRuns.push(user.run())
+    }
+  }
+
+  #callFrom(client: AppClient): Promise<void> {
+    const { plan, random } = this.#world
+    if (this.#release === undefined) {
+      const steps = plan.traffic.filter(({ endpoint }) => /call|stream/.test(endpoint.kind))
+      return new AppCaller(this.#world, client).request(pick(random, steps)).catch(() => {})
+    }
+    return new RolloutCaller(this.#world, this.#rollout.history, client).call({
+      service: pick(random, this.#rollout.plan.services),
+      style: pick(random, CALL_STYLES),
+      routing: random() < 0.2 ? 'by name' : 'compatible node',
+      release: pick(random, ['old', 'new'] as const),
+      mustSucceed: false,
+    })
   }
 
   /** Gives `release` to one process after another, until at most `remaining` processes have the other release. */
@@ -195,6 +278,7 @@ class Simulation {
   }
 
   #isBusy(): boolean {
+    if (this.#users.some(({ isBusy }) => isBusy)) return true
     return [...this.#running].some(({ pending, node }) => pending > 0 || node.inspect().events.held > 0)
   }
 
@@ -308,8 +392,10 @@ class Simulation {
     const net = this.#net
     const { plan, random, history, log } = this.#world
     const side = [...this.#running].filter((each) => each === victim || random() < 0.15)
-    const inside = side.map(({ node }) => node.name)
-    const outside = [...this.#running].map(({ node }) => node.name).filter((name) => !inside.includes(name))
+    const clients = this.#users.flatMap(({ clientName }) => clientName ?? [])
+    const inside = [...side.map(({ node }) => node.name), ...clients.filter(() => random() < 0.3)]
+    const names = [...[...this.#running].map(({ node }) => node.name), ...clients]
+    const outside = names.filter((name) => !inside.includes(name))
     const [from, to] = random() < 0.5 ? [inside, outside] : [outside, inside]
     const apply = (): void => (fault === 'partition' ? net.partition(inside) : net.cut(from, to))
     const durationMs = 8_000 * random()
