@@ -35,7 +35,6 @@ export { Registry } from './registry.js'
 export type { DropCounts, RegistryInspection, RegistryOptions } from './registry-options.js'
 export { type ServiceWatch, type WatchOptions, watchService } from './service-watch.js'
 export type { SelectionContext, SelectionWish } from './view/selection.js'
-export { type SetTimer, WaitList, type WaitOptions, waitForServices } from './wait.js'
-
 /** @internal */
 export { isFiltered, matches } from './view/selection.js'
+export { type SetTimer, WaitList, type WaitOptions, waitForServices } from './wait.js'
