@@ -2,7 +2,6 @@
  * The receiving side of a hand-over: the methods through which this node adopts the held events of a leaving node. Every
  * node has these methods, even if it never publishes or subscribes. `event-transfer.ts` is the sending side.
  */
-import { captureContext, outsideCalls } from '../base/async-context.js'
 import { invalidArgument } from '../base/errors.js'
 import { nameProblem } from '../base/names.js'
 import { mergeHeaders, type PayloadCodec } from '../rpc/index.js'
@@ -68,9 +67,7 @@ export class Adoption {
     for (const [index, record] of records.entries()) {
       const { event, id, group, retries, localFirst } = record
       const bytes = new Uint8Array(encodeData(codec, { event, data: data[index] }))
-      // The deliveries must not inherit the headers or the deadline of this call.
-      const inContext = outsideCalls(captureContext)
-      const sent = { event, id, headers: allHeaders[index], timeout: undefined, localFirst, bytes, inContext }
+      const sent = { event, id, headers: allHeaders[index], timeout: undefined, localFirst, bytes }
       const size = storedSizeOf(sent)
       if (!held.budget.hasCapacity(group, size)) return index
       held.add({ ...sent, stamp: tryParseStamp(record.stamp), group, retries, size, waiter: undefined }, record)

@@ -7,7 +7,6 @@ import { createFault } from '../base/faults.js'
 import { messageOf } from '../base/names.js'
 import { within } from '../base/promises.js'
 import type { PayloadCodec } from '../rpc/index.js'
-import { headersOf } from './delivery.js'
 import type { DropCounter } from './drop-counter.js'
 import { decodeData } from './event-data.js'
 import type { GiveUpReason, HeldEntry } from './held-events.js'
@@ -102,7 +101,7 @@ export class DeadLetters {
     await undefined // The hook may publish, so it must not run while the queues are being changed.
     try {
       const data = decodeData(this.#parts.codec, bytes)
-      const letter = { id, event, group, data, headers: { ...headersOf(held) }, attempts, reason, message }
+      const letter = { id, event, group, data, headers: { ...held.headers }, attempts, reason, message }
       await outsideCalls(captureContext)(() => hook(letter))
     } catch (cause) {
       this.#reportFailure(held, cause)

@@ -1,8 +1,7 @@
 /** Delivers an event to one node with a single RPC call, and classifies the outcome for each consumer group. */
-import type { InContext } from '../base/async-context.js'
 import { isRpcError } from '../base/errors.js'
 import { messageOf } from '../base/names.js'
-import { currentCall, detached, mergeHeaders, type Rpc, tryHeadersBytes } from '../rpc/index.js'
+import { detached, type Rpc, tryHeadersBytes } from '../rpc/index.js'
 import { EVENTS_SERVICE } from './announcement.js'
 
 /**
@@ -29,6 +28,19 @@ export interface PublishedEvent {
   readonly timeout: number | undefined
   /** Whether to prefer group members on the publishing node. */
   readonly localFirst: boolean | undefined
+  /** If this is not set, a delivery inherits the priority of the current call. */
+  readonly priority?: 'low' | undefined
+}
+
+/**
+ * An event that is kept for later delivery. Its headers and priority include what it has inherited from the publishing
+ * call, so it does not retain the async context of that call.
+ */
+export interface StoredEvent extends Omit<PublishedEvent, 'data'> {
+  /** The event's data, encoded at the time of publishing so that later mutations have no effect. */
+  readonly bytes: Uint8Array
+  /** The number of bytes that count toward the limits of this node. */
+  readonly size: number
 }
 
 /**
@@ -65,11 +77,11 @@ export interface DeliveryOutcome {
  */
 export async function deliver(
   rpc: Pick<Rpc, 'callCb'>,
-  { event, data, stamp, id, headers, timeout }: PublishedEvent,
+  { event, data, stamp, id, headers, timeout, priority }: PublishedEvent,
   { node, groups, retry }: { readonly node: string; readonly groups: readonly string[]; readonly retry?: number },
 ): Promise<DeliveryOutcome> {
   const args = [event, data, groups, id, retry ?? null, stamp ?? null]
-  const options = { nodes: [node], headers, timeout: retry === undefined ? timeout : NO_TIMEOUT_MS }
+  const options = { nodes: [node], headers, priority, timeout: retry === undefined ? timeout : NO_TIMEOUT_MS }
   // The call is detached so that the event is delivered even if the call that published it is cancelled.
   const call = (): Promise<unknown> => rpc.callCb(EVENTS_SERVICE, 'deliver', args, options)
   try {
@@ -100,21 +112,9 @@ export async function deliver(
   }
 }
 
-/** Returns the headers with which a held event is delivered, including those inherited from the publishing call. */
-export function headersOf(
-  held: Pick<PublishedEvent, 'headers'> & { readonly inContext: InContext },
-): Readonly<Record<string, string>> {
-  return held.inContext(() => mergeHeaders(currentCall()?.headers, held.headers)) ?? {}
-}
-
 /** Returns the bytes that a stored event counts toward a limit: its data, name, ID and all of its headers. */
-export function storedSizeOf(
-  stored: Pick<PublishedEvent, 'event' | 'id' | 'headers'> & {
-    readonly bytes: Uint8Array
-    readonly inContext: InContext
-  },
-): number {
-  const headers = headersOf(stored)
+export function storedSizeOf(stored: Pick<StoredEvent, 'event' | 'id' | 'headers' | 'bytes'>): number {
+  const { headers = {} } = stored
   const headersBytes = (tryHeadersBytes(headers) ?? 0) + Object.keys(headers).length * HEADER_OVERHEAD_BYTES
   return stored.bytes.length + stored.event.length + stored.id.length + headersBytes
 }

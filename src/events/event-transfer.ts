@@ -18,7 +18,6 @@ import { type Random, shuffle } from '../base/random.js'
 import type { Rpc } from '../rpc/index.js'
 import type { EventRecord } from './adoption.js'
 import { EVENTS_SERVICE, RETRIES_MAX } from './announcement.js'
-import { headersOf } from './delivery.js'
 import { decodeData } from './event-data.js'
 import type { HeldEntry, HeldEvents } from './held-events.js'
 
@@ -190,7 +189,7 @@ export class EventTransfer {
     // Nodes refuse counts above RETRIES_MAX. Lowering both counts alike keeps the number of remaining attempts.
     const excess = Math.max(0, held.retries - RETRIES_MAX)
     const counts = { retries: held.retries - excess, failures: held.failures - excess }
-    const headers = { ...headersOf(held) }
+    const headers = { ...held.headers }
     return { event, stamp, id, group, localFirst, headers, ...this.#held.progressOf(held), ...counts }
   }
 

@@ -16,16 +16,23 @@ const BYTES = { limit: 64 * 2 ** 20, reserve: 64 * 2 ** 20 }
 const IN_FLIGHT_MAX = 5_000
 /** A group has one queue per event name, so it can take all of those slots. These extra slots are shared by group. */
 const IN_FLIGHT_RESERVE = 500
+/** With a smaller heap limit, the limits above shrink in proportion. */
+const FULL_HEAP_BYTES = 768 * 2 ** 20
 
 type Usage = Record<'events' | 'bytes' | 'inFlight', number>
 
 export class HeldBudget {
   readonly #total: Usage = noUsage()
   readonly #byGroup = new Map<string, Usage>()
+  readonly #heapLimitBytes: () => number
+
+  constructor(heapLimitBytes: () => number) {
+    this.#heapLimitBytes = heapLimitBytes
+  }
 
   /** Whether a queue may be unable to start even one delivery. */
   get isOutOfSlots(): boolean {
-    return this.#total.inFlight >= IN_FLIGHT_MAX
+    return this.#total.inFlight >= this.#scaled(IN_FLIGHT_MAX)
   }
 
   /** Records a change in what a group uses. A negative amount releases the resource. */
@@ -38,7 +45,7 @@ export class HeldBudget {
   }
 
   hasSlotFor(queue: { readonly group: string; readonly inFlight: number }): boolean {
-    const free = IN_FLIGHT_MAX - this.#total.inFlight
+    const free = this.#scaled(IN_FLIGHT_MAX) - this.#total.inFlight
     const freeReserve = IN_FLIGHT_RESERVE + Math.min(0, free)
     return queue.inFlight < free || this.#usageOf(queue.group).inFlight < freeReserve
   }
@@ -47,7 +54,9 @@ export class HeldBudget {
   hasCapacity(group: string, size: number, copies = 1): boolean {
     const { events, bytes } = this.#usageOf(group)
     const total = this.#total
-    return fits(EVENTS, events + 1, total.events + copies) && fits(BYTES, bytes + size, total.bytes + copies * size)
+    const fitsBytes = this.#fits(BYTES, bytes + size, total.bytes + copies * size)
+    // Even with a small heap, a node can hold one event of the maximum size.
+    return (fitsBytes || total.events + copies === 1) && this.#fits(EVENTS, events + 1, total.events + copies)
   }
 
   /** Throws OVERLOADED unless all of the groups may hold the event. Skipping a group would lose the event for it. */
@@ -56,7 +65,7 @@ export class HeldBudget {
     if (full.length === 0) return
     const backlogs = full.map((group) => `the group '${group}', which has ${describeUsage(this.#usageOf(group))}`)
     const problem = `this node cannot hold ${size} more bytes for ${backlogs.join(', or for ')}`
-    const limit = `all groups together have ${describeUsage(this.#total)}, and beyond ${EVENTS.limit} events or ${BYTES.limit / 2 ** 20} MiB only groups with a small backlog get more`
+    const limit = `all groups together have ${describeUsage(this.#total)}, and beyond ${this.#scaled(EVENTS.limit)} events or ${this.#scaled(BYTES.limit / 2 ** 20)} MiB only groups with a small backlog get more`
     const fix = 'publish more slowly, add members to the group, or retire the group as the guide to events describes'
     throw new RpcError('OVERLOADED', `'${event}' was not published: ${problem}; ${limit}; ${fix}`, { executed: 'no' })
   }
@@ -64,10 +73,14 @@ export class HeldBudget {
   #usageOf(group: string): Usage {
     return this.#byGroup.get(group) ?? noUsage()
   }
-}
 
-function fits({ limit, reserve }: typeof EVENTS, ofGroup: number, total: number): boolean {
-  return total <= limit || ofGroup <= limit + reserve - total
+  #fits({ limit, reserve }: typeof EVENTS, ofGroup: number, total: number): boolean {
+    return total <= this.#scaled(limit) || ofGroup <= this.#scaled(limit + reserve) - total
+  }
+
+  #scaled(limit: number): number {
+    return Math.ceil(limit * Math.min(1, this.#heapLimitBytes() / FULL_HEAP_BYTES))
+  }
 }
 
 function noUsage(): Usage {

@@ -13,12 +13,12 @@
  * finished delivery starts two more, or only one once the members have refused an event. A timer retries the queues
  * every second, and a queue also asks busy members for its turn (`turn-requests.ts`).
  */
-import type { InContext } from '../base/async-context.js'
+import { outsideCalls } from '../base/async-context.js'
 import type { Clock, Timer } from '../base/clock.js'
 import { LinkedList, type ListNode } from '../base/linked-list.js'
 import { within } from '../base/promises.js'
 import { backoffMs, type Random } from '../base/random.js'
-import type { DeliveryOutcome, PublishedEvent } from './delivery.js'
+import type { DeliveryOutcome, StoredEvent } from './delivery.js'
 import { HeldBudget } from './held-budget.js'
 import { EMPTY_GROUP_RETENTION_MS } from './subscription-index.js'
 import type { TurnRequests } from './turn-requests.js'
@@ -34,6 +34,7 @@ export type GiveUpReason = 'retries-exhausted' | 'no-member' | 'closed'
 export interface HeldEventsParts {
   readonly clock: Clock
   readonly random: Random
+  readonly heapLimitBytes: () => number
   readonly turns: Pick<TurnRequests, 'request' | 'release'>
   /**
    * Returns a node with a member of the group, excluding the nodes in `refusedBy`. The node of the last failed attempt
@@ -56,15 +57,9 @@ export interface HeldWaiter {
   onGivenUp(held: HeldEntry, reason: GiveUpReason, detail: string): void
 }
 
-export interface HeldEvent extends Omit<PublishedEvent, 'data'> {
+export interface HeldEvent extends StoredEvent {
   readonly group: string
   readonly retries: number
-  /** The event's data, encoded at the time of publishing so that later mutations have no effect. */
-  readonly bytes: Uint8Array
-  /** The number of bytes that count toward the limit of this node. */
-  readonly size: number
-  /** The async context of the publisher, for headers and traces. */
-  readonly inContext: InContext
   readonly waiter: HeldWaiter | undefined
 }
 
@@ -119,7 +114,7 @@ export class HeldEvents {
   readonly #all = new Set<HeldEntry>()
   readonly #queues = new Map<string, GroupQueue>()
   readonly #backoffs = new Map<HeldEntry, { readonly timer: Timer; readonly endsAt: number }>()
-  readonly budget: HeldBudget = new HeldBudget()
+  readonly budget: HeldBudget
   /** The number of held events that this node published itself. */
   #ownCount = 0
   #tick: Timer | undefined
@@ -129,6 +124,7 @@ export class HeldEvents {
 
   constructor(parts: HeldEventsParts) {
     this.#parts = parts
+    this.budget = new HeldBudget(parts.heapLimitBytes)
   }
 
   /** The held events, oldest first. */
@@ -309,7 +305,8 @@ export class HeldEvents {
       if (next === undefined) break
       queue.waiting.remove(next)
       next.value.position = undefined
-      void this.#dispatch(queue, next.value, firstChoice)
+      // A pending delivery would otherwise retain the async context of the request that has published the event.
+      void outsideCalls(() => this.#dispatch(queue, next.value, firstChoice))
     }
     return started
   }
@@ -387,7 +384,7 @@ export class HeldEvents {
 
 /** The fields are listed one by one, because an object spread is several times slower. */
 function entryOf(given: HeldEvent, progress: DeliveryProgress | undefined): HeldEntry {
-  const { event, stamp, id, headers, timeout, localFirst, group, retries, bytes, size, inContext, waiter } = given
+  const { event, stamp, id, headers, timeout, localFirst, group, retries, bytes, size, priority, waiter } = given
   return {
     event,
     stamp,
@@ -398,7 +395,7 @@ function entryOf(given: HeldEvent, progress: DeliveryProgress | undefined): Held
     group,
     retries,
     bytes,
-    inContext,
+    priority,
     waiter,
     isAdopted: progress !== undefined,
     size,

@@ -7,18 +7,18 @@
  * run.
  */
 import { AbortWatch } from '../base/abort-watch.js'
-import { captureContext } from '../base/async-context.js'
+import { captureContext, outsideCalls } from '../base/async-context.js'
 import type { Clock } from '../base/clock.js'
 import { RpcError } from '../base/errors.js'
 import { messageOf } from '../base/names.js'
 import { within } from '../base/promises.js'
 import type { FeedListener, Instance } from '../registry/index.js'
-import { currentCall, detached, type Rpc } from '../rpc/index.js'
+import { activeCall, currentCall, detached, mergeHeaders, type Rpc } from '../rpc/index.js'
 import { Adoption } from './adoption.js'
 import { EVENTS_SERVICE } from './announcement.js'
-import { BACKLOG_BYTES_MAX, Backlogs, type QueuedEvent } from './backlogs.js'
+import { Backlogs, CALL_OVERHEAD_BYTES, type QueuedEvent } from './backlogs.js'
 import { DeadLetters } from './dead-letters.js'
-import { type DeliveryOutcome, deliver, headersOf, type PublishedEvent, storedSizeOf } from './delivery.js'
+import { type DeliveryOutcome, deliver, type PublishedEvent, type StoredEvent, storedSizeOf } from './delivery.js'
 import { DropCounter, publicGroupName } from './drop-counter.js'
 import { decodeData, encodeData } from './event-data.js'
 import { DEFAULT_TIMEOUT_MS, type PublishOptions } from './event-options.js'
@@ -41,6 +41,8 @@ export interface PublisherParts extends LoopDetectorParts, MemberChoiceParts, Ev
   readonly isOpen: () => boolean
   readonly rpc: Pick<Rpc, 'callCb' | 'codec'>
   readonly clock: Clock
+  /** The heap limit of the process, from which the limits for queued and held events follow. */
+  readonly heapLimitBytes: () => number
   readonly registry: MemberChoiceParts['registry'] & {
     getInstances(service: string): readonly Instance[]
     subscribe(listener: FeedListener): unknown
@@ -60,7 +62,7 @@ const CATCH_UP_MS = 1_000
 /** The longer wait for a known subscriber's list. Large lists travel over TCP, which resends a lost SYN after 1 s. */
 const CATCH_UP_MS_MAX = 3_000
 const NO_GROUPS: readonly string[] = []
-const BACKLOG_FULL = `OVERLOADED: the node is unresponsive, and ${BACKLOG_BYTES_MAX / 2 ** 20} MiB of events are already queued for it`
+const BACKLOG_FULL = 'OVERLOADED: the node is unresponsive or too slow, and the queue of its events is full'
 
 export class Publisher {
   readonly #parts: PublisherParts
@@ -69,6 +71,9 @@ export class Publisher {
   readonly #unresponsive: UnresponsiveNodes
   readonly #backlogs: Backlogs
   readonly #held: HeldEvents
+  /** The deliveries of one event to many nodes share one encoded copy, and one decoded copy while any is in flight. */
+  readonly #stored = new WeakMap<PublishedEvent, StoredEvent>()
+  readonly #restored = new WeakMap<StoredEvent, WeakRef<PublishedEvent>>()
   readonly #aborts = new AbortWatch<HandledWait>((wait) => wait.onAborted())
   readonly #idPrefix: string
   #idCounter = 0
@@ -85,6 +90,8 @@ export class Publisher {
   /** `hasLocalMember` also finds the local group members that are not announced because this node is leaving. */
   constructor(parts: PublisherParts, hasLocalMember: (event: string, group: string) => boolean) {
     const { clock, node, random, onFault, rpc, registry, isOpen } = parts
+    let heapLimit: number | undefined
+    const heapLimitBytes = (): number => (heapLimit ??= parts.heapLimitBytes())
     const { codec } = rpc
     this.#parts = parts
     this.#index = new SubscriptionIndex(registry.getInstances(EVENTS_SERVICE), clock.monotonicMs)
@@ -92,13 +99,16 @@ export class Publisher {
     this.#misspelled = new MisspelledEvents(this.#index, clock.monotonicMs)
     this.#loopDetector = new LoopDetector(parts)
     this.#drops = new DropCounter({ now: clock.monotonicMs, onFault })
-    this.#unresponsive = new UnresponsiveNodes(clock)
-    this.#backlogs = new Backlogs(clock, (queued) => queued.inContext(() => this.#sendQueued(queued)))
+    this.#unresponsive = new UnresponsiveNodes(clock, heapLimitBytes)
+    this.#backlogs = new Backlogs(clock, heapLimitBytes, (queued, isEvicted) =>
+      inEmptyContext(() => this.#sendQueued(queued, isEvicted)),
+    )
     this.#idPrefix = `${node}-${clock.wallMs().toString(36)}-`
     this.deadLetters = new DeadLetters({ clock, codec, drops: this.#drops, onFault })
     this.#held = new HeldEvents({
       clock,
       random,
+      heapLimitBytes,
       turns: new TurnRequests(rpc),
       onGivenUp: (events, reason, detail) => this.deadLetters.report(events, reason, detail),
       choose: ({ event, group, failedOn, localFirst, waiter }, refusedBy) => {
@@ -114,7 +124,7 @@ export class Publisher {
       hasWithdrawn: (member) => this.#index.hasWithdrawn(member),
       deliver: (held, to) => {
         const published = { ...held, data: decodeData(codec, held.bytes) }
-        return held.inContext(() => deliver(rpc, published, { node: to, groups: [held.group], retry: held.failures }))
+        return inEmptyContext(() => deliver(rpc, published, { node: to, groups: [held.group], retry: held.failures }))
       },
     })
     this.adoption = new Adoption({
@@ -156,8 +166,8 @@ export class Publisher {
       if (targets?.get(group)?.nodes.length) yield { group, event, held: count }
       else yield { group, event, held: count, heldWithoutMember: count, expiresInMs: keptMs }
     }
-    for (const { event, groups } of this.#backlogs.queued())
-      for (const group of groups) if (group !== NO_GROUP) yield { group, event, held: 1 }
+    for (const { stored, groups } of this.#backlogs.queued())
+      for (const group of groups) if (group !== NO_GROUP) yield { group, event: stored.event, held: 1 }
   }
 
   /**
@@ -184,7 +194,8 @@ export class Publisher {
     builder.isAfterClose = this.#drops.isClosed
     // With several targets, encode first, so that unserializable data fails before any delivery. With a single target,
     // the call itself reports that error, and a local call needs no serialization.
-    if (held.length === 0 && groupsByNode.size > 1) encodeData(this.#parts.rpc.codec, published)
+    if (held.length > 0) builder.dataBytes = this.#store(published).bytes.length
+    else if (groupsByNode.size > 1) builder.dataBytes = encodeData(this.#parts.rpc.codec, published).length
     const wait = held.length === 0 ? undefined : this.#hold(published, held, awaited, { ...options, spentMs })
     for (const [group] of held) if (!awaited.includes(group)) builder.accept(1, [group])
     this.published++
@@ -255,13 +266,8 @@ export class Publisher {
     awaited: readonly string[],
     options: WaitOptions,
   ): HandledWait | undefined {
-    const { rpc, clock } = this.#parts
-    const { event, stamp, id, timeout, localFirst } = published
-    const bytes = new Uint8Array(encodeData(rpc.codec, published))
-    const inContext = detached(captureContext)
-    headersOf({ headers: options.headers, inContext }) // Throws if the headers are invalid or too large.
-    const headers = published.headers === undefined ? undefined : { ...published.headers }
-    const size = storedSizeOf({ event, id, headers, bytes, inContext })
+    const { clock } = this.#parts
+    const { event, stamp, id, headers, timeout, localFirst, priority, bytes, size } = this.#store(published)
     const names = groups.map(([group]) => group)
     this.#held.budget.assertCapacity(event, names, size)
     const wait = awaited.length === 0 ? undefined : new HandledWait(clock, this.#held, this.#aborts, options)
@@ -277,13 +283,37 @@ export class Publisher {
         retries,
         bytes,
         size,
-        inContext,
+        priority,
         waiter: undefined,
       }
       if (wait !== undefined && awaited.includes(group)) wait.add(held)
       else this.#held.add(held)
     }
     return wait
+  }
+
+  /** Throws if the data cannot be sent, or if the headers are invalid or too large. */
+  #store(published: PublishedEvent): StoredEvent {
+    const known = this.#stored.get(published)
+    if (known !== undefined) return known
+    const { event, stamp, id, timeout, localFirst } = published
+    const bytes = new Uint8Array(encodeData(this.#parts.rpc.codec, published))
+    const call = detached(activeCall)
+    const headers = mergeHeaders(call?.headers, published.headers)
+    const size = storedSizeOf({ event, id, headers, bytes })
+    const priority = call?.isLowPriority === true ? 'low' : undefined
+    const stored: StoredEvent = { event, stamp, id, headers, timeout, localFirst, priority, bytes, size }
+    this.#stored.set(published, stored)
+    return stored
+  }
+
+  #restore(stored: StoredEvent): PublishedEvent {
+    const known = this.#restored.get(stored)?.deref()
+    if (known !== undefined) return known
+    const published = { ...stored, data: decodeData(this.#parts.rpc.codec, stored.bytes) }
+    this.#restored.set(stored, new WeakRef(published))
+    this.#stored.set(published, stored)
+    return published
   }
 
   /** Waits for missing subscription lists, and returns how long that took. With `handled`, the timeout applies. */
@@ -330,9 +360,9 @@ export class Publisher {
   ): Promise<void> {
     const { node } = to
     try {
-      if (this.#isUnresponsive(node)) return await this.#enqueue(builder, published, to, refusedBy)
+      if (this.#mustQueue(node)) return await this.#enqueue(builder, published, to, refusedBy)
       const reply = deliver(this.#parts.rpc, published, to)
-      const outcome = await this.#unresponsive.wait(node, reply)
+      const outcome = await this.#unresponsive.wait(node, reply, builder.dataBytes + CALL_OVERHEAD_BYTES)
       if (outcome !== undefined) return this.#settle(builder, published, { to, outcome, refusedBy })
       builder.missed.push(...unanswered(to))
       void reply
@@ -369,8 +399,9 @@ export class Publisher {
   }
 
   /** Events for this node itself are never queued, because their data does not have to be serializable. */
-  #isUnresponsive(node: string): boolean {
-    if (!this.#unresponsive.has(node) && !this.#backlogs.isStalled(node)) return false
+  #mustQueue(node: string): boolean {
+    const isStalled = this.#unresponsive.has(node) || this.#backlogs.isStalled(node)
+    if (!isStalled && !this.#unresponsive.isAtLimit(node)) return false
     return node !== this.#parts.node && !this.#drops.isClosed
   }
 
@@ -383,26 +414,13 @@ export class Publisher {
     to: Target,
     refusedBy: readonly string[],
   ): Promise<void> {
-    const { event, stamp, id, headers, timeout, localFirst } = published
     const { node, groups } = to
-    const bytes = encodeData(this.#parts.rpc.codec, published)
-    const queuedAt = this.#parts.clock.monotonicMs()
-    const inContext = detached(captureContext)
-    const size = storedSizeOf({ event, id, headers, bytes, inContext }) // Throws for invalid or oversized headers.
     const queued = {
-      event,
-      stamp,
-      id,
-      headers,
-      timeout,
-      localFirst,
+      stored: this.#store(published),
       node,
       groups,
       refusedBy,
-      bytes,
-      size,
-      queuedAt,
-      inContext,
+      queuedAt: this.#parts.clock.monotonicMs(),
     }
     if (this.#backlogs.tryAdd(queued)) builder.missed.push(...unanswered(to))
     else await this.#settle(builder, published, { to, outcome: notSent(to, BACKLOG_FULL), refusedBy })
@@ -411,9 +429,10 @@ export class Publisher {
   /**
    * `publish` has already resolved, so a failure is reported only as a lost event. Returns whether the node answered.
    */
-  async #sendQueued(queued: QueuedEvent): Promise<boolean> {
+  async #sendQueued(queued: QueuedEvent, isEvicted: boolean): Promise<boolean> {
     const { rpc, clock } = this.#parts
-    const { event, stamp, id, headers, timeout = DEFAULT_TIMEOUT_MS, localFirst, node, groups, refusedBy } = queued
+    const { stored, node, groups, refusedBy } = queued
+    const { event, timeout = DEFAULT_TIMEOUT_MS } = stored
     const to = { node, groups }
     const lose = (error: unknown): false => {
       const why = messageOf(error, 'its data cannot be sent')
@@ -421,10 +440,11 @@ export class Publisher {
       return false
     }
     try {
-      const published = { event, data: decodeData(rpc.codec, queued.bytes), stamp, id, headers, timeout, localFirst }
+      const published = this.#restore(stored)
       const leftMs = queued.queuedAt + timeout - clock.monotonicMs()
       let outcome = notSent(to, `DEADLINE_EXCEEDED: the node did not accept the event within ${timeout} ms`)
-      if (leftMs > 0) {
+      if (isEvicted) outcome = notSent(to, BACKLOG_FULL)
+      else if (leftMs > 0) {
         const reply = deliver(rpc, { ...published, timeout: Math.min(leftMs, timeout) }, to)
         outcome = (await this.#unresponsive.wait(node, reply)) ?? (await reply)
       }
@@ -482,6 +502,11 @@ interface TargetOutcome {
   readonly to: Target
   readonly outcome: DeliveryOutcome
   readonly refusedBy: readonly string[]
+}
+
+/** A stored event must inherit nothing from the call that happens to trigger its delivery. */
+function inEmptyContext<T>(work: () => T): T {
+  return outsideCalls(captureContext)(work)
 }
 
 function unanswered({ node, groups }: Target): Missed[] {

@@ -35,6 +35,8 @@ export class ReceiptBuilder {
   readonly #groups: string[] = []
   /** Whether the node was closed before the event was published. All misses of such an event are reported together. */
   isAfterClose = false
+  /** The size of the event's encoded data, or 0 if the publisher has not encoded it. */
+  dataBytes = 0
 
   /** Whether any subscriber has received the event or may still receive it. */
   get mayBeReceived(): boolean {

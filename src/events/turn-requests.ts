@@ -6,10 +6,10 @@
 import { captureContext, outsideCalls } from '../base/async-context.js'
 import type { Rpc } from '../rpc/index.js'
 import { EVENTS_SERVICE } from './announcement.js'
-import { headersOf, NO_TIMEOUT_MS } from './delivery.js'
+import { NO_TIMEOUT_MS, type StoredEvent } from './delivery.js'
 
-type Headers = ReturnType<typeof headersOf>
-type RefusedEvent = Parameters<typeof headersOf>[0]
+type Headers = StoredEvent['headers']
+type RefusedEvent = Pick<StoredEvent, 'headers'>
 
 /** A queue of events that wait for a member of their group. */
 export interface WaitingQueue {
@@ -40,7 +40,7 @@ export class TurnRequests {
     const nodes = this.#pending.get(queue) ?? new Set()
     if (nodes.has(node) || nodes.size >= MEMBERS_MAX) return
     this.#pending.set(queue, nodes.add(node))
-    void this.#call('awaitTurn', queue, node, headersOf(refused)).then((isGranted) => {
+    void this.#call('awaitTurn', queue, node, refused.headers).then((isGranted) => {
       if (this.#pending.get(queue) !== nodes) return // The request was released.
       nodes.delete(node)
       if (nodes.size === 0) this.#pending.delete(queue)

@@ -1,18 +1,25 @@
 /**
  * Keeps a stalled or partitioned node from delaying `publish`. A node that has not replied within a second is marked
  * unresponsive, and its replies are not awaited until one of its calls settles. The calls themselves continue.
+ * A fast publisher can fill its heap with calls within that second, so this file also counts the memory of pending calls.
  */
 import type { Clock } from '../base/clock.js'
 import { Deadlines, type Expiring } from '../base/deadlines.js'
 
 const REPLY_TIMEOUT_MS = 1_000
+/** The fractions of the heap limit for all pending calls, and for those that a node may have even beyond that limit. */
+const HEAP_SHARES = { total: 1 / 4, guaranteed: 1 / 1_024 }
 
 export class UnresponsiveNodes {
   readonly #now: () => number
   readonly #deadlines: Deadlines
   readonly #nodes = new Set<string>()
+  readonly #heapLimitBytes: () => number
+  readonly #pendingBytes = new Map<string, number>()
+  #totalBytes = 0
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, heapLimitBytes: () => number) {
+    this.#heapLimitBytes = heapLimitBytes
     this.#now = clock.monotonicMs
     this.#deadlines = new Deadlines(clock.monotonicMs, clock)
   }
@@ -21,8 +28,19 @@ export class UnresponsiveNodes {
     return this.#nodes.has(node)
   }
 
-  /** Settles like `reply`, or resolves with `undefined` as soon as the node counts as unresponsive. */
-  wait<T>(node: string, reply: Promise<T>): Promise<T | undefined> {
+  /** Whether pending calls take too much memory for another call to this node. */
+  isAtLimit(node: string): boolean {
+    const heap = this.#heapLimitBytes()
+    if (this.#totalBytes <= heap * HEAP_SHARES.total) return false
+    return (this.#pendingBytes.get(node) ?? 0) > heap * HEAP_SHARES.guaranteed
+  }
+
+  /**
+   * Settles like `reply`, or resolves with `undefined` as soon as the node counts as unresponsive. The call counts as
+   * `bytes` of memory until it ends.
+   */
+  wait<T>(node: string, reply: Promise<T>, bytes = 0): Promise<T | undefined> {
+    this.#account(node, bytes)
     return new Promise((resolve, reject) => {
       const markUnresponsive = (): void => {
         this.#nodes.add(node)
@@ -36,6 +54,7 @@ export class UnresponsiveNodes {
       const settled = (): void => {
         this.#deadlines.remove(deadline)
         this.#nodes.delete(node)
+        this.#account(node, -bytes)
       }
       reply.then(
         (value) => {
@@ -54,5 +73,12 @@ export class UnresponsiveNodes {
 
   close(): void {
     this.#deadlines.close()
+  }
+
+  #account(node: string, bytes: number): void {
+    this.#totalBytes += bytes
+    const pending = (this.#pendingBytes.get(node) ?? 0) + bytes
+    if (pending === 0) this.#pendingBytes.delete(node)
+    else this.#pendingBytes.set(node, pending)
   }
 }

@@ -66,6 +66,7 @@ export function createRunningParts(parts: StartedParts): RunningParts {
     rpc,
     random,
     clock,
+    heapLimitBytes: () => memoryUsage().heapLimitBytes,
     publishInSpan: spans?.published,
     onFault,
     timeoutMsMin,

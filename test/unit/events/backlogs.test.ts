@@ -1,7 +1,11 @@
 /** What a publisher does with the events for a subscriber that has stopped answering. */
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { afterEach, beforeEach, expect, it } from 'vitest'
+import { systemClock } from '../../../src/base/clock.js'
+import { Backlogs } from '../../../src/events/backlogs.js'
+import type { StoredEvent } from '../../../src/events/delivery.js'
 import { currentCall, type ShoalNode } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 
@@ -65,7 +69,7 @@ it('keeps about 64 MiB of events and reports further events as lost', async () =
   await publish(400, MIB / 4)
   expect(usedBytes() - before).toBeLessThan(72 * MIB)
   expect(400 - lost()).toBeGreaterThan(250)
-  expect(faults).toEqual([expect.stringContaining('the node is unresponsive, and 64 MiB of events are already queued')])
+  expect(faults).toEqual([expect.stringContaining('the queue of its events is full')])
 })
 
 it('counts the headers of queued events toward the 64 MiB', async () => {
@@ -141,4 +145,36 @@ it('sends the queued events before the publisher leaves', async () => {
   resume()
   await net.run(left)
   expect(received).toHaveLength(5)
+})
+
+it.each([
+  { kind: 'held', event: 'job' },
+  { kind: 'queued', event: 'tick' },
+])('does not retain the async context of the request that has published a $kind event', async ({ event }) => {
+  await subscriber.subscribe('job', () => {}, { group: 'workers', retries: 1 })
+  await net.settled()
+  await publish(2, MIB) // fills the window of calls
+  const requests = new AsyncLocalStorage<Uint8Array>()
+  const before = usedBytes()
+  for (let n = 0; n < 40; n++) await requests.run(new Uint8Array(MIB), () => publisher.publish(event, n))
+  expect(usedBytes() - before).toBeLessThan(10 * MIB)
+  requests.disable()
+})
+
+it('evicts from the longest queue when all queues together are at their limit', async () => {
+  const evicted: string[] = []
+  const backlogs = new Backlogs(
+    systemClock,
+    () => 64 * MIB,
+    ({ node }, isEvicted) => new Promise(() => isEvicted && evicted.push(node)),
+  )
+  const add = (node: string): boolean => {
+    const stored = { size: MIB } as StoredEvent
+    return backlogs.tryAdd({ stored, node, groups: [], refusedBy: [], queuedAt: 0 })
+  }
+  while (add('stalled'));
+  expect([...backlogs.queued()]).toHaveLength(8)
+  expect([add('healthy'), add('healthy'), add('healthy')]).toEqual([true, true, true])
+  await undefined
+  expect(evicted).toEqual(['stalled', 'stalled'])
 })
