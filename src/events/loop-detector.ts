@@ -16,6 +16,8 @@ const LOOP_CHAIN_LENGTH = 1_000
 const LOOP_WINDOW_MS = 10_000
 /** The fault is emitted once per event name, for at most this many names. */
 const REPORTED_MAX = 100
+/** A full table of reported names is emptied after this time, so that a new loop is reported. */
+const FORGET_AFTER_MS = 3_600_000
 
 export interface LoopDetectorParts {
   readonly clock: Pick<Clock, 'wallMs'>
@@ -25,6 +27,7 @@ export interface LoopDetectorParts {
 export class LoopDetector {
   readonly #parts: LoopDetectorParts
   readonly #reported = new Set<string>()
+  #reportedAt = 0
 
   constructor(parts: LoopDetectorParts) {
     this.#parts = parts
@@ -49,8 +52,11 @@ export class LoopDetector {
   }
 
   #reportLoop(event: string, { service, method }: CallContext): void {
+    const now = this.#parts.clock.wallMs()
+    if (this.#reported.size >= REPORTED_MAX && now - this.#reportedAt >= FORGET_AFTER_MS) this.#reported.clear()
     if (this.#reported.has(event) || this.#reported.size >= REPORTED_MAX) return
     this.#reported.add(event)
+    this.#reportedAt = now
     const source = service === EVENTS_SERVICE ? `a subscriber of '${method}'` : `${service}.${method}`
     const message =
       `events are triggering each other in an endless loop: ${source} published '${event}' after a chain of ${LOOP_CHAIN_LENGTH} ` +

@@ -84,6 +84,7 @@ export class Arbiter {
    */
   handleTick(): void {
     if (this.#state !== 'synced') this.#knownArbiters = ''
+    this.#table.reportIfFull(this.#parts.clock.now())
     this.#standbys.removeExpired(this.#parts.clock.now())
     this.handleRosterChange(true)
   }

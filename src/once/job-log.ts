@@ -43,6 +43,8 @@ export const JOBS_MAX = 100
 const CLOCK_SKEW_MS_MAX = 5_000
 /** A worker that has run for this long is considered healthy. A worker has no other way to succeed until it stops. */
 export const WORKER_HEALTHY_MS = 300_000
+/** A job counts as gone after this time without a run, or after twice its longest pause if that is longer. */
+const GONE_MS_MIN = 3_600_000
 const OTHER = '_OTHER'
 /** The timestamp at the end of a node-cron key. The task name before it may itself contain colons. */
 const SCHEDULED_TIME = /:\d{4}-\d\d-\d\dT[\d:.]+Z$/
@@ -64,6 +66,9 @@ interface Job {
   readonly newest: Map<Slot, Entry>
   readonly outcomes: Record<Outcome, number>
   missed: number
+  /** The time of the job's latest activity, in ms since 1970. */
+  activeAt: number
+  longestPauseMs: number
   /** The release of the last run that never started, which overrides delayed messages of that run. */
   skipped?: Lease
 }
@@ -163,7 +168,7 @@ export class JobLog {
   }
 
   #recordRunning(lease: Lease): void {
-    const job = this.#job(lease.id)
+    const job = this.#job(lease.id, lease.at)
     const releases = [job.skipped, job.newest.get('ended')?.lease]
     if (releases.some((release) => isSameRun(release, lease))) return
     const { recordedAt, firstRecordedAt } = this.#store(job, 'running', lease)
@@ -172,7 +177,7 @@ export class JobLog {
   }
 
   #recordEnd(lease: Lease): void {
-    const job = this.#job(lease.id)
+    const job = this.#job(lease.id, lease.at)
     if (isSameRun(job.newest.get('running')?.lease, lease)) job.newest.delete('running')
     this.#store(job, 'ended', lease)
     if (lease.outcome === 'succeeded') this.#store(job, 'success', lease)
@@ -224,12 +229,33 @@ export class JobLog {
 
   #nameOf(id: string): string {
     const name = jobOf(id)
-    return this.#jobs.has(name) || this.#jobs.size < JOBS_MAX ? name : OTHER
+    return this.#jobs.has(name) || this.#jobs.size - Number(this.#jobs.has(OTHER)) < JOBS_MAX ? name : OTHER
   }
 
-  #job(id: string): Job {
+  /** Makes room for a new name by forgetting the job that has been gone longest, if there is such a job. */
+  #forgetGoneJob(now: number): void {
+    let gone = { name: OTHER, since: now }
+    for (const [name, { activeAt, longestPauseMs }] of this.#jobs) {
+      const since = activeAt + Math.max(GONE_MS_MIN, 2 * longestPauseMs)
+      if (name !== OTHER && since < gone.since) gone = { name, since }
+    }
+    if (gone.name !== OTHER) this.#jobs.delete(gone.name)
+  }
+
+  #job(id: string, at = Number.POSITIVE_INFINITY): Job {
+    const now = this.#clock.wallTime()
+    if (this.#nameOf(id) !== jobOf(id)) this.#forgetGoneJob(now)
     const name = this.#nameOf(id)
-    const job = this.#jobs.get(name) ?? { newest: new Map(), outcomes: noOutcomes(), missed: 0 }
+    const activeAt = Math.min(at, now)
+    const job = this.#jobs.get(name) ?? {
+      newest: new Map(),
+      outcomes: noOutcomes(),
+      missed: 0,
+      activeAt,
+      longestPauseMs: 0,
+    }
+    job.longestPauseMs = Math.max(job.longestPauseMs, activeAt - job.activeAt)
+    job.activeAt = Math.max(job.activeAt, activeAt)
     this.#jobs.set(name, job)
     return job
   }
@@ -248,7 +274,7 @@ export function taskNameOf(key: string): string | undefined {
  * Returns the job that an ID belongs to: `report:monday` and `report:tuesday` are runs of the job `report`. IDs without
  * a colon share one name, because a name for each of them would soon fill the log.
  */
-function jobOf(id: string): string {
+export function jobOf(id: string): string {
   if (id.startsWith(LOCK_ID_PREFIX)) return id.slice(LOCK_ID_PREFIX.length)
   if (isWorkerId(id)) return id.slice(WORKER_ID_PREFIX.length)
   return taskNameOf(id) ?? /^([^:]+):/.exec(id)?.[1] ?? OTHER

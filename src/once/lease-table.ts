@@ -2,19 +2,33 @@
  * The leases that one arbiter knows, at most one per ID. The table grants an ID to the first owner that asks, and
  * rejects other owners until that lease expires or becomes available. It has no clock: `now` is an argument.
  */
-import { hasSameOwner, isWorkerId, type Lease, PHASES, TTL_MS_MAX } from './lease.js'
+import { jobOf } from './job-log.js'
+import { hasSameOwner, isWorkerId, type Lease, PHASES } from './lease.js'
 
 export const LEASES_MAX = 10_000
+/** Choosing what to evict takes a sort of the whole table, so the table first grows by this many further leases. */
+const EVICTION_BATCH = 250
+/** A job with no more IDs than this has not filled the table. */
+const SMALL_JOB_IDS = 100
+/** Nodes whose clocks differ may still ask for an ID that was stored this recently. */
+const RECENT_MS = 60_000
+const REPORT_INTERVAL_MS = 60_000
+
+interface Entry {
+  readonly lease: Lease
+  readonly storedAt: number
+  readonly expiresAt: number
+}
 
 export class LeaseTable {
-  readonly #entries = new Map<string, { readonly lease: Lease; readonly expiresAt: number }>()
+  readonly #entries = new Map<string, Entry>()
   readonly #isOwnerGone: (lease: Lease) => boolean
   readonly #onOverflow: () => void
-  #hasOverflowed = false
+  #checkedAt = Number.NEGATIVE_INFINITY
 
   /**
    * `isOwnerGone` returns whether the process that owns a lease has left or was declared dead. `onOverflow` is called
-   * only once, when the table first has to evict a lease that has not expired.
+   * once a minute while the table is full.
    */
   constructor(isOwnerGone: (lease: Lease) => boolean, onOverflow: () => void = () => {}) {
     this.#isOwnerGone = isOwnerGone
@@ -59,6 +73,14 @@ export class LeaseTable {
     return entry === undefined || entry.expiresAt <= now ? undefined : entry.lease
   }
 
+  /** Call this regularly, so that a full table is reported even while no lease is written. */
+  reportIfFull(now: number): void {
+    if (this.#entries.size < LEASES_MAX || now - this.#checkedAt < REPORT_INTERVAL_MS) return
+    this.#checkedAt = now
+    this.#removeExpired(now)
+    if (this.#entries.size >= LEASES_MAX) this.#onOverflow()
+  }
+
   #supersedes(lease: Lease, current: Lease): boolean {
     if (hasSameOwner(lease, current)) return lease.step > current.step
     if (this.#isAvailable(lease)) return false
@@ -72,26 +94,30 @@ export class LeaseTable {
   }
 
   #store(lease: Lease, now: number): void {
-    this.#entries.set(lease.id, { lease, expiresAt: now + lease.keepMs })
-    if (this.#entries.size <= LEASES_MAX) return
+    this.#entries.set(lease.id, { lease, storedAt: now, expiresAt: now + lease.keepMs })
+    if (this.#entries.size < LEASES_MAX + EVICTION_BATCH) return
     this.#removeExpired(now)
-    if (this.#entries.size <= LEASES_MAX) return
-    this.#entries.delete(this.#idToEvict(lease.id))
-    if (!this.#hasOverflowed) this.#onOverflow()
-    this.#hasOverflowed = true
+    for (const id of this.#idsByImportance(now).slice(LEASES_MAX)) this.#entries.delete(id)
+    this.reportIfFull(now)
   }
 
-  /** Picks the lease that expires first. The lease of an unfinished run is picked only if no finished run is left. */
-  #idToEvict(exceptId: string): string {
-    let victim = exceptId
-    let lowestRank = Number.POSITIVE_INFINITY
-    for (const [id, { lease, expiresAt }] of this.#entries) {
-      const rank = lease.phase === 'ended' || lease.phase === 'free' ? expiresAt : expiresAt + 2 * TTL_MS_MAX
-      if (id === exceptId || rank >= lowestRank) continue
-      victim = id
-      lowestRank = rank
-    }
-    return victim
+  /**
+   * Lists unfinished runs first, then the IDs of small jobs, and last the IDs of the largest jobs, so that one job cannot
+   * make the others run twice. Within a job, the IDs that expire first come last, unless they are recent.
+   */
+  #idsByImportance(now: number): string[] {
+    const isRecent = ({ storedAt }: Entry): number => Number(now - storedAt < RECENT_MS)
+    const newestFirst = [...this.#entries.values()].reverse()
+    newestFirst.sort((a, b) => isRecent(b) - isRecent(a) || b.expiresAt - a.expiresAt)
+    const counts = new Map<string, number>()
+    const ranked = newestFirst.map(({ lease: { id, phase }, storedAt }) => {
+      if (phase === 'asks' || phase === 'runs') return { id, storedAt, rank: 0 }
+      const job = jobOf(id)
+      const count = (counts.get(job) ?? 0) + 1
+      counts.set(job, count)
+      return { id, storedAt, rank: Math.max(count, SMALL_JOB_IDS) }
+    })
+    return ranked.sort((a, b) => a.rank - b.rank || b.storedAt - a.storedAt).map(({ id }) => id)
   }
 
   #removeExpired(now: number): void {

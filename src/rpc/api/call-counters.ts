@@ -4,7 +4,10 @@
  */
 import { type CallErrorCode, declaredCode, isRpcError, type RpcError } from '../../base/errors.js'
 
-/** Bounds the table, because service names may come from HTTP clients. Further services share the counter named ''. */
+/**
+ * Bounds the table, because service names may come from HTTP clients. A further service replaces the least recently used
+ * one. The counter named '' keeps the totals of replaced services, and counts for services that find no room.
+ */
 const SERVICES_MAX = 500
 const MESSAGE_LENGTH_MAX = 300
 /** A registered symbol, because a contract may come from the other build (ESM or CJS) of this package. */
@@ -61,6 +64,8 @@ export class CallCounter implements ServiceCounts {
   failed = 0
   refused = 0
   readonly byCode: Map<CallErrorCode, LastFailure> = new Map()
+  /** Orders the counters of one table by their last lookup. */
+  lastUse = 0
   readonly #now: () => number
 
   constructor(service: string, now: () => number) {
@@ -97,13 +102,18 @@ export class CallCounters implements CountsByService {
   readonly #services = new Map<string, CallCounter>()
   /** Caches the last lookup, because most calls are for the same service as the call before. */
   #last: CallCounter | undefined
+  #uses = 0
+  readonly #isInUse: (service: string) => boolean
 
-  constructor(now: () => number) {
+  /** `isInUse` protects the counters to which the owner keeps a reference. */
+  constructor(now: () => number, isInUse: (service: string) => boolean = () => false) {
     this.#now = now
+    this.#isInUse = isInUse
   }
 
   of(service: string): CallCounter {
     if (this.#last?.service !== service) this.#last = this.#services.get(service) ?? this.#add(service)
+    this.#last.lastUse = ++this.#uses
     return this.#last
   }
 
@@ -112,10 +122,22 @@ export class CallCounters implements CountsByService {
   }
 
   #add(service: string): CallCounter {
-    const name = this.#services.size < SERVICES_MAX ? service : ''
-    const counter = this.#services.get(name) ?? new CallCounter(name, this.#now)
-    this.#services.set(name, counter)
+    if (service !== '' && this.#services.size >= SERVICES_MAX && !this.#tryEvict()) return this.of('')
+    const counter = new CallCounter(service, this.#now)
+    this.#services.set(service, counter)
     return counter
+  }
+
+  #tryEvict(): boolean {
+    let oldest: CallCounter | undefined
+    for (const [name, counter] of this.#services) {
+      if (counter.lastUse >= (oldest?.lastUse ?? Number.POSITIVE_INFINITY)) continue
+      if (name !== '' && !name.startsWith('shoal.') && !this.#isInUse(name)) oldest = counter
+    }
+    if (oldest === undefined) return false
+    const others = this.of('')
+    Object.assign(others, sumOf([others, oldest]))
+    return this.#services.delete(oldest.service)
   }
 }
 

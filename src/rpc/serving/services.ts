@@ -61,7 +61,7 @@ export class Services implements ServiceTable, CallServer, CallOwner {
     this.#options = options
     const { authorize: hook, now, onFault: onFailed } = options
     this.now = now
-    this.counters = new CallCounters(now)
+    this.counters = new CallCounters(now, (service) => this.#services.has(service))
     this.#authorization = hook === undefined ? undefined : new Authorization({ hook, now, onFailed })
     this.#runner = new HandlerRunner(options)
     this.#admission = new AdmissionControl(options, this, this.#reject.bind(this))

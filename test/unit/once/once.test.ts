@@ -315,7 +315,21 @@ describe('the metrics', () => {
       log.countMissed(id)
     expect(log.all().map(({ job }) => job)).toEqual(['db:backup', 'mail:out', 'report', '_OTHER'])
     for (let id = 0; id < 2 * JOBS_MAX; id++) log.countMissed(`${id}:1`)
-    expect(log.all()).toHaveLength(JOBS_MAX)
+    expect(log.all().filter(({ job }) => job !== '_OTHER')).toHaveLength(JOBS_MAX)
+  })
+
+  it('give the name of a job that is gone to a new job, and keep a daily job', () => {
+    const HOUR = 3_600_000
+    let now = 0
+    const log = new JobLog({ now: () => now, wallTime: () => now, sleep: async () => true })
+    log.countMissed('daily:1')
+    now += 24 * HOUR
+    log.countMissed('daily:2')
+    for (let id = 0; id < JOBS_MAX; id++) log.countMissed(`old-${id}:1`)
+    now += 2 * HOUR
+    log.countMissed('new:1')
+    expect(log.all().map(({ job }) => job)).toEqual(expect.arrayContaining(['daily', 'new']))
+    expect(log.all()).toHaveLength(JOBS_MAX + 1)
   })
 })
 
@@ -333,13 +347,13 @@ describe('LeaseTable', () => {
 
   it('evicts the oldest leases when it is full', () => {
     const table = new LeaseTable(() => false)
-    for (let id = 0; id < LEASES_MAX + 10; id++) table.write(lease(`${id}`, 'a', 'ended'), 0)
+    for (let id = 0; id < LEASES_MAX + 250; id++) table.write(lease(`${id}`, 'a', 'ended'), 0)
     expect(table.all(0)).toHaveLength(LEASES_MAX)
     expect(table.write(lease('5', 'b', 'asks'), 0)).toBeUndefined()
     expect(table.write(lease('500', 'b', 'asks'), 0)).toMatchObject({ node: 'a', phase: 'ended' })
   })
 
-  it('evicts the lease that expires first, keeps running leases, and reports the overflow once', () => {
+  it('evicts the lease that expires first, keeps running leases, and reports the overflow', () => {
     let overflows = 0
     const table = new LeaseTable(
       () => false,
@@ -347,10 +361,34 @@ describe('LeaseTable', () => {
     )
     table.write(lease('rare', 'a', 'ended', 90_000), 0)
     table.write(lease('works', 'a', 'runs', 10), 0)
-    for (let id = 0; id < LEASES_MAX + 10; id++) table.write(lease(`${id}`, 'a', 'ended'), 0)
+    for (let id = 0; id < LEASES_MAX + 250; id++) table.write(lease(`${id}`, 'a', 'ended'), 0)
     expect(table.write(lease('rare', 'b', 'asks'), 1)).toMatchObject({ phase: 'ended' })
     expect(table.write(lease('works', 'b', 'asks'), 1)).toMatchObject({ phase: 'runs' })
     expect(overflows).toBe(1)
+  })
+
+  it.each([
+    { history: 'one job', idOf: (id: number) => `welcome:${id}`, report: 'report:1' },
+    { history: 'many jobs', idOf: (id: number) => `${id}:welcome`, report: 'report:1' },
+    { history: 'IDs without a job name', idOf: (id: number) => `welcome-${id}`, report: 'report-1' },
+  ])('keeps a new short lease when long leases of $history fill it', ({ idOf, report }) => {
+    const table = new LeaseTable(() => false)
+    for (let id = 0; id < LEASES_MAX; id++) table.write(lease(idOf(id), 'a', 'ended', 9_000_000), 0)
+    table.write(lease(report, 'a', 'ended'), 100_000)
+    for (let id = 1; id <= 500; id++) table.write(lease(idOf(-id), 'a', 'ended', 9_000_000), 100_001)
+    expect(table.find(idOf(0), 100_002)).toBeUndefined()
+    expect(table.find(report, 100_002)).toBeDefined()
+  })
+
+  it('reports once a minute that it is full, until its leases expire', () => {
+    let reports = 0
+    const table = new LeaseTable(
+      () => false,
+      () => reports++,
+    )
+    for (let id = 0; id < LEASES_MAX; id++) table.write(lease(`${id}`, 'a', 'ended', 150_000), 0)
+    for (let now = 0; now < 600_000; now += 1_000) table.reportIfFull(now)
+    expect(reports).toBe(3)
   })
 
   it('keeps the lease with the highest step, in whichever order the leases of a run arrive', () => {
