@@ -10,7 +10,8 @@
  */
 type Frame = readonly [received: number, first: number, texts: readonly string[]]
 
-export const BUFFER_BYTES_MAX: number = 64 * 1_048_576
+/** A link is stalled if its messages have not been acknowledged for this long. */
+const STALLED_MS = 1_000
 /**
  * A frame takes no more messages once it has this size. A receiver with nothing to send acknowledges after this many
  * bytes.
@@ -26,7 +27,9 @@ export class Link {
   readonly #buffer: string[] = []
   /** The sequence number of the first buffered message. */
   #first: number
-  #bufferBytes = 0
+  /** The estimated memory of the unacknowledged messages. */
+  bufferBytes = 0
+  #progress = { first: 0, at: 0 }
   #unackedBytes = 0
   #stream = new AbortController()
   #wake = (): void => {}
@@ -40,13 +43,18 @@ export class Link {
     return this.#first + this.#buffer.length - this.sent
   }
 
-  /** Queues a message. Returns false, and drops the message, if the buffer is full. */
-  send(text: string): boolean {
-    if (this.#bufferBytes >= BUFFER_BYTES_MAX) return false
+  /** Call this before each `send`, because it also records the progress of the link. */
+  isStalled(now: number): boolean {
+    // The other end does not acknowledge less than a frame until it has something to send.
+    if (this.bufferBytes < 2 * FRAME_BYTES || this.#progress.first !== this.#first)
+      this.#progress = { first: this.#first, at: now }
+    return now - this.#progress.at > STALLED_MS
+  }
+
+  send(text: string): void {
     this.#buffer.push(text)
-    this.#bufferBytes += estimateBytes([text])
+    this.bufferBytes += estimateBytes([text])
     this.#wake()
-    return true
   }
 
   /** Ends the current stream, and returns the signal for the next stream. */
@@ -86,7 +94,7 @@ export class Link {
     if (!texts.every((text) => typeof text === 'string')) return undefined
     const acked = this.#buffer.splice(0, Math.min(received, this.sent) - this.#first)
     this.#first += acked.length
-    this.#bufferBytes -= estimateBytes(acked)
+    this.bufferBytes -= estimateBytes(acked)
     const fresh = texts.slice(Math.max(0, this.received - first))
     this.received = Math.max(this.received, first + texts.length)
     this.#unackedBytes += estimateBytes(texts)

@@ -11,7 +11,7 @@ import { asError, invalidArgument, isShoalError } from '../base/errors.js'
 import { createFault } from '../base/faults.js'
 import type { Registration, ShoalNode } from '../index.js'
 import { type CallContext, currentCall } from '../rpc/index.js'
-import { BUFFER_BYTES_MAX, Link } from './link.js'
+import { Link } from './link.js'
 import { type Command, decode, encode, isCommand, type Reply } from './message.js'
 
 /** Executes a command in one namespace of one Socket.IO server. Resolves after its last answer. */
@@ -23,6 +23,9 @@ interface Request {
   readonly end: (error?: Error) => void
 }
 
+const QUEUE_BYTES_MAX = 64 * 1_048_576
+/** The fractions of the heap limit for the queue of one server, and for the queues of all stalled servers. */
+const HEAP_SHARES = { server: 1 / 16, stalled: 1 / 8 }
 const BACKOFF_MS = { first: 10, last: 1_000 }
 /** How long the receiver of a broken stream remembers its position. */
 const RESUME_MS = 60_000
@@ -40,6 +43,7 @@ export class Servers {
   readonly #incoming = new Map<string, { readonly id: unknown; readonly link: Link }>()
   readonly #requests = new Map<number, Request>()
   readonly #reportedAt = new Map<string, number>()
+  #heapLimitBytes: number | undefined
   #lastId = 0
   #registration: Registration | undefined
   #registrationUpdates: Promise<void> = Promise.resolve()
@@ -106,12 +110,26 @@ export class Servers {
     let error: Error | undefined
     try {
       const text = links.size === 0 ? '' : encode(message)
-      for (const [name, link] of links)
-        if (!link.send(text)) error = this.#drop('full', `the queue for '${name}' is full (${BUFFER_BYTES_MAX} bytes)`)
+      for (const [name, link] of links) {
+        if (this.#hasRoom(link)) link.send(text)
+        else error = this.#drop('full', `the queue for '${name}' is full (${link.bufferBytes} bytes)`)
+      }
     } catch (cause) {
       error = this.#drop('unsendable', asError(cause).message)
     }
     return error
+  }
+
+  /** Only stalled servers share a limit, so they cannot take the share of a healthy server. */
+  #hasRoom(link: Link): boolean {
+    this.#heapLimitBytes ??= this.#node.inspect().memory.heapLimitBytes
+    if (link.bufferBytes >= Math.min(QUEUE_BYTES_MAX, this.#heapLimitBytes * HEAP_SHARES.server)) return false
+    const now = this.#node.clock.now()
+    if (!link.isStalled(now)) return true
+    let stalledBytes = 0
+    for (const other of this.#outgoing.values()) if (other.isStalled(now)) stalledBytes += other.bufferBytes
+    for (const { link: other } of this.#incoming.values()) if (other.isStalled(now)) stalledBytes += other.bufferBytes
+    return stalledBytes < this.#heapLimitBytes * HEAP_SHARES.stalled
   }
 
   /** Provides the service while there is a namespace, and stops it otherwise. The changes are applied one at a time. */

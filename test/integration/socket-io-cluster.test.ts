@@ -278,6 +278,24 @@ describe('failures', () => {
     }
   })
 
+  it('stalled servers share an eighth of the heap limit, and a healthy server gets everything', async () => {
+    const [a, b] = await pair()
+    const stalled = ['c', 'd', 'e', 'f']
+    for (const name of stalled) startServer(await net.node({ name }))
+    await net.settled()
+    const inspection = a.node.inspect()
+    const memory = { ...inspection.memory, heapLimitBytes: 128 * 1_048_576 }
+    vi.spyOn(a.node, 'inspect').mockReturnValueOnce({ ...inspection, memory })
+    await who(a)
+    for (const name of stalled) net.cut('a', name)
+    for (let n = 0; n < 8; n++) {
+      a.io.serverSideEmit('news', n, 'x'.repeat(1_048_576))
+      await net.until(() => b.news.length > n)
+      if (n === 0) await net.advance(1_100)
+    }
+    expect(dropped(a.node, 'full')).toBe(4 * 8 - 16)
+  })
+
   it('up to 64 MiB are queued for an unreachable server, the rest is dropped and counted, and other servers get everything', async () => {
     const [a, b] = await pair()
     const c = startServer(await net.node({ name: 'c' }))
