@@ -352,8 +352,9 @@ export class Membership {
       seeds: checkSeeds(seedsOrOtherWorkers(options.seeds ?? [], bound.requested, bound.advertised), DEFAULT_PORT),
       snapshotMembers: new SnapshotMembers(snapshotAddresses, random),
       resolve: (seeds, done, isBackground) => {
-        const mustAsk = this.#seedRefresh.handleRound(isBackground ? liveAddresses().size : 0, clock.monotonicMs())
-        void lookup.find(seeds, !mustAsk).then(done)
+        const peers = isBackground ? liveAddresses().size : 0
+        const mustAsk = this.#seedRefresh.handleRound(peers, clock.monotonicMs())
+        void lookup.find(seeds, { mayReuse: !mustAsk, isSerial: peers > 0 }).then(done)
       },
       markTried: (target) => lookup.markTried(target),
       random,

@@ -67,6 +67,13 @@ const TEXTS_MAX = 64
 const SRV_TARGETS_MAX = 64
 const LAST_ANSWERS_MAX = 64
 
+export interface LookupMode {
+  /** Seed functions and the Kubernetes API are asked only if they have not been asked before. */
+  readonly mayReuse?: boolean
+  /** Host names are resolved one at a time, because Node.js has only two threads for all lookups of the process. */
+  readonly isSerial?: boolean
+}
+
 interface PendingQuery {
   readonly answer: Promise<unknown>
   readonly at: number
@@ -85,6 +92,9 @@ export class SeedLookup {
   readonly #lastAnswers = new BoundedMap<unknown, Promise<unknown>>(LAST_ANSWERS_MAX)
   readonly #order: LeastRecentlyTried
   readonly #kubernetes: KubernetesClient
+  /** Resolves when the next serial lookup may start. */
+  #turn: Promise<unknown> = Promise.resolve()
+  #isClosed = false
 
   constructor(options: SeedLookupOptions) {
     this.#options = options
@@ -93,16 +103,15 @@ export class SeedLookup {
     this.#kubernetes = new KubernetesClient(this.#clock)
   }
 
-  /** With `mayReuse`, seed functions and the Kubernetes API are asked only if they have not been asked before. */
-  async find(seeds: readonly (string | SeedSource)[], mayReuse: boolean = false): Promise<FoundSeeds> {
+  async find(seeds: readonly (string | SeedSource)[], mode: LookupMode = {}): Promise<FoundSeeds> {
     const targets: SeedTarget[] = []
     const failures: SeedFailure[] = []
     const ports = new SeedPorts(this.#options.ownRange)
-    const texts = (await Promise.all(seeds.map((seed) => this.#textsOf(seed, failures, mayReuse)))).flat()
+    const texts = (await Promise.all(seeds.map((seed) => this.#textsOf(seed, failures, mode)))).flat()
     const resolve = async (text: unknown): Promise<void> => {
       const seed = displayName(text)
       try {
-        const addresses = await this.#resolve(text, ports, mayReuse)
+        const addresses = await this.#resolve(text, ports, mode)
         this.#options.onResolved?.(addresses)
         for (const address of addresses) targets.push({ seed, address })
         if (addresses.length === 0) this.#order.markTried(seed)
@@ -126,15 +135,16 @@ export class SeedLookup {
     this.#order.markTried(formatHostPort(address))
   }
 
-  /** Aborts the requests to the Kubernetes API. */
+  /** Aborts the requests to the Kubernetes API, and the lookups that wait for their turn. */
   close(): void {
+    this.#isClosed = true
     this.#kubernetes.close()
   }
 
-  async #textsOf(seed: string | SeedSource, failures: SeedFailure[], mayReuse: boolean): Promise<readonly unknown[]> {
+  async #textsOf(seed: string | SeedSource, failures: SeedFailure[], mode: LookupMode): Promise<readonly unknown[]> {
     if (typeof seed === 'string') return [seed]
     try {
-      const texts: unknown = await this.#queryApi(seed, async () => seed(), mayReuse)
+      const texts: unknown = await this.#queryApi(seed, async () => seed(), mode)
       if (!Array.isArray(texts))
         throw new Error(`returned ${texts === null ? 'null' : typeof texts}, not an array of strings`)
       return texts
@@ -148,13 +158,13 @@ export class SeedLookup {
    * Returns the addresses of a seed, which are none if the seed is this node. Throws an error with the message to
    * report.
    */
-  async #resolve(text: unknown, ports: SeedPorts, mayReuse: boolean): Promise<readonly HostPort[]> {
+  async #resolve(text: unknown, ports: SeedPorts, mode: LookupMode): Promise<readonly HostPort[]> {
     if (typeof text !== 'string') throw new Error('is not a string')
     const { first, range, problem } = splitPortRange(text.trim())
     if (problem !== undefined) throw new Error(problem)
     const seed = parseSeed(first, this.#options.defaultPort)
     if (seed.kind === 'none') throw new Error(seed.problem)
-    const resolved = await this.#addressesOfSeed(text, seed, mayReuse)
+    const resolved = await this.#addressesOfSeed(text, seed, mode)
     const found = resolved.flatMap((address) => ports.expand({ ...address, ...range }))
     const others = found.filter((address) => !this.#options.isOwn(address))
     const reachable = others.filter(({ host }) => this.#options.reaches(host))
@@ -165,22 +175,22 @@ export class SeedLookup {
     )
   }
 
-  async #addressesOfSeed(text: string, seed: Seed, mayReuse: boolean): Promise<readonly HostPort[]> {
-    if (seed.kind === 'srv') return this.#addressesOfSrv(seed.name, seed.port)
+  async #addressesOfSeed(text: string, seed: Seed, mode: LookupMode): Promise<readonly HostPort[]> {
+    if (seed.kind === 'srv') return this.#addressesOfSrv(seed.name, seed.port, mode)
     const found =
       seed.kind === 'address'
-        ? await this.#addressesOf(seed.to)
-        : (await this.#podAddresses(text, seed.query, mayReuse)).map((host) => ({ host, port: seed.port }))
+        ? await this.#addressesOf(seed.to, mode)
+        : (await this.#podAddresses(text, seed.query, mode)).map((host) => ({ host, port: seed.port }))
     if (seed.isPortOmitted === undefined) return found
     const ports = [...new Set([this.#options.defaultPort, ...(this.#options.ownPorts ?? [])])]
     return found.flatMap(({ host }) => ports.map((port) => ({ host, port })))
   }
 
-  async #podAddresses(text: string, query: PodQuery, mayReuse: boolean): Promise<readonly string[]> {
+  async #podAddresses(text: string, query: PodQuery, mode: LookupMode): Promise<readonly string[]> {
     const { onPodsListed } = this.#options
     const list = (): Promise<readonly string[]> => this.#kubernetes.withDeadline((get) => listPodAddresses(query, get))
     try {
-      const hosts = await this.#queryApi(text, list, mayReuse)
+      const hosts = await this.#queryApi(text, list, mode)
       onPodsListed?.(displayName(text), undefined)
       return hosts.map(canonicalHost)
     } catch (error) {
@@ -192,7 +202,7 @@ export class SeedLookup {
     }
   }
 
-  async #addressesOfSrv(name: string, givenPort: number | undefined): Promise<readonly HostPort[]> {
+  async #addressesOfSrv(name: string, givenPort: number | undefined, mode: LookupMode): Promise<readonly HostPort[]> {
     const records = await this.#query(`srv ${name}`, () => this.#options.resolver.lookupSrv(name))
     const usable = this.#order
       .inOrder(records, recordKey)
@@ -200,7 +210,7 @@ export class SeedLookup {
       .slice(0, SRV_TARGETS_MAX)
     for (const record of usable) this.#order.markTried(recordKey(record))
     const found = await Promise.allSettled(
-      usable.map(({ name: host, port }) => this.#addressesOf({ host, port: givenPort ?? port }, true)),
+      usable.map(({ name: host, port }) => this.#addressesOf({ host, port: givenPort ?? port }, mode, true)),
     )
     const addresses = found.flatMap((each) => (each.status === 'fulfilled' ? each.value : []))
     const [failed] = found.filter((each) => each.status === 'rejected')
@@ -208,16 +218,18 @@ export class SeedLookup {
     return addresses
   }
 
-  async #addressesOf({ host, port }: HostPort, isSrvTarget = false): Promise<readonly HostPort[]> {
+  async #addressesOf({ host, port }: HostPort, mode: LookupMode, isSrvTarget = false): Promise<readonly HostPort[]> {
     if (isIP(host) !== 0) return [{ host: canonicalHost(host), port }]
     const { resolver } = this.#options
-    const found = await this.#query(isSrvTarget ? `target ${host}` : host, async () => {
+    const lookUp = async (): Promise<readonly string[]> => {
       try {
         return await ((isSrvTarget ? resolver.lookupSrvTarget?.(host) : undefined) ?? resolver.lookup(host))
       } catch (error) {
         throw new Error(`does not resolve: ${reasonOf(error)}`)
       }
-    })
+    }
+    const key = isSrvTarget ? `target ${host}` : host
+    const found = await (mode.isSerial ? this.#queryInTurn(key, lookUp) : this.#query(key, lookUp))
     return found.filter((each) => isIP(each) !== 0).map((each) => ({ host: canonicalHost(each), port }))
   }
 
@@ -225,7 +237,7 @@ export class SeedLookup {
    * Like `#query`, for an API with a rate limit. An error is reused like an answer, because it may be the API's way of
    * asking for fewer requests.
    */
-  #queryApi<T>(key: unknown, start: () => Promise<T>, mayReuse: boolean): Promise<T> {
+  #queryApi<T>(key: unknown, start: () => Promise<T>, { mayReuse }: LookupMode): Promise<T> {
     const last = mayReuse ? this.#lastAnswers.get(key) : undefined
     if (last !== undefined) return this.#withTimeout(last as Promise<T>)
     return this.#query(key, () => {
@@ -233,6 +245,20 @@ export class SeedLookup {
       this.#lastAnswers.set(key, answer)
       return answer
     })
+  }
+
+  /**
+   * Like `#query`, after the earlier serial queries. The timeout starts with the query, so that a silent name cannot fail
+   * the names behind it. A query that has timed out keeps its turn, because it still occupies a thread.
+   */
+  #queryInTurn<T>(key: unknown, start: () => Promise<T>): Promise<T> {
+    const answer = this.#turn.then(() =>
+      this.#isClosed ? Promise.reject(new Error('closed')) : this.#query(key, start),
+    )
+    const untilEnded = (): Promise<unknown> =>
+      this.#withTimeout(Promise.resolve(this.#pending.get(key)?.answer), PENDING_QUERY_TTL_MS)
+    this.#turn = answer.catch(untilEnded).catch(() => {})
+    return answer
   }
 
   /** Starts a query, or joins a pending query with the same key. Rejects after the timeout. */
@@ -251,8 +277,7 @@ export class SeedLookup {
   }
 
   /** The timer is unreferenced, because only the open sockets should keep the process alive. */
-  #withTimeout<T>(work: Promise<T>): Promise<T> {
-    const ms = this.#options.timeoutMs ?? TIMEOUT_MS
+  #withTimeout<T>(work: Promise<T>, ms: number = this.#options.timeoutMs ?? TIMEOUT_MS): Promise<T> {
     return new Promise((resolve, reject) => {
       const timer = this.#clock.setTimeout(() => reject(new NoAnswerError(`no answer within ${ms} ms`)), ms)
       timer.unref()
