@@ -55,9 +55,10 @@ export const CONNECT_TIMEOUT_MS: number = 4_000
 const REFUSAL_MS_MAX = 2_000
 /** The errors that mean that our own OS lacked the resources to attempt the connection. */
 const LOCAL_EXHAUSTION_CODES: ReadonlySet<string> = new Set(['EMFILE', 'ENFILE', 'ENOBUFS', 'ENOMEM', 'EADDRNOTAVAIL'])
-const REFUSED_MESSAGE = "closed without a reply: the peer belongs to another 'cluster', or this is not a gossip port"
+const REFUSED_MESSAGE =
+  "closed without a reply: the peer belongs to another 'cluster' or has run out of file descriptors, or this is not a gossip port"
 const CLOSED_UNREAD_MESSAGE =
-  "closed immediately: the peer is a proxy with no backend, or its 'allow' list excludes this address"
+  "closed immediately: the peer has run out of file descriptors or is a proxy with no backend, or its 'allow' list excludes this address"
 /** The test connection must stay open for twice as long as the first attempt took, plus this margin. */
 const IDLE_TEST_MARGIN_MS = 250
 

@@ -50,7 +50,11 @@ const CALLER_ERRORS: readonly Explanation[] = [
   [/CERT_HAS_EXPIRED|CERT_NOT_YET_VALID/, 'tls-expired', 'its certificate is not valid at this time'],
   [CERTIFICATE_ERROR, 'tls-untrusted', 'its certificate is not accepted by this node’s ca'],
   [/ALERT/, 'tls-refused', 'the peer refused the TLS handshake'],
-  [/ECONNRESET|EPIPE/, 'tls-broken-off', 'the peer aborted the TLS handshake: it may accept only plaintext'],
+  [
+    /ECONNRESET|EPIPE/,
+    'tls-broken-off',
+    'the peer aborted the TLS handshake: it may accept only plaintext, or have run out of file descriptors',
+  ],
 ]
 
 /** Errors on the side of a caller that uses the cluster keys, and therefore accepts no certificate. */
