@@ -104,7 +104,7 @@ async function cacheRelease(commit: string, entryPoints: readonly string[], file
 export async function bundleRelease(commit: string, entryPoints: readonly string[], folder: string): Promise<string> {
   await run('git', ['archive', '--output', join(folder, 'src.tar'), commit, 'src'], { cwd: ROOT })
   await run('tar', ['-xf', 'src.tar'], { cwd: folder })
-  await symlink(join(ROOT, 'node_modules'), join(folder, 'node_modules'))
+  await symlink(join(ROOT, 'node_modules'), join(folder, 'node_modules'), 'junction')
   await writeFile(join(folder, 'all.ts'), entryPoints.map((path) => `export * from './${path}/index.js'\n`).join(''))
   await build({
     config: false,
