@@ -1,6 +1,6 @@
 /**
  * What a client and a member got for the same calls, and the checks that compare them. The client may differ from the
- * member only as "Call without joining the cluster" in docs/guide/calls.md lists.
+ * member only as "Differences from a member" in docs/guide/calls.md lists.
  */
 import type { Counter, Difference, PairStyle } from './app-counters.js'
 import type { AppOperation } from './app-history.js'
