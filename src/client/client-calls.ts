@@ -47,6 +47,7 @@ export class ClientCalls {
       if (error === undefined || error.code === 'OVERLOADED') return
       this.#hasFailed ||= retryScope(error.code) === 'soon' || error.executed === 'maybe'
     }
+    cluster.largeMeta.onChange = (service) => this.#handleChange(service)
     rpc.observe({ attempted, called: () => {}, served: () => {} })
   }
 
@@ -60,9 +61,7 @@ export class ClientCalls {
   /** Implements `Directory.refresh`. */
   refreshFor(service: string, { where }: Selection, remainingMs: number): Promise<boolean> {
     const failed = { service, hasChanged: false }
-    const loadMeta = async (): Promise<void> => {
-      if (where !== undefined && (await this.#cluster.largeMeta.load(service))) failed.hasChanged = true
-    }
+    const loadMeta = (): unknown => where !== undefined && this.#cluster.largeMeta.load(service)
     this.#failed.add(failed)
     const refreshed = this.#refreshSince(this.#clock.wallMs()).then(loadMeta)
     const ended = this.#waitFor(refreshed, remainingMs).then(() => this.#failed.delete(failed) && failed.hasChanged)
@@ -117,6 +116,12 @@ export class ClientCalls {
       if (isRpcError(error) && error.executed === 'no') this.#addAdvice(error)
       throw error
     }
+  }
+
+  /** Gives another round to the calls that have found no suitable instance of the service. */
+  #handleChange(service: string): void {
+    this.#rpc.handleInstance(service)
+    for (const failed of this.#failed) failed.hasChanged ||= failed.service === service
   }
 
   #addAdvice(error: RpcError): void {
@@ -210,8 +215,7 @@ export class ClientCalls {
       const events = this.#cluster.serviceEvents()
       if (this.#closing === undefined) this.onRefresh(events, this.#refreshFailure)
       const changed = new Set(events.filter(({ type }) => type !== 'down').map(({ instance }) => instance.service))
-      for (const service of changed) this.#rpc.handleInstance(service)
-      for (const failed of this.#failed) failed.hasChanged ||= changed.has(failed.service)
+      for (const service of changed) this.#handleChange(service)
       for (const { name, state } of this.#cluster.members) if (state === 'dead') this.#rpc.probe(name)
     })
     return this.#refreshing

@@ -10,11 +10,13 @@ import type { Inspect } from './inspect.js'
 const NODES_ASKED_MAX = 3
 
 export class LargeMeta {
+  /** Called when new metadata of a service has arrived. */
+  onChange: (service: string) => void = () => {}
   readonly #registry: Registry
   readonly #inspect: Inspect
   /** The instances as a node lists them. The registry replaces an instance object whenever its record changes. */
   readonly #fetched = new WeakMap<object, Instance>()
-  #requests = new WeakMap<Instance, Promise<boolean>>()
+  #requests = new WeakMap<Instance, Promise<void>>()
 
   constructor(registry: Registry, inspect: Inspect) {
     this.#registry = registry
@@ -26,17 +28,17 @@ export class LargeMeta {
     this.#requests = new WeakMap()
   }
 
-  /** Resolves with whether any metadata has arrived. Returns `undefined` if none is missing. */
-  load(service: string): Promise<boolean> | undefined {
+  /** Resolves when the requests have ended. Returns `undefined` if no metadata is missing. */
+  load(service: string): Promise<unknown> | undefined {
     const missing = this.#registry.getInstances(service).filter((instance) => {
       const fetched = this.#fetched.get(instance)
       return instance.metaPending && (fetched?.hash !== instance.hash || fetched.metaPending)
     })
     if (missing.length === 0) return undefined
     const unasked = missing.filter((instance) => !this.#requests.has(instance))
-    const request = unasked.length === 0 ? undefined : this.#fetch(service, unasked).catch(() => false)
+    const request = unasked.length === 0 ? undefined : this.#fetch(service, unasked).catch(() => {})
     if (request !== undefined) for (const instance of unasked) this.#requests.set(instance, request)
-    return Promise.all(missing.map((instance) => this.#requests.get(instance))).then((all) => all.includes(true))
+    return Promise.all(missing.map((instance) => this.#requests.get(instance)))
   }
 
   /** Makes filters see the fetched metadata. An instance whose metadata is missing passes no filter. */
@@ -64,14 +66,18 @@ export class LargeMeta {
     return { ...selection, where: filter }
   }
 
-  async #fetch(service: string, instances: readonly Instance[]): Promise<boolean> {
+  async #fetch(service: string, instances: readonly Instance[]): Promise<void> {
     const answer = await this.#inspect(instances.slice(0, NODES_ASKED_MAX).map(({ node }) => node))
-    if (isRpcError(answer)) return false
+    if (isRpcError(answer)) return
     const listed = new Map(answer.services[service]?.map((each) => [each.node, each]))
+    let hasChanged = false
     for (const instance of instances) {
       const fetched = listed.get(instance.node)
-      if (fetched !== undefined) this.#fetched.set(instance, fetched)
+      if (fetched === undefined) continue
+      const known = this.#fetched.get(instance)
+      hasChanged ||= fetched.hash !== known?.hash || fetched.metaPending !== known.metaPending
+      this.#fetched.set(instance, fetched)
     }
-    return true
+    if (hasChanged) this.onChange(service)
   }
 }

@@ -2,6 +2,7 @@
 import { afterAll, expect, it } from 'vitest'
 import { IS_FULL_SUITE, seeds } from '../support/suite-size.js'
 import { addCounts, COUNTERS, emptyCounts } from './app-counters.js'
+import { simulateOracle } from './app-oracle-scenario.js'
 import { simulateApp } from './app-scenario.js'
 
 /** Only some seeds end with a rollout, because a rollout takes long to simulate. */
@@ -17,6 +18,11 @@ it.each(seeds(60, 7))('a generated application keeps the guarantees (seed %d)', 
   })
   expect(problems, `reproduce with: npm run sim:app -- ${seed}`).toEqual([])
   addCounts(totals, counts)
+})
+
+it('a client gives a failed call another round when large metadata arrives', { timeout: 120_000 }, async () => {
+  const ignore = (): void => {}
+  expect(await simulateOracle(5_087, ignore, ignore)).toEqual([])
 })
 
 afterAll(() => {
