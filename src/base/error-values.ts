@@ -11,11 +11,11 @@ const NATIVE_ERRORS: ReadonlyMap<string, ErrorConstructor> = new Map(
 /** Creates an error without a stack trace, which is slow to capture and would show only frames of this library. */
 export function withoutStack<T>(make: () => T): T {
   const limit = Error.stackTraceLimit
-  Error.stackTraceLimit = 0
+  Reflect.set(Error, 'stackTraceLimit', 0) // An assignment would throw under `--frozen-intrinsics`.
   try {
     return make()
   } finally {
-    Error.stackTraceLimit = limit
+    Reflect.set(Error, 'stackTraceLimit', limit)
   }
 }
 

@@ -3,6 +3,7 @@
  * a signal handler changes the behaviour of the whole process.
  */
 
+import type { Cluster } from 'node:cluster'
 import type { Server } from 'node:net'
 import { constants } from 'node:os'
 import { systemClock } from '../../base/clock.js'
@@ -10,6 +11,7 @@ import { asError, invalidInput } from '../../base/errors.js'
 import { createFault } from '../../base/faults.js'
 import { messageOf } from '../../base/names.js'
 import { callable, checkOptions, type Rules, unchecked, waitLimit } from '../../base/options.js'
+import { builtinModule } from '../../base/platform.js'
 import { within } from '../../base/promises.js'
 import { DEFAULT_DRAIN_MS, type LeaveOptions } from '../services/operation-options.js'
 import type { ShoalNode } from '../shoal-node.js'
@@ -92,7 +94,8 @@ const AFTER_CLOSE_MS = 10_000
  * It also accepts a client, which waits up to `drain` for its calls and then closes.
  *
  * The default signals are SIGTERM and SIGINT, and on Windows also SIGBREAK and SIGHUP. Further signals within half a
- * second count as duplicates. A later signal terminates the process immediately.
+ * second count as duplicates. A later signal terminates the process immediately. In a worker of
+ * `node:cluster`, `worker.disconnect()` starts the same shutdown as SIGTERM.
  *
  * Returns a function that removes the signal listeners. Throws INVALID_ARGUMENT for an invalid option, an empty list of
  * signals, or a signal that is unknown or cannot be caught.
@@ -124,7 +127,13 @@ export function closeOnSignal(
     else await webServer.stop({ ...times, onDelayEnd })
   }
   const stopDeferringNest = deferNestShutdownHooks()
+  // Only a process with an IPC channel can be a worker, so other processes do not load the module.
+  const worker = process.send === undefined ? undefined : (builtinModule('node:cluster') as unknown as Cluster).worker
+  const onDisconnect = (): void => {
+    if (!isClosing) onSignal('SIGTERM')
+  }
   const off = (): void => {
+    worker?.removeListener('disconnect', onDisconnect)
     for (const signal of signals) process.removeListener(signal, onSignal)
     webServer?.release()
     stopDeferringNest()
@@ -160,9 +169,11 @@ export function closeOnSignal(
     })
   }
   for (const signal of signals) process.on(signal, onSignal)
+  worker?.on('disconnect', onDisconnect)
   // The signal arrived while this node was being created. If the process does not exit, the node is left running,
   // because it may be a replacement for a closed node.
   if (processShutdown.signal !== undefined && processShutdown.mustExit) onSignal(processShutdown.signal)
+  else if (exit && worker?.isConnected() === false) onDisconnect()
   return off
 }
 
