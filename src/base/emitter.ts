@@ -6,6 +6,7 @@
 
 import type { InContext } from './async-context.js'
 import { asError, invalidInput } from './errors.js'
+import { runGuarded } from './promises.js'
 
 type Listener<T> = (value: T) => void
 
@@ -66,14 +67,9 @@ export class Emitter<Events extends { readonly fault: Error }> {
       for (const watcher of this.#faultWatchers) watcher(value as Error)
       if (listeners.length === 0) this.#onUnhandledFault(value as Error)
     }
-    for (const listener of listeners) {
-      try {
-        const result: unknown = this.#runListener(() => (listener as Listener<Events[Name]>)(value))
-        if (result instanceof Promise) result.catch((error: unknown) => this.#reportListenerError(name, error))
-      } catch (error) {
-        this.#reportListenerError(name, error)
-      }
-    }
+    const onError = (error: unknown): void => this.#reportListenerError(name, error)
+    for (const listener of listeners)
+      runGuarded(() => this.#runListener(() => (listener as Listener<Events[Name]>)(value)), onError)
   }
 
   /** Removes all listeners except those of `fault`, because using a closed node can still cause a fault. */

@@ -8,7 +8,15 @@ export interface FaultReasons {
   readonly STALLED: 'pause' | 'sustained-lag' | 'suspended'
   readonly OWN_ADDRESS: 'loopback' | 'gone' | 'offline' | 'elsewhere' | 'missing' | 'found'
   readonly OTHER_KEYS: 'bad-seal' | 'encrypted' | 'plaintext'
-  readonly HOOK_FAILED: 'admit-member' | 'admit-merge' | 'authorize' | 'dead-letter' | 'dead-letter-timeout'
+  readonly HOOK_FAILED:
+    | 'admit-member'
+    | 'admit-merge'
+    | 'authorize'
+    | 'dead-letter'
+    | 'dead-letter-timeout'
+    | 'tracer'
+    | 'meter'
+    | 'call-callback'
   readonly CALLER_REFUSED:
     | 'wrong-cluster'
     | 'wrong-node'

@@ -7,6 +7,27 @@ export function isThenable(value: unknown): value is PromiseLike<unknown> {
   return typeof (value as { readonly then?: unknown }).then === 'function'
 }
 
+/** Returns the value. If it is a promise that nobody awaits, its rejection no longer exits the process. */
+export function ignoreRejection<T>(value: T): T {
+  if (value instanceof Promise) value.catch(() => {})
+  return value
+}
+
+/**
+ * Runs user code that nobody awaits. If the code throws or rejects, `onError` receives the error. Returns undefined
+ * after a throw, and in place of a promise.
+ */
+export function runGuarded<T>(work: () => T, onError: (error: unknown) => void): T | undefined {
+  try {
+    const result = work()
+    if (!(result instanceof Promise)) return result
+    result.catch(onError)
+  } catch (error) {
+    onError(error)
+  }
+  return undefined
+}
+
 /** Calls `next` at once with a value, or later with the result of a promise. Saves the microtask of `await`. */
 export function whenSettled<In, Out>(
   value: In | PromiseLike<In>,

@@ -5,12 +5,14 @@
  * validates its own output and sends the paths that fail, and the subscriber ignores issues at those paths. Both sides
  * check a sample of the events, which limits the CPU time.
  */
+
 import type { ShoalError } from '../base/errors.js'
 import type { FaultReasons } from '../base/fault-reasons.js'
 import { createFault } from '../base/faults.js'
 import { describe, pathText } from '../base/names.js'
 import { builtinModule } from '../base/platform.js'
 import { whenSettled } from '../base/promises.js'
+import { runSchema } from '../base/run-schema.js'
 import { schemaFaults } from '../base/schema-faults.js'
 import { TokenBucket, type TokenRate } from '../base/token-bucket.js'
 import { isSameMajor } from '../base/versions.js'
@@ -95,7 +97,7 @@ export class ContractCheck {
       } finally {
         budget.tryTake(this.#now(), Math.max(1, bytes.length / SAMPLE_BYTES))
       }
-      const result = input['~standard'].validate(decodeData(this.#codec, bytes))
+      const result = runSchema(input, decodeData(this.#codec, bytes))
       return whenSettled(result, ({ issues }) => onResult(messagesByPath(issues || [])))
     }
     validate().catch(() => {})

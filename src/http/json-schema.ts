@@ -3,6 +3,7 @@
  * result. The standard does not cover dates, bigints, maps, sets and bytes. Library-specific options therefore describe
  * their JSON form, and mark it with the keyword `x-native`.
  */
+import { runSchemaSync } from '../base/run-schema.js'
 import type { StandardSchemaV1 } from '../rpc/index.js'
 
 export interface JsonSchema {
@@ -103,10 +104,9 @@ function convert(schema: StandardSchemaV1 | undefined, side: Side, isContents: b
  */
 export function accepts(schema: StandardSchemaV1 | undefined, value: unknown): boolean {
   try {
-    const result = schema?.['~standard'].validate(value) ?? {}
-    if (!('then' in result)) return !('issues' in result && result.issues)
-    Promise.resolve(result).catch(() => {}) // The result is not used, so its failure does not matter.
-    return false
+    if (schema === undefined) return true
+    const result = runSchemaSync(schema, value)
+    return result !== undefined && !result.issues
   } catch {
     return false
   }

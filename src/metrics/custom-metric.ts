@@ -2,8 +2,10 @@
  * Custom metrics for `node.measure`. They are validated, because one invalid name would break the whole Prometheus
  * scrape.
  */
+
 import { invalidArgument } from '../base/errors.js'
 import { callable, checkOptions, checkValue, mustBe, oneOf, type Rules } from '../base/options.js'
+import { ignoreRejection } from '../base/promises.js'
 import { fullPrometheusName, type Instrument, type Reading } from './instruments.js'
 
 /** A custom counter or gauge, for `node.measure`. */
@@ -49,7 +51,9 @@ export function instrumentOf(
     throw invalidArgument(`this node already has a metric named '${metric.name}'; choose another name`)
   const read = (): readonly Reading[] => {
     try {
-      return metric.read().map((reading) => checkValue(`a value of '${metric.name}'`, reading, readingRule))
+      return ignoreRejection(metric.read()).map((reading) =>
+        checkValue(`a value of '${metric.name}'`, reading, readingRule),
+      )
     } catch (error) {
       onFault(error)
       return []

@@ -3,6 +3,7 @@
  * histogram measurement is recorded immediately, because OpenTelemetry has no observable histogram.
  */
 
+import type { Guard } from '../base/faults.js'
 import { type Attributes, BUCKET_BOUNDS, type DurationSink } from './histogram.js'
 import type { Instrument, NodeState, Reading } from './instruments.js'
 
@@ -28,6 +29,21 @@ export interface MeterLike {
   createObservableGauge(name: string, options?: InstrumentOptions): ObservableLike
   addBatchObservableCallback(callback: ReadAll, observables: ObservableLike[]): void
   removeBatchObservableCallback(callback: ReadAll, observables: ObservableLike[]): void
+}
+
+/** Returns a meter that never throws. An instrument that cannot be created is left out. */
+export function guardedMeter(meter: MeterLike, guard: Guard): MeterLike {
+  const missing: ObservableLike = { addCallback() {} }
+  return {
+    createHistogram(name, options) {
+      const histogram = guard(() => meter.createHistogram(name, options))
+      return { record: (value, attributes) => guard(() => histogram?.record(value, attributes)) }
+    },
+    createObservableCounter: (...args) => guard(() => meter.createObservableCounter(...args)) ?? missing,
+    createObservableGauge: (...args) => guard(() => meter.createObservableGauge(...args)) ?? missing,
+    addBatchObservableCallback: (...args) => guard(() => meter.addBatchObservableCallback(...args)),
+    removeBatchObservableCallback: (...args) => guard(() => meter.removeBatchObservableCallback(...args)),
+  }
 }
 
 export interface MeterRegistration {

@@ -3,7 +3,7 @@
  * covers all attempts, and a server span on each node that serves or refuses it. An event has one producer span, and a
  * consumer span for each handler. Calls to shoal's own services have no spans.
  */
-import { declaredCode, isRpcError } from '../base/errors.js'
+import { asError, declaredCode, isRpcError } from '../base/errors.js'
 import { messageOf } from '../base/names.js'
 import type { PublishInSpan } from '../events/index.js'
 import { type CallSpans, currentCall, type IncomingCall, mergeHeaders, tryAddHeader } from '../rpc/index.js'
@@ -178,7 +178,7 @@ function end(span: SpanLike, error: unknown): void {
   if (error !== undefined) {
     const executed = isRpcError(error) ? { 'shoal.executed': error.executed } : {}
     span.setAttributes({ 'error.type': codeOf(error), ...executed })
-    span.setStatus({ code: ERROR, message: messageOf(error, String(error)) })
+    span.setStatus({ code: ERROR, message: messageOf(asError(error)) })
   }
   span.end()
 }

@@ -6,11 +6,13 @@
 import type { HostPort } from '../base/address.js'
 import type { Clock } from '../base/clock.js'
 import { Emitter } from '../base/emitter.js'
+import { createGuard } from '../base/faults.js'
 import { builtinModule } from '../base/platform.js'
 import type { Random } from '../base/random.js'
 import type { Runtime } from '../base/runtime.js'
 import { authorizeEvents } from '../events/index.js'
 import { broadcastRoom, Keyring, type MemberEvent } from '../membership/index.js'
+import { guardedTracer } from '../metrics/guarded-tracer.js'
 import { type NodeSpans, tracerSpans } from '../metrics/spans.js'
 import { makeBootId, Registry, type RegistryEvent, ServiceFeed } from '../registry/index.js'
 import { type CallContext, outsideRequest, Rpc, type RpcOptions } from '../rpc/index.js'
@@ -85,7 +87,8 @@ export function createParts(options: ResolvedOptions, rpcBind: HostPort, runtime
   })
   const { tracer } = options
   const hasMethod = (service: string, method: string): boolean => registry.hasMethod(service, method)
-  const spans = tracer === undefined ? undefined : tracerSpans(tracer, hasMethod, isBuiltIn)
+  const guard = createGuard('tracer', 'the tracer', (fault) => faults.report(fault))
+  const spans = tracer === undefined ? undefined : tracerSpans(guardedTracer(tracer, guard), hasMethod, isBuiltIn)
   const rpc: Rpc = new Rpc({
     ...rpcOptions(options, () => rpc.address),
     spans,

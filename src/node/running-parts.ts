@@ -3,9 +3,11 @@
  * and the life cycle. `ShoalNode` delegates to these components.
  */
 
+import { createGuard } from '../base/faults.js'
 import { setStallAwareTimeout } from '../base/stall.js'
 import { EVENTS_SERVICE, Events } from '../events/index.js'
 import { type Membership, TAG_BOOT_ID } from '../membership/index.js'
+import { guardedMeter } from '../metrics/meter.js'
 import { NodeMetrics } from '../metrics/node-metrics.js'
 import type { Instance, ServiceSource } from '../registry/index.js'
 import { memoryUsage } from './diagnostics/process-usage.js'
@@ -108,7 +110,8 @@ export function createRunningParts(parts: StartedParts): RunningParts {
     metrics.handleFault(error)
     report.handleFault(error)
   }
-  if (options.servesMetrics || options.meter !== undefined) metrics.start(options.meter)
+  const meter = options.meter && guardedMeter(options.meter, createGuard('meter', 'the meter', onFault))
+  if (options.servesMetrics || meter !== undefined) metrics.start(meter)
   const { nodeClock, closeClock } = createNodeClock(clock)
   const leaveHooks = new LeaveHooks(nodeClock, onFault)
   const lifecycle = new NodeLifecycle({ ...parts, services, events, metrics, minute, leaveHooks, closeClock })

@@ -2,6 +2,7 @@
  * Observes the tasks of node-cron. node-cron passes its coordinator neither the outcome of a run nor the options of the
  * task, and it never calls `onComplete` for some runs. All of this can be learned from the task object.
  */
+import { ignoreRejection, runGuarded } from '../base/promises.js'
 import { taskNameOf } from './job-log.js'
 import type { Outcome } from './lease.js'
 
@@ -67,13 +68,14 @@ export function observeRun(tasks: readonly CronTask[], key: string, observer: Ru
   const keyAt = (date: Date): string => `${taskNameOf(key)}:${date.toISOString()}`
   const cleanups: (() => unknown)[] = []
   signal.addEventListener('abort', () => {
-    for (const cleanup of cleanups) cleanup()
+    // A listener that cannot be removed is harmless, but an error in an `abort` listener would exit the process.
+    for (const cleanup of cleanups) runGuarded(cleanup, () => {})
   })
 
   for (const task of tasks) {
     const { runner, options, forkProcess } = task as Internals
     const listen = (event: CronEvent, listener: (context: CronContext) => void): void => {
-      task.on(event, listener)
+      ignoreRejection(task.on(event, listener))
       cleanups.push(() => task.off(event, listener))
     }
     const endWith = (outcome: Outcome) => (context: CronContext) => {

@@ -3,9 +3,11 @@
  * numbers. This file owns the nodes and hosts. `SimulatedLinks` decides what happens to packets, and `TimeSource`
  * defines how time passes.
  */
+
 import type { Clock } from '../base/clock.js'
 import { invalidInput, invalidOption, ShoalError } from '../base/errors.js'
 import { checkValue, ms as time } from '../base/options.js'
+import { ignoreRejection } from '../base/promises.js'
 import { type Random, randomInt, seededRandom } from '../base/random.js'
 import type { Runtime } from '../base/runtime.js'
 import { type Client, startClient } from '../client/create-client.js'
@@ -273,7 +275,7 @@ export class TestNetwork implements AsyncDisposable {
     if (typeof condition !== 'function')
       throw invalidInput(`until needs a function that returns true or false, got ${typeof condition}`)
     const limitMs = checkLimit('until', limit)
-    if (await this.#time.until(condition, limitMs)) return
+    if (await this.#time.until(() => ignoreRejection(condition()), limitMs)) return
     throw waitTimeout(`the condition of 'until' was not true within ${limitMs} ms of network time`)
   }
 

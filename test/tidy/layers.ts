@@ -337,6 +337,7 @@ export const STATELESS_UTILITIES: readonly string[] = [
   'names',
   'options',
   'promises',
+  'run-schema',
 ].map((name) => `src/base/${name}.ts`)
 
 /** Exports of Node's socket modules that open no socket. */

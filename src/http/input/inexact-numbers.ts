@@ -5,6 +5,7 @@
  * A JSON Schema does not show what a transformation reads, and not every library has one. The schema itself is therefore
  * run on the input, with a getter in place of each inexact number.
  */
+import { runSchema } from '../../base/run-schema.js'
 import type { StandardSchemaV1 } from '../../rpc/index.js'
 import { toJson } from '../values.js'
 
@@ -33,7 +34,7 @@ export async function resolveInexact(schema: StandardSchemaV1 | undefined, input
   if (first === undefined) return { value: input }
   try {
     // `toJson` reads the numbers that the schema has passed on unread.
-    if (used === undefined) toJson(schema === undefined ? probe : await schema['~standard'].validate(probe))
+    if (used === undefined) toJson(schema === undefined ? probe : await runSchema(schema, probe))
   } catch {
     used ??= first
   }

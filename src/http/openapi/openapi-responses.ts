@@ -1,6 +1,6 @@
 /** Describes the responses of a route for the OpenAPI document: every status, with the media types that it can have. */
 import { STATUS_CODES } from 'node:http'
-import { isThenable } from '../../base/promises.js'
+import { runSchemaSync } from '../../base/run-schema.js'
 import type { StandardSchemaV1 } from '../../rpc/index.js'
 import { branchesOf, type JsonSchema, NATIVE, typesOf } from '../json-schema.js'
 import { PROBLEM_TYPE } from '../responses/problem.js'
@@ -124,10 +124,8 @@ function contentOf({ type, isRaw, output, definition }: Route, schema: JsonSchem
 /** JSON Schema cannot express `undefined`, so the schema itself is asked. An asynchronous schema counts as optional. */
 function mayGiveUndefined(output: StandardSchemaV1 | undefined): boolean {
   try {
-    const result = output?.['~standard'].validate(undefined) ?? { value: undefined }
-    if (!isThenable(result)) return !result.issues && result.value === undefined
-    result.then(undefined, () => {}) // The outcome comes too late, and a rejection must not end the process.
-    return true
+    const result = output && runSchemaSync(output, undefined)
+    return result === undefined || (!result.issues && result.value === undefined)
   } catch {
     return false // A result of `undefined` would fail in the same way.
   }

@@ -7,6 +7,7 @@ import { isIP } from 'node:net'
 import { canonicalHost, formatHostPort, type HostPort } from '../../base/address.js'
 import { BoundedMap } from '../../base/bounded-map.js'
 import { type Clock, systemClock } from '../../base/clock.js'
+import { asError } from '../../base/errors.js'
 import { messageOf } from '../../base/names.js'
 import { type HostPortRange, splitPortRange } from '../../base/port-range.js'
 import type { Random } from '../../base/random.js'
@@ -291,7 +292,7 @@ function recordKey({ name, port }: SrvTarget): string {
 }
 
 function reasonOf(error: unknown): string {
-  return messageOf(error, String(error))
+  return messageOf(asError(error))
 }
 
 /** A slow DNS lookup must not delay the start of a node for longer than this. */

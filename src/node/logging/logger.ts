@@ -1,7 +1,9 @@
 /** The `logger` option: its type, and how one record is passed to loggers with different conventions. */
+
 import { escapeCharacter, escapeLine, escapeStack } from '../../base/log-text.js'
 import { messageOf } from '../../base/names.js'
 import { mustBe, type Rule } from '../../base/options.js'
+import { runGuarded } from '../../base/promises.js'
 
 /** The structured fields of a log record. Every record has `event`, `node` and `cluster`. */
 export type LogFields = Record<string, string | number>
@@ -54,13 +56,9 @@ export class LogWriter {
       else if (typeof value === 'number') fields[name] = value
     }
     const args = this.#takesFieldsFirst ? [fields, message] : [message, fields]
-    try {
-      // The method is looked up for every record, because pino replaces its methods when its level changes.
-      const result: unknown = Reflect.apply(this.#logger[level], this.#logger, args)
-      if (result instanceof Promise) result.catch((error: unknown) => this.#handleFailure(error, message))
-    } catch (error) {
-      this.#handleFailure(error, message)
-    }
+    // The method is looked up for every record, because pino replaces its methods when its level changes.
+    const write = (): unknown => Reflect.apply(this.#logger[level], this.#logger, args)
+    runGuarded(write, (error) => this.#handleFailure(error, message))
   }
 
   #handleFailure(error: unknown, message: string): void {

@@ -4,8 +4,10 @@
  * exception: by default it ranks all instances together, so that every caller picks the same one. The health of
  * instances plays no part here; `rpc/balancing` adds it.
  */
+
 import satisfies from 'semver/functions/satisfies.js'
 import { RpcError, unreachable } from '../../base/errors.js'
+import { ignoreRejection } from '../../base/promises.js'
 import { type Random, randomInt, shuffle } from '../../base/random.js'
 import type { SelectionPolicy } from '../../base/service-types.js'
 import { isCompatible } from '../../base/versions.js'
@@ -187,7 +189,7 @@ export function matches(instance: Instance, { version, major, compatibleWith, wh
 export function isAccepted(instance: Instance, where: (instance: Instance) => boolean): boolean {
   let passes: unknown
   try {
-    passes = where(instance)
+    passes = ignoreRejection(where(instance))
   } catch (cause) {
     throw new RpcError('INVALID_ARGUMENT', `the filter 'where' threw an error for the instance on ${instance.node}`, {
       executed: 'no',
@@ -196,7 +198,6 @@ export function isAccepted(instance: Instance, where: (instance: Instance) => bo
   }
   if (!(passes instanceof Promise)) return Boolean(passes)
   // A promise would count as true for every instance.
-  passes.catch(() => {}) // Avoid an unhandled rejection.
   throw new RpcError('INVALID_ARGUMENT', "the filter 'where' returned a promise: it must not be async", {
     executed: 'no',
   })

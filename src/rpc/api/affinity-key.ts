@@ -2,8 +2,10 @@
  * Computes the affinity key of a call with the `key` function of its method. The function runs on the caller and gets
  * the arguments as the caller passed them, because schemas are applied only on the provider.
  */
+
 import { RpcError } from '../../base/errors.js'
 import { describe, messageOf } from '../../base/names.js'
+import { ignoreRejection } from '../../base/promises.js'
 import { type CallOptions, KEY_LENGTH_MAX } from './call-options.js'
 import { checkArguments, type MethodSchemas } from './schemas.js'
 
@@ -63,9 +65,4 @@ function failsValidation(schemas: MethodSchemas, args: readonly unknown[]): bool
   } catch {
     return true
   }
-}
-
-/** Prevents an unhandled rejection from a promise that nobody awaits. The caller gets the error of the key function. */
-function ignoreRejection(value: unknown): void {
-  if (value instanceof Promise) value.catch(() => {})
 }

@@ -110,7 +110,7 @@ export interface CallCbOptions extends CallOptions {
   /**
    * Receives the entries that the handler has attached with `addReplyMetadata`, before the call settles with the
    * handler's result or error. For a stream, it is called whenever the entries change and once more before the first
-   * item, and each list replaces the previous list. The function must not throw.
+   * item, and each list replaces the previous list. If the function fails, the node emits a `fault`.
    */
   readonly onReplyMetadata?: ((entries: ReplyMetadata) => void) | undefined
 }

@@ -92,7 +92,7 @@ const DELIVERED = new WeakMap<CallRequest, ReplyMetadata | undefined>()
 export function deliverReplyMetadata(request: CallRequest, entries: ReplyMetadata | undefined): void {
   if (request.onReplyMetadata === undefined || (entries === undefined && request.stream !== true)) return
   if (request.stream === true) DELIVERED.set(request, entries)
-  // The callback runs in a microtask, so that an error in it cannot interrupt the reading of a connection.
+  // The callback runs in a microtask, so that it cannot interrupt the reading of a connection.
   void Promise.resolve(entries ?? []).then(request.onReplyMetadata)
 }
 

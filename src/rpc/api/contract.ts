@@ -18,6 +18,7 @@ import {
   type Rules,
   TIMER_MS_MAX,
 } from '../../base/options.js'
+import { runSchemaSync } from '../../base/run-schema.js'
 import { type AnnouncedMethod, POLICIES, type SelectionPolicy } from '../../base/service-types.js'
 import type { AffinityKey } from './affinity-key.js'
 import { markDeclared } from './call-counters.js'
@@ -682,10 +683,7 @@ function declaredError(code: string, schema: StandardSchemaV1): ListedError {
    */
   const isThrown = (remote: RemoteFailure): boolean => {
     if (remote.code !== code) return false
-    const result = schema['~standard'].validate(remote.data)
-    if (!(result instanceof Promise)) return !result.issues
-    result.catch(() => {})
-    return true
+    return !runSchemaSync(schema, remote.data)?.issues
   }
   return Object.freeze(Object.assign(make, { isThrown }))
 }

@@ -3,8 +3,10 @@
  * this file. A problem is described by its path and the schema library's message. The value is never added, because it
  * may be secret.
  */
+
 import { describe, pathText } from '../../base/names.js'
 import { whenSettled } from '../../base/promises.js'
+import { runSchema } from '../../base/run-schema.js'
 import { clip, type SchemaFault, schemaFaults } from '../../base/schema-faults.js'
 
 /** The most issues in an error message. Further issues appear only in the error's data. */
@@ -76,7 +78,7 @@ function validateArguments(
 }
 
 function check(schema: StandardSchemaV1, value: unknown, root: string): Validation | Promise<Validation> {
-  return whenSettled(schema['~standard'].validate(value), (result) => validationOf(result, root))
+  return whenSettled(runSchema(schema, value), (result) => validationOf(result, root))
 }
 
 function validationOf(result: SchemaResult<unknown>, root: string): Validation {

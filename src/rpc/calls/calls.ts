@@ -4,10 +4,12 @@
  * `dispatcher.ts`. They report invalid arguments by a rejection and never throw, except for `stub`. How an attempt
  * reaches an instance is up to the `attempt` option.
  */
+
 import { AbortWatch } from '../../base/abort-watch.js'
 import type { Clock } from '../../base/clock.js'
 import { Deadlines } from '../../base/deadlines.js'
 import { type Executed, invalidArgument, isRpcError, RpcError, type ShoalError } from '../../base/errors.js'
+import { createGuard } from '../../base/faults.js'
 import type { Random } from '../../base/random.js'
 import { CallCounters, sumOf } from '../api/call-counters.js'
 import { rejectCall } from '../api/call-failure.js'
@@ -33,7 +35,16 @@ import { closeStreams, ignoreStreamErrors, isAsyncIterable } from '../api/user-s
 import { Balancer } from '../balancing/balancer.js'
 import { currentCall } from '../serving/current-call.js'
 import { MiddlewareRunner } from '../serving/middleware.js'
-import { type Call, type CallSpec, type EndCall, type MakeCall, type NodeResult, namesOf, planCall } from './call.js'
+import {
+  type Call,
+  type CallSpec,
+  type EndCall,
+  type MakeCall,
+  type NodeResult,
+  namesOf,
+  type PlanContext,
+  planCall,
+} from './call.js'
 import type { CallInstrumentation } from './call-instrumentation.js'
 import { Dispatcher } from './dispatcher.js'
 import { type OutgoingChain, type OutgoingMiddleware, runOutgoing } from './outgoing-middleware.js'
@@ -99,6 +110,7 @@ export class Calls {
   readonly counters: CallCounters
   readonly #options: CallsOptions
   readonly #now: () => number
+  readonly #context: PlanContext
   readonly #budget: RetryBudget
   readonly #balancer: Balancer
   readonly #queue: SlotQueue
@@ -120,6 +132,8 @@ export class Calls {
     this.#options = options
     this.#now = now
     this.counters = new CallCounters(now)
+    const guard = createGuard('call-callback', 'the function onReplyMetadata or onEnd of a call', options.onFault)
+    this.#context = { directory, guard }
     this.#budget = new RetryBudget(now())
     this.#deadlines = new Deadlines(now, clock)
     this.#waiting = new WaitingCalls({ now, deadlines: this.#deadlines, aborts })
@@ -143,7 +157,7 @@ export class Calls {
     if (this.#isClosed) return rejectUnsent(spec, this.#closedError())
     try {
       const now = this.#now()
-      const call = planCall(spec, now, CALL_TIMEOUT_MS, this.#options.directory)
+      const call = planCall(spec, now, CALL_TIMEOUT_MS, this.#context)
       return this.#middleware === undefined && call.input === undefined && this.#options.instrumentation.isIdle
         ? this.#dispatcher.run(call, this.counters.of(call.service), undefined, now)
         : this.#withLayers(call, this.#run)
@@ -256,7 +270,7 @@ export class Calls {
   }
 
   #plan(spec: CallSpec, defaultTimeoutMs: number = CALL_TIMEOUT_MS): Call {
-    const call = planCall(spec, this.#now(), defaultTimeoutMs, this.#options.directory)
+    const call = planCall(spec, this.#now(), defaultTimeoutMs, this.#context)
     if (call.cast && spec.isStub === true) this.#zeroTimeout.handleOneWayCall(call, spec.options)
     return call
   }
@@ -302,7 +316,10 @@ export class Calls {
           ? ms
           : Math.max(ms, this.#options.directory.timeoutMsMin?.(namesOf(spec).service ?? '') ?? 0)
       },
-      onEnd: options?.onEnd,
+      onEnd: (reason) => {
+        const result = options?.onEnd?.(reason) // If it throws, the reader's loop throws.
+        this.#context.guard(() => result)
+      },
       now: this.#now,
       isClosed: () => this.#isClosed,
       deadlines: this.#deadlines,

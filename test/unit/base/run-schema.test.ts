@@ -1,0 +1,98 @@
+/** Schemas of real libraries whose checks throw or reject. Vitest fails the run on any unhandled rejection. */
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { type } from 'arktype'
+import * as v from 'valibot'
+import { afterEach, describe, expect, it, vi } from 'vitest'
+import { z as z4 } from 'zod'
+import * as mini from 'zod/mini'
+import { z as z3 } from 'zod/v3'
+import { runSchema, runSchemaSync } from '../../../src/base/run-schema.js'
+import type { StandardSchemaV1 } from '../../../src/index.js'
+
+const lookUp = async (): Promise<boolean> => {
+  throw new Error('the database is down')
+}
+const throwing = (): boolean => {
+  throw new Error('the database is down')
+}
+const run = async (schema: unknown, value: unknown): Promise<unknown> => runSchema(schema as StandardSchemaV1, value)
+
+afterEach(() => nextTurn())
+
+describe.each([
+  ['zod 4', z4],
+  ['zod 3', z3 as unknown as typeof z4],
+])('%s', (_name, z) => {
+  const id = (): z4.ZodString => z.string().refine(lookUp)
+  const lazy = (inner: z4.ZodType): z4.ZodType => z.lazy(() => inner)
+
+  it.each<[string, () => unknown, unknown]>([
+    ['refine', id, 'a'],
+    ['a plain function that returns a promise', () => z.string().refine(() => lookUp()), 'a'],
+    ['superRefine', () => z.string().superRefine(async () => void (await lookUp())), 'a'],
+    ['transform', () => z.string().transform(lookUp), 'a'],
+    ['preprocess', () => z.preprocess(lookUp, z.boolean()), 'a'],
+    ['a synchronous check', () => z.string().refine(throwing), 'a'],
+    ['two checks of one value', () => id().refine(lookUp), 'a'],
+    ['two fields', () => z.object({ a: id(), b: z.object({ c: id() }) }), { a: 'a', b: { c: 'c' } }],
+    ['a record', () => z.record(z.string(), id()), { a: 'a', b: 'b' }],
+    ['an array in a union', () => z.union([z.number(), z.array(id())]), ['a', 'b']],
+    ['a lazy schema', () => lazy(id()), 'a'],
+  ])('an error in %s rejects only the validation', async (_kind, make, value) => {
+    const schema = make()
+    for (let i = 0; i < 2; i++) await expect(run(schema, value)).rejects.toThrow('the database is down')
+  })
+
+  it('runs an async function once, from the first value on', async () => {
+    let runs = 0
+    const schema = z.object({ id: z.string().transform(async () => ++runs) })
+    expect(await run(schema, { id: 'a' })).toEqual({ value: { id: 1 } })
+  })
+
+  it('runs a function once after it has returned a promise', async () => {
+    const check = vi.fn((text: string) => Promise.resolve(text === 'a'))
+    const schema = z.string().refine(check, 'unknown')
+    await run(schema, 'a')
+    check.mockClear()
+    expect(await run(schema, 'b')).toMatchObject({ issues: [{ message: 'unknown' }] })
+    expect(check).toHaveBeenCalledOnce()
+  })
+
+  it('stays synchronous for a value that reaches no asynchronous check', () => {
+    const schema = z.object({ id: id().optional(), count: z.number().refine((count) => count > 0) })
+    expect(runSchema(schema, { count: 1 })).toEqual({ value: { count: 1 } })
+    expect(runSchemaSync(schema, { id: 'a', count: 1 })).toBeUndefined()
+  })
+
+  it('leaves the schema usable by the application, also from inside a check', async () => {
+    const inner = z.string().transform(async (text) => `${text}!`)
+    await run(inner, 'a')
+    expect(await inner.parseAsync('a')).toBe('a!')
+    const outer = z.string().transform((text) => inner.parseAsync(text))
+    expect(await run(outer, 'a')).toEqual({ value: 'a!' })
+  })
+
+  it('calls no function of a default value that is not needed', () => {
+    const makeId = vi.fn(() => 'a')
+    const schema = z.string().default(makeId)
+    makeId.mockClear()
+    runSchemaSync(schema, 'b')
+    expect(makeId).not.toHaveBeenCalled()
+  })
+
+  it('accepts a lazy part that is defined only after the first validation', async () => {
+    const schema = z.lazy(() => later).optional()
+    runSchemaSync(z.tuple([z.number(), schema]), 'no tuple')
+    const later = id()
+    await expect(run(schema, 'a')).rejects.toThrow('the database is down')
+  })
+})
+
+it.each<[string, unknown]>([
+  ['zod/mini', mini.string().check(mini.refine(lookUp))],
+  ['valibot, asynchronous', v.pipeAsync(v.string(), v.checkAsync(lookUp))],
+  ['valibot, synchronous', v.pipe(v.string(), v.check(throwing))],
+  ['arktype, synchronous', type('string').narrow(throwing)],
+])('an error in a check of %s rejects only the validation', async (_name, schema) => {
+  await expect(run(schema, 'a')).rejects.toThrow('the database is down')
+})
