@@ -1,4 +1,4 @@
-/** Judges a soak from the journals of its processes, its faults and its heap samples. */
+/** Judges a soak from the journals of its processes, its faults and its memory samples. */
 import { type Answer, KINDS, type Kind, MAY_REPEAT, NO_SUBSCRIBER, type TimedEntry } from './journal.js'
 
 export const FAULTS = [
@@ -8,6 +8,7 @@ export const FAULTS = [
   'partition',
   'one-way partition',
   'overload',
+  'renewal',
   'rolling upgrade',
 ] as const
 export type Fault = (typeof FAULTS)[number]
@@ -16,6 +17,11 @@ export type Version = 'previous' | 'current'
 export const MIB: number = 2 ** 20
 /** The limit for the growth from the middle third of the samples to the last third. The first third is the warm-up. */
 export const HEAP_GROWTH_MAX: number = 2 * MIB
+/** The same limit for a run of at least `LONG_MINUTES`, as a fraction of the heap and of the resident memory. */
+const LONG_GROWTH_MAX = 0.02
+/** In a shorter run, the heap still grows because V8 is compiling code. */
+export const HEAP_MINUTES = 20
+const LONG_MINUTES = 60
 
 const JOB_DURATION_MAX_MS = 60_000
 
@@ -28,14 +34,21 @@ export interface Journal extends ProcessId {
   readonly entries: readonly TimedEntry[]
 }
 
+/** The state of a long-lived process after a fault. The memory is in bytes. */
+export interface Sample {
+  readonly heap: number
+  readonly resident: number
+  /** The CPU time of a call, as a multiple of a fixed workload's. */
+  readonly callCost: number
+}
+
 export interface Evidence {
   readonly journals: readonly Journal[]
   /** The faults that were injected, and from which the cluster recovered. */
   readonly faults: readonly Fault[]
-  /** The retained bytes of each long-lived process after each fault. */
-  readonly heaps: Readonly<Record<string, readonly number[]>>
-  /** False for a short run, in which the heap still grows because V8 is compiling code. */
-  readonly isHeapJudged: boolean
+  /** The samples of each long-lived process. */
+  readonly samples: Readonly<Record<string, readonly Sample[]>>
+  readonly minutes: number
 }
 
 export interface Operation {
@@ -73,13 +86,9 @@ export function operationsOf(journals: readonly Journal[]): Operation[] {
   return [...byId.values()]
 }
 
-export function check({ journals, faults, heaps, isHeapJudged }: Evidence): Check[] {
+export function check({ journals, faults, samples, minutes }: Evidence): Check[] {
   const operations = operationsOf(journals)
   const finished = new Set(journals.filter(({ entries }) => entries.some(({ type }) => type === 'finished')))
-  const heapCheck: Check = {
-    rule: `No long-lived heap grew by more than ${HEAP_GROWTH_MAX / MIB} MiB`,
-    violations: Object.entries(heaps).flatMap(([name, samples]) => heapViolations(name, samples)),
-  }
   return [
     ...checkOperations(operations, finished),
     {
@@ -89,10 +98,10 @@ export function check({ journals, faults, heaps, isHeapJudged }: Evidence): Chec
         .map(([id, ms]) => `job ${id} took ${ms} ms`),
     },
     checkNewSubscriptions(operations),
-    ...(isHeapJudged ? [heapCheck] : []),
+    ...checkMemory(samples, minutes),
     {
       rule: 'Every kind of traffic and fault occurred',
-      violations: missingCoverage(operations, faults, Object.keys(heaps)),
+      violations: missingCoverage(operations, faults, Object.keys(samples)),
     },
   ]
 }
@@ -164,19 +173,40 @@ export function describe({ id, kind, caller, answer, executors }: Operation): st
   return `${kind} ${id} from ${nameOf(caller)}: ${answered}, ran on ${executors.map(nameOf).join(' and ') || 'no process'}`
 }
 
-/** Returns the median of the middle third and of the last third. Medians ignore the backlog that a single fault leaves. */
-export function heapMedians(samples: readonly number[]): { middle: number; last: number } | undefined {
+/** Returns the median of each third of the samples. Medians ignore the backlog that a single fault leaves. */
+export function mediansOf(
+  samples: readonly Sample[],
+  field: keyof Sample,
+): { first: number; middle: number; last: number } | undefined {
   const third = Math.floor(samples.length / 3)
   if (third === 0) return undefined
-  const median = (part: number[]): number => part.sort((a, b) => a - b)[Math.floor(part.length / 2)]!
-  return { middle: median(samples.slice(-2 * third, -third)), last: median(samples.slice(-third)) }
+  const values = samples.map((sample) => sample[field])
+  const median = (from: number, to?: number): number => values.slice(from, to).sort((a, b) => a - b)[third >> 1]!
+  return { first: median(0, third), middle: median(-2 * third, -third), last: median(-third) }
 }
 
-function heapViolations(name: string, samples: readonly number[]): string[] {
-  const medians = heapMedians(samples)
-  if (medians === undefined) return [`${name} has too few heap samples`]
-  const growth = medians.last - medians.middle
-  return growth > HEAP_GROWTH_MAX ? [`the heap of ${name} grew by ${(growth / MIB).toFixed(2)} MiB`] : []
+function checkMemory(samples: Evidence['samples'], minutes: number): Check[] {
+  const violations = (field: 'heap' | 'resident', limitOf: (bytes: number) => number): string[] =>
+    Object.entries(samples).flatMap(([name, ofProcess]) => {
+      const medians = mediansOf(ofProcess, field)
+      if (medians === undefined) return [`${name} has too few heap samples`]
+      const growth = medians.last - medians.middle
+      const memory = field === 'heap' ? 'heap' : 'resident memory'
+      return growth > limitOf(medians.middle)
+        ? [`the ${memory} of ${name} grew by ${(growth / MIB).toFixed(2)} MiB`]
+        : []
+    })
+  const heap: Check = {
+    rule: `No long-lived heap grew by more than ${HEAP_GROWTH_MAX / MIB} MiB`,
+    violations: violations('heap', () => HEAP_GROWTH_MAX),
+  }
+  const long: Check = {
+    rule: `No long-lived heap or resident memory grew by more than ${100 * LONG_GROWTH_MAX}%`,
+    violations: (['heap', 'resident'] as const).flatMap((field) =>
+      violations(field, (bytes) => LONG_GROWTH_MAX * bytes),
+    ),
+  }
+  return [...(minutes >= HEAP_MINUTES ? [heap] : []), ...(minutes >= LONG_MINUTES ? [long] : [])]
 }
 
 /** Lists what must have happened for the other rules to mean anything, but did not happen. */

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import type { ManagedProcess, ProcessOwner } from '../../harness/process.js'
 import { type Random, randomInt } from '../../src/base/random.js'
 import { until } from '../support/until.js'
+import type { Certificates } from './certificates.js'
 import type { Version } from './checker.js'
 import type { SoakNetwork } from './network.js'
 import type { Requests, Settings } from './program.js'
@@ -33,6 +34,8 @@ interface ClusterParts {
   /** The folder for the journals. */
   readonly folder: string
   readonly random: Random
+  /** Without certificates, the shared key also protects the calls. */
+  readonly certificates: Certificates | undefined
 }
 
 export class Cluster {
@@ -56,7 +59,7 @@ export class Cluster {
 
   /** Starts a process, and waits until it sends traffic. The node gets a new name unless `name` is given. */
   async start(host: number, version: Version, name?: string): Promise<void> {
-    const { owner, network, program, libraries, folder, random } = this.#parts
+    const { owner, network, program, libraries, folder, random, certificates } = this.#parts
     const id = `p${this.processes.length + 1}`
     const settings: Settings = {
       id,
@@ -66,16 +69,18 @@ export class Cluster {
       host: network.address(host),
       hosts: HOSTS.map((each) => network.address(each)),
       key: this.#key,
+      clientTls: certificates?.issue(`${id}-client`),
       seed: randomInt(random, 2 ** 31),
       isLongLived: LONG_LIVED.includes(host),
     }
+    const variables = certificates?.install(settings.name) ?? []
     const child = owner.fork<Requests>(program, {
       name: `${id} (${version} version)`,
       args: [JSON.stringify(settings)],
       execArgv: ['--expose-gc'],
       // A frozen process cannot notice that the soak itself was killed, so the kernel has to end it. Its own session
       // keeps the job control of the shell from sending it SIGHUP or SIGCONT.
-      wrapper: ['setsid', 'setpriv', '--pdeathsig', 'KILL', ...network.enter(host)],
+      wrapper: ['setsid', 'setpriv', '--pdeathsig', 'KILL', ...network.enter(host), 'env', ...variables],
     })
     const started = { id, name: settings.name, version, journal: settings.journal, child }
     this.processes.push(started)
@@ -127,6 +132,20 @@ export class Cluster {
         { within: PATIENCE_MS, every: 250 },
       )
     }
+  }
+
+  /** Replaces the certificate files of the long-lived processes, and waits until they use the new certificates. */
+  async renewCertificates(): Promise<void> {
+    const { certificates } = this.#parts
+    if (certificates === undefined) return
+    const renew = async (host: number): Promise<void> => {
+      const { name } = this.at(host)
+      const before = await this.request(host, 'certificateExpiry')
+      certificates.install(name)
+      const isRenewed = async (): Promise<boolean> => (await this.request(host, 'certificateExpiry')) !== before
+      await until(`${name} uses its renewed certificate`, isRenewed, { within: PATIENCE_MS, every: 1_000 })
+    }
+    await Promise.all(LONG_LIVED.map(renew))
   }
 
   async #throwIfCrashed(): Promise<void> {

@@ -16,6 +16,7 @@ export const INJECT: Record<Fault, Inject> = {
   partition: (cluster, random) => partition(cluster, random, { isOneWay: false }),
   'one-way partition': (cluster, random) => partition(cluster, random, { isOneWay: true }),
   overload,
+  renewal: (cluster) => cluster.renewCertificates(),
   'rolling upgrade': (cluster) => deploy(cluster, 'current'),
 }
 

@@ -12,6 +12,7 @@ export const MAY_REPEAT = {
   'nested call': false,
   'pooled call': false,
   'idempotent call': true,
+  'client call': false,
   'server stream': false,
   'client stream': false,
   event: false,

@@ -6,7 +6,8 @@ import { getHeapCodeStatistics } from 'node:v8'
 import { newOrders } from '../../harness/orders.mjs'
 import { serveRequests } from '../../harness/serve-requests.js'
 import { seededRandom } from '../../src/base/random.js'
-import type { Subscription } from '../../src/index.js'
+import type { RpcNodeOptions, Subscription } from '../../src/index.js'
+import type { Sample } from './checker.js'
 import { type Answer, type Kind, openJournal } from './journal.js'
 import type * as Library from './library.js'
 import { HTTP_PORT, startWorkload } from './workload.js'
@@ -22,6 +23,8 @@ export interface Settings {
   readonly host: string
   readonly hosts: readonly string[]
   readonly key: string
+  /** The certificate of the short-lived clients of this process. */
+  readonly clientTls: RpcNodeOptions['tls']
   readonly seed: number
   readonly isLongLived: boolean
 }
@@ -34,8 +37,11 @@ export interface Requests {
   subscribe(topic: string): Promise<void>
   /** Returns the number of subscribers that accepted the event. */
   publish(topic: string): Promise<number>
-  /** Returns the bytes of heap and buffers that remain after garbage collection, without compiled code. */
-  retainedBytes(): number
+  certificateExpiry(): string | undefined
+  /** Measures the memory after garbage collection. The heap includes buffers, but no compiled code. */
+  memory(): Pick<Sample, 'heap' | 'resident'>
+  /** Calls this node, and returns the CPU time of those calls as a multiple of a fixed workload's. */
+  callCost(node: string): Promise<number>
   /** Shuts the node down in the middle of its traffic, and waits for all answers. */
   leave(): Promise<void>
   /** Stops the traffic, and waits for all answers and for the delivery of all held events. */
@@ -49,6 +55,7 @@ const TRAFFIC: Record<Exclude<Kind, 'logout' | 'user event'>, number> = {
   'nested call': 0.3,
   'pooled call': 0.5,
   'idempotent call': 0.7,
+  'client call': 0.03,
   'server stream': 0.2,
   'client stream': 0.2,
   event: 0.7,
@@ -81,7 +88,10 @@ node.on('fault', (fault: Error & { code?: string }) => {
   write({ type: 'warning', code: fault.code ?? fault.name, message: fault.message })
 })
 node.metrics()
-const workload = startWorkload({ shoal, node, processId: settings.id, write, random, hosts, perform, isLongLived })
+const rpc = settings.clientTls === undefined ? {} : { tls: settings.clientTls }
+const client = { cluster: 'soak', name: `${settings.id}-client`, seeds: hosts, keys: [settings.key], rpc }
+const processId = settings.id
+const workload = startWorkload({ shoal, node, client, processId, write, random, hosts, perform, isLongLived })
 createServer((await workload).gateway).listen(HTTP_PORT, host)
 
 const traffic = setInterval(() => {
@@ -116,6 +126,22 @@ function answerOf(kind: Kind, error: unknown): Answer {
   return { outcome: 'wrong', code: String(error) }
 }
 
+/** The fixed workload converts the same documents to JSON and back, which shows how fast the machine is at the moment. */
+async function callCost(callee: string): Promise<number> {
+  let [callUs, fixedUs] = [0, 0]
+  const cpuUs = (): number => process.cpuUsage().user + process.cpuUsage().system
+  const batch = Array.from({ length: 50 }, (_, index) => orders[index % orders.length])
+  for (let round = 0; round < 20; round++) {
+    const startedUs = cpuUs()
+    await Promise.allSettled(batch.map((order) => node.callCb('echo', 'echo', [order], { nodes: [callee] })))
+    const calledUs = cpuUs()
+    for (const order of batch) JSON.parse(JSON.stringify(order))
+    callUs += calledUs - startedUs
+    fixedUs += cpuUs() - calledUs
+  }
+  return callUs / fixedUs
+}
+
 async function finish(): Promise<void> {
   clearInterval(traffic)
   const isIdle = (): boolean => unanswered === 0 && (!isLongLived || node.inspect().events.held === 0)
@@ -133,14 +159,17 @@ serveRequests({
     probe = await node.subscribe(topic, () => {})
   },
   publish: (topic) => node.publish(topic),
-  retainedBytes() {
+  certificateExpiry: () => node.inspect().rpc.expires?.cert,
+  callCost,
+  memory() {
     // The second collection frees what the weak callbacks of the first one have released.
     gc!()
     gc!()
-    const { heapUsed, arrayBuffers } = process.memoryUsage()
+    const { heapUsed, arrayBuffers, rss } = process.memoryUsage()
     // V8 keeps compiling for a long time, at a pace that depends on the machine.
     const code = getHeapCodeStatistics()
-    return heapUsed + arrayBuffers - code.code_and_metadata_size - code.bytecode_and_metadata_size
+    const heap = heapUsed + arrayBuffers - code.code_and_metadata_size - code.bytecode_and_metadata_size
+    return { heap, resident: rss }
   },
   async leave() {
     isLeaving = true

@@ -1,11 +1,21 @@
 /** Formats the counts and the verdict of a soak. */
-import { type Check, countLogins, type Evidence, heapMedians, jobDurations, MIB, operationsOf } from './checker.js'
+import {
+  type Check,
+  countLogins,
+  type Evidence,
+  HEAP_MINUTES,
+  jobDurations,
+  MIB,
+  mediansOf,
+  operationsOf,
+  type Sample,
+} from './checker.js'
 import { KINDS } from './journal.js'
 
 const EXAMPLES_MAX = 5
 const COLUMNS = ['started', 'executions', 'succeeded', "'no'", "'maybe'", "'yes'", 'unanswered']
 
-export function report({ journals, faults, heaps, isHeapJudged }: Evidence, checks: readonly Check[]): string {
+export function report({ journals, faults, samples, minutes }: Evidence, checks: readonly Check[]): string {
   const operations = operationsOf(journals)
   const entries = journals.flatMap((journal) => journal.entries)
   const rows = KINDS.map((kind) => {
@@ -29,8 +39,10 @@ export function report({ journals, faults, heaps, isHeapJudged }: Evidence, chec
     `Job IDs that ran on a second node (not judged, because jobs are best effort): ${jobs.length - new Set(jobs).size}`,
     `New subscriptions that the next callee knew (current version only): ${logins.known} of ${logins.total}`,
     `Longest runOnce: ${[...jobDurations(journals).values()].reduce((a, b) => Math.max(a, b), 0)} ms`,
-    ...Object.entries(heaps).flatMap(([name, samples]) => heapLine(name, samples)),
-    ...(isHeapJudged ? [] : ['The heap is not judged, because the run was too short to get past the warm-up.']),
+    ...Object.entries(samples).flatMap(([name, ofProcess]) => sampleLines(name, ofProcess)),
+    ...(minutes >= HEAP_MINUTES
+      ? []
+      : ['The heap is not judged, because the run was too short to get past the warm-up.']),
     '',
     ...checks.flatMap(({ rule, violations }) => [
       violations.length === 0 ? `ok      ${rule}` : `FAILED  ${rule} (violations: ${violations.length})`,
@@ -51,9 +63,14 @@ function tally(values: readonly string[]): string {
   return cells.sort().join(', ') || 'none'
 }
 
-function heapLine(name: string, samples: readonly number[]): string[] {
-  const medians = heapMedians(samples)
-  if (medians === undefined) return []
-  const [middle, last] = [medians.middle, medians.last].map((bytes) => `${(bytes / MIB).toFixed(2)} MiB`)
-  return [`Heap of ${name}: ${middle} in the middle third of ${samples.length} samples, ${last} in the last third`]
+function sampleLines(name: string, samples: readonly Sample[]): string[] {
+  const line = (title: string, field: keyof Sample, unit: number): string[] => {
+    const medians = Object.values(mediansOf(samples, field) ?? {}).map((value) => (value / unit).toFixed(2))
+    return medians.length === 0 ? [] : [`${title} of ${name}, in each third of the run: ${medians.join(', ')}`]
+  }
+  return [
+    ...line('Heap (MiB)', 'heap', MIB),
+    ...line('Resident memory (MiB)', 'resident', MIB),
+    ...line('CPU time of a call (times a fixed workload)', 'callCost', 1),
+  ]
 }

@@ -8,7 +8,8 @@ import { networkMissing } from '../../harness/switched-hosts.js'
 import { randomInt, seededRandom, shuffle } from '../../src/base/random.js'
 import { bundleRelease, isInHistory } from '../support/released-versions.js'
 import { pause } from '../support/until.js'
-import { check, type Evidence, FAULTS, type Fault, MIB } from './checker.js'
+import { Certificates } from './certificates.js'
+import { check, type Evidence, FAULTS, type Fault, MIB, type Sample } from './checker.js'
 import { Cluster, HOSTS, LONG_LIVED, REPLACEABLE } from './cluster.js'
 import { deploy, INJECT } from './faults.js'
 import { readJournal } from './journal.js'
@@ -16,12 +17,11 @@ import { LINK, SoakNetwork } from './network.js'
 import { report } from './report.js'
 
 const PREVIOUS_RELEASE = '407c30c4'
-const USAGE = 'Usage: npm run soak -- [--minutes 30] [--seed N]'
+const USAGE = 'Usage: npm run soak -- [--minutes 30] [--seed N] [--keys]'
 /** The time between faults. It is longer than the timeout of the calls that a fault has delayed. */
 const CALM_MS = 6_000
-const HEAP_MINUTES_MIN = 20
 
-const { minutes, seed } = readOptions()
+const { minutes, seed, usesOnlyKeys } = readOptions()
 if (networkMissing('setsid', 'setpriv', 'nsenter', 'socat') !== undefined) {
   refuse(
     'The soak needs Linux network namespaces. Run it as root, with iproute2, nftables, socat and util-linux installed.',
@@ -54,9 +54,10 @@ const libraries = {
   previous: await bundleRelease(PREVIOUS_RELEASE, ['src', 'src/http', 'src/once'], owner.createFolder()),
 }
 const network = await SoakNetwork.make(HOSTS.length)
-const cluster = new Cluster({ owner, network, program, libraries, folder, random })
+const certificates = usesOnlyKeys ? undefined : new Certificates(folder)
+const cluster = new Cluster({ owner, network, program, libraries, folder, random, certificates })
 const faults: Fault[] = []
-const heaps: Record<string, number[]> = {}
+const samples: Record<string, Sample[]> = {}
 
 const interruptions: string[] = []
 await soak().catch((error: Error) => interruptions.push(error.message))
@@ -66,7 +67,7 @@ await network.remove()
 const journals = cluster.processes
   .filter(({ journal }) => existsSync(journal))
   .map(({ id, version, journal }) => ({ process: id, version, entries: readJournal(journal) }))
-const evidence: Evidence = { journals, faults, heaps, isHeapJudged: minutes >= HEAP_MINUTES_MIN }
+const evidence: Evidence = { journals, faults, samples, minutes }
 const checks = [
   ...check(evidence),
   { rule: 'No process crashed, and the cluster recovered from every fault', violations: interruptions },
@@ -104,26 +105,29 @@ async function injectAndRecover(fault: Fault): Promise<void> {
   await pause(CALM_MS)
   for (const host of LONG_LIVED) {
     const { id } = cluster.at(host)
-    const bytes = await cluster.request(host, 'retainedBytes')
-    heaps[id] = [...(heaps[id] ?? []), bytes]
-    process.stdout.write(`  heap of ${id}: ${(bytes / MIB).toFixed(2)} MiB`)
+    const memory = await cluster.request(host, 'memory')
+    const callee = cluster.at(LONG_LIVED.find((other) => other !== host)!).name
+    samples[id] = [...(samples[id] ?? []), { ...memory, callCost: await cluster.request(host, 'callCost', callee) }]
+    const [heap, resident] = [memory.heap, memory.resident].map((bytes) => (bytes / MIB).toFixed(2))
+    process.stdout.write(`  ${id}: heap ${heap} MiB, resident ${resident} MiB`)
   }
   process.stdout.write('\n')
 }
 
-function readOptions(): { minutes: number; seed: number } {
+function readOptions(): { minutes: number; seed: number; usesOnlyKeys: boolean } {
   try {
     const { values } = parseArgs({
       options: {
         minutes: { type: 'string', default: '30' },
         seed: { type: 'string', default: String(randomInt(Math.random, 1_000_000)) },
+        keys: { type: 'boolean', default: false },
       },
     })
     const [minutes, seed] = [Number(values.minutes), Number(values.seed)]
     if (!(Number.isFinite(minutes) && minutes > 0))
       throw new Error(`--minutes must be above 0, not '${values.minutes}'.`)
     if (!Number.isInteger(seed)) throw new Error(`--seed must be an integer, not '${values.seed}'.`)
-    return { minutes, seed }
+    return { minutes, seed, usesOnlyKeys: values.keys }
   } catch (error) {
     return refuse(`${(error as Error).message}\n${USAGE}`)
   }

@@ -4,7 +4,7 @@ import { json } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { realisticServices } from '../../harness/realistic-services.js'
 import type { Random } from '../../src/base/random.js'
-import type { ShoalNode } from '../../src/index.js'
+import type { ClientOptions, ShoalNode } from '../../src/index.js'
 import { type Answer, type Kind, NO_SUBSCRIBER, type Write } from './journal.js'
 import type * as Library from './library.js'
 import { Sessions } from './sessions.js'
@@ -32,6 +32,7 @@ export interface Workload {
 interface WorkloadParts {
   readonly shoal: typeof Library
   readonly node: ShoalNode
+  readonly client: ClientOptions
   readonly processId: string
   readonly write: Write
   readonly random: Random
@@ -57,6 +58,7 @@ export async function startWorkload(parts: WorkloadParts): Promise<Workload> {
     upload: method<[Task, AsyncIterable<number>], number>({ timeout }),
   })
   const Pool = defineService('pool', service, { query: method<[Task], string>({ timeout: 2_000 }) })
+  const Echo = defineService('echo', service, { echo: method<[object], object>({ timeout }) })
 
   async function execute({ id, waitMs }: Omit<Task, 'order'>): Promise<string> {
     write({ type: 'executed', id })
@@ -107,6 +109,8 @@ export async function startWorkload(parts: WorkloadParts): Promise<Workload> {
     },
   })
 
+  await node.provide(Echo, { echo: (order) => order })
+
   // Nobody calls these services. They give the registry records of a realistic number and size to gossip.
   for (const { service, version, methods, timeoutMs, meta } of realisticServices(random)) {
     const declared = Object.fromEntries(methods.map((name) => [name, method<[], void>({ timeout: timeoutMs })]))
@@ -135,6 +139,17 @@ export async function startWorkload(parts: WorkloadParts): Promise<Workload> {
       'nested call': async (task) => compare(await ledger.relay(task), task.id),
       'pooled call': async (task) => compare(await pool.query(task), task.id),
       'idempotent call': async (task) => compare(await hedged.read(task), task.id),
+      async 'client call'(task) {
+        const client = await shoal.createClient(parts.client).catch((error: { code: string }) => error)
+        if ('code' in client) return { outcome: client.code === 'JOIN_FAILED' ? 'no' : 'wrong', code: client.code }
+        try {
+          // This call opens a connection to every node, so that closed connections add up in all processes.
+          await Promise.allSettled([client.stub(Echo, { all: true }).echo({})])
+          return compare(await client.stub(Ledger).charge(task), task.id)
+        } finally {
+          await client.close()
+        }
+      },
       'server stream': async (task) => compare(await countInOrder(ledger.download(task)), ITEMS),
       'client stream': async (task) => compare(await ledger.upload(task, numbers(task.waitMs)), ITEMS),
       async event(task) {

@@ -3,7 +3,7 @@ import { appendFileSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { check, type Evidence, FAULTS, type Journal, MIB } from '../soak/checker.js'
+import { check, type Evidence, FAULTS, type Journal, MIB, type Sample } from '../soak/checker.js'
 import { type Answer, KINDS, type Kind, NO_SUBSCRIBER, readJournal, type TimedEntry } from '../soak/journal.js'
 import { report } from '../soak/report.js'
 
@@ -45,7 +45,11 @@ function evidenceOf(stories: readonly Story[]): Evidence {
     { process: 'new', version: 'current', entries: [...entries.new, { at: 0, type: 'finished' }] },
     { process: 'killed', version: 'current', entries: entries.killed },
   ]
-  return { journals, faults: FAULTS, heaps: { new: [MIB, MIB, MIB] }, isHeapJudged: true }
+  return { journals, faults: FAULTS, samples: { new: samplesOf([1, 1, 1]) }, minutes: 30 }
+}
+
+function samplesOf(heapsMib: readonly number[], residentMib: readonly number[] = []): Sample[] {
+  return heapsMib.map((heap, index) => ({ heap: heap * MIB, resident: (residentMib[index] ?? 100) * MIB, callCost: 1 }))
 }
 
 function failuresOf(evidence: Evidence): string[] {
@@ -91,8 +95,16 @@ describe('the soak checker', () => {
     ['growth during the warm-up', [10, 15, 19, 20, 20, 20, 20, 20.5, 20.5], []],
     ['one spike', [20, 20, 20, 20, 20, 20, 20, 40, 20], []],
   ])('judges a heap with %s', (_, samples, expected) => {
-    const heaps = { new: samples.map((mebibytes) => mebibytes * MIB) }
-    expect(failuresOf({ ...evidenceOf(HEALTHY), heaps })).toEqual(expected)
+    expect(failuresOf({ ...evidenceOf(HEALTHY), samples: { new: samplesOf(samples) } })).toEqual(expected)
+  })
+
+  it('allows the heap and the resident memory to grow by only 2% in a run of an hour', () => {
+    const failuresAfter = (minutes: number, heap: number, resident: number): string[] =>
+      failuresOf({ ...evidenceOf(HEALTHY), minutes, samples: { new: samplesOf([1, 20, heap], [1, 100, resident]) } })
+    expect(failuresAfter(60, 20.3, 101.9)).toEqual([])
+    expect(failuresAfter(60, 20.5, 100)).toEqual([expect.stringContaining('the heap of new grew by 0.50 MiB')])
+    expect(failuresAfter(60, 20, 103)).toEqual([expect.stringContaining('resident memory of new grew by 3.00 MiB')])
+    expect(failuresAfter(30, 20.5, 103)).toEqual([])
   })
 
   it('reports a runOnce that took over 60 s, and shows the longest duration', () => {
@@ -103,7 +115,7 @@ describe('the soak checker', () => {
   })
 
   it('gives no verdict on the heap of a short run, and says so', () => {
-    const evidence = { ...evidenceOf(HEALTHY), heaps: { new: [MIB, 5 * MIB, 9 * MIB] }, isHeapJudged: false }
+    const evidence = { ...evidenceOf(HEALTHY), samples: { new: samplesOf([1, 5, 9]) }, minutes: 5 }
     expect(check(evidence).filter(({ rule }) => rule.includes('heap'))).toEqual([])
     expect(report(evidence, check(evidence))).toContain('The heap is not judged')
   })
@@ -123,7 +135,7 @@ describe('the soak checker', () => {
   })
 
   it('fails a soak in which a long-lived process changed no subscriptions', () => {
-    expect(failuresOf({ ...evidenceOf(HEALTHY), heaps: { old: [MIB, MIB, MIB] } })).toEqual([
+    expect(failuresOf({ ...evidenceOf(HEALTHY), samples: { old: samplesOf([1, 1, 1]) } })).toEqual([
       expect.stringContaining('no login succeeded in the long-lived process old'),
       expect.stringContaining('no logout succeeded in the long-lived process old'),
     ])
