@@ -30,10 +30,7 @@ export class LargeMeta {
 
   /** Resolves when the requests have ended. Returns `undefined` if no metadata is missing. */
   load(service: string): Promise<unknown> | undefined {
-    const missing = this.#registry.getInstances(service).filter((instance) => {
-      const fetched = this.#fetched.get(instance)
-      return instance.metaPending && (fetched?.hash !== instance.hash || fetched.metaPending)
-    })
+    const missing = this.#registry.getInstances(service).filter((instance) => this.#isMissing(instance))
     if (missing.length === 0) return undefined
     const unasked = missing.filter((instance) => !this.#requests.has(instance))
     const request = unasked.length === 0 ? undefined : this.#fetch(service, unasked).catch(() => {})
@@ -53,6 +50,11 @@ export class LargeMeta {
     }
   }
 
+  #isMissing(instance: Instance): boolean {
+    const fetched = this.#fetched.get(instance)
+    return instance.metaPending && (fetched?.hash !== instance.hash || fetched.metaPending)
+  }
+
   #withMeta(selection: Selection): Selection {
     const { where } = selection
     if (where === undefined) return selection
@@ -60,7 +62,8 @@ export class LargeMeta {
       if (!(instance as Instance).metaPending) return where(instance)
       const fetched = this.#fetched.get(instance)
       // A call that is already retrying has not waited for the metadata of this view.
-      if (fetched === undefined && !this.#requests.has(instance as Instance)) void this.load(instance.service)
+      if (this.#isMissing(instance as Instance) && !this.#requests.has(instance as Instance))
+        void this.load(instance.service)
       return fetched !== undefined && where({ ...instance, meta: fetched.meta })
     }
     return { ...selection, where: filter }
@@ -79,5 +82,8 @@ export class LargeMeta {
       this.#fetched.set(instance, fetched)
     }
     if (hasChanged) this.onChange(service)
+    // The node that answered may itself still wait for the metadata of another node.
+    const missing = instances.filter((instance) => this.#isMissing(instance))
+    if (missing.length > 0 && missing.length < instances.length) await this.#fetch(service, missing)
   }
 }
