@@ -20,9 +20,12 @@ it.each(seeds(60, 7))('a generated application keeps the guarantees (seed %d)', 
   addCounts(totals, counts)
 })
 
-it('a client gives a failed call another round when large metadata arrives', { timeout: 120_000 }, async () => {
+it.each([
+  ['gives a failed call another round when large metadata arrives', 5_087],
+  ['asks again for large metadata that the answering node still lacked', 5_101],
+])('a client %s', { timeout: 120_000 }, async (_, seed) => {
   const ignore = (): void => {}
-  expect(await simulateOracle(5_087, ignore, ignore)).toEqual([])
+  expect(await simulateOracle(seed, ignore, ignore)).toEqual([])
 })
 
 afterAll(() => {
