@@ -33,7 +33,6 @@ export class ClusterPoller {
   constructor(client: ClusterClient, intervalMs: number) {
     this.#client = client
     this.#intervalMs = intervalMs
-    client.serviceEvents()
     this.#handleSnapshot()
   }
 

@@ -16,7 +16,7 @@ const TICK_MS = 50
 /** The age of the view at which it is refreshed: after a failure, in the background, and before a call is sent. */
 const AGE_MS = { failed: 250, old: 5_000, stale: 10_000 } as const
 /** After this wait, a call uses the view that it has, because instances may answer although gossip ports do not. */
-const VIEW_WAIT_MS = 2_000
+export const VIEW_WAIT_MS = 2_000
 const CLOSE_WAIT_MS = 5_000
 
 export class ClientCalls {

@@ -1,11 +1,12 @@
 /** Implements `client.waitForServices`. A client receives no gossip, so each wait polls for a new view. */
 import type { Clock } from '../base/clock.js'
 import { ShoalError } from '../base/errors.js'
+import { within } from '../base/promises.js'
 import { setStallAwareTimeout } from '../base/stall.js'
 import { nameOf } from '../node/service-names.js'
 import { ServiceWaiter, type ServiceWaiterParts } from '../node/service-waiter.js'
 import { type Instance, ServiceFeed, type ServiceSource } from '../registry/index.js'
-import type { ClientCalls } from './client-calls.js'
+import { type ClientCalls, VIEW_WAIT_MS } from './client-calls.js'
 import type { ClusterClient } from './cluster-client.js'
 
 interface ClientWaiterParts extends Pick<ServiceWaiterParts, 'versions'> {
@@ -38,21 +39,17 @@ export class ClientWaiter {
     const source: ServiceSource = {
       getInstances: (name) => running.filter(({ service }) => service === name),
       countInstances: (name) => source.getInstances(name).length,
-      subscribe: (listener) => {
-        const unsubscribe = this.#feed.subscribe(listener)
-        const timer = clock.setInterval(() => void poll(), POLL_MS)
-        void poll()
-        return () => {
-          unsubscribe()
-          clock.clearTimer(timer)
-        }
-      },
+      subscribe: (listener) => this.#feed.subscribe(listener),
     }
-    if (!this.#isClosed && (options?.timeout ?? options?.retries) === 0) await poll()
     const setTimer = (callback: () => void, ms: number): (() => void) => setStallAwareTimeout(clock, callback, ms)
     const whyMissing = (): string | undefined =>
       failure ?? cluster.directory.whyMissing?.(services.map(nameOf).find((name) => !source.countInstances(name)) ?? '')
-    return new ServiceWaiter({ source, versions, setTimer, whyMissing, lifecycle: this }).wait(services, options)
+    const waiter = new ServiceWaiter({ source, versions, setTimer, whyMissing, lifecycle: this })
+    this.assertOpen()
+    const firstPoll = poll()
+    if ((options?.timeout ?? options?.retries) === 0) await within(firstPoll, VIEW_WAIT_MS, clock)
+    const timer = clock.setInterval(() => void poll(), POLL_MS)
+    return waiter.wait(services, options).finally(() => clock.clearTimer(timer))
   }
 
   assertOpen(): void {

@@ -128,7 +128,6 @@ export class ClusterClient {
     if (state.length > 0) this.#registry.mergeState(state)
     this.#members = members
     this.#source = { address, tookMs }
-    this.#registry.handleTick()
     this.#events = this.#registry.drain().flatMap((effect) => (effect.type === 'event' ? [effect.event] : []))
     this.largeMeta.handleNewView()
   }

@@ -80,7 +80,8 @@ export class ForwardedNode {
       candidates: (service, method, selection) => {
         const { nodes } = selection
         // The address may lead to another node or boot by now, and `refresh` has to reach it.
-        if (service === NODE_MODULE) return [{ ...this.target, node: this.#statedName, bootId: '' }]
+        if (service === NODE_MODULE && nodes === undefined)
+          return [{ ...this.target, node: this.#statedName, bootId: '' }]
         const criteria = criteriaOf(method, selection)
         const instance = this.instances.get(service)
         const isCallable =

@@ -16,29 +16,28 @@ export class LargeMeta {
   readonly #inspect: Inspect
   /** The instances as a node lists them. The registry replaces an instance object whenever its record changes. */
   readonly #fetched = new WeakMap<object, Instance>()
-  #requests = new WeakMap<Instance, Promise<void>>()
+  /** The requests since the latest view, by service. */
+  readonly #requests = new Map<string, Promise<void>>()
 
   constructor(registry: Registry, inspect: Inspect) {
     this.#registry = registry
     this.#inspect = inspect
   }
 
-  /** Allows one more request for each instance whose metadata is still missing. */
+  /** Allows one more request for each service whose metadata is still missing. */
   handleNewView(): void {
-    this.#requests = new WeakMap()
+    this.#requests.clear()
   }
 
-  /** Resolves when the requests have ended. Returns `undefined` if no metadata is missing. */
+  /** Resolves when the request has ended. Returns `undefined` if no metadata is missing. */
   load(service: string): Promise<unknown> | undefined {
     const missing = this.#registry.getInstances(service).filter((instance) => this.#isMissing(instance))
     if (missing.length === 0) return undefined
-    const unasked = missing.filter((instance) => !this.#requests.has(instance))
-    const request = unasked.length === 0 ? undefined : this.#fetch(service, unasked).catch(() => {})
-    if (request !== undefined) for (const instance of unasked) this.#requests.set(instance, request)
-    return Promise.all(missing.map((instance) => this.#requests.get(instance)))
+    if (!this.#requests.has(service)) this.#requests.set(service, this.#fetch(service, missing))
+    return this.#requests.get(service)
   }
 
-  /** Makes filters see the fetched metadata. An instance whose metadata is missing passes no filter. */
+  /** Makes filters see the fetched metadata. A filter that reads missing metadata does not match. */
   applyTo(directory: Directory): Directory {
     const { first, shortlist, hasWeightZero, candidates } = directory as Required<Directory>
     return {
@@ -58,15 +57,20 @@ export class LargeMeta {
   #withMeta(selection: Selection): Selection {
     const { where } = selection
     if (where === undefined) return selection
-    const filter: typeof where = (instance) => {
-      if (!(instance as Instance).metaPending) return where(instance)
-      const fetched = this.#fetched.get(instance)
-      // A call that is already retrying has not waited for the metadata of this view.
-      if (this.#isMissing(instance as Instance) && !this.#requests.has(instance as Instance))
-        void this.load(instance.service)
-      return fetched !== undefined && where({ ...instance, meta: fetched.meta })
+    return { ...selection, where: (instance) => this.#passes(instance as Instance, where) }
+  }
+
+  #passes(instance: Instance, where: (instance: Instance) => boolean): boolean {
+    if (!instance.metaPending) return where(instance)
+    // A call that is already retrying has not waited for the metadata of this view.
+    if (this.#isMissing(instance) && !this.#requests.has(instance.service)) void this.load(instance.service)
+    const fetched = this.#fetched.get(instance)
+    if (fetched !== undefined) return where({ ...instance, meta: fetched.meta, metaPending: fetched.metaPending })
+    try {
+      return where(Object.defineProperty({ ...instance }, 'meta', { get: throwMissing }))
+    } catch {
+      return false
     }
-    return { ...selection, where: filter }
   }
 
   async #fetch(service: string, instances: readonly Instance[]): Promise<void> {
@@ -86,4 +90,8 @@ export class LargeMeta {
     const missing = instances.filter((instance) => this.#isMissing(instance))
     if (missing.length > 0 && missing.length < instances.length) await this.#fetch(service, missing)
   }
+}
+
+function throwMissing(): never {
+  throw new Error('the large metadata is missing')
 }

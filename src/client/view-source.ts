@@ -9,7 +9,7 @@ import type { GossipKey, Member, Seeds } from '../membership/index.js'
 import { GossipClient, type MemberView } from '../membership/net/gossip-client.js'
 import { systemResolver } from '../membership/seeds/resolver.js'
 import type { SeedSource } from '../membership/seeds/seed.js'
-import { type FoundSeeds, SeedLookup } from '../membership/seeds/seed-lookup.js'
+import { type FoundSeeds, SeedLookup, type SeedLookupOptions } from '../membership/seeds/seed-lookup.js'
 import { Registry } from '../registry/index.js'
 import type { Directory, Rpc } from '../rpc/index.js'
 
@@ -79,11 +79,9 @@ class ViewSearch {
   readonly #timers: Timer[] = []
   readonly #asked = new Set<string>()
   readonly #queue: string[] = []
-  /** Further known nodes, which are asked only after the seeds. */
-  readonly #spare: string[] = []
   #requests = 0
   #requestsMax = FIRST_NODES
-  #lookups = 0
+  #isLookingUp = false
   #stage: 'source' | 'others' | 'ended' = 'source'
   /** The view of a node that is alone. That node may not have joined yet, so the other nodes get time to answer. */
   #fallback: SourcedView | undefined
@@ -93,7 +91,8 @@ class ViewSearch {
     this.#settings = settings
     this.#known = known
     this.#gossip = new GossipClient(settings.cluster, settings.keys, settings.runtime)
-    this.#lookup = createLookup(settings.timeoutMs, settings.runtime, (found) => this.#add(found.map(formatHostPort)))
+    const onResolved = (found: readonly HostPort[]): void => this.#add(found.map(formatHostPort))
+    this.#lookup = createLookup({ ...settings.runtime, timeoutMs: settings.timeoutMs, onResolved })
   }
 
   run(): Promise<SourcedView | undefined> {
@@ -124,20 +123,21 @@ class ViewSearch {
     )
     // Known nodes that are gone must not take the places of the seeds.
     this.#requestsMax += this.#requests + Math.min(others.length, FIRST_NODES)
+    const askFurtherNodes = (): void => this.#add(others.slice(FIRST_NODES, 2 * FIRST_NODES))
     this.#after(HEDGE_MS.max, () => {
       this.#requestsMax = Number.POSITIVE_INFINITY
-      this.#add(this.#spare.splice(0))
+      askFurtherNodes()
     })
-    for (const seed of shuffle([seeds].flat(), runtime.random)) void this.#lookUp(seed)
-    this.#spare.push(...others.slice(FIRST_NODES, 2 * FIRST_NODES))
+    this.#isLookingUp = true
+    void Promise.all(shuffle([seeds].flat(), runtime.random).map((seed) => this.#lookUp(seed))).then(() => {
+      this.#isLookingUp = false
+      askFurtherNodes()
+    })
     this.#add(others.slice(0, FIRST_NODES))
   }
 
   async #lookUp(seed: string | SeedSource): Promise<void> {
-    this.#lookups++
     for (const failure of (await this.#lookup.find([seed])).failures) this.reasons.set(failure.seed, failure.error)
-    this.#lookups--
-    this.#add([])
   }
 
   /** Queues the addresses, and continues or ends the search. */
@@ -148,9 +148,8 @@ class ViewSearch {
       const address = this.#queue.shift() as string
       if (!this.#asked.has(address)) void this.#ask(address)
     }
-    if (this.#requests + this.#lookups > 0) return
+    if (this.#requests > 0 || this.#isLookingUp) return
     if (this.#stage === 'source') this.#askOthers()
-    else if (this.#spare.length > 0) this.#add(this.#spare.splice(0))
     else this.end()
   }
 
@@ -198,29 +197,18 @@ export function isLive({ state }: Member): boolean {
   return state === 'alive' || state === 'suspect'
 }
 
+/** Creates a lookup for a process that is no member, and therefore has no address of its own. */
+function createLookup(options: Pick<SeedLookupOptions, 'timeoutMs' | 'clock' | 'random' | 'onResolved'>): SeedLookup {
+  const anywhere = { isOwn: () => false, reaches: () => true }
+  return new SeedLookup({ ...options, ...anywhere, resolver: systemResolver, defaultPort: GOSSIP_PORT })
+}
+
 export async function findSeeds({
   seeds,
   timeoutMs,
 }: Pick<ClientSettings, 'seeds' | 'timeoutMs'>): Promise<FoundSeeds> {
-  const lookup = createLookup(timeoutMs, { ...systemRuntime, random: () => 0 }, () => {})
+  const lookup = createLookup({ timeoutMs, random: () => 0 })
   return lookup.find([seeds].flat()).finally(() => lookup.close())
-}
-
-function createLookup(
-  timeoutMs: number,
-  { clock, random }: Runtime,
-  onResolved: (found: readonly HostPort[]) => void,
-): SeedLookup {
-  const anywhere = { isOwn: () => false, reaches: () => true }
-  return new SeedLookup({
-    ...anywhere,
-    resolver: systemResolver,
-    defaultPort: GOSSIP_PORT,
-    clock,
-    random,
-    timeoutMs,
-    onResolved,
-  })
 }
 
 /** Creates a registry that takes no part in gossip. */
@@ -231,14 +219,6 @@ export function createRegistry(
 ): Registry {
   const sha256 = (bytes: Uint8Array): string =>
     builtinModule('node:crypto').createHash('sha256').update(bytes).digest('hex')
-  return new Registry({
-    node,
-    bootId,
-    rpcAddress: '',
-    random: runtime.random,
-    sha256,
-    zone,
-    pending,
-    fetchesMeta: false,
-  })
+  const { random } = runtime
+  return new Registry({ node, bootId, rpcAddress: '', random, sha256, zone, pending, fetchesMeta: false })
 }

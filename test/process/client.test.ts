@@ -47,6 +47,12 @@ say('found')`)
   expect(await program).toMatchObject({ code: 0, stdout: 'found\n', stderr: '' })
 })
 
+it('a wait with a timeout of 0 keeps the process alive until it has a new view', async () => {
+  const result = await run(`for (let i = 0; i < 3; i++) await client.waitForServices(['jobs'], { timeout: 0 })
+say('found')`)
+  expect(result).toMatchObject({ code: 0, stdout: 'found\n' })
+})
+
 it('an expiring certificate causes a process warning, and does not keep the process alive', async () => {
   const root = new CertificateAuthority('root')
   const tls = { ...root.issue({ names: ['ada'], validMs: [-3_600_000, 360_000] }), ca: root.ca }

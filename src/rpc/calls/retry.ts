@@ -78,7 +78,7 @@ export class Backoffs {
     const { refresh } = directory
     if (refresh === undefined || call.all || !(mayTryAgain(error, call) || isArgumentRefusal(error))) return undefined
     const remainingMs = call.deadlineAt - clock.monotonicMs()
-    if (remainingMs <= 0 || error.code === 'OVERLOADED') return undefined
+    if (remainingMs <= 0 || error.code === 'OVERLOADED' || call.input?.isOpen() === true) return undefined
     return new Promise((resolve, onEnd) => {
       const wait = waiting.add(call, { activity: 'it waited for a new view', executed: error.executed, onEnd })
       void refresh(call.service, call.selection, remainingMs).then((hasChanged) => {

@@ -48,7 +48,7 @@ describe('the source of the view', () => {
     const old = await start('old')
     const client = await net.client({ seeds: ['source'] })
     await net.run(source.leave())
-    await start('new')
+    await start('new', {}, { seeds: ['seed'] })
     await net.run(old.node.shutdown())
     await net.advance(11_000)
     expect(await who(client)).toBe('new')
@@ -56,6 +56,7 @@ describe('the source of the view', () => {
 
   test('is another node if the only seed has left', async () => {
     const source = await net.node({ name: 'source' })
+    await net.node({ name: 'other' })
     await net.settled()
     await net.run(source.leave())
     await start('new', {}, { seeds: ['seed'] })
@@ -100,16 +101,18 @@ test.each([1, 3])('a view is old after a freeze that begins %i ms into its refre
   expect(await who(client, withRole('primary'))).toBe('second')
 })
 
-test.each([2_500, 5_000])('a call waits for its new view again after a freeze of %i ms', async (freezeMs) => {
+test('a call waits for a new view again after a freeze during its wait', async () => {
   const first = await start('first', { meta: { role: 'primary' } })
+  const second = await start('second', { meta: { role: 'replica' } })
   const client = await net.client({ seeds: ['seed'] })
-  first.registration.setMeta({ role: 'replica' })
-  await start('second', { meta: { role: 'primary' } })
   await net.advance(11_000)
-  const answer = client.stub<Shop>('shop', withRole('primary')).who()
-  await net.advance(1)
+  const answer = client.stub<Shop>('shop', { ...withRole('primary'), timeout: 60_000 }).who()
+  await net.advance(3)
   net.freeze(client)
-  await net.advance(freezeMs)
+  await net.advance(100)
+  first.registration.setMeta({ role: 'replica' })
+  second.registration.setMeta({ role: 'primary' })
+  await net.advance(12_000)
   net.thaw(client)
   expect(await net.run(answer)).toBe('second')
 })
@@ -175,14 +178,39 @@ describe.each(['seeds', 'via'])('a client with %s', (route) => {
   })
 })
 
-test('a filter matches no instance whose large metadata the provider refuses to show', async () => {
+test('only a filter that reads it fails on large metadata that the provider refuses to show', async () => {
   const authorize: TestNodeOptions['authorize'] = ({ service }) => service === 'shop'
   const { registration } = await start('a', { meta: { role: 'primary' } }, { authorize })
   const client = await net.client()
   registration.setMeta({ role: 'demoted', SHARDS })
   await net.advance(11_000)
   expect(await who(client, withRole('primary'))).toBe('NO_INSTANCES')
-  expect(await who(client)).toBe('a')
+  expect(await who(client, { where: ({ meta }) => meta['role'] !== 'demoted' })).toBe('NO_INSTANCES')
+  expect(await who(client, { where: ({ node }) => node === 'a' })).toBe('a')
+})
+
+test('a client with via does not send an operation for another node to the forwarded node', async () => {
+  await start('a')
+  const client = await net.client({ via: 'a' })
+  const recentStats = (node: string) =>
+    net.run(client.stub<{ recent(): unknown }>('shoal.node', { nodes: [node], retries: 0 }).recent())
+  await expect(recentStats('seed')).rejects.toMatchObject({ code: 'NO_INSTANCES' })
+  expect(await recentStats('a')).toBeInstanceOf(Array)
+})
+
+test('a non-idempotent call that may have run is not repeated on an instance that is newer than the view', async () => {
+  const old = await net.node({ name: 'old' })
+  await old.provide('shop', { record: () => net.sleep(60_000) })
+  await net.settled()
+  const client = await net.client({ seeds: ['seed'] })
+  const failure = client
+    .stub<Shop>('shop', { retries: 0 })
+    .record()
+    .catch((error) => error)
+  await start('new')
+  net.crash(old)
+  expect(await net.run(failure)).toMatchObject({ executed: 'maybe' })
+  expect(recorded).toEqual([])
 })
 
 test('an idempotent call fails over to an instance that is newer than the view', async () => {

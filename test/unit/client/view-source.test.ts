@@ -61,7 +61,7 @@ test('a seed that never resolves does not delay a seed that answers', async () =
 
 test('a client does not download the members that departed long ago, but the CLI does', async () => {
   await run((await addNode('departed-long-ago')).shutdown())
-  await time.advance(20 * 60_000)
+  await time.advance(11 * 60_000)
   const runtime = runtimeAt('127.7.1.1')
   const { connect } = runtime.sockets
   let received = ''
