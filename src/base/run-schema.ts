@@ -20,24 +20,27 @@ interface Part {
   readonly _zod?: { readonly def: Record<string, unknown>; readonly innerType?: unknown }
 }
 
-/** A recursive schema can create new parts without end. */
+/** A function that builds a recursive schema can create new parts without end. */
+const DEPTH_MAX = 500
 const PARTS_MAX = 20_000
 const NEEDS_ASYNC_PASS = new Error('this check is asynchronous')
 
 const wrapped = new WeakSet<object>()
 let isSyncPass = false
 
-/** Validates a value. Throws or rejects if a check does. Returns a promise only if the schema's `validate` does. */
+/** Validates a value. Throws or rejects if a check does. A synchronous schema returns its result at once. */
 export function runSchema<Result>(schema: Schema<Result>, value: unknown): Result | Promise<Result> {
   const standard = schema['~standard']
   if (standard.vendor !== 'zod') return standard.validate(value)
   if (!wrapped.has(schema)) wrapCallbacks(schema)
-  isSyncPass = true
+  // The marker escapes if zod had begun its asynchronous pass without a wrapper noticing.
+  const retry = (error: unknown) => (error === NEEDS_ASYNC_PASS ? standard.validate(value) : Promise.reject(error))
+  isSyncPass = !('async' in standard) // With this flag, zod 3 skips its synchronous pass.
   try {
     const result = standard.validate(value)
-    if (!(result instanceof Promise)) return result
-    // The marker escapes if zod had begun its asynchronous pass without a wrapper noticing.
-    return result.catch((error) => (error === NEEDS_ASYNC_PASS ? standard.validate(value) : Promise.reject(error)))
+    return result instanceof Promise ? result.catch(retry) : result
+  } catch (error) {
+    return retry(error)
   } finally {
     isSyncPass = false
   }
@@ -51,34 +54,38 @@ export function runSchemaSync<Result>(schema: Schema<Result>, value: unknown): R
 
 function wrapCallbacks(schema: object): void {
   wrapped.add(schema)
-  const parts = new Set<unknown>([schema])
-  for (const part of parts) {
+  const depths = new Map<Part, number>([[schema, 0]])
+  for (const [part, depth] of depths) {
+    if (depth > DEPTH_MAX || depths.size > PARTS_MAX) break
     try {
-      if (typeof part === 'object' && part !== null && parts.size <= PARTS_MAX) visit(part, parts)
+      for (const child of visit(part))
+        if (typeof child === 'object' && child !== null && !depths.has(child)) depths.set(child, depth + 1)
     } catch {
       wrapped.delete(schema) // A lazy part refers to a schema that is not defined yet, so the next run tries again.
     }
   }
-  const zod3Parts = [...(parts as Set<Part | undefined>)].filter((part) => part?._parse !== undefined) as Part[]
-  if (!zod3Parts.some((part) => part._def?.['effect'] !== undefined)) return
+  if (![...depths.keys()].some((part) => part._def?.['effect'] !== undefined)) return
   // zod 3 awaits the fields of an object one by one, and abandons the remaining fields if one rejects.
-  for (const part of zod3Parts) {
+  for (const part of depths.keys()) {
     const parse = part._parse
-    if (!Object.hasOwn(part, '_parse'))
-      Reflect.set(part, '_parse', (input: unknown) => ignoreRejection(parse?.call(part, input)))
+    if (parse !== undefined && !Object.hasOwn(part, '_parse'))
+      Reflect.set(part, '_parse', (input: unknown) => ignoreRejection(parse.call(part, input)))
   }
 }
 
-/** Wraps the callbacks of one part, and adds its children to `parts`. */
-function visit(part: Part, parts: Set<unknown>): void {
+/** Wraps the callbacks of one part, and yields its children. */
+function* visit(part: Part): Generator<unknown> {
   const definition = part._zod?.def ?? part._def ?? (part as Record<string, unknown>)
   if (part._zod?.def['check'] === 'custom') wrap(part._zod, 'check', definition['fn'])
   for (const key of Object.keys(definition)) {
-    if (key === 'defaultValue' && definition !== part) continue // Reading it would call the application's function.
+    if (definition !== part && (key === 'defaultValue' || key === 'params')) continue // These belong to the application.
     const child = definition[key]
-    if (typeof child !== 'function') parts.add(child)
+    if (typeof child !== 'function') yield child
     else if (key === 'transform' || key === 'refinement') wrap(definition, key)
-    else if (key === 'shape' || key === 'getter') parts.add(child()).add(part._zod?.innerType)
+    else if (key === 'shape' || key === 'getter') {
+      const inner: unknown = child() // This call comes first, because zod 4 never retries an `innerType` that threw.
+      yield part._zod?.innerType ?? inner
+    }
   }
 }
 

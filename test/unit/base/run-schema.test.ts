@@ -58,6 +58,40 @@ describe.each([
     expect(check).toHaveBeenCalledOnce()
   })
 
+  it('accepts every value when an asynchronous preprocess follows an asynchronous check', async () => {
+    const check = vi.fn(async () => true)
+    const schema = z.object({ id: z.string().refine(check), name: z.preprocess(async () => 'Ada', z.string()) })
+    for (let i = 0; i < 3; i++) {
+      check.mockClear()
+      expect(await run(schema, { id: 'a', name: 1 })).toEqual({ value: { id: 'a', name: 'Ada' } })
+    }
+    expect(check).toHaveBeenCalledOnce()
+  })
+
+  it('accepts a value when an asynchronous preprocess follows a check that a lazy schema creates', async () => {
+    const id = z.lazy(() => z.string().refine(async () => true))
+    const schema = z.object({ id, name: z.preprocess(async () => 'Ada', z.string()) })
+    expect(await run(schema, { id: 'a', name: 1 })).toEqual({ value: { id: 'a', name: 'Ada' } })
+  })
+
+  it('covers deep values of a schema that a function builds recursively, without building thousands of levels', async () => {
+    const tree = vi.fn((): z4.ZodType => z.object({ id: id().optional(), child: z.lazy(tree).optional() }))
+    const schema = tree()
+    runSchemaSync(schema, {})
+    expect(tree.mock.calls.length).toBeLessThan(300)
+    if (z !== z4) return // zod 3 builds the schema again for each value.
+    const deep = Array.from({ length: 50 }).reduce((child) => ({ child }), { id: 'a' })
+    await expect(run(schema, deep)).rejects.toThrow('the database is down')
+  })
+
+  it('neither calls nor replaces the functions in the params of a check', () => {
+    const [shape, transform] = [vi.fn(), vi.fn()]
+    const params = { shape, transform }
+    runSchemaSync(z.string().refine(Boolean, { params }), 'a')
+    expect(shape).not.toHaveBeenCalled()
+    expect(params.transform).toBe(transform)
+  })
+
   it('stays synchronous for a value that reaches no asynchronous check', () => {
     const schema = z.object({ id: id().optional(), count: z.number().refine((count) => count > 0) })
     expect(runSchema(schema, { count: 1 })).toEqual({ value: { count: 1 } })
