@@ -7,7 +7,7 @@ import { type Runtime, systemRuntime } from '../base/runtime.js'
 import { Keyring, resolveSwimConfig } from '../membership/index.js'
 import { createLog } from '../node/logging/create-log.js'
 import { warnOfFault } from '../node/logging/fault-warnings.js'
-import { CertificateFiles } from '../node/options/certificate-files.js'
+import { pollCertificates } from '../node/options/certificate-files.js'
 import { callTimeoutMsMinOf, rpcLimitsOf, timeoutMsMinOf } from '../node/options/debug-profile.js'
 import type { Environment } from '../node/options/environment.js'
 import type { NodeOptions, RpcNodeOptions } from '../node/options/options.js'
@@ -174,7 +174,7 @@ async function connect(given: ClientOptions, runtime: Runtime, env: Environment)
     rpc.renewTls(tls)
     useForInspection(tls)
   }
-  const tlsFiles = options.tlsSource && new CertificateFiles(options.tlsSource, { clock, renew, onFault: report })
+  const tlsFiles = options.tlsSource && pollCertificates(options.tlsSource, clock, renew, report)
   let drainEndsAt: number | undefined
   const close = (): Promise<void> => {
     tlsFiles?.close()

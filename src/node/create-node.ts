@@ -28,7 +28,7 @@ import { GcMonitor } from './diagnostics/gc-monitor.js'
 import { HealthEndpoint } from './health-endpoint.js'
 import { NameClaim } from './name-claim.js'
 import { createParts } from './node-parts.js'
-import { CertificateFiles } from './options/certificate-files.js'
+import { pollCertificates } from './options/certificate-files.js'
 import type { Environment } from './options/environment.js'
 import type { NodeOptions } from './options/options.js'
 import {
@@ -118,8 +118,8 @@ async function startComponents(
   warnIfExposed(advertised.missing === undefined ? advertised.host : rpcBind.host, options)
   // GC pauses are measured in real time, which says nothing about stalls in the virtual time of a test network.
   const garbage = runtime.sockets === undefined ? new GcMonitor() : undefined
-  const renewal = { clock, renew: rpc.renewTls.bind(rpc), onFault: (error: Error) => faults.report(error) }
-  const tlsFiles = options.tlsSource && new CertificateFiles(options.tlsSource, renewal)
+  const report = (error: Error): void => faults.report(error)
+  const tlsFiles = options.tlsSource && pollCertificates(options.tlsSource, clock, rpc.renewTls.bind(rpc), report)
   let node: ShoalNode | undefined
   try {
     const { port: bound } = await bindFirstFree(bindOption, rpcBind, (address) => rpc.listen(address))

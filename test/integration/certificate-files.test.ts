@@ -1,4 +1,5 @@
 /** Renewal of the certificate files in `SHOAL_TLS_*`, with real files and sockets. The tests trigger the polls. */
+import { execFileSync } from 'node:child_process'
 import { X509Certificate } from 'node:crypto'
 import { mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -165,6 +166,15 @@ describe.skipIf(process.platform === 'win32')('certificate files', () => {
     expect(await serial()).toBe(serialOf(renewed))
     const reported = ['not among the CAs', 'SHOAL_TLS_CA_FILE has changed']
     await expect.poll(faults).toEqual(reported.map((text) => expect.stringContaining(text)))
+  })
+
+  it('a node does not read a pipe again, because that would block its event loop', async () => {
+    const { first, env, runForMinute, serial, faults } = await start('node')
+    rmSync(env.SHOAL_TLS_KEY_FILE)
+    execFileSync('mkfifo', [env.SHOAL_TLS_KEY_FILE])
+    runForMinute()
+    expect(await serial()).toBe(serialOf(first))
+    expect(faults()).toEqual([])
   })
 
   it('a wildcard certificate is renewed with a wildcard certificate', async () => {

@@ -13,7 +13,7 @@ import type { NodeOptions, RpcNodeOptions } from './options.js'
 import { readSettingFile } from './setting-file.js'
 
 const UNIT_MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 } as const
-const TLS_VARIABLES = ['SHOAL_TLS_CERT_FILE', 'SHOAL_TLS_KEY_FILE', 'SHOAL_TLS_CA_FILE'] as const
+export const TLS_VARIABLES = ['SHOAL_TLS_CERT_FILE', 'SHOAL_TLS_KEY_FILE', 'SHOAL_TLS_CA_FILE'] as const
 
 /** Throws INVALID_OPTION. */
 export function withEnvironment(given: NodeOptions, env: Environment): NodeOptions {
