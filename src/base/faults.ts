@@ -1,5 +1,4 @@
 /** Creates the faults whose code covers several causes, so that none of them can lack its reason. */
-
 import { ShoalError } from './errors.js'
 import type { FaultReasons } from './fault-reasons.js'
 import { messageOf } from './names.js'

@@ -5,7 +5,6 @@
  * validates its own output and sends the paths that fail, and the subscriber ignores issues at those paths. Both sides
  * check a sample of the events, which limits the CPU time.
  */
-
 import type { ShoalError } from '../base/errors.js'
 import type { FaultReasons } from '../base/fault-reasons.js'
 import { createFault } from '../base/faults.js'

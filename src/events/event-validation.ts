@@ -1,5 +1,4 @@
 /** The option `validate` of `subscribe`: checks each incoming event against the schema in the subscriber's contract. */
-
 import { invalidArgument } from '../base/errors.js'
 import { pathText } from '../base/names.js'
 import { runSchema } from '../base/run-schema.js'

@@ -2,7 +2,6 @@
  * Custom metrics for `node.measure`. They are validated, because one invalid name would break the whole Prometheus
  * scrape.
  */
-
 import { invalidArgument } from '../base/errors.js'
 import { callable, checkOptions, checkValue, mustBe, oneOf, type Rules } from '../base/options.js'
 import { ignoreRejection } from '../base/promises.js'
@@ -51,9 +50,8 @@ export function instrumentOf(
     throw invalidArgument(`this node already has a metric named '${metric.name}'; choose another name`)
   const read = (): readonly Reading[] => {
     try {
-      return ignoreRejection(metric.read()).map((reading) =>
-        checkValue(`a value of '${metric.name}'`, reading, readingRule),
-      )
+      const readings = ignoreRejection(metric.read())
+      return readings.map((reading) => checkValue(`a value of '${metric.name}'`, reading, readingRule))
     } catch (error) {
       onFault(error)
       return []

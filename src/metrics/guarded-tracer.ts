@@ -20,23 +20,11 @@ export function guardedTracer(tracer: TracerLike, guard: Guard): TracerLike {
   return {
     startSpan: (name, options, context) => guardedSpan(guard(() => tracer.startSpan(name, options, context))),
     startActiveSpan: (name, options, context, work) => {
-      // The work runs exactly once, and its own errors bypass the guard.
-      let outcome: (() => ReturnType<typeof work>) | undefined
-      const runOnce = (span?: SpanLike): NonNullable<typeof outcome> => (outcome ??= outcomeOf(work, guardedSpan(span)))
+      // The work runs exactly once, however often the tracer calls it. The work itself never throws.
+      let done: { readonly result: ReturnType<typeof work> } | undefined
+      const runOnce = (span?: SpanLike): NonNullable<typeof done> => (done ??= { result: work(guardedSpan(span)) })
       guard(() => tracer.startActiveSpan(name, options, context, runOnce))
-      return runOnce()()
+      return runOnce().result
     },
-  }
-}
-
-/** Runs the work, and returns a function that repeats its result or its error. */
-function outcomeOf<Result>(work: (span: SpanLike) => Result, span: SpanLike): () => Result {
-  try {
-    const result = work(span)
-    return () => result
-  } catch (error) {
-    return () => {
-      throw error
-    }
   }
 }

@@ -1,7 +1,6 @@
 /**
  * The run coordinator for node-cron 4.6 and newer, which runs each `distributed` task in one process of the cluster.
  */
-
 import { callable, checkOptions, checkValue, flag, type Rules, waitLimit } from '../base/options.js'
 import { ignoreRejection } from '../base/promises.js'
 import type { ShoalNode } from '../index.js'
@@ -132,10 +131,8 @@ export function cronCoordinator(node: ShoalNode, options: CronOptions = {}): Run
       checkValue('key', key, idRule)
       checkValue('ttlMs', ttlMs, waitLimit)
       const name = taskNameOf(key)
-      const tasks =
-        name === undefined
-          ? []
-          : [...(ignoreRejection(getTasks?.())?.values() ?? [])].filter((task) => task.name === name)
+      const allTasks = name === undefined ? undefined : ignoreRejection(getTasks?.())
+      const tasks = [...(allTasks?.values() ?? [])].filter((task) => task.name === name)
       const needsLock = name !== undefined && (noOverlap ?? tasks.some(hasNoOverlap))
       if (needsLock) countScheduledTime(name, key)
       const leases = await acquire(key, needsLock ? name : undefined)

@@ -3,7 +3,6 @@
  * numbers. This file owns the nodes and hosts. `SimulatedLinks` decides what happens to packets, and `TimeSource`
  * defines how time passes.
  */
-
 import type { Clock } from '../base/clock.js'
 import { invalidInput, invalidOption, ShoalError } from '../base/errors.js'
 import { checkValue, ms as time } from '../base/options.js'

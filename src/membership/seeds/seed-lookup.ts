@@ -249,8 +249,8 @@ export class SeedLookup {
   }
 
   /**
-   * Like `#query`, after the earlier serial queries. The timeout starts with the query, so that a silent name cannot fail
-   * the names behind it. A query that has timed out keeps its turn, because it still occupies a thread.
+   * Like `#query`, after the earlier serial queries. The timeout starts with the query, so that an unresponsive name
+   * cannot fail the names behind it. A query that has timed out keeps its turn, because it occupies a thread.
    */
   #queryInTurn<T>(key: unknown, start: () => Promise<T>): Promise<T> {
     const answer = this.#turn.then(() =>

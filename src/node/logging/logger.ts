@@ -1,5 +1,4 @@
 /** The `logger` option: its type, and how one record is passed to loggers with different conventions. */
-
 import { escapeCharacter, escapeLine, escapeStack } from '../../base/log-text.js'
 import { messageOf } from '../../base/names.js'
 import { mustBe, type Rule } from '../../base/options.js'

@@ -4,7 +4,6 @@
  * exception: by default it ranks all instances together, so that every caller picks the same one. The health of
  * instances plays no part here; `rpc/balancing` adds it.
  */
-
 import satisfies from 'semver/functions/satisfies.js'
 import { RpcError, unreachable } from '../../base/errors.js'
 import { ignoreRejection } from '../../base/promises.js'

@@ -2,7 +2,6 @@
  * Computes the affinity key of a call with the `key` function of its method. The function runs on the caller and gets
  * the arguments as the caller passed them, because schemas are applied only on the provider.
  */
-
 import { RpcError } from '../../base/errors.js'
 import { describe, messageOf } from '../../base/names.js'
 import { ignoreRejection } from '../../base/promises.js'

@@ -3,7 +3,6 @@
  * this file. A problem is described by its path and the schema library's message. The value is never added, because it
  * may be secret.
  */
-
 import { describe, pathText } from '../../base/names.js'
 import { whenSettled } from '../../base/promises.js'
 import { runSchema } from '../../base/run-schema.js'

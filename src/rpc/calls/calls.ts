@@ -4,12 +4,11 @@
  * `dispatcher.ts`. They report invalid arguments by a rejection and never throw, except for `stub`. How an attempt
  * reaches an instance is up to the `attempt` option.
  */
-
 import { AbortWatch } from '../../base/abort-watch.js'
 import type { Clock } from '../../base/clock.js'
 import { Deadlines } from '../../base/deadlines.js'
 import { type Executed, invalidArgument, isRpcError, RpcError, type ShoalError } from '../../base/errors.js'
-import { createGuard } from '../../base/faults.js'
+import { createGuard, type Guard } from '../../base/faults.js'
 import type { Random } from '../../base/random.js'
 import { CallCounters, sumOf } from '../api/call-counters.js'
 import { rejectCall } from '../api/call-failure.js'
@@ -35,16 +34,7 @@ import { closeStreams, ignoreStreamErrors, isAsyncIterable } from '../api/user-s
 import { Balancer } from '../balancing/balancer.js'
 import { currentCall } from '../serving/current-call.js'
 import { MiddlewareRunner } from '../serving/middleware.js'
-import {
-  type Call,
-  type CallSpec,
-  type EndCall,
-  type MakeCall,
-  type NodeResult,
-  namesOf,
-  type PlanContext,
-  planCall,
-} from './call.js'
+import { type Call, type CallSpec, type EndCall, type MakeCall, type NodeResult, namesOf, planCall } from './call.js'
 import type { CallInstrumentation } from './call-instrumentation.js'
 import { Dispatcher } from './dispatcher.js'
 import { type OutgoingChain, type OutgoingMiddleware, runOutgoing } from './outgoing-middleware.js'
@@ -110,7 +100,7 @@ export class Calls {
   readonly counters: CallCounters
   readonly #options: CallsOptions
   readonly #now: () => number
-  readonly #context: PlanContext
+  readonly #context: { readonly directory: Directory; readonly guard: Guard }
   readonly #budget: RetryBudget
   readonly #balancer: Balancer
   readonly #queue: SlotQueue
