@@ -7,6 +7,7 @@ import type { ClusterClient } from '../../client/cluster-client.js'
 import { type JobStatus, type LastRun, noOutcomes } from '../../once/job-log.js'
 import { ONCE_SERVICE, OUTCOMES } from '../../once/lease.js'
 import { CliError } from '../cli-error.js'
+import { groupBy } from '../doctor/finding.js'
 import type { Screen } from '../screen.js'
 import { formatDuration, jsonLine, printTable, sanitize } from '../text.js'
 import type { ListingOptions } from './members.js'
@@ -44,13 +45,8 @@ function formatRow({ job, last, missed, lastSuccessAt, outcomes }: Required<JobS
 
 /** Merges the answers of all nodes into one status per job. Drops invalid values, and fills in what older nodes omit. */
 export function mergeJobs(reported: readonly unknown[], now: number): Required<JobStatus>[] {
-  const byJob = new Map<string, JobStatus[]>()
-  for (const status of reported.filter(isJobStatus)) {
-    const reports = byJob.get(status.job) ?? []
-    reports.push(status)
-    byJob.set(status.job, reports)
-  }
-  return Array.from(byJob, ([job, reports]) => mergeJob(job, reports, now)).sort((a, b) => (a.job < b.job ? -1 : 1))
+  const byJob = groupBy(reported.filter(isJobStatus), ({ job }) => job)
+  return byJob.map((reports) => mergeJob(reports[0].job, reports, now)).sort((a, b) => (a.job < b.job ? -1 : 1))
 }
 
 function mergeJob(job: string, reports: readonly JobStatus[], now: number): Required<JobStatus> {

@@ -4,6 +4,7 @@
  * broadcast replaces a queued one with the same key. When the queue is full, the most transmitted broadcast is dropped.
  */
 import type { Broadcast } from '../../base/gossip-payload.js'
+import { LinkedList, type ListNode } from '../../base/linked-list.js'
 import type { Pace } from '../state/extensions.js'
 
 export interface Update extends Broadcast {
@@ -24,9 +25,6 @@ interface Item {
   /** Called once when the broadcast was transmitted for the last time or was dropped, but not when it was replaced. */
   readonly onFinished: (() => void) | undefined
   transmits: number
-  /** The neighbours in the linked list of its tier. */
-  previous: Item | undefined
-  next: Item | undefined
 }
 
 /** A packet counts as full after this many broadcasts were too large for the remaining space. */
@@ -37,36 +35,14 @@ const MISSES_MAX = 32
  */
 const PARTS_MAX = 127
 
-/**
- * The broadcasts of equal priority, oldest first. It is a linked list because each transmission moves an item to
- * another tier.
- */
-class Tier {
-  first: Item | undefined
-  #last: Item | undefined
-
-  append(item: Item): void {
-    item.previous = this.#last
-    item.next = undefined
-    if (this.#last === undefined) this.first = item
-    else this.#last.next = item
-    this.#last = item
-  }
-
-  remove(item: Item): void {
-    const { previous, next } = item
-    if (previous === undefined) this.first = next
-    else previous.next = next
-    if (next === undefined) this.#last = previous
-    else next.previous = previous
-  }
-}
-
 export class BroadcastQueue {
   readonly #capacity: number
-  readonly #byKey = new Map<string, Item>()
-  /** In order of priority: by the number of transmissions, and then this node's own broadcasts before relayed ones. */
-  readonly #tiers: Tier[] = []
+  readonly #byKey = new Map<string, ListNode<Item>>()
+  /**
+   * In order of priority: by the number of transmissions, and then this node's own broadcasts before relayed ones. Each
+   * tier lists its broadcasts oldest first. Each transmission moves a broadcast to another tier.
+   */
+  readonly #tiers: LinkedList<Item>[] = []
   #dropped = 0
   #urgent = 0
 
@@ -90,25 +66,14 @@ export class BroadcastQueue {
 
   /** The length of the broadcast with the highest priority, or 0 if the queue is empty. */
   get nextBytes(): number {
-    return this.#tiers.find((tier) => tier.first !== undefined)?.first?.bytes.length ?? 0
+    return this.#tiers.find((tier) => tier.first !== undefined)?.first?.value.bytes.length ?? 0
   }
 
   add({ key, bytes, own, canDelay = false }: Update, onFinished?: () => void): void {
     this.#remove(key)
     if (this.#byKey.size >= this.#capacity) this.#dropMostSent()
-    const item: Item = {
-      key,
-      canDelay,
-      bytes,
-      own,
-      onFinished,
-      transmits: 0,
-      previous: undefined,
-      next: undefined,
-    }
-    this.#byKey.set(key, item)
+    this.#append({ key, canDelay, bytes, own, onFinished, transmits: 0 })
     if (!canDelay) this.#urgent++
-    this.#tierOf(item).append(item)
   }
 
   /**
@@ -121,10 +86,10 @@ export class BroadcastQueue {
     let left = budget
     let misses = 0
     for (const tier of this.#tiers) {
-      for (let item = tier.first; item !== undefined; item = item.next) {
-        const cost = item.bytes.length + overhead
+      for (let node = tier.first; node !== undefined; node = node.after) {
+        const cost = node.value.bytes.length + overhead
         if (cost <= left) {
-          taken.push(item)
+          taken.push(node.value)
           left -= cost
         } else misses++
         if (misses > MISSES_MAX || taken.length === PARTS_MAX) break
@@ -142,7 +107,7 @@ export class BroadcastQueue {
 
   /** Empties the queue and treats every broadcast as finished. Used when there is no member to send to. */
   clear(): void {
-    const items = [...this.#byKey.values()]
+    const items = Array.from(this.#byKey.values(), ({ value }) => value)
     this.#byKey.clear()
     this.#tiers.length = 0
     this.#urgent = 0
@@ -150,28 +115,31 @@ export class BroadcastQueue {
   }
 
   #countTransmit(item: Item, limit: number): void {
-    this.#tierOf(item).remove(item)
-    item.transmits++
-    if (item.transmits < limit) {
-      this.#tierOf(item).append(item)
+    if (item.transmits + 1 < limit) {
+      this.#tierOf(item).remove(this.#byKey.get(item.key) as ListNode<Item>)
+      item.transmits++
+      this.#append(item)
       return
     }
-    this.#byKey.delete(item.key)
-    if (!item.canDelay) this.#urgent--
+    this.#remove(item.key)
     item.onFinished?.()
+  }
+
+  #append(item: Item): void {
+    this.#byKey.set(item.key, this.#tierOf(item).add(item))
   }
 
   #remove(key: string): void {
     const old = this.#byKey.get(key)
     if (old === undefined) return
     this.#byKey.delete(key)
-    if (!old.canDelay) this.#urgent--
-    this.#tierOf(old).remove(old)
+    if (!old.value.canDelay) this.#urgent--
+    this.#tierOf(old.value).remove(old)
   }
 
   #dropMostSent(): void {
     for (let i = this.#tiers.length - 1; i >= 0; i--) {
-      const oldest = this.#tiers[i]?.first
+      const oldest = this.#tiers[i]?.first?.value
       if (oldest === undefined) continue
       this.#remove(oldest.key)
       this.#dropped++
@@ -180,9 +148,9 @@ export class BroadcastQueue {
     }
   }
 
-  #tierOf({ transmits, own }: Item): Tier {
+  #tierOf({ transmits, own }: Item): LinkedList<Item> {
     const index = 2 * transmits + (own ? 0 : 1)
-    for (let i = this.#tiers.length; i <= index; i++) this.#tiers.push(new Tier())
-    return this.#tiers[index] as Tier
+    for (let i = this.#tiers.length; i <= index; i++) this.#tiers.push(new LinkedList())
+    return this.#tiers[index] as LinkedList<Item>
   }
 }

@@ -3,6 +3,8 @@
  * many shoal nodes, an agent's leave, event or query would not reach all agents, and a leave would look like a failure.
  * Only the syntax of a message is checked.
  */
+
+import { BoundedMap } from '../../base/bounded-map.js'
 import { crc32 } from '../wire/crc.js'
 import { MsgpackReader, structSchema } from '../wire/msgpack-reader.js'
 import { U32_MAX } from '../wire/records.js'
@@ -19,7 +21,7 @@ const FLAGS = structSchema('Flags')
 const reader = new MsgpackReader()
 
 export class SerfRelay {
-  readonly #seen = new Set<string>()
+  readonly #seen = new BoundedMap<string, true>(SEEN_MAX)
 
   /**
    * Returns the key under which to relay the message, `seen` for a duplicate, or `foreign` if it is not a Serf
@@ -29,9 +31,7 @@ export class SerfRelay {
     if (!isBroadcast(bytes)) return 'foreign'
     const key = `${crc32(bytes, 0)} ${bytes.length}`
     if (this.#seen.has(key)) return 'seen'
-    this.#seen.add(key)
-    const [oldest] = this.#seen
-    if (this.#seen.size > SEEN_MAX && oldest !== undefined) this.#seen.delete(oldest)
+    this.#seen.set(key, true)
     return { key }
   }
 }

@@ -3,6 +3,8 @@
  * not carry this history, so `shoal doctor` reads it from the nodes. The fields of `Death`, `Crash` and
  * `LostInstance` are part of the wire protocol.
  */
+
+import { BoundedMap } from '../../base/bounded-map.js'
 import type { Clock } from '../../base/clock.js'
 import { type MemberEvent, type Membership, TAG_BOOT_ID } from '../../membership/index.js'
 import type { Registry, RegistryEvent } from '../../registry/index.js'
@@ -51,16 +53,16 @@ type Stored<Entry> = Omit<Entry, 'agoMs' | 'hasDied'> & { readonly at: number }
 
 export class DeathLog {
   readonly #sources: DeathLogSources
-  readonly #deaths = new Map<string, Stored<Death>>()
-  readonly #crashes = new Map<string, Stored<Crash>>()
+  readonly #deaths = new BoundedMap<string, Stored<Death>>(ENTRIES_MAX)
+  readonly #crashes = new BoundedMap<string, Stored<Crash>>(ENTRIES_MAX)
   /** The boot ID of each live member, which reveals a restart that is faster than the failure detector. */
   readonly #bootIds = new Map<string, string>()
-  readonly #instances = new Map<string, Stored<LostInstance>>()
+  readonly #instances = new BoundedMap<string, Stored<LostInstance>>(ENTRIES_MAX)
   /**
    * Recent starts of instances, and of members, which use the service name ''. The times come from the clock of the
    * node that started, so that a newly joined node agrees with the other nodes.
    */
-  readonly #starts = new Map<string, { readonly service: string; readonly wallAt: number }>()
+  readonly #starts = new BoundedMap<string, { readonly service: string; readonly wallAt: number }>(ENTRIES_MAX)
 
   constructor(sources: DeathLogSources) {
     this.#sources = sources
@@ -80,7 +82,7 @@ export class DeathLog {
     const others = this.#sources.membership.members().filter(({ state }) => state === 'alive' || state === 'suspect')
     const before = this.#countBefore(others.length, '', node)
     const at = this.#sources.clock.monotonicMs()
-    setBounded(this.#deaths, node, { node, at, bootId, before, wasReached: udpReachable !== undefined })
+    this.#deaths.set(node, { node, at, bootId, before, wasReached: udpReachable !== undefined })
   }
 
   readonly handleService = ({ type, instance: { service, node, statusAt } }: RegistryEvent): void => {
@@ -91,7 +93,7 @@ export class DeathLog {
       this.#recordStart(key, service, statusAt)
     } else if (type === 'down') {
       const before = this.#countBefore(registry.countInstances(service), service, key)
-      setBounded(this.#instances, key, { service, node, at, before })
+      this.#instances.set(key, { service, node, at, before })
     }
   }
 
@@ -122,11 +124,11 @@ export class DeathLog {
     this.#crashes.delete(currentBootId)
     if (bootId === '' || bootId === currentBootId) return
     const upMs = Math.max(0, this.#sources.clock.wallMs() - bootTimeOf(bootId) || 0)
-    setBounded(this.#crashes, bootId, { node, bootId, upMs, at: this.#sources.clock.monotonicMs() })
+    this.#crashes.set(bootId, { node, bootId, upMs, at: this.#sources.clock.monotonicMs() })
   }
 
   #recordStart(key: string, service: string, wallAt: number): void {
-    if (wallAt > this.#sources.clock.wallMs() - MINUTE_MS) setBounded(this.#starts, key, { service, wallAt })
+    if (wallAt > this.#sources.clock.wallMs() - MINUTE_MS) this.#starts.set(key, { service, wallAt })
   }
 
   /**
@@ -145,10 +147,4 @@ export class DeathLog {
 /** A boot ID starts with the boot time in twelve hexadecimal digits. Returns NaN for the empty string. */
 function bootTimeOf(bootId: string): number {
   return Number.parseInt(bootId.slice(0, 12), 16)
-}
-
-function setBounded<Value>(entries: Map<string, Value>, key: string, value: Value): void {
-  entries.delete(key)
-  const [oldest] = entries.set(key, value).keys()
-  if (entries.size > ENTRIES_MAX && oldest !== undefined) entries.delete(oldest)
 }
