@@ -6,7 +6,7 @@ import { concatBytes, EMPTY_BYTES, utf8Encode } from '../../base/bytes.js'
 import { encodeCompressed } from '../wire/compress.js'
 import { encodeErrorReply } from '../wire/encode.js'
 import { ENCRYPTION_OVERHEAD_BYTES, EncryptedStreamReader, encryptedHeader, streamAad } from '../wire/encryption.js'
-import { assertLabel, type LabelResult, LabelStripper, labelHeader, labelOverhead, stripLabel } from '../wire/label.js'
+import { assertLabel, type LabelResult, LabelStripper, labelHeader, stripLabel } from '../wire/label.js'
 import { MESSAGE_TYPE, type WireDrop } from '../wire/messages.js'
 import { StreamDecoder, type StreamResult } from '../wire/stream.js'
 
@@ -60,7 +60,7 @@ export class Envelope {
 
   /** The bytes that the label and encryption add to each packet. */
   get overhead(): number {
-    return labelOverhead(this.#label) + (this.#encryption === undefined ? 0 : ENCRYPTION_OVERHEAD_BYTES)
+    return this.#header.length + (this.#encryption === undefined ? 0 : ENCRYPTION_OVERHEAD_BYTES)
   }
 
   wrapPacket(message: Uint8Array): Uint8Array {

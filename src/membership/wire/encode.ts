@@ -30,17 +30,10 @@ export function encodePushPull({ join, refer = false, recent = false, nodes, use
   writer.begin()
   writer.byte(MESSAGE_TYPE.pushPull)
   writer.mapHead(3 + Number(refer) + Number(recent))
-  writer.text('Join')
-  writer.bool(join)
+  writeBool('Join', join)
   writeUint('Nodes', nodes.length)
-  if (recent) {
-    writer.text('Recent')
-    writer.bool(recent)
-  }
-  if (refer) {
-    writer.text('Refer')
-    writer.bool(refer)
-  }
+  if (recent) writeBool('Recent', recent)
+  if (refer) writeBool('Refer', refer)
   writeUint('UserStateLen', userState.length)
   for (const node of nodes) writeNodeState(node)
   writer.raw(userState)
@@ -107,14 +100,12 @@ function writePing({ node, seqNo, source, stays }: Ping): void {
   writeUint('SeqNo', seqNo)
   writeSource(source)
   if (stays === undefined) return
-  writer.text('Stays')
-  writer.bool(stays)
+  writeBool('Stays', stays)
 }
 
 function writeIndirectPing({ nack, node, port, seqNo, source, target }: IndirectPing): void {
   writer.mapHead(5 + sourceFieldCount(source))
-  writer.text('Nack')
-  writer.bool(nack)
+  writeBool('Nack', nack)
   writeText('Node', node)
   writeUint('Port', port)
   writeUint('SeqNo', seqNo)
@@ -154,6 +145,11 @@ function writeSource(source: Source | undefined): void {
   if (source.addr.length > 0) writeBytes('SourceAddr', source.addr)
   if (source.node !== '') writeText('SourceNode', source.node)
   if (source.port > 0) writeUint('SourcePort', source.port)
+}
+
+function writeBool(key: string, value: boolean): void {
+  writer.text(key)
+  writer.bool(value)
 }
 
 function writeBytes(key: string, value: Uint8Array): void {

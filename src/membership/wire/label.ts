@@ -28,11 +28,6 @@ export function labelHeader(label: string): Uint8Array {
   return concatBytes([Uint8Array.of(MESSAGE_TYPE.label, text.length), text])
 }
 
-/** Returns the number of bytes that the label adds to each packet. */
-export function labelOverhead(label: string): number {
-  return label === '' ? 0 : HEADER_BYTES + utf8Encode(label).length
-}
-
 /** Removes the label if it is the expected one. `rest` shares memory with `bytes`. */
 export function stripLabel(bytes: Uint8Array, expected: string): LabelResult {
   const result = tryStrip(bytes, expected)

@@ -8,7 +8,7 @@ import { unreachable } from '../../base/errors.js'
 import { NAME_BYTES_MAX } from '../../base/names.js'
 import type { Ack, Alive, ErrorReply, IndirectPing, Nack, Ping, PushNodeState, Source, WireState } from './messages.js'
 import { WIRE_STATE } from './messages.js'
-import { type MsgpackReader, structSchema } from './msgpack-reader.js'
+import { type MsgpackReader, type StructSchema, structSchema } from './msgpack-reader.js'
 
 export const U32_MAX = 0xffff_ffff
 const PORT_MAX = 65_535
@@ -103,25 +103,7 @@ export function readSuspectOrDead<T extends 'suspect' | 'dead'>(
 }
 
 export function readAlive(reader: MsgpackReader): Alive {
-  let incarnation = 0
-  let node = ''
-  let addr = EMPTY_BYTES
-  let port = 0
-  let meta = EMPTY_BYTES
-  let vsn = EMPTY_BYTES
-  reader.openStruct()
-  for (let key = reader.nextField(ALIVE); key !== undefined; key = reader.nextField(ALIVE)) {
-    if (key === 'Addr') addr = reader.readBytes(FIELD_BYTES_MAX)
-    else if (key === 'Incarnation') incarnation = reader.readUint(U32_MAX)
-    else if (key === 'Meta') meta = reader.readBytes(META_BYTES_READ_MAX)
-    else if (key === 'Node') node = reader.readText(NAME_BYTES_MAX)
-    else if (key === 'Port') port = reader.readUint(PORT_MAX)
-    else if (key === 'Vsn') vsn = reader.readBytes(FIELD_BYTES_MAX)
-    else unreachable(key)
-  }
-  requireName(reader, node)
-  requireAddress(reader, addr, port)
-  requireVersions(reader, vsn)
+  const { incarnation, name: node, addr, port, meta, vsn } = readNodeState(reader, ALIVE)
   return { type: 'alive', incarnation, node, addr, port, meta, vsn }
 }
 
@@ -173,7 +155,10 @@ export function readPushPullHeader(reader: MsgpackReader): PushPullHeader {
   return { join, refer, recent, nodeCount, userStateBytes }
 }
 
-export function readNodeState(reader: MsgpackReader): PushNodeState {
+type MemberField = 'Name' | 'Node' | 'Addr' | 'Port' | 'Meta' | 'Incarnation' | 'State' | 'Vsn'
+
+/** Also reads the fields of an alive message, which has no `State` and calls the name `Node`. */
+export function readNodeState(reader: MsgpackReader, schema: StructSchema<MemberField> = NODE_STATE): PushNodeState {
   let name = ''
   let addr = EMPTY_BYTES
   let port = 0
@@ -182,11 +167,11 @@ export function readNodeState(reader: MsgpackReader): PushNodeState {
   let state: WireState = WIRE_STATE.alive
   let vsn = EMPTY_BYTES
   reader.openStruct()
-  for (let key = reader.nextField(NODE_STATE); key !== undefined; key = reader.nextField(NODE_STATE)) {
+  for (let key = reader.nextField(schema); key !== undefined; key = reader.nextField(schema)) {
     if (key === 'Addr') addr = reader.readBytes(FIELD_BYTES_MAX)
     else if (key === 'Incarnation') incarnation = reader.readUint(U32_MAX)
     else if (key === 'Meta') meta = reader.readBytes(META_BYTES_READ_MAX)
-    else if (key === 'Name') name = reader.readText(NAME_BYTES_MAX)
+    else if (key === 'Name' || key === 'Node') name = reader.readText(NAME_BYTES_MAX)
     else if (key === 'Port') port = reader.readUint(PORT_MAX)
     else if (key === 'State') state = reader.readUint(WIRE_STATE.left) as WireState
     else if (key === 'Vsn') vsn = reader.readBytes(FIELD_BYTES_MAX)

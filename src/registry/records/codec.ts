@@ -75,15 +75,7 @@ export function decodeMessage(bytes: Uint8Array): RegistryMessage | undefined {
   const kind = kindOf(bytes)
   if (kind === undefined || bytes.length > PAYLOAD_BYTES_MAX) return undefined
   if (kind === 'bodies') return splitBodies(bytes.subarray(HEADER_BYTES))
-  const fields = bytes.subarray(HEADER_BYTES)
-  if (!isPlainMsgpack(fields, messageScan)) return undefined
-  let body: unknown
-  try {
-    body = decoder.decode(fields)
-  } catch {
-    return undefined // A decoder limit was exceeded or a key is forbidden. The caller counts the drop.
-  }
-  return parseMessage(kind, body)
+  return parseMessage(kind, tryDecodePlain(bytes.subarray(HEADER_BYTES), messageScan))
 }
 
 /**
@@ -130,20 +122,18 @@ export function encodeMeta(meta: ServiceMeta): Uint8Array {
 
 /** Returns `undefined` unless the bytes are exactly one metadata object within `LARGE_META_LIMITS`. */
 export function decodeMeta(bytes: Uint8Array): { readonly meta: ServiceMeta; readonly weight: number } | undefined {
-  if (bytes.length > RECORD_LIMITS.metaBytesMax || !isPlainMsgpack(bytes, metaScan)) return undefined
-  let value: unknown
-  try {
-    value = decoder.decode(bytes)
-  } catch {
-    return undefined // A decoder limit was exceeded or a key is forbidden.
-  }
-  return parseMeta(value, LARGE_META_LIMITS)
+  if (bytes.length > RECORD_LIMITS.metaBytesMax) return undefined
+  return parseMeta(tryDecodePlain(bytes, metaScan), LARGE_META_LIMITS)
 }
 
-/** Whether the bytes are one complete msgpack value made only of nil, booleans, numbers, strings, arrays and maps. */
-function isPlainMsgpack(bytes: Uint8Array, scan: MsgpackScan): boolean {
+/** Returns `undefined` unless the bytes are one msgpack value of nil, booleans, numbers, strings, arrays and maps. */
+function tryDecodePlain(bytes: Uint8Array, scan: MsgpackScan): unknown {
   const { fault, hasBinary } = scan.scan(bytes)
-  return fault === undefined && !hasBinary
+  try {
+    return fault === undefined && !hasBinary ? decoder.decode(bytes) : undefined
+  } catch {
+    return undefined // A decoder limit was exceeded or a key is forbidden. The caller counts the drop.
+  }
 }
 
 /** Returns the kind of a message without decoding it. */

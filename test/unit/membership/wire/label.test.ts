@@ -1,13 +1,8 @@
 import { describe, expect, test } from 'vitest'
 import { concatBytes } from '../../../../src/base/bytes.js'
 import { isShoalError } from '../../../../src/base/errors.js'
-import {
-  assertLabel,
-  LabelStripper,
-  labelHeader,
-  labelOverhead,
-  stripLabel,
-} from '../../../../src/membership/wire/label.js'
+import { Envelope } from '../../../../src/membership/net/envelope.js'
+import { assertLabel, LabelStripper, labelHeader, stripLabel } from '../../../../src/membership/wire/label.js'
 import { hex, toHex } from '../../../support/wire.js'
 
 const labels = ['shop', 'é', '\u{feff}x', 'x'.repeat(255)]
@@ -17,7 +12,7 @@ test('the header is f4, the byte length and the text, and the empty label has no
   expect(toHex(labelHeader('shop'))).toBe('f40473686f70')
   expect(toHex(labelHeader('é'))).toBe('f402c3a9')
   expect(labelHeader('')).toHaveLength(0)
-  for (const label of ['', ...labels]) expect(labelOverhead(label)).toBe(labelHeader(label).length)
+  for (const label of ['', ...labels]) expect(new Envelope(label).overhead).toBe(labelHeader(label).length)
 })
 
 test('a label that is too long or not valid Unicode is an invalid option', () => {
