@@ -40,13 +40,6 @@ export function copyPlainData(value: unknown, limits: PlainLimits, isEscaped = f
   return { ok: true, value: copy, weight: copier.weight }
 }
 
-/** True for text that UTF-8 can represent: it has no lone surrogates. */
-export function isWellFormed(text: string): boolean {
-  return !LONE_SURROGATE.test(text)
-}
-
-const LONE_SURROGATE = /\p{Cs}/u
-
 /**
  * Holds the running weight and the error during the recursion. If `copy` returns `undefined`, `fault` and `path`
  * describe the error.
@@ -79,7 +72,7 @@ class Copier {
   #text(text: string): string | undefined {
     this.weight += text.length
     if (this.weight > this.#limits.weightMax) return this.#fail('too-large')
-    return isWellFormed(text) ? text : this.#fail('not-plain')
+    return text.isWellFormed() ? text : this.#fail('not-plain')
   }
 
   #array(items: readonly unknown[], depth: number): PlainData | undefined {

@@ -2,7 +2,7 @@
 
 import { utf8Encode } from '../../base/bytes.js'
 import type { AnnouncedMethod } from '../../base/service-types.js'
-import { isWellFormed, type PlainData, type PlainLimits } from './plain-data.js'
+import type { PlainData, PlainLimits } from './plain-data.js'
 
 /** A service's status. The order is part of the wire format: append only. */
 export const SERVICE_STATUSES = [
@@ -117,7 +117,7 @@ export function isName(value: unknown): value is string {
   if (typeof value !== 'string' || value === '' || value.length > RECORD_LIMITS.nameBytesMax) return false
   if (value.length * 3 > RECORD_LIMITS.nameBytesMax && utf8Encode(value).length > RECORD_LIMITS.nameBytesMax)
     return false
-  return isWellFormed(value)
+  return value.isWellFormed()
 }
 
 export function recordWeight(
