@@ -385,3 +385,18 @@ export function asError(thrown: unknown): Error {
     return new Error('a value was thrown that cannot be converted to a string')
   }
 }
+
+/** The error's code, such as EPERM, or UNKNOWN. */
+export function codeOf(error: unknown): string {
+  const code = typeof error === 'object' && error !== null ? (error as { code?: unknown }).code : undefined
+  return typeof code === 'string' ? code : 'UNKNOWN'
+}
+
+/** Returns the result of `read`, or `undefined` if it throws. */
+export function tryOrUndefined<T>(read: () => T): T | undefined {
+  try {
+    return read()
+  } catch {
+    return undefined
+  }
+}

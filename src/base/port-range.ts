@@ -10,7 +10,7 @@ import {
   RESERVED_PORTS,
   tryParseHostPort,
 } from './address.js'
-import { invalidOption } from './errors.js'
+import { codeOf, invalidOption } from './errors.js'
 
 export interface HostPortRange extends HostPort {
   /** The last port of a range that begins at `port`. Absent for a single port. */
@@ -84,10 +84,6 @@ export function addressesIn({ host, port, lastPort = port }: HostPortRange): Hos
 export function isPortUnavailable(error: unknown): boolean {
   const code = codeOf(error)
   return code === 'EADDRINUSE' || code === 'EACCES'
-}
-
-function codeOf(error: unknown): unknown {
-  return (error as { readonly code?: unknown } | undefined)?.code
 }
 
 /**

@@ -44,13 +44,8 @@ export function whenSettled<In, Out>(
 export function within<T>(work: Promise<T>, ms: number, clock: Clock): Promise<T | undefined> {
   return new Promise((resolve, reject) => {
     const timer = clock.setTimeout(() => resolve(undefined), ms)
-    const settled = (settle: () => void): void => {
-      clock.clearTimer(timer)
-      settle()
-    }
-    work.then(
-      (value) => settled(() => resolve(value)),
-      (error: unknown) => settled(() => reject(error)),
-    )
+    const clear = (): void => clock.clearTimer(timer)
+    work.then(clear, clear)
+    work.then(resolve, reject)
   })
 }

@@ -111,7 +111,6 @@ export const SHELLS: Readonly<Record<string, readonly Capability[]>> = {
   'src/membership/advertise/interfaces.ts': ['node'],
   'src/membership/advertise/resolve.ts': ['node'],
   'src/membership/binding.ts': [],
-  'src/membership/driver.ts': [],
   'src/membership/membership.ts': ['process'],
   'src/membership/net/allow-list.ts': ['node'],
   'src/membership/net/cipher.ts': ['node'],

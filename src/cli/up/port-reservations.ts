@@ -10,6 +10,7 @@ import { createSocket, type Socket } from 'node:dgram'
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { networkInterfaces } from 'node:os'
+import { isPortUnavailable } from '../../base/port-range.js'
 import { CliError } from '../cli-error.js'
 
 export const PORT_MAX = 65_535
@@ -59,7 +60,7 @@ export class PortReservations {
       return true
     } catch (error) {
       socket.close()
-      if (isTaken(error)) return false
+      if (isPortUnavailable(error)) return false
       throw error
     }
   }
@@ -85,16 +86,10 @@ async function mayBind(socket: ReturnType<typeof createServer> | Socket): Promis
     await once(socket, 'listening')
     return true
   } catch (error) {
-    return !isTaken(error)
+    return !isPortUnavailable(error)
   } finally {
     await new Promise<unknown>((resolve) => socket.close(() => resolve(undefined)))
   }
-}
-
-/** EACCES is the error for a privileged port, and on Windows for a reserved one. */
-function isTaken(error: unknown): boolean {
-  const { code } = error as NodeJS.ErrnoException
-  return code === 'EADDRINUSE' || code === 'EACCES'
 }
 
 function localAddresses(): string[] {

@@ -10,6 +10,7 @@
  * gateway then builds a real `Request` each time.
  */
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
+import { tryOrUndefined } from '../../base/errors.js'
 import { badRequest } from '../responses/problem.js'
 import { ORIGIN } from './inbound.js'
 
@@ -82,7 +83,8 @@ export function requestOf({ method = 'GET', headers, socket }: IncomingMessage, 
   if (origin !== validOrigin) {
     // A Host header such as `a/public?` must not change the path that `headers` checks.
     const authority = ORIGIN.exec(origin)?.[0] ?? ''
-    if (authority.includes('@') || !isUrl(`${authority}/`)) throw badRequest('the Host header is malformed')
+    if (authority.includes('@') || tryOrUndefined(() => new URL(`${authority}/`)) === undefined)
+      throw badRequest('the Host header is malformed')
     validOrigin = authority
   }
   if (parent !== Request) {
@@ -91,15 +93,6 @@ export function requestOf({ method = 'GET', headers, socket }: IncomingMessage, 
   }
   const source: Source = { method, url: validOrigin + path, fields: headers, real: undefined }
   return isLazySupported ? (new LazyRequest(source) as unknown as Request) : realOf(source)
-}
-
-/** `URL.canParse` of Node.js 20 gives wrong results for some Latin-1 strings once it has been optimized. */
-function isUrl(text: string): boolean {
-  try {
-    return Boolean(new URL(text))
-  } catch {
-    return false
-  }
 }
 
 function realOf(source: Source): Request {

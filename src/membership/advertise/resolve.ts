@@ -9,10 +9,10 @@ import { isIP, isIPv4 } from 'node:net'
 import { uptime } from 'node:os'
 import { addressProblem, canonicalHost, type HostPort, hostProblem, tryParseHostPort } from '../../base/address.js'
 import { type Clock, systemClock } from '../../base/clock.js'
-import { invalidOption, ShoalError } from '../../base/errors.js'
+import { codeOf, invalidOption, ShoalError } from '../../base/errors.js'
 import type { HostPortRange } from '../../base/port-range.js'
 import { within } from '../../base/promises.js'
-import { codeOf, UdpTransport } from '../net/udp-transport.js'
+import { UdpTransport } from '../net/udp-transport.js'
 import { hasNetwork, isLocalAddress, isWildcard, lacksIPv4, ownAddress } from './interfaces.js'
 
 /** An address to advertise. */

@@ -5,6 +5,7 @@
 import type { Socket } from 'node:net'
 import type { HostPort } from '../../base/address.js'
 import type { Clock } from '../../base/clock.js'
+import { codeOf } from '../../base/errors.js'
 import { isShoalPayload } from '../../base/gossip-payload.js'
 import type { Sockets } from '../../base/runtime.js'
 import { setStallAwareTimeout } from '../../base/stall.js'
@@ -17,7 +18,6 @@ import {
 } from '../core/swim-contract.js'
 import { MESSAGE_TYPE, type WireDrop } from '../wire/messages.js'
 import { type Envelope, explainBadReply, isKeyMismatch } from './envelope.js'
-import { codeOf } from './udp-transport.js'
 
 export interface StreamExchange {
   readonly to: HostPort

@@ -2,6 +2,7 @@
 import { createSocket, type Socket } from 'node:dgram'
 import { isIP, isIPv4 } from 'node:net'
 import type { HostPort } from '../../base/address.js'
+import { codeOf } from '../../base/errors.js'
 import type { DatagramSocket, Sockets } from '../../base/runtime.js'
 
 const RECEIVE_BUFFER_WANTED = 2 * 1024 * 1024
@@ -160,12 +161,6 @@ export function routeSourceAddress(host: string): Promise<string | undefined> {
     socket.once('error', finish)
     socket.connect(ANY_PORT, host, finish)
   })
-}
-
-/** The error's code, such as EPERM, or UNKNOWN. */
-export function codeOf(error: unknown): string {
-  const code = typeof error === 'object' && error !== null ? (error as { code?: unknown }).code : undefined
-  return typeof code === 'string' ? code : 'UNKNOWN'
 }
 
 /** The default buffer holds a few hundred packets, and more arrive while the event loop is blocked. */

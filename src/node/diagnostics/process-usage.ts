@@ -3,6 +3,7 @@
  * a value that the runtime cannot measure, or may not read, is 0.
  */
 import { totalmem } from 'node:os'
+import { tryOrUndefined } from '../../base/errors.js'
 import { builtinModule, runtimeName } from '../../base/platform.js'
 import { oldGenerationLimit } from './heap-limit.js'
 
@@ -37,14 +38,14 @@ type HeapUsage = Pick<MemoryUsage, 'heapBytes' | 'heapLimitBytes'>
 export function memoryUsage(): MemoryUsage {
   // Reading the current RSS needs a file descriptor. If none is available, the peak RSS is used.
   const residentBytes =
-    tryRead(() => process.memoryUsage.rss()) ?? tryRead(() => 1_024 * process.resourceUsage().maxRSS) ?? 0
-  const machineBytes = tryRead(totalmem) ?? Number.MAX_SAFE_INTEGER
+    tryOrUndefined(() => process.memoryUsage.rss()) ?? tryOrUndefined(() => 1_024 * process.resourceUsage().maxRSS) ?? 0
+  const machineBytes = tryOrUndefined(totalmem) ?? Number.MAX_SAFE_INTEGER
   // Without a limit, Node.js returns undefined, 0 or a huge number, depending on its version.
-  const constrained = tryRead(() => process.constrainedMemory()) ?? 0
+  const constrained = tryOrUndefined(() => process.constrainedMemory()) ?? 0
   const limitBytes = constrained > 0 && constrained < machineBytes ? constrained : undefined
   const memoryBytes = limitBytes ?? machineBytes
-  const { heapBytes, heapLimitBytes } = tryRead(() => v8HeapUsage(memoryBytes)) ?? {
-    heapBytes: tryRead(() => process.memoryUsage().heapUsed) ?? 0,
+  const { heapBytes, heapLimitBytes } = tryOrUndefined(() => v8HeapUsage(memoryBytes)) ?? {
+    heapBytes: tryOrUndefined(() => process.memoryUsage().heapUsed) ?? 0,
     heapLimitBytes: memoryBytes,
   }
   const used = Math.max(heapBytes / heapLimitBytes, residentBytes / (limitBytes ?? Number.POSITIVE_INFINITY))
@@ -68,7 +69,7 @@ function v8HeapUsage(memoryBytes: number): HeapUsage | undefined {
 
 export function loopTimes(): LoopTimes {
   // Bun lacks this measurement, and so does the `performance` object that fake timers install in an application's tests.
-  return tryRead(() => performance.eventLoopUtilization()) ?? { active: 0, idle: 0 }
+  return tryOrUndefined(() => performance.eventLoopUtilization()) ?? { active: 0, idle: 0 }
 }
 
 /** Returns the event loop utilization between two measurements, from 0 to 1. */
@@ -90,13 +91,5 @@ export function descriptorUsage(): DescriptorUsage | undefined {
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
     return code === 'EMFILE' || code === 'ENFILE' ? { open: 0, limit: 0 } : undefined
-  }
-}
-
-function tryRead<T>(read: () => T): T | undefined {
-  try {
-    return read()
-  } catch {
-    return undefined // The caller has a fallback.
   }
 }

@@ -2,7 +2,7 @@
  * Lists the `SHOAL_*` variables, and finds the variables in an environment that shoal would ignore. Messages contain
  * only names, because any value may be a secret.
  */
-import { invalidOption } from '../../base/errors.js'
+import { invalidOption, tryOrUndefined } from '../../base/errors.js'
 import type { Environment } from './environment.js'
 
 /** The variables that `createNode` reads. */
@@ -50,7 +50,9 @@ const SYNONYMS: readonly (readonly [RegExp, string])[] = [
 
 /** Returns a warning for each variable that looks like a setting of shoal, but is not one. */
 export function unknownVariables(env: Environment): string[] {
-  return entriesOf(env).flatMap(([key, value]) => {
+  // Deno refuses to list the environment if it may read only some variables.
+  const entries = tryOrUndefined(() => Object.entries(env)) ?? []
+  return entries.flatMap(([key, value]) => {
     const name = /(?<!\w)SHOAL_[\w.-]*/i.exec(key)?.[0]
     if (name === undefined || value === undefined || VARIABLES.includes(key) || isServiceLink(key, value)) return []
     if (key === UP_NODE_VARIABLE) return []
@@ -77,14 +79,6 @@ export function checkSeparateVariables(env: Environment): void {
     throw invalidOption(
       `the value of ${name} contains '${swallowed}=': set each variable on a line of its own, and check the quotes`,
     )
-  }
-}
-
-function entriesOf(env: Environment): [string, string | undefined][] {
-  try {
-    return Object.entries(env)
-  } catch {
-    return [] // Deno refuses to list the environment if it may read only some variables.
   }
 }
 

@@ -8,13 +8,14 @@
  */
 
 import type { RpcError } from '../../base/errors.js'
+import { declaredCode } from '../../base/errors.js'
 import { type Random, shuffle } from '../../base/random.js'
 import type { CallRequest } from '../api/call-request.js'
 import type { Candidate, Directory, Shortlist } from '../api/directory.js'
 import { Chooser, Group, Standing } from './chooser.js'
 import { HealthTable, type MethodTargets, type Target } from './health-table.js'
 import type { InstanceHealth } from './instance-health.js'
-import { isDeclaredError, MethodHealth } from './method-health.js'
+import { MethodHealth } from './method-health.js'
 import { PolicyOrder } from './policy-order.js'
 import { isKeyed, type Query, usesDefaultStrategy } from './query.js'
 import { SpillOver, type Zones } from './spill-over.js'
@@ -88,7 +89,8 @@ export class Balancer {
 
   /** Records the failure of an attempt on a local instance that was not being measured. */
   recordLocalFailure(request: CallRequest, local: Candidate, error: RpcError, now: number): void {
-    if (this.#directory.isListed?.(request.service, local.node) === false || isDeclaredError(error, { request })) return
+    if (this.#directory.isListed?.(request.service, local.node) === false) return
+    if (declaredCode(error, request.listed) !== undefined) return
     const { load } = this.health.of(request.service, request.method).targetOf(local, now)
     load.recordFailure(error, () => now)
   }

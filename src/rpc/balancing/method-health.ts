@@ -5,6 +5,7 @@
  */
 import { countsAsInstanceFailure, isNoReplyCode } from '../../base/error-codes.js'
 import type { RpcError } from '../../base/errors.js'
+import { declaredCode } from '../../base/errors.js'
 import { ITEM_TIMED_OUT } from '../api/call-failure.js'
 import type { CandidateLoad, MeasuredCall } from '../api/directory.js'
 import type { InstanceHealth } from './instance-health.js'
@@ -86,7 +87,7 @@ export class MethodHealth implements CandidateLoad {
     const wasTrial = this.#trials.ended(call, now) || this.instance.trials.ended(call, now)
     // A refusal, such as OVERLOADED, is not a quick answer.
     const isRefusal = error?.executed === 'no'
-    const isAnswer = error === undefined || isDeclaredError(error, call)
+    const isAnswer = error === undefined || declaredCode(error, call.request.listed) !== undefined
     if (call.timedFrom !== undefined && !isRefusal) this.#addSample(call.timedFrom, now(), isAnswer)
     this.#unanswered = isRefusal && this.pending > 0 ? Math.max(0, this.#unanswered - 1) : 0
     if (isAnswer) this.#recordAnswer(wasTrial, now)
@@ -170,11 +171,6 @@ export class MethodHealth implements CandidateLoad {
   #isQuick(): boolean {
     return this.meanMs !== undefined && this.meanMs < QUICK_MS
   }
-}
-
-/** An error that the contract lists is an answer of a healthy instance. */
-export function isDeclaredError({ remote }: RpcError, { request }: Pick<MeasuredCall, 'request'>): boolean {
-  return remote?.code !== undefined && request.listed !== undefined && Object.hasOwn(request.listed, remote.code)
 }
 
 /** A stream that ran out of time after its first item counts as answered. */

@@ -2,7 +2,7 @@
  * Inspects the values that handlers throw. `remoteFailure` extracts the name, message, code and data that the caller
  * receives. `tryRefusal` recognizes a deliberate refusal. Both accept any value, even one whose getters throw.
  */
-import { isRpcError, isUserMadeRpcError, type RemoteFailure } from '../../base/errors.js'
+import { isRpcError, isUserMadeRpcError, type RemoteFailure, tryOrUndefined } from '../../base/errors.js'
 import { describe, substituteMessage } from '../../base/names.js'
 
 const TEXT_LENGTH_MAX = 8_192
@@ -56,15 +56,6 @@ export function tryRefusal(thrown: unknown): { readonly code: 'UNAVAILABLE'; rea
     const isRefusal = code === 'UNAVAILABLE' || code === 'OVERLOADED'
     return isRefusal ? { code: 'UNAVAILABLE', why: clip(String(message)) } : undefined
   })
-}
-
-/** Returns the result of `read`, or `undefined` if a getter or proxy of the thrown value throws. */
-export function tryOrUndefined<T>(read: () => T): T | undefined {
-  try {
-    return read()
-  } catch {
-    return undefined
-  }
 }
 
 /**

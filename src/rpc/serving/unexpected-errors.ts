@@ -5,8 +5,8 @@
 
 import { isNativeError } from 'node:util/types'
 import type { UnexpectedError } from '../../base/error-places.js'
-import { isShoalError } from '../../base/errors.js'
-import { failureText, tryOrUndefined, tryText } from './handler-errors.js'
+import { isShoalError, tryOrUndefined } from '../../base/errors.js'
+import { failureText, tryText } from './handler-errors.js'
 
 const FRAMES_MAX = 30
 const FRAME_LENGTH_MAX = 512
