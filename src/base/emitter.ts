@@ -15,8 +15,6 @@ export class Emitter<Events extends { readonly fault: Error }> {
   readonly #onUnhandledFault: (error: Error) => void
   readonly #runListener: InContext
   readonly #faultWatchers: Listener<Error>[] = []
-  /** An internal hook that is called for each fault, in addition to the user's listeners. It must not throw. */
-  onFault: (error: Error) => void = () => {}
 
   constructor(
     names: readonly (keyof Events & string)[],
@@ -53,8 +51,8 @@ export class Emitter<Events extends { readonly fault: Error }> {
   }
 
   /**
-   * Adds another internal hook like `onFault`. Internal hooks do not count as listeners, so a fault without user
-   * listeners is still unhandled.
+   * Adds an internal hook that is called for each fault, before the user's listeners. It must not throw. Internal hooks
+   * do not count as listeners, so a fault without user listeners is still unhandled.
    */
   watchFaults(watcher: Listener<Error>): void {
     this.#faultWatchers.push(watcher)
@@ -63,7 +61,6 @@ export class Emitter<Events extends { readonly fault: Error }> {
   emit<Name extends keyof Events>(name: Name, value: Events[Name]): void {
     const listeners = [...(this.#listeners.get(name) ?? [])]
     if (name === 'fault') {
-      this.onFault(value as Error)
       for (const watcher of this.#faultWatchers) watcher(value as Error)
       if (listeners.length === 0) this.#onUnhandledFault(value as Error)
     }

@@ -80,9 +80,11 @@ export class NodeMetrics {
     if (this.#services.size < SERVICES_MAX) this.#services.add(service)
   }
 
-  /** Starts measuring, and exports to the meter if one is given. */
-  start(meter?: MeterLike): void {
-    this.#ensureStarted(meter)
+  /** Starts measuring, and exports to the meter if one is given. Later calls do not start again. */
+  start(meter?: MeterLike): Collectors {
+    this.#collectors ??= this.#createCollectors(meter)
+    if (this.#isClosed) this.#collectors.lag.close()
+    return this.#collectors
   }
 
   /** Adds a custom metric. Throws INVALID_ARGUMENT if it is invalid or its name is taken. */
@@ -120,12 +122,6 @@ export class NodeMetrics {
     for (const service of this.#services) if (isEnded(service)) this.#services.delete(service)
   }
 
-  #ensureStarted(meter?: MeterLike): Collectors {
-    this.#collectors ??= this.#createCollectors(meter)
-    if (this.#isClosed) this.#collectors.lag.close()
-    return this.#collectors
-  }
-
   #createCollectors(meter: MeterLike | undefined): Collectors {
     const { node, clock, rpc, membership, countInstances, hasMethod } = this.#sources
     const registration =
@@ -158,7 +154,7 @@ export class NodeMetrics {
   }
 
   #state(): NodeState {
-    const { calls, probes, lag } = this.#ensureStarted()
+    const { calls, probes, lag } = this.start()
     const { version, rpc, membership, events, countInstances, isEnded, services } = this.#sources
     const own = Object.entries(services())
     const watched = [...new Set([...own.map(([name]) => name), ...this.#services])].filter((name) => !isEnded(name))

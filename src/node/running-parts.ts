@@ -106,10 +106,8 @@ export function createRunningParts(parts: StartedParts): RunningParts {
   const report = new Reporter({ clock, rpc, registry, membership, events, minute, control: controlAccess(options) })
   emitter.on('member', report.losses.handleMember)
   emitter.on('service', report.losses.handleService)
-  emitter.onFault = (error) => {
-    metrics.handleFault(error)
-    report.handleFault(error)
-  }
+  emitter.watchFaults(metrics.handleFault)
+  emitter.watchFaults((error) => report.handleFault(error))
   const meter = options.meter && guardedMeter(options.meter, createGuard('meter', 'the meter', onFault))
   if (options.servesMetrics || meter !== undefined) metrics.start(meter)
   const { nodeClock, closeClock } = createNodeClock(clock)

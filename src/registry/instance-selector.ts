@@ -3,7 +3,6 @@
  * selection keeps between calls: round-robin counters and cached candidate lists. The policies
  * themselves are in `view/selection.ts`.
  */
-import type { AnnouncedMethod } from '../base/service-types.js'
 import type { ServiceEndpoint } from './records/effects.js'
 import type { Instance } from './records/record.js'
 import type { RegistryOptions } from './registry-options.js'
@@ -17,7 +16,6 @@ import {
   RoundRobinCounters,
   type SelectionContext,
   type SelectionWish,
-  type Shortlist,
   selectInstances,
 } from './view/selection.js'
 import { ShortlistCache } from './view/shortlist-cache.js'
@@ -29,15 +27,15 @@ import { ShortlistCache } from './view/shortlist-cache.js'
 const WHERE_FAST_PATH_MIN = 64
 
 export class InstanceSelector {
+  readonly shortlists: ShortlistCache
   readonly #view: ClusterView
   readonly #context: SelectionContext
-  readonly #shortlists: ShortlistCache
   readonly #roundRobin = new RoundRobinCounters()
 
   constructor(view: ClusterView, options: Pick<RegistryOptions, 'node' | 'random' | 'pending' | 'rttMs'>) {
     const { node, random, pending = () => 0, rttMs = () => undefined } = options
     this.#view = view
-    this.#shortlists = new ShortlistCache(view)
+    this.shortlists = new ShortlistCache(view)
     this.#context = {
       random,
       pending,
@@ -53,7 +51,7 @@ export class InstanceSelector {
 
   /** See `Registry.candidates`. */
   candidates(service: string, criteria: SelectionWish, nodes?: readonly string[]): readonly ServiceEndpoint[] {
-    if (nodes === undefined) return orderByPolicy(this.#shortlists.get(service, criteria), criteria, this.#context)
+    if (nodes === undefined) return orderByPolicy(this.shortlists.get(service, criteria), criteria, this.#context)
     const listed = this.#view.index.of(service)
     return this.#filterNodes(service, criteria, nodes)
       .map((node) => this.#view.endpoint(node, service, listed.get(node)?.version))
@@ -64,17 +62,7 @@ export class InstanceSelector {
   first(service: string, criteria: SelectionWish): ServiceEndpoint | undefined {
     if (!hasFastPath(criteria)) return undefined
     if (criteria.where !== undefined && this.#view.index.of(service).size < WHERE_FAST_PATH_MIN) return undefined
-    return firstByPolicy(this.#shortlists.get(service, criteria), criteria, this.#context.random)
-  }
-
-  /** See `Registry.shortlist`. */
-  shortlist(service: string, criteria: SelectionWish): Shortlist<ServiceEndpoint> {
-    return this.#shortlists.get(service, criteria)
-  }
-
-  /** See `ClusterView.announced`. */
-  announced(service: string, method: string): AnnouncedMethod | undefined {
-    return this.#shortlists.announced(service, method)
+    return firstByPolicy(this.shortlists.get(service, criteria), criteria, this.#context.random)
   }
 
   #filterNodes(service: string, criteria: SelectionWish, nodes: readonly string[]): readonly string[] {

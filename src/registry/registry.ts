@@ -327,7 +327,7 @@ export class Registry implements PayloadHandler {
 
   /** @internal Returns `candidates` in groups, for the load balancer. */
   shortlist(service: string, criteria: SelectionWish): Shortlist<ServiceEndpoint> {
-    const list = this.#selector.shortlist(service, criteria)
+    const list = this.#selector.shortlists.get(service, criteria)
     if (this.#isOffered === undefined || list.local.length > 0) return list
     return { ...list, suspected: this.#withLeavingInstance(list.suspected, service, criteria) }
   }
@@ -368,7 +368,7 @@ export class Registry implements PayloadHandler {
 
   /** Returns the options that the contract declares for a method, if all running instances announce them. */
   announced(service: string, method: string): AnnouncedMethod | undefined {
-    return this.#selector.announced(service, method)
+    return this.#selector.shortlists.announced(service, method)
   }
 
   /** Returns an instance whose major version differs from `major`. An instance is returned only once per service. */
