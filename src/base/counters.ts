@@ -15,3 +15,11 @@ export class Counters {
     return Object.fromEntries(this.#counts)
   }
 }
+
+/** Changes the count of a key and returns the new count. A key whose count is no longer positive is deleted. */
+export function addCount<Key>(counts: Map<Key, number>, key: Key, change: number): number {
+  const count = (counts.get(key) ?? 0) + change
+  if (count > 0) counts.set(key, count)
+  else counts.delete(key)
+  return count
+}

@@ -2,6 +2,7 @@
  * The leases that one arbiter knows, at most one per ID. The table grants an ID to the first owner that asks, and
  * rejects other owners until that lease expires or becomes available. It has no clock: `now` is an argument.
  */
+import { addCount } from '../base/counters.js'
 import { jobOf } from './job-log.js'
 import { hasSameOwner, isWorkerId, type Lease, PHASES } from './lease.js'
 
@@ -10,18 +11,13 @@ export const LEASES_MAX = 10_000
 const EVICTION_BATCH = 250
 /** A job with no more IDs than this has not filled the table. */
 const SMALL_JOB_IDS = 100
-/** Nodes whose clocks differ may still ask for an ID that was stored this recently. */
-const RECENT_MS = 60_000
+/** Other nodes may still ask for a job that has just run, so this many of the latest leases are evicted last. */
+const LATEST_LEASES = LEASES_MAX / 2
 const REPORT_INTERVAL_MS = 60_000
 
-interface Entry {
-  readonly lease: Lease
-  readonly storedAt: number
-  readonly expiresAt: number
-}
-
 export class LeaseTable {
-  readonly #entries = new Map<string, Entry>()
+  /** In the order of their last writes. */
+  readonly #entries = new Map<string, { readonly lease: Lease; readonly expiresAt: number }>()
   readonly #isOwnerGone: (lease: Lease) => boolean
   readonly #onOverflow: () => void
   #checkedAt = Number.NEGATIVE_INFINITY
@@ -94,30 +90,28 @@ export class LeaseTable {
   }
 
   #store(lease: Lease, now: number): void {
-    this.#entries.set(lease.id, { lease, storedAt: now, expiresAt: now + lease.keepMs })
+    this.#entries.delete(lease.id)
+    this.#entries.set(lease.id, { lease, expiresAt: now + lease.keepMs })
     if (this.#entries.size < LEASES_MAX + EVICTION_BATCH) return
     this.#removeExpired(now)
-    for (const id of this.#idsByImportance(now).slice(LEASES_MAX)) this.#entries.delete(id)
+    for (const id of this.#idsByImportance().slice(LEASES_MAX)) this.#entries.delete(id)
     this.reportIfFull(now)
   }
 
   /**
-   * Lists unfinished runs first, then the IDs of small jobs, and last the IDs of the largest jobs, so that one job cannot
-   * make the others run twice. Within a job, the IDs that expire first come last, unless they are recent.
+   * Lists unfinished runs first, then the latest leases, then the IDs of small jobs, and last the IDs of the largest jobs,
+   * so that one job cannot make the others run twice. Of the older IDs of equal rank, those that expire first come last.
    */
-  #idsByImportance(now: number): string[] {
-    const isRecent = ({ storedAt }: Entry): number => Number(now - storedAt < RECENT_MS)
-    const newestFirst = [...this.#entries.values()].reverse()
-    newestFirst.sort((a, b) => isRecent(b) - isRecent(a) || b.expiresAt - a.expiresAt)
+  #idsByImportance(): string[] {
+    const latest = [...this.#entries.values()].reverse()
+    const older = latest.splice(LATEST_LEASES).sort((a, b) => b.expiresAt - a.expiresAt)
     const counts = new Map<string, number>()
-    const ranked = newestFirst.map(({ lease: { id, phase }, storedAt }) => {
-      if (phase === 'asks' || phase === 'runs') return { id, storedAt, rank: 0 }
-      const job = jobOf(id)
-      const count = (counts.get(job) ?? 0) + 1
-      counts.set(job, count)
-      return { id, storedAt, rank: Math.max(count, SMALL_JOB_IDS) }
+    const ranked = [...latest, ...older].map(({ lease: { id, phase } }, index) => {
+      if (phase === 'asks' || phase === 'runs') return { id, rank: 0 }
+      const count = addCount(counts, jobOf(id), 1)
+      return { id, rank: index < LATEST_LEASES ? 1 : Math.max(count, SMALL_JOB_IDS) }
     })
-    return ranked.sort((a, b) => a.rank - b.rank || b.storedAt - a.storedAt).map(({ id }) => id)
+    return ranked.sort((a, b) => a.rank - b.rank).map(({ id }) => id)
   }
 
   #removeExpired(now: number): void {

@@ -327,7 +327,9 @@ export const ADD_ONS: readonly string[] = ['http', 'nestjs', 'once', 'socket-io'
 /** The files of `src/base` that hold no state of a node, and that add-ons may therefore import. */
 export const STATELESS_UTILITIES: readonly string[] = [
   'async-context',
+  'bounded-map',
   'clock',
+  'counters',
   'errors',
   'fault-reasons',
   'faults',

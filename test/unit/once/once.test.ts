@@ -380,6 +380,18 @@ describe('LeaseTable', () => {
     expect(table.find(report, 100_002)).toBeDefined()
   })
 
+  it.each([
+    { history: 'one job', idOf: (id: number) => `welcome:${id}` },
+    { history: 'many jobs', idOf: (id: number) => `${id}:welcome` },
+  ])('keeps the latest IDs of a busy job, and an old ID that expires last, when $history filled it', ({ idOf }) => {
+    const table = new LeaseTable(() => false)
+    table.write(lease('invoice:1', 'a', 'ended', 90_000_000), 0)
+    for (let id = 0; id < LEASES_MAX; id++) table.write(lease(idOf(id), 'a', 'ended', 9_000_000), 1)
+    const latest = Array.from({ length: 1_000 }, (_, id) => `mail:${id}`)
+    for (const id of latest) table.write(lease(id, 'a', 'ended', 9_000_000), 100_000)
+    expect(['invoice:1', ...latest].filter((id) => table.find(id, 100_001) === undefined)).toEqual([])
+  })
+
   it('reports once a minute that it is full, until its leases expire', () => {
     let reports = 0
     const table = new LeaseTable(
