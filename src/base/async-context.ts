@@ -24,3 +24,8 @@ export function captureContext(): InContext {
   const captured = new AsyncResource('shoal')
   return (work) => captured.runInAsyncScope(work)
 }
+
+/** Like `outsideCalls`, but `work` gets an empty context of its own, so it may run user code. */
+export function inEmptyContext<T>(work: () => T): T {
+  return outsideCalls(captureContext)(work)
+}

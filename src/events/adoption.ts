@@ -2,13 +2,13 @@
  * The receiving side of a hand-over: the methods through which this node adopts the held events of a leaving node. Every
  * node has these methods, even if it never publishes or subscribes. `event-transfer.ts` is the sending side.
  */
+import { inEmptyContext } from '../base/async-context.js'
 import { invalidArgument } from '../base/errors.js'
 import { nameProblem } from '../base/names.js'
 import { mergeHeaders, type PayloadCodec } from '../rpc/index.js'
 import { RETRIES_MAX } from './announcement.js'
 import { tryParseStamp } from './contract-check.js'
-import { storedSizeOf } from './delivery.js'
-import { encodeData } from './event-data.js'
+import { storeEvent } from './delivery.js'
 import { eventNameProblem } from './event-name.js'
 import type { DeliveryProgress, HeldEvents } from './held-events.js'
 
@@ -61,16 +61,15 @@ export class Adoption {
   readonly adopt = (records: unknown, ...data: readonly unknown[]): number => {
     if (!Array.isArray(records) || records.length !== data.length || !records.every(isEventRecord))
       throw invalidArgument('the arguments of adopt must be a list of held events, followed by the data of each event')
-    const allHeaders = records.map(({ headers }) => mergeHeaders(undefined, headers)) // Throws if any are invalid.
+    for (const { headers } of records) mergeHeaders(undefined, headers) // Throws if any are invalid.
     const { isOpen, held, codec } = this.#parts
     if (!isOpen()) return 0
     for (const [index, record] of records.entries()) {
-      const { event, id, group, retries, localFirst } = record
-      const bytes = new Uint8Array(encodeData(codec, { event, data: data[index] }))
-      const sent = { event, id, headers: allHeaders[index], timeout: undefined, localFirst, bytes }
-      const size = storedSizeOf(sent)
-      if (!held.budget.hasCapacity(group, size)) return index
-      held.add({ ...sent, stamp: tryParseStamp(record.stamp), group, retries, size, waiter: undefined }, record)
+      const { event, stamp, id, group, retries, headers, localFirst } = record
+      const sent = { event, data: data[index], stamp: tryParseStamp(stamp), id, headers, localFirst }
+      const stored = inEmptyContext(() => storeEvent(codec, sent)) // The event inherits nothing from this call.
+      if (!held.budget.hasCapacity(group, stored.size)) return index
+      held.add({ stored, group, retries }, record)
       this.count++
     }
     return records.length

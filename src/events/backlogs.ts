@@ -8,12 +8,13 @@
  * gives way, so a stalled node cannot take the share of a node that is only a little behind.
  */
 import type { Clock } from '../base/clock.js'
+import { addCount } from '../base/counters.js'
 import { LinkedList } from '../base/linked-list.js'
 import { within } from '../base/promises.js'
 import { TaskBatcher } from '../base/task-batcher.js'
-import type { StoredEvent } from './delivery.js'
+import type { StoredEvent, Target } from './delivery.js'
 
-/** Memory for the events that are queued for one node. */
+/** Memory for the events that are queued for one unresponsive node. */
 const BACKLOG_BYTES_MAX = 64 * 1024 * 1024
 /** Memory for the calls in flight from one queue. A single larger event is sent alone. */
 const WINDOW_BYTES_MAX = 4 * 1024 * 1024
@@ -22,16 +23,13 @@ const HEAP_SHARES = { queues: 1 / 8, windows: 1 / 32 }
 /** Approximate memory of a queued event, and of its entry in one queue, without the event's data and headers. */
 const QUEUED_OVERHEAD_BYTES = 1_024
 const ENTRY_BYTES = 256
-/** Approximate memory of a pending call, without the event's data and headers. */
-export const CALL_OVERHEAD_BYTES = 6_144
+/** Approximate memory of a call in a window, without the event's data and headers. */
+const CALL_OVERHEAD_BYTES = 4_096
 
 export interface QueuedEvent {
   /** The queues of all nodes share this object. */
   readonly stored: StoredEvent
-  readonly node: string
-  readonly groups: readonly string[]
-  /** The nodes that have already refused the event for these groups. */
-  readonly refusedBy: readonly string[]
+  readonly to: Target
   readonly queuedAt: number
 }
 
@@ -45,6 +43,8 @@ interface Backlog {
   readonly queue: LinkedList<QueuedEvent>
   queuedBytes: number
   inFlightBytes: number
+  /** False while the node has only fallen behind in a burst. Its queue may then use the whole shared limit. */
+  wasUnresponsive: boolean
 }
 
 export class Backlogs {
@@ -79,10 +79,10 @@ export class Backlogs {
   }
 
   /** Queues an event, or returns false if the queue of its node is full. */
-  tryAdd(event: QueuedEvent): boolean {
-    const backlog = this.#byNode.get(event.node) ?? emptyBacklog()
-    const size = queuedSizeOf(event)
-    if (backlog.queuedBytes > 0 && backlog.queuedBytes + size > BACKLOG_BYTES_MAX) return false
+  tryAdd(event: QueuedEvent, isUnresponsive: boolean): boolean {
+    const backlog = this.#byNode.get(event.to.node) ?? emptyBacklog()
+    backlog.wasUnresponsive ||= isUnresponsive
+    if (backlog.wasUnresponsive && backlog.queuedBytes + queuedSizeOf(event) > BACKLOG_BYTES_MAX) return false
     while (this.#totalBytes > this.#heapLimitBytes() * HEAP_SHARES.queues) {
       let longest = backlog
       for (const other of this.#byNode.values()) if (other.queuedBytes > longest.queuedBytes) longest = other
@@ -92,7 +92,7 @@ export class Backlogs {
       // A failover can queue the event for another node, so it must not start while the queues are being changed.
       void Promise.resolve().then(() => this.#send(evicted, true))
     }
-    this.#byNode.set(event.node, backlog)
+    this.#byNode.set(event.to.node, backlog)
     backlog.queue.add(event)
     this.#account(backlog, event, 1)
     this.#fillWindow(backlog)
@@ -127,10 +127,8 @@ export class Backlogs {
 
   /** Records that an event has entered or left a queue. */
   #account(backlog: Backlog, event: QueuedEvent, change: 1 | -1): void {
-    const before = this.#queueCounts.get(event.stored) ?? 0
-    if (before + change === 0) this.#queueCounts.delete(event.stored)
-    else this.#queueCounts.set(event.stored, before + change)
-    const isOnlyEntry = Math.max(before, before + change) === 1
+    const count = addCount(this.#queueCounts, event.stored, change)
+    const isOnlyEntry = count === (change === 1 ? 1 : 0)
     this.#totalBytes += change * (isOnlyEntry ? queuedSizeOf(event) : ENTRY_BYTES)
     backlog.queuedBytes += change * queuedSizeOf(event)
   }
@@ -153,14 +151,14 @@ export class Backlogs {
     backlog.inFlightBytes -= inFlightSizeOf(event)
     this.#fillWindow(backlog)
     if (backlog.inFlightBytes > 0) return
-    this.#byNode.delete(event.node)
+    this.#byNode.delete(event.to.node)
     this.#answering.delete(backlog)
     if (this.#byNode.size === 0) this.#onEmpty()
   }
 }
 
 function emptyBacklog(): Backlog {
-  return { queue: new LinkedList(), queuedBytes: 0, inFlightBytes: 0 }
+  return { queue: new LinkedList(), queuedBytes: 0, inFlightBytes: 0, wasUnresponsive: false }
 }
 
 function queuedSizeOf({ stored }: QueuedEvent): number {

@@ -1,6 +1,6 @@
 /** Reports the held events that this node gives up: each one to the dead-letter hooks, and all of them as a fault. */
 
-import { captureContext, outsideCalls } from '../base/async-context.js'
+import { inEmptyContext } from '../base/async-context.js'
 import type { Clock } from '../base/clock.js'
 import { asError, type ShoalError } from '../base/errors.js'
 import { createFault } from '../base/faults.js'
@@ -96,20 +96,21 @@ export class DeadLetters {
   }
 
   async #run(hook: DeadLetterHook, held: HeldEntry, reason: GiveUpReason, message: string): Promise<void> {
-    const { id, event, group, bytes, failures: attempts } = held
+    const { stored, group, failures: attempts } = held
+    const { id, event, bytes, headers } = stored
     this.#running++
     await undefined // The hook may publish, so it must not run while the queues are being changed.
     try {
       const data = decodeData(this.#parts.codec, bytes)
-      const letter = { id, event, group, data, headers: { ...held.headers }, attempts, reason, message }
-      await outsideCalls(captureContext)(() => hook(letter))
+      const letter = { id, event, group, data, headers: { ...headers }, attempts, reason, message }
+      await inEmptyContext(() => hook(letter))
     } catch (cause) {
       this.#reportFailure(held, cause)
     }
     if (--this.#running === 0) this.#onIdle()
   }
 
-  #reportFailure({ event, id }: HeldEntry, cause: unknown): void {
+  #reportFailure({ stored: { event, id } }: HeldEntry, cause: unknown): void {
     const now = this.#parts.clock.monotonicMs()
     if (now - this.#reportedAt < FAULT_INTERVAL_MS) return
     this.#reportedAt = now
@@ -118,7 +119,8 @@ export class DeadLetters {
   }
 }
 
-function faultMessage({ event, id, group }: HeldEntry, count: number, reason: GiveUpReason, detail: string): string {
+function faultMessage({ stored, group }: HeldEntry, count: number, reason: GiveUpReason, detail: string): string {
+  const { event, id } = stored
   if (reason === 'closed') return `${detail} while it still held events for consumer groups; events lost: ${count}`
   if (reason === 'no-member') return `${count} '${event}' events for the group '${group}' are lost: ${detail}`
   return `the event '${event}' (${id}) for the group '${group}' is lost: ${detail}`

@@ -1,8 +1,9 @@
 /** Delivers an event to one node with a single RPC call, and classifies the outcome for each consumer group. */
 import { isRpcError } from '../base/errors.js'
 import { messageOf } from '../base/names.js'
-import { detached, type Rpc, tryHeadersBytes } from '../rpc/index.js'
+import { activeCall, detached, mergeHeaders, type PayloadCodec, type Rpc, tryHeadersBytes } from '../rpc/index.js'
 import { EVENTS_SERVICE } from './announcement.js'
+import { decodeData, encodeData } from './event-data.js'
 
 /**
  * A call that waits for the handler has practically no timeout. The subscriber enforces its own deadline, and the call
@@ -25,22 +26,32 @@ export interface PublishedEvent {
   readonly id: string
   readonly headers: Readonly<Record<string, string>> | undefined
   /** How long a node has to accept the event, in ms. */
-  readonly timeout: number | undefined
+  readonly timeout?: number | undefined
   /** Whether to prefer group members on the publishing node. */
   readonly localFirst: boolean | undefined
   /** If this is not set, a delivery inherits the priority of the current call. */
   readonly priority?: 'low' | undefined
+  /** Set by `storeEvent`, so that all nodes and groups share one encoded copy. */
+  stored?: StoredEvent | undefined
 }
 
 /**
  * An event that is kept for later delivery. Its headers and priority include what it has inherited from the publishing
  * call, so it does not retain the async context of that call.
  */
-export interface StoredEvent extends Omit<PublishedEvent, 'data'> {
+export interface StoredEvent extends Omit<PublishedEvent, 'data' | 'stored'> {
   /** The event's data, encoded at the time of publishing so that later mutations have no effect. */
   readonly bytes: Uint8Array
-  /** The number of bytes that count toward the limits of this node. */
+  /** The bytes that count toward the limits of this node: the data, the name, the ID and the headers. */
   readonly size: number
+}
+
+/** The node to which an event is sent, and the groups on that node that should receive it. */
+export interface Target {
+  readonly node: string
+  readonly groups: readonly string[]
+  /** The nodes that have already refused the event for these groups. */
+  readonly refusedBy?: readonly string[]
 }
 
 /**
@@ -78,7 +89,7 @@ export interface DeliveryOutcome {
 export async function deliver(
   rpc: Pick<Rpc, 'callCb'>,
   { event, data, stamp, id, headers, timeout, priority }: PublishedEvent,
-  { node, groups, retry }: { readonly node: string; readonly groups: readonly string[]; readonly retry?: number },
+  { node, groups, retry }: Target & { readonly retry?: number },
 ): Promise<DeliveryOutcome> {
   const args = [event, data, groups, id, retry ?? null, stamp ?? null]
   const options = { nodes: [node], headers, priority, timeout: retry === undefined ? timeout : NO_TIMEOUT_MS }
@@ -112,11 +123,22 @@ export async function deliver(
   }
 }
 
-/** Returns the bytes that a stored event counts toward a limit: its data, name, ID and all of its headers. */
-export function storedSizeOf(stored: Pick<StoredEvent, 'event' | 'id' | 'headers' | 'bytes'>): number {
-  const { headers = {} } = stored
-  const headersBytes = (tryHeadersBytes(headers) ?? 0) + Object.keys(headers).length * HEADER_OVERHEAD_BYTES
-  return stored.bytes.length + stored.event.length + stored.id.length + headersBytes
+/** Throws if the data cannot be sent, or if the headers are invalid or too large. */
+export function storeEvent(codec: PayloadCodec, published: PublishedEvent): StoredEvent {
+  if (published.stored !== undefined) return published.stored
+  const { event, stamp, id, timeout, localFirst } = published
+  const bytes = new Uint8Array(encodeData(codec, published))
+  const call = detached(activeCall) // also finds a call whose handler has already returned
+  const priority = call?.isLowPriority === true ? 'low' : undefined
+  const headers = mergeHeaders(call?.headers, published.headers)
+  const headersBytes = (tryHeadersBytes(headers ?? {}) ?? 0) + Object.keys(headers ?? {}).length * HEADER_OVERHEAD_BYTES
+  const size = bytes.length + event.length + id.length + headersBytes
+  published.stored = { event, stamp, id, headers, timeout, localFirst, priority, bytes, size }
+  return published.stored
+}
+
+export function restoreEvent(codec: PayloadCodec, stored: StoredEvent): PublishedEvent {
+  return { ...stored, data: decodeData(codec, stored.bytes), stored }
 }
 
 function isDeliveryReply(reply: unknown): reply is DeliveryReply {

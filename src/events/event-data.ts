@@ -2,7 +2,6 @@
 import { invalidArgument, RpcError } from '../base/errors.js'
 import { messageOf } from '../base/names.js'
 import type { PayloadCodec } from '../rpc/index.js'
-import type { PublishedEvent } from './delivery.js'
 
 /**
  * The limit for a message is 16 MiB plus 64 KiB. This limit leaves half of that extra room for the event's name, ID,
@@ -14,7 +13,7 @@ const DATA_BYTES_MAX = 16 * 1024 * 1024 + 32 * 1024
  * Throws the same errors as a call with unserializable or oversized arguments. The data is encoded inside a list, so
  * that it is nested as deeply as in the arguments of a call. The next use of the codec overwrites the returned bytes.
  */
-export function encodeData(codec: PayloadCodec, { event, data }: Pick<PublishedEvent, 'event' | 'data'>): Uint8Array {
+export function encodeData(codec: PayloadCodec, { event, data }: { event: string; data: unknown }): Uint8Array {
   let bytes: Uint8Array
   try {
     bytes = codec.encode([data], 'data')

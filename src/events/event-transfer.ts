@@ -9,7 +9,7 @@
  * Events become dead letters on the leaving node if no member adopts them in time, or while their group denies this
  * node's deliveries in `authorize`.
  */
-import { captureContext, outsideCalls } from '../base/async-context.js'
+import { inEmptyContext } from '../base/async-context.js'
 import type { Clock } from '../base/clock.js'
 import { isNoReplyCode } from '../base/error-codes.js'
 import { isRpcError } from '../base/errors.js'
@@ -161,20 +161,20 @@ export class EventTransfer {
     let batchBytes = 0
     for (const held of events) {
       if (!this.#held.entries.has(held)) continue
-      if (batch.length === BATCH_EVENTS_MAX || (batch.length > 0 && batchBytes + held.size > BATCH_BYTES_MAX)) {
+      if (batch.length === BATCH_EVENTS_MAX || (batch.length > 0 && batchBytes + held.stored.size > BATCH_BYTES_MAX)) {
         yield batch
         batch = []
         batchBytes = 0
       }
       batch.push(held)
-      batchBytes += held.size
+      batchBytes += held.stored.size
     }
     if (batch.length > 0) yield batch
   }
 
   /** Returns whether the node adopted the whole batch. */
   async #send(run: Run, node: string, batch: readonly HeldEntry[]): Promise<boolean> {
-    const data = batch.map(({ bytes }) => decodeData(this.#parts.rpc.codec, bytes))
+    const data = batch.map(({ stored }) => decodeData(this.#parts.rpc.codec, stored.bytes))
     const args = [batch.map((held) => this.#recordOf(held)), ...data]
     const count = await this.#call(run, node, { method: 'adopt', args, timeoutMs: BATCH_TIMEOUT_MS })
     if (count === 0 && batch[0] !== undefined) run.refusedGroups.get(node)?.add(batch[0].group)
@@ -185,12 +185,12 @@ export class EventTransfer {
   }
 
   #recordOf(held: HeldEntry): EventRecord {
-    const { event, stamp = null, id, group, localFirst = true } = held
+    const { event, stamp = null, id, localFirst = true } = held.stored
     // Nodes refuse counts above RETRIES_MAX. Lowering both counts alike keeps the number of remaining attempts.
     const excess = Math.max(0, held.retries - RETRIES_MAX)
     const counts = { retries: held.retries - excess, failures: held.failures - excess }
-    const headers = { ...held.headers }
-    return { event, stamp, id, group, localFirst, headers, ...this.#held.progressOf(held), ...counts }
+    const headers = { ...held.stored.headers }
+    return { event, stamp, id, group: held.group, localFirst, headers, ...this.#held.progressOf(held), ...counts }
   }
 
   /** Returns the number with which the node replied, or records a failure and returns `undefined`. */
@@ -200,10 +200,9 @@ export class EventTransfer {
     { method, args, timeoutMs }: { readonly method: string; readonly args: unknown[]; readonly timeoutMs: number },
   ): Promise<number | undefined> {
     const options = { nodes: [node], timeout: Math.max(1, Math.min(timeoutMs, this.#leftMs(run))) }
-    // `leave` may have been called by a handler, whose deadline and headers must not apply here.
-    const inNewContext = outsideCalls(captureContext)
     try {
-      const reply = await inNewContext(() => this.#parts.rpc.callCb(EVENTS_SERVICE, method, args, options))
+      // `leave` may have been called by a handler, whose deadline and headers must not apply here.
+      const reply = await inEmptyContext(() => this.#parts.rpc.callCb(EVENTS_SERVICE, method, args, options))
       run.timeouts.delete(node)
       if (Number.isSafeInteger(reply) && (reply as number) >= 0) return reply as number
       run.failures.set(node, FAILURES_MAX)

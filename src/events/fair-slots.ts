@@ -5,6 +5,7 @@
  * slot that becomes free is therefore reserved for a waiting publisher that uses no more slots than the slot's previous
  * user does. Publishers with equal shares take turns in the order of their requests.
  */
+import { addCount } from '../base/counters.js'
 import type { Load } from '../rpc/index.js'
 
 /** How long a reserved slot stays unused if its publisher sends no event. */
@@ -45,13 +46,11 @@ export class FairSlots {
 
   handleStart(publisher: string): void {
     this.#reservedUntil.delete(publisher)
-    this.#running.set(publisher, this.#runningOf(publisher) + 1)
+    addCount(this.#running, publisher, 1)
   }
 
   handleEnd(publisher: string): void {
-    const running = this.#runningOf(publisher) - 1
-    if (running > 0) this.#running.set(publisher, running)
-    else this.#running.delete(publisher)
+    const running = addCount(this.#running, publisher, -1)
     if (this.#waiters.size > 0) this.#offerSlot(publisher, running)
   }
 
@@ -87,7 +86,7 @@ export class FairSlots {
     let next: Waiter | undefined
     let fewest = runningMax + 1
     for (const waiter of this.#waiters) {
-      const running = this.#runningOf(waiter.publisher)
+      const running = this.#running.get(waiter.publisher) ?? 0
       if (running >= fewest || waiter.publisher === previousUser || !this.#canReserve(waiter.publisher)) continue
       next = waiter
       fewest = running
@@ -108,9 +107,5 @@ export class FairSlots {
   #end(waiter: Waiter, isGranted: boolean): void {
     this.#waiters.delete(waiter)
     waiter.resolve(isGranted)
-  }
-
-  #runningOf(publisher: string): number {
-    return this.#running.get(publisher) ?? 0
   }
 }

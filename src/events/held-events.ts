@@ -57,10 +57,11 @@ export interface HeldWaiter {
   onGivenUp(held: HeldEntry, reason: GiveUpReason, detail: string): void
 }
 
-export interface HeldEvent extends StoredEvent {
+export interface HeldEvent {
+  readonly stored: StoredEvent
   readonly group: string
   readonly retries: number
-  readonly waiter: HeldWaiter | undefined
+  readonly waiter?: HeldWaiter | undefined
 }
 
 export interface HeldEntry extends HeldEvent {
@@ -71,10 +72,10 @@ export interface HeldEntry extends HeldEvent {
   /** The number of failed attempts. */
   failures: number
   /** The node on which the last attempt failed. */
-  failedOn: string | undefined
+  failedOn?: string | undefined
   isInFlight: boolean
   /** The event's latest position in its queue. */
-  position: ListNode<HeldEntry> | undefined
+  position?: ListNode<HeldEntry> | undefined
 }
 
 /** How far the delivery of an event has come. Another node continues from here. */
@@ -139,16 +140,17 @@ export class HeldEvents {
       const keptMs = Math.max(0, lastSeenAt + EMPTY_GROUP_RETENTION_MS - now)
       if (waiting.size > 0) yield { event, group, count: waiting.size, keptMs }
     }
-    for (const { event, group } of this.#backoffs.keys())
-      yield { event, group, count: 1, keptMs: EMPTY_GROUP_RETENTION_MS }
+    for (const { stored, group } of this.#backoffs.keys())
+      yield { event: stored.event, group, count: 1, keptMs: EMPTY_GROUP_RETENTION_MS }
   }
 
   /** Holds an event. `progress` is given for an event that is adopted from another node. */
-  add(event: HeldEvent, progress?: DeliveryProgress): HeldEntry {
-    const held = entryOf(event, progress)
+  add({ stored, group, retries, waiter }: HeldEvent, progress?: DeliveryProgress): HeldEntry {
+    const [isAdopted, failures] = [progress !== undefined, progress?.failures ?? 0]
+    const held: HeldEntry = { stored, group, retries, waiter, isAdopted, failures, isInFlight: false }
     this.#all.add(held)
     this.budget.record(held.group, 'events', 1)
-    this.budget.record(held.group, 'bytes', held.size)
+    this.budget.record(held.group, 'bytes', stored.size)
     if (!held.isAdopted) this.#ownCount++
     if (progress !== undefined && progress.delayMs > 0) this.#backOff(held, Math.min(progress.delayMs, BACKOFF_MS_MAX))
     else {
@@ -224,7 +226,8 @@ export class HeldEvents {
     } else if (this.#all.has(held)) {
       queue.isSaturated = true
       held.position = queue.waiting.addFirst(held)
-      for (const node of busyNodes) this.#parts.turns.request(queue, node, held, () => this.#takeTurn(queue, node))
+      for (const node of busyNodes)
+        this.#parts.turns.request(queue, node, held.stored.headers, () => this.#takeTurn(queue, node))
     }
     this.#cleanUp(queue)
   }
@@ -357,7 +360,7 @@ export class HeldEvents {
   #release(held: HeldEntry): void {
     this.#all.delete(held)
     this.budget.record(held.group, 'events', -1)
-    this.budget.record(held.group, 'bytes', -held.size)
+    this.budget.record(held.group, 'bytes', -held.stored.size)
     if (!held.isAdopted && --this.#ownCount === 0) this.#onDrained()
   }
 
@@ -367,7 +370,7 @@ export class HeldEvents {
     if (existing !== undefined) return existing
     const queue: GroupQueue = {
       key,
-      event: held.event,
+      event: held.stored.event,
       group: held.group,
       waiting: new LinkedList(),
       inFlight: 0,
@@ -382,30 +385,6 @@ export class HeldEvents {
   }
 }
 
-/** The fields are listed one by one, because an object spread is several times slower. */
-function entryOf(given: HeldEvent, progress: DeliveryProgress | undefined): HeldEntry {
-  const { event, stamp, id, headers, timeout, localFirst, group, retries, bytes, size, priority, waiter } = given
-  return {
-    event,
-    stamp,
-    id,
-    headers,
-    timeout,
-    localFirst,
-    group,
-    retries,
-    bytes,
-    priority,
-    waiter,
-    isAdopted: progress !== undefined,
-    size,
-    failures: progress?.failures ?? 0,
-    failedOn: undefined,
-    isInFlight: false,
-    position: undefined,
-  }
-}
-
-function keyOf({ event, group }: HeldEntry): string {
-  return JSON.stringify([event, group])
+function keyOf({ stored, group }: HeldEntry): string {
+  return JSON.stringify([stored.event, group])
 }

@@ -7,20 +7,28 @@
  * run.
  */
 import { AbortWatch } from '../base/abort-watch.js'
-import { captureContext, outsideCalls } from '../base/async-context.js'
+import { inEmptyContext } from '../base/async-context.js'
 import type { Clock } from '../base/clock.js'
 import { RpcError } from '../base/errors.js'
 import { messageOf } from '../base/names.js'
 import { within } from '../base/promises.js'
 import type { FeedListener, Instance } from '../registry/index.js'
-import { activeCall, currentCall, detached, mergeHeaders, type Rpc } from '../rpc/index.js'
+import { currentCall, type Rpc } from '../rpc/index.js'
 import { Adoption } from './adoption.js'
 import { EVENTS_SERVICE } from './announcement.js'
-import { Backlogs, CALL_OVERHEAD_BYTES, type QueuedEvent } from './backlogs.js'
+import { Backlogs, type QueuedEvent } from './backlogs.js'
 import { DeadLetters } from './dead-letters.js'
-import { type DeliveryOutcome, deliver, type PublishedEvent, type StoredEvent, storedSizeOf } from './delivery.js'
+import {
+  type DeliveryOutcome,
+  deliver,
+  type PublishedEvent,
+  restoreEvent,
+  type StoredEvent,
+  storeEvent,
+  type Target,
+} from './delivery.js'
 import { DropCounter, publicGroupName } from './drop-counter.js'
-import { decodeData, encodeData } from './event-data.js'
+import { encodeData } from './event-data.js'
 import { DEFAULT_TIMEOUT_MS, type PublishOptions } from './event-options.js'
 import { EventTransfer, type EventTransferParts } from './event-transfer.js'
 import type { BacklogPart } from './group-backlogs.js'
@@ -61,6 +69,8 @@ interface PublishRequest extends Pick<PublishedEvent, 'event' | 'data' | 'stamp'
 const CATCH_UP_MS = 1_000
 /** The longer wait for a known subscriber's list. Large lists travel over TCP, which resends a lost SYN after 1 s. */
 const CATCH_UP_MS_MAX = 3_000
+/** Approximate memory of a pending delivery and its `publish`, without the event's data. */
+const DELIVERY_BYTES = 6_144
 const NO_GROUPS: readonly string[] = []
 const BACKLOG_FULL = 'OVERLOADED: the node is unresponsive or too slow, and the queue of its events is full'
 
@@ -71,8 +81,7 @@ export class Publisher {
   readonly #unresponsive: UnresponsiveNodes
   readonly #backlogs: Backlogs
   readonly #held: HeldEvents
-  /** The deliveries of one event to many nodes share one encoded copy, and one decoded copy while any is in flight. */
-  readonly #stored = new WeakMap<PublishedEvent, StoredEvent>()
+  /** The queued deliveries of one event to many nodes share one decoded copy while any of them is in flight. */
   readonly #restored = new WeakMap<StoredEvent, WeakRef<PublishedEvent>>()
   readonly #aborts = new AbortWatch<HandledWait>((wait) => wait.onAborted())
   readonly #idPrefix: string
@@ -111,7 +120,7 @@ export class Publisher {
       heapLimitBytes,
       turns: new TurnRequests(rpc),
       onGivenUp: (events, reason, detail) => this.deadLetters.report(events, reason, detail),
-      choose: ({ event, group, failedOn, localFirst, waiter }, refusedBy) => {
+      choose: ({ stored: { event, localFirst }, group, failedOn, waiter }, refusedBy) => {
         const listed = this.#index.match(event).get(group)?.nodes ?? []
         const members = listed.length === 0 && hasLocalMember(event, group) ? [node] : listed
         const nodes = members.filter(
@@ -120,12 +129,10 @@ export class Publisher {
         const others = nodes.filter((member) => member !== failedOn)
         return chooseMember(parts, others.length === 0 ? nodes : others, localFirst)
       },
-      retriesOf: ({ event, group }) => this.#index.match(event).get(group)?.retries ?? 0,
+      retriesOf: ({ stored, group }) => this.#index.match(stored.event).get(group)?.retries ?? 0,
       hasWithdrawn: (member) => this.#index.hasWithdrawn(member),
-      deliver: (held, to) => {
-        const published = { ...held, data: decodeData(codec, held.bytes) }
-        return inEmptyContext(() => deliver(rpc, published, { node: to, groups: [held.group], retry: held.failures }))
-      },
+      deliver: ({ stored, group, failures }, to) =>
+        inEmptyContext(() => deliver(rpc, restoreEvent(codec, stored), { node: to, groups: [group], retry: failures })),
     })
     this.adoption = new Adoption({
       codec,
@@ -166,8 +173,8 @@ export class Publisher {
       if (targets?.get(group)?.nodes.length) yield { group, event, held: count }
       else yield { group, event, held: count, heldWithoutMember: count, expiresInMs: keptMs }
     }
-    for (const { stored, groups } of this.#backlogs.queued())
-      for (const group of groups) if (group !== NO_GROUP) yield { group, event: stored.event, held: 1 }
+    for (const { stored, to } of this.#backlogs.queued())
+      for (const group of to.groups) if (group !== NO_GROUP) yield { group, event: stored.event, held: 1 }
   }
 
   /**
@@ -188,15 +195,16 @@ export class Publisher {
     const awaited = handled === false ? NO_GROUPS : awaitedGroups(event, handled, targets)
     const headers = this.#loopDetector.headersFor(event, userHeaders)
     const id = this.#idPrefix + (++this.#idCounter).toString(36)
-    const published: PublishedEvent = { event, data, stamp, id, headers, timeout, localFirst }
+    const published: PublishedEvent = { event, data, stamp, id, headers, timeout, localFirst, stored: undefined }
     const { groupsByNode, held } = this.#route(targets, [...awaited, ...neededGroups], localFirst)
     const builder = new ReceiptBuilder()
     builder.isAfterClose = this.#drops.isClosed
     // With several targets, encode first, so that unserializable data fails before any delivery. With a single target,
     // the call itself reports that error, and a local call needs no serialization.
-    if (held.length > 0) builder.dataBytes = this.#store(published).bytes.length
-    else if (groupsByNode.size > 1) builder.dataBytes = encodeData(this.#parts.rpc.codec, published).length
-    const wait = held.length === 0 ? undefined : this.#hold(published, held, awaited, { ...options, spentMs })
+    const { codec } = this.#parts.rpc
+    const stored = held.length === 0 ? undefined : storeEvent(codec, published)
+    if (groupsByNode.size > 1) builder.dataBytes = (stored?.bytes ?? encodeData(codec, published)).length
+    const wait = stored === undefined ? undefined : this.#hold(stored, held, awaited, { ...options, spentMs })
     for (const [group] of held) if (!awaited.includes(group)) builder.accept(1, [group])
     this.published++
     await Promise.all(Array.from(groupsByNode, ([node, groups]) => this.#send(builder, published, { node, groups })))
@@ -218,7 +226,7 @@ export class Publisher {
     this.#drops.isClosed = true
     this.#held.close()
     this.transfer.close()
-    this.#drops.recordDiscarded(this.#backlogs.close().reduce((count, { groups }) => count + groups.length, 0))
+    this.#drops.recordDiscarded(this.#backlogs.close().reduce((count, { to }) => count + to.groups.length, 0))
     // A dead-letter hook may publish, and its `publish` must still wait for the subscribers to reply.
     const hooks = this.deadLetters.close()
     if (hooks === undefined) this.#unresponsive.close()
@@ -261,59 +269,20 @@ export class Publisher {
 
   /** Holds the event for all of these groups, or throws and holds it for none. Returns the wait for `awaited`. */
   #hold(
-    published: PublishedEvent,
+    stored: StoredEvent,
     groups: readonly HeldGroup[],
     awaited: readonly string[],
     options: WaitOptions,
   ): HandledWait | undefined {
     const { clock } = this.#parts
-    const { event, stamp, id, headers, timeout, localFirst, priority, bytes, size } = this.#store(published)
     const names = groups.map(([group]) => group)
-    this.#held.budget.assertCapacity(event, names, size)
+    this.#held.budget.assertCapacity(stored.event, names, stored.size)
     const wait = awaited.length === 0 ? undefined : new HandledWait(clock, this.#held, this.#aborts, options)
     for (const [group, retries] of groups) {
-      const held = {
-        event,
-        stamp,
-        id,
-        headers,
-        timeout,
-        localFirst,
-        group,
-        retries,
-        bytes,
-        size,
-        priority,
-        waiter: undefined,
-      }
-      if (wait !== undefined && awaited.includes(group)) wait.add(held)
-      else this.#held.add(held)
+      if (wait !== undefined && awaited.includes(group)) wait.add({ stored, group, retries })
+      else this.#held.add({ stored, group, retries })
     }
     return wait
-  }
-
-  /** Throws if the data cannot be sent, or if the headers are invalid or too large. */
-  #store(published: PublishedEvent): StoredEvent {
-    const known = this.#stored.get(published)
-    if (known !== undefined) return known
-    const { event, stamp, id, timeout, localFirst } = published
-    const bytes = new Uint8Array(encodeData(this.#parts.rpc.codec, published))
-    const call = detached(activeCall)
-    const headers = mergeHeaders(call?.headers, published.headers)
-    const size = storedSizeOf({ event, id, headers, bytes })
-    const priority = call?.isLowPriority === true ? 'low' : undefined
-    const stored: StoredEvent = { event, stamp, id, headers, timeout, localFirst, priority, bytes, size }
-    this.#stored.set(published, stored)
-    return stored
-  }
-
-  #restore(stored: StoredEvent): PublishedEvent {
-    const known = this.#restored.get(stored)?.deref()
-    if (known !== undefined) return known
-    const published = { ...stored, data: decodeData(this.#parts.rpc.codec, stored.bytes) }
-    this.#restored.set(stored, new WeakRef(published))
-    this.#stored.set(published, stored)
-    return published
   }
 
   /** Waits for missing subscription lists, and returns how long that took. With `handled`, the timeout applies. */
@@ -348,25 +317,17 @@ export class Publisher {
     return node === undefined ? [] : [node]
   }
 
-  /**
-   * Sends the event to one node. `refusedBy` lists the nodes that have already refused it for these groups. Never
-   * rejects, because other subscribers may have received the event.
-   */
-  async #send(
-    builder: ReceiptBuilder,
-    published: PublishedEvent,
-    to: Target,
-    refusedBy: readonly string[] = [],
-  ): Promise<void> {
+  /** Sends the event to one node. Never rejects, because other subscribers may have received the event. */
+  async #send(builder: ReceiptBuilder, published: PublishedEvent, to: Target): Promise<void> {
     const { node } = to
     try {
-      if (this.#mustQueue(node)) return await this.#enqueue(builder, published, to, refusedBy)
+      if (this.#mustQueue(node)) return await this.#enqueue(builder, published, to)
       const reply = deliver(this.#parts.rpc, published, to)
-      const outcome = await this.#unresponsive.wait(node, reply, builder.dataBytes + CALL_OVERHEAD_BYTES)
-      if (outcome !== undefined) return this.#settle(builder, published, { to, outcome, refusedBy })
+      const outcome = await this.#unresponsive.wait(node, reply, builder.dataBytes + DELIVERY_BYTES)
+      if (outcome !== undefined) return this.#settle(builder, published, to, outcome)
       builder.missed.push(...unanswered(to))
       void reply
-        .then((late) => this.#settle(builder, published, { to, outcome: late, refusedBy }))
+        .then((late) => this.#settle(builder, published, to, late))
         .catch((error: unknown) => builder.unsent.push({ ...to, error }))
         .then(() => this.#reportUnsent(builder, published.event))
     } catch (error) {
@@ -405,64 +366,54 @@ export class Publisher {
     return node !== this.#parts.node && !this.#drops.isClosed
   }
 
-  /**
-   * If the node's queue is full, the event counts as refused there: it goes to another member of its group, or is lost.
-   */
-  async #enqueue(
-    builder: ReceiptBuilder,
-    published: PublishedEvent,
-    to: Target,
-    refusedBy: readonly string[],
-  ): Promise<void> {
-    const { node, groups } = to
-    const queued = {
-      stored: this.#store(published),
-      node,
-      groups,
-      refusedBy,
-      queuedAt: this.#parts.clock.monotonicMs(),
-    }
-    if (this.#backlogs.tryAdd(queued)) builder.missed.push(...unanswered(to))
-    else await this.#settle(builder, published, { to, outcome: notSent(to, BACKLOG_FULL), refusedBy })
+  /** If the node's queue is full, the event counts as refused there: it goes to another member of its group, or is lost. */
+  async #enqueue(builder: ReceiptBuilder, published: PublishedEvent, to: Target): Promise<void> {
+    const { rpc, clock } = this.#parts
+    const queued = { stored: storeEvent(rpc.codec, published), to, queuedAt: clock.monotonicMs() }
+    if (this.#backlogs.tryAdd(queued, this.#unresponsive.has(to.node))) builder.missed.push(...unanswered(to))
+    else await this.#settle(builder, published, to, notSent(to, BACKLOG_FULL))
   }
 
-  /**
-   * `publish` has already resolved, so a failure is reported only as a lost event. Returns whether the node answered.
-   */
-  async #sendQueued(queued: QueuedEvent, isEvicted: boolean): Promise<boolean> {
+  /** `publish` has already resolved, so a failure is reported only as a lost event. Returns whether the node answered. */
+  async #sendQueued({ stored, to, queuedAt }: QueuedEvent, isEvicted: boolean): Promise<boolean> {
     const { rpc, clock } = this.#parts
-    const { stored, node, groups, refusedBy } = queued
     const { event, timeout = DEFAULT_TIMEOUT_MS } = stored
-    const to = { node, groups }
-    const lose = (error: unknown): false => {
-      const why = messageOf(error, 'its data cannot be sent')
-      for (const group of groups) this.#drops.recordMissed(event, { node, group: publicGroupName(group), why })
-      return false
-    }
+    const builder = new ReceiptBuilder()
     try {
-      const published = this.#restore(stored)
-      const leftMs = queued.queuedAt + timeout - clock.monotonicMs()
+      const published = this.#restore(stored, to)
+      const leftMs = queuedAt + timeout - clock.monotonicMs()
       let outcome = notSent(to, `DEADLINE_EXCEEDED: the node did not accept the event within ${timeout} ms`)
       if (isEvicted) outcome = notSent(to, BACKLOG_FULL)
       else if (leftMs > 0) {
         const reply = deliver(rpc, { ...published, timeout: Math.min(leftMs, timeout) }, to)
-        outcome = (await this.#unresponsive.wait(node, reply)) ?? (await reply)
+        outcome = (await this.#unresponsive.wait(to.node, reply)) ?? (await reply)
       }
-      const builder = new ReceiptBuilder()
-      void this.#settle(builder, published, { to, outcome, refusedBy }).then(() => this.#reportUnsent(builder, event))
+      void this.#settle(builder, published, to, outcome).then(() => this.#reportUnsent(builder, event))
       return outcome.hasReplied
     } catch (error) {
-      return lose(error)
+      builder.unsent.push({ ...to, error })
+      this.#reportUnsent(builder, event)
+      return false
     }
+  }
+
+  /** The copy for a group is not shared, because it can fail over to a local handler, which may modify the data. */
+  #restore(stored: StoredEvent, { groups }: Target): PublishedEvent {
+    const { codec } = this.#parts.rpc
+    if (groups.some((group) => group !== NO_GROUP)) return restoreEvent(codec, stored)
+    const published = this.#restored.get(stored)?.deref() ?? restoreEvent(codec, stored)
+    this.#restored.set(stored, new WeakRef(published))
+    return published
   }
 
   /** Records a node's outcome in the receipt, and fails over to another member for each group that refused. */
   async #settle(
     builder: ReceiptBuilder,
     published: PublishedEvent,
-    { to, outcome, refusedBy }: TargetOutcome,
+    to: Target,
+    outcome: DeliveryOutcome,
   ): Promise<void> {
-    const { node, groups } = to
+    const { node, groups, refusedBy = [] } = to
     const { accepted, refused, failed, reason: why, isLeaving } = outcome
     const { event } = published
     builder.accept(
@@ -487,26 +438,10 @@ export class Publisher {
         published.localFirst,
       )
       if (next === undefined) return miss(group)
-      return this.#send(builder, published, { node: next, groups: [group] }, tried)
+      return this.#send(builder, published, { node: next, groups: [group], refusedBy: tried })
     })
     await Promise.all(failovers)
   }
-}
-
-interface Target {
-  readonly node: string
-  readonly groups: readonly string[]
-}
-
-interface TargetOutcome {
-  readonly to: Target
-  readonly outcome: DeliveryOutcome
-  readonly refusedBy: readonly string[]
-}
-
-/** A stored event must inherit nothing from the call that happens to trigger its delivery. */
-function inEmptyContext<T>(work: () => T): T {
-  return outsideCalls(captureContext)(work)
 }
 
 function unanswered({ node, groups }: Target): Missed[] {

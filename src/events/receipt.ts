@@ -1,4 +1,5 @@
 /** The receipt of a published event, which lists who accepted the event and who missed it. */
+import type { Target } from './delivery.js'
 import { NO_GROUP } from './pattern-tree.js'
 
 /**
@@ -31,7 +32,7 @@ export class ReceiptBuilder {
   taken = 0
   readonly missed: Missed[] = []
   /** The deliveries that failed on this node, for example because the data cannot be serialized. */
-  readonly unsent: { readonly node: string; readonly groups: readonly string[]; readonly error: unknown }[] = []
+  readonly unsent: (Target & { readonly error: unknown })[] = []
   readonly #groups: string[] = []
   /** Whether the node was closed before the event was published. All misses of such an event are reported together. */
   isAfterClose = false

@@ -3,6 +3,7 @@
  * handler runs as an RPC call of its own, so it has a deadline, a concurrency slot and a trace span.
  */
 import type { Clock, Timer } from '../base/clock.js'
+import { addCount } from '../base/counters.js'
 import { invalidArgument } from '../base/errors.js'
 import { type Random, randomInt } from '../base/random.js'
 import type { ServiceMeta } from '../registry/index.js'
@@ -319,11 +320,7 @@ export class Subscribers {
 
   #countQueued({ groups }: IncomingEvent, change: number): void {
     this.#queued += change
-    for (const group of groups) {
-      const count = (this.#queuedByGroup.get(group) ?? 0) + change
-      if (count > 0) this.#queuedByGroup.set(group, count)
-      else this.#queuedByGroup.delete(group)
-    }
+    for (const group of groups) addCount(this.#queuedByGroup, group, change)
   }
 
   /** Starts every matching ungrouped subscriber and one member of each addressed group, and builds the reply. */

@@ -3,6 +3,7 @@
  * registry, and answers which nodes and groups should receive an event. It does no I/O. `group-member.ts` chooses the
  * member within a group.
  */
+import { BoundedMap } from '../base/bounded-map.js'
 import type { Instance, RegistryEvent } from '../registry/index.js'
 import { type AnnouncedSubscription, EVENTS_SERVICE, keyOf, parseSubscriptions } from './announcement.js'
 import { PatternTree } from './pattern-tree.js'
@@ -42,7 +43,7 @@ export class SubscriptionIndex {
   /** Nodes whose latest list did not arrive in time. Publishing does not wait for them again. */
   readonly #timedOut = new Set<string>()
   /** Nodes whose last list was empty, oldest first. They stay here after they have left. */
-  readonly #withdrawn = new Set<string>()
+  readonly #withdrawn = new BoundedMap<string, true>(WITHDRAWN_NODES_MAX)
   readonly #departed = new Map<string, DepartedGroup>()
   readonly #departedTree = new PatternTree<DepartedGroup>()
   #onChange: (() => void)[] = []
@@ -86,7 +87,8 @@ export class SubscriptionIndex {
     }
     this.#initiallyPending.delete(node)
     this.#timedOut.delete(node)
-    this.#setWithdrawn(node, !metaPending && subscriptions.length === 0 && malformed === 0)
+    if (!metaPending && subscriptions.length === 0 && malformed === 0) this.#withdrawn.set(node, true)
+    else this.#withdrawn.delete(node)
     for (const notify of this.#onChange.splice(0)) notify()
   }
 
@@ -154,13 +156,6 @@ export class SubscriptionIndex {
     }
     if (after.size === 0) this.#nodes.delete(node)
     else this.#nodes.set(node, after)
-  }
-
-  #setWithdrawn(node: string, hasWithdrawn: boolean): void {
-    this.#withdrawn.delete(node)
-    if (hasWithdrawn) this.#withdrawn.add(node)
-    const [oldest] = this.#withdrawn
-    if (oldest !== undefined && this.#withdrawn.size > WITHDRAWN_NODES_MAX) this.#withdrawn.delete(oldest)
   }
 
   #rememberDeparted(subscription: AnnouncedSubscription): void {

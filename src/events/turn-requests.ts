@@ -3,13 +3,12 @@
  * on the members that are at their concurrency limit. A member replies when it has reserved a slot for this publisher
  * (see `fair-slots.ts`). The call carries no event, so the events stay free to go to any other member meanwhile.
  */
-import { captureContext, outsideCalls } from '../base/async-context.js'
+import { inEmptyContext } from '../base/async-context.js'
 import type { Rpc } from '../rpc/index.js'
 import { EVENTS_SERVICE } from './announcement.js'
 import { NO_TIMEOUT_MS, type StoredEvent } from './delivery.js'
 
 type Headers = StoredEvent['headers']
-type RefusedEvent = Pick<StoredEvent, 'headers'>
 
 /** A queue of events that wait for a member of their group. */
 export interface WaitingQueue {
@@ -35,12 +34,12 @@ export class TurnRequests {
    * Asks `node` for a turn, unless the queue is waiting there already. The call carries the headers of the refused event
    * for the member's `authorize` hook. `takeTurn` returns whether it sent an event.
    */
-  request(queue: WaitingQueue, node: string, refused: RefusedEvent, takeTurn: () => boolean): void {
+  request(queue: WaitingQueue, node: string, headers: Headers, takeTurn: () => boolean): void {
     if (!this.#pending.has(queue) && this.#pending.size >= QUEUES_MAX) return
     const nodes = this.#pending.get(queue) ?? new Set()
     if (nodes.has(node) || nodes.size >= MEMBERS_MAX) return
     this.#pending.set(queue, nodes.add(node))
-    void this.#call('awaitTurn', queue, node, refused.headers).then((isGranted) => {
+    void this.#call('awaitTurn', queue, node, headers).then((isGranted) => {
       if (this.#pending.get(queue) !== nodes) return // The request was released.
       nodes.delete(node)
       if (nodes.size === 0) this.#pending.delete(queue)
@@ -64,7 +63,6 @@ export class TurnRequests {
     headers?: Headers,
   ): Promise<unknown> {
     const options = { nodes: [node], headers, timeout: method === 'awaitTurn' ? NO_TIMEOUT_MS : undefined }
-    const inNewContext = outsideCalls(captureContext)
-    return inNewContext(() => this.#rpc.callCb(EVENTS_SERVICE, method, [event, group], options)).catch(() => false)
+    return inEmptyContext(() => this.#rpc.callCb(EVENTS_SERVICE, method, [event, group], options)).catch(() => false)
   }
 }

@@ -4,6 +4,7 @@
  * A fast publisher can fill its heap with calls within that second, so this file also counts the memory of pending calls.
  */
 import type { Clock } from '../base/clock.js'
+import { addCount } from '../base/counters.js'
 import { Deadlines, type Expiring } from '../base/deadlines.js'
 
 const REPLY_TIMEOUT_MS = 1_000
@@ -56,16 +57,8 @@ export class UnresponsiveNodes {
         this.#nodes.delete(node)
         this.#account(node, -bytes)
       }
-      reply.then(
-        (value) => {
-          settled()
-          resolve(value)
-        },
-        (error: unknown) => {
-          settled()
-          reject(error)
-        },
-      )
+      reply.then(settled, settled)
+      reply.then(resolve, reject)
       if (this.#nodes.has(node)) resolve(undefined)
       else this.#deadlines.add(deadline)
     })
@@ -77,8 +70,6 @@ export class UnresponsiveNodes {
 
   #account(node: string, bytes: number): void {
     this.#totalBytes += bytes
-    const pending = (this.#pendingBytes.get(node) ?? 0) + bytes
-    if (pending === 0) this.#pendingBytes.delete(node)
-    else this.#pendingBytes.set(node, pending)
+    addCount(this.#pendingBytes, node, bytes)
   }
 }

@@ -1,4 +1,5 @@
 /** The owner's side of the lease protocol: creates the leases of this node's runs, and sends them to arbiters. */
+import { BoundedMap } from '../base/bounded-map.js'
 import { asError } from '../base/errors.js'
 import type { ShoalNode } from '../index.js'
 import type { JobLog } from './job-log.js'
@@ -53,7 +54,7 @@ export function countGrants(replies: readonly Reply[]): number {
 export class LeaseClient {
   readonly #parts: OnceParts
   /** The leases with which this node has withdrawn its confirmations, by run number, oldest first. */
-  readonly #withdrawals = new Map<unknown, Lease>()
+  readonly #withdrawals = new BoundedMap<unknown, Lease>(WITHDRAWALS_MAX)
   #lastStep = 0
 
   constructor(parts: OnceParts) {
@@ -107,7 +108,6 @@ export class LeaseClient {
   withdraw(arbiters: readonly string[], owner: LeaseOwner, wasConfirming: boolean): Promise<void> {
     const lease = this.finalLease(owner, 0)
     if (wasConfirming) this.#withdrawals.set(owner.run, lease)
-    if (this.#withdrawals.size > WITHDRAWALS_MAX) this.#withdrawals.delete(this.#withdrawals.keys().next().value)
     return this.release(arbiters, lease)
   }
 

@@ -6,7 +6,7 @@
  * so a node that is leaving, or not yet registered, can still send commands and receive replies.
  */
 
-import { captureContext, outsideCalls } from '../base/async-context.js'
+import { inEmptyContext } from '../base/async-context.js'
 import { asError, invalidArgument, isShoalError } from '../base/errors.js'
 import { createFault } from '../base/faults.js'
 import type { Registration, ShoalNode } from '../index.js'
@@ -163,7 +163,7 @@ export class Servers {
     const link = new Link()
     this.#outgoing.set(name, link)
     // The stream outlives the handler that may have opened it, so it must not inherit that call's deadline or headers.
-    void outsideCalls(captureContext)(() => this.#connect(name, link))
+    void inEmptyContext(() => this.#connect(name, link))
     return link
   }
 
@@ -207,7 +207,7 @@ export class Servers {
     if (call.drainSignal.aborted) end()
     const read = (): Promise<void> =>
       this.#read(frames, link, signal, (command) => this.#handleCommand(name, link, command))
-    outsideCalls(captureContext)(read).then(end, end)
+    inEmptyContext(read).then(end, end)
     try {
       yield* link.frames(signal)
     } finally {

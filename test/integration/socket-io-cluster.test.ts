@@ -278,14 +278,18 @@ describe('failures', () => {
     }
   })
 
+  /** Call this before the server sends its first message. */
+  function setHeapLimit({ node }: TestServer, heapLimitBytes: number): void {
+    const inspection = node.inspect()
+    vi.spyOn(node, 'inspect').mockReturnValueOnce({ ...inspection, memory: { ...inspection.memory, heapLimitBytes } })
+  }
+
   it('stalled servers share an eighth of the heap limit, and a healthy server gets everything', async () => {
     const [a, b] = await pair()
     const stalled = ['c', 'd', 'e', 'f']
     for (const name of stalled) startServer(await net.node({ name }))
     await net.settled()
-    const inspection = a.node.inspect()
-    const memory = { ...inspection.memory, heapLimitBytes: 128 * 1_048_576 }
-    vi.spyOn(a.node, 'inspect').mockReturnValueOnce({ ...inspection, memory })
+    setHeapLimit(a, 128 * 1_048_576)
     await who(a)
     for (const name of stalled) net.cut('a', name)
     for (let n = 0; n < 8; n++) {
@@ -296,8 +300,9 @@ describe('failures', () => {
     expect(dropped(a.node, 'full')).toBe(4 * 8 - 16)
   })
 
-  it('up to 64 MiB are queued for an unreachable server, the rest is dropped and counted, and other servers get everything', async () => {
+  it('with a heap limit of 2 GB, 64 MiB are queued for an unreachable server, the rest is dropped and counted, and other servers get everything', async () => {
     const [a, b] = await pair()
+    setHeapLimit(a, 2e9)
     const c = startServer(await net.node({ name: 'c' }))
     await net.settled()
     await who(a)
@@ -306,6 +311,7 @@ describe('failures', () => {
     for (let n = 0; n < 70; n++) {
       a.io.serverSideEmit('news', n, mebibyte)
       await net.until(() => c.news.length > n)
+      if (n === 0) await net.advance(1_100) // From now on, the server counts as stalled.
     }
     expect(dropped(a.node, 'full')).toBe(6)
     expect(a.faults).toMatchObject([

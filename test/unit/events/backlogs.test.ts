@@ -3,10 +3,8 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { systemClock } from '../../../src/base/clock.js'
-import { Backlogs } from '../../../src/events/backlogs.js'
-import type { StoredEvent } from '../../../src/events/delivery.js'
 import { currentCall, type ShoalNode } from '../../../src/index.js'
+import type { IncomingCall } from '../../../src/rpc/serving/incoming-call.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 
 setFlagsFromString('--expose-gc')
@@ -23,6 +21,8 @@ let received: number[]
 /** While this promise is pending, the subscriber answers no event but stays a live member. */
 let stall: Promise<true> | undefined
 let resume: () => void
+/** The events whose deliveries have arrived with low priority. */
+let lowPriorityEvents: unknown[]
 
 beforeEach(async () => {
   net = createTestNetwork({ seed: 1 })
@@ -31,7 +31,15 @@ beforeEach(async () => {
   stall = undefined
   publisher = await net.node({ name: 'shop' })
   publisher.on('fault', ({ message }) => faults.push(message))
-  subscriber = await net.node({ name: 'mailer', authorize: () => stall ?? true })
+  lowPriorityEvents = []
+  subscriber = await net.node({
+    name: 'mailer',
+    authorize: (call) => {
+      const { isLowPriority, args } = call as IncomingCall
+      if (isLowPriority) lowPriorityEvents.push(args[0])
+      return stall ?? true
+    },
+  })
   await subscriber.subscribe('tick', () => void received.push(Number(currentCall()?.headers['n'])))
   await net.settled()
   await net.run(publisher.publish('tick', null))
@@ -161,20 +169,39 @@ it.each([
   requests.disable()
 })
 
-it('evicts from the longest queue when all queues together are at their limit', async () => {
-  const evicted: string[] = []
-  const backlogs = new Backlogs(
-    systemClock,
-    () => 64 * MIB,
-    ({ node }, isEvicted) => new Promise(() => isEvicted && evicted.push(node)),
-  )
-  const add = (node: string): boolean => {
-    const stored = { size: MIB } as StoredEvent
-    return backlogs.tryAdd({ stored, node, groups: [], refusedBy: [], queuedAt: 0 })
-  }
-  while (add('stalled'));
-  expect([...backlogs.queued()]).toHaveLength(8)
-  expect([add('healthy'), add('healthy'), add('healthy')]).toEqual([true, true, true])
-  await undefined
-  expect(evicted).toEqual(['stalled', 'stalled'])
+it.each([
+  { kind: 'held', options: { group: 'workers', retries: 1 } },
+  { kind: 'queued', options: {} },
+])('a $kind event inherits the headers, trace and priority of its call, but no deadline', async ({ options }) => {
+  const traceparent = `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`
+  const seen: unknown[] = []
+  await subscriber.subscribe('job', () => void seen.push(currentCall()?.headers), options)
+  await publisher.provide('orders', { place: () => publisher.publish('job', 1, { headers: { own: 'yes' } }) })
+  await net.settled()
+  await publish(2, MIB) // fills the window of calls
+  const headers = { tenant: 'acme', traceparent }
+  await net.run(publisher.callCb('orders', 'place', [], { headers, priority: 'low', timeout: 500 }))
+  await net.advance(1_000)
+  expect(seen).toEqual([])
+  resume()
+  await net.advance(1_000)
+  expect(seen).toEqual([{ ...headers, own: 'yes' }])
+  expect(lowPriorityEvents).toEqual(['job'])
+})
+
+it('gives each group its own copy of a queued event that fails over to a local handler', async () => {
+  const other = await net.node({ name: 'other', authorize: () => stall ?? true })
+  const seen: number[] = []
+  const modify = (data: { n: number }): void => void seen.push(data.n++)
+  await subscriber.subscribe('job', () => {}, { group: 'first' })
+  await other.subscribe('job', () => {}, { group: 'second' })
+  await other.subscribe('tick', () => {})
+  await net.settled()
+  await net.run(publisher.publish('tick', null)) // The other node becomes unresponsive too.
+  await publish(2, MIB) // fills the windows of calls
+  await publisher.publish('job', { n: 1 })
+  for (const group of ['first', 'second']) await publisher.subscribe('job', modify, { group })
+  for (const node of [subscriber, other]) net.crash(node)
+  await net.advance(5_000)
+  expect(seen).toEqual([1, 1])
 })

@@ -279,3 +279,15 @@ it('rejects malformed responses and truncates long strings', () => {
     for (const name of Object.keys(report)) expect(tryParseReport({ ...report, [name]: junk })).toBeUndefined()
   }
 })
+
+it('names a failing service after the node has called 500 services that are gone', async () => {
+  await using net = createTestNetwork()
+  const web = await net.node({ name: 'web' })
+  const call = (service: string): Promise<unknown> => web.callCb(service, 'get', [], { timeout: 100 }).catch(() => {})
+  await net.run(Promise.all(Array.from({ length: 500 }, (_, n) => call(`old-${n}`))))
+  await net.advance(70_000)
+  for (let n = 0; n < 20; n++) await net.run(call('billing'))
+  const findings = (await runChecks(net, web)).join('\n')
+  expect(findings).toMatch(/FAIL .*calls of 'billing'/)
+  expect(findings).not.toContain('other services')
+})
