@@ -119,21 +119,33 @@ export class JobLog {
   }
 
   metrics(): Metric[] {
-    const lastTime = (name: string, what: string, select: (status: Required<JobStatus>) => number | null): Metric => ({
-      name: `shoal.once.${name}`,
-      kind: 'gauge',
-      unit: 's',
-      about: `Unix time of the most recent ${what}.`,
-      read: () =>
-        this.all().flatMap((status) => {
-          const at = select(status)
-          return at === null ? [] : [{ value: at / 1_000, attributes: { 'shoal.job': status.job } }]
-        }),
-    })
+    const seconds = (select: (status: Required<JobStatus>) => number | null) => () =>
+      this.all().flatMap((status) => {
+        const at = select(status)
+        return at === null ? [] : [{ value: at / 1_000, attributes: { 'shoal.job': status.job } }]
+      })
     return [
-      lastTime('last_run', 'run of a job on any node, whether it succeeded or failed', ({ last }) => last?.at ?? null),
-      lastTime('last_success', 'successful run of a job on any node', ({ lastSuccessAt }) => lastSuccessAt),
-      lastTime('last_failure', 'failed run of a job on any node', ({ lastFailureAt }) => lastFailureAt),
+      {
+        name: 'shoal.once.last_run',
+        kind: 'gauge',
+        unit: 's',
+        about: 'Unix time of the most recent run of a job on any node, whether it succeeded or failed.',
+        read: seconds(({ last }) => last?.at ?? null),
+      },
+      {
+        name: 'shoal.once.last_success',
+        kind: 'gauge',
+        unit: 's',
+        about: 'Unix time of the most recent successful run of a job on any node.',
+        read: seconds(({ lastSuccessAt }) => lastSuccessAt),
+      },
+      {
+        name: 'shoal.once.last_failure',
+        kind: 'gauge',
+        unit: 's',
+        about: 'Unix time of the most recent failed run of a job on any node.',
+        read: seconds(({ lastFailureAt }) => lastFailureAt),
+      },
       {
         name: 'shoal.once.runs',
         kind: 'counter',
