@@ -3,6 +3,7 @@
  * its two extensions, verification and load control. A few smaller additions that are not behind an interface are
  * switched off here.
  */
+import { isLive } from '../../src/membership/core/member.js'
 import type { SwimContext } from '../../src/membership/state/context.js'
 import { createParts, createPlainParts, type SwimParts } from '../../src/membership/swim-parts.js'
 
@@ -51,6 +52,9 @@ function removeAdditions({ state, reconnector, sync, gossip }: SwimParts, { conf
   sync.reconnect = (entry) => {
     if (entry.state === 'dead' && random() < RECONNECT_SHARE) reconnect(entry)
   }
+
+  // Gossip that is sent to a suspect counts toward the transmit limit.
+  gossip.isCounted = isLive
 
   // A death that a node has detected itself gets no priority.
   const addUpdate = gossip.addUpdate.bind(gossip)
