@@ -77,8 +77,8 @@ export class DeadLetters {
   report(events: readonly HeldEntry[], reason: GiveUpReason, detail: string): void {
     const [first] = events
     if (first === undefined) return
-    const group = reason === 'closed' ? undefined : first.group
-    this.#parts.drops.recordGivenUp(events.length, group, faultMessage(first, events.length, reason, detail))
+    const key = reason === 'closed' ? reason : `given-up ${first.group}`
+    this.#parts.drops.record(key, events.length, faultMessage(first, events.length, reason, detail), 'given-up')
     for (const held of events) for (const { hook } of this.#hooks) void this.#run(hook, held, reason, detail)
   }
 

@@ -1,36 +1,35 @@
 /**
- * Counts events that did not reach a subscriber and reports them as EVENT_LOST faults. Faults are limited to one per
- * minute for each node and group.
+ * Counts events that did not reach a subscriber and reports them as EVENT_LOST faults. Within a minute, only the first
+ * loss for each of a few nodes and groups causes a fault. One more fault summarizes the other losses of that minute.
  */
 
+import { inEmptyContext } from '../base/async-context.js'
+import type { Clock, Timer } from '../base/clock.js'
 import type { ShoalError } from '../base/errors.js'
 import { createFault } from '../base/faults.js'
 import { NO_GROUP } from './pattern-tree.js'
 import type { Missed } from './receipt.js'
 
-export interface DropCounterParts {
-  readonly now: () => number
-  readonly onFault: (fault: ShoalError) => void
-}
+type LossReason = 'not-delivered' | 'given-up'
 
-const REPORT_INTERVAL_MS = 60_000
-const REPORTS_MAX = 1_000
-
-interface Report {
-  readonly at: number
-  /** The number of events that were lost since that report without causing a fault. */
-  suppressed: number
-}
+const INTERVAL_MS = 60_000
+/** The number of faults in one interval, without the summary. */
+const REPORTS_MAX = 10
 
 export class DropCounter {
-  readonly #parts: DropCounterParts
-  readonly #reports = new Map<string, Report>()
+  readonly #clock: Clock
+  readonly #onFault: (fault: ShoalError) => void
+  readonly #reported = new Set<string>()
+  #suppressed: { readonly count: number; readonly reason: LossReason; readonly message: string } | undefined
+  #intervalEndsAt = Number.NEGATIVE_INFINITY
+  #timer: Timer | undefined
   count = 0
-  /** Set once the node is closed. Earlier faults do not suppress the faults for the losses that closing causes. */
+  /** Set once the node is closed. A closed node starts no timer. */
   isClosed = false
 
-  constructor(parts: DropCounterParts) {
-    this.#parts = parts
+  constructor(clock: Clock, onFault: (fault: ShoalError) => void) {
+    this.#clock = clock
+    this.#onFault = onFault
   }
 
   /** Records that a node did not accept an event and that no other group member can take over. */
@@ -39,41 +38,43 @@ export class DropCounter {
     const message = this.isClosed
       ? `this node was closed before the event '${event}' was confirmed by ${who}: ${why}`
       : `the event '${event}' did not reach ${who}: ${why}`
-    this.#report('not-delivered', JSON.stringify([node, group, this.isClosed]), 1, message)
+    this.record(JSON.stringify([node, group]), 1, message)
   }
 
-  /** Records the deliveries that were still queued for unresponsive nodes when this node closed. */
-  recordDiscarded(count: number): void {
-    const message = `this node was closed while events were queued for unresponsive nodes; events lost: ${count}`
-    if (count > 0) this.#report('not-delivered', 'discarded', count, message)
+  /** Records that an event was not sent to a subscriber whose node is dead, or to an expired group, which has no node. */
+  recordAbsent(event: string, { node, group }: { readonly node?: string; readonly group: string }): void {
+    const expired = `the event '${event}' did not reach group '${group}', which has had no member for over five minutes; start a member, or retire the group as the guide to events describes`
+    if (node === undefined) this.record(`expired ${group}`, 1, expired)
+    else this.recordMissed(event, { node, group: publicGroupName(group), why: 'the node was declared dead' })
   }
 
-  /** Records the failed deliveries of an event that was published on a closed node. */
-  recordPublishedAfterClose(event: string, count: number): void {
-    const message = `the event '${event}' was published after this node was closed, and is lost; stop the code that publishes it before you close the node`
-    this.#report('not-delivered', 'published-after-close', count, message)
+  /** Ends the current interval, and reports the losses that have not caused a fault yet. */
+  flush(): void {
+    const suppressed = this.#suppressed
+    this.#clock.clearTimer(this.#timer)
+    this.#suppressed = undefined
+    this.#reported.clear()
+    if (suppressed === undefined) return
+    const message = `further events lost since the previous report: ${suppressed.count}; the latest: ${suppressed.message}`
+    this.#onFault(createFault('EVENT_LOST', suppressed.reason, message))
   }
 
-  /** Records that this node gave up events that it held for a group, or for all groups if `group` is undefined. */
-  recordGivenUp(count: number, group: string | undefined, message: string): void {
-    this.#report('given-up', JSON.stringify([group]), count, message)
-  }
-
-  #report(reason: 'not-delivered' | 'given-up', key: string, count: number, message: string): void {
+  /** Records `count` lost deliveries. Losses with the same `key` cause one fault in each interval. */
+  record(key: string, count: number, message: string, reason: LossReason = 'not-delivered'): void {
+    const now = this.#clock.monotonicMs()
     this.count += count
-    const now = this.#parts.now()
-    const previous = this.#reports.get(key)
-    if (previous !== undefined && now - previous.at < REPORT_INTERVAL_MS) {
-      previous.suppressed += count
+    if (now >= this.#intervalEndsAt) this.flush()
+    if (this.#reported.size === 0) this.#intervalEndsAt = now + INTERVAL_MS
+    if (!this.#reported.has(key) && this.#reported.size < REPORTS_MAX) {
+      this.#reported.add(key)
+      this.#onFault(createFault('EVENT_LOST', reason, message))
       return
     }
-    if (this.#reports.size >= REPORTS_MAX) this.#reports.clear()
-    this.#reports.set(key, { at: now, suppressed: 0 })
-    const more =
-      previous === undefined || previous.suppressed === 0
-        ? ''
-        : `; ${previous.suppressed} more were lost since the previous report`
-    this.#parts.onFault(createFault('EVENT_LOST', reason, message + more))
+    if (this.#suppressed === undefined && !this.isClosed) {
+      this.#timer = inEmptyContext(() => this.#clock.setTimeout(() => this.flush(), this.#intervalEndsAt - now))
+      this.#timer.unref()
+    }
+    this.#suppressed = { count: count + (this.#suppressed?.count ?? 0), reason, message }
   }
 }
 

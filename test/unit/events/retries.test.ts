@@ -140,7 +140,8 @@ describe('an event that a member of a group has not handled', () => {
     await net.advance(5_000)
     expect(faults).toEqual([
       expect.stringMatching(/is lost: 2 attempts failed.*no mail server$/),
-      expect.stringMatching(/is lost: 2 attempts failed.*; 49 more were lost since the previous report$/),
+      expect.stringMatching(/^further events lost since the previous report: 49; the latest: .*no mail server$/),
+      expect.stringMatching(/is lost: 2 attempts failed.*no mail server$/),
     ])
     expect(shop.inspect().events.lost).toBe(51)
   })

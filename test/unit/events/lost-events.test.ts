@@ -1,0 +1,103 @@
+/** Events for subscribers that a publisher no longer lists, and the summaries of EVENT_LOST faults. */
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { isShoalError, type ShoalNode } from '../../../src/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+
+let net: TestNetwork
+let shop: ShoalNode
+let worker: ShoalNode
+let faults: string[]
+
+beforeEach(async () => {
+  net = createTestNetwork()
+  shop = await net.node({ name: 'shop' })
+  worker = await net.node({ name: 'worker' })
+  faults = []
+  shop.on('fault', (fault) => isShoalError(fault, 'EVENT_LOST') && faults.push(fault.message))
+  worker.on('fault', () => {})
+})
+afterEach(() => net.close())
+
+const ignore = (): void => {}
+
+/** Publishes an event, and returns by how much the count of lost events has grown. */
+async function lostByPublishing(): Promise<number> {
+  const before = shop.inspect().events.lost
+  await net.run(shop.publish('order.placed', 1))
+  return shop.inspect().events.lost - before
+}
+
+describe('a subscriber that is declared dead', () => {
+  beforeEach(async () => {
+    await worker.subscribe('order.placed', ignore)
+    await worker.subscribe('order.*', ignore)
+    await worker.subscribe('order.placed', ignore, { group: 'mailer' })
+    await net.settled()
+  })
+
+  it('counts once for its node and once for its group, for five minutes', async () => {
+    net.crash(worker)
+    await net.settled()
+    expect(await lostByPublishing()).toBe(2)
+    expect(faults).toContain(
+      "the event 'order.placed' did not reach group 'mailer' on 'worker': the node was declared dead",
+    )
+    await net.advance(300_000)
+    expect(await lostByPublishing()).toBe(0)
+  })
+
+  it('does not count for a group that has another member', async () => {
+    await shop.subscribe('order.placed', ignore, { group: 'mailer' })
+    net.crash(worker)
+    await net.settled()
+    expect(await lostByPublishing()).toBe(1)
+  })
+
+  it('stops counting when it returns, and does not count after it has left', async () => {
+    net.partition([worker])
+    await net.settled()
+    expect(await lostByPublishing()).toBe(2)
+    net.heal()
+    await net.settled()
+    expect(await lostByPublishing()).toBe(0)
+    await net.run(worker.shutdown({ drain: 0 }))
+    await net.settled()
+    expect(await lostByPublishing()).toBe(0)
+  })
+})
+
+describe('a group with retries that has had no member for five minutes', () => {
+  it('counts its events as lost for an hour', async () => {
+    await worker.subscribe('order.placed', ignore, { group: 'mailer', retries: 1 })
+    await net.settled()
+    await net.run(worker.shutdown())
+    await net.advance(301_000)
+    expect(await lostByPublishing()).toBe(1)
+    expect(faults).toEqual([expect.stringContaining("group 'mailer', which has had no member for over five minutes")])
+    await net.advance(3_600_000)
+    expect(await lostByPublishing()).toBe(0)
+  })
+
+  it('counts nothing if it was retired', async () => {
+    const old = await worker.subscribe('order.placed', ignore, { group: 'mailer', retries: 1 })
+    await net.settled()
+    await old.stop()
+    await net.settled()
+    await worker.subscribe('order.placed', ignore, { group: 'mailer' })
+    await net.advance(301_000)
+    await net.run(worker.shutdown())
+    await net.settled()
+    expect(await lostByPublishing()).toBe(0)
+  })
+})
+
+it('reports the losses of 500 subscribers with ten faults and one summary', async () => {
+  await Promise.all(Array.from({ length: 500 }, (_, n) => worker.subscribe('order.placed', ignore, { group: `g${n}` })))
+  await net.settled()
+  net.crash(worker)
+  await net.settled()
+  for (let n = 0; n < 4; n++) await lostByPublishing()
+  await net.advance(60_000)
+  expect(faults).toHaveLength(11)
+  expect(faults.at(-1)).toContain('further events lost since the previous report: 1990;')
+})
