@@ -97,14 +97,17 @@ export class Deadlines {
     return remaining
   }
 
-  /** Closes all entries, newest first, so that a handler's nested calls are closed before the handler itself. */
-  close(): void {
+  /** Closes all entries, newest first, so that a handler's nested calls are closed before the handler. Returns them. */
+  close(): Expiring[] {
+    const closed: Expiring[] = []
     this.#isClosed = true
     this.#disarm()
     for (let entry = this.#last; entry !== undefined; entry = this.#last) {
       this.remove(entry)
+      closed.push(entry)
       entry.close?.()
     }
+    return closed
   }
 
   #has(entry: Expiring): boolean {

@@ -1,4 +1,5 @@
-/** Creates the faults whose code covers several causes, so that none of them can lack its reason. */
+/** Creates the faults whose code covers several causes, so that none can lack its reason, and limits their rate. */
+import { BoundedMap } from './bounded-map.js'
 import { ShoalError } from './errors.js'
 import type { FaultReasons } from './fault-reasons.js'
 import { messageOf } from './names.js'
@@ -12,6 +13,27 @@ export function createFault<Code extends keyof FaultReasons>(
   cause?: unknown,
 ): ShoalError {
   return new ShoalError(code, message, cause === undefined ? { reason } : { cause, reason })
+}
+
+const FAULT_INTERVAL_MS = 60_000
+
+/** Allows one fault a minute for each key, and counts the occurrences in between. */
+export class FaultLimiter {
+  readonly #now: () => number
+  readonly #reports = new BoundedMap<string, { readonly at: number; unreported: number }>(1_000)
+
+  constructor(now: () => number) {
+    this.#now = now
+  }
+
+  /** If a fault is due, returns the number of occurrences since the previous fault, including these. */
+  add(key: string, count = 1): number | undefined {
+    const last = this.#reports.get(key) ?? { at: Number.NEGATIVE_INFINITY, unreported: 0 }
+    last.unreported += count
+    if (this.#now() - last.at < FAULT_INTERVAL_MS) return undefined
+    this.#reports.set(key, { at: this.#now(), unreported: 0 })
+    return last.unreported
+  }
 }
 
 /** Runs user code whose failure must not affect a call. Returns undefined if the code throws or returns a promise. */

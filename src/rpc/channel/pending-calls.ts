@@ -104,15 +104,34 @@ const RECENT_BYTES_MAX = 33_554_432
 
 /**
  * Remembers the one-way calls of the last one to two seconds. If the callee refuses one, or shuts down before accepting
- * it, the call can be sent to another instance. No response means that the call was accepted.
+ * it, the call can be sent to another instance. A call is unconfirmed until a ping behind it is answered.
  */
 export class SentOneWayCalls {
   #recent: RemoteAttempt[] = []
   #older: RemoteAttempt[] = []
   #rotatedAt = 0
   #recentBytes = 0
+  /** By ID, in the order of sending. A refused call leaves its ID here, because a pong may still name it. */
+  readonly unconfirmed: Map<number, RemoteAttempt | undefined> = new Map()
+  /** The ID of the latest call while it is unconfirmed, and otherwise 0. */
+  unconfirmedId = 0
+
+  /** The callee has read this call, and therefore all calls that were sent before it. */
+  confirm(id: number): void {
+    for (const each of this.unconfirmed.keys()) {
+      if (!this.unconfirmed.has(id)) break
+      this.unconfirmed.delete(each)
+    }
+    if (id === this.unconfirmedId) this.unconfirmedId = 0
+  }
+
+  failUnconfirmed(head: ErrorHead): void {
+    for (const id of this.unconfirmed.keys()) this.refuse(id, head)
+  }
 
   add(call: RemoteAttempt): void {
+    this.unconfirmed.set(call.id, call)
+    this.unconfirmedId = call.id
     // A fragmented request is not remembered, because it would retain too much memory.
     if (call.readArgs === undefined) return
     this.#recent[call.id % RING_SIZE] = call
@@ -131,26 +150,26 @@ export class SentOneWayCalls {
     this.#recent = []
   }
 
-  /** Reports that the callee refused a call. Returns false if the ID is not that of a remembered call. */
-  refuse(id: number, head: ErrorHead): boolean {
-    const call = [this.#recent, this.#older].map((calls) => calls[id % RING_SIZE]).find((each) => each?.id === id)
-    if (call !== undefined) this.#reportRefusal(call, head)
-    return call !== undefined
+  /** Reports that a call was refused or lost. Returns false if the ID is not that of a remembered call. */
+  refuse(id: number, { code, executed, message }: ErrorHead): boolean {
+    const rings = [this.#recent, this.#older].filter((calls) => calls[id % RING_SIZE]?.id === id)
+    const call = this.unconfirmed.get(id) ?? rings[0]?.[id % RING_SIZE]
+    if (call === undefined) return false
+    if (this.unconfirmed.has(id)) this.unconfirmed.set(id, undefined)
+    for (const calls of rings) delete calls[id % RING_SIZE]
+    const error = withoutStack(() => new RpcError(code, message, { executed, node: call.node }))
+    call.request.onRefused?.(error, call.readArgs ?? refuseToResend)
+    return true
   }
 
-  /** Reports all calls after `lastAcceptedId` as refused. An ID of 0 means that the callee accepted no call. */
+  /** Refuses all calls after `lastAcceptedId`, and confirms the others. An ID of 0 means that no call was accepted. */
   refuseAfter(lastAcceptedId: number, head: ErrorHead): void {
-    for (const call of [...this.#older, ...this.#recent])
-      if (call !== undefined && (lastAcceptedId === 0 || isLaterId(call.id, lastAcceptedId)))
-        this.#reportRefusal(call, head)
+    for (const call of [...this.#older, ...this.#recent, ...this.unconfirmed.values()])
+      if (call !== undefined && (lastAcceptedId === 0 || isLaterId(call.id, lastAcceptedId))) this.refuse(call.id, head)
+    this.confirm(this.unconfirmedId)
   }
+}
 
-  #reportRefusal({ id, node, request, readArgs }: RemoteAttempt, { code, executed, message }: ErrorHead): void {
-    for (const calls of [this.#recent, this.#older]) if (calls[id % RING_SIZE]?.id === id) delete calls[id % RING_SIZE]
-    if (executed === 'no')
-      request.onRefused?.(
-        withoutStack(() => new RpcError(code, message, { executed, node })),
-        readArgs,
-      )
-  }
+function refuseToResend(): never {
+  throw new Error('the arguments of a fragmented request are not saved')
 }

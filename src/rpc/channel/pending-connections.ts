@@ -7,7 +7,7 @@
 import { concatBytes, EMPTY_BYTES } from '../../base/bytes.js'
 import type { Counters } from '../../base/counters.js'
 import type { ShoalError } from '../../base/errors.js'
-import { createFault } from '../../base/faults.js'
+import { createFault, FaultLimiter } from '../../base/faults.js'
 import type { LinkedList } from '../../base/linked-list.js'
 import type { PendingConnection } from '../tls/secure-acceptor.js'
 import { readU32 } from '../wire/bytes.js'
@@ -71,9 +71,6 @@ function firstFrameFault(bytes: Uint8Array): FirstFrameFault | undefined {
 /** Ignores a socket error. The `close` event follows and is handled. */
 function ignore(): void {}
 
-/** The minimum time between two `fault` events with the same reason. */
-const FAULT_INTERVAL_MS = 60_000
-
 /**
  * Reasons that occur in healthy clusters and cause no `fault`: a call meant for this node before its restart, a load
  * balancer's health check, a client's name query, and a connection attempt that lost the race against a parallel one.
@@ -94,11 +91,11 @@ export interface RefusalReporterOptions {
  */
 export class RefusalReporter {
   readonly #options: RefusalReporterOptions
-  /** The last report for each reason. Reasons are string literals in the code, so the map stays small. */
-  readonly #lastReports = new Map<string, { readonly at: number; readonly count: number }>()
+  readonly #limiter: FaultLimiter
 
   constructor(options: RefusalReporterOptions) {
     this.#options = options
+    this.#limiter = new FaultLimiter(options.now)
   }
 
   add(refusal: Refusal, address: string): void {
@@ -108,13 +105,11 @@ export class RefusalReporter {
 
   /** Reports a refusal that was already counted. */
   report({ reason, message }: Refusal, address: string): void {
-    const { counters, now, onFault } = this.#options
+    const { onFault } = this.#options
     if (onFault === undefined || isExpected(reason)) return
-    const lastReport = this.#lastReports.get(reason)
-    if (lastReport !== undefined && now() - lastReport.at < FAULT_INTERVAL_MS) return
-    const count = counters.get(reason)
-    this.#lastReports.set(reason, { at: now(), count })
-    const more = lastReport === undefined ? '' : `, ${count - lastReport.count} times since the last report`
+    const count = this.#limiter.add(reason)
+    if (count === undefined) return
+    const more = count === 1 ? '' : `, ${count} times since the last report`
     onFault(createFault('CALLER_REFUSED', reason, `a caller at ${address} was refused (${reason}): ${message}${more}`))
   }
 }

@@ -5,7 +5,7 @@
 
 import { captureContext } from '../../base/async-context.js'
 import type { ShoalError } from '../../base/errors.js'
-import { createFault } from '../../base/faults.js'
+import { createFault, FaultLimiter } from '../../base/faults.js'
 import { messageOf } from '../../base/names.js'
 import { isThenable } from '../../base/promises.js'
 import type { CallContext } from './call-context.js'
@@ -39,18 +39,16 @@ export interface Denial {
   readonly reason: string | undefined
 }
 
-/** The minimum interval between two reports of a failing hook, which may fail for every call. */
-const FAULT_INTERVAL_MS = 60_000
-
 export class Authorization {
   readonly #options: AuthorizationOptions
   /** The number of refused calls. `failed` counts those that were refused because the hook itself failed. */
   denied = 0
   failed = 0
-  #reportedAt = Number.NEGATIVE_INFINITY
+  readonly #limiter: FaultLimiter
 
   constructor(options: AuthorizationOptions) {
     this.#options = options
+    this.#limiter = new FaultLimiter(options.now)
   }
 
   /** Returns `undefined` if the call is allowed. Never throws or rejects. */
@@ -81,14 +79,12 @@ export class Authorization {
 
   /** Reports the failure on this node. The caller only learns that the call was refused. */
   #fail({ service, method }: IncomingCall, cause: unknown): Denial {
-    const { now, onFailed } = this.#options
     this.denied++
     this.failed++
-    if (now() - this.#reportedAt >= FAULT_INTERVAL_MS) {
-      this.#reportedAt = now()
+    if (this.#limiter.add('authorize') !== undefined) {
       const why = messageOf(cause, 'no reason given')
       const message = `authorize failed for ${service}.${method}, so the call was refused: ${why}`
-      onFailed?.(createFault('HOOK_FAILED', 'authorize', message, cause))
+      this.#options.onFailed?.(createFault('HOOK_FAILED', 'authorize', message, cause))
     }
     return { reason: undefined }
   }

@@ -1,0 +1,142 @@
+/** A node reports the one-way calls and event handlers that it loses, and nothing else. */
+import { afterEach, describe, expect, it, vi } from 'vitest'
+import type { ShoalNode } from '../../../src/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+
+let net: TestNetwork
+let faults: Error[]
+let ran: number
+const never = (): Promise<never> => new Promise(() => {})
+const NO_LOSS = {}
+
+async function started(maxInFlight = 100): Promise<[web: ShoalNode, mailer: ShoalNode]> {
+  net = createTestNetwork({ latencyMs: 5 })
+  faults = []
+  ran = 0
+  const [web, mailer] = [await net.node({ name: 'web' }), await net.node({ name: 'mailer' })]
+  for (const node of [web, mailer]) node.on('fault', (fault) => fault.name === 'MembershipFault' || faults.push(fault))
+  await mailer.provide('mail', { send: () => ran++, hang: never, brief: () => net.sleep(500) }, { maxInFlight })
+  await net.settled()
+  await net.run(web.callCb('mail', 'brief', []))
+  return [web, mailer]
+}
+
+function send(node: Pick<ShoalNode, 'stub'>, count: number, method = 'send', args: unknown[] = []): Promise<unknown> {
+  const mail = node.stub('mail', { oneWay: true })
+  return net.run(Promise.all(Array.from({ length: count }, () => mail[method]?.(...args))))
+}
+
+function lossesOf(node: ShoalNode): Record<string, number> {
+  const samples = node.metrics().matchAll(/^shoal_rpc_dropped_total\{.*"((?:one-way|cut-off)-.*?)".*\} ([1-9]\d*)$/gm)
+  return Object.fromEntries(Array.from(samples, ([, reason, count]) => [reason, Number(count)]))
+}
+
+afterEach(() => net.close())
+
+describe('resolved one-way calls', () => {
+  it('are counted in one fault if a partition leaves them unconfirmed, except for those that arrived', async () => {
+    const [web, mailer] = await started()
+    await send(web, 5)
+    await net.advance(100)
+    net.partition([web], [mailer])
+    await send(web, 71)
+    await net.advance(30_000)
+    expect(ran).toBe(5)
+    expect(lossesOf(web)).toEqual({ 'one-way-unconfirmed': 71 })
+    expect(faults).toMatchObject([{ code: 'CONNECTION_LOST', executed: 'maybe', cause: { count: 71 } }])
+    expect(faults[0]?.message).toContain('mail.send')
+  })
+
+  it('are reported by a client that closes during a partition', async () => {
+    const [web, mailer] = await started()
+    const logger = { debug() {}, info() {}, warn: vi.fn(), error() {} }
+    const client = await net.client({ logger })
+    await send(client, 1)
+    await net.advance(100)
+    net.partition([client], [web, mailer])
+    await send(client, 3)
+    await net.run(client.close())
+    expect(logger.warn.mock.calls).toMatchObject([[expect.stringContaining('(3 since'), { code: 'CLOSED' }]])
+  })
+
+  it('are counted if they are refused and no other instance exists, with one fault a minute', async () => {
+    const [web] = await started()
+    for (const count of [1, 4]) {
+      await send(web, count, 'missing')
+      await net.advance(100)
+    }
+    await net.advance(60_000)
+    await send(web, 1, 'missing', ['x'.repeat(300_000)])
+    await net.advance(1_000)
+    expect(lossesOf(web)).toEqual({ 'one-way-refused': 6 })
+    expect(faults.filter((fault) => 'executed' in fault)).toMatchObject([
+      { code: 'NO_METHOD', executed: 'no', cause: { count: 1 } },
+      { code: 'NO_METHOD', executed: 'no', cause: { count: 5 } },
+    ])
+  })
+
+  it('are not counted if another instance takes them from a callee that closes', async () => {
+    const [web, mailer] = await started()
+    await (await net.node()).provide('mail', { send: () => ran++ })
+    await net.settled()
+    await send(web, 20)
+    await net.advance(100)
+    await Promise.all([send(web, 20), net.run(mailer.close())])
+    await net.advance(30_000)
+    expect([ran, lossesOf(web), faults]).toEqual([40, NO_LOSS, []])
+  })
+
+  it.each(['the caller closes', 'the caller shuts down', 'the connection is idle', 'the callee crashes later'])(
+    'are not counted if they arrive and %s',
+    async (ending) => {
+      const [web, mailer] = await started()
+      await send(web, 10)
+      if (ending === 'the caller closes') await net.run(web.close())
+      if (ending === 'the caller shuts down') await net.run(web.shutdown())
+      await net.advance(100)
+      if (ending === 'the callee crashes later') net.crash(mailer)
+      await net.advance(90_000)
+      expect([ran, lossesOf(web), faults]).toEqual([10, NO_LOSS, []])
+    },
+  )
+})
+
+describe('a node that closes', () => {
+  it.each(['shutdown', 'close'] as const)('counts and names the handlers that %s cuts off', async (how) => {
+    const [web, mailer] = await started(2)
+    await mailer.subscribe('order.placed', never, { group: 'mailer' })
+    await net.settled()
+    await net.run(web.publish('order.placed', 1))
+    await send(mailer, 1, 'hang')
+    await send(web, 3, 'hang')
+    await net.advance(100)
+    await send(mailer, 1, 'hang')
+    await net.run(how === 'close' ? mailer.close() : mailer.shutdown({ drain: 1_000 }))
+    const cause = { events: 1, oneWayCalls: 5 }
+    expect(faults).toMatchObject([{ code: 'SERVICE_FAILED', reason: 'handlers-cut-off', cause }])
+    expect(faults[0]?.message).toContain('mail.hang (5), event order.placed (1)')
+    expect(lossesOf(mailer)).toEqual({ 'cut-off-event': 1, 'cut-off-one-way': 5 })
+  })
+
+  it('names at most ten handlers', async () => {
+    const [web, mailer] = await started()
+    for (let index = 0; index < 12; index++) await mailer.subscribe(`job.n${index}`, never)
+    await net.settled()
+    for (let index = 0; index < 12; index++) await net.run(web.publish(`job.n${index}`, 1))
+    await net.run(mailer.close())
+    expect(faults).toMatchObject([{ cause: { events: 12 } }])
+    expect(faults[0]?.message.match(/job\./g)).toHaveLength(10)
+  })
+
+  it('does not report handlers that finish, events that are redelivered, or calls that get an error', async () => {
+    const [web, mailer] = await started()
+    await mailer.subscribe('order.placed', never, { group: 'mailer', retries: 3 })
+    await net.settled()
+    await net.run(web.publish('order.placed', 1))
+    await send(web, 3, 'brief')
+    web.callCb('mail', 'hang', []).catch(() => {})
+    await net.advance(100)
+    await net.run(mailer.shutdown({ drain: 1_000 }))
+    expect([lossesOf(mailer), faults]).toEqual([NO_LOSS, []])
+  })
+})
