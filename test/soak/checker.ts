@@ -24,6 +24,10 @@ export const HEAP_MINUTES = 20
 const LONG_MINUTES = 60
 
 const JOB_DURATION_MAX_MS = 60_000
+/** A publisher waits up to 33 s for a subscription list, and may also be frozen. */
+const LOSS_REPORT_MS = 60_000
+/** A fault suppresses similar faults for this long. */
+const FAULT_INTERVAL_MS = 60_000
 
 export interface ProcessId {
   readonly process: string
@@ -97,7 +101,7 @@ export function check({ journals, faults, samples, minutes }: Evidence): Check[]
         .filter(([, ms]) => ms > JOB_DURATION_MAX_MS)
         .map(([id, ms]) => `job ${id} took ${ms} ms`),
     },
-    checkNewSubscriptions(operations),
+    checkNewSubscriptions(journals, operations),
     ...checkMemory(samples, minutes),
     {
       rule: 'Every kind of traffic and fault occurred',
@@ -137,22 +141,58 @@ export function checkOperations(operations: readonly Operation[], finished: Read
   ]
 }
 
-/** Counts the logins between two nodes of the current version, and those whose callee knew the new subscription. */
-export function countLogins(operations: readonly Operation[]): { total: number; known: number } {
-  const logins = operations.filter(({ kind, caller, answer, executors: [callee] }) => {
-    const isCurrent = caller.version === 'current' && callee?.version === 'current'
-    return kind === 'login' && answer?.outcome === 'ok' && isCurrent && callee !== caller
-  })
-  return { total: logins.length, known: logins.filter(({ answer }) => answer?.code !== NO_SUBSCRIBER).length }
+/** An event that a login caused on a publisher of the current version. Released versions can miss it silently. */
+interface LoginEvent {
+  readonly event: Operation
+  readonly publishedAt: number
+  readonly publisher: Journal
+  readonly subscriber: Journal
 }
 
-/** A callee waits only briefly for its caller's subscription list, so faults and packet loss cause some misses. */
-function checkNewSubscriptions(operations: readonly Operation[]): Check {
-  const { total, known } = countLogins(operations)
-  return {
-    rule: 'Most new subscriptions were known to the node that the subscriber called next',
-    violations: known > total / 2 ? [] : [`only ${known} of ${total} were known`],
+/** Lists the events of logins for which `publish` resolved, in the order in which each publisher started them. */
+export function loginEventsOf(journals: readonly Journal[], operations: readonly Operation[]): LoginEvent[] {
+  const byId = new Map(operations.map((operation) => [operation.id, operation]))
+  return journals.flatMap((publisher) =>
+    publisher.entries.flatMap((entry) => {
+      if (entry.type !== 'started' || entry.cause === undefined || publisher.version !== 'current') return []
+      const [event, login] = [byId.get(entry.id)!, byId.get(entry.cause)]
+      const { outcome, code = '' } = event.answer ?? {}
+      const hasResolved = outcome === 'accepted' || code === NO_SUBSCRIBER || code === 'MISSED'
+      const subscriber = journals.find((journal) => journal === login?.caller)
+      if (login?.kind !== 'login' || subscriber === undefined || !hasResolved) return []
+      return { event, publishedAt: entry.at, publisher, subscriber }
+    }),
+  )
+}
+
+/** Each miss needs a counted loss of its own, and a fault that names the subscriber. One fault can cover many misses. */
+function checkNewSubscriptions(journals: readonly Journal[], operations: readonly Operation[]): Check {
+  const claimed = new Map<TimedEntry, number>()
+  const isSilent = ({ event, publishedAt, publisher, subscriber }: LoginEvent): boolean => {
+    if (event.executors.length > 0) return false
+    const dueAt = publishedAt + LOSS_REPORT_MS
+    const hasLeft = subscriber.entries.some(({ type, at }) => type === 'leaving' && at <= dueAt)
+    if (hasLeft || wasKilledBy(subscriber, dueAt) || wasKilledBy(publisher, dueAt)) return false
+    const node = subscriber.entries.find((entry) => entry.type === 'joined')?.node
+    const nearby = publisher.entries.filter(({ at }) => at >= publishedAt - FAULT_INTERVAL_MS && at <= dueAt)
+    const isNamed = nearby.some((entry) => {
+      return entry.type === 'warning' && entry.code === 'EVENT_LOST' && entry.message.includes(`'${node}'`)
+    })
+    const loss = nearby.find((entry) => {
+      return entry.type === 'lost' && entry.at >= publishedAt && entry.count > (claimed.get(entry) ?? 0)
+    })
+    if (loss !== undefined) claimed.set(loss, (claimed.get(loss) ?? 0) + 1)
+    return !isNamed || loss === undefined
   }
+  const silent = loginEventsOf(journals, operations).filter(isSilent)
+  return {
+    rule: 'No new subscription silently missed the event of its next call',
+    violations: silent.map(({ event, subscriber }) => `${describe(event)}, for ${subscriber.process}`),
+  }
+}
+
+function wasKilledBy({ entries }: Journal, time: number): boolean {
+  return entries.every(({ type, at }) => type !== 'finished' && at <= time)
 }
 
 /** Returns the ms that each answered call of `runOnce` took, by ID. A freeze of its caller counts toward the time. */

@@ -41,12 +41,19 @@ export interface Answer {
 }
 
 export type Entry =
-  | { readonly type: 'started'; readonly id: string; readonly kind: Kind }
+  /** For a user event, `cause` is the ID of its login or logout. */
+  | { readonly type: 'started'; readonly id: string; readonly kind: Kind; readonly cause?: string | undefined }
   /** For a job, `id` identifies one call of `runOnce`, and `job` is the job ID that all processes compete for. */
   | { readonly type: 'executed'; readonly id: string; readonly job?: string }
   | ({ readonly type: 'answered'; readonly id: string } & Answer)
   /** A `fault` event of the node. */
   | { readonly type: 'warning'; readonly code: string; readonly message: string }
+  /** The process has created its node. */
+  | { readonly type: 'joined'; readonly node: string }
+  /** The node's counter of lost events has grown by `count`. */
+  | { readonly type: 'lost'; readonly count: number }
+  /** The process has begun a graceful shutdown, which ends its subscriptions. */
+  | { readonly type: 'leaving' }
   /** The process has stopped its traffic and has waited for all answers. A killed process has no such entry. */
   | { readonly type: 'finished' }
 

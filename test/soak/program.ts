@@ -79,11 +79,13 @@ const shoal: typeof Library = await import(pathToFileURL(settings.library).href)
 const orders: object[] = newOrders('json')
 let started = 0
 let unanswered = 0
+let lost = 0
 let isOverloaded = false
 let isLeaving = false
 let probe: Subscription | undefined
 
 const node = await shoal.createNode({ cluster: 'soak', name, bind: `${host}:7946`, seeds: hosts, keys: [settings.key] })
+write({ type: 'joined', node: name })
 node.on('fault', (fault: Error & { code?: string }) => {
   write({ type: 'warning', code: fault.code ?? fault.name, message: fault.message })
 })
@@ -100,15 +102,24 @@ const traffic = setInterval(() => {
   if (isOverloaded) startOperations(OVERLOAD, () => OVERLOAD_WAIT_MS)
 }, TICK_MS)
 
+// Faults are summarized, so only the counter has every loss.
+setInterval(recordLosses, TICK_MS).unref()
+
+function recordLosses(): void {
+  const count = node.inspect().events.lost - lost
+  lost += count
+  if (count > 0) write({ type: 'lost', count })
+}
+
 function startOperations(rates: Partial<Record<Kind, number>>, waitMs: () => number): void {
   for (const [kind, rate] of Object.entries(rates)) {
     for (let count = Math.floor(rate + random()); count > 0; count--) void perform(kind as Kind, waitMs())
   }
 }
 
-async function perform(kind: Kind, waitMs: number, topic?: string): Promise<Answer> {
+async function perform(kind: Kind, waitMs: number, topic?: string, cause?: string): Promise<Answer> {
   const id = `${settings.id}:${++started}`
-  write({ type: 'started', id, kind })
+  write({ type: 'started', id, kind, cause })
   const order = orders[started % orders.length]!
   unanswered++
   const { operations } = await workload
@@ -146,6 +157,7 @@ async function finish(): Promise<void> {
   clearInterval(traffic)
   const isIdle = (): boolean => unanswered === 0 && (!isLongLived || node.inspect().events.held === 0)
   for (let tick = 0; tick < PATIENCE_TICKS && !isIdle(); tick++) await sleep(TICK_MS)
+  recordLosses()
   write({ type: 'finished' })
 }
 
@@ -173,6 +185,7 @@ serveRequests({
   },
   async leave() {
     isLeaving = true
+    write({ type: 'leaving' })
     await node.leave()
     await node.close()
     await finish()

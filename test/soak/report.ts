@@ -1,10 +1,10 @@
 /** Formats the counts and the verdict of a soak. */
 import {
   type Check,
-  countLogins,
   type Evidence,
   HEAP_MINUTES,
   jobDurations,
+  loginEventsOf,
   MIB,
   mediansOf,
   operationsOf,
@@ -27,7 +27,7 @@ export function report({ journals, faults, samples, minutes }: Evidence, checks:
     return row(kind, [ofKind.length, executions, count('ok', 'accepted'), ...failures])
   })
   const jobs = entries.flatMap((entry) => (entry.type === 'executed' && entry.job !== undefined ? [entry.job] : []))
-  const logins = countLogins(operations)
+  const logins = loginEventsOf(journals, operations)
   return [
     row('', COLUMNS),
     ...rows,
@@ -37,7 +37,7 @@ export function report({ journals, faults, samples, minutes }: Evidence, checks:
     `Error codes: ${tally(operations.flatMap(({ answer }) => answer?.code ?? []))}`,
     `Warnings of the nodes: ${tally(entries.flatMap((entry) => (entry.type === 'warning' ? [entry.code] : [])))}`,
     `Job IDs that ran on a second node (not judged, because jobs are best effort): ${jobs.length - new Set(jobs).size}`,
-    `New subscriptions that the next callee knew (current version only): ${logins.known} of ${logins.total}`,
+    `New subscriptions that received the event of their next call (current version only): ${logins.filter(({ event }) => event.executors.length > 0).length} of ${logins.length}`,
     `Longest runOnce: ${[...jobDurations(journals).values()].reduce((a, b) => Math.max(a, b), 0)} ms`,
     ...Object.entries(samples).flatMap(([name, ofProcess]) => sampleLines(name, ofProcess)),
     ...(minutes >= HEAP_MINUTES

@@ -94,6 +94,7 @@ async function soak(): Promise<void> {
     for (const fault of shuffle([...FAULTS], random)) if (!isOver()) await injectAndRecover(fault)
   }
   await Promise.all(HOSTS.map((host) => cluster.request(host, 'finish')))
+  await pause(CALM_MS) // for the events that still wait for a subscription list
 }
 
 async function injectAndRecover(fault: Fault): Promise<void> {

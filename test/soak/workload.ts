@@ -39,7 +39,7 @@ interface WorkloadParts {
   /** The addresses of all hosts. */
   readonly hosts: readonly string[]
   /** Runs an operation under a new ID, and records it in the journal. */
-  readonly perform: (kind: Kind, waitMs: number, topic?: string) => Promise<Answer>
+  readonly perform: (kind: Kind, waitMs: number, topic?: string, cause?: string) => Promise<Answer>
   readonly isLongLived: boolean
 }
 
@@ -85,7 +85,7 @@ export async function startWorkload(parts: WorkloadParts): Promise<Workload> {
       },
       notify(task, topic) {
         write({ type: 'executed', id: task.id })
-        return perform('user event', task.waitMs, topic)
+        return perform('user event', task.waitMs, topic, task.id)
       },
       async *download(task) {
         write({ type: 'executed', id: task.id })

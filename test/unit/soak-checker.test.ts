@@ -141,14 +141,45 @@ describe('the soak checker', () => {
     ])
   })
 
-  it.each<[string, Name, Name, unknown[]]>([
-    ['counts a login between nodes of the current version', 'new', 'killed', [expect.stringContaining('only 1 of 2')]],
-    ['ignores a login on the previous version', 'old', 'new', []],
-    ['ignores a login that called the previous version', 'new', 'old', []],
-    ['ignores a login that called its own node', 'new', 'new', []],
-  ])('%s when it judges unknown subscriptions', (_, from, callee, expected) => {
-    const unknown: Story = { kind: 'login', from, ranOn: [callee], answer: { outcome: 'ok', code: NO_SUBSCRIBER } }
-    expect(failuresOf(evidenceOf([unknown, ...HEALTHY]))).toEqual(expected)
+  describe('for a new subscription that missed its event', () => {
+    const FINISHED: TimedEntry = { at: 200_000, type: 'finished' }
+    const counted = (at: number, count = 1): TimedEntry => ({ at, type: 'lost', count })
+    const fault = (node: string): TimedEntry => ({
+      at: 31_000,
+      type: 'warning',
+      code: 'EVENT_LOST',
+      message: `'${node}'`,
+    })
+
+    it.each<[string, Partial<Journal>, TimedEntry[], number]>([
+      ['reports silence', { entries: [FINISHED] }, [FINISHED], 2],
+      ['accepts reported losses', { entries: [fault('web'), counted(31_000, 2), FINISHED] }, [FINISHED], 0],
+      ['needs one loss for each miss', { entries: [fault('web'), counted(31_000), FINISHED] }, [FINISHED], 1],
+      ['ignores earlier losses', { entries: [fault('web'), counted(500, 2), FINISHED] }, [FINISHED], 2],
+      ['ignores faults about other nodes', { entries: [fault('db'), counted(31_000, 2), FINISHED] }, [FINISHED], 2],
+      ['accepts a crash of the publisher', { entries: [] }, [FINISHED], 0],
+      ['accepts a crash of the subscriber', { entries: [FINISHED] }, [], 0],
+      ['ignores a much later crash', { entries: [counted(100_000)] }, [counted(100_000)], 2],
+      ['accepts a subscriber that left', { entries: [FINISHED] }, [{ at: 2_000, type: 'leaving' }, FINISHED], 0],
+      ['accepts a released publisher', { version: 'previous', entries: [FINISHED] }, [FINISHED], 0],
+    ])('%s', (_, publisher, ofSubscriber, expected) => {
+      const at = 1_000
+      const logins = ['a', 'b'].map((id): TimedEntry => ({ at, type: 'started', id, kind: 'login' }))
+      const events = ['a', 'b'].flatMap((cause): TimedEntry[] => [
+        { at, type: 'started', id: `${cause}-event`, kind: 'user event', cause },
+        { at, type: 'answered', id: `${cause}-event`, outcome: 'no', code: NO_SUBSCRIBER },
+      ])
+      const journals: Journal[] = [
+        {
+          process: 'p1',
+          version: 'current',
+          entries: [{ at, type: 'joined', node: 'web' }, ...logins, ...ofSubscriber],
+        },
+        { process: 'p2', version: publisher.version ?? 'current', entries: [...events, ...(publisher.entries ?? [])] },
+      ]
+      const failures = failuresOf({ ...evidenceOf([]), journals })
+      expect(failures.filter((failure) => failure.includes('silently missed'))).toHaveLength(expected)
+    })
   })
 
   it('rejects an execution that no process started', () => {
