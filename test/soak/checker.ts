@@ -28,6 +28,8 @@ const JOB_DURATION_MAX_MS = 60_000
 const LOSS_REPORT_MS = 60_000
 /** A fault suppresses similar faults for this long. */
 const FAULT_INTERVAL_MS = 60_000
+/** After this many faults in that time, further losses are only summarized. */
+const FAULTS_MAX = 10
 
 export interface ProcessId {
   readonly process: string
@@ -175,9 +177,8 @@ function checkNewSubscriptions(journals: readonly Journal[], operations: readonl
     if (hasLeft || wasKilledBy(subscriber, dueAt) || wasKilledBy(publisher, dueAt)) return false
     const node = subscriber.entries.find((entry) => entry.type === 'joined')?.node
     const nearby = publisher.entries.filter(({ at }) => at >= publishedAt - FAULT_INTERVAL_MS && at <= dueAt)
-    const isNamed = nearby.some((entry) => {
-      return entry.type === 'warning' && entry.code === 'EVENT_LOST' && entry.message.includes(`'${node}'`)
-    })
+    const faults = nearby.filter((entry) => entry.type === 'warning').filter(({ code }) => code === 'EVENT_LOST')
+    const isNamed = faults.length >= FAULTS_MAX || faults.some(({ message }) => message.includes(`'${node}'`))
     const loss = nearby.find((entry) => {
       return entry.type === 'lost' && entry.at >= publishedAt && entry.count > (claimed.get(entry) ?? 0)
     })
