@@ -45,7 +45,11 @@ describe('a stuck group', () => {
   })
 
   it('keeps 100,000 small events, and leaves room for another group', () => {
-    const budget = new HeldBudget(() => 2 ** 31)
+    const budget = new HeldBudget(
+      () => 2 ** 31,
+      () => 0,
+      () => {},
+    )
     budget.record('audit', 'events', 99_999)
     expect(budget.hasCapacity('audit', 50)).toBe(true)
     budget.record('audit', 'events', 1)

@@ -47,7 +47,11 @@ it.each([
   { heapMib: 96, size: 50, count: 12_500 },
   { heapMib: 96, size: MIB / 2, count: 16 },
 ])('with a heap limit of $heapMib MiB, a group holds $count events of $size bytes', ({ heapMib, size, count }) => {
-  const budget = new HeldBudget(() => heapMib * MIB)
+  const budget = new HeldBudget(
+    () => heapMib * MIB,
+    () => 0,
+    () => {},
+  )
   const hold = (): boolean => {
     if (!budget.hasCapacity('audit', size)) return false
     budget.record('audit', 'events', 1)
