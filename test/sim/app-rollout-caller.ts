@@ -14,6 +14,7 @@ import type { Answer } from '../soak/journal.js'
 import type { Caller } from './app-caller.js'
 import { pick } from './app-plan.js'
 import type { World } from './app-process.js'
+import { watchAttempts } from './app-rollout-attempts.js'
 import type { RolloutHistory, VersionedCall } from './app-rollout-history.js'
 import type { Release, VersionedService } from './app-rollout-plan.js'
 
@@ -72,14 +73,19 @@ export class RolloutCaller {
       release,
       executors: [],
       ranOn: [],
-      nodesWithOwnVersion: (process.node?.getInstances(service.name) ?? [])
-        .filter(({ version }) => version === service[release].version)
-        .map(({ node }) => node),
+      attempts: [],
       expectedCents: hasAmount && random() < 0.7 ? REFUND_CENTS : PRICE_CENTS,
       receivedCents: [],
       mustSucceed,
     }
     calls.push(call)
+    watchAttempts(call.id, (node) => {
+      const listed = process.node?.getInstances(service.name).find((instance) => instance.node === node)
+      call.attempts.push({
+        node,
+        knewOtherVersion: listed !== undefined && listed.version !== service[release].version,
+      })
+    })
     this.#log(`sends ${call.id} as a ${call.style} (${routing})`)
     onMoment('request', process)
     const answer = await this.#send(call).catch((error: unknown) => answerOf(error, call))

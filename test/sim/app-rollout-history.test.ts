@@ -21,6 +21,8 @@ const refunds: VersionedService = {
 const broken: VersionedService = { ...refunds, change: 'break' }
 const warning: VersionWarning = { process: a, service: refunds, kind: 'older-provider' }
 const overpaid: Partial<VersionedCall> = { ranOn: ['old'], receivedCents: [10_000] }
+const informed = { node: 'b', knewOtherVersion: true }
+const uninformed = { node: 'b', knewOtherVersion: false }
 const refused: Partial<VersionedCall> = { ranOn: [], receivedCents: [], answer: { outcome: 'no' } }
 
 /** A correct call from `a` to `b`, which both have the new release, with the given changes. */
@@ -36,7 +38,7 @@ function call(fields: Partial<VersionedCall>, warnings: VersionWarning[] = []): 
     release: 'new',
     ranOn,
     executors: ranOn.map(() => b),
-    nodesWithOwnVersion: ['a'],
+    attempts: [informed],
     expectedCents: 500,
     receivedCents: [500],
     answer: { outcome: 'ok' },
@@ -66,6 +68,12 @@ describe('the checker of the rollout', () => {
       'incompatible',
     ],
     ['a wrong answer without a warning', call(overpaid), 'without a warning'],
+    [
+      'a wrong answer to a retry that began after the caller had discovered the version',
+      call({ ...overpaid, attempts: [uninformed, informed] }),
+      'without a warning',
+    ],
+    ['a wrong answer from a local instance', call({ ...overpaid, executors: [a], attempts: [] }), 'without a warning'],
     ['a wrong answer with a warning on another node', warnedElsewhere(b, refunds), 'without a warning'],
     ['a wrong answer with a warning about another service', warnedElsewhere(a, { ...refunds }), 'without a warning'],
     ['a warning although the provider is newer', call({ release: 'old' }, [warning]), 'had a cause'],
@@ -78,7 +86,7 @@ describe('the checker of the rollout', () => {
 
   it.each<[string, RolloutHistory]>([
     ['a repeat that all contracts allow', call({ ranOn: ['new', 'new'] })],
-    ['a wrong answer from a provider that has just changed', call({ ...overpaid, nodesWithOwnVersion: ['b'] })],
+    ['a wrong answer from a provider that has just changed', call({ ...overpaid, attempts: [uninformed] })],
     ['a wrong answer with a warning', call(overpaid, [warning])],
     ['a wrong answer to a call by name, which has no version', call({ ...overpaid, routing: 'by name' })],
     ["a newer provider with 'compatible'", call({ routing: 'compatible node', release: 'old' })],

@@ -14,8 +14,8 @@ export interface VersionedCall extends Operation {
   readonly release: Release
   /** The release of each execution, in the order of `executors`. */
   readonly ranOn: Release[]
-  /** The nodes that the caller listed with its own version of the service when it made the call. */
-  readonly nodesWithOwnVersion: readonly string[]
+  /** The remote attempts, and whether the caller listed the target with another version when the attempt began. */
+  readonly attempts: { readonly node: string; readonly knewOtherVersion: boolean }[]
   readonly expectedCents: number
   /** The result or the items of the stream, as the caller's contract reads them. */
   readonly receivedCents: number[]
@@ -100,10 +100,15 @@ function isWrong({ expectedCents, receivedCents }: VersionedCall): boolean {
   return receivedCents.some((cents) => cents !== expectedCents)
 }
 
-/** A caller cannot warn about a provider that has changed its version until gossip reports that change. */
-function hasUndiscoveredChange({ executors, ranOn, release, nodesWithOwnVersion }: VersionedCall): boolean {
+/**
+ * A caller cannot warn about a provider that has changed its version until gossip reports that change. This excuses a
+ * call only if all of its attempts began before that report. A node always knows the version of its local instance.
+ */
+function hasUndiscoveredChange({ executors, ranOn, release, attempts }: VersionedCall): boolean {
+  if (attempts.some(({ knewOtherVersion }) => knewOtherVersion)) return false
+  const targets = attempts.map(({ node }) => node)
   const others = executors.filter((_, index) => ranOn[index] !== release)
-  return others.length > 0 && others.every(({ process }) => nodesWithOwnVersion.includes(process.replace(/#.*/, '')))
+  return others.length > 0 && others.every(({ process }) => targets.includes(process.replace(/#.*/, '')))
 }
 
 function hasNonIdempotentRun({ service, ranOn }: VersionedCall): boolean {
