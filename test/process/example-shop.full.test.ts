@@ -170,6 +170,11 @@ describe.skipIf(shopMissing)('the running example', () => {
 
     await shop.drill('rollBackBoth')
     await eventually('a search fails', async () => (await request(route)).status === 503)
+    // The first failure can come from the moment between two versions, and the gateway logs one failure in 10 s.
+    await eventually('the log names both versions', async () => {
+      await request(route)
+      return /^web .*has version 1\.1\.0.*excludes the instances with 1\.0\.0/m.test(shop.output())
+    })
     await shop.drill('endRollback')
     expect(await search()).toMatchObject([{ sku: 'sencha' }])
   })
