@@ -27,6 +27,7 @@ export async function runChecks(net: TestNetwork, ...nodes: ShoalNode[]): Promis
       service,
       status,
       reason,
+      version: node.getInstances(service).find(({ local }) => local)?.version ?? '',
       statusAt: 0,
     })),
   )
