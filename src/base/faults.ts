@@ -15,7 +15,7 @@ export function createFault<Code extends keyof FaultReasons>(
   return new ShoalError(code, message, cause === undefined ? { reason } : { cause, reason })
 }
 
-const FAULT_INTERVAL_MS = 60_000
+export const FAULT_INTERVAL_MS = 60_000
 
 /** Allows one fault a minute for each key, and counts the occurrences in between. */
 export class FaultLimiter {

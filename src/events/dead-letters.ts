@@ -3,7 +3,7 @@
 import { inEmptyContext } from '../base/async-context.js'
 import type { Clock } from '../base/clock.js'
 import { asError, type ShoalError } from '../base/errors.js'
-import { createFault } from '../base/faults.js'
+import { createFault, FaultLimiter } from '../base/faults.js'
 import { messageOf } from '../base/names.js'
 import { within } from '../base/promises.js'
 import type { PayloadCodec } from '../rpc/index.js'
@@ -47,8 +47,6 @@ export interface DeadLettersParts {
 
 /** How long `close` waits for running hooks. */
 const CLOSE_WAIT_MS = 5_000
-/** The minimum interval between two reports of a failing hook, which may fail for every event. */
-const FAULT_INTERVAL_MS = 60_000
 
 export class DeadLetters {
   readonly #parts: DeadLettersParts
@@ -56,7 +54,7 @@ export class DeadLetters {
   readonly #hooks = new Set<{ readonly hook: DeadLetterHook }>()
   #running = 0
   #onIdle = (): void => {}
-  #reportedAt = Number.NEGATIVE_INFINITY
+  readonly #limiter = new FaultLimiter(() => this.#parts.clock.monotonicMs())
 
   constructor(parts: DeadLettersParts) {
     this.#parts = parts
@@ -111,9 +109,7 @@ export class DeadLetters {
   }
 
   #reportFailure({ stored: { event, id } }: HeldEntry, cause: unknown): void {
-    const now = this.#parts.clock.monotonicMs()
-    if (now - this.#reportedAt < FAULT_INTERVAL_MS) return
-    this.#reportedAt = now
+    if (this.#limiter.add('hook') === undefined) return
     const message = `an onDeadLetter hook failed for the event '${event}' (${id}): ${messageOf(asError(cause))}`
     this.#parts.onFault(createFault('HOOK_FAILED', 'dead-letter', message, cause))
   }

@@ -1,18 +1,13 @@
-/**
- * Counts events that did not reach a subscriber and reports them as EVENT_LOST faults. Within a minute, only the first
- * loss for each of a few nodes and groups causes a fault. One more fault summarizes the other losses of that minute.
- */
-
+/** Counts events that did not reach a subscriber, and reports them in a few EVENT_LOST faults and a summary a minute. */
 import { inEmptyContext } from '../base/async-context.js'
 import type { Clock, Timer } from '../base/clock.js'
 import type { ShoalError } from '../base/errors.js'
-import { createFault } from '../base/faults.js'
+import { createFault, FAULT_INTERVAL_MS } from '../base/faults.js'
 import { NO_GROUP } from './pattern-tree.js'
 import type { Missed } from './receipt.js'
 
 type LossReason = 'not-delivered' | 'given-up'
 
-const INTERVAL_MS = 60_000
 /** The number of faults in one interval, without the summary. */
 const REPORTS_MAX = 10
 
@@ -64,7 +59,7 @@ export class DropCounter {
     const now = this.#clock.monotonicMs()
     this.count += count
     if (now >= this.#intervalEndsAt) this.flush()
-    if (this.#reported.size === 0) this.#intervalEndsAt = now + INTERVAL_MS
+    if (this.#reported.size === 0) this.#intervalEndsAt = now + FAULT_INTERVAL_MS
     if (!this.#reported.has(key) && this.#reported.size < REPORTS_MAX) {
       this.#reported.add(key)
       this.#onFault(createFault('EVENT_LOST', reason, message))

@@ -1,7 +1,8 @@
 /** Counts and reports the loss of work that no caller waits for: resolved one-way calls, and handlers of events. */
+import type { Clock, Timer } from '../base/clock.js'
 import { addCount } from '../base/counters.js'
 import { RpcError, type ShoalError } from '../base/errors.js'
-import { createFault, FaultLimiter } from '../base/faults.js'
+import { createFault, FAULT_INTERVAL_MS } from '../base/faults.js'
 import { callError } from './api/call-failure.js'
 import { type CallRequest, nameOf } from './api/call-request.js'
 import type { IncomingCall } from './serving/incoming-call.js'
@@ -16,22 +17,30 @@ export interface Losses {
   recordCutOff(open: readonly IncomingCall[]): void
 }
 
-export function createLosses(now: () => number, onFault: (fault: ShoalError) => void = () => {}): Losses {
+export function createLosses(clock: Clock, onFault: (fault: ShoalError) => void = () => {}): Losses {
   const counts = { 'one-way-refused': 0, 'one-way-unconfirmed': 0, 'cut-off-one-way': 0, 'cut-off-event': 0 }
-  const limiter = new FaultLimiter(now)
-  let batchSize = 0
+  let unreported: { readonly call: CallRequest; readonly error: RpcError; readonly count: number } | undefined
+  /** Runs for a minute after a fault, and then reports the calls that were lost in the meantime. */
+  let timer: Timer | undefined
+  let isClosed = false
   function recordLost(call: CallRequest, error: RpcError): void {
     counts[error.executed === 'no' ? 'one-way-refused' : 'one-way-unconfirmed']++
-    if (batchSize++ > 0) return
-    void Promise.resolve().then(() => {
-      const count = limiter.add('lost', batchSize)
-      batchSize = 0
-      const message = `one-way calls were lost or not confirmed (${count} since the previous report), such as ${nameOf(call)}: ${error.message}`
-      if (count === undefined) return
-      onFault(callError(call, new RpcError(error.code, message, { ...error, cause: { count } })))
-    })
+    if (unreported === undefined && timer === undefined) void Promise.resolve().then(reportLost)
+    unreported = { call, error, count: (unreported?.count ?? 0) + 1 }
+  }
+  function reportLost(): void {
+    clock.clearTimer(timer)
+    timer = unreported === undefined || isClosed ? undefined : clock.setTimeout(reportLost, FAULT_INTERVAL_MS)
+    timer?.unref()
+    if (unreported === undefined) return
+    const { call, error, count } = unreported
+    const message = `one-way calls were lost or not confirmed (${count} since the previous report), such as ${nameOf(call)}: ${error.message}`
+    unreported = undefined
+    onFault(callError(call, new RpcError(error.code, message, { ...error, cause: { count } })))
   }
   function recordCutOff(open: readonly IncomingCall[]): void {
+    isClosed = true
+    reportLost()
     const names = new Map<string, number>()
     for (const call of open) {
       const hasFinished = call.handler !== undefined && !call.isCancelled()

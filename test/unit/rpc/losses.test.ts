@@ -71,8 +71,10 @@ describe('resolved one-way calls', () => {
     expect(lossesOf(web)).toEqual({ 'one-way-refused': 6 })
     expect(faults.filter((fault) => 'executed' in fault)).toMatchObject([
       { code: 'NO_METHOD', executed: 'no', cause: { count: 1 } },
-      { code: 'NO_METHOD', executed: 'no', cause: { count: 5 } },
+      { code: 'NO_METHOD', executed: 'no', cause: { count: 4 } },
     ])
+    await net.run(web.close())
+    expect(faults.at(-1)).toMatchObject({ code: 'NO_METHOD', cause: { count: 1 } })
   })
 
   it('are not counted if another instance takes them from a callee that closes', async () => {
