@@ -16,7 +16,7 @@ export class AckHandlers {
   readonly #handlers = new Map<number, AckHandler>()
   #seqNo = 0
 
-  /** Returns a sequence number without a handler, for a ping that is only sent over TCP. */
+  /** Returns a sequence number without a handler, for a ping whose ack over UDP is not awaited. */
   nextSeqNo(): number {
     this.#seqNo = (this.#seqNo + 1) >>> 0
     return this.#seqNo
@@ -33,10 +33,12 @@ export class AckHandlers {
     if (seqNo !== undefined) this.#handlers.delete(seqNo)
   }
 
-  handleAck(seqNo: number, from: HostPort, now: number): void {
+  /** Returns whether a handler was waiting for the ack. */
+  handleAck(seqNo: number, from: HostPort, now: number): boolean {
     const handler = this.#handlers.get(seqNo)
     this.#handlers.delete(seqNo)
     handler?.onAck(now, from)
+    return handler !== undefined
   }
 
   handleNack(seqNo: number, now: number): void {

@@ -86,7 +86,7 @@ export interface MemberEntry extends HostPort {
   /** The highest incarnation at which a name conflict was reported, so that each conflict is reported once. */
   claimedIncarnation: number
   udpReachable: boolean | undefined
-  /** Rises with each probe that the member answers over TCP but not directly over UDP. A direct ack resets it. */
+  /** Rises with each probe that the member answers over TCP but not directly over UDP. Its next ack resets it. */
   udpFailureScore: number
   busy: boolean
   /**
