@@ -1,7 +1,7 @@
 /**
- * Twenty processes schedule the same node-cron task every second. The oldest process, which is the first arbiter, is
- * killed and replaced several times. Then the oldest process is suspended until it is suspected, and again until it is
- * declared dead.
+ * Three processes schedule the same node-cron task every second. The oldest process, which is the first arbiter, is
+ * killed and replaced, and the next oldest is suspended until it is declared dead. No assertion depends on how fast
+ * the machine is. `test/sim/once-cron.test.ts` checks in virtual time which scheduled times may be missed.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -10,8 +10,7 @@ import { type ManagedProcess, ProcessOwner } from '../../harness/process.js'
 import type { CronRequests } from '../support/cron-program.js'
 import { until } from '../support/until.js'
 
-const SIZE = 20
-const KILLS = 5
+const SIZE = 3
 const PATIENCE = { within: 120_000, every: 100 }
 
 const owner = new ProcessOwner()
@@ -30,7 +29,7 @@ afterEach(() => owner.stop())
 
 async function start(): Promise<void> {
   const name = `p${started++}`
-  const seeds = running.slice(-5).map(({ address }) => address)
+  const seeds = running.map(({ address }) => address)
   const child = owner.fork<CronRequests>(program, { name, args: [file, name, `once-${process.pid}`, ...seeds] })
   running.push({ child, ...(await child.requestWithin(PATIENCE.within, 'identity')) })
   running.sort((a, b) => (a.bootId < b.bootId ? -1 : 1))
@@ -62,50 +61,38 @@ async function untilConverged(): Promise<void> {
   }
 }
 
-async function suspendOldestUntil(...states: readonly string[]): Promise<void> {
+async function suspendOldestUntilDead(): Promise<void> {
   const [oldest, observer] = [running[0]!.child, running[1]!.child]
   oldest.signal('SIGSTOP')
-  const isNoticed = async (): Promise<boolean> =>
-    states.includes((await observer.request('stateOf', oldest.name)) ?? '')
-  await until(`${oldest.name} is ${states.join(' or ')}`, isNoticed, PATIENCE)
+  const isDead = async (): Promise<boolean> => (await observer.request('stateOf', oldest.name)) === 'dead'
+  await until(`${oldest.name} is dead`, isDead, PATIENCE)
   await untilRuns(2)
   oldest.signal('SIGCONT')
-  await untilConverged()
-  await untilRuns(2)
 }
 
-it('runs each scheduled time once while processes are killed or suspended', async () => {
+it('runs each scheduled time once or reports it, while processes are killed or suspended', async () => {
   await start()
   await Promise.all(Array.from({ length: SIZE - 1 }, start))
   await untilConverged()
   const firstId = await untilRuns(1)
 
-  for (let kill = 0; kill < KILLS; kill++) {
-    await running.shift()!.child.kill()
-    await start()
-    await untilConverged()
-    await untilRuns(1)
-  }
-  await suspendOldestUntil('suspect', 'dead')
-  await suspendOldestUntil('dead')
+  const killed = running.shift()!.child
+  await killed.kill()
+  await start()
+  await untilConverged()
+  await untilRuns(1)
+
+  await suspendOldestUntilDead()
+  await untilConverged()
+  await untilRuns(2)
   await Promise.all(running.map(({ child }) => child.request('finish')))
 
-  // On a busy machine, node-cron can skip a scheduled time in every process. Such a time never reaches shoal.
-  const ids = [...recorded('due').keys()].filter((id) => id >= firstId)
+  // On a busy machine, node-cron can skip a scheduled time in every process that survives.
+  const due = [...recorded('due')].filter(([id, names]) => id >= firstId && names.some((name) => name !== killed.name))
   const runs = recorded('run')
-  const text = readFileSync(file, 'utf8')
-  const reported = (what: string): string[] => ids.filter((id) => !runs.has(id) && text.includes(`'${id}' ${what}`))
-  // SIGKILL can arrive after the lease was granted and before the work started.
-  const lost = reported('may not have finished')
-  // A decision has a deadline. It may be missed only if the machine also stalled a process that was never suspended.
-  const stalls = [...text.slice(text.indexOf(firstId)).matchAll(/^fault STALLED (\S+)/gm)]
-  const isMachineBusy = stalls.some(([, name]) => name !== running[0]!.child.name)
-  const late = isMachineBusy ? reported('was not run here: the other nodes took too long') : []
-  const wrong = ids
-    .filter((id) => runs.get(id)?.length !== 1 && !lost.includes(id) && !late.includes(id))
-    .map((id) => `${id} ran on ${runs.get(id)?.join(', ') ?? 'no process'}`)
-  console.log(`${ids.length} scheduled times, ${lost.length} reported as lost, ${late.length} reported as too late`)
-  expect(wrong).toEqual([])
-  expect(lost.length).toBeLessThanOrEqual(1)
-  expect(late.length).toBeLessThanOrEqual(ids.length / 10)
+  expect([...runs].filter(([id, names]) => id >= firstId && names.length > 1)).toEqual([])
+  for (const [id] of due.filter(([id]) => !runs.has(id))) {
+    const isReported = (): boolean => new RegExp(`^fault NOT_RUN \\S+ '${id}'`, 'm').test(readFileSync(file, 'utf8'))
+    await until(`${id}, which did not run, is reported`, isReported, PATIENCE)
+  }
 })

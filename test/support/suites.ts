@@ -43,13 +43,11 @@ export const MOSTLY_WAITING: string[] = [
   'test/interop/serf*.full.test.ts',
   'test/integration/{cli-keys,doctor-responses,http-stalled-client}.full.test.ts',
   'test/namespaces/{black-hole,delay,doctor,host-faults,laptop,one-way,partition}.full.test.ts',
-  'test/process/{pm2,slow-seed}.full.test.ts',
+  'test/process/{once,pm2,slow-seed}.full.test.ts',
 ]
 
 /** These files have real deadlines under a heavy load of their own, so each gets the machine to itself. */
-export const ALONE: string[] = [
-  'test/process/{example-shop,gateway-restart,once,shop-map,stopped-under-load}.full.test.ts',
-]
+export const ALONE: string[] = ['test/process/{example-shop,gateway-restart,shop-map,stopped-under-load}.full.test.ts']
 
 /** These files run only in `npm run test:release`. The full suite has the same scenarios with smaller clusters. */
 export const RELEASE_ONLY: string[] = ['test/sim/thousand.full.test.ts']
