@@ -88,6 +88,25 @@ describe('resolved one-way calls', () => {
     expect([ran, lossesOf(web), faults]).toEqual([40, NO_LOSS, []])
   })
 
+  it('all run and are not counted during a rolling deploy', async () => {
+    const [web, mailer] = await started()
+    let sent = 0
+    let isDeployed = false
+    const traffic = async (): Promise<void> => {
+      for (; !isDeployed; sent++) await Promise.all([web.callCb('mail', 'send', [], { oneWay: true }), net.sleep(3)])
+    }
+    const deploy = async (): Promise<void> => {
+      await next.provide('mail', { send: () => ran++ })
+      await net.sleep(500)
+      await mailer.shutdown()
+      isDeployed = true
+    }
+    const next = await net.node()
+    await net.run(Promise.all([traffic(), deploy()]))
+    await net.run(web.shutdown())
+    expect([ran, lossesOf(web), lossesOf(mailer), faults]).toEqual([sent, NO_LOSS, NO_LOSS, []])
+  })
+
   it.each(['the caller closes', 'the caller shuts down', 'the connection is idle', 'the callee crashes later'])(
     'are not counted if they arrive and %s',
     async (ending) => {
