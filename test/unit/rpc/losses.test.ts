@@ -59,6 +59,15 @@ describe('resolved one-way calls', () => {
     expect(logger.warn.mock.calls).toMatchObject([[expect.stringContaining('(3 since'), { code: 'CLOSED' }]])
   })
 
+  it('cause a process warning on a client without a logger', async () => {
+    await started()
+    const emitWarning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    await send(await net.client(), 1, 'missing')
+    await net.advance(5_000)
+    expect(emitWarning).toHaveBeenCalledWith(expect.stringContaining('mail.missing'), expect.anything())
+    emitWarning.mockRestore()
+  })
+
   it('are counted if they are refused and no other instance exists, with one fault a minute', async () => {
     const [web] = await started()
     for (const count of [1, 4]) {
