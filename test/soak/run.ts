@@ -20,6 +20,8 @@ const PREVIOUS_RELEASE = '407c30c4'
 const USAGE = 'Usage: npm run soak -- [--minutes 30] [--seed N] [--keys]'
 /** The time between faults. It is longer than the timeout of the calls that a fault has delayed. */
 const CALM_MS = 6_000
+/** The time in which an event that waits for a subscription list is delivered or reported. */
+const LATE_EVENTS_MS = 35_000
 
 const { minutes, seed, usesOnlyKeys } = readOptions()
 if (networkMissing('setsid', 'setpriv', 'nsenter', 'socat') !== undefined) {
@@ -94,7 +96,7 @@ async function soak(): Promise<void> {
     for (const fault of shuffle([...FAULTS], random)) if (!isOver()) await injectAndRecover(fault)
   }
   await Promise.all(HOSTS.map((host) => cluster.request(host, 'finish')))
-  await pause(CALM_MS) // for the events that still wait for a subscription list
+  await pause(LATE_EVENTS_MS)
 }
 
 async function injectAndRecover(fault: Fault): Promise<void> {
