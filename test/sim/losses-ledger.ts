@@ -83,6 +83,8 @@ interface Loss {
 
 /** The longest time for which a process keeps work that is not held for a group, including the time of a stall. */
 export const KEPT_MS = 75_000
+/** A node gives up a handler some time after this deadline, and counts the handler as failed. */
+const HANDLER_TIMEOUT_MS = 30_000
 const MINUTE_MS = 60_000
 const FAULTS_PER_MINUTE_MAX = 20
 /** Stands for the faults about lost one-way calls, which have the error code of one of the calls. */
@@ -131,9 +133,13 @@ function outcomeOf({ processes }: History, work: Work, target: string): [outcome
     const crashed = holders.filter(({ crashedAt }) => crashedAt !== undefined)
     return ['lost by its holder', crashed.flatMap((each) => incrementsOf(each, 'heldEvents'))]
   }
-  if (run?.end === 'threw') return ['failed', incrementsOf(run.on, isCall(kind) ? 'failedCalls' : 'failedEvents')]
-  if (run?.on.crashedAt !== undefined) return ['running in a crash']
-  if (run !== undefined) return ['cut off', incrementsOf(run.on, isCall(kind) ? 'cutOffCalls' : 'cutOffEvents')]
+  if (run !== undefined) {
+    const failed = incrementsOf(run.on, isCall(kind) ? 'failedCalls' : 'failedEvents')
+    if (run.end === 'threw') return ['failed', failed]
+    if (run.on.crashedAt !== undefined) return ['running in a crash']
+    const cutOff = incrementsOf(run.on, isCall(kind) ? 'cutOffCalls' : 'cutOffEvents')
+    return ['cut off', (run.on.leftAt ?? 0) > at + HANDLER_TIMEOUT_MS ? [...cutOff, ...failed] : cutOff]
+  }
 
   const isWithin = (time: number | undefined, end: number): boolean => time !== undefined && time >= at && time <= end
   const named = processes.filter(({ name }) => name === target)

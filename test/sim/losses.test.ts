@@ -6,11 +6,18 @@ import { simulateLosses } from './losses-scenario.js'
 
 const reached = new Set<string>()
 
-it.each(seeds(30, 2))('accounts for every event and one-way call (seed %d)', { timeout: 120_000 }, async (seed) => {
-  const { problems, outcomes } = checkHistory(await simulateLosses(seed))
-  expect(problems).toEqual([])
-  for (const outcome of Object.keys(outcomes)) reached.add(outcome)
-})
+/** In this seed, a clean deploy sends an event to a subscriber that has just closed its port. */
+const REFUSED_CONNECTION = 1_317
+
+it.each([...seeds(30, 2), REFUSED_CONNECTION])(
+  'accounts for every event and one-way call (seed %d)',
+  { timeout: 120_000 },
+  async (seed) => {
+    const { problems, outcomes } = checkHistory(await simulateLosses(seed))
+    expect(problems).toEqual([])
+    for (const outcome of Object.keys(outcomes)) reached.add(outcome)
+  },
+)
 
 afterAll(() => {
   // Guards against a sweep that passes only because nothing was lost.
