@@ -327,7 +327,7 @@ class Scenario {
     Object.assign(process.counters, {
       lostEvents: lost - process.deadLetters,
       lostCalls: sumOf(metrics, /^shoal_rpc_dropped.*"one-way-(refused|unconfirmed)"/),
-      droppedCalls: sumOf(metrics, /^shoal_rpc_dropped.*"cast-(overloaded|deadline-exceeded)"/),
+      droppedCalls: sumOf(metrics, /^shoal_rpc_dropped.*"cast-(overloaded|deadline-exceeded|draining)"/),
       failedEvents: sumOf(metrics, /^messaging_process_duration\w*_count.*error_type=/),
       failedCalls: sumOf(
         metrics,

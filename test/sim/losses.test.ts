@@ -6,10 +6,10 @@ import { simulateLosses } from './losses-scenario.js'
 
 const reached = new Set<string>()
 
-/** In this seed, a clean deploy sends an event to a subscriber that has just closed its port. */
-const REFUSED_CONNECTION = 1_317
+/** In these seeds, a clean deploy sends an event to a subscriber that is just closing. */
+const CLOSING_SUBSCRIBER = [1_317, 2_380]
 
-it.each([...seeds(30, 2), REFUSED_CONNECTION])(
+it.each([...seeds(30, 2), ...CLOSING_SUBSCRIBER])(
   'accounts for every event and one-way call (seed %d)',
   { timeout: 120_000 },
   async (seed) => {
