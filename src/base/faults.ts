@@ -26,10 +26,10 @@ export class FaultLimiter {
     this.#now = now
   }
 
-  /** If a fault is due, returns the number of occurrences since the previous fault, including these. */
-  add(key: string, count = 1): number | undefined {
+  /** If a fault is due, returns the number of occurrences since the previous fault, including this one. */
+  add(key: string): number | undefined {
     const last = this.#reports.get(key) ?? { at: Number.NEGATIVE_INFINITY, unreported: 0 }
-    last.unreported += count
+    last.unreported++
     if (this.#now() - last.at < FAULT_INTERVAL_MS) return undefined
     this.#reports.set(key, { at: this.#now(), unreported: 0 })
     return last.unreported

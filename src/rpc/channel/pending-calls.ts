@@ -5,6 +5,7 @@
  */
 import { withoutStack } from '../../base/error-values.js'
 import { RpcError } from '../../base/errors.js'
+import { nameOf } from '../api/call-request.js'
 import type { ErrorHead } from '../wire/envelope.js'
 import { isLaterId } from '../wire/frame.js'
 import type { RemoteAttempt } from './attempt.js'
@@ -101,6 +102,8 @@ const RING_SIZE = 1_024
 const KEPT_MS = 1_000
 /** The older calls are forgotten early when the arguments of the recent calls exceed this size. */
 const RECENT_BYTES_MAX = 33_554_432
+/** Added to the size of a call's arguments, so that at most 4,096 small unconfirmed calls stay in memory. */
+const CALL_BYTES = 8_192
 
 /**
  * Remembers the one-way calls of the last one to two seconds. If the callee refuses one, or shuts down before accepting
@@ -112,21 +115,20 @@ export class SentOneWayCalls {
   #rotatedAt = 0
   #recentBytes = 0
   /** By ID, in the order of sending. A refused call leaves its ID here, because a pong may still name it. */
-  readonly unconfirmed: Map<number, RemoteAttempt | undefined> = new Map()
+  unconfirmed: Map<number, RemoteAttempt | undefined> = new Map()
   /** The ID of the latest call while it is unconfirmed, and otherwise 0. */
   unconfirmedId = 0
+  /** To limit memory, one call of each method represents the later calls of a burst, which then cannot be resent. */
+  readonly #standIns = new Map<string, RemoteAttempt>()
 
   /** The callee has read this call, and therefore all calls that were sent before it. */
   confirm(id: number): void {
-    for (const each of this.unconfirmed.keys()) {
-      if (!this.unconfirmed.has(id)) break
-      this.unconfirmed.delete(each)
-    }
+    if (!this.unconfirmed.has(id)) return
+    for (const each of this.unconfirmed.keys()) if (this.unconfirmed.delete(each) && each === id) break
+    // V8 links the discarded tables of a long-lived map, which keeps their entries alive until a full collection.
+    if (this.unconfirmed.size < RING_SIZE) this.unconfirmed = new Map(this.unconfirmed)
     if (id === this.unconfirmedId) this.unconfirmedId = 0
-  }
-
-  failUnconfirmed(head: ErrorHead): void {
-    for (const id of this.unconfirmed.keys()) this.refuse(id, head)
+    this.#standIns.clear()
   }
 
   add(call: RemoteAttempt): void {
@@ -134,6 +136,11 @@ export class SentOneWayCalls {
     this.unconfirmedId = call.id
     // A fragmented request is not remembered, because it would retain too much memory.
     if (call.readArgs === undefined) return
+    if (this.unconfirmed.size * (CALL_BYTES + call.payloadBytes) > RECENT_BYTES_MAX) {
+      const name = nameOf(call.request)
+      if (!this.#standIns.has(name)) this.#standIns.set(name, call)
+      this.unconfirmed.set(call.id, this.#standIns.get(name))
+    }
     this.#recent[call.id % RING_SIZE] = call
     this.#recentBytes += call.payloadBytes
     if (this.#recentBytes > RECENT_BYTES_MAX) this.#rotate(call.request.triedAt ?? this.#rotatedAt)
@@ -153,23 +160,24 @@ export class SentOneWayCalls {
   /** Reports that a call was refused or lost. Returns false if the ID is not that of a remembered call. */
   refuse(id: number, { code, executed, message }: ErrorHead): boolean {
     const rings = [this.#recent, this.#older].filter((calls) => calls[id % RING_SIZE]?.id === id)
-    const call = this.unconfirmed.get(id) ?? rings[0]?.[id % RING_SIZE]
+    const call = rings[0]?.[id % RING_SIZE] ?? this.unconfirmed.get(id)
     if (call === undefined) return false
     if (this.unconfirmed.has(id)) this.unconfirmed.set(id, undefined)
     for (const calls of rings) delete calls[id % RING_SIZE]
     const error = withoutStack(() => new RpcError(code, message, { executed, node: call.node }))
-    call.request.onRefused?.(error, call.readArgs ?? refuseToResend)
+    call.request.onRefused?.(error, (call.id === id && call.readArgs) || refuseToResend)
     return true
   }
 
-  /** Refuses all calls after `lastAcceptedId`, and confirms the others. An ID of 0 means that no call was accepted. */
-  refuseAfter(lastAcceptedId: number, head: ErrorHead): void {
-    for (const call of [...this.#older, ...this.#recent, ...this.unconfirmed.values()])
-      if (call !== undefined && (lastAcceptedId === 0 || isLaterId(call.id, lastAcceptedId))) this.refuse(call.id, head)
-    this.confirm(this.unconfirmedId)
+  /** Fails the unconfirmed calls after `lastAcceptedId`, or all of them if it is 0, and confirms the others. */
+  failAfter(lastAcceptedId: number, head: ErrorHead): void {
+    for (const id of this.unconfirmed.keys())
+      if (lastAcceptedId === 0 || isLaterId(id, lastAcceptedId)) this.refuse(id, head)
+    // An accepted call may have overtaken a fragmented one, whose refusal then arrives before the next pong.
+    if ([...this.unconfirmed.values()].every((call) => !call || call.readArgs)) this.confirm(this.unconfirmedId)
   }
 }
 
 function refuseToResend(): never {
-  throw new Error('the arguments of a fragmented request are not saved')
+  throw new Error('the arguments of this call were not saved')
 }

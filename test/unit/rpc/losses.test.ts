@@ -1,6 +1,9 @@
 /** A node reports the one-way calls and event handlers that it loses, and nothing else. */
 import { afterEach, describe, expect, it, vi } from 'vitest'
+import { runGuarded } from '../../../src/base/promises.js'
 import type { ShoalNode } from '../../../src/index.js'
+import type { RemoteAttempt } from '../../../src/rpc/channel/attempt.js'
+import { SentOneWayCalls } from '../../../src/rpc/channel/pending-calls.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 
 let net: TestNetwork
@@ -86,6 +89,16 @@ describe('resolved one-way calls', () => {
     expect(faults.at(-1)).toMatchObject({ code: 'NO_METHOD', cause: { count: 1 } })
   })
 
+  it('are counted if a closing callee refuses a fragmented call that a later call has overtaken', async () => {
+    const [web, mailer] = await started()
+    const mail = web.stub('mail', { oneWay: true })
+    const sending = Promise.all([mail.send?.('x'.repeat(300_000)), mail.send?.()])
+    await net.advance(8)
+    await net.run(Promise.all([sending, mailer.close()]))
+    await net.advance(1_000)
+    expect([ran, lossesOf(web)]).toEqual([1, { 'one-way-refused': 1 }])
+  })
+
   it('are not counted if another instance takes them from a callee that closes', async () => {
     const [web, mailer] = await started()
     await (await net.node()).provide('mail', { send: () => ran++ })
@@ -129,6 +142,27 @@ describe('resolved one-way calls', () => {
       expect([ran, lossesOf(web), faults]).toEqual([10, NO_LOSS, []])
     },
   )
+})
+
+describe('a burst of unconfirmed one-way calls', () => {
+  it('is not kept in memory as a whole, but each refused call is reported, and none with the arguments of another', () => {
+    const sent = new SentOneWayCalls()
+    const resent: unknown[] = []
+    const onRefused = vi.fn((_: Error, readArgs: () => unknown) =>
+      runGuarded(
+        () => resent.push(readArgs()),
+        () => {},
+      ),
+    )
+    const request = { service: 'mail', method: 'send', onRefused }
+    for (let id = 1; id <= 6_000; id++)
+      sent.add({ id, request, payloadBytes: 10_000, readArgs: () => id } as unknown as RemoteAttempt)
+    expect(new Set(sent.unconfirmed.values()).size).toBeLessThan(2_000)
+    sent.failAfter(10, { code: 'UNAVAILABLE', executed: 'no', message: 'the node is shutting down' })
+    expect(onRefused).toHaveBeenCalledTimes(5_990)
+    expect(new Set(resent).size).toBe(resent.length)
+    expect(resent).toEqual(expect.arrayContaining([11, 6_000]))
+  })
 })
 
 describe('a node that closes', () => {
