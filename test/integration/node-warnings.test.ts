@@ -55,3 +55,12 @@ it('names the deadlock if a stop hook awaits shutdown', async () => {
     ['SHOAL_SERVICE_FAILED', expect.stringMatching(/awaits node\.shutdown\(\).* deadlock.* remove that call/)],
   ])
 })
+
+it('warns if a client loses a one-way call', async () => {
+  await (await net.node()).provide('mail', { send: () => {} })
+  await net.settled()
+  const mail = (await net.client()).stub<{ missing(): void }>('mail', { oneWay: true })
+  await net.run(mail.missing())
+  await net.advance(5_000)
+  expect(warnings).toContainEqual(['SHOAL_NO_METHOD', expect.stringMatching(/lost or not confirmed.*mail\.missing/)])
+})

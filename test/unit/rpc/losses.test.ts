@@ -62,15 +62,6 @@ describe('resolved one-way calls', () => {
     expect(logger.warn.mock.calls).toMatchObject([[expect.stringContaining('(3 since'), { code: 'CLOSED' }]])
   })
 
-  it('cause a process warning on a client without a logger', async () => {
-    await started()
-    const emitWarning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-    await send(await net.client(), 1, 'missing')
-    await net.advance(5_000)
-    expect(emitWarning).toHaveBeenCalledWith(expect.stringContaining('mail.missing'), expect.anything())
-    emitWarning.mockRestore()
-  })
-
   it('are counted if they are refused and no other instance exists, with one fault a minute', async () => {
     const [web] = await started()
     for (const count of [1, 4]) {
@@ -92,7 +83,7 @@ describe('resolved one-way calls', () => {
   it('are counted if a closing callee refuses a fragmented call that a later call has overtaken', async () => {
     const [web, mailer] = await started()
     const mail = web.stub('mail', { oneWay: true })
-    const sending = Promise.all([mail.send?.('x'.repeat(300_000)), mail.send?.()])
+    const sending = Promise.all([mail['send']?.('x'.repeat(300_000)), mail['send']?.()])
     await net.advance(8)
     await net.run(Promise.all([sending, mailer.close()]))
     await net.advance(1_000)
