@@ -43,6 +43,11 @@ export class DropCounter {
     else this.recordMissed(event, { node, group: publicGroupName(group), why: 'the node was declared dead' })
   }
 
+  recordGap(group: string, count: number): void {
+    const message = `group '${group}' had no member for a while; events lost: ${count}; start a new member before the last one stops, or subscribe with retries`
+    this.record(`gap ${group}`, count, message)
+  }
+
   /** Ends the current interval, and reports the losses that have not caused a fault yet. */
   flush(): void {
     const suppressed = this.#suppressed

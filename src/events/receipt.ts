@@ -36,6 +36,8 @@ export class ReceiptBuilder {
   readonly #groups: string[] = []
   /** Whether the node was closed before the event was published. All misses of such an event are reported together. */
   isAfterClose = false
+  /** Whether the event was queued for so long that it is lost even if its subscriber has unsubscribed since. */
+  isOverdue = false
   /** The size of the event's encoded data, or 0 if the publisher has not encoded it. */
   dataBytes = 0
 

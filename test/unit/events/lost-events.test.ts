@@ -101,3 +101,44 @@ it('reports the losses of 500 subscribers with ten faults and one summary', asyn
   expect(faults).toHaveLength(11)
   expect(faults.at(-1)).toContain('further events lost since the previous report: 1990;')
 })
+
+describe('a group without retries whose last member has left', () => {
+  it('counts the events that it missed when it returns, and not before', async () => {
+    for (const pattern of ['order.placed', 'order.*']) await worker.subscribe(pattern, ignore, { group: 'mailer' })
+    await net.settled()
+    await net.run(worker.shutdown())
+    await net.settled()
+    expect([await lostByPublishing(), await lostByPublishing()]).toEqual([0, 0])
+    for (const next of [await net.node(), await net.node()])
+      for (const pattern of ['order.placed', 'order.*']) await next.subscribe(pattern, ignore, { group: 'mailer' })
+    await net.settled()
+    expect(shop.inspect().events.lost).toBe(2)
+    expect(faults).toEqual([expect.stringContaining("group 'mailer' had no member for a while")])
+  })
+})
+
+it('does not count an event that a dead subscriber receives with another pattern after its restart', async () => {
+  await worker.subscribe('order.placed', ignore)
+  await net.settled()
+  net.crash(worker)
+  await net.settled()
+  await (await net.node({ name: 'worker' })).subscribe('order.*', ignore)
+  await net.settled()
+  expect(await lostByPublishing()).toBe(0)
+})
+
+it('counts the events that were queued for a stalled subscriber which then leaves', async () => {
+  let handled = 0
+  await worker.subscribe('order.placed', () => handled++)
+  await net.settled()
+  await lostByPublishing()
+  net.freeze(worker)
+  await lostByPublishing()
+  for (let n = 0; n < 20; n++) await lostByPublishing()
+  await net.advance(1_000)
+  net.thaw(worker)
+  await net.run(worker.shutdown({ drain: 0 }))
+  await net.advance(40_000)
+  expect(handled).toBeLessThan(3)
+  expect(shop.inspect().events.lost).toBe(20)
+})
