@@ -13,8 +13,8 @@ export interface Losses {
   readonly counts: Readonly<Record<string, number>>
   /** Records a one-way call that failed after it resolved. The calls of one lost connection share a fault. */
   recordLost(call: CallRequest, error: RpcError): void
-  /** Takes the calls that were open when the node began to close. A caller that waits gets an error, or redelivers. */
-  recordCutOff(open: readonly IncomingCall[]): void
+  /** Reports the calls that closing has cut off, except those whose caller gets an error or delivers them again. */
+  close(open: readonly IncomingCall[]): void
 }
 
 export function createLosses(clock: Clock, onFault: (fault: ShoalError) => void = () => {}): Losses {
@@ -23,11 +23,13 @@ export function createLosses(clock: Clock, onFault: (fault: ShoalError) => void 
   /** Runs for a minute after a fault, and then reports the calls that were lost in the meantime. */
   let timer: Timer | undefined
   let isClosed = false
+
   function recordLost(call: CallRequest, error: RpcError): void {
     counts[error.executed === 'no' ? 'one-way-refused' : 'one-way-unconfirmed']++
     if (unreported === undefined && timer === undefined) void Promise.resolve().then(reportLost)
     unreported = { call, error, count: (unreported?.count ?? 0) + 1 }
   }
+
   function reportLost(): void {
     clock.clearTimer(timer)
     timer = unreported === undefined || isClosed ? undefined : clock.setTimeout(reportLost, FAULT_INTERVAL_MS)
@@ -38,7 +40,8 @@ export function createLosses(clock: Clock, onFault: (fault: ShoalError) => void 
     unreported = undefined
     onFault(callError(call, new RpcError(error.code, message, { ...error, cause: { count } })))
   }
-  function recordCutOff(open: readonly IncomingCall[]): void {
+
+  function close(open: readonly IncomingCall[]): void {
     isClosed = true
     reportLost()
     const names = new Map<string, number>()
@@ -53,5 +56,6 @@ export function createLosses(clock: Clock, onFault: (fault: ShoalError) => void 
     const message = `this node closed and cut off unfinished handlers (${events + oneWayCalls} in total), including ${listed.join(', ')}; they are not retried, so call shutdown() with a longer drain`
     if (names.size > 0) onFault(createFault('SERVICE_FAILED', 'handlers-cut-off', message, { events, oneWayCalls }))
   }
-  return { counts, recordLost, recordCutOff }
+
+  return { counts, recordLost, close }
 }

@@ -4,19 +4,26 @@
  */
 import { RemoteAttempt } from '../../src/rpc/channel/attempt.js'
 
-/** By call ID. Simulations run one after another, and each replaces the listeners of the previous one. */
+/** By call ID. */
 const listeners = new Map<unknown, (node: string) => void>()
 const begun = new WeakSet<RemoteAttempt>()
-
-// An attempt receives its resolvers just before it is sent, and again if its node becomes unresponsive.
 const { setResolvers } = RemoteAttempt.prototype
-RemoteAttempt.prototype.setResolvers = function (this: RemoteAttempt, ...resolvers) {
-  if (!begun.has(this)) listeners.get(this.request.args[0])?.(this.target.node)
-  begun.add(this)
-  setResolvers.apply(this, resolvers)
-}
 
 /** Calls `listener` with the target of each remote attempt of the call whose first argument is `id`. */
 export function watchAttempts(id: string, listener: (node: string) => void): void {
   listeners.set(id, listener)
+  RemoteAttempt.prototype.setResolvers = notifyAndSetResolvers
+}
+
+/** Removes the hook, because later test files run in the same process. */
+export function stopWatchingAttempts(): void {
+  listeners.clear()
+  RemoteAttempt.prototype.setResolvers = setResolvers
+}
+
+/** An attempt receives its resolvers just before it is sent, and again if its node becomes unresponsive. */
+function notifyAndSetResolvers(this: RemoteAttempt, ...resolvers: Parameters<typeof setResolvers>): void {
+  if (!begun.has(this)) listeners.get(this.request.args[0])?.(this.target.node)
+  begun.add(this)
+  setResolvers.apply(this, resolvers)
 }

@@ -29,6 +29,7 @@ import { type AppOperation, checkHistory, emptyHistory } from './app-history.js'
 import { simulateOracle } from './app-oracle-scenario.js'
 import { type EndpointKind, generatePlan, type Plan, pick } from './app-plan.js'
 import { AppProcess, type World } from './app-process.js'
+import { stopWatchingAttempts } from './app-rollout-attempts.js'
 import { RolloutCaller } from './app-rollout-caller.js'
 import { checkRollout, countersOfRollout } from './app-rollout-history.js'
 import { generateRolloutPlan, type Release, type RolloutPlan } from './app-rollout-plan.js'
@@ -72,6 +73,7 @@ export async function simulateApp(seed: number, options: AppOptions = {}): Promi
     return problems
   }
   const problems = await net.run(run(), { timeout: 600_000 }).catch((error: Error) => [error.message])
+  stopWatchingAttempts()
   const counts = { ...simulation.counts }
   if (hasOracle) problems.push(...(await simulateOracle(seed, (counter) => counts[counter]++, log)))
   return { problems, counts }

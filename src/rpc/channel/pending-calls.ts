@@ -124,7 +124,10 @@ export class SentOneWayCalls {
   /** The callee has read this call, and therefore all calls that were sent before it. */
   confirm(id: number): void {
     if (!this.unconfirmed.has(id)) return
-    for (const each of this.unconfirmed.keys()) if (this.unconfirmed.delete(each) && each === id) break
+    for (const earlier of this.unconfirmed.keys()) {
+      this.unconfirmed.delete(earlier)
+      if (earlier === id) break
+    }
     // V8 links the discarded tables of a long-lived map, which keeps their entries alive until a full collection.
     if (this.unconfirmed.size < RING_SIZE) this.unconfirmed = new Map(this.unconfirmed)
     if (id === this.unconfirmedId) this.unconfirmedId = 0

@@ -1,9 +1,9 @@
 /** What callers, providers and `shoal doctor` report when the version of a service changes. */
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
 import { defineService, method, type ShoalNode } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { watchAttempts } from '../../../sim/app-rollout-attempts.js'
+import { stopWatchingAttempts, watchAttempts } from '../../../sim/app-rollout-attempts.js'
 import { lines, runChecks } from '../../../support/doctor-simulation.js'
 
 const contract = (version: string, versions?: 'compatible') =>
@@ -61,6 +61,7 @@ it.each([
     await web.node.provide(contract('1.0.0'), { get: () => web.node.clock.sleep(9_000).then(() => 'slow') })
     await net.settled()
     const targets: string[] = []
+    onTestFinished(stopWatchingAttempts)
     watchAttempts('hedged', (node) => targets.push(node))
     const call = web.node.stub(contract('1.0.0', versions), { localFirst: true, hedge: 5_000 }).get('hedged')
     await net.run(old.stop())
