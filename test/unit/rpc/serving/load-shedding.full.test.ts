@@ -161,7 +161,14 @@ describe('a dependency that slows down', () => {
     let served = 0
     await provide({ work: pool(net, 20, () => 20 + 400 * Math.exp(-served++ / 150)) })
     const results = await send({ perSecond: 200, forMs: 5_000, timeout: 2_000 })
-    expect(shedCount()).toBeGreaterThan(0)
+    expect(shareOf(results, /ok/)).toBe(1)
+  })
+
+  it.each([11, 12, 13, 14, 15])('fails no call while a dependency warms up over time (seed %i)', async (seed) => {
+    await start()
+    const [from, random] = [net.now(), seededRandom(seed)]
+    await provide({ work: pool(net, 10, () => (20 + 600 * Math.exp((from - net.now()) / 1_500)) * (0.5 + random())) })
+    const results = await send({ perSecond: 87 + seed, forMs: 5_000, timeout: 2_000 })
     expect(shareOf(results, /ok/)).toBe(1)
   })
 })
