@@ -44,7 +44,7 @@ const [KEY, PAUSE, LATENCY] = [0, 1, 2]
 const FAILURE = -1
 const IMPATIENCE = -1_000
 
-const DISTRIBUTIONS: Record<Workload['distribution'], (random: () => number) => number> = {
+export const DISTRIBUTIONS: Record<Workload['distribution'], (random: () => number) => number> = {
   narrow: (random) => 0.9 + 0.2 * random(),
   uniform: (random) => 0.5 + random(),
   exponential: (random) => -Math.log(1 - random()),
@@ -65,7 +65,7 @@ export async function runWorkload(workload: Workload, policy: Policy): Promise<O
 }
 
 /** A connection pool, which serves its waiters in order of arrival. */
-class Pool {
+export class Pool {
   readonly #waiting: (() => void)[] = []
   #free: number
 
@@ -310,7 +310,7 @@ function describeAnswer(answer: unknown): string | undefined {
 }
 
 /** Any error other than a failed call is a bug in the simulation, and ends the run. */
-function describeFailure(error: unknown): string {
+export function describeFailure(error: unknown): string {
   if (!isRpcError(error) || error.code === 'INVALID_ARGUMENT') throw error
   if (error.remote?.code === 'OVERLOADED') return `inner OVERLOADED/${error.executed}`
   return `${error.code}/${error.executed}`

@@ -5,9 +5,11 @@
  *
  * `--all` prints every workload. `--cache FILE` keeps the results of the runs without load shedding in a file. Delete
  * the file after a change that can affect those runs. `--basic` leaves out impatient callers and long surges.
+ * `--batches` runs workloads with low-priority batches instead (`workload-batch-report.ts`).
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
+import { judgeBatches } from './workload-batch-report.js'
 import { generateVariedWorkload, generateWorkload } from './workload-plan.js'
 import { countEach, describeTally, describeWorkload, dimensionsOf, timeline } from './workload-report.js'
 import { runWorkload } from './workload-run.js'
@@ -15,12 +17,19 @@ import { judge, quantile, type Tally, tally, type Verdict } from './workload-ver
 
 Error.stackTraceLimit = 0 // stack traces of timeout errors would only slow the simulation down
 const { values, positionals } = parseArgs({
-  options: { basic: { type: 'boolean' }, all: { type: 'boolean' }, cache: { type: 'string' } },
+  options: {
+    basic: { type: 'boolean' },
+    all: { type: 'boolean' },
+    cache: { type: 'string' },
+    batches: { type: 'boolean' },
+  },
   allowPositionals: true,
 })
 const [from = 1, to = from] = positionals.map(Number)
 if (!Number.isInteger(from) || !Number.isInteger(to) || to < from)
   throw new Error(`expected a first and a last seed, such as 1 100, got ${positionals.join(' ')}`)
+
+if (values.batches === true) process.exit((await judgeBatches(from, to, values.all === true || from === to)) ? 0 : 1)
 
 const OFF = { node: { loadShedding: false } }
 /** The key is the whole workload, so that a change to the generator makes no entry stale. */

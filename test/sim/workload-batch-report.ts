@@ -1,0 +1,57 @@
+/**
+ * Judges workloads with low-priority batches, and prints failures and latency for each priority. Beside quick batches,
+ * 99 % of all normal calls must be answered, and each workload must finish within 1.5 times the time that the spare
+ * capacity allows. The other groups are only reported.
+ */
+import { type BatchWorkload, generateBatchWorkload } from './workload-batch-plan.js'
+import { type BatchResults, QUICK_MS_MAX, type Result, runBatchWorkload } from './workload-batch-run.js'
+import { quantile } from './workload-verdict.js'
+
+const SLOWDOWN_MAX = 1.5
+const GROUPS = ['quick batches', 'slow batches', 'batches without a pool', 'idle service'] as const
+
+export function groupOf({ utilization, batches }: BatchWorkload): (typeof GROUPS)[number] {
+  if (utilization === 0) return 'idle service'
+  if (batches.some(({ usesPool, latencyMs }) => usesPool && latencyMs > QUICK_MS_MAX)) return 'slow batches'
+  return batches.every(({ usesPool }) => usesPool) ? 'quick batches' : 'batches without a pool'
+}
+
+export const countFailed = (results: readonly Result[]): number => results.filter(({ error }) => error).length
+const failsTooOften = (normal: readonly Result[]): boolean => 100 * countFailed(normal) > normal.length
+
+function describe(results: readonly Result[]): string {
+  const latencies = results.filter(({ error }) => error === undefined).map(({ tookMs }) => tookMs)
+  const [median, p99] = [0.5, 0.99].map((share) => quantile(latencies, share).toFixed(0))
+  return `${countFailed(results)} of ${results.length} failed, median ${median} ms, p99 ${p99} ms`
+}
+
+/** Returns whether the quick batches meet their targets. */
+export async function judgeBatches(from: number, to: number, printsAll: boolean): Promise<boolean> {
+  const runs: (BatchResults & { group: string })[] = []
+  for (let seed = from; seed <= to; seed++) {
+    const workload = generateBatchWorkload(seed)
+    const run = { ...(await runBatchWorkload(workload)), group: groupOf(workload) }
+    runs.push(run)
+    const { group, normal, low, slowdown } = run
+    const isLate = group === 'quick batches' && slowdown > SLOWDOWN_MAX
+    if (printsAll || isLate || failsTooOften(normal) || countFailed(low) > 0)
+      console.log(
+        `seed ${seed}, ${group}: normal ${describe(normal)}; low ${describe(low)}; slowdown ${slowdown.toFixed(2)}; ${JSON.stringify(workload)}`,
+      )
+  }
+  for (const group of GROUPS) {
+    const own = runs.filter((run) => run.group === group)
+    const harmed = own.filter(({ normal }) => failsTooOften(normal)).length
+    console.log(`${group}: ${own.length} workloads, of which ${harmed} fail over 1 % of their normal calls`)
+    for (const priority of ['normal', 'low'] as const)
+      console.log(`  ${priority}: ${describe(own.flatMap((run) => run[priority]))}`)
+  }
+  const quick = runs.filter(({ group }) => group === 'quick batches')
+  const slowdowns = quick.map(({ slowdown }) => slowdown)
+  const late = slowdowns.filter((slowdown) => slowdown > SLOWDOWN_MAX).length
+  const [median, worst] = [quantile(slowdowns, 0.5), Math.max(0, ...slowdowns)].map((each) => each.toFixed(2))
+  console.log(`slowdown of quick batches: median ${median}, worst ${worst}, ${late} over ${SLOWDOWN_MAX}`)
+  return (
+    late === 0 && !failsTooOften(quick.flatMap(({ normal }) => normal)) && quick.every(({ low }) => !countFailed(low))
+  )
+}
