@@ -189,6 +189,22 @@ describe.skipIf(shopMissing)('the running example', () => {
     expect(shop.output()).not.toContain('MaxListenersExceededWarning')
   })
 
+  it('keeps taking orders during a batch job that starts all its calls at once', async () => {
+    const result = (): string | undefined => /^jobs .*the batch job has finished.*/m.exec(shop.output())?.[0]
+    await shop.drill('batch')
+    const statuses: number[] = []
+    await eventually('the job finishes', async () => {
+      const user = randomUUID()
+      await answerTo(`PUT /users/${user}/cart/kettle`, { quantity: 1 })
+      const order = { idempotencyKey: 'first', email: `${user}@example.com` }
+      statuses.push((await request(`POST /users/${user}/orders`, order)).status)
+      return result()
+    })
+    expect(result()).toContain('"reviewed":2000,"failed":0')
+    // An order can time out on a busy machine.
+    expect(statuses.filter((status) => status !== 200).length).toBeLessThan(statuses.length / 20)
+  })
+
   it('refuses searches under overload, and recovers', async () => {
     const from = shop.output().length
     await shop.drill('overload')

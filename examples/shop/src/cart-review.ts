@@ -2,23 +2,13 @@
 import type { CallOptions, ShoalNode } from 'shoal'
 import { Cart } from './contracts.js'
 
-const WORKERS = 200
-
 export async function reviewCarts(node: ShoalNode, count: number, priority: CallOptions['priority'] = 'low') {
   // The calls that the cart service makes to the database inherit the priority.
-  const carts = node.stub(Cart, { priority })
-  const result = { reviewed: 0, failed: 0 }
-  let next = 0
-
-  async function work() {
-    while (next < count) {
-      await carts.get({ user: `archived-${next++}` }).then(
-        () => result.reviewed++,
-        () => result.failed++,
-      )
-    }
-  }
-
-  await Promise.all(Array.from({ length: WORKERS }, work))
-  return result
+  // All calls start at once and most of them wait, so the timeout must cover the whole job.
+  const carts = node.stub(Cart, { priority, timeout: 300_000 })
+  const results = await Promise.allSettled(
+    Array.from({ length: count }, (_, n) => carts.get({ user: `archived-${n}` })),
+  )
+  const failed = results.filter(({ status }) => status === 'rejected').length
+  return { reviewed: count - failed, failed }
 }

@@ -154,15 +154,21 @@ test('the sales report is written on schedule, and running it again changes noth
   assert.deepEqual(await withSales(), expected)
 })
 
-for (const priority of ['low', 'normal'] as const) {
-  test(`a checkout ${priority === 'low' ? 'overtakes' : 'waits for'} a batch job with ${priority} priority`, async (t) => {
-    const { net, jobs, shop } = await openShop(t)
-    const job = reviewCarts(jobs, 400, priority)
-    await net.advance(2_000)
-    const startedAt = net.now()
-    await net.run(shop.order(ADA))
-    const ms = net.now() - startedAt
-    assert.ok(priority === 'low' ? ms < 500 : ms > 2_000, `the checkout took ${ms} ms`)
-    assert.deepEqual(await net.run(job), { reviewed: 400, failed: 0 })
-  })
-}
+test('a checkout overtakes a batch job with low priority', async (t) => {
+  const { net, jobs, shop } = await openShop(t)
+  const job = reviewCarts(jobs, 1_000)
+  await net.advance(2_000)
+  const startedAt = net.now()
+  await net.run(shop.order(ADA))
+  const ms = net.now() - startedAt
+  assert.ok(ms < 500, `the checkout took ${ms} ms`)
+  assert.deepEqual(await net.run(job), { reviewed: 1_000, failed: 0 })
+})
+
+test('a checkout fails behind a batch job with normal priority', async (t) => {
+  const { net, jobs, shop } = await openShop(t)
+  const job = reviewCarts(jobs, 600, 'normal')
+  await net.advance(2_000)
+  await assert.rejects(net.run(shop.order(ADA)), /deadline/i)
+  assert.deepEqual(await net.run(job), { reviewed: 600, failed: 0 })
+})
