@@ -1,7 +1,8 @@
 /**
  * Judges workloads with low-priority batches, and prints failures and latency for each priority. Beside quick batches,
  * 99 % of all normal calls must be answered, and each workload must finish within 1.5 times the time that the spare
- * capacity allows. The other groups are only reported.
+ * capacity allows. On an idle service, no call may fail unless a batch has a cycle. The other groups are only
+ * reported.
  */
 import { type BatchWorkload, generateBatchWorkload } from './workload-batch-plan.js'
 import { type BatchResults, QUICK_MS_MAX, type Result, runBatchWorkload } from './workload-batch-run.js'
@@ -25,14 +26,17 @@ function describe(results: readonly Result[]): string {
   return `${countFailed(results)} of ${results.length} failed, median ${median} ms, p99 ${p99} ms`
 }
 
-/** Returns whether the quick batches meet their targets. */
+/** Returns whether the batches meet their targets. */
 export async function judgeBatches(from: number, to: number, printsAll: boolean): Promise<boolean> {
   const runs: (BatchResults & { group: string })[] = []
+  let failedWhileIdle = 0
   for (let seed = from; seed <= to; seed++) {
     const workload = generateBatchWorkload(seed)
     const run = { ...(await runBatchWorkload(workload)), group: groupOf(workload) }
     runs.push(run)
     const { group, normal, low, slowdown } = run
+    if (group === 'idle service' && workload.batches.every(({ route }) => route !== 'cycle'))
+      failedWhileIdle += countFailed(low)
     const isLate = group === 'quick batches' && slowdown > SLOWDOWN_MAX
     if (printsAll || isLate || failsTooOften(normal) || countFailed(low) > 0)
       console.log(
@@ -51,7 +55,6 @@ export async function judgeBatches(from: number, to: number, printsAll: boolean)
   const late = slowdowns.filter((slowdown) => slowdown > SLOWDOWN_MAX).length
   const [median, worst] = [quantile(slowdowns, 0.5), Math.max(0, ...slowdowns)].map((each) => each.toFixed(2))
   console.log(`slowdown of quick batches: median ${median}, worst ${worst}, ${late} over ${SLOWDOWN_MAX}`)
-  return (
-    late === 0 && !failsTooOften(quick.flatMap(({ normal }) => normal)) && quick.every(({ low }) => !countFailed(low))
-  )
+  if (late > 0 || failedWhileIdle > 0) return false
+  return !failsTooOften(quick.flatMap(({ normal }) => normal)) && quick.every(({ low }) => !countFailed(low))
 }

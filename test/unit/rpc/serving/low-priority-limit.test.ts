@@ -1,5 +1,6 @@
 /** Low-priority batches that start at once, in virtual time. `npm run sim:shedding -- --batches` runs many more. */
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { createTestNetwork, type TestNetworkOptions } from '../../../../src/testing/index.js'
 import type { Batch, BatchWorkload } from '../../../sim/workload-batch-plan.js'
 import { countFailed } from '../../../sim/workload-batch-report.js'
 import { runBatchWorkload } from '../../../sim/workload-batch-run.js'
@@ -41,5 +42,42 @@ describe('a low-priority batch that starts at once', () => {
   it.each(['none', 'health check'] as const)('is not held back if the normal traffic is: %s', async (traffic) => {
     const batch = { usesPool: false, latencyMs: 1_000, timeoutMs: 1_200, atMs: 3_000 }
     expect(countFailed((await run(batch, { traffic, utilization: 0 })).low)).toBe(0)
+  })
+})
+
+describe('a low-priority batch that shares nothing with the normal calls', () => {
+  async function start(options: TestNetworkOptions = {}) {
+    const net = createTestNetwork({ seed: 1, ...options })
+    onTestFinished(() => net.close())
+    const server = await net.node()
+    await net.run(server.provide('shop', { work: (ms: number) => (ms > 0 ? net.sleep(ms) : undefined) }))
+    const caller = await net.node()
+    await net.settled()
+    const callNormally = async (ms: number, pausesMs: readonly number[]): Promise<void> => {
+      for (const pauseMs of pausesMs) await Promise.all([caller.remote('shop', 'work', [ms]), net.sleep(pauseMs)])
+    }
+    const countFailures = async (length: number, ms: number, timeout: number): Promise<number> => {
+      const calls = Array.from({ length }, () => caller.remote('shop', 'work', [ms], { priority: 'low', timeout }))
+      return (await Promise.allSettled(calls)).filter(({ status }) => status === 'rejected').length
+    }
+    return { net, callNormally, countFailures }
+  }
+
+  it('is not held back by the normal calls of its own setup', async () => {
+    const { net, callNormally, countFailures } = await start()
+    await net.run(callNormally(10, [0, 0, 0]))
+    expect(await net.run(countFailures(20, 1_000, 1_200))).toBe(0)
+  })
+
+  it('is not held back by two health checks that arrive together', async () => {
+    const { net, callNormally, countFailures } = await start()
+    await net.run(callNormally(0, [30, 970, 30, 970, 30, 970]))
+    expect(await net.run(countFailures(20, 1_000, 1_200))).toBe(0)
+  })
+
+  it('keeps its speed if its calls are much quicker than the round trip', async () => {
+    const { net, callNormally, countFailures } = await start({ latencyMs: 40, jitterMs: 10 })
+    await net.run(callNormally(20, [500, 500]))
+    expect(await net.run(countFailures(1_500, 5, 4_000))).toBe(0)
   })
 })
