@@ -1,6 +1,6 @@
 /**
- * The entry point of `npm run bench`. It runs suites, measures a running cluster, compares two results, or updates the
- * results in the docs.
+ * The entry point of `npm run bench`. It runs suites, measures a running cluster, compares two results, compares the
+ * working tree with a release, or updates the results in the docs.
  *
  * The exit code is 0 on success, 2 for a usage error, and 130 after an interrupt. It is 1 after a failure, a regression
  * in a comparison, or a missed target with `--check`. An interrupted run still saves what it has measured.
@@ -11,6 +11,7 @@ import { type BenchOptions, type Command, parseCommandLine } from './lib/options
 import { publishResult, readFinalResult, readResult, writeDocsCharts, writeResult } from './lib/output.js'
 import { runSuites } from './lib/run-suites.js'
 import type { Suite } from './lib/suite.js'
+import { runRegressions } from './regressions/command.js'
 import { COMPARE_DEFAULTS, compareResults, renderComparison } from './report/compare.js'
 import { renderTerminal } from './report/terminal.js'
 import { DEFAULT_SUITE, helpText, replacementNotes, SUITE_NAMES, suitesNamed, unusedFlags } from './suites/catalog.js'
@@ -19,6 +20,7 @@ import { probeSuite } from './suites/probe.js'
 const REPEATED_SIGNAL_MS = 1_000
 
 async function main(args: readonly string[]): Promise<number> {
+  if (args[0] === 'regressions') return regressions(args.slice(1))
   const command = parseCommandLine(args, SUITE_NAMES, () => [DEFAULT_SUITE])
   switch (command.do) {
     case 'help':
@@ -62,6 +64,15 @@ async function run(suites: readonly Suite[], options: BenchOptions, asJson: bool
   const text = asJson ? JSON.stringify(result) : `${renderTerminal(result)}\nWritten: ${files.join('\n         ')}`
   const failed = result.misses.length > 0 ? 1 : 0
   return print(text, interruption.signal.aborted ? 130 : failed)
+}
+
+async function regressions(args: readonly string[]): Promise<number> {
+  removeStaleFolders()
+  const owner = new ProcessOwner()
+  process.on('exit', () => owner.release())
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => process.exit(130))
+  const { text, code } = await runRegressions(args, owner)
+  return print(text, code)
 }
 
 async function compare({ files, margin, json }: Command & { readonly do: 'compare' }): Promise<number> {

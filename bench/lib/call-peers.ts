@@ -32,7 +32,7 @@ const ECHO = { production: ['order'], minimal: 'all' } as const
  * A process idles while the other peers take their turns. V8 would then shrink its heap and discard optimized code,
  * which it does not do to a process under steady load.
  */
-function node(file: string): Launch {
+export function nodeProgram(file: string): Launch {
   return { command: process.execPath, args: ['--no-memory-reducer', join(PEERS_FOLDER, file)] }
 }
 
@@ -72,7 +72,7 @@ export function callPeers(library: string, runId: string): readonly CallPeer[] {
         timeout: 'both sides',
         discovery: 'gossip',
       },
-      launch: () => ({ ...node('shoal/shoal.mjs'), env }),
+      launch: () => ({ ...nodeProgram('shoal/shoal.mjs'), env }),
     },
     {
       name: 'Moleculer',
@@ -86,7 +86,7 @@ export function callPeers(library: string, runId: string): readonly CallPeer[] {
         timeout: 'both sides',
         discovery: 'gossip',
       },
-      launch: () => node('moleculer/moleculer.mjs'),
+      launch: () => nodeProgram('moleculer/moleculer.mjs'),
     },
     {
       name: 'NATS',
@@ -98,7 +98,7 @@ export function callPeers(library: string, runId: string): readonly CallPeer[] {
       },
       parts: ECHO,
       features: { ...jsonOverTls, metrics: 'counters', discovery: 'broker' },
-      launch: () => node('nats/nats.mjs'),
+      launch: () => nodeProgram('nats/nats.mjs'),
     },
     {
       name: 'grpc-js',
@@ -112,23 +112,28 @@ export function callPeers(library: string, runId: string): readonly CallPeer[] {
         timeout: 'both sides',
         discovery: 'none',
       },
-      launch: () => node('grpc-js/grpc-js.mjs'),
+      launch: () => nodeProgram('grpc-js/grpc-js.mjs'),
     },
     {
       name: 'HTTP',
       needs: { nodeMajor: 22, npm: { folder: 'http', packages: ['undici'] } },
       parts: { ...ECHO, production: 'all', streams: ['download', 'upload'] },
       features: { ...jsonOverTls, metrics: 'none', discovery: 'none' },
-      launch: () => node('http/http.mjs'),
+      launch: () => nodeProgram('http/http.mjs'),
     },
     {
       name: 'JSON over TLS',
       needs: {},
       parts: { production: ['order'] },
       features: { ...jsonOverTls, metrics: 'none', discovery: 'none' },
-      launch: () => node('json-tls/json-tls.mjs'),
+      launch: () => nodeProgram('json-tls/json-tls.mjs'),
     },
-    { name: 'JSON over TCP', needs: {}, parts: { documents: 'all' }, launch: () => node('json-tls/json-tls.mjs') },
+    {
+      name: 'JSON over TCP',
+      needs: {},
+      parts: { documents: 'all' },
+      launch: () => nodeProgram('json-tls/json-tls.mjs'),
+    },
     {
       name: 'erpc',
       needs: {
@@ -150,7 +155,7 @@ export function callPeers(library: string, runId: string): readonly CallPeer[] {
         timeout: 'none',
         discovery: 'none',
       },
-      launch: () => node('raw/raw.mjs'),
+      launch: () => nodeProgram('raw/raw.mjs'),
     },
   ]
 }

@@ -75,6 +75,8 @@ Options of one suite:
   --instances-from D overload: the instances use the built checkout in directory D
 ${PEER_HELP}
 
+npm run bench -- regressions [--against COMMIT] [--only A,B]
+                     compare the CPU time of the working tree with a release; add --help for its options
 npm run bench -- --compare a.json b.json [--margin 10]
                      compare two results, with confidence intervals; exits with 1 if a metric regressed
 npm run bench -- --charts a.json [b.json ...]

@@ -6,9 +6,9 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { invalidOrders, newOrders } from '../../harness/orders.mjs'
-import { newDocuments } from './documents.mjs'
+import { newDocuments, UNIQUE_KIND } from './documents.mjs'
 import { newHeaders } from './production.mjs'
-import { serveCommands } from './program.mjs'
+import { cpuUs, serveCommands } from './program.mjs'
 import { runStream } from './streams.mjs'
 
 const SAMPLES_MAX = 2_000_000
@@ -24,9 +24,23 @@ const PAYLOADS = {
   order: newOrders,
   pacedOrder: newOrders,
   small: () => [{ id: 1, name: 'alice', tags: ['a', 'b'], n: 3.14 }],
+  rows: () => [Array.from({ length: 50 }, (_, i) => newRow(i))],
   string: () => [{ text: 'x'.repeat(65_536) }],
   /** 16 MiB minus room for an envelope. */
   bulk: () => [Buffer.alloc(16_777_216 - 4_096, 7)],
+}
+
+/** Only a peer that delivers `Date` values can echo these rows. */
+function newRow(i) {
+  return {
+    id: i,
+    name: `user-${i}`,
+    email: `user-${i}@example.com`,
+    active: i % 3 !== 0,
+    score: i * 1.5,
+    tags: ['red', 'green'],
+    createdAt: new Date(1.7e12 + i * 60_000),
+  }
 }
 
 /**
@@ -38,6 +52,8 @@ const PAYLOADS = {
 export function runCallPeer({ serve, connect, connectLocal, streams, isRaw = false, format = 'json' }) {
   let call
   const payloads = new Map()
+  /** The CPU time spent on generating documents during measurements. It is not part of the reported CPU time. */
+  let generatingUs = 0
   /** Creates and verifies each payload once, so that the turns of a measurement spend their time on calls. */
   const payloadsOf = async (name) => {
     if (!payloads.has(name)) {
@@ -49,20 +65,33 @@ export function runCallPeer({ serve, connect, connectLocal, streams, isRaw = fal
     }
     return payloads.get(name)
   }
+  /** Alternates between generating documents and sending each of them once. No call runs during the generation. */
+  const runUnique = async (inFlight, ms, count) => {
+    const total = { calls: 0, errors: 0, seconds: 0 }
+    while (total.seconds * 1_000 < ms && total.calls < count && total.errors === 0) {
+      const before = cpuUs()
+      const values = newDocuments(UNIQUE_KIND)
+      generatingUs += cpuUs() - before
+      const figures = await runParallel({ call, values, burst: Infinity, ms: Infinity }, inFlight, values.length)
+      for (const key of Object.keys(total)) total[key] += figures[key]
+    }
+    return total
+  }
   serveCommands({
     serve: async ({ count }) => ({ event: 'ready', addresses: (await serve(count)).join(',') }),
     connect: async ({ addresses }) => {
       call = await connect(addresses.split(','))
       return { event: 'connected' }
     },
-    cpu: () => ({ event: 'cpu', ...process.cpuUsage() }),
-    calls: async ({ what, inFlight, perSecond, ms, warmupMs }) => {
+    cpu: () => ({ event: 'cpu', us: cpuUs() - generatingUs }),
+    calls: async ({ what, inFlight, perSecond, ms, warmupMs, count = Infinity }) => {
       if (perSecond > 0) return { event: 'figures', ...(await runPaced(call, await payloadsOf(what), perSecond, ms)) }
       const local = what.startsWith('local')
       const values = await payloadsOf(local || what === 'besideBulk' ? 'small' : what)
+      if (what === UNIQUE_KIND) return { event: 'figures', ...(await runUnique(inFlight, ms, count)) }
       const loop = { call: local ? await connectLocal() : call, values, burst: local ? LOCAL_BURST : Infinity }
       const isTimed = inFlight === 1 && what !== 'localRate'
-      const run = isTimed ? runSequential : (counted) => runParallel(counted, inFlight)
+      const run = isTimed ? runSequential : (counted) => runParallel(counted, inFlight, count)
       const [bulk] = what === 'besideBulk' ? await payloadsOf('bulk') : []
       const stop = bulk === undefined ? () => {} : repeat(() => callOnce(call, bulk))
       if (warmupMs > 0) await run({ ...loop, ms: warmupMs })
@@ -174,8 +203,11 @@ function runSequential({ call, values, burst, ms }) {
   })
 }
 
-/** Keeps `inFlight` calls running. They are only counted, because reading the clock would cost as much as a call. */
-function runParallel({ call, values, burst, ms }, inFlight) {
+/**
+ * Keeps `inFlight` calls running, for `ms` or until `callsMax` calls have been sent. The calls are only counted, because
+ * reading the clock would cost as much as a call.
+ */
+function runParallel({ call, values, burst, ms }, inFlight, callsMax = Infinity) {
   const startedAt = performance.now()
   const endAt = startedAt + ms
   return new Promise((resolve) => {
@@ -187,6 +219,7 @@ function runParallel({ call, values, burst, ms }, inFlight) {
     const next = () => call(values[sent++ % values.length], resolved, failed)
     const goOn = () => {
       if (((calls + errors) & 63) === 0) stopped = performance.now() >= endAt || errors >= ERRORS_MAX
+      if (sent >= callsMax) stopped = true
       if (!stopped && calls % burst === 0) setImmediate(next)
       else if (!stopped) next()
       else if (--open === 0) resolve({ calls, errors, seconds: (performance.now() - startedAt) / 1_000 })

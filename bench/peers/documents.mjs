@@ -1,6 +1,6 @@
 /**
  * Generates JSON documents with the traits of real APIs, in one kind for each trait. Every process generates the same
- * documents. Five kinds have many different keys or shapes, which is hard for a codec that caches them.
+ * documents. Six kinds have many different keys or shapes, which is hard for a codec that caches them.
  */
 
 const DOCUMENTS_PER_KIND = 600
@@ -9,6 +9,7 @@ const SUFFIXES = 'at code count details enabled id method name reason status typ
 const TEXTS = ['active', 'pending', 'eur', 'Ada Lovelace', 'The parcel was left at the front desk on Monday.']
 
 let state = 1
+let uniqueIds = 0
 
 /** Returns a pseudo-random integer from `min` to `max`, with Park and Miller's generator. */
 function integer(min, max) {
@@ -26,6 +27,11 @@ function listOf(length, newItem) {
 
 function newId() {
   return `id_${integer(1e8, 2e9).toString(36)}${integer(1e8, 2e9).toString(36)}`
+}
+
+/** The counter guarantees that a process never returns an ID twice. */
+function newUniqueId() {
+  return `id_${integer(1e8, 2e9).toString(36)}${(uniqueIds++).toString(36).padStart(6, '0')}`
 }
 
 /** Half of the fields are strings. */
@@ -60,6 +66,15 @@ function recordsOf(count, types) {
   return () => ({ id: newId(), data: listOf(count, () => pick(types)()) })
 }
 
+/** Returns a function that creates a document with 20 to 40 small records, each under a key from `newKey`. */
+function recordsKeyedBy(newKey) {
+  const newRecord = newType(3)
+  return () => Object.fromEntries(listOf(integer(20, 40), () => [newKey(), newRecord()]))
+}
+
+/** The documents of this kind are sent only once. Each call of `newDocuments()` returns documents with other keys. */
+export const UNIQUE_KIND = 'Objects keyed by unique IDs'
+
 /** Each function defines the types of a kind, and returns a function that creates one document. */
 const KINDS = {
   'Records with 30 to 100 keys': () => {
@@ -78,10 +93,8 @@ const KINDS = {
     const types = listOf(8, () => newType(integer(15, 25), { optionalKeys: 8 }))
     return recordsOf(6, types)
   },
-  'Objects keyed by IDs': () => {
-    const newRecord = newType(3)
-    return () => Object.fromEntries(listOf(integer(20, 40), () => [newId(), newRecord()]))
-  },
+  'Objects keyed by IDs': () => recordsKeyedBy(newId),
+  [UNIQUE_KIND]: () => recordsKeyedBy(newUniqueId),
   'Table rows': () => recordsOf(15, [newType(8)]),
   'Arrays of numbers': () => () => ({
     id: newId(),

@@ -5,11 +5,12 @@
  *
  * Commands:
  * - `{ do: serve, count }`, `{ do: connect, addresses }` and `{ do: cpu }`
- * - `{ do: calls, what, inFlight, perSecond, ms, warmupMs }` and `{ do: stream, what, perSecond, ms, warmupMs }`
+ * - `{ do: calls, what, inFlight, perSecond, ms, warmupMs }`, where an optional `count` ends untimed calls early
+ * - `{ do: stream, what, perSecond, ms, warmupMs }`
  * - `{ do: start, name, host, seeds }` and `{ do: leave }`
  *
  * Reports:
- * - `{ event: ready, addresses }`, `{ event: connected }`, `{ event: cpu, user, system }` and `{ event: figures, … }`
+ * - `{ event: ready, addresses }`, `{ event: connected }`, `{ event: cpu, us }` and `{ event: figures, … }`
  * - `{ event: started, address, calledAt }` and `{ event: left, calledAt }`
  * - `{ event: saw, what: join | gone, name, at }` and `{ event: failed, message }`
  *
@@ -23,6 +24,12 @@ export function sendReport(report) {
 
 export function machineMs() {
   return Number(process.hrtime.bigint()) / 1e6
+}
+
+/** Returns the CPU time of this process so far, in all threads. */
+export function cpuUs() {
+  const { user, system } = process.cpuUsage()
+  return user + system
 }
 
 /** `actions` maps each command name to a handler, which may return a report. */

@@ -4,7 +4,7 @@
  */
 import { CALL_PARTS, COLUMNS } from '../lib/peer-measurements.js'
 import { type Summary, summarize } from '../lib/statistics.js'
-import { DOCUMENT_KINDS } from '../peers/documents.mjs'
+import { DOCUMENT_KINDS, UNIQUE_KIND } from '../peers/documents.mjs'
 import { metricId, type Result } from './result.js'
 
 export const DOCS_PAGES = ['README.md', 'docs/benchmarks.md'] as const
@@ -124,31 +124,49 @@ const TABLES: Readonly<Record<Page, Tables>> = {
   },
 }
 
+/** A result may lack the metrics of these rows. A page has such a row only if the published result has measured it. */
+const OPTIONAL_ROWS: ReadonlySet<string> = new Set([UNIQUE_KIND])
+
 /** Returns the page with the values, date and machine of `result`. Throws if a row or a metric is missing. */
 export function withCurrentTables(page: Page, text: string, result: Result): string {
   const lines = text.replace(/That run took place .*/, describeRun(result)).split('\n')
   for (const [table, rows] of Object.entries(TABLES[page])) {
     const start = lines.findIndex((line) => line.startsWith(`| ${table} |`))
-    const end = lines.findIndex((line, i) => i > start && !line.startsWith('|'))
+    let previous = start + 1
     for (const [label, cells] of Object.entries(rows)) {
-      const at = lines.findIndex((line, i) => start >= 0 && i > start && i < end && line.startsWith(`| ${label} |`))
+      const end = lines.findIndex((line, i) => i > start && !line.startsWith('|'))
+      let at = lines.findIndex((line, i) => start >= 0 && i > start && i < end && line.startsWith(`| ${label} |`))
+      if (OPTIONAL_ROWS.has(label)) {
+        if (at >= 0) lines.splice(at, 1)
+        if (cells.some((cell) => cell !== undefined && metricOf(cell, result) === undefined)) continue
+        at = previous + 1
+        lines.splice(at, 0, rowOf([label, ...cells.map(() => '')]))
+      }
       const texts = lines[at]?.slice(2, -2).split(' | ').slice(1)
       if (texts === undefined) throw new Error(`${page} has no row '${label}' in the table '${table}'`)
-      const filled = texts.map((former, i) => textOf(cells[i], former, result))
-      lines[at] = `| ${[label, ...filled].join(' | ')} |`
+      lines[at] = rowOf([label, ...texts.map((former, i) => textOf(cells[i], former, result))])
+      previous = at
     }
   }
   return lines.join('\n')
+}
+
+function rowOf(texts: readonly string[]): string {
+  return `| ${texts.join(' | ')} |`
 }
 
 function describeRun({ environment: { at, cores, cpu, platform, node, loadBefore } }: Result): string {
   return `That run took place on ${at.slice(0, 10)}, on ${cores} cores (${cpu}, ${platform}) with Node.js ${node} and an initial load average of ${loadBefore}.`
 }
 
-function textOf(wanted: Cell, former: string, { figures }: Result): string {
+function metricOf({ pattern }: NonNullable<Cell>, { figures }: Result): Result['figures'][number] | undefined {
+  const id = new RegExp(`^${pattern}$`)
+  return figures.find((figure) => id.test(metricId(figure)))
+}
+
+function textOf(wanted: Cell, former: string, result: Result): string {
   if (wanted === undefined) return former
-  const id = new RegExp(`^${wanted.pattern}$`)
-  const metric = figures.find((figure) => id.test(metricId(figure)))
+  const metric = metricOf(wanted, result)
   if (metric !== undefined) return wanted.format(summarize(metric.values))
   throw new Error(`the result has no metric '${wanted.pattern}'; bench/README.md gives the command to run`)
 }

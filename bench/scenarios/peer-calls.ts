@@ -5,6 +5,7 @@
 import type { CallPeer } from '../lib/call-peers.js'
 import type { Launch, LineProcess, PeerProcesses, Report } from '../lib/line-process.js'
 import { CALL_PARTS, type CallMeasurement, type CallPartName, type Column } from '../lib/peer-measurements.js'
+import { pinnedTo } from '../lib/pinning.js'
 
 export interface PeerCallSample {
   readonly peer: string
@@ -122,10 +123,8 @@ export class PeerCalls {
   }
 
   #placed(launch: Launch): Launch {
-    const { core } = this.#options
-    const env = { ...launch.env, ...this.#options.env }
-    if (core === undefined) return { ...launch, env }
-    return { command: 'taskset', args: ['-c', `${core}`, launch.command, ...launch.args], env }
+    const { core, env } = this.#options
+    return pinnedTo(core, { ...launch, env: { ...launch.env, ...env } })
   }
 }
 
@@ -144,14 +143,16 @@ async function measure(
 
 /** Reports the microseconds of CPU time per call, in all threads of caller and callee. */
 async function measureCpu({ caller, callee }: Contestant, measurement: CallMeasurement, ms: number): Promise<Report> {
-  const usedUs = async (): Promise<number> => {
-    const usages = await Promise.all([caller, callee].map((side) => side.request({ do: 'cpu' }, 'cpu')))
-    return usages.reduce((sum, { user, system }) => sum + Number(user) + Number(system), 0)
-  }
   await measure(caller, measurement, SETTLE_MS, 0)
-  const before = await usedUs()
+  const before = await usedCpuUs([caller, callee])
   const report = await measure(caller, measurement, ms, 0)
-  return { ...report, cpu: ((await usedUs()) - before) / Number(report['calls']) }
+  return { ...report, cpu: ((await usedCpuUs([caller, callee])) - before) / Number(report['calls']) }
+}
+
+/** Returns the CPU time that the programs have used so far. */
+export async function usedCpuUs(programs: readonly LineProcess[]): Promise<number> {
+  const usages = await Promise.all(programs.map((program) => program.request({ do: 'cpu' }, 'cpu')))
+  return usages.reduce((sum, { us }) => sum + Number(us), 0)
 }
 
 function readColumn({ measure, scale = 1 }: Column, report: Report): number {

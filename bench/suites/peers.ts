@@ -2,22 +2,20 @@
  * The `peers` suite. It compares shoal with every peer that is available on this machine. A peer that is not
  * installed is only reported.
  */
-import { spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import { readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { CertificateAuthority } from '../../harness/certificates.js'
 import { networkMissing } from '../../harness/switched-hosts.js'
 import { type CallPeer, callPeers } from '../lib/call-peers.js'
 import { PeerProcesses } from '../lib/line-process.js'
 import { type MemberPeer, memberPeers } from '../lib/member-peers.js'
 import { type BenchOptions, hasTimeBudget } from '../lib/options.js'
+import { writeCertificates } from '../lib/peer-certificates.js'
 import type { MembershipMeasurement, MembershipSink } from '../lib/peer-cluster.js'
 import { CALL_PARTS, type CallPartName } from '../lib/peer-measurements.js'
 import type { PartName } from '../lib/peer-options.js'
 import { prepare } from '../lib/peer-requirements.js'
 import { describeRatio, meetsTarget, RATIOS, ratioOf } from '../lib/peer-targets.js'
+import { pinnableCore } from '../lib/pinning.js'
 import { summarize } from '../lib/statistics.js'
 import type { Bench, Suite } from '../lib/suite.js'
 import { formatNumber } from '../lib/table.js'
@@ -191,14 +189,6 @@ function checkTargets(part: CallPartName, rounds: readonly PeerCallSample[][], {
   }
 }
 
-/** Writes the files that `bench/peers/production.mjs` reads, and returns their folder. */
-function writeCertificates(folder: string): string {
-  const authority = new CertificateAuthority()
-  const files = { ca: authority.ca, ...authority.issue({ names: ['localhost'] }) }
-  for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, `${name}.pem`), text)
-  return folder
-}
-
 async function measureMembership(peers: readonly MemberPeer[], bench: Bench): Promise<void> {
   const { nodes, quick, repeats } = bench.options
   await runPeerMembership(
@@ -234,16 +224,5 @@ function membershipSink({ step, miss, record }: Bench, table: string, falseDeath
       record({ table: 'False deaths', row: peer, column: falseDeathsColumn, unit: '', better: 'lower', value })
       if (value > 0 && peer.startsWith('shoal')) miss(`${peer}: ${value} dead events for live processes`)
     },
-  }
-}
-
-/** Returns the last core that this process may use, or `undefined` if `taskset` is unavailable. */
-function pinnableCore(): number | undefined {
-  try {
-    const allowed = /Cpus_allowed_list:\s*(\S+)/.exec(readFileSync(join('/proc', 'self', 'status'), 'utf8'))?.[1]
-    const core = Number(/\d+$/.exec(allowed ?? '')?.[0])
-    return spawnSync('taskset', ['-c', `${core}`, 'true']).status === 0 ? core : undefined
-  } catch {
-    return undefined // This is not Linux.
   }
 }

@@ -46,7 +46,7 @@ it('the CPU time of a call is the sum of caller and callee, without the calls th
   const start = ({ command: role }: Launch) => ({
     request: async (command: Report) => {
       if (command['do'] === 'calls') made += 5_000
-      return { calls: 5_000, user: made * (role === 'caller' ? 30 : 10), system: made }
+      return { calls: 5_000, us: made * (role === 'caller' ? 31 : 11) }
     },
   })
   const calls = new PeerCalls(

@@ -34,7 +34,7 @@ describe('a ratio between shoal and a peer', () => {
     const round = CALL_PARTS.documents.measurements
       .flatMap(({ columns }) => columns)
       .flatMap((column, i) => [
-        sample('shoal', column, i === 0 ? 80 : 100),
+        sample('shoal', column, i === 0 ? 90 : 100),
         sample('JSON over TCP', column, i === 0 ? 10 : 100),
       ])
     expect(ratioOf(mean, round)).toBe(2)

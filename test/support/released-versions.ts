@@ -1,66 +1,26 @@
-/** The released versions of shoal, built from the git history of this repository. */
-import { execFile, spawnSync } from 'node:child_process'
+/** Imports the released versions of shoal, which are built from the git history of this repository. */
 import { existsSync } from 'node:fs'
-import { cp, mkdtemp, rename, rm, symlink, writeFile } from 'node:fs/promises'
+import { cp, mkdtemp, rename, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { basename, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { promisify } from 'node:util'
-import { build } from 'tsup'
+import { bundleRelease } from '../../harness/releases.js'
 import type * as http from '../../src/http/index.js'
 import type * as current from '../../src/index.js'
 import type * as nestjs from '../../src/nestjs/index.js'
 import type * as once from '../../src/once/index.js'
 import type * as socketIo from '../../src/socket-io/index.js'
 
+export { bundleRelease, isInHistory, RELEASES, type Release } from '../../harness/releases.js'
+
 /** The exports of one version. They have today's types, so a test must use only what that version offers. */
 export type Shoal = Pick<typeof current, 'createNode' | 'defineService' | 'method'>
 
 export type ShoalWithAddOns = Shoal & typeof once & typeof socketIo
 
-export interface Release {
-  readonly commit: string
-  readonly hasEvents: boolean
-  /** Whether `shoal.node` has the method `inspect`, through which a client reads large metadata. */
-  readonly servesInspect?: boolean
-  /** Whether its `OVERLOADED` errors have the field `limit`. */
-  readonly knowsLimits?: boolean
-  readonly hasWeights?: boolean
-  readonly reportsTraffic?: boolean
-}
-
-export const RELEASES: readonly Release[] = [
-  { commit: '854cc6f', hasEvents: false },
-  { commit: '86b4625', hasEvents: true },
-  { commit: '229a40d', hasEvents: true, servesInspect: true },
-  { commit: '633f2f7', hasEvents: true, servesInspect: true, knowsLimits: true },
-  {
-    commit: '40c64d2',
-    hasEvents: true,
-    servesInspect: true,
-    knowsLimits: true,
-    hasWeights: true,
-    reportsTraffic: true,
-  },
-  {
-    commit: '407c30c4',
-    hasEvents: true,
-    servesInspect: true,
-    knowsLimits: true,
-    hasWeights: true,
-    reportsTraffic: true,
-  },
-]
-
 const ROOT = resolve(import.meta.dirname, '../..')
 /** Vitest imports files below `node_modules` without transforming them. `npm ci` empties this cache. */
 const CACHE = join(ROOT, 'node_modules/.cache/releases')
-const run = promisify(execFile)
-
-/** False in a shallow clone, in a source archive, and on a machine without git. */
-export function isInHistory(commit: string): boolean {
-  return spawnSync('git', ['cat-file', '-e', `${commit}:src/index.ts`], { cwd: ROOT }).status === 0
-}
 
 /** Bundles the main entry point of a commit and imports it. The bundle uses the dependencies that are installed today. */
 export function importRelease(commit: string): Promise<Shoal> {
@@ -98,23 +58,4 @@ async function cacheRelease(commit: string, entryPoints: readonly string[], file
   } finally {
     await rm(folder, { recursive: true, force: true })
   }
-}
-
-/** Bundles entry points of a commit, such as `src/http`, in an empty folder, and returns the path of the bundle. */
-export async function bundleRelease(commit: string, entryPoints: readonly string[], folder: string): Promise<string> {
-  await run('git', ['archive', '--output', join(folder, 'src.tar'), commit, 'src'], { cwd: ROOT })
-  await run('tar', ['-xf', 'src.tar'], { cwd: folder })
-  await symlink(join(ROOT, 'node_modules'), join(folder, 'node_modules'), 'junction')
-  await writeFile(join(folder, 'all.ts'), entryPoints.map((path) => `export * from './${path}/index.js'\n`).join(''))
-  await build({
-    config: false,
-    entry: { shoal: join(folder, 'all.ts') },
-    outDir: folder,
-    format: ['esm'],
-    outExtension: () => ({ js: '.mjs' }),
-    target: 'node20',
-    splitting: false,
-    silent: true,
-  })
-  return join(folder, 'shoal.mjs')
 }

@@ -29,7 +29,7 @@ type Rule = keyof typeof RULES
 /** These files break a rule only in code that they skip on other systems, or handle the difference themselves. */
 const EXCEPTIONS: Readonly<Record<string, readonly Rule[]>> = {
   'bench/lib/member-peers.ts': ['signal'],
-  'bench/suites/peers.ts': ['Unix path', 'Unix command'],
+  'bench/lib/pinning.ts': ['Unix path', 'Unix command'],
   'bench/suites/starts.ts': ['Unix command'],
   'harness/switched-hosts.ts': ['Unix path', 'Unix command'],
 }

@@ -1,0 +1,78 @@
+/** Lists the released commits, and bundles a commit or the working tree with the dependencies that are installed today. */
+import { execFile, spawnSync } from 'node:child_process'
+import { cp, symlink, writeFile } from 'node:fs/promises'
+import { join, resolve } from 'node:path'
+import { promisify } from 'node:util'
+import { build } from 'tsup'
+
+export interface Release {
+  readonly commit: string
+  readonly hasEvents: boolean
+  /** Whether `shoal.node` has the method `inspect`, through which a client reads large metadata. */
+  readonly servesInspect?: boolean
+  /** Whether its `OVERLOADED` errors have the field `limit`. */
+  readonly knowsLimits?: boolean
+  readonly hasWeights?: boolean
+  readonly reportsTraffic?: boolean
+}
+
+/** The latest release comes last. */
+export const RELEASES: readonly Release[] = [
+  { commit: '854cc6f', hasEvents: false },
+  { commit: '86b4625', hasEvents: true },
+  { commit: '229a40d', hasEvents: true, servesInspect: true },
+  { commit: '633f2f7', hasEvents: true, servesInspect: true, knowsLimits: true },
+  {
+    commit: '40c64d2',
+    hasEvents: true,
+    servesInspect: true,
+    knowsLimits: true,
+    hasWeights: true,
+    reportsTraffic: true,
+  },
+  {
+    commit: '407c30c4',
+    hasEvents: true,
+    servesInspect: true,
+    knowsLimits: true,
+    hasWeights: true,
+    reportsTraffic: true,
+  },
+]
+
+const ROOT = resolve(import.meta.dirname, '..')
+const run = promisify(execFile)
+
+/** False in a shallow clone, in a source archive, and on a machine without git. */
+export function isInHistory(commit: string): boolean {
+  return spawnSync('git', ['cat-file', '-e', `${commit}:src/index.ts`], { cwd: ROOT }).status === 0
+}
+
+/** Bundles entry points of a commit, such as `src/http`, in an empty folder, and returns the path of the bundle. */
+export async function bundleRelease(commit: string, entryPoints: readonly string[], folder: string): Promise<string> {
+  await run('git', ['archive', '--output', join(folder, 'src.tar'), commit, 'src'], { cwd: ROOT })
+  await run('tar', ['-xf', 'src.tar'], { cwd: folder })
+  return bundleSource(entryPoints, folder)
+}
+
+/** Like `bundleRelease`, for the source in the working tree, including changes that are not committed. */
+export async function bundleWorkingTree(entryPoints: readonly string[], folder: string): Promise<string> {
+  await cp(join(ROOT, 'src'), join(folder, 'src'), { recursive: true })
+  return bundleSource(entryPoints, folder)
+}
+
+async function bundleSource(entryPoints: readonly string[], folder: string): Promise<string> {
+  await symlink(join(ROOT, 'node_modules'), join(folder, 'node_modules'), 'junction')
+  await writeFile(join(folder, 'all.ts'), entryPoints.map((path) => `export * from './${path}/index.js'\n`).join(''))
+  await build({
+    config: false,
+    entry: { shoal: join(folder, 'all.ts') },
+    outDir: folder,
+    format: ['esm'],
+    outExtension: () => ({ js: '.mjs' }),
+    target: 'node20',
+    splitting: false,
+    silent: true,
+  })
+  return join(folder, 'shoal.mjs')
+}
