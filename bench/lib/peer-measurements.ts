@@ -47,6 +47,8 @@ const LOW_RATE_PER_SECOND = 70
  * grpc-js needs about 15,000 calls to reach a steady speed, which takes it 10 s or more.
  */
 const WARMUP_CALLS = 20_000
+/** Sequential calls run other code than concurrent calls. After fewer calls, the p99 would measure the JIT compiler. */
+export const SEQUENTIAL_WARMUP_CALLS = 15_000
 const BULK_MIB = 16 - 4_096 / 2 ** 20
 
 function rate(title: string, unit = '1/s'): Column {
@@ -93,9 +95,8 @@ function concurrent(what: string): CallMeasurement {
   return { what, inFlight: IN_FLIGHT, warmupCalls: WARMUP_CALLS, warmupSeconds: 3, columns: [COLUMNS.throughput] }
 }
 
-/** This measurement follows `concurrent`, which has warmed up most of the code. */
 function sequential(what: string): CallMeasurement {
-  return { what, inFlight: 1, warmupCalls: 1_000, columns: [COLUMNS.median, COLUMNS.p99] }
+  return { what, inFlight: 1, warmupCalls: SEQUENTIAL_WARMUP_CALLS, columns: [COLUMNS.median, COLUMNS.p99] }
 }
 
 /** Measures a stream alone, and then beside 200 calls per second, for long enough to give those calls a p99. */
@@ -112,7 +113,7 @@ export const CALL_PARTS: Readonly<Record<CallPartName, CallPart>> = {
   production: {
     table: 'Production profile',
     callees: 1,
-    seconds: 115,
+    seconds: 160,
     measurements: [
       concurrent('order'),
       sequential('order'),
@@ -129,7 +130,7 @@ export const CALL_PARTS: Readonly<Record<CallPartName, CallPart>> = {
   documents: {
     table: 'CPU time with varied documents',
     callees: 1,
-    seconds: 45,
+    seconds: 55,
     measurements: DOCUMENT_KINDS.map((what) => ({
       what,
       inFlight: IN_FLIGHT,
@@ -141,18 +142,18 @@ export const CALL_PARTS: Readonly<Record<CallPartName, CallPart>> = {
   minimal: {
     table: 'Minimal payload',
     callees: 1,
-    seconds: 80,
+    seconds: 100,
     measurements: [concurrent('small'), sequential('small')],
   },
   large: {
     table: 'Large values',
     callees: 1,
-    seconds: 40,
+    seconds: 50,
     measurements: [
       {
         what: 'string',
         inFlight: 1,
-        warmupCalls: 5_000,
+        warmupCalls: SEQUENTIAL_WARMUP_CALLS,
         warmupSeconds: 2,
         columns: [COLUMNS.stringMedian, COLUMNS.stringP99],
       },

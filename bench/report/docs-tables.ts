@@ -17,6 +17,7 @@ type Tables = Readonly<Record<string, Readonly<Record<string, readonly Cell[]>>>
 
 const { production, documents, minimal } = CALL_PARTS
 const { throughput, median, p99, lowRate } = COLUMNS
+const BARE_MEMORY_ROW = 'Bare Node.js process: memory (MB)'
 
 function medianOf(pattern: string): Cell {
   return { pattern, format: (samples) => rounded(samples.median) }
@@ -94,6 +95,7 @@ const TABLES: Readonly<Record<Page, Tables>> = {
       'Idle process: packets sent per second': summary('Packets sent'),
       'Idle process: CPU (% of a core)': summary('CPU time'),
       'Idle process: memory (MB)': summary('Memory'),
+      [BARE_MEMORY_ROW]: summary('Memory of a bare Node.js process'),
     },
     'Production profile': rowsOf(PRODUCTION_PEERS, (name) =>
       withRanges([throughput, median, p99].map((column) => peer(production.table, name, column))),
@@ -125,7 +127,7 @@ const TABLES: Readonly<Record<Page, Tables>> = {
 }
 
 /** A result may lack the metrics of these rows. A page has such a row only if the published result has measured it. */
-const OPTIONAL_ROWS: ReadonlySet<string> = new Set([UNIQUE_KIND])
+const OPTIONAL_ROWS: ReadonlySet<string> = new Set([BARE_MEMORY_ROW, UNIQUE_KIND])
 
 /** Returns the page with the values, date and machine of `result`. Throws if a row or a metric is missing. */
 export function withCurrentTables(page: Page, text: string, result: Result): string {

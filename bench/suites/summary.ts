@@ -2,10 +2,14 @@
  * The `summary` suite, which runs by default. In one cluster of real processes it measures convergence, calls, failover
  * and the cost of an idle node. Every round takes one sample of each line, so that an interrupted run is still useful.
  */
+
+import type { Readable } from 'node:stream'
+import { text } from 'node:stream/consumers'
 import { setTimeout as pause } from 'node:timers/promises'
 import { type Random, randomInt, seededRandom } from '../../src/base/random.js'
 import { machineMs } from '../lib/clock.js'
 import { ProcessCluster } from '../lib/cluster.js'
+import { SEQUENTIAL_WARMUP_CALLS } from '../lib/peer-measurements.js'
 import type { Times } from '../lib/propagation.js'
 import type { Latencies, SingleCall } from '../lib/protocol.js'
 import type { Bench, Suite } from '../lib/suite.js'
@@ -22,6 +26,8 @@ const LIMIT_MS = 90_000
 const DELAYED_MS = 300
 /** Enough calls for the load balancer to choose every provider. */
 const CALLS_PER_NODE = 30
+/** Limits the sequential warm-up on a slow machine. A step takes about a second. */
+const WARMUP_STEPS_MAX = 10
 const CALLS = 'Calls: a small object, no encryption'
 const FAILOVER = 'Failover of an idempotent call'
 const IDLE = 'Cost of an idle process'
@@ -79,8 +85,7 @@ class Rounds {
     const rounds = new Rounds(bench, cluster, callee.worker, caller.worker)
     await Promise.all(Array.from({ length: nodes - 2 }, () => rounds.#addProvider()))
     await rounds.#waitForProviders()
-    // Lets the JIT compiler optimize the call path of both processes.
-    await rounds.#call(IN_FLIGHT)
+    await rounds.#warmUp()
     return rounds
   }
 
@@ -102,6 +107,23 @@ class Rounds {
     await this.#kill()
     await this.#freeze()
     await scenario.idleCost(this.#cluster, 'idle', sink)
+    await this.#measureBareProcess()
+  }
+
+  /** Lets the JIT compiler optimize the call path of both processes. */
+  async #warmUp(): Promise<void> {
+    await this.#call(IN_FLIGHT)
+    if (this.#bench.options.quick) return
+    for (let step = 0, made = 0; step < WARMUP_STEPS_MAX && made < SEQUENTIAL_WARMUP_CALLS; step++)
+      made += (await this.#call(1)).count
+  }
+
+  /** Shows how much of an idle node's memory belongs to Node.js itself. */
+  async #measureBareProcess(): Promise<void> {
+    const { child } = this.#bench.owner.spawn(process.execPath, ['-p', 'String(process.memoryUsage.rss())'])
+    const rssBytes = Number(await text(child.stdout as Readable))
+    if (rssBytes > 0) this.#record(IDLE, 'Memory of a bare Node.js process', 'MB', rssBytes / 1e6)
+    else this.#bench.miss('a bare Node.js process did not report its memory')
   }
 
   #sink(): scenario.ConvergenceSink {

@@ -1,0 +1,20 @@
+/** Runs `npm run bench -- regressions` with real processes. */
+import { expect, it, onTestFinished } from 'vitest'
+import { ProcessOwner } from '../../harness/process.js'
+import { isInHistory } from '../../harness/releases.js'
+import { runRegressions } from '../regressions/command.js'
+import type { Ratios } from '../regressions/ratios.js'
+
+const COMMIT = '229a40d'
+const NAMES = ['production', 'narrow-rows', 'event', 'join']
+
+it.skipIf(!isInHistory(COMMIT))('measures the working tree against an earlier release', async () => {
+  const owner = new ProcessOwner()
+  onTestFinished(() => owner.stop())
+  const args = ['--against', COMMIT, '--only', NAMES.join(), '--quick', '--rounds', '1', '--unpinned', '--json']
+  const { text, code } = await runRegressions(args, owner)
+
+  const { results, failures } = JSON.parse(text) as { results: Ratios[]; failures: string[] }
+  expect({ code, failures }).toEqual({ code: 0, failures: [] })
+  expect(results.filter(({ treeUs, releaseUs }) => treeUs > 0 && releaseUs > 0).map(({ name }) => name)).toEqual(NAMES)
+})
