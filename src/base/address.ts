@@ -73,8 +73,8 @@ export function addressProblem(text: string): string | undefined {
   return 'has a zone id, which other hosts cannot use: use a global or unique local (fd00::/8) address'
 }
 
-/** Punctuation and ASCII symbols, except for the characters that occur in host names, including international ones. */
-const NOT_IN_HOST_NAMES = /(?![._\-·・。．｡])[\p{P}\p{Cc}$+<=>^`|~]/u
+/** Punctuation and ASCII symbols, except for those in host names, including the dots of international names. */
+const NOT_IN_HOST_NAMES = /(?![._\-\u00b7\u30fb\u3002\uff0e\uff61])[\p{P}\p{Cc}$+<=>^`|~]/u
 
 /**
  * Explains why a host can be neither an IP address nor a host name, or returns undefined if it can. It accepts whatever
