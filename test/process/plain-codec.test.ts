@@ -25,12 +25,13 @@ it('a frequent object shape is encoded and decoded correctly when code generatio
     const codec = new PlainCodec()
     const value = [{ id: 1, name: 'alice', tags: ['a', 'b'], n: 3.14 }]
     let same = 0
-    for (let i = 0; i < 3_000; i++) if (isDeepStrictEqual(codec.decode(codec.encode(value, 'v')), value)) same++
+    for (const form of ['plain', 'records'])
+      for (let i = 0; i < 3_000; i++) if (isDeepStrictEqual(codec.decode(codec.encodeAs(form, value, 'v')), value)) same++
     let made = 'made'
     try { new Function('') } catch (error) { made = error.name }
     console.log(same, made)`
   const args = ['--input-type=module', '--disallow-code-generation-from-strings', '--eval', body]
-  expect((await run(process.execPath, args)).stdout).toBe('3000 EvalError\n')
+  expect((await run(process.execPath, args)).stdout).toBe('6000 EvalError\n')
 })
 
 it.each([
@@ -43,7 +44,7 @@ it.each([
     const usedBytes = () => { gc(); gc(); const { heapUsed, external } = process.memoryUsage(); return heapUsed + external }
     const bytesPerString = [5, 12, 13, 30].map((length) => {
       const value = { filler: '${letter}'.repeat(900), kept: '${letter}'.repeat(length) }
-      const payload = codec.encodeBundled(value, 'v').slice()
+      const payload = codec.encodeAs('bundled', value, 'v').slice()
       const before = usedBytes()
       const kept = Array.from({ length: 10_000 }, () => codec.decode(payload.slice()).kept)
       return payload[0] === 0xc1 ? (usedBytes() - before) / kept.length : 'not bundled'

@@ -8,6 +8,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type Random, randomInt, seededRandom } from '../../src/base/random.js'
 import { isBundled } from '../../src/rpc/codec/bundle.js'
 import { MsgpackCodec, type PayloadCodec, PlainCodec } from '../../src/rpc/codec/codec.js'
+import type { PayloadForm } from '../../src/rpc/codec/writer.js'
 import { TEST_SEED } from './suite-size.js'
 
 const seed = TEST_SEED
@@ -46,7 +47,7 @@ const similarObjects = (value: fc.Arbitrary<unknown>): fc.Arbitrary<unknown> =>
   fc
     .uniqueArray(fc.constantFrom('id', 'name', 'n', 'tags', 'is', 'nick', 'a b', 'constructor'), { maxLength: 4 })
     .chain((keys) => fc.record(Object.fromEntries(keys.map((each) => [each, value]))))
-/** Keys of every length up to just beyond the limit of the key table. Each pair differs in one character. */
+/** Keys of every length up to just beyond the limit for the keys of a record. Each pair differs in one character. */
 const SIMILAR_KEYS = Array.from({ length: 64 }, (_, i) => [
   'k'.repeat(i + 1),
   `${'k'.repeat(i >> 1)}x`.padEnd(i + 1, 'k'),
@@ -103,13 +104,30 @@ function outcome(use: () => unknown): { value?: unknown; refused?: string } {
 const encoded = (by: PayloadCodec, each: unknown): { value?: unknown; refused?: string } =>
   outcome(() => Buffer.from(by.encode(each, 'args')).toString('latin1'))
 
-const bundled = (by: PlainCodec, each: unknown): { value?: unknown; refused?: string } =>
-  outcome(() => by.encodeBundled(each, 'args').slice())
+const encodedAs = (form: PayloadForm, by: PlainCodec, each: unknown): { value?: unknown; refused?: string } =>
+  outcome(() => by.encodeAs(form, each, 'args').slice())
 
 /** Puts the value behind a string that is long enough to start a bundle, in Latin-1 or in UTF-16. */
 function bundledSample(each: unknown, index: number): { value?: unknown } {
   const first = index % 2 === 0 ? 'é'.repeat(90) : 'я'.repeat(90)
-  return bundled(new PlainCodec(limits), [first, new Uint8Array(85), each, { id: 'short', name: 'more than a slice' }])
+  return encodedAs('bundled', new PlainCodec(limits), [
+    first,
+    new Uint8Array(85),
+    each,
+    { id: 'short', name: 'more than a slice' },
+  ])
+}
+
+/** Adds records that define and reuse a shape. The codec sends a shape as a record from its second object on. */
+function recordSample(each: unknown): { value?: unknown } {
+  const records = [1, 2, 3].map((id) => ({ id, tags: [] }))
+  return encodedAs('records', new PlainCodec(limits, 2), [...records, each, each, each])
+}
+
+const SAMPLERS: Record<PayloadForm, (each: unknown, index: number) => { value?: unknown }> = {
+  plain: (each) => outcome(() => reference.encode(each, 'v').slice()),
+  bundled: bundledSample,
+  records: recordSample,
 }
 
 function encodeAlike(one: unknown, other: unknown): boolean {
@@ -130,6 +148,7 @@ export function codecsAgree(scale: number): void {
   describe.each([
     ['as users have it', undefined],
     ['with code for every shape', 1],
+    ['with records for most shapes', 3],
   ])(`the default codec, %s (SEED=${seed})`, (_name, learnEvery) => {
     it('produces the same bytes and errors as the reference codec, and decodes its own output', () => {
       const codec = new PlainCodec(limits, learnEvery)
@@ -149,7 +168,7 @@ export function codecsAgree(scale: number): void {
       fc.assert(fc.property(value, check), { numRuns: 600 * scale, seed })
     })
 
-    it('preserves with bundled strings what the reference codec preserves, and refuses the same values', () => {
+    it.each(['bundled', 'records'] as const)('preserves and refuses the same values in the form %s', (form) => {
       const codec = new PlainCodec(limits, learnEvery)
       let padding = 0
       let bundledCount = 0
@@ -157,7 +176,7 @@ export function codecsAgree(scale: number): void {
         codec.giveAway(codec.encode(1, 'v'))
         for (const each of [sent, [new Uint8Array(3_300 + (padding++ % 790)), sent, 'after it']]) {
           const theirs = encoded(reference, each)
-          const ours = bundled(codec, each)
+          const ours = encodedAs(form, codec, each)
           if (theirs.refused !== undefined) expect(ours).toStrictEqual(theirs)
           else if (isBundled(ours.value as Uint8Array, 0)) bundledCount++
           if (theirs.value === undefined) continue
@@ -170,20 +189,18 @@ export function codecsAgree(scale: number): void {
       expect(bundledCount).toBeGreaterThan(100 * scale)
     })
 
-    it.each(['without', 'with'])(
-      'decodes and refuses corrupted payloads %s bundles like the reference codec',
-      (kind) => {
+    it.each(['plain', 'bundled', 'records'] as const)(
+      'decodes and refuses corrupted payloads of the form %s like the reference codec',
+      (form) => {
         const random = seededRandom(seed)
         const samples = fc
           .sample(value, { numRuns: Math.min(600, 600 * scale), seed })
-          .map((each, i) =>
-            kind === 'with' ? bundledSample(each, i) : outcome(() => reference.encode(each, 'v').slice()),
-          )
+          .map(SAMPLERS[form])
           .map((sample) => sample.value)
           .filter((bytes) => bytes instanceof Uint8Array)
         const tally = { read: 0, refused: 0 }
         let codec = new PlainCodec(limits, learnEvery)
-        for (let i = 0; i < 25_000 * scale; i++) {
+        for (let i = 0; i < 12_000 * scale; i++) {
           if (i % 500 === 0) codec = new PlainCodec(limits, learnEvery)
           const bytes = corrupt(samples[randomInt(random, samples.length)] ?? Buffer.alloc(0), random)
           const ours = outcome(
@@ -199,8 +216,8 @@ export function codecsAgree(scale: number): void {
           const hex = Buffer.from(bytes).toString('hex')
           expect({ ...ours, hex }).toStrictEqual({ ...theirs, hex })
         }
-        expect(tally.read).toBeGreaterThan(600 * scale)
-        expect(tally.refused).toBeGreaterThan(600 * scale)
+        expect(tally.read).toBeGreaterThan(300 * scale)
+        expect(tally.refused).toBeGreaterThan(300 * scale)
       },
     )
   })

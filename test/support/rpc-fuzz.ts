@@ -19,8 +19,10 @@ import { TEST_SEED } from './suite-size.js'
 
 const seed = TEST_SEED
 const codec = new PlainCodec()
-/** The long string makes the codec bundle it and the strings after it. */
-const bundledPayload = codec.encodeBundled(['x'.repeat(96), { name: 'Zoë' }], 'args').slice()
+/** The long string makes the codec bundle it and the strings after it. The objects are sent as records. */
+const bundledPayload = new PlainCodec({}, 2)
+  .encodeAs('records', ['x'.repeat(96), ...new Array(3).fill({ name: 'Zoë' })], 'args')
+  .slice()
 const memory = new Memory(resolveRpcLimits({}))
 
 export function fuzzConnections(count: number): void {

@@ -1,4 +1,4 @@
-/** Bundled strings are sent only to peers that accept them. */
+/** Bundled strings and records are sent only to peers that accept them. */
 import { afterEach, expect, it, vi } from 'vitest'
 import { isBundled } from '../../../../src/rpc/codec/bundle.js'
 import { type CodecChoice, PlainCodec } from '../../../../src/rpc/codec/codec.js'
@@ -24,7 +24,7 @@ it.each<[string, CodecChoice, CodecChoice, string[]]>([
   ["a callee with the codec 'msgpack'", 'plain', 'msgpack', ['args', 'args']],
   ['a custom codec', json, json, []],
 ])('text arrives with %s, and is bundled only after the handshake', async (_what, calling, serving, expected) => {
-  const encodeBundled = vi.spyOn(PlainCodec.prototype, 'encodeBundled')
+  const encodeAs = vi.spyOn(PlainCodec.prototype, 'encodeAs')
   const net = createTestNetwork()
   try {
     const caller = await net.node({ rpc: { codec: calling } })
@@ -39,8 +39,8 @@ it.each<[string, CodecChoice, CodecChoice, string[]]>([
     const arrived = [await caller.callCb('texts', 'echo', [TEXT]), await caller.callCb('texts', 'echo', [TEXT])]
     for await (const item of caller.streamCb('texts', 'feed', [TEXT])) arrived.push(item)
     expect(arrived).toEqual([TEXT, TEXT, TEXT])
-    const withText = encodeBundled.mock.calls.filter(([value]) => String(value) === TEXT)
-    expect(withText.map(([, root]) => root)).toEqual(expected)
+    const withText = encodeAs.mock.calls.filter(([form, value]) => form === 'records' && String(value) === TEXT)
+    expect(withText.map(([, , root]) => root)).toEqual(expected)
   } finally {
     await net.close()
   }
@@ -54,20 +54,39 @@ function resultIsBundled(pair: SessionPair): boolean {
 }
 
 it.each([
-  [OWN_FEATURES, true],
-  [OWN_FEATURES & ~Feature.bundledStrings, false],
-])('a result for a caller with the features %i is bundled: %s', (features, expected) => {
+  [OWN_FEATURES, 'records'],
+  [OWN_FEATURES & ~Feature.records, 'bundled'],
+  [OWN_FEATURES & ~Feature.bundledStrings, 'plain'],
+])('a result for a caller with the features %i has the form %s', (features, expected) => {
   const pair = new SessionPair({ callee: { codec: new PlainCodec() } })
   pair.caller.handleOpen()
   pair.callerLink.take()
   pair.sendToCallee(oldHello(features))
   pair.calleeLink.take()
   pair.answer(oldWelcome(features))
-  expect([resultIsBundled(pair), pair.caller.sendsBundles]).toEqual([expected, expected])
+  expect([resultIsBundled(pair), pair.caller.payloadForm]).toEqual([expected !== 'plain', expected])
 })
 
 it('a result is not bundled for a caller with a lowered size limit', () => {
   const pair = new SessionPair({ callee: { codec: new PlainCodec() }, callerLimits: { frameBytesMax: 65_536 } })
   pair.handshake()
   expect([resultIsBundled(pair), pair.arrived.length]).toEqual([false, 1])
+})
+
+it.each<[CodecChoice, CodecChoice]>([
+  ['plain', 'plain'],
+  ['plain', 'msgpack'],
+  ['msgpack', 'plain'],
+])('objects of a recurring shape arrive between the codecs %s and %s', async (calling, serving) => {
+  const rows = Array.from({ length: 40 }, (_, id) => ({ id, name: `row ${id}`, note: undefined, owner: { id } }))
+  const net = createTestNetwork()
+  try {
+    const caller = await net.node({ rpc: { codec: calling } })
+    const callee = await net.node({ rpc: { codec: serving } })
+    await callee.provide('rows', { echo: (value: unknown) => value })
+    await net.settled()
+    for (let i = 0; i < 2; i++) expect(await caller.callCb('rows', 'echo', [rows])).toStrictEqual(rows)
+  } finally {
+    await net.close()
+  }
 })
