@@ -80,3 +80,45 @@ it.each([
   await net.advance(1_000)
   expect(received).toEqual([original, original, original])
 })
+
+describe('a local call that another instance could take', () => {
+  async function start(local: 'reference' | 'clone') {
+    const [caller, other] = [await net.node({ local }), await net.node()]
+    const received: unknown[] = []
+    await caller.provide('search', {
+      index: async () => {
+        await net.sleep(5)
+        throw new RpcError('UNAVAILABLE', 'the index is down', { executed: 'no' })
+      },
+    })
+    await other.provide('search', { index: (batch: unknown) => void received.push(batch) })
+    await net.settled()
+    const send = (batch: unknown) =>
+      net.run(caller.callCb('search', 'index', [batch], { oneWay: true, localFirst: true }))
+    return { send, received }
+  }
+
+  it('encodes only the start of a large argument, and is still resent', async () => {
+    const { send, received } = await start('reference')
+    let encoded = 0
+    const toJSON = (): string => `${encoded++}`.padEnd(1_000)
+    // The first calls of a method are encoded to check that they are serializable.
+    for (let i = 0; i < 20; i++) await send([]).then(() => net.advance(10_000))
+    await send(Array.from({ length: 2_000 }, () => ({ toJSON })))
+    expect(encoded).toBeLessThan(300)
+    await net.advance(1_000)
+    expect(received.at(-1)).toHaveLength(2_000)
+  })
+
+  it.each([
+    ['reference', 130_000],
+    ['clone', 1_000_000],
+  ] as const)('is resent with its original argument (%s, %i bytes)', async (local, size) => {
+    const { send, received } = await start(local)
+    const batch = { text: 'x'.repeat(size), isChanged: false }
+    await send(batch)
+    batch.isChanged = true
+    await net.advance(1_000)
+    expect(received).toMatchObject([{ isChanged: false }])
+  })
+})
