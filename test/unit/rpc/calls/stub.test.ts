@@ -35,6 +35,20 @@ function setup(script: Readonly<Record<string, unknown>> = { a: 'from a', b: 'fr
   }
 }
 
+it('a call through a stub reads the clock as often as callCb does', async () => {
+  const now = vi.fn(() => 0)
+  const directory = directoryOf({ users: [candidate('a'), candidate('b')] })
+  const caller = newCaller({ directory, attempt: new ScriptedAttempt({ a: 1, b: 1 }).attempt, now })
+  const countReads = async (call: () => unknown): Promise<number> => {
+    await call()
+    now.mockClear()
+    await call()
+    return now.mock.calls.length
+  }
+  const expected = await countReads(() => caller.callCb('users', 'get', []))
+  expect(await countReads(() => (caller.stub('users', undefined) as AnyStub)['get']?.())).toBe(expected)
+})
+
 describe.each(['byName', 'byContract'] as const)('a stub %s', (kind) => {
   it('passes exactly the given arguments, and caches the stub and its methods', async () => {
     const { scripted, [kind]: make } = setup()
