@@ -273,6 +273,7 @@ describe('the pages for contributors', () => {
     ['docs/architecture.md', ''],
     ['docs/wire-protocol.md', ''],
     ['src/membership/README.md', 'src/membership/'],
+    ['src/registry/README.md', 'src/registry/'],
     ['src/rpc/README.md', 'src/rpc/'],
   ])('name only source files that exist, in %s', (page, folder) => {
     const paths = matches(read(page), /`([\w./-]+\/[\w.-]+\.ts)`/g)
