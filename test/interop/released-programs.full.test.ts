@@ -161,7 +161,6 @@ describe.skipIf(!COMMITS.every(isInHistory))('programs for released versions', (
     })
   })
 
-  // The other modules of the source import from these files too, so an export that is meant for them needs `@internal`.
   it.each<[string, string[]]>([
     ['membership', []],
     ['registry', []],
@@ -174,6 +173,23 @@ describe.skipIf(!COMMITS.every(isInHistory))('programs for released versions', (
       new Set([...namesIn(modules.map(({ earlier }) => earlier)), ...intended]),
     )
   })
+
+  // The declarations omit `@internal` exports, but a JavaScript program can import them.
+  it.each(['membership', 'registry', 'rpc'])(
+    'shoal/%s exports the values of the releases at run time',
+    async (name) => {
+      const checker = program.getTypeChecker()
+      const released = COMMITS.flatMap(modulesOf)
+        .filter((module) => module.name === `shoal/${name}`)
+        .map(({ earlier }) => checker.getSymbolAtLocation(program.getSourceFile(earlier)!)!)
+        .flatMap((module) => checker.getPropertiesOfType(checker.getTypeOfSymbol(module)))
+      const expected = [...new Set(released.map((value) => value.name))].sort()
+      const print = (module: string): string => `console.log(JSON.stringify(Object.keys(${module}).sort()))`
+      const esm = await built.run('mjs', print(`await import('shoal/${name}')`))
+      const commonJs = await built.run('cjs', print(`require('shoal/${name}')`))
+      expect([JSON.parse(esm.stdout), JSON.parse(commonJs.stdout)]).toEqual([expected, expected])
+    },
+  )
 
   it('reports each kind of incompatible change', async () => {
     const [earlier, current] = [join(built.folder, 'earlier.mts'), join(built.folder, 'current.mts')]

@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
+import { entry } from '../../tsup.config.js'
 import { projectFiles } from '../support/project-files.js'
 import { checkAddOns, checkCycles, checkFolders, checkPurity, parse, parseImports, type Source } from './checks.js'
 import { EFFECTIVELY_PURE, SHELLS, STATELESS_UTILITIES } from './layers.js'
@@ -24,10 +25,8 @@ it('files import only the folders that the table permits, and other modules only
 })
 
 it('add-ons import only entry points and stateless utilities', () => {
-  const { exports } = JSON.parse(readFileSync(`${root}package.json`, 'utf8')) as { exports: object }
-  const entryPoints = [...JSON.stringify(exports).matchAll(/dist\/([\w/-]*index)\.js"/g)].map(
-    ([, name]) => `src/${name}.ts`,
-  )
+  // The deprecated names of an `entry-point.ts` are not for add-ons.
+  const entryPoints = Object.values(entry).map((path) => path.replace('entry-point.ts', 'public.ts'))
   expect(checkAddOns(sources, [...entryPoints, ...STATELESS_UTILITIES])).toEqual([])
 })
 
