@@ -1,6 +1,6 @@
 /** Each architecture check reports the violation that it exists for, and accepts similar code that is permitted. */
 import { expect, it } from 'vitest'
-import { checkAddOns, checkCycles, checkFolders, checkPurity, parse } from './checks.js'
+import { checkAddOns, checkCore, checkCycles, checkFolders, checkPurity, parse } from './checks.js'
 
 const one = (text: string, path = 'src/a.ts') => [parse(path, text)]
 const all = (files: Record<string, string>) => Object.entries(files).map(([path, text]) => parse(path, text))
@@ -33,15 +33,16 @@ it.each([
   expect(checkPurity(one(text), {})).toEqual([])
 })
 
-it('a pure file that imports a shell, directly or through an index file, is refused', () => {
+it('refuses a file of the core that loads a shell through another file, and a core path that matches no file', () => {
   const sources = all({
     'src/shell.ts': 'export const now = Date.now',
     'src/x/index.ts': "export { now } from '../shell.js'",
     'src/a.ts': "import { now } from './x/index.js'",
     'src/b.ts': "import type { now } from './shell.js'",
   })
-  expect(checkPurity(sources, { 'src/shell.ts': ['clock'] })).toEqual([
-    'src/a.ts is pure and imports the shell src/x/index.ts',
+  expect(checkCore(sources, ['src/a.ts', 'src/b.ts', 'src/gone/'], { 'src/shell.ts': ['clock'] })).toEqual([
+    'the core loads a shell: src/a.ts -> src/x/index.ts -> src/shell.ts',
+    'src/gone/ is listed and does not exist',
   ])
 })
 

@@ -93,36 +93,41 @@ function resolveImport(importer: string, specifier: string): string | undefined 
   return new URL(specifier, `file:///${importer}`).pathname.slice(1).replace(/\.js$/, '.ts')
 }
 
-/**
- * Reports capabilities that a file uses without permission, shells that a pure file imports, and unused permissions.
- */
-export function checkPurity(sources: readonly Source[], shells: Shells, effectivelyPure: Shells = {}): string[] {
+/** Reports capabilities that a file uses without permission, and unused permissions. */
+export function checkPurity(sources: readonly Source[], granted: Shells): string[] {
   const byPath = new Map(sources.map((source) => [source.path, source]))
-  const shellsOf = ({ imports }: Source): string[] =>
-    imports.flatMap(({ file, typeOnly }) => (file !== undefined && !typeOnly && isShell(file) ? [file] : []))
-  // An index file only lists exports, so it is a shell exactly if it exports one.
-  const isShell = (path: string): boolean => {
-    const index = isIndex(path) ? byPath.get(path) : undefined
-    return path in shells || (index !== undefined && shellsOf(index).length > 0)
-  }
-  const granted: Shells = { ...shells, ...effectivelyPure }
   return [
-    ...sources.flatMap((source) => [
-      ...source.uses
-        .filter(({ capability }) => !granted[source.path]?.includes(capability))
-        .map(({ line, what, capability }) => `${source.path}:${line} ${what} needs '${capability}'`),
-      ...(source.path in shells || isIndex(source.path) ? [] : shellsOf(source)).map(
-        (shell) => `${source.path} is pure and imports the shell ${shell}`,
-      ),
-    ]),
+    ...sources.flatMap(({ path, uses }) =>
+      uses
+        .filter(({ capability }) => !granted[path]?.includes(capability))
+        .map(({ line, what, capability }) => `${path}:${line} ${what} needs '${capability}'`),
+    ),
     ...Object.entries(granted).flatMap(([path, capabilities]) => {
       const source = byPath.get(path)
       if (source === undefined) return [`${path} is listed and does not exist`]
-      if (capabilities.length === 0 && shellsOf(source).length === 0) return [`${path} is listed and pure`]
+      if (capabilities.length === 0) return [`${path} is listed and pure`]
       const unused = capabilities.filter((one) => !source.uses.some(({ capability }) => capability === one))
       return unused.map((one) => `${path} does not use '${one}'`)
     }),
   ]
+}
+
+/** Reports each shell that the core loads, with the chain of imports that leads to it, and paths that match no file. */
+export function checkCore(sources: readonly Source[], core: readonly string[], shells: Shells): string[] {
+  const importsOf = new Map(sources.map(({ path, imports }) => [path, imports]))
+  const visited = new Set<string>()
+  const visit = (path: string, trail: readonly string[]): string[] => {
+    if (path in shells) return [`the core loads a shell: ${[...trail, path].join(' -> ')}`]
+    if (visited.has(path)) return []
+    visited.add(path)
+    return (importsOf.get(path) ?? []).flatMap(({ file, typeOnly }) =>
+      file === undefined || typeOnly ? [] : visit(file, [...trail, path]),
+    )
+  }
+  return core.flatMap((start) => {
+    const files = [...importsOf.keys()].filter((path) => path.startsWith(start))
+    return files.length === 0 ? [`${start} is listed and does not exist`] : files.flatMap((path) => visit(path, []))
+  })
 }
 
 /**

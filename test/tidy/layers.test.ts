@@ -4,8 +4,17 @@ import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
 import { entry } from '../../tsup.config.js'
 import { projectFiles } from '../support/project-files.js'
-import { checkAddOns, checkCycles, checkFolders, checkPurity, parse, parseImports, type Source } from './checks.js'
-import { EFFECTIVELY_PURE, SHELLS, STATELESS_UTILITIES } from './layers.js'
+import {
+  checkAddOns,
+  checkCore,
+  checkCycles,
+  checkFolders,
+  checkPurity,
+  parse,
+  parseImports,
+  type Source,
+} from './checks.js'
+import { CORE, EFFECTIVELY_PURE, SHELLS, STATELESS_UTILITIES } from './layers.js'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
 
@@ -17,7 +26,11 @@ const sources = read('src', parse)
 const tooling = ['bench', 'harness', 'test'].flatMap((folder) => read(folder, parseImports))
 
 it('only the listed shells use clocks, timers, randomness, the process and the network', () => {
-  expect(checkPurity(sources, SHELLS, EFFECTIVELY_PURE)).toEqual([])
+  expect(checkPurity(sources, { ...SHELLS, ...EFFECTIVELY_PURE })).toEqual([])
+})
+
+it('the deterministic core loads no shell', () => {
+  expect(checkCore(sources, CORE, SHELLS)).toEqual([])
 })
 
 it('files import only the folders that the table permits, and other modules only through their index files', () => {
