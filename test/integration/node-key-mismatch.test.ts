@@ -3,7 +3,6 @@
  */
 import { expect, it, type TestContext, vi } from 'vitest'
 import type { ShoalNode } from '../../src/index.js'
-import { Membership } from '../../src/membership/index.js'
 import { base64, KEY_A, KEY_B } from '../support/gossip-encryption.js'
 import { TestNodes } from '../support/test-nodes.js'
 import { until } from '../support/until.js'
@@ -70,12 +69,12 @@ it.concurrent('two halves merge once they have a key in common', async (context)
 it.concurrent('a node with the wrong key retries its seeds at once when it gets the right key', async (context) => {
   const nodes = ownNodes(context)
   const a = await nodes.start('a', { keys: [older] })
-  const lost = await nodes.start('lost', { keys: [newer] })
+  const seeds = vi.fn(() => [a.address])
+  const lost = await nodes.start('lost', { keys: [newer], seeds })
   expect(lost.members()).toHaveLength(1)
-  const retrySeeds = vi.spyOn(Membership.prototype, 'retrySeeds')
-  context.onTestFinished(() => retrySeeds.mockRestore())
+  seeds.mockClear()
   lost.keyring.add(older)
   lost.keyring.use(older)
-  expect(retrySeeds).toHaveBeenCalled()
+  expect(seeds).toHaveBeenCalled()
   await until('they meet', () => a.members().length === 2)
 })

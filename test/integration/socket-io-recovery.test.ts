@@ -1,8 +1,7 @@
 /** Socket.IO's connection state recovery with the adapter, on two servers. */
 import type { Server, Socket } from 'socket.io'
 import type { Socket as Client } from 'socket.io-client'
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { Servers } from '../../src/socket-io/servers.js'
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
 import { heard, RELEASES, SocketIoServers } from '../support/socket-io-servers.js'
 import { gate, until } from '../support/until.js'
@@ -28,7 +27,6 @@ describe.each(RELEASES)('with the %s Socket.IO', (_name, release) => {
     await next(client, 'welcome') // Socket.IO recovers only a client that has received an event
   })
   afterEach(async () => {
-    vi.restoreAllMocks()
     await net.close()
     await all.close()
   })
@@ -236,15 +234,19 @@ describe.each(RELEASES)('with the %s Socket.IO', (_name, release) => {
   })
 
   it('socket.emit sends nothing to other servers, whether the socket is connected or not', async () => {
-    const send = vi.spyOn(Servers.prototype, 'send')
+    const countPackets = async (): Promise<number> => {
+      await net.advance(0)
+      return net.stats().packets
+    }
+    const before = await countPackets()
     client.on('ask', (ack) => ack('answer'))
     socket.emit('news')
     expect(await socket.emitWithAck('ask')).toBe('answer')
     await breakConnection()
     socket.emit('news')
-    expect(send).not.toHaveBeenCalled()
+    expect(await countPackets()).toBe(before)
     io.to('red').emit('news')
-    expect(send).toHaveBeenCalledOnce()
+    expect(await countPackets()).toBeGreaterThan(before)
   })
 
   it('the client of a server without recovery receives events without an offset', async () => {
