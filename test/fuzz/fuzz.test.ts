@@ -6,7 +6,7 @@ import { explain, replayReproducer, writeReproducer } from './reproducer.js'
 import { Tally } from './tally.js'
 
 const SEED = Number(process.env['SEED'] ?? 1)
-const INPUTS = 5_000
+const INPUTS = BATCH_INPUTS
 
 // memberlist-parity 23: TestReadRemoteState_Limits, TestReadUserMsg_Limit, TestHandleConn_*
 it(`a running member handles ${INPUTS} malformed inputs without throwing or exceeding its limits (SEED=${SEED})`, () => {

@@ -160,7 +160,7 @@ async function send(echo: Echo, verb: string, path: string, value: unknown): Pro
   return (await request(verb, path, { params, body: requestBody && fieldsIn(undefined) })).response.status
 }
 
-it.each(seeds(12, 2))('the handler receives exactly the value that a generated client sent (seed %i)', async (seed) => {
+it.each(seeds(4))('the handler receives exactly the value that a generated client sent (seed %i)', async (seed) => {
   const samples = fc.sample(routes, { seed, numRuns: 40 })
   const inputs = samples.map(({ verb, input }, at) => [`${verb} /route${at}/:id`, input.schema])
   const echo = await startEcho(net, Object.fromEntries(inputs))

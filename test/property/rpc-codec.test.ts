@@ -1,3 +1,3 @@
 import { codecsAgree } from '../support/codec-agreement.js'
 
-codecsAgree(0.2)
+codecsAgree(0.05)

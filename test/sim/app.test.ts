@@ -1,17 +1,17 @@
 /** Runs the first seeds of the application simulation. `npm run sim:app -- 1 1000` runs a range of seeds. */
 import { afterAll, expect, it } from 'vitest'
-import { IS_FULL_SUITE, seeds } from '../support/suite-size.js'
+import { cases, IS_FULL_SUITE, seeds } from '../support/suite-size.js'
 import { addCounts, COUNTERS, emptyCounts } from './app-counters.js'
 import { simulateOracle } from './app-oracle-scenario.js'
 import { simulateApp } from './app-scenario.js'
 
 /** Only some seeds end with a rollout, because a rollout takes long to simulate. */
-const ROLLOUT_SEEDS = seeds(16, 1)
+const ROLLOUT_SEEDS = seeds(16, 0)
 /** Likewise, a member is the oracle for clients in only some seeds. */
 const ORACLE_SEEDS = seeds(40, 1)
 const totals = emptyCounts()
 
-it.each(seeds(60, 7))('a generated application keeps the guarantees (seed %d)', { timeout: 120_000 }, async (seed) => {
+it.each(seeds(60))('a generated application keeps the guarantees (seed %d)', { timeout: 120_000 }, async (seed) => {
   const { problems, counts } = await simulateApp(seed, {
     hasRollout: ROLLOUT_SEEDS.includes(seed),
     hasOracle: ORACLE_SEEDS.includes(seed),
@@ -20,10 +20,15 @@ it.each(seeds(60, 7))('a generated application keeps the guarantees (seed %d)', 
   addCounts(totals, counts)
 })
 
-it.each([
-  ['gives a failed call another round when large metadata arrives', 5_087],
-  ['asks again for large metadata that the answering node still lacked', 5_101],
-])('a client %s', { timeout: 120_000 }, async (_, seed) => {
+it.each(
+  cases<[string, number]>(
+    [],
+    [
+      ['gives a failed call another round when large metadata arrives', 5_087],
+      ['asks again for large metadata that the answering node still lacked', 5_101],
+    ],
+  ),
+)('a client %s', { timeout: 120_000 }, async (_, seed) => {
   const ignore = (): void => {}
   expect(await simulateOracle(seed, ignore, ignore)).toEqual([])
 })

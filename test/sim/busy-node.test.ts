@@ -1,6 +1,7 @@
 /** A node that is busy with its own work must not take a few starts for a mass start, in which it fetches no records. */
 import { expect, it } from 'vitest'
 import { Cluster } from '../../harness/sim/cluster.js'
+import { cases } from '../support/suite-size.js'
 
 const NODES = 12
 const WAVES = 3
@@ -13,11 +14,15 @@ function keepBusy(cluster: Cluster, index: number): void {
   cluster.clock.after(110 + 100 * cluster.random(), () => keepBusy(cluster, index))
 }
 
-it.each([
-  { who: 'the oldest node', busy: [0], surge: 2, ageMs: 70_000 },
-  { who: 'the oldest node of a new cluster', busy: [0], surge: 3, ageMs: 15_000 },
-  { who: 'each of seven nodes', busy: [0, 1, 2, 3, 4, 5, 6], surge: 5, ageMs: 70_000 },
-])('$who lists new services within 1 s while it is busy, in waves of $surge starts', ({ busy, surge, ageMs }) => {
+it.each(
+  cases<{ who: string; busy: number[]; surge: number; ageMs: number }>(
+    [{ who: 'the oldest node of a new cluster', busy: [0], surge: 3, ageMs: 15_000 }],
+    [
+      { who: 'the oldest node', busy: [0], surge: 2, ageMs: 70_000 },
+      { who: 'each of seven nodes', busy: [0, 1, 2, 3, 4, 5, 6], surge: 5, ageMs: 70_000 },
+    ],
+  ),
+)('$who lists new services within 1 s while it is busy, in waves of $surge starts', ({ busy, surge, ageMs }) => {
   const cluster = new Cluster({ nodes: NODES + WAVES * surge, seed: 1, statsIntervalMs: Number.POSITIVE_INFINITY })
   cluster.start(0)
   cluster.run(3_000)

@@ -95,7 +95,7 @@ describe.each(
     ],
   ),
 )('with %i providers and %i idle nodes', (providerCount, idleCount) => {
-  it.each(['one callee', 'every callee', 'the caller'])(
+  it.each(cases(['every callee'], ['one callee', 'the caller']))(
     `a pause of ${PAUSE_MINUTES} minutes in %s fails nothing and repeats nothing`,
     async (who) => {
       const { caller, providers, started, finished, problems, startAll } = await start(

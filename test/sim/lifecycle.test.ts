@@ -1,6 +1,6 @@
 /** Restarts of every kind, and the reaping of departed members, with the real state machines in virtual time. */
 import { describe, expect, it } from 'vitest'
-import { seeds } from '../support/suite-size.js'
+import { itInFullSuite, seeds } from '../support/suite-size.js'
 import { NamedCluster, type NamedProcess } from './named-cluster.js'
 
 const SEEDS = seeds(5)
@@ -71,34 +71,37 @@ it('no member stays dead on any node when all nodes restart within seconds, some
   }
 })
 
-it('every node reaps a dead or departed member once, and does not learn it again from nodes that still list it', () => {
-  const cluster = new NamedCluster(3, {
-    probeIntervalMs: 20_000,
-    probeTimeoutMs: 5_000,
-    pushPullIntervalMs: 600_000,
-    gossipIntervalMs: 5_000,
-    gossipToTheDeadMs: 600_000,
-    reapAfterMs: 4 * HOUR_MS,
-  })
-  const nodes = cluster.startNodes(5)
-  const [first] = nodes as [NamedProcess]
-  for (const { node } of nodes) node.forgetSeeds() // Seed retries would only cost processor time in this test.
-  cluster.run(300_000)
-  const heal = cluster.partition(nodes.slice(0, 1)) // The partition makes the nodes notice the departures at different times.
-  cluster.crash(nodes[3]!)
-  cluster.run(1_000)
-  nodes[4]!.node.leave()
-  cluster.run(HOUR_MS)
-  heal()
-  cluster.run(2 * HOUR_MS)
-  const late = cluster.start('late', { host: 99, seeds: [first] })
-  cluster.run(3 * HOUR_MS)
-  for (const observer of nodes.slice(0, 3)) {
-    const names = observer.node.members().map(({ name }) => name)
-    expect(names.sort()).toEqual(['late', 'n0', 'n1', 'n2'])
-    expect(cluster.events(observer, 'n3').filter((event) => event === 'reap')).toEqual(['reap'])
-    for (const gone of ['n3', 'n4']) expect(cluster.events(observer, gone).at(-1)).toBe('reap')
-    expect(cluster.events(observer, 'n4').filter((event) => event === 'reap')).toEqual(['reap'])
-  }
-  expect([...cluster.events(late, 'n3'), ...cluster.events(late, 'n4')]).toEqual([])
-})
+itInFullSuite(
+  'every node reaps a dead or departed member once, and does not learn it again from nodes that still list it',
+  () => {
+    const cluster = new NamedCluster(3, {
+      probeIntervalMs: 20_000,
+      probeTimeoutMs: 5_000,
+      pushPullIntervalMs: 600_000,
+      gossipIntervalMs: 5_000,
+      gossipToTheDeadMs: 600_000,
+      reapAfterMs: 4 * HOUR_MS,
+    })
+    const nodes = cluster.startNodes(5)
+    const [first] = nodes as [NamedProcess]
+    for (const { node } of nodes) node.forgetSeeds() // Seed retries would only cost processor time in this test.
+    cluster.run(300_000)
+    const heal = cluster.partition(nodes.slice(0, 1)) // The partition makes the nodes notice the departures at different times.
+    cluster.crash(nodes[3]!)
+    cluster.run(1_000)
+    nodes[4]!.node.leave()
+    cluster.run(HOUR_MS)
+    heal()
+    cluster.run(2 * HOUR_MS)
+    const late = cluster.start('late', { host: 99, seeds: [first] })
+    cluster.run(3 * HOUR_MS)
+    for (const observer of nodes.slice(0, 3)) {
+      const names = observer.node.members().map(({ name }) => name)
+      expect(names.sort()).toEqual(['late', 'n0', 'n1', 'n2'])
+      expect(cluster.events(observer, 'n3').filter((event) => event === 'reap')).toEqual(['reap'])
+      for (const gone of ['n3', 'n4']) expect(cluster.events(observer, gone).at(-1)).toBe('reap')
+      expect(cluster.events(observer, 'n4').filter((event) => event === 'reap')).toEqual(['reap'])
+    }
+    expect([...cluster.events(late, 'n3'), ...cluster.events(late, 'n4')]).toEqual([])
+  },
+)

@@ -4,9 +4,9 @@
 import { expect, it } from 'vitest'
 import { realisticService } from '../../harness/realistic-services.js'
 import { Cluster } from '../../harness/sim/cluster.js'
-import { runMassEvent } from '../../harness/sim/mass-start.js'
+import { type MassEvent, runMassEvent } from '../../harness/sim/mass-start.js'
 import type { SimNode } from '../../harness/sim/sim-node.js'
-import { IS_FULL_SUITE, itInFullSuite } from '../support/suite-size.js'
+import { cases, IS_FULL_SUITE, itInFullSuite } from '../support/suite-size.js'
 
 /** Starts a cluster whose processors run at the fraction `speed` of the normal speed. */
 function massStart(nodes: number, speed: number): Cluster {
@@ -131,11 +131,15 @@ itInFullSuite('nodes with idle processors converge within 2 s after a partition 
 })
 
 // The numbers are the limits in seconds with fast and with slow processors.
-it.each([
-  ['stopped for 30 s', 1, 2],
-  ['partition of 60 s ends', 8, 15],
-  ['half leave', 3, 6],
-] as const)(
+it.each(
+  cases<[MassEvent, number, number]>(
+    [['half leave', 3, 6]],
+    [
+      ['stopped for 30 s', 1, 2],
+      ['partition of 60 s ends', 8, 15],
+    ],
+  ),
+)(
   '%s: the cluster converges without false deaths, and slower nodes send at most half as many packets again',
   (event, fastWithin, slowWithin) => {
     const [fast, slow] = [1, 1 / 4].map((speed) =>

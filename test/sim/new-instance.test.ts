@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import { realisticService } from '../../harness/realistic-services.js'
 import { Cluster } from '../../harness/sim/cluster.js'
+import { itInFullSuite } from '../support/suite-size.js'
 
 /** More than a node reaches directly, so that updates must be relayed. */
 const NODES = 42
@@ -42,7 +43,7 @@ it('all nodes list the services of a new node within 100 ms, whatever the size o
   }
 })
 
-it('all nodes list every new node of a rolling update within 100 ms', () => {
+itInFullSuite('all nodes list every new node of a rolling update within 100 ms', () => {
   const [starts, intervalMs] = [20, 700]
   const cluster = idleCluster(starts)
   const times = Array.from({ length: starts }, (_, i) => {

@@ -5,7 +5,7 @@
  */
 import { describe, expect, it } from 'vitest'
 import { Cluster } from '../../harness/sim/cluster.js'
-import { cases, seeds } from '../support/suite-size.js'
+import { cases, itInFullSuite, seeds } from '../support/suite-size.js'
 import { provideAll } from './faults.js'
 import { replayCommand, type SimulationOptions, simulate } from './simulate.js'
 import { registryAgrees } from './snapshot-checkers.js'
@@ -23,16 +23,16 @@ it.each(cases([8], [23, 101]))(
 )
 
 // A verification round that a long stall interrupts must not conclude from what it observed before the stall.
-it.each(cases([5693], [6360]))('a node suspects no member because of its own stall (seed %i)', (seed) => replay(seed))
+it.each(cases([], [5693, 6360]))('a node suspects no member because of its own stall (seed %i)', (seed) => replay(seed))
 
 // A refused connection must not declare a member dead a second time after an isolated node has already done so.
-it.each(cases([5272], [6973, 9555]))('a dead member is not declared dead again (seed %i)', (seed) => replay(seed))
+it.each(cases([], [5272, 6973, 9555]))('a dead member is not declared dead again (seed %i)', (seed) => replay(seed))
 
 // The number of retransmissions depends on the known cluster size, and a node that starts together with its seeds knows
 // few members. Without a repair, its services would be missing on some nodes until the next push/pull, up to 30 s
 // later.
 it('the services of nodes that restart together with their seeds are known everywhere within 10 s', () => {
-  for (const seed of seeds(20, 2)) {
+  for (const seed of seeds(20)) {
     const cluster = new Cluster({ nodes: 8, seed, seeds: [0, 1] })
     provideAll(cluster)
     cluster.startAll(500)
@@ -50,7 +50,7 @@ it('the services of nodes that restart together with their seeds are known every
 // therefore sync with the unknown members that ping it, instead of waiting for their next push/pull.
 describe('a node that is restarted at once while its seeds are down', () => {
   it('discovers the members that ping it within 10 s', () => {
-    for (const seed of seeds(20, 2)) {
+    for (const seed of seeds(20)) {
       const cluster = new Cluster({ nodes: 6, seed, seeds: [0, 1] })
       cluster.startAll(500)
       cluster.run(5_000 + 10_000 * cluster.random())
@@ -63,5 +63,5 @@ describe('a node that is restarted at once while its seeds are down', () => {
     }
   })
 
-  it('converges with the cluster (seed 14029)', () => replay(14_029))
+  itInFullSuite('converges with the cluster (seed 14029)', () => replay(14_029))
 })

@@ -4,6 +4,7 @@ import { type CallOptions, detached, type ShoalNode } from '../../src/index.js'
 import { Channel } from '../../src/rpc/channel/channel.js'
 import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
 import { MemoryFlow } from '../../src/testing/memory-flow.js'
+import { cases, IS_FULL_SUITE, itInFullSuite } from '../support/suite-size.js'
 
 interface Result {
   readonly startedAt: number
@@ -93,8 +94,10 @@ const FAULTS: Readonly<Record<string, () => void>> = {
   },
 }
 
-describe.each(Object.entries(FAULTS))('after %s', (_, fault) => {
-  it.each([100, 5])('no idempotent call takes over 1 s, at %i calls a second', async (perSecond) => {
+const RATES = cases([5], [100])
+
+describe.each(IS_FULL_SUITE ? Object.entries(FAULTS) : Object.entries(FAULTS).slice(0, 1))('after %s', (_, fault) => {
+  it.each(RATES)('no idempotent call takes over 1 s, at %i calls a second', async (perSecond) => {
     await start(3, perSecond)
     await load(perSecond, 3_000)
     fault()
@@ -105,17 +108,14 @@ describe.each(Object.entries(FAULTS))('after %s', (_, fault) => {
     expect((delayed.at(-1)?.startedAt ?? Number.NaN) - (delayed[0]?.startedAt ?? 0)).toBeLessThan(1_000)
   })
 
-  it.each([100, 5])(
-    'other calls are lost for at most 1 s and never repeated, at %i calls a second',
-    async (perSecond) => {
-      await start(3, perSecond)
-      await load(perSecond, 3_000, {})
-      fault()
-      const lost = failuresOf(await load(perSecond, 14_000, {}))
-      expect((lost.at(-1)?.startedAt ?? Number.NaN) - (lost[0]?.startedAt ?? 0)).toBeLessThanOrEqual(1_000)
-      expect(duplicates()).toBe(0)
-    },
-  )
+  it.each(RATES)('other calls are lost for at most 1 s and never repeated, at %i calls a second', async (perSecond) => {
+    await start(3, perSecond)
+    await load(perSecond, 3_000, {})
+    fault()
+    const lost = failuresOf(await load(perSecond, 14_000, {}))
+    expect((lost.at(-1)?.startedAt ?? Number.NaN) - (lost[0]?.startedAt ?? 0)).toBeLessThanOrEqual(1_000)
+    expect(duplicates()).toBe(0)
+  })
 
   it('calls that wait for a connection go to another instance within 1 s', async () => {
     await start()
@@ -130,7 +130,7 @@ describe.each(Object.entries(FAULTS))('after %s', (_, fault) => {
 })
 
 describe('an unreachable node', () => {
-  it('gets calls again after it answers, and no call is used to find that out', async () => {
+  itInFullSuite('gets calls again after it answers, and no call is used to find that out', async () => {
     await start()
     await load(20, 2_000)
     FAULTS['one lost link']?.()
@@ -172,7 +172,7 @@ describe('an unreachable node', () => {
     expect(Math.max(...(await net.run(Promise.all([firstItemMs(), firstItemMs()]))))).toBeGreaterThan(2_000)
   })
 
-  it('gets duplicates only within the retry budget, and the other calls fail over later', async () => {
+  itInFullSuite('gets duplicates only within the retry budget, and the other calls fail over later', async () => {
     await start(2)
     await load(100, 2_000)
     net.freeze('a')
@@ -185,11 +185,15 @@ describe('an unreachable node', () => {
 })
 
 describe('when five of six hosts are lost', () => {
-  it.each([
-    { options: {}, withinMs: 4_000 },
-    { options: { nodes: [...'abcdef'] }, withinMs: 15_000 },
-    { options: { key: 'k' }, withinMs: 15_000 },
-  ])('every idempotent call with $options reaches the last one within $withinMs ms', async ({ options, withinMs }) => {
+  it.each(
+    cases<{ options: CallOptions; withinMs: number }>(
+      [{ options: {}, withinMs: 4_000 }],
+      [
+        { options: { nodes: [...'abcdef'] }, withinMs: 15_000 },
+        { options: { key: 'k' }, withinMs: 15_000 },
+      ],
+    ),
+  )('every idempotent call with $options reaches the last one within $withinMs ms', async ({ options, withinMs }) => {
     await start(6)
     for (const name of ['db', 'cache', 'queue', 'search']) await net.node({ name })
     await load(50, 2_000)
@@ -324,7 +328,7 @@ describe('early failover does no harm', () => {
     expect(duplicates()).toBe(0)
   })
 
-  it('nodes that other work keeps blocking soon cause no more duplicates', async () => {
+  itInFullSuite('nodes that other work keeps blocking soon cause no more duplicates', async () => {
     await start()
     await load(20, 2_000)
     const blockEach = async (): Promise<void> => {
@@ -364,7 +368,7 @@ describe('early failover does no harm', () => {
     },
   )
 
-  it('a pause of the caller causes no duplicate', async () => {
+  itInFullSuite('a pause of the caller causes no duplicate', async () => {
     await start()
     await load(20, 2_000)
     work = () => net.sleep(400)

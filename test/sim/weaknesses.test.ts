@@ -194,31 +194,34 @@ describe('message storms', () => {
     expect(bytesPerSecond).toBeLessThan(3_000)
   })
 
-  it('queues stay bounded while every node changes its tags five times a second, and empty afterwards', () => {
-    const cluster = assembled({ nodes: 30 })
-    const bounded = tablesBounded({ members: 30, queued: 2 * 30 + 16 })
-    cluster.watch((observation) => bounded.observe(observation))
-    for (const index of cluster.running()) {
-      for (let i = 0; i < 50; i++) {
-        cluster.clock.after(200 * i + 200 * cluster.random(), () => cluster.setTag(index, 'load', String(i)))
+  itInFullSuite(
+    'queues stay bounded while every node changes its tags five times a second, and empty afterwards',
+    () => {
+      const cluster = assembled({ nodes: 30 })
+      const bounded = tablesBounded({ members: 30, queued: 2 * 30 + 16 })
+      cluster.watch((observation) => bounded.observe(observation))
+      for (const index of cluster.running()) {
+        for (let i = 0; i < 50; i++) {
+          cluster.clock.after(200 * i + 200 * cluster.random(), () => cluster.setTag(index, 'load', String(i)))
+        }
       }
-    }
-    cluster.run(5_000)
-    cluster.provide(3, 'meanwhile')
-    const { config } = cluster
-    const tookMs = cluster.runUntil(
-      () => cluster.running().every((index) => cluster.node(index).lists('meanwhile', cluster.nameOf(3))),
-      10_000,
-      20,
-    )
-    expect(tookMs).toBeLessThan(2_000) // Membership broadcasts must not starve user messages.
-    cluster.run(10_000 + suspicionLimits(config, 30).minMs)
-    expect(bounded.violations).toEqual([])
-    for (const index of cluster.running()) {
-      const { queued } = cluster.node(index).stats().swim
-      expect(queued).toMatchObject({ rumours: 0, userMessages: 0 })
-    }
-  })
+      cluster.run(5_000)
+      cluster.provide(3, 'meanwhile')
+      const { config } = cluster
+      const tookMs = cluster.runUntil(
+        () => cluster.running().every((index) => cluster.node(index).lists('meanwhile', cluster.nameOf(3))),
+        10_000,
+        20,
+      )
+      expect(tookMs).toBeLessThan(2_000) // Membership broadcasts must not starve user messages.
+      cluster.run(10_000 + suspicionLimits(config, 30).minMs)
+      expect(bounded.violations).toEqual([])
+      for (const index of cluster.running()) {
+        const { queued } = cluster.node(index).stats().swim
+        expect(queued).toMatchObject({ rumours: 0, userMessages: 0 })
+      }
+    },
+  )
 
   it('the queues of a single node do not grow with its updates', () => {
     const cluster = new Cluster({ nodes: 1, seed: 1 })

@@ -36,7 +36,7 @@ describe('an application that loses a zone', () => {
     expect(problemsOf({ plan, result: await simulateZoneLoss(plan) })).toEqual([])
   })
 
-  it('is reported by the judge if the other nodes cannot reach each other either', async () => {
+  itInFullSuite('is reported by the judge if the other nodes cannot reach each other either', async () => {
     const plan = { ...SMALL, nodes: 8, lost: 2, callsPerSecond: 2 }
     const result = await simulateZoneLoss({ ...plan, disturbances: { loss: 0.85 } })
     expect(problemsOf({ plan, result })).toEqual(
@@ -95,7 +95,7 @@ describe('the failure detector', () => {
   it.each(cases<{ nodes: number; lost: number }>([{ nodes: 24, lost: 8 }], [{ nodes: 12, lost: 2 }]))(
     'declares none of the other members dead after a short partition of $lost of $nodes',
     ({ nodes, lost }) => {
-      for (const seed of seeds(40, 8)) {
+      for (const seed of seeds(40)) {
         const { cluster, zone } = startCluster(nodes, lost, seed)
         const names = new Set(zone.map((index) => cluster.nameOf(index)))
         const deaths: string[] = []

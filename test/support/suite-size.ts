@@ -1,6 +1,7 @@
 /**
- * The test files in `test/sim` that import this module run in both suites. `npm test` runs one small case of each, and
- * `npm run test:full` adds more seeds and large clusters. Set `FULL_SUITE=1` to run a single file at its full size.
+ * A test file in virtual time that takes its size from this module runs in both suites. `npm test` runs its quick cases,
+ * and `npm run test:full` adds slow cases, more seeds and large clusters. Set `FULL_SUITE=1` to run a single file at its
+ * full size.
  * `npm run test:release` runs the full suite with longer sweeps and more repetitions.
  */
 import { it } from 'vitest'

@@ -27,13 +27,26 @@ export const ISOLATED: string[] = [
   'test/integration/{node-isolated,node-security,node-warnings,rpc-exhausted-stack}.test.ts',
 ]
 
-/** CPU-bound files whose results do not depend on the machine's load. See `suite-size.ts` for the files in `test/sim`. */
-export const LONG_VIRTUAL_TIME: string[] = ['test/sim/**/*.test.ts', 'test/{unit,property,fuzz,docs}/**/*.full.test.ts']
+const sourceOf = (path: string): string => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8')
+
+const IMPORTS_SUITE_SIZE = /\b(IS_FULL_SUITE|cases|itInFullSuite|seeds)\b[\w\s,]*\} from '[./]*support\/suite-size\.js'/
+
+/** These files run in both suites, because they have further cases in the full suite. */
+const LARGER_IN_FULL_SUITE: string[] = ['unit', 'property', 'paper', 'fuzz']
+  .flatMap((folder) => projectFiles(`test/${folder}`, '.test.ts'))
+  .filter((path) => IMPORTS_SUITE_SIZE.test(sourceOf(path)))
+
+/** CPU-bound files whose results do not depend on the machine's load. See `suite-size.ts` for those in both suites. */
+export const LONG_VIRTUAL_TIME: string[] = [
+  'test/sim/**/*.test.ts',
+  'test/{unit,property,fuzz,docs}/**/*.full.test.ts',
+  ...LARGER_IN_FULL_SUITE,
+]
 
 /** `npm run test:full` leaves these simulations out, because `npm test` already runs all of their cases. */
 export const FIXED_SIZE: string[] = projectFiles('test/sim', '.test.ts')
   .filter((path) => !path.endsWith('.full.test.ts'))
-  .filter((path) => !readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8').includes('/suite-size.js'))
+  .filter((path) => !sourceOf(path).includes('/suite-size.js'))
 
 /**
  * Files with small clusters that spend nearly all of their time waiting for protocol timeouts. They need little

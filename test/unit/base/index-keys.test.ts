@@ -4,6 +4,7 @@ import { copyPlainData, type PlainData } from '../../../src/registry/records/pla
 import type { ServiceMeta } from '../../../src/registry/records/record.js'
 import { MsgpackCodec, PlainCodec } from '../../../src/rpc/codec/codec.js'
 import { BYTES_PER_RECORD_MAX, bytesPerRecord, listOf, RECORDS } from '../../support/retained-heap.js'
+import { itInFullSuite } from '../../support/suite-size.js'
 
 describe.each([
   ['plain', new PlainCodec()],
@@ -48,7 +49,7 @@ describe.each([
 })
 
 describe('objects with index-like keys', () => {
-  it('take little memory when they are decoded', () => {
+  itInFullSuite('take little memory when they are decoded', () => {
     const codec = new PlainCodec()
     const bytes = Uint8Array.from(
       codec.encode(

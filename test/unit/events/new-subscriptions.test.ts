@@ -3,8 +3,9 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import { currentCall, isShoalError, type ShoalNode } from '../../../src/index.js'
 import { createTestNetwork } from '../../../src/testing/index.js'
 import { checkLogins, simulateLogins } from '../../sim/new-subscriptions.js'
+import { itInFullSuite } from '../../support/suite-size.js'
 
-it('no new subscription misses an event silently or receives it twice', async () => {
+itInFullSuite('no new subscription misses an event silently or receives it twice', async () => {
   const history = await simulateLogins(1)
   expect(checkLogins(history)).toEqual([])
   expect(history.logins.filter(({ received }) => received === 1).length).toBeGreaterThan(history.logins.length / 2)

@@ -2,6 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { EventDelivery, ShoalNode, SubscribeOptions } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { cases, itInFullSuite } from '../../support/suite-size.js'
 import { rejection } from '../../support/test-nodes.js'
 
 const MAILER: SubscribeOptions = { group: 'mailer', retries: 3 }
@@ -101,7 +102,7 @@ describe('an event that a member of a group has not handled', () => {
     expect(shop.inspect().events).toMatchObject({ held: 0, lost: 0, unheard: 0 })
   })
 
-  it('is dropped when its group has been empty for five minutes', async () => {
+  itInFullSuite('is dropped when its group has been empty for five minutes', async () => {
     await mailer(b)
     await net.settled()
     await net.run(shop.publish('order.placed', 0))
@@ -257,7 +258,7 @@ describe('a publisher', () => {
     expect(shop.inspect().events).toMatchObject({ published: 0, held: 0 })
   })
 
-  it.each(['own', 'inherited'])('counts the %s headers of held events toward its 64 MiB', async (kind) => {
+  it.each(cases(['inherited'], ['own']))('counts the %s headers of held events toward its 64 MiB', async (kind) => {
     await mailer(b)
     await net.settled()
     await net.run(b.shutdown())
@@ -273,30 +274,33 @@ describe('a publisher', () => {
     expect(await rejection(shop.publish('order.placed', 0, options))).toMatchObject({ code: 'OVERLOADED' })
   })
 
-  it('names a full group in a metric and in one fault a minute, until a member takes the backlog', async () => {
-    await mailer(b)
-    await c.subscribe('order.placed', () => {}, { group: 'stock', retries: 3 })
-    await net.settled()
-    await net.run(b.shutdown())
-    const data = new Uint8Array(4 * 2 ** 20)
-    const publish = () => net.run(net.sleep(200).then(() => shop.publish('order.placed', data))).catch(() => 0)
-    let rejected = 0
-    for (let n = 0; n < 25; n++) rejected += Number((await publish()) === 0)
-    expect(rejected).toBeGreaterThan(5)
-    expect(faults).toEqual([expect.stringMatching(/group 'mailer' is full.*\(1 rejected.*add members/)])
-    await net.advance(60_000)
-    await publish()
-    expect(faults[1]).toContain(`(${rejected} rejected`)
-    expect(shop.metrics()).toMatch(/^shoal_faults_total.*OVERLOADED.* 2$/m)
-    expect(shop.metrics().match(/^shoal_events_rejected_total.*/gm)).toEqual([
-      `shoal_events_rejected_total{messaging_consumer_group_name="mailer"} ${rejected + 1}`,
-    ])
+  itInFullSuite(
+    'names a full group in a metric and in one fault a minute, until a member takes the backlog',
+    async () => {
+      await mailer(b)
+      await c.subscribe('order.placed', () => {}, { group: 'stock', retries: 3 })
+      await net.settled()
+      await net.run(b.shutdown())
+      const data = new Uint8Array(4 * 2 ** 20)
+      const publish = () => net.run(net.sleep(200).then(() => shop.publish('order.placed', data))).catch(() => 0)
+      let rejected = 0
+      for (let n = 0; n < 25; n++) rejected += Number((await publish()) === 0)
+      expect(rejected).toBeGreaterThan(5)
+      expect(faults).toEqual([expect.stringMatching(/group 'mailer' is full.*\(1 rejected.*add members/)])
+      await net.advance(60_000)
+      await publish()
+      expect(faults[1]).toContain(`(${rejected} rejected`)
+      expect(shop.metrics()).toMatch(/^shoal_faults_total.*OVERLOADED.* 2$/m)
+      expect(shop.metrics().match(/^shoal_events_rejected_total.*/gm)).toEqual([
+        `shoal_events_rejected_total{messaging_consumer_group_name="mailer"} ${rejected + 1}`,
+      ])
 
-    await mailer(c)
-    await net.advance(5_000)
-    expect(await publish()).toBe(2)
-    expect(shop.inspect().events.lost).toBe(0)
-  })
+      await mailer(c)
+      await net.advance(5_000)
+      expect(await publish()).toBe(2)
+      expect(shop.inspect().events.lost).toBe(0)
+    },
+  )
 
   it('reports the number of lost events when it closes with held events', async () => {
     await mailer(b, () => net.sleep(3_600_000), { ...MAILER, timeout: 3_600_000 })

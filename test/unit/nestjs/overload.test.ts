@@ -5,6 +5,7 @@ import { defineService, type ShoalNode, stream } from '../../../src/index.js'
 import { ShoalClient, ShoalServer } from '../../../src/nestjs/index.js'
 import { NODE_MODULE, type NodeStats } from '../../../src/node/diagnostics/node-stats.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { itInFullSuite } from '../../support/suite-size.js'
 
 let net: TestNetwork
 let node: ShoalNode
@@ -57,13 +58,13 @@ it.each([
   expect(await overload()).toBeGreaterThan(70)
 })
 
-it('a handler with loadShedding: false is not shed', async () => {
+itInFullSuite('a handler with loadShedding: false is not shed', async () => {
   await serve(query, { loadShedding: false })
   await overload()
   expect(shedCount()).toBe(0)
 })
 
-it('an ordinary stream is not shed', async () => {
+itInFullSuite('an ordinary stream is not shed', async () => {
   await node.provide(defineService('users', { version: '1.0.0' }, { get: stream<[number], string>() }), {
     async *get() {
       yield await query()

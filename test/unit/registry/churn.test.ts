@@ -3,8 +3,9 @@ import { expect, it, onTestFinished } from 'vitest'
 import type { Subscription } from '../../../src/index.js'
 import { createTestNetwork } from '../../../src/testing/index.js'
 import { newRegistry, provideRunning } from '../../support/registry-cluster.js'
+import { itInFullSuite } from '../../support/suite-size.js'
 
-it('all nodes know a new subscription within 1 s while others change 50 times a second', async () => {
+itInFullSuite('all nodes know a new subscription within 1 s while others change 50 times a second', async () => {
   const net = createTestNetwork({ latencyMs: 20 })
   onTestFinished(() => net.close())
   const server = await net.node()

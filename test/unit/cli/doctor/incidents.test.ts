@@ -6,6 +6,7 @@ import { defineService, method } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 import { lines, provider, runChecks, USERS } from '../../../support/doctor-simulation.js'
 import { pool, sendLoad } from '../../../support/overload-scene.js'
+import { cases, itInFullSuite } from '../../../support/suite-size.js'
 
 describe('the deaths check', () => {
   it('fails for a crashed process until another process replaces it', async () => {
@@ -35,11 +36,15 @@ describe('the deaths check', () => {
     )
   })
 
-  it.each([
-    ['the same name', 20_000, () => 'users'],
-    ['the same name and immediate restarts', 0, () => 'users'],
-    ['a new name for each process', 1_000, (run: number) => `users-${run}`],
-  ])('fails for three crashes within 15 minutes, with %s', async (_, downMs, nameOf) => {
+  it.each(
+    cases<[string, number, (run: number) => string]>(
+      [['the same name', 20_000, () => 'users']],
+      [
+        ['the same name and immediate restarts', 0, () => 'users'],
+        ['a new name for each process', 1_000, (run: number) => `users-${run}`],
+      ],
+    ),
+  )('fails for three crashes within 15 minutes, with %s', async (_, downMs, nameOf) => {
     await using net = createTestNetwork()
     const web = await net.node({ name: 'web' })
     let users = await provider(net, nameOf(0))
@@ -94,7 +99,7 @@ describe('the checks during a deployment', () => {
     expect(await runChecks(net, web, await provider(net, 'users'))).toEqual([])
   })
 
-  it('do not take three killed and replaced instances for a crash loop', async () => {
+  itInFullSuite('do not take three killed and replaced instances for a crash loop', async () => {
     await using net = createTestNetwork()
     const nodes = [await net.node({ name: 'web' })]
     const old = [await provider(net, 'a'), await provider(net, 'b'), await provider(net, 'c')]
@@ -137,7 +142,7 @@ describe('the calls check', () => {
     }
   }
 
-  it('names the failing node even at six calls per minute, and keeps a note for 15 minutes', async () => {
+  itInFullSuite('names the failing node even at six calls per minute, and keeps a note for 15 minutes', async () => {
     await using net = createTestNetwork()
     const [web, good] = [await net.node({ name: 'web' }), await provider(net, 'good')]
     const bad = await provider(net, 'bad', { get: () => Promise.reject(new Error('disk full')) })

@@ -17,6 +17,7 @@ import {
   takeBroadcast,
   takeEvents,
 } from '../../../support/registry-cluster.js'
+import { itInFullSuite } from '../../../support/suite-size.js'
 
 const large = (mark: string, bytes = 5_000): ServiceMeta => ({ mark, text: 'x'.repeat(bytes) })
 
@@ -268,7 +269,7 @@ describe('a hostile peer', () => {
     expect(a.inspect().drops.unwanted).toBe(3)
   })
 
-  test('cannot cause more than 8 MiB of requests in flight', () => {
+  itInFullSuite('cannot cause more than 8 MiB of requests in flight', () => {
     const b = newRegistry('b')
     const a = newRegistry('a')
     b.handleMember(member('a'))

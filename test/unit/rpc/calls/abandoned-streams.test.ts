@@ -7,6 +7,7 @@ import { runInNewContext } from 'node:vm'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { ShoalNode, StreamCbOptions } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { cases } from '../../../support/suite-size.js'
 
 setFlagsFromString('--expose-gc')
 const gc = runInNewContext('gc') as () => void
@@ -48,7 +49,7 @@ async function collectUntil(condition: () => boolean): Promise<void> {
   expect(condition()).toBe(true)
 }
 
-describe.each(['local', 'remote'])('a %s stream', (where) => {
+describe.each(cases(['remote'], ['local']))('a %s stream', (where) => {
   async function started(label: string, options: StreamCbOptions = {}): Promise<AsyncGenerator<unknown>> {
     const stream = (callers.get(where) as ShoalNode).streamCb('feed', 'follow', [label, label === 'pending'], {
       timeout: Number.POSITIVE_INFINITY,

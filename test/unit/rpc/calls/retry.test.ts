@@ -3,6 +3,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import type { CallErrorCode, Executed } from '../../../../src/base/errors.js'
 import type { RemoteOptions } from '../../../../src/rpc/api/call-options.js'
 import { callingUsers, failure, rejection, turns } from '../../../support/rpc-fakes.js'
+import { itInFullSuite } from '../../../support/suite-size.js'
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] })
@@ -77,7 +78,7 @@ describe('remote', () => {
     expect(caller.stats().retriesDenied).toBe(isLimited ? 400 : 0)
   })
 
-  it('fails immediately if 10,000 calls are already in backoff', async () => {
+  itInFullSuite('fails immediately if 10,000 calls are already in backoff', async () => {
     const { remote, caller } = setup([none])
     const waiting = Array.from({ length: 10_000 }, () => rejection(remote()))
     await vi.advanceTimersByTimeAsync(10)

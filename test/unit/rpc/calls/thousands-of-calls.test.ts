@@ -2,6 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import type { ShoalNode } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { itInFullSuite } from '../../../support/suite-size.js'
 
 const CALLS = 2_000
 /** The most calls that settle in one turn of the event loop. */
@@ -72,11 +73,14 @@ describe('thousands of calls settle in batches', () => {
   })
 })
 
-it('all calls are answered when the connection opens, even if they exceed the limit of its queue', async () => {
-  const { web } = await scene()
-  net.partition(['web'], ['shop'])
-  void net.sleep(3_000).then(() => net.heal())
-  const { ends, most } = await outcomes((item) => web.callCb('shop', 'echo', [item]), 12_000)
-  expect(ends).toEqual({ ok: 12_000 })
-  expect(most).toBeLessThanOrEqual(AT_ONCE_MAX)
-})
+itInFullSuite(
+  'all calls are answered when the connection opens, even if they exceed the limit of its queue',
+  async () => {
+    const { web } = await scene()
+    net.partition(['web'], ['shop'])
+    void net.sleep(3_000).then(() => net.heal())
+    const { ends, most } = await outcomes((item) => web.callCb('shop', 'echo', [item]), 12_000)
+    expect(ends).toEqual({ ok: 12_000 })
+    expect(most).toBeLessThanOrEqual(AT_ONCE_MAX)
+  },
+)

@@ -3,6 +3,7 @@ import { afterEach, beforeEach, expect, it } from 'vitest'
 import { currentCall } from '../../../../src/index.js'
 import { resolveRpcLimits } from '../../../../src/rpc/wire/limits.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { itInFullSuite } from '../../../support/suite-size.js'
 
 let net: TestNetwork
 beforeEach(() => {
@@ -25,20 +26,23 @@ async function start(maxInFlight: number) {
   return web
 }
 
-it('answers calls while result streams and argument streams wait for the stream limit of the connection', async () => {
-  const web = await start(10_000)
-  const watch = () => web.streamCb('shop', 'watch', [], { timeout: Number.POSITIVE_INFINITY })
-  const open = Array.from({ length: resolveRpcLimits({}).streamsMax }, watch)
-  await net.run(Promise.all(open.map((stream) => stream.next())))
-  const waiting = Promise.all([web.callCb('shop', 'save', [oneItem()]), watch().next()])
-  waiting.catch(() => {})
-  await net.advance(3_000)
-  for (let i = 0; i < 5; i++) await net.run(web.callCb('shop', 'save', [], { timeout: 20 }))
-  expect(web.inspect().rpc.waitingForPlace).toBe(2)
-  const freedAt = net.now()
-  await net.run(Promise.all([open[0]?.return(), open[1]?.return(), waiting]))
-  expect(net.now() - freedAt).toBeLessThan(50)
-})
+itInFullSuite(
+  'answers calls while result streams and argument streams wait for the stream limit of the connection',
+  async () => {
+    const web = await start(10_000)
+    const watch = () => web.streamCb('shop', 'watch', [], { timeout: Number.POSITIVE_INFINITY })
+    const open = Array.from({ length: resolveRpcLimits({}).streamsMax }, watch)
+    await net.run(Promise.all(open.map((stream) => stream.next())))
+    const waiting = Promise.all([web.callCb('shop', 'save', [oneItem()]), watch().next()])
+    waiting.catch(() => {})
+    await net.advance(3_000)
+    for (let i = 0; i < 5; i++) await net.run(web.callCb('shop', 'save', [], { timeout: 20 }))
+    expect(web.inspect().rpc.waitingForPlace).toBe(2)
+    const freedAt = net.now()
+    await net.run(Promise.all([open[0]?.return(), open[1]?.return(), waiting]))
+    expect(net.now() - freedAt).toBeLessThan(50)
+  },
+)
 
 it.each(['calls', 'streams'])('shares the slots of a service that is saturated with %s', async (kind) => {
   const web = await start(2)

@@ -15,7 +15,7 @@ import {
   SessionPair,
   type StartedCall,
 } from '../../../support/session-pair.js'
-import { TEST_SEED } from '../../../support/suite-size.js'
+import { cases, itInFullSuite, TEST_SEED } from '../../../support/suite-size.js'
 
 const seed = TEST_SEED
 const MIB = 1_048_576
@@ -128,13 +128,13 @@ describe.each(['request', 'reply'])('a large %s', (kind) => {
     expect(idealMs(scene.path, 8 * MIB) / scene.pair.now).toBeGreaterThan(0.9)
   })
 
-  it.each([1, 50])('fills a link with a round trip of %d ms once the window has grown', (rttMs) => {
+  it.each(cases([], [1, 50]))('fills a link with a round trip of %d ms once the window has grown', (rttMs) => {
     const scene = new Scene({ rttMs, bytesPerMs: 250_000 })
     scene.finish(send(scene, 8 * MIB))
     expect(idealMs(scene.path, 8 * MIB) / scene.finish(send(scene, 8 * MIB))).toBeGreaterThan(0.9)
   })
 
-  it('fills a link whose round trip has become longer', () => {
+  itInFullSuite('fills a link whose round trip has become longer', () => {
     const scene = new Scene({ rttMs: 1, bytesPerMs: 100_000 })
     scene.finish(send(scene, 4 * MIB))
     scene.path.rttMs = 50
@@ -142,7 +142,7 @@ describe.each(['request', 'reply'])('a large %s', (kind) => {
     expect(idealMs(scene.path, 8 * MIB) / scene.finish(send(scene, 8 * MIB))).toBeGreaterThan(0.9)
   })
 
-  it('fills the link to a busy receiver that reads only every 5 ms', () => {
+  itInFullSuite('fills the link to a busy receiver that reads only every 5 ms', () => {
     const scene = new Scene({ rttMs: 0, bytesPerMs: 100_000 })
     const direction = kind === 'request' ? scene.up : scene.down
     const block = (): void => {
@@ -154,49 +154,52 @@ describe.each(['request', 'reply'])('a large %s', (kind) => {
   })
 })
 
-it(`every call ends and every fragment is acknowledged under cancellation, pauses and shutdown (SEED=${seed})`, () => {
-  const random = seededRandom(seed)
-  const seen = { ok: 0, cancelled: 0, refused: 0, pauses: 0, discarded: 0 }
-  for (let round = 0; round < 12; round++) {
-    const path = { rttMs: 20 * random() ** 2, bytesPerMs: 20_000 + randomInt(random, 200_000) }
-    const scene = new Scene(path, { calleeLimits: { unsentBytesMax: MIB } })
-    const { pair } = scene
-    const size = (): number => randomInt(random, random() < 0.5 ? 100 : MIB)
-    const calls = new Map<StartedCall, number>()
-    for (let tick = 0; tick < 600; tick++) {
-      if (random() < 0.04) {
-        const downBytes = size()
-        calls.set(scene.call(size(), downBytes), downBytes)
+itInFullSuite(
+  `every call ends and every fragment is acknowledged under cancellation, pauses and shutdown (SEED=${seed})`,
+  () => {
+    const random = seededRandom(seed)
+    const seen = { ok: 0, cancelled: 0, refused: 0, pauses: 0, discarded: 0 }
+    for (let round = 0; round < 12; round++) {
+      const path = { rttMs: 20 * random() ** 2, bytesPerMs: 20_000 + randomInt(random, 200_000) }
+      const scene = new Scene(path, { calleeLimits: { unsentBytesMax: MIB } })
+      const { pair } = scene
+      const size = (): number => randomInt(random, random() < 0.5 ? 100 : MIB)
+      const calls = new Map<StartedCall, number>()
+      for (let tick = 0; tick < 600; tick++) {
+        if (random() < 0.04) {
+          const downBytes = size()
+          calls.set(scene.call(size(), downBytes), downBytes)
+        }
+        const victim = [...calls.keys()][randomInt(random, calls.size)]
+        if (random() < 0.03 && victim !== undefined) pair.caller.abort(victim.call)
+        if (random() < 0.01) (random() < 0.5 ? scene.up : scene.down).blockedUntil = pair.now + 20 * random()
+        scene.tick()
       }
-      const victim = [...calls.keys()][randomInt(random, calls.size)]
-      if (random() < 0.03 && victim !== undefined) pair.caller.abort(victim.call)
-      if (random() < 0.01) (random() < 0.5 ? scene.up : scene.down).blockedUntil = pair.now + 20 * random()
-      scene.tick()
-    }
-    const isShutdown = round % 2 === 1
-    if (isShutdown) pair.callee.goAway()
-    // This call needs the whole window of both sides, unless the callee refuses it.
-    calls.set(scene.call(MIB, MIB), MIB)
-    while (pair.caller.pendingCount > 0 && pair.now < 20_000) scene.tick()
-    for (const [call, downBytes] of calls) {
-      if (call.outcome !== undefined && 'value' in call.outcome) {
-        expect([isPattern(call.outcome.value), (call.outcome.value as Uint8Array).length]).toEqual([true, downBytes])
-        seen.ok++
-      } else if (outcomeOf(call).startsWith('CANCELLED')) seen.cancelled++
-      else {
-        expect([outcomeOf(call), isShutdown]).toEqual(['UNAVAILABLE no', true])
-        seen.refused++
+      const isShutdown = round % 2 === 1
+      if (isShutdown) pair.callee.goAway()
+      // This call needs the whole window of both sides, unless the callee refuses it.
+      calls.set(scene.call(MIB, MIB), MIB)
+      while (pair.caller.pendingCount > 0 && pair.now < 20_000) scene.tick()
+      for (const [call, downBytes] of calls) {
+        if (call.outcome !== undefined && 'value' in call.outcome) {
+          expect([isPattern(call.outcome.value), (call.outcome.value as Uint8Array).length]).toEqual([true, downBytes])
+          seen.ok++
+        } else if (outcomeOf(call).startsWith('CANCELLED')) seen.cancelled++
+        else {
+          expect([outcomeOf(call), isShutdown]).toEqual(['UNAVAILABLE no', true])
+          seen.refused++
+        }
       }
+      while (!isShutdown && pair.callee.isSending() && pair.now < 20_000) scene.tick()
+      expect(pair.now).toBeLessThan(20_000)
+      const { 'late-piece': discarded = 0, 'bad-fragment-ack': badAcks } = pair.counters.snapshot()
+      expect(badAcks).toBeUndefined()
+      seen.pauses += scene.pauses
+      seen.discarded += discarded
     }
-    while (!isShutdown && pair.callee.isSending() && pair.now < 20_000) scene.tick()
-    expect(pair.now).toBeLessThan(20_000)
-    const { 'late-piece': discarded = 0, 'bad-fragment-ack': badAcks } = pair.counters.snapshot()
-    expect(badAcks).toBeUndefined()
-    seen.pauses += scene.pauses
-    seen.discarded += discarded
-  }
-  for (const [name, count] of Object.entries(seen)) expect(count, name).toBeGreaterThan(0)
-})
+    for (const [name, count] of Object.entries(seen)) expect(count, name).toBeGreaterThan(0)
+  },
+)
 
 describe('a full window', () => {
   const large = { args: [PATTERN.subarray(0, MIB)], deadlineAt: NO_DEADLINE }

@@ -3,6 +3,7 @@ import { expect, it } from 'vitest'
 import { type Random, seededRandom } from '../../../../src/base/random.js'
 import { AdaptiveLimit } from '../../../../src/rpc/serving/adaptive-limit.js'
 import { EventQueue } from '../../../../src/testing/event-queue.js'
+import { itInFullSuite } from '../../../support/suite-size.js'
 
 const TIMEOUT_MS = 1_500
 
@@ -51,16 +52,19 @@ function simulate(seed: number, { poolSize, serviceMs, perSecond, window: [fromM
 
 const runs = (count: number, model: Model) => Array.from({ length: count }, (_, seed) => simulate(seed + 1, model))
 
-it('rarely sheds a burst on a healthy service with widely varying latency, and never keeps it throttled', () => {
-  const results = runs(100, {
-    poolSize: Number.POSITIVE_INFINITY,
-    serviceMs: (random) => Math.min(1_400, exponential(random, 300)),
-    perSecond: (now) => (now < 5_000 ? 30 : 1_000),
-    window: [8_000, 10_000],
-  })
-  expect(results.filter(({ shed }) => shed > 0).length).toBeLessThanOrEqual(3)
-  expect(Math.min(...results.map(({ goodput }) => goodput))).toBeGreaterThan(900)
-})
+itInFullSuite(
+  'rarely sheds a burst on a healthy service with widely varying latency, and never keeps it throttled',
+  () => {
+    const results = runs(100, {
+      poolSize: Number.POSITIVE_INFINITY,
+      serviceMs: (random) => Math.min(1_400, exponential(random, 300)),
+      perSecond: (now) => (now < 5_000 ? 30 : 1_000),
+      window: [8_000, 10_000],
+    })
+    expect(results.filter(({ shed }) => shed > 0).length).toBeLessThanOrEqual(3)
+    expect(Math.min(...results.map(({ goodput }) => goodput))).toBeGreaterThan(900)
+  },
+)
 
 it('keeps a pool with random service times above 80 % of its capacity of 100 calls a second', () => {
   const results = runs(20, {

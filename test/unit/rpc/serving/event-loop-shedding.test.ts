@@ -10,6 +10,7 @@ import type { CallableService } from '../../../../src/rpc/serving/provided.js'
 import { Services } from '../../../../src/rpc/serving/services.js'
 import { ManualEventLoop } from '../../../support/manual-event-loop.js'
 import { outcomeOf, SessionPair, type StartedCall } from '../../../support/session-pair.js'
+import { cases } from '../../../support/suite-size.js'
 
 interface Sent {
   readonly started: StartedCall
@@ -135,11 +136,15 @@ class Callee {
 }
 
 describe('a CPU-bound service with a capacity of 100 calls a second', () => {
-  it.each([
-    { callers: 2, perSecond: 300, isAsync: false },
-    { callers: 200, perSecond: 500, isAsync: false },
-    { callers: 200, perSecond: 500, isAsync: true },
-  ])('answers at capacity and refuses the rest in time: %o', async ({ perSecond, ...options }) => {
+  it.each(
+    cases<{ callers: number; perSecond: number; isAsync: boolean }>(
+      [{ callers: 2, perSecond: 300, isAsync: false }],
+      [
+        { callers: 200, perSecond: 500, isAsync: false },
+        { callers: 200, perSecond: 500, isAsync: true },
+      ],
+    ),
+  )('answers at capacity and refuses the rest in time: %o', async ({ perSecond, ...options }) => {
     const callee = new Callee(options)
     await callee.load(perSecond, 4_000, 1_000)
     expect(callee.count('ok')).toBeGreaterThan(380)

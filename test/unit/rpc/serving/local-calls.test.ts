@@ -5,6 +5,7 @@ import type { CallRequest } from '../../../../src/rpc/api/call-request.js'
 import { currentCall } from '../../../../src/rpc/index.js'
 import { rejection } from '../../../support/rpc-fakes.js'
 import { fakedClock, type Serving, serving } from '../../../support/serving.js'
+import { itInFullSuite } from '../../../support/suite-size.js'
 
 const never = (): Promise<never> => new Promise(() => {})
 
@@ -74,7 +75,7 @@ describe('a local call', () => {
     expect(Math.max(...late)).toBeLessThanOrEqual(7)
   })
 
-  it('shares one listener with 10,000 others on the same signal, and leaves none behind', async () => {
+  itInFullSuite('shares one listener with 10,000 others on the same signal, and leaves none behind', async () => {
     const { signal } = new AbortController()
     const { call } = setup({ get: async () => 1, fail: () => Promise.reject(new Error('x')) })
     for (let i = 0; i < 100; i++) {
