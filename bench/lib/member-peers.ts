@@ -33,7 +33,7 @@ const LINE_PROTOCOL = {
   leave: async (process: LineProcess) => Number((await process.request({ do: 'leave' }, 'left'))['calledAt']),
 }
 
-const SWIM_JS_NEEDS: PeerRequirements = { npm: { folder: 'swim-js', packages: ['swim'] } }
+const SWIM_JS_NEEDS: PeerRequirements = { devDependency: 'swim' }
 
 export function memberPeers(library: string, runId: string): readonly MemberPeer[] {
   const env = { BENCH_SHOAL_ENTRY: library, BENCH_SHOAL_CLUSTER: `bench-${runId}` }

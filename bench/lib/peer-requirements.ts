@@ -19,6 +19,8 @@ export interface PeerRequirements {
   readonly nodeMajor?: number
   /** The folder that holds the peer's package.json, and the packages whose versions are printed. */
   readonly npm?: { readonly folder: string; readonly packages: readonly string[] }
+  /** A development dependency of shoal, whose version is printed. */
+  readonly devDependency?: string
   /** A program on the PATH, the arguments that print its version, and the Debian package that `--install` uses. */
   readonly program?: { readonly command: string; readonly versionArgs: readonly string[]; readonly debian: string }
   readonly debian?: readonly string[]
@@ -42,7 +44,7 @@ export interface InstallOptions {
 }
 
 export async function prepare(needs: PeerRequirements, options: InstallOptions): Promise<Readiness> {
-  const { linux, nodeMajor = 0, npm, program, debian, build } = needs
+  const { linux, nodeMajor = 0, npm, devDependency, program, debian, build } = needs
   if ((linux || debian !== undefined) && process.platform !== 'linux') return { ready: false, reason: 'it needs Linux' }
   if (Number.parseInt(process.versions.node, 10) < nodeMajor) {
     return { ready: false, reason: `it needs Node.js ${nodeMajor} or newer, but this is ${process.versions.node}` }
@@ -50,6 +52,7 @@ export async function prepare(needs: PeerRequirements, options: InstallOptions):
   try {
     const versions: string[] = []
     if (npm !== undefined) versions.push(...(await prepareNpm(npm, options)))
+    if (devDependency !== undefined) versions.push(installedVersion(devDependency))
     if (program !== undefined) versions.push(await prepareProgram(program, options))
     if (debian !== undefined) versions.push(...(await prepareDebian(debian, options)))
     if (build !== undefined) await prepareBuild(build, options)
@@ -71,6 +74,12 @@ async function prepareNpm({ folder, packages }: NonNullable<PeerRequirements['np
     await promisify(exec)('npm ci --ignore-scripts --no-audit --no-fund', { cwd, timeout: INSTALL_TIMEOUT_MS })
   }
   return packages.map((name) => `${name} ${versionOf(name)}`)
+}
+
+function installedVersion(name: string): string {
+  const { version } = readJson(resolve(PEERS_FOLDER, '../../node_modules', name, 'package.json'))
+  if (version === undefined) throw new Error(`the package ${name} is not installed; run npm ci`)
+  return `${name} ${version}`
 }
 
 /** Returns an empty object if the file does not exist. */

@@ -49,7 +49,8 @@ const MEMBERSHIP_COLUMNS: Readonly<Record<MembershipMeasurement, string>> = {
 
 export const peersSuite: Suite = {
   name: 'peers',
-  description: 'compares calls with Moleculer, NATS, grpc-js, HTTP and erpc, or membership with memberlist and Serf',
+  description:
+    'compares calls with Moleculer, NATS, grpc-js, HTTP and erpc, or membership with memberlist, Serf and swim-js',
   plan: (options) => {
     const plans = options.peers.parts.map((part) => planOf(part, options))
     const sum = (key: 'steps' | 'seconds'): number => plans.reduce((total, plan) => total + plan[key], 0)

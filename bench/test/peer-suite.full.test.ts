@@ -4,6 +4,8 @@ import { join } from 'node:path'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { ProcessOwner } from '../../harness/process.js'
 import { networkMissing } from '../../harness/switched-hosts.js'
+import { PeerProcesses } from '../lib/line-process.js'
+import { type MemberPeer, memberPeers } from '../lib/member-peers.js'
 import { parseCommandLine } from '../lib/options.js'
 import { PEERS_FOLDER, prepare } from '../lib/peer-requirements.js'
 import { runSuites } from '../lib/run-suites.js'
@@ -64,6 +66,19 @@ it('skips the loss of hosts without failing, and says why, if it cannot create n
   const result = await runPeers(HOST_LOSS)
   expect(result).toMatchObject({ misses: [], figures: [] })
   expect(result.suites[0]?.notes.join('\n')).toMatch(/HOST LOSS NOT MEASURED: .*Linux, root/)
+})
+
+it('starts a swim-js node without installing anything', async () => {
+  const peer = memberPeers('', '').find(({ product }) => product === 'swim-js') as MemberPeer
+  const log = vi.fn()
+  expect(await prepare(peer.needs, { install: false, log })).toEqual({ ready: true, versions: 'swim 0.6.0' })
+  expect(log).not.toHaveBeenCalled()
+
+  const owner = new ProcessOwner()
+  onTestFinished(() => owner.stop())
+  const spec = { name: 'only', number: 0, seeds: '' }
+  const { address } = await peer.start(new PeerProcesses(owner).start(peer.launch(spec)), spec)
+  expect(address).toMatch(/^127\.0\.0\.1:\d+$/)
 })
 
 it('reports the version that a program on the PATH prints, or that the program is missing', async () => {

@@ -1,11 +1,14 @@
-/** One swim-js node. swim-js has no leave message, so other nodes see a leave as a crash. */
+/**
+ * One swim-js node. swim-js has no leave message, so other nodes see a leave as a crash. The node uses the JSON codec,
+ * because the default codec needs a native addon that is not installed.
+ */
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { createRequire } from 'node:module'
 import { machineMs, sendReport, serveCommands } from '../program.mjs'
 
 const Swim = createRequire(import.meta.url)('swim')
-/** `readme` has the options from the swim-js README. `second` probes once per second, like the other peers. */
+/** `readme` has the probe timing from the swim-js README. `second` probes once per second, like the other peers. */
 const OPTIONS = {
   readme: {
     interval: 100,
@@ -41,7 +44,7 @@ async function freePort(ip) {
 serveCommands({
   start: async ({ name, host: ip, seeds }) => {
     const host = `${ip}:${await freePort(ip)}`
-    swim = new Swim({ local: { host, meta: { name } }, codec: 'msgpack', disseminationFactor: 15, ...OPTIONS })
+    swim = new Swim({ local: { host, meta: { name } }, codec: 'json', disseminationFactor: 15, ...OPTIONS })
     const known = new Map()
     const look = ({ meta, host: address, state }) => {
       const was = known.get(address)
