@@ -74,7 +74,7 @@ export class Swim<Meta = unknown> extends EventEmitter<SwimEvents<Meta>> {
   }
 
   /** Starts this node and joins the cluster through these hosts. Unreachable hosts are retried in the background. */
-  bootstrap(hosts: readonly string[] = [], callback?: SwimCallback): void {
+  bootstrap(hosts?: readonly string[] | null, callback?: SwimCallback): void {
     if (this.#running !== undefined) {
       this.#finish(callback, new InvalidStateError({ current: 'started', expected: 'stopped' }))
       return
@@ -83,7 +83,7 @@ export class Swim<Meta = unknown> extends EventEmitter<SwimEvents<Meta>> {
       Membership.start({
         ...this.#options,
         tags: this.#tags,
-        seeds: () => hosts, // As a function, so that an invalid host fails its join instead of throwing.
+        seeds: () => hosts ?? [], // As a function, so that an invalid host fails its join instead of throwing.
         // Events are emitted in a microtask, because membership would swallow exceptions from listeners.
         onEvent: (event) => queueMicrotask(() => this.#running === running && this.#emitMemberEvent(event)),
       }),
@@ -93,7 +93,7 @@ export class Swim<Meta = unknown> extends EventEmitter<SwimEvents<Meta>> {
       (membership) => {
         this.#membership = membership
         void membership.joinSeeds()
-        this.#awaitFirstHost(hosts, callback)
+        this.#awaitFirstHost(hosts ?? [], callback)
       },
       (cause: Error) => {
         if (this.#running === running) this.#running = undefined
@@ -103,14 +103,14 @@ export class Swim<Meta = unknown> extends EventEmitter<SwimEvents<Meta>> {
   }
 
   /** Joins further hosts after `bootstrap`. */
-  join(hosts: readonly string[] = [], callback?: SwimCallback): void {
+  join(hosts?: readonly string[] | null, callback?: SwimCallback): void {
     const stopped = (): void =>
       this.#finish(callback, new InvalidStateError({ current: 'stopped', expected: 'started' }))
     if (this.#running === undefined) stopped()
     else {
       this.#running.then((membership) => {
-        void membership.join(() => hosts)
-        this.#awaitFirstHost(hosts, callback)
+        void membership.join(() => hosts ?? [])
+        this.#awaitFirstHost(hosts ?? [], callback)
       }, stopped)
     }
   }
@@ -189,7 +189,7 @@ export class Swim<Meta = unknown> extends EventEmitter<SwimEvents<Meta>> {
       else {
         const details = {
           local: this.localhost(),
-          hosts,
+          hosts: hosts.filter((host) => host !== this.localhost()),
           numberOfHostsResponded: 0,
           timeout: this.#joinTimeoutMs,
         } as const
