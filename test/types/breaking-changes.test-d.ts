@@ -162,6 +162,36 @@ it('compares the values on the network if a contract has schemas', () => {
   >()
 })
 
+it('reports a coerced or preprocessed field that becomes required, and no other change of such a field', () => {
+  const takes = <Shape extends z.ZodRawShape>(shape: Shape) => method({ input: z.object({ query: z.object(shape) }) })
+  const page = z.coerce.number()
+  const [none, required, optional] = [takes({}), takes({ page }), takes({ page: page.default(1) })]
+  type Added = ['m: arguments[0].query.page is new and required']
+  type Required = ['m: arguments[0].query.page is now required']
+  expectTypeOf(entry(none, required)).toEqualTypeOf<Added>()
+  expectTypeOf(entry(none, takes({ page: z.preprocess(Number, z.number()) }))).toEqualTypeOf<Added>()
+  expectTypeOf(entry(optional, required)).toEqualTypeOf<Required>()
+  expectTypeOf(entry(takes({ page: z.number().optional() }), required)).toEqualTypeOf<Required>()
+
+  expectTypeOf(entry(none, optional)).toEqualTypeOf<[never]>()
+  expectTypeOf(entry(none, takes({ page: z.preprocess(Number, z.number().optional()) }))).toEqualTypeOf<[never]>()
+  expectTypeOf(entry(required, optional)).toEqualTypeOf<[never]>()
+  expectTypeOf(entry(takes({ page: z.number() }), required)).toEqualTypeOf<[never]>()
+  expectTypeOf(entry(required, takes({ page, size: page.optional() }))).toEqualTypeOf<[never]>()
+  expectTypeOf<Result<{ a: 1 }, { a: 1; b: unknown }>>().toEqualTypeOf<never>()
+  expectTypeOf<Args<[string], [string, unknown]>>().toEqualTypeOf<never>()
+})
+
+it('misses the changes that the guide lists', () => {
+  const takes = <Input extends z.ZodType>(input: Input) => method({ input })
+  const [number, date] = [z.object({ a: z.coerce.number() }), z.object({ a: z.coerce.date() })]
+  expectTypeOf(entry(takes(number), takes(date))).toEqualTypeOf<[never]>()
+  expectTypeOf(entry(takes(z.coerce.number().optional()), takes(z.coerce.number()))).toEqualTypeOf<[never]>()
+  expectTypeOf(entry(takes(z.looseObject({ a: z.string() })), takes(z.looseObject({})))).toEqualTypeOf<[never]>()
+  const [one, two] = [z.enum(['a']).brand('State'), z.enum(['a', 'b']).brand('State')]
+  expectTypeOf(entry(method({ output: one }), method({ output: two }))).toEqualTypeOf<[never]>()
+})
+
 it('judges typed errors, and accepts new entries', () => {
   const version = '1.0.0'
   const GONE = z.object({ id: z.string() })
