@@ -37,6 +37,28 @@ const CALLER = `import type { ShoalNode } from 'shoal'
   export const call = (node: ShoalNode) => node.stub(Orders).find(State.Open)
   export const event = Orders.events.changed`
 
+/** Typical mistakes, each with a part of the error that must point to it. */
+const MISTAKES = Object.entries({
+  'provide(Shop, { get: (id) => ({ total: id }) })': "Type 'string' is not assignable to type 'number'",
+  'provide(Shop, { get: async (id) => ({ total: id }) })': "Types of property 'total' are incompatible",
+  'provide(Shop, { get: (id: number) => ({ total: id }) })': "Types of parameters 'id' and 'id' are incompatible",
+  'provide(Shop, {})': "Property 'get' is missing",
+  'subscribe(Shop, { sold: (item: { id: number }) => item })': "Types of property 'id' are incompatible",
+  'subscribe(Shop, { solt: () => {} })': "'solt' does not exist",
+  'subscribe(Shop.events.sold, (item: { id: number }) => item)': "Types of property 'id' are incompatible",
+  "subscribe('shop.*', () => {}, { queue: 'mail' })": "'queue' does not exist",
+  'publish(Shop.events.sold, { id: 1 })': "Type 'number' is not assignable to type 'string'",
+  'publish(Shop.events.sold, {}, { timeout: 1 })': "Property 'id' is missing",
+  "publish('shop.sold', 1, { timeot: 1 })": "'timeot' does not exist",
+})
+const WRONG = `import { defineService, event, method, type ShoalNode } from 'shoal'
+  declare const node: ShoalNode
+  const Shop = defineService('shop', { version: '1.0.0' }, {
+    get: method<[id: string], { total: number }>(),
+    sold: event<{ id: string }>(),
+  })
+  ${MISTAKES.map(([call]) => `node.${call}`).join('\n')}`
+
 let built: BuiltPackage
 beforeAll(async () => {
   built = await BuiltPackage.make()
@@ -44,7 +66,8 @@ beforeAll(async () => {
     'released.mts': contractSource(false),
     'changed.mts': contractSource(true),
     'check.mts': CHECK,
-    'tsconfig.json': JSON.stringify({ compilerOptions: OPTIONS, files: ['check.mts'] }),
+    'wrong.mts': WRONG,
+    'tsconfig.json': JSON.stringify({ compilerOptions: OPTIONS, files: ['check.mts', 'wrong.mts'] }),
   }
   for (const [name, text] of Object.entries(files)) await writeFile(join(built.folder, name), text)
 })
@@ -52,9 +75,19 @@ afterAll(() => built.remove())
 
 describe.each(['typescript', 'tsc'])('with the compiler of the package %s', (compiler) => {
   let output: string
+  let mistakes: string[]
   beforeAll(async () => {
     const args = [join(ROOT, 'node_modules', compiler, 'bin/tsc'), '--pretty', 'false', '--outDir', compiler]
-    output = (await promisify(execFile)(process.execPath, args, { cwd: built.folder }).catch((error) => error)).stdout
+    const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: built.folder }).catch((error) => error)
+    ;[output, ...mistakes] = stdout.split(/^wrong\.mts/m)
+  })
+
+  it('a wrong handler or wrong event data gives one short error about the field', () => {
+    expect(mistakes).toEqual(MISTAKES.map(([, text]) => expect.stringContaining(text)))
+    for (const error of mistakes) {
+      expect(error).not.toContain('overload')
+      expect(error.length, error).toBeLessThan(600)
+    }
   })
 
   it('one error names the two breaking changes among 300 changed methods', () => {
