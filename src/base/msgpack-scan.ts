@@ -6,9 +6,9 @@
 import { EMPTY_BYTES } from './bytes.js'
 import { INDEX_DIGITS_MAX, isDigit } from './index-keys.js'
 
-export type ScanFault = 'malformed' | 'too-deep' | 'too-many-values'
+type ScanFault = 'malformed' | 'too-deep' | 'too-many-values'
 
-export interface ScanResult {
+interface ScanResult {
   readonly fault: ScanFault | undefined
   /** Whether the input has binary values, which the library decodes as views of the input buffer. */
   readonly hasBinary: boolean
@@ -57,7 +57,7 @@ export interface ExtensionRules {
   readonly holdsValue: (type: number) => boolean
 }
 
-export interface ScanOptions {
+interface ScanOptions {
   /** The maximum nesting depth of arrays and maps. */
   readonly depthMax: number
   /** The base memory budget for decoded values. See `decodedBytesMaxOf`. Default `DECODED_BYTES_MAX`. */

@@ -4,7 +4,7 @@ import { NO_GROUP } from '../events/pattern-tree.js'
 import type { Instance } from '../registry/index.js'
 import { groupBy } from './doctor/finding.js'
 
-export interface GroupMembership {
+interface GroupMembership {
   readonly group: string
   /** The patterns to which the node subscribes in this group. */
   readonly events: readonly string[]

@@ -22,7 +22,7 @@ export interface Context {
   readonly settings: Settings
 }
 
-export interface Failure {
+interface Failure {
   readonly code: string
   readonly message: string
   readonly executed: 'no' | 'maybe' | 'yes'

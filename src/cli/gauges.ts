@@ -8,7 +8,7 @@ import { formatNumber } from './text.js'
 import type { Gauge, GaugeValues, Mark } from './ui/page-view.js'
 
 /** A failed service, or a gauge that is above its threshold. */
-export interface NodeProblem {
+interface NodeProblem {
   readonly mark: 'odd' | 'bad'
   /** A label of at most seven letters, to fit the STATE column of `top`. */
   readonly label: string

@@ -14,7 +14,7 @@ import { callControl, formatFailure, mapNodes } from './control-client.js'
 import { GOSSIP_PORT, type Settings } from './settings.js'
 import { formatNames } from './text.js'
 
-export interface LocalNode {
+interface LocalNode {
   /** The caller must close this client. */
   readonly client: ClusterClient
   readonly node: string

@@ -60,7 +60,7 @@ interface Subscription {
   trials: readonly Trial[]
 }
 
-export interface BoardOptions {
+interface BoardOptions {
   /** Selects the nodes. The default is all nodes. */
   readonly isWanted?: (member: Member) => boolean
   /** Whether nodes also measure their traffic by service and method. The default is true. */

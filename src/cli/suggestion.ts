@@ -31,7 +31,7 @@ export function createSuggest(options: readonly Option[] = [], withheld: readonl
 }
 
 /** Quotes one argument of `shoal` for every shell. */
-export function quote(word: string): string {
+function quote(word: string): string {
   // PowerShell removes a bare `--`, and splits a word such as `-a.b`.
   if (BARE.test(word) && !NUMERIC.test(word) && !/^-(?!-[a-z-]+$)/.test(word)) return word
   return `"${word.replace(SPECIAL, (character) => `\\u{${character.codePointAt(0)?.toString(16)}}`)}"`

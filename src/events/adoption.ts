@@ -23,7 +23,7 @@ export interface EventRecord extends DeliveryProgress {
   readonly localFirst: boolean
 }
 
-export interface AdoptionParts {
+interface AdoptionParts {
   readonly codec: PayloadCodec
   readonly held: HeldEvents
   /** False from the start of `leave` or `close`, so that leaving nodes do not pass events to each other. */

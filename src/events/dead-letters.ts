@@ -38,7 +38,7 @@ export interface DeadLetter {
 /** A function that stores or logs a dead letter. See `ShoalNode.onDeadLetter`. */
 export type DeadLetterHook = (letter: DeadLetter) => unknown
 
-export interface DeadLettersParts {
+interface DeadLettersParts {
   readonly clock: Clock
   readonly codec: PayloadCodec
   readonly drops: DropCounter

@@ -11,7 +11,7 @@ import { NO_TIMEOUT_MS, type StoredEvent } from './delivery.js'
 type Headers = StoredEvent['headers']
 
 /** A queue of events that wait for a member of their group. */
-export interface WaitingQueue {
+interface WaitingQueue {
   readonly event: string
   readonly group: string
 }

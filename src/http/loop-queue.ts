@@ -19,7 +19,7 @@ const QUIET_TURNS = 8
 /** Further requests are not queued, which blocks the loop and leaves later requests in their sockets. */
 const QUEUED_MAX = 10_000
 
-export interface LoopQueueOptions<Route> {
+interface LoopQueueOptions<Route> {
   readonly clock: Pick<Clock, 'monotonicMs' | 'setImmediate'>
   /** How long a request may wait, or `undefined` if the route is never shed. Called only while the loop is behind. */
   readonly timeoutOf: (route: Route) => number | undefined

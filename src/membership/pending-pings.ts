@@ -10,7 +10,7 @@ export interface PingOptions {
   readonly timeout?: number
 }
 
-export interface PingRequest {
+interface PingRequest {
   readonly member: string
   readonly timeoutMs: number
 }

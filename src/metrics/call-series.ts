@@ -20,7 +20,7 @@ export const OTHER = '_OTHER'
 /** The name of this system in OpenTelemetry's attributes. */
 export const SYSTEM = 'shoal'
 
-export interface CallSinks {
+interface CallSinks {
   readonly called?: DurationSink | undefined
   readonly served?: DurationSink | undefined
   readonly processed?: DurationSink | undefined
@@ -127,7 +127,7 @@ interface Outcome {
   readonly listed?: string | undefined
 }
 
-export class MethodSeries implements MethodName {
+class MethodSeries implements MethodName {
   readonly service: string
   readonly method: string
   /** The value of the `rpc.method` attribute. */

@@ -7,20 +7,18 @@ import type { Guard } from '../base/faults.js'
 import { type Attributes, BUCKET_BOUNDS, type DurationSink } from './histogram.js'
 import type { Instrument, NodeState, Reading } from './instruments.js'
 
-export interface InstrumentOptions {
+interface InstrumentOptions {
   description?: string
   unit?: string
   advice?: { explicitBucketBoundaries?: number[] }
 }
 
 /** An instrument that is read by a callback. */
-export interface ObservableLike {
+interface ObservableLike {
   addCallback(callback: (result: { observe(value: number, attributes?: Attributes): void }) => void): void
 }
 
-export type ReadAll = (result: {
-  observe(observable: ObservableLike, value: number, attributes?: Attributes): void
-}) => void
+type ReadAll = (result: { observe(observable: ObservableLike, value: number, attributes?: Attributes): void }) => void
 
 /** The part of the `Meter` interface of `@opentelemetry/api` that shoal uses. */
 export interface MeterLike {

@@ -30,7 +30,7 @@ export interface SpanLike {
   isRecording?(): boolean
 }
 
-export interface SpanOptionsLike {
+interface SpanOptionsLike {
   kind?: number
   attributes?: SpanAttributes
   links?: { context: SpanIds }[]

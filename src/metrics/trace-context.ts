@@ -32,7 +32,7 @@ export interface ContextLike {
 }
 
 /** An outgoing call or event whose headers can still be changed. */
-export interface HeaderCarrier {
+interface HeaderCarrier {
   readonly headers: Headers
   /** Does nothing if the header cannot be sent. */
   readonly setHeader: (name: string, value: string) => unknown

@@ -53,7 +53,7 @@ type State =
   | { readonly name: 'in-reserve'; readonly holder: string }
   | AcquisitionResult
 
-export interface AcquisitionParts extends RunParts {
+interface AcquisitionParts extends RunParts {
   readonly isLeaving: () => boolean
   /** Whether `leave` is past its hand-over step, during which it still waits for a job that is about to start. */
   readonly hasLeft: () => boolean

@@ -45,7 +45,7 @@ export function hasNoOverlap(task: CronTask): boolean {
   return (runner ?? options)?.noOverlap === true
 }
 
-export interface RunObserver {
+interface RunObserver {
   /** The `distributedLease` of the task. */
   readonly ttlMs: number
   /** Aborted when the run is over, which removes all listeners. */

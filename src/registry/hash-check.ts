@@ -11,7 +11,7 @@ import type { RegistryEffect } from './records/effects.js'
 import type { RegistryMessage, SetHash } from './records/messages.js'
 import type { ClusterView } from './view/cluster-view.js'
 
-export interface HashCheckParts {
+interface HashCheckParts {
   readonly node: string
   readonly view: ClusterView
   readonly random: Random

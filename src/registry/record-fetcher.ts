@@ -15,7 +15,7 @@ import type { Change, DeltaRequest, DigestEntry } from './records/messages.js'
 import type { NodeRecords } from './records/node-records.js'
 import type { ClusterView } from './view/cluster-view.js'
 
-export interface RecordFetcherParts {
+interface RecordFetcherParts {
   readonly node: string
   readonly view: ClusterView
   readonly emit: (effect: RegistryEffect) => void

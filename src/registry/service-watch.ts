@@ -112,7 +112,7 @@ class Watch implements ServiceWatch {
  * consumer cannot grow the queue. A newer state replaces an older one, and an instance that came and went in the
  * meantime is omitted.
  */
-export class WatchQueue {
+class WatchQueue {
   /** Nodes whose instance was last reported as up. */
   readonly #known = new Set<string>()
   readonly #pending = new Map<string, RegistryEvent>()

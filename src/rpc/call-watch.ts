@@ -44,7 +44,7 @@ export interface EndedWork {
   readonly isRunning?: boolean
 }
 
-export interface WatchListener {
+interface WatchListener {
   handled(call: HandledCall): void
   /** `hasRun` says whether the outcome proves that the method exists. */
   called(call: Call, work: EndedWork, hasRun: boolean): void

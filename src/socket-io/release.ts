@@ -22,7 +22,7 @@ interface Socket {
 }
 
 /** The members of a Socket.IO server that are used here. `io.close()` uses the same members. */
-export interface SocketIoServer {
+interface SocketIoServer {
   readonly _nsps: ReadonlyMap<string, { readonly sockets: ReadonlyMap<string, Socket> }>
   /** Undefined if the server was never attached to an HTTP server. */
   readonly engine?: {

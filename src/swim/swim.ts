@@ -9,9 +9,9 @@ import { InvalidStateError, JoinFailedError, ListenFailedError } from './errors.
 import { checksumOf, dataOf, type SwimMember, tagsOf } from './member-data.js'
 import { membershipOptions, type OwnOptions, type SwimOptions, warnOfIgnored } from './options.js'
 
-export type SwimCallback = (error?: Error) => void
+type SwimCallback = (error?: Error) => void
 
-export interface SwimEvents<Meta> {
+interface SwimEvents<Meta> {
   /** A member has joined, died or left. */
   readonly change: [member: SwimMember<Meta>]
   /** A member's state or metadata has changed. Also emitted after each `change`. */

@@ -8,7 +8,7 @@ import type { HostPort } from '../base/address.js'
 import type { EventLoop } from './event-loop.js'
 import type { MemoryNetwork } from './memory-network.js'
 
-export interface DatagramEnds {
+interface DatagramEnds {
   readonly at: HostPort
   readonly loop: EventLoop
   /** Called when the datagram arrives. */

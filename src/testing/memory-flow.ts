@@ -11,7 +11,7 @@ export type Segment =
   /** A TCP reset: the peer has aborted the connection or does not know it. */
   | { readonly kind: 'reset' }
 
-export interface FlowEnds {
+interface FlowEnds {
   readonly from: string
   readonly to: string
   readonly arrive: (segment: Segment) => void

@@ -6,7 +6,7 @@ import type { Clock } from '../base/clock.js'
 import type { SimulatedLinks } from './simulated-links.js'
 
 /** Traffic so far. Datagrams and stream segments are both packets. */
-export interface TrafficCounts {
+interface TrafficCounts {
   packets: number
   lost: number
   cut: number

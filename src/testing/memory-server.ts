@@ -4,7 +4,7 @@ import { EventEmitter } from 'node:events'
 import type { HostPort } from '../base/address.js'
 import type { MemorySocket } from './memory-socket.js'
 
-export interface Ports {
+interface Ports {
   /** Binds the port, or a free one for port 0, and returns it. Throws EADDRINUSE or EADDRNOTAVAIL. */
   readonly claim: (at: HostPort, server: MemoryServer) => number
   readonly release: (port: number) => void

@@ -10,7 +10,7 @@ import type { EventLoop } from './event-loop.js'
 import { MemoryFlow, type Segment } from './memory-flow.js'
 import type { MemoryNetwork } from './memory-network.js'
 
-export interface SocketEnds {
+interface SocketEnds {
   readonly local: HostPort
   readonly remote: HostPort
   readonly loop: EventLoop

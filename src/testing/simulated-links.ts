@@ -4,7 +4,7 @@
  */
 import type { Random } from '../base/random.js'
 
-export interface LinkConditions {
+interface LinkConditions {
   latencyMs: number
   /** Random extra latency for each packet, up to this much. Later packets can overtake earlier ones. */
   jitterMs: number
@@ -12,7 +12,7 @@ export interface LinkConditions {
   loss: number
 }
 
-export type PacketFate = 'passes' | 'lost' | 'cut'
+type PacketFate = 'passes' | 'lost' | 'cut'
 
 type Cut = (from: string, to: string) => boolean
 

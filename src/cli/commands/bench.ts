@@ -13,7 +13,7 @@ import type { Screen } from '../screen.js'
 import type { Suggest } from '../suggestion.js'
 import { formatTable, jsonLine, printTable } from '../text.js'
 
-export interface BenchSettings {
+interface BenchSettings {
   readonly json: boolean
   readonly suggest: Suggest
   readonly timeoutMs: number
@@ -21,7 +21,7 @@ export interface BenchSettings {
   readonly calls: number
 }
 
-export interface Measurement {
+interface Measurement {
   readonly node: string
   /** The latency of the first call, which includes opening the connection. */
   readonly firstMs?: number | undefined

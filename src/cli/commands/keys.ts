@@ -13,7 +13,7 @@ import type { Screen } from '../screen.js'
 import type { Settings } from '../settings.js'
 import { formatNames, jsonLine, pluralize, printTable, sanitize } from '../text.js'
 
-export interface KeyOptions {
+interface KeyOptions {
   /** The value of `SHOAL_NEW_KEY`. */
   readonly newKeys: readonly string[]
   /** Stop after the second round, so that nodes still accept the old key. */

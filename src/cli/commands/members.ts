@@ -89,7 +89,7 @@ export function describeMember({ name, state, address, rpcAddress, tags }: Membe
   return { name, state, address, calls: rpcAddress ?? null, tags: Object.fromEntries(own) }
 }
 
-export interface MemberSummary {
+interface MemberSummary {
   readonly name: string
   readonly state: Member['state']
   /** The gossip address. */

@@ -21,7 +21,7 @@ import { isBackgroundJob } from '../up/process-tree.js'
 import { type ProcfileEntry, readProcfile } from '../up/procfile.js'
 import { SupervisedProcess } from '../up/supervised-process.js'
 
-export interface UpSettings {
+interface UpSettings {
   readonly file: string
   /** The empty string if no cluster name was given. */
   readonly cluster: string

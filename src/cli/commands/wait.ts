@@ -10,7 +10,7 @@ import type { Settings } from '../settings.js'
 import { formatNames, jsonLine, pluralize, sanitize } from '../text.js'
 import { otherServicesHint } from './services.js'
 
-export interface WaitOptions {
+interface WaitOptions {
   readonly service: string
   readonly instances: number
   readonly waitMs: number

@@ -66,7 +66,7 @@ export async function* pollChanges(
   }
 }
 
-export function memberChanges(before: ReadonlyMap<string, Member>, members: readonly Member[]): Change[] {
+function memberChanges(before: ReadonlyMap<string, Member>, members: readonly Member[]): Change[] {
   const changes: Change[] = []
   for (const member of members) {
     const what = changeOf(before.get(member.name), member)

@@ -9,7 +9,7 @@ import { createSuggest, type Suggest } from '../suggestion.js'
 import { formatNames } from '../text.js'
 
 /** All keys are given as fingerprints. */
-export interface RotationGoal {
+interface RotationGoal {
   readonly newKey: string
   /** Only these keys are removed, because any other key may belong to a concurrent rotation by another operator. */
   readonly oldKeys: readonly string[]

@@ -29,7 +29,7 @@ export interface Vertex {
   backlogWithoutMember: number
 }
 
-export interface VertexInstance {
+interface VertexInstance {
   readonly status: string
   readonly version?: string | undefined
   readonly weight?: number | undefined

@@ -19,7 +19,7 @@ export interface TrafficRow {
   readonly own: FlatDurations
 }
 
-export interface FlatDurations {
+interface FlatDurations {
   readonly sumMs: number
   /** The index and the count of each bucket, in turn. Pairs would take four times the memory. */
   readonly buckets: readonly number[]
@@ -35,7 +35,7 @@ export interface TrafficSample {
   readonly bytes: number
 }
 
-export type Backlog = Pick<GroupBacklog, 'group' | 'members' | 'held' | 'heldWithoutMember' | 'queued'>
+type Backlog = Pick<GroupBacklog, 'group' | 'members' | 'held' | 'heldWithoutMember' | 'queued'>
 
 /** One or two calls that failed or were slow, and were the latest calls of their method on a node. */
 export interface Trial {

@@ -24,7 +24,7 @@ export interface Summary {
   readonly own: Timing | undefined
 }
 
-export interface Timing {
+interface Timing {
   readonly count: number
   readonly meanMs: number
   readonly p50Ms: number

@@ -7,7 +7,7 @@ import { planLaunch } from './launch.js'
 import { ProcessTree } from './process-tree.js'
 import { withoutKeys } from './procfile.js'
 
-export interface ProcessOptions {
+interface ProcessOptions {
   readonly command: string
   /** The start of each output line. */
   readonly prefix: string

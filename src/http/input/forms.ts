@@ -27,7 +27,7 @@ export interface UploadedFile {
 }
 
 /** A multipart form that has been read up to the content of its file. */
-export interface FormUpload {
+interface FormUpload {
   /** The text and JSON fields before the file. */
   readonly pairs: readonly Pair[]
   /** The name of the file input, and the file. If the input was left empty, the file is `undefined`. */

@@ -3,7 +3,7 @@ import { definitionOf, type JsonSchema, NATIVE, OPAQUE } from '../json-schema.js
 import { toJson } from '../values.js'
 
 /** Copies a part of a schema, and rewrites its references for the document. */
-export type Embed = (part: JsonSchema) => JsonSchema
+type Embed = (part: JsonSchema) => JsonSchema
 
 const PATH = '#/components/schemas/'
 

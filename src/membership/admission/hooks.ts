@@ -30,7 +30,7 @@ export interface AdmissionHooks {
 /** The reason for a refusal, or undefined if the node is admitted. */
 export type Refusal = string | undefined
 
-export interface HookParts {
+interface HookParts {
   readonly hooks: AdmissionHooks
   readonly settle: (refusal: Refusal) => void
   readonly failed: (hook: keyof AdmissionHooks, cause: unknown) => void

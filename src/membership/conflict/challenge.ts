@@ -9,7 +9,7 @@ import type { SwimContext } from '../state/context.js'
 import type { Ping } from '../wire/messages.js'
 
 /** `echo` means that this node received its own ping, so the address leads back to this node. */
-export type ChallengeResult = 'answered' | 'unanswered' | 'echo'
+type ChallengeResult = 'answered' | 'unanswered' | 'echo'
 
 /** A lost packet must not be mistaken for a dead node, so there are two rounds of one probe interval each. */
 const ROUNDS = 2

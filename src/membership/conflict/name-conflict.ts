@@ -21,7 +21,7 @@ import { type Alive, type Ping, type PushNodeState, WIRE_STATE } from '../wire/m
 import { bootIdOf } from '../wire/tags.js'
 import { Challenge } from './challenge.js'
 
-export interface NameConflictParts {
+interface NameConflictParts {
   readonly local: LocalNode
   readonly sync: PushPuller
 }

@@ -6,7 +6,7 @@
  */
 import type { HostPort } from '../../base/address.js'
 
-export interface AckHandler {
+interface AckHandler {
   onAck(now: number, from: HostPort): void
   /** A member that was asked for an indirect ping reports that it got no ack (Lifeguard 3.1). */
   onNack?(now: number): void

@@ -21,7 +21,7 @@ export interface OutboundParts {
 
 export type ExchangeRequest = Omit<Extract<Effect, { type: 'exchange' }>, 'type' | 'id'>
 
-export interface TcpPing extends Pick<ExchangeRequest, 'timeoutMs' | 'connectMs'> {
+interface TcpPing extends Pick<ExchangeRequest, 'timeoutMs' | 'connectMs'> {
   readonly seqNo: number
   /** The name that the peer must have in order to reply. */
   readonly node: string

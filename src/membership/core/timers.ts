@@ -15,7 +15,7 @@ interface KindOptions {
   readonly runsAfterInput?: boolean
 }
 
-export type TimerKind =
+type TimerKind =
   | 'userPing'
   | 'admissionHook'
   | 'probeInterval'
@@ -64,7 +64,7 @@ export const NEVER: number = Number.POSITIVE_INFINITY
 /**
  * A loop whose deadline is derived from other state. It is called on every timeout, and checks by itself what is due.
  */
-export interface PolledLoop {
+interface PolledLoop {
   nextDeadline(): number | undefined
   handleTimeout(now: number): void
 }

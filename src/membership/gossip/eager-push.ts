@@ -14,7 +14,7 @@ const ROUNDS = OFFSETS_MS.length
 /** Relayed updates may not use the tokens of this many rounds, which are reserved for the node's own updates. */
 const RESERVED_ROUNDS = ROUNDS
 
-export interface EagerPushOptions {
+interface EagerPushOptions {
   readonly packetsPerSecond: number
   /** The number of packets in one round. The first round for the node's own update may have `SOURCE_FANOUT` packets. */
   readonly fanout: number

@@ -11,7 +11,7 @@ import type { SwimContext } from '../state/context.js'
 import { encodeMessage } from '../wire/encode.js'
 import type { Gossip } from './gossip.js'
 
-export interface UserMessagesParts {
+interface UserMessagesParts {
   readonly payload: PayloadHandler | undefined
   readonly gossip: Gossip
   readonly sync: { syncWith(member: string): void }

@@ -10,7 +10,7 @@ import { assertLabel, type LabelResult, LabelStripper, labelHeader, stripLabel }
 import { MESSAGE_TYPE, type WireDrop } from '../wire/messages.js'
 import { StreamDecoder, type StreamResult } from '../wire/stream.js'
 
-export interface StreamReader {
+interface StreamReader {
   readonly push: (chunk: Uint8Array) => StreamResult
 }
 

@@ -28,7 +28,7 @@ export interface StreamExchange {
   readonly connectMs?: number
 }
 
-export interface ExchangeContext {
+interface ExchangeContext {
   readonly envelope: Envelope
   readonly clock: Clock
   readonly onDrop: (reason: WireDrop) => void
@@ -41,7 +41,7 @@ export interface ExchangeContext {
   readonly keep?: (socket: Socket) => void
 }
 
-export interface JoinContext extends ExchangeContext {
+interface JoinContext extends ExchangeContext {
   /** Returns true once the owner has closed, after which no more connections are opened. */
   readonly isClosed: () => boolean
 }

@@ -3,7 +3,7 @@
  * This class only does the accounting. The transport opens and closes the streams.
  */
 
-export interface SlotLimits {
+interface SlotLimits {
   readonly streams: number
   readonly perAddress: number
   /** The limit for the bytes received on all open streams together. */

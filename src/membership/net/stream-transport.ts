@@ -16,7 +16,7 @@ import type { Envelope } from './envelope.js'
 import { CONNECT_TIMEOUT_MS, exchangeOver, joinOver, type StreamExchange } from './stream-exchange.js'
 import { StreamSlots } from './stream-slots.js'
 
-export interface StreamHandlers {
+interface StreamHandlers {
   /** A complete message arrived on stream `id`. Answer with `reply(id, …)`. */
   readonly message: (id: number, message: StreamMessage, from: HostPort) => void
   /** Data from this host was invalid and has been dropped. */
@@ -27,7 +27,7 @@ export interface StreamHandlers {
   readonly connectionLost: (name: string) => void
 }
 
-export type WatchRequest = Pick<StreamExchange, 'to' | 'bytes' | 'timeoutMs'> & { readonly id: number }
+type WatchRequest = Pick<StreamExchange, 'to' | 'bytes' | 'timeoutMs'> & { readonly id: number }
 
 const MIB = 1024 * 1024
 /**

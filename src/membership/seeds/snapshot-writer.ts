@@ -14,7 +14,7 @@ import type { Member } from '../core/member.js'
 import { encodeSnapshot, membersToKeep, parseSnapshot, SNAPSHOT_BYTES_MAX } from './snapshot.js'
 import { SnapshotFile } from './snapshot-file.js'
 
-export interface SnapshotSource {
+interface SnapshotSource {
   readonly members: () => readonly Member[]
   readonly onNotice: (notice: Notice) => void
 }

@@ -6,13 +6,13 @@ import { type HostPort, ipToBytes, tryParseHostPort } from '../../base/address.j
 import { utf8Encode } from '../../base/bytes.js'
 import type { Member } from '../core/member.js'
 
-export interface SnapshotMember {
+interface SnapshotMember {
   readonly name: string
   /** `host:port`, with an IP literal as host. */
   readonly address: string
 }
 
-export type ParsedSnapshot =
+type ParsedSnapshot =
   | { readonly ok: true; readonly addresses: readonly HostPort[] }
   | { readonly ok: false; readonly reason: string }
 

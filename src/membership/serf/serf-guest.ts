@@ -17,7 +17,7 @@ import {
 } from './serf-messages.js'
 import { SerfRelay } from './serf-relay.js'
 
-export interface SerfGuestOptions {
+interface SerfGuestOptions {
   readonly name: string
   /** Gossips our intent to the agents, replacing an older one. */
   readonly announce: (intent: Uint8Array, now: number) => void

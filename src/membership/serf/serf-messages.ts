@@ -30,7 +30,7 @@ export interface SerfIntent {
   readonly node: string
 }
 
-export interface SerfState {
+interface SerfState {
   /** The agent's clock: no message with this time has been sent yet. */
   readonly time: number
   /** The time that the agent has recorded for the requested name, or 0. */

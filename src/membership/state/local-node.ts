@@ -11,7 +11,7 @@ import type { SwimContext } from './context.js'
 import { INCARNATION_MAX } from './precedence.js'
 
 /** The operations of `state.ts` that are applied to this node's own entry. */
-export interface EntryTransitions {
+interface EntryTransitions {
   becomeAlive(entry: MemberEntry, alive: Alive, now: number): void
   becomeDown(entry: MemberEntry, dead: Dead, now: number): void
   reportConflict(entry: MemberEntry, claim: Alive): void

@@ -9,12 +9,12 @@ import type { MemberState } from '../core/member.js'
  */
 export const INCARNATION_MAX = 0xf000_0000
 
-export interface Known {
+interface Known {
   readonly state: MemberState
   readonly incarnation: number
 }
 
-export interface Update {
+interface Update {
   readonly state: 'alive' | 'suspect' | 'dead' | 'left'
   readonly incarnation: number
 }

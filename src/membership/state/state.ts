@@ -37,7 +37,7 @@ import { Suspicion, Suspicions, suspicionLimits } from './suspicion.js'
 import { Retention } from './tombstones.js'
 
 /** Decides whether an `alive` message may be applied now (memberlist's AliveDelegate). */
-export interface AliveFilter {
+interface AliveFilter {
   permits(alive: Alive, known: MemberEntry | undefined, now: number): boolean
 }
 

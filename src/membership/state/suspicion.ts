@@ -7,7 +7,7 @@ import type { MemberEntry } from '../core/member.js'
 import { suspicionTimeoutMs } from '../core/scaling.js'
 import type { Timer, Timers } from '../core/timers.js'
 
-export interface SuspicionLimits {
+interface SuspicionLimits {
   /**
    * The number of confirmations that reduce the timeout to its minimum. It is 0 if the cluster is too small for them.
    */
@@ -121,7 +121,7 @@ export class Suspicion {
   }
 }
 
-export interface SuspicionHandlers {
+interface SuspicionHandlers {
   /** The suspicion has timed out. The handler must end or postpone the suspicion. */
   onTimeout(entry: MemberEntry, now: number): void
   /** The suspicion will time out soon, and the suspect may not know about it yet. */

@@ -10,7 +10,7 @@ import { createEntry, isLive, type MemberEntry } from '../core/member.js'
 import type { Alive } from '../wire/messages.js'
 import type { SwimContext } from './context.js'
 
-export interface Added {
+interface Added {
   readonly entry: MemberEntry
   /** The member that was evicted, if the table was full. */
   readonly evicted: MemberEntry | undefined

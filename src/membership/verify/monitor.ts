@@ -24,7 +24,7 @@ import { hasJustStarted, type Verifier } from './verifier.js'
 /** An event of a monitor connection: its ping was answered, it could not be established, or it has closed. */
 export type MonitorEvent = 'open' | 'failed' | 'ended'
 
-export interface MonitorParts {
+interface MonitorParts {
   readonly state: State
   readonly verifier: Verifier
   readonly prober: Prober

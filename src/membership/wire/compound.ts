@@ -32,7 +32,7 @@ export function encodeCompound(parts: readonly Uint8Array[]): Uint8Array {
   return packet
 }
 
-export interface CompoundParts {
+interface CompoundParts {
   /** Where the first part starts. */
   readonly start: number
   /** Where each complete part ends and the next one starts. */

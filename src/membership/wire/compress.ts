@@ -9,7 +9,7 @@ import { U32_MAX } from './records.js'
 const COMPRESS = structSchema('Algo', 'Buf')
 const LZW = 0
 
-export interface Compressed {
+interface Compressed {
   readonly algorithm: number
   /** Shares memory with the input, so inflate it before that changes. */
   readonly bytes: Uint8Array

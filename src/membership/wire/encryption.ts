@@ -26,7 +26,7 @@ export function streamAad(header: Uint8Array, label: Uint8Array): Uint8Array {
   return concatBytes([header, label])
 }
 
-export interface EncryptedStreamOptions {
+interface EncryptedStreamOptions {
   readonly label: Uint8Array
   /** The size limit for the envelope. */
   readonly maxBytes: number

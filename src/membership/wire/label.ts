@@ -6,7 +6,7 @@ import { concatBytes, EMPTY_BYTES, equalBytes, tryUtf8Decode, utf8Encode } from 
 import { ShoalError } from '../../base/errors.js'
 import { MESSAGE_TYPE, type WireDrop } from './messages.js'
 
-export const LABEL_BYTES_MAX = 255
+const LABEL_BYTES_MAX = 255
 const HEADER_BYTES = 2
 
 export type LabelResult =

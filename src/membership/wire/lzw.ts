@@ -14,7 +14,7 @@ const NONE = -1
 const COPY_BYTES_MIN = 24
 
 /** Invalid LZW data, or more output than allowed. */
-export type LzwFailure = 'bad-lzw' | 'too-large'
+type LzwFailure = 'bad-lzw' | 'too-large'
 
 /**
  * The decoder's dictionary. The string of each code is stored as an offset and a length in the output, because it is

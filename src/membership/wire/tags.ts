@@ -26,7 +26,7 @@ const writer = new MsgpackWriter()
 /** Parsed tags are cached, because the same metadata arrives with every push/pull. */
 const known = new ByteCache<Tags>(4_096, parseTags)
 
-export type Tags = Readonly<Record<string, string>>
+type Tags = Readonly<Record<string, string>>
 
 /** Sorts the keys, so that equal tags give equal bytes. Throws TOO_LARGE above 512 bytes. */
 export function encodeTags(tags: Tags): Uint8Array {

@@ -20,7 +20,7 @@ import { type FaultBatch, FaultLog } from './fault-log.js'
 import type { NodeInspection } from './inspection.js'
 import { fingerprintOf, tryUnwrapKey } from './key-transfer.js'
 
-export interface ControlSources {
+interface ControlSources {
   readonly clock: Clock
   readonly membership: Pick<Membership, 'member' | 'members' | 'forget'>
   readonly rpc: Rpc

@@ -5,7 +5,7 @@
 import { isShoalError } from '../../base/errors.js'
 import { messageOf } from '../../base/names.js'
 
-export interface LoggedFault {
+interface LoggedFault {
   /** The node's wall clock, in ms since 1970. */
   readonly at: number
   /** The error code, or `FAULT` for an error that does not come from shoal. */

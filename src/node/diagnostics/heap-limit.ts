@@ -4,7 +4,7 @@
  * generation is.
  */
 
-export interface HeapSettings {
+interface HeapSettings {
   /** The limit of both generations together, as V8 reports it. */
   readonly heapLimitBytes: number
   /** The memory of the container, or else of the machine. */

@@ -20,7 +20,7 @@ import type { TrafficMeter } from './traffic-meter.js'
 
 export { NODE_MODULE, type NodeStats }
 
-export interface StatsSources extends CounterSources {
+interface StatsSources extends CounterSources {
   readonly traffic: TrafficMeter
   readonly membership: Pick<Membership, 'onPacket'>
   readonly minute: StatsHistory

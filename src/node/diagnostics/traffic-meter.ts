@@ -13,14 +13,14 @@ import { TrafficTable } from './traffic-table.js'
 const READERS_MAX = 16
 const PROCESS: Party = { kind: 'process', name: '' }
 
-export interface TrafficSources {
+interface TrafficSources {
   readonly clock: Clock
   readonly rpc: Pick<Rpc, 'watch'>
   readonly events: Pick<Events, 'listen' | 'groups'>
   readonly registry: { hasMethod(service: string, method: string): boolean }
 }
 
-export interface TrafficReader {
+interface TrafficReader {
   /** Returns the traffic since the previous call. */
   take(): Traffic
   close(): void

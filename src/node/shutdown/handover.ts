@@ -17,7 +17,7 @@ import type { ProvidedServices } from '../services/provided-services.js'
 import { type HandoverRecord, isRecord, RecordSet, SET_SIZE_MAX, TTL_MS_MAX } from './handover-records.js'
 import type { LeaveHooks } from './leave-hooks.js'
 
-export interface RecordHandoverParts {
+interface RecordHandoverParts {
   readonly clock: NodeClock
   readonly membership: Pick<Membership, 'name' | 'members'>
   readonly registry: Pick<Registry, 'getNodes'>

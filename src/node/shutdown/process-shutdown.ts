@@ -8,7 +8,7 @@ import { isShoalError } from '../../base/errors.js'
 /**
  * All copies of the package share this object, so its shape must never change. A different shape needs a different key.
  */
-export interface ProcessShutdown {
+interface ProcessShutdown {
   /** The signal that started the shutdown. */
   signal: NodeJS.Signals | undefined
   /** While true, a further signal counts as a duplicate of the first signal, and does not force an exit. */

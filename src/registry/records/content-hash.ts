@@ -32,7 +32,7 @@ export function setHash(all: Iterable<DigestEntry>): SetHash {
   return { a, b }
 }
 
-export type Content = Pick<
+type Content = Pick<
   RegistryRecord,
   'service' | 'version' | 'status' | 'reason' | 'methods' | 'meta' | 'metaRef' | 'callWeight'
 >

@@ -14,7 +14,7 @@ import { FETCH_COUNT_MAX, META_HASH_DIGITS, type MetaRef } from './record.js'
 /** SHA-256 of the bytes, in hex. */
 export type Sha256 = (bytes: Uint8Array) => string
 
-export interface MetaFetcherParts {
+interface MetaFetcherParts {
   readonly node: string
   readonly store: MetaStore
   readonly sha256: Sha256

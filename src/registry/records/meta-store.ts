@@ -11,7 +11,7 @@ const UNUSED_WEIGHT_MAX = 128 * 1024
 const REPLACED_TICKS = 3
 const REPLACED_BYTES_MAX = 8 * 1024 * 1024
 
-export interface MetaStoreParts {
+interface MetaStoreParts {
   /** The approximate limit for the total size of fetched metadata, in bytes. */
   readonly weightMax: number
   /** Returns the hashes that records and instances refer to. */

@@ -10,7 +10,7 @@ import { type Instance, RECORD_LIMITS, type RegistryRecord } from './record.js'
  * The result of applying a message. `touched` lists the services that changed. `gap` means that earlier revisions are
  * missing, and `too-large` that the owner exceeded its limits.
  */
-export type ApplyResult =
+type ApplyResult =
   | { readonly outcome: 'advanced'; readonly touched: readonly string[] }
   | { readonly outcome: 'stale' | 'gap' | 'too-large' }
 

@@ -191,7 +191,7 @@ export class FairShareScheduler {
   }
 }
 
-export interface DeferredInputOptions {
+interface DeferredInputOptions {
   readonly slabs: ReceiveSlabs
   readonly budget: ByteBudget
   readonly share: FairShare

@@ -13,7 +13,7 @@
  */
 
 /** The initial and smallest window. One fragment travels while the peer reads the other. */
-export const WINDOW_FRAGMENTS_MIN = 2
+const WINDOW_FRAGMENTS_MIN = 2
 /** The largest window, 32 MiB. */
 export const WINDOW_FRAGMENTS_MAX = 512
 /** With a round trip below this, the peer's CPU limits the throughput, and a larger window would only add delay. */

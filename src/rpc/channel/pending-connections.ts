@@ -15,7 +15,7 @@ import { FrameKind, HEAD_BYTES, LENGTH_BYTES } from '../wire/frame.js'
 import { beginsTls, type ExpectedReason, type Refusal } from '../wire/hello.js'
 import { HELLO_BYTES_MAX } from '../wire/limits.js'
 
-export interface HelloOptions {
+interface HelloOptions {
   readonly pendingConnections: LinkedList<PendingConnection>
   /** Called with bytes that start with a hello frame or a TLS record. All listeners were removed from the socket. */
   readonly onHello: (bytes: Uint8Array) => void
@@ -79,7 +79,7 @@ function isExpected(reason: Refusal['reason']): reason is ExpectedReason {
   return ['wrong-boot', 'name-query', 'tls-nothing-said', 'tls-given-up'].includes(reason)
 }
 
-export interface RefusalReporterOptions {
+interface RefusalReporterOptions {
   readonly counters: Counters
   readonly now: () => number
   readonly onFault: ((error: ShoalError) => void) | undefined

@@ -11,7 +11,7 @@ import { HOUSEKEEPING_MS, SLOW_SWEEP_MS, SWEEP_MS } from '../wire/limits.js'
 const LATE_MS = 50
 const TURNS_MAX = 16
 
-export interface SweepTimerOptions {
+interface SweepTimerOptions {
   readonly clock: Clock
   /**
    * Runs a sweep and returns when the next is needed: `Infinity` if nothing is pending, `undefined` to stop the timer.

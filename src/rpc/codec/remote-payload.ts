@@ -45,7 +45,7 @@ export function refusalFromPayload(codec: PayloadCodec, payload: Uint8Array): Re
 }
 
 /** The machine-readable fields of an error that is not a handler's failure. */
-export interface ErrorDetails {
+interface ErrorDetails {
   readonly limit?: OverloadLimit | undefined
   readonly reason?: string | undefined
   /** The callee's name, in the refusal of a hello that asks for it. */

@@ -28,7 +28,7 @@ export type AuthorizeVerdict = boolean | string
  */
 export type Authorize = (call: CallContext) => AuthorizeVerdict | PromiseLike<AuthorizeVerdict>
 
-export interface AuthorizationOptions {
+interface AuthorizationOptions {
   readonly hook: Authorize
   readonly now: () => number
   readonly onFailed: ((error: ShoalError) => void) | undefined

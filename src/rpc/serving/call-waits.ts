@@ -14,7 +14,7 @@ const RETHROW_MS = 10
 const CAUSES_MAX = 5
 
 /** An outgoing call that is in flight. */
-export interface Wait {
+interface Wait {
   readonly startedAt: number
 }
 

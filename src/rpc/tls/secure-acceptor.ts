@@ -20,7 +20,7 @@ export interface PendingConnection {
   readonly proof?: ConnectionProof
 }
 
-export interface SecureAcceptorOptions {
+interface SecureAcceptorOptions {
   /** The server's list of pending connections. Handshakes are added to it, so that the server can evict them. */
   readonly pendingConnections: LinkedList<PendingConnection>
   readonly security: ChannelSecurity
