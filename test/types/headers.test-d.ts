@@ -16,6 +16,9 @@ void ({ ...remote, headers: { ...remote.headers, a: 'b' } } satisfies RemoteOpti
 void ({ ...remote.headers, a: 'b' } satisfies Record<string, string>)
 
 node.stub('users', { headers: new Headers() }).$with({ headers: new Map([['tenant', 'acme']]) })
+node.stub('users', { headers: { get: (name) => name.trim(), forEach: (visit) => visit('acme', 'tenant') } })
+declare const multiValued: Pick<Headers, 'get' | 'forEach'> & Iterable<[string, string[]]>
+node.stub('users', { headers: multiValued })
 // @ts-expect-error values are strings
 node.stub('users', { headers: { tenant: 1 } })
 // @ts-expect-error values are strings
