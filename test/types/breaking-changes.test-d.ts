@@ -182,6 +182,16 @@ it('reports a coerced or preprocessed field that becomes required, and no other 
   expectTypeOf<Args<[string], [string, unknown]>>().toEqualTypeOf<never>()
 })
 
+it('does not report an unchanged field whose schema supplies a missing value', () => {
+  const page = z.coerce.number().catch(1)
+  const before = method({ input: z.union([z.object({ page }), z.object({ id: z.string() })]) })
+  const after = method({
+    input: z.union([z.object({ page, size: z.number().optional() }), z.object({ id: z.string() })]),
+  })
+  expectTypeOf(entry(before, before)).toEqualTypeOf<[never]>()
+  expectTypeOf(entry(before, after)).toEqualTypeOf<[never]>()
+})
+
 it('misses the changes that the guide lists', () => {
   const takes = <Input extends z.ZodType>(input: Input) => method({ input })
   const [number, date] = [z.object({ a: z.coerce.number() }), z.object({ a: z.coerce.date() })]
