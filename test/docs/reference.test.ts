@@ -262,14 +262,16 @@ describe('the pages for contributors', () => {
     expect(documented).toEqual(expected)
   })
 
-  it('list every source folder in CONTRIBUTING.md', () => {
+  it('list every source folder in DEVELOPMENT.md', () => {
     const folders = SOURCE_FILES.filter((path) => path.includes('/')).map((path) => path.replace(/\/[^/]+$/, ''))
-    const [layout = ''] = section('CONTRIBUTING.md', '## Source layout').split('\n#')
+    const [layout = ''] = section('DEVELOPMENT.md', '## Source layout').split('\n#')
     expect(matches(layout, /^\| `([\w/-]+)` \|/gm).sort()).toEqual(sorted(folders))
   })
 
   it.each([
-    ['CONTRIBUTING.md', ''],
+    ['DEVELOPMENT.md', ''],
+    ['RELEASING.md', ''],
+    ['test/README.md', ''],
     ['docs/architecture.md', ''],
     ['docs/wire-protocol.md', ''],
     ['src/membership/README.md', 'src/membership/'],

@@ -32,7 +32,7 @@ const DIRECTORY_TIME = [
   'shoal/rpc: Directory.first no longer accepts 3 arguments',
 ]
 const CALL_STATE = 'shoal/rpc: IncomingCall.state became read-only'
-/** The differences that remain. docs/upgrading.md lists those that a program can notice. */
+/** The differences that remain. The upgrade steps in `docs` list those that a program can notice. */
 const KNOWN_DIFFERENCES: Readonly<Record<string, readonly string[]>> = {
   '854cc6f': [...DIRECTORY_TIME, ...ONLY_FOR_INFERENCE],
   '86b4625': [

@@ -14,6 +14,7 @@ const ROOT_PAGES: Readonly<Record<string, string>> = {
   'README.md': 'overview.md',
   'CHANGELOG.md': 'changelog.md',
   'CONTRIBUTING.md': 'contributing.md',
+  'DEVELOPMENT.md': 'development.md',
   'SECURITY.md': 'security-policy.md',
   LICENSE: 'license.md',
   // This page replaces the bare list of modules that TypeDoc writes.

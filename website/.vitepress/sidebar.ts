@@ -10,6 +10,9 @@ interface Group {
   readonly items: { text: string; link: string }[]
 }
 
+/** Few readers need this page, so only the pages on upgrading and stability link to it. */
+const UNLISTED_PAGE = 'docs/upgrading-from-early-builds.md'
+
 export const API_LINK = { text: 'API', link: '/api/' } as const
 
 /** Returns a group for each section of `contents` that has a list. Throws if the lists omit a required page. */
@@ -29,7 +32,7 @@ function groupsOf(contents: string, required: readonly string[]): Group[] {
 }
 
 export function manualSidebar(): Group[] {
-  const pages = sourcePages().filter((page) => page.startsWith('docs/'))
+  const pages = sourcePages().filter((page) => page.startsWith('docs/') && page !== UNLISTED_PAGE)
   const groups = groupsOf('docs/README.md', pages.map(sitePath))
   groups.find(({ text }) => text === 'Reference')?.items.push(API_LINK)
   return groups
