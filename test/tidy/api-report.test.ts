@@ -14,6 +14,8 @@ const PUBLIC_CLASSES = {
   membership: ['Keyring', 'Membership', 'Swim'],
   registry: ['HealthTracker', 'Registry', 'ServiceFeed', 'WaitList'],
   rpc: ['Load', 'Rpc'],
+  // This class has no implementation. It only describes the `Headers` and `Map` objects that users pass.
+  typeOnly: ['HeaderCollection'],
 }
 
 /** A declaration or member of the report, with the comment line before it. */
