@@ -1,6 +1,6 @@
 /**
  * What a client and a member got for the same calls, and the checks that compare them. The client may differ from the
- * member only as "Differences from a member" in docs/guide/calls.md lists.
+ * member only as docs/guide/calls.md and the client options in docs/reference/configuration.md describe.
  */
 import type { Counter, Difference, PairStyle } from './app-counters.js'
 import type { AppOperation } from './app-history.js'
