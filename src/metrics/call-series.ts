@@ -1,5 +1,5 @@
 /**
- * Records the durations of a node's calls by method and outcome, and those of event handlers by pattern.
+ * Records the durations of a node's calls by method and outcome, and those of event handlers by pattern and group.
  *
  * Callers can send arbitrary method names, and each new name would create a permanent time series. To bound the
  * cardinality, a method is recorded as `_OTHER` until a call of it has run, unless an instance advertises it.
@@ -11,7 +11,7 @@ import { EVENTS_SERVICE } from '../base/names.js'
 import type { CallObserver, CallRequest, IncomingCall } from '../rpc/index.js'
 import { type Attributes, DurationHistogram, type DurationSink } from './histogram.js'
 
-/** Methods and subscription patterns each have this limit, so that a pattern for each user leaves room for methods. */
+/** Methods and pairs of pattern and group each have this limit, so that a pattern per user leaves room for methods. */
 const NAMES_MAX = 200
 const IDLE_MS = 600_000
 /** The number of listed error codes that one method reports by name. Further codes are reported as `_OTHER`. */
@@ -57,12 +57,12 @@ export class CallSeries implements CallObserver {
     for (const table of [this.#ofCalls, this.#ofEvents]) {
       const isFull = table.size >= NAMES_MAX
       for (const series of table) {
-        const { service, method } = series
+        const { service } = series
         series.idleSince ??= now
         const isUnused = now - series.idleSince >= IDLE_MS || (service !== EVENTS_SERVICE && isEnded(service))
         if (!isFull || !isUnused) continue
         table.delete(series)
-        this.#methods.get(service)?.delete(method)
+        this.#methods.get(service)?.delete(keyOf(series))
         if (this.#methods.get(service)?.size === 0) this.#methods.delete(service)
       }
     }
@@ -95,8 +95,9 @@ export class CallSeries implements CallObserver {
   }
 
   #seriesOf(name: MethodName, isKnown: boolean, table: Set<MethodSeries> = this.#ofCalls): MethodSeries {
-    if (this.#last.method === name.method && this.#last.service === name.service) return this.#last
-    const series = this.#methods.get(name.service)?.get(name.method)
+    const last = this.#last
+    if (last.method === name.method && last.service === name.service && last.group === name.group) return last
+    const series = this.#methods.get(name.service)?.get(keyOf(name))
     if (series === undefined)
       return table.size < NAMES_MAX && (isKnown || this.#isAdvertised(name)) ? this.#add(name, table) : this.#other
     series.idleSince = undefined
@@ -104,11 +105,11 @@ export class CallSeries implements CallObserver {
     return series
   }
 
-  #add({ service, method }: MethodName, table: Set<MethodSeries>): MethodSeries {
-    const series = new MethodSeries({ service, method }, `${service}/${method}`, this.#sinks)
+  #add({ service, method, group }: MethodName, table: Set<MethodSeries>): MethodSeries {
+    const series = new MethodSeries({ service, method, group }, `${service}/${method}`, this.#sinks)
     const methods = this.#methods.get(service) ?? new Map<string, MethodSeries>()
     if (methods.size === 0) this.#onService(service)
-    this.#methods.set(service, methods.set(method, series))
+    this.#methods.set(service, methods.set(keyOf(series), series))
     table.add(series)
     return series
   }
@@ -117,6 +118,11 @@ export class CallSeries implements CallObserver {
 export interface MethodName {
   readonly service: string
   readonly method: string
+  readonly group?: string | undefined
+}
+
+function keyOf({ method, group }: MethodName): string {
+  return group ? `${method}\0${group}` : method
 }
 
 /** The attributes that distinguish the outcomes of a method. */
@@ -130,6 +136,7 @@ interface Outcome {
 class MethodSeries implements MethodName {
   readonly service: string
   readonly method: string
+  readonly group: string | undefined
   /** The value of the `rpc.method` attribute. */
   readonly name: string
   readonly called: OutcomeHistograms
@@ -142,9 +149,10 @@ class MethodSeries implements MethodName {
   readonly #failedAttempts = new Map<string, { readonly attributes: Attributes; value: number }>()
   readonly #listedCodes = new Set<string>()
 
-  constructor({ service, method }: MethodName, name: string, { called, served, processed }: CallSinks) {
+  constructor({ service, method, group }: MethodName, name: string, { called, served, processed }: CallSinks) {
     this.service = service
     this.method = method
+    this.group = group
     this.name = name
     const call = { 'rpc.system.name': SYSTEM, 'rpc.method': name }
     this.called = new OutcomeHistograms({
@@ -157,7 +165,8 @@ class MethodSeries implements MethodName {
     })
     this.served = new OutcomeHistograms({ attributes: call, sink: served, attributesOf: statusOf })
     const event = { ...messagingAttributes('process', 'process'), 'messaging.destination.template': method || OTHER }
-    this.processed = new OutcomeHistograms({ attributes: event, sink: processed, attributesOf: () => ({}) })
+    const attributes = group ? { ...event, 'messaging.consumer.group.name': group } : event
+    this.processed = new OutcomeHistograms({ attributes, sink: processed, attributesOf: () => ({}) })
   }
 
   /** Middleware may fail a call with an arbitrary error, which is recorded under the code `_OTHER`. */

@@ -67,7 +67,9 @@ export function tracerSpans(
       if (isBuiltIn(trace.service)) return () => {}
       const context = contextOfCaller(trace.headers)
       const call = new CallSpan(trace, isKnown(trace))
-      const span = tracer.startSpan(call.name, { kind: KINDS.client, attributes: call.attributes }, context)
+      // The conventions want the logical target, such as a name in a service registry, not the instance that answers.
+      const attributes = { ...call.attributes, 'server.address': trace.service }
+      const span = tracer.startSpan(call.name, { kind: KINDS.client, attributes }, context)
       injectContext(trace, context, span)
       return (error) => {
         span.setAttributes({ 'shoal.nodes': [...trace.nodes] })

@@ -123,6 +123,52 @@ describe('the Prometheus output', () => {
     expect(api.metrics()).not.toContain('shoal.events/orders')
   })
 
+  it('counts the handlers of one pattern separately for each consumer group', async () => {
+    const { api, web } = await twoNodes()
+    api.on('fault', () => {})
+    await net.run(api.subscribe('orders.*', () => {}))
+    await net.run(api.subscribe('orders.*', () => {}, { group: 'mail' }))
+    await net.run(api.subscribe('orders.*', () => Promise.reject(new Error('no')), { group: 'billing', retries: 1 }))
+    await net.settled()
+    api.metrics()
+    await net.run(web.publish('orders.placed', 1))
+    await net.advance(10_000)
+    const handled = read(api).get('messaging_process_duration_seconds_count') ?? []
+    const rows = handled.map(({ labels, value }) => [
+      labels['messaging_consumer_group_name'],
+      labels['error_type'],
+      value,
+    ])
+    expect(rows.sort()).toEqual([
+      [undefined, undefined, 1],
+      ['billing', 'REMOTE', 2],
+      ['mail', undefined, 1],
+    ])
+  })
+
+  it('labels 200 pairs of pattern and group by name, and names an idle pair again when it returns', async () => {
+    const { api } = await twoNodes()
+    api.metrics()
+    const join = (group: string) => api.subscribe('orders.*', () => {}, { group })
+    const counts = async (): Promise<Map<string | undefined, number>> => {
+      await net.run(api.publish('orders.placed', 1))
+      await net.advance(100)
+      const handled = read(api).get('messaging_process_duration_seconds_count') ?? []
+      return new Map(handled.map(({ labels, value }) => [labels['messaging_consumer_group_name'], value]))
+    }
+    const members = await net.run(Promise.all(Array.from({ length: 210 }, (_, i) => join(`group-${i}`))))
+    const full = await counts()
+    expect([full.size, full.get('group-0'), full.get(undefined)]).toEqual([201, 1, 10])
+    await net.run(Promise.all(members.map((member) => member.stop())))
+    await net.advance(601_000)
+    api.metrics()
+    await net.run(join('group-0'))
+    expect([...(await counts())]).toEqual([
+      [undefined, 10],
+      ['group-0', 1],
+    ])
+  })
+
   it('adds no series for 1,000 unknown methods', async () => {
     const { api, web } = await twoNodes()
     const series = (): number[] => [api, web].map((node) => node.metrics().match(/^[^#].*$/gm)?.length ?? 0)

@@ -56,6 +56,19 @@ describe('OpenTelemetry spans', () => {
     })
   })
 
+  it('a client span has the service as its server address, even if no instance is running', async () => {
+    const [web, api] = await Promise.all([start('web'), start('api')])
+    await net.run(api.provide('users', { get: () => 1 }))
+    await net.settled()
+    await net.run(web.callCb('users', 'get', []))
+    await expect(net.run(web.callCb('orders', 'place', []))).rejects.toMatchObject({ code: 'NO_INSTANCES' })
+    expect(recorded.all.map(({ kind, attributes }) => [kind, attributes['server.address']])).toEqual([
+      [SpanKind.SERVER, undefined],
+      [SpanKind.CLIENT, 'users'],
+      [SpanKind.CLIENT, 'orders'],
+    ])
+  })
+
   it('electing a worker, renewing its lease and handing it over create no spans', async () => {
     const nodes = await Promise.all([start('a'), start('b'), start('c')])
     for (const node of nodes)
