@@ -13,6 +13,7 @@ spec:
     matchLabels:
       app: greeter
   strategy:
+    # Each new pod is ready before an old pod stops.
     rollingUpdate:
       maxUnavailable: 0
       maxSurge: 1
@@ -20,6 +21,7 @@ spec:
     metadata:
       labels:
         app: greeter
+        # The network policy admits only pods with this label.
         shoal-cluster: shop
     spec:
       # Graceful shutdown: 10 s to drain calls, 2 s to announce the leave, 10 s for stop hooks, plus a margin.
@@ -44,14 +46,16 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
-            # Each namespace is its own cluster. Never change the name of a running cluster, because that splits it.
+            # Each namespace is its own cluster, so that two environments cannot merge when a pod's address is reused.
+            # Every workload needs the same name and seed. Never change the name of a running cluster, because that splits it.
             - name: SHOAL_CLUSTER
               value: $(POD_NAMESPACE)
             - name: SHOAL_BIND
               value: 0.0.0.0:7946
             - name: SHOAL_SEEDS
               value: dns://greeter-gossip:7946
-            # A pod that reaches no other pod holds up the rollout for this long.
+            # A pod that reaches no other pod holds up the rollout for this long. The limit lets a single pod become
+            # ready while DNS lists only dead pods.
             - name: SHOAL_READY_ALONE_AFTER
               value: 15m
             - name: SHOAL_ADVERTISE
@@ -62,6 +66,7 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
+            # The default RPC port is random, and the network policy opens only this port.
             - name: SHOAL_RPC_BIND
               value: 0.0.0.0:7947
             - name: SHOAL_HEALTH_BIND
