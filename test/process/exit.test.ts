@@ -110,6 +110,8 @@ describe.each(FORMATS)('a program with the %s build exits by itself', (format) =
   await a.provide('jobs', { quick: () => 1, endless: () => new Promise(() => {}) })
   await b.waitForServices(['jobs'])
   assert('a call is answered', await b.callCb('jobs', 'quick', []) === 1)
+  const faults = []
+  b.on('fault', (fault) => faults.push(fault))
   await b.callCb('jobs', 'quick', [], { timeout: 0 })
   const pending = [
     b.callCb('jobs', 'endless', []),
@@ -128,6 +130,7 @@ describe.each(FORMATS)('a program with the %s build exits by itself', (format) =
   const outcomes = await settled
   assert('what was pending ended', outcomes.slice(0, 4).every(({ status }) => status === 'rejected'))
   assert('with an error of ours', outcomes.slice(0, 4).every(({ reason }) => isShoalError(reason)))
+  assert('only the one-way call may be reported as lost', faults.every(({ method }) => method === 'quick'))
 `,
     ))
 
