@@ -78,8 +78,10 @@ async function invoke(stub: Client['stub'], request: Request, call: OracleCall, 
     (onlyNode === undefined || node === onlyNode) && (style !== 'where' || meta['role'] === 'primary')
   const selection = { key, version, where: style === 'where' || onlyNode !== undefined ? where : undefined }
   if (style === 'all') {
-    for (const { ok, node } of await stub(OldStore, { ...selection, timeout, all: true }).write(id))
-      (ok ? call.reached : call.failedAt).push(node)
+    for (const result of await stub(OldStore, { ...selection, timeout, all: true }).write(id)) {
+      ;(result.ok ? call.reached : call.failedAt).push(result.node)
+      if (!result.ok) call.error = `${result.error}`
+    }
     return { outcome: 'accepted' }
   }
   if (style === 'one-way') {

@@ -101,6 +101,23 @@ test.each([1, 3])('a view is old after a freeze that begins %i ms into its refre
   expect(await who(client, withRole('primary'))).toBe('second')
 })
 
+test.each([1, 3])('a refresh that a freeze after %i ms makes fail does not renew the view', async (afterMs) => {
+  const { registration } = await start('a', { meta: { role: 'replica' } })
+  const client = await net.client({ via: 'a' })
+  await net.advance(11_000)
+  client
+    .stub<Shop>('shop', { timeout: 1_000 })
+    .who()
+    .catch(() => {})
+  await net.advance(afterMs)
+  net.freeze(client)
+  registration.setMeta({ role: 'primary' })
+  await net.advance(15_000)
+  net.thaw(client)
+  await net.advance(1)
+  expect(await who(client, { where: ({ meta }) => meta['role'] === 'replica' })).toBe('NO_INSTANCES')
+})
+
 test('a call waits for a new view again after a freeze during its wait', async () => {
   const first = await start('first', { meta: { role: 'primary' } })
   const second = await start('second', { meta: { role: 'replica' } })
