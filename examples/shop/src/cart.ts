@@ -4,7 +4,8 @@ import { Cart, Catalog, Database } from './contracts.js'
 
 export function startCart(node: ShoalNode) {
   const catalog = node.stub(Catalog)
-  const database = node.stub(Database)
+  // A nested call ends with its handler's deadline at the latest. This timeout lets a batch job wait for the database.
+  const database = node.stub(Database, { timeout: 300_000 })
 
   return node.provide(Cart, {
     async get({ user }) {
