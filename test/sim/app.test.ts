@@ -7,15 +7,10 @@ import { simulateApp } from './app-scenario.js'
 
 /** Only some seeds end with a rollout, because a rollout takes long to simulate. */
 const ROLLOUT_SEEDS = seeds(16, 0)
-/** Likewise, a member is the oracle for clients in only some seeds. */
-const ORACLE_SEEDS = seeds(40, 1)
 const totals = emptyCounts()
 
 it.each(seeds(60))('a generated application keeps the guarantees (seed %d)', { timeout: 120_000 }, async (seed) => {
-  const { problems, counts } = await simulateApp(seed, {
-    hasRollout: ROLLOUT_SEEDS.includes(seed),
-    hasOracle: ORACLE_SEEDS.includes(seed),
-  })
+  const { problems, counts } = await simulateApp(seed, { hasRollout: ROLLOUT_SEEDS.includes(seed) })
   expect(problems, `reproduce with: npm run sim:app -- ${seed}`).toEqual([])
   addCounts(totals, counts)
 })
