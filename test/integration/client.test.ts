@@ -4,6 +4,8 @@ import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { CertificateAuthority } from '../../harness/certificates.js'
+import { systemRuntime } from '../../src/base/runtime.js'
+import { startClient } from '../../src/client/create-client.js'
 import {
   type Client,
   type ClientOptions,
@@ -345,6 +347,30 @@ describe('a client with via', () => {
       expect(() => client.setTls(tls)).toThrow('the client is closed')
     },
   )
+
+  it('filters on large metadata again when its expired certificate has been renewed', async () => {
+    const root = new CertificateAuthority('root')
+    const validFor = (hours: number) => [-3_600_000, hours * 3_600_000] as const
+    const ca = root.renewed(validFor(48))
+    const issue = (name: string, hours: number) => ({ ...root.issue({ names: [name], validMs: validFor(hours) }), ca })
+    cluster.keys = KEYS
+    const node = await cluster.start('a', { rpc: { tls: issue('a', 48) } })
+    const notes = Array.from({ length: 1_000 }, (_, i) => `note ${i}`)
+    await node.provide('reports', { build: () => 'built' }, { meta: { tier: 'gold', notes } })
+    let aheadMs = 0
+    const clock = { ...systemRuntime.clock, wallMs: () => Date.now() + aheadMs }
+    const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() }
+    const options = { cluster: 'shop', keys: KEYS, name: 'ada', seeds: [node.address], logger }
+    const client = await startClient({ ...options, rpc: { tls: issue('ada', 1) } }, { ...systemRuntime, clock }, {})
+    onTestFinished(() => client.close())
+    const Reports = defineService('reports', { version: '1.0.0' }, { build: method<[], string>() })
+    const reports = client.stub(Reports, { where: ({ meta }) => meta['tier'] === 'gold' })
+
+    aheadMs = 2 * 3_600_000
+    await expect(reports.$with({ retries: 0 }).build()).rejects.toMatchObject({ executed: 'no' })
+    client.setTls(issue('ada', 48))
+    expect(await reports.build()).toBe('built')
+  })
 
   it('reads SHOAL_PROFILE', async () => {
     const { address } = await startBank('a')
