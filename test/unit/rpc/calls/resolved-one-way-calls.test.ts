@@ -81,6 +81,22 @@ it.each([
   expect(received).toEqual([original, original, original])
 })
 
+it('a refused call is reported as lost if its filter throws during the failover', async () => {
+  const [caller, ledger] = [await net.node(), await net.node()]
+  const book = (): never => {
+    throw new RpcError('UNAVAILABLE', 'the database is down', { executed: 'no' })
+  }
+  await ledger.provide('ledger', { book })
+  const faults: string[] = []
+  caller.on('fault', ({ message }) => faults.push(message))
+  await net.settled()
+  let request: { node: string } | undefined = { node: ledger.name }
+  await net.run(caller.callCb('ledger', 'book', [], { oneWay: true, where: ({ node }) => node === request!.node }))
+  request = undefined
+  await net.advance(2_000)
+  expect(faults).toEqual([expect.stringContaining('the database is down')])
+})
+
 describe('a local call that another instance could take', () => {
   async function start(local: 'reference' | 'clone') {
     const [caller, other] = [await net.node({ local }), await net.node()]
