@@ -9,7 +9,7 @@ import { hasSameOwner, isWorkerId, type Lease, PHASES } from './lease.js'
 export const LEASES_MAX = 10_000
 /** Choosing what to evict takes a sort of the whole table, so the table first grows by this many further leases. */
 const EVICTION_BATCH = 250
-/** A job with no more IDs than this has not filled the table. */
+/** Jobs with no more IDs than this count as one job, because IDs such as `order-7:mail` make a job of each order. */
 const SMALL_JOB_IDS = 100
 /** Other nodes may still ask for a job that has just run, so this many of the latest leases are evicted last. */
 const LATEST_LEASES = LEASES_MAX / 2
@@ -99,17 +99,20 @@ export class LeaseTable {
   }
 
   /**
-   * Lists unfinished runs first, then the latest leases, then the IDs of small jobs, and last the IDs of the largest jobs,
-   * so that one job cannot make the others run twice. Of the older IDs of equal rank, those that expire first come last.
+   * Lists unfinished runs first, then the latest leases, and last the older IDs of the largest jobs, so that one job
+   * cannot make the others run twice. Of the older IDs of a job, those that expire first come last.
    */
   #idsByImportance(): string[] {
+    const sizes = new Map<string, number>()
+    for (const id of this.#entries.keys()) addCount(sizes, jobOf(id), 1)
     const latest = [...this.#entries.values()].reverse()
     const older = latest.splice(LATEST_LEASES).sort((a, b) => b.expiresAt - a.expiresAt)
     const counts = new Map<string, number>()
     const ranked = [...latest, ...older].map(({ lease: { id, phase } }, index) => {
       if (phase === 'asks' || phase === 'runs') return { id, rank: 0 }
-      const count = addCount(counts, jobOf(id), 1)
-      return { id, rank: index < LATEST_LEASES ? 1 : Math.max(count, SMALL_JOB_IDS) }
+      const job = jobOf(id)
+      const count = addCount(counts, (sizes.get(job) ?? 0) > SMALL_JOB_IDS ? job : '', 1)
+      return { id, rank: index < LATEST_LEASES ? 1 : 1 + count }
     })
     return ranked.sort((a, b) => a.rank - b.rank).map(({ id }) => id)
   }

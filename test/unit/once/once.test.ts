@@ -392,6 +392,19 @@ describe('LeaseTable', () => {
     expect(['invoice:1', ...latest].filter((id) => table.find(id, 100_001) === undefined)).toEqual([])
   })
 
+  it.each([
+    { flood: 'one job', idOf: (id: number) => `mail:${id}` },
+    { flood: 'jobs with one ID each', idOf: (id: number) => `order-${id}:mail` },
+    { flood: 'jobs with three IDs each', idOf: (id: number) => `order-${Math.floor(id / 3)}:${id % 3}` },
+  ])('keeps the old IDs of a job that uses a tenth of the table when $flood overflow it', ({ idOf }) => {
+    const table = new LeaseTable(() => false)
+    const payouts = Array.from({ length: LEASES_MAX / 10 }, (_, id) => `payout:${id}`)
+    for (const id of payouts) table.write(lease(id, 'a', 'ended', 90_000_000), 0)
+    for (let id = 0; id < LEASES_MAX + 500; id++) table.write(lease(idOf(id), 'a', 'ended', 3_600_000), 1)
+    expect(table.find(idOf(0), 2)).toBeUndefined()
+    expect(payouts.filter((id) => table.find(id, 2) === undefined)).toEqual([])
+  })
+
   it('reports once a minute that it is full, until its leases expire', () => {
     let reports = 0
     const table = new LeaseTable(
