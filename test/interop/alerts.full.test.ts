@@ -130,7 +130,8 @@ describe.skipIf(isPromtoolMissing)('an alert fires', () => {
 
   itForRelease('when one-way calls do not match the schema', async () => {
     await startProvider()
-    expect(await alertsOf(() => web.callCb('payments', 'charge', ['5'], { oneWay: true }))).toEqual([NODE_FAILS])
+    const alerts = await alertsOf(() => web.callCb('payments', 'charge', ['5'], { oneWay: true }))
+    expect(alerts).toEqual([NODE_FAILS, 'ShoalOneWayCallsLost'])
   })
 
   it('when a provider crashes every minute, although it runs at every scrape', async () => {
