@@ -4,7 +4,7 @@
  */
 import { CALL_PARTS, COLUMNS } from '../lib/peer-measurements.js'
 import { type Summary, summarize } from '../lib/statistics.js'
-import { DOCUMENT_KINDS, UNIQUE_KIND } from '../peers/documents.mjs'
+import { DOCUMENT_KINDS } from '../peers/documents.mjs'
 import { metricId, type Result } from './result.js'
 
 export const DOCS_PAGES = ['README.md', 'docs/benchmarks.md'] as const
@@ -17,7 +17,6 @@ type Tables = Readonly<Record<string, Readonly<Record<string, readonly Cell[]>>>
 
 const { production, documents, minimal } = CALL_PARTS
 const { throughput, median, p99, lowRate } = COLUMNS
-const BARE_MEMORY_ROW = 'Bare Node.js process: memory (MB)'
 
 function medianOf(pattern: string): Cell {
   return { pattern, format: (samples) => rounded(samples.median) }
@@ -51,8 +50,12 @@ function ratio(row: string): Cell[] {
   return withRanges([`peers / Ratios / ${row} / ratio`], twoDecimals)
 }
 
-function convergence(title: string): Cell[] {
-  return ['shoal, lan', 'memberlist, LAN'].map((name) => medianOf(peer('Time until all 30 .*', name, { title })))
+function nestRatio(load: string): Cell[] {
+  return [undefined, ...withRanges([`nestjs / .* against .* / ${load} / CPU time`], twoDecimals)]
+}
+
+function convergence(name: string, title: string): string {
+  return peer('Time until all 30 .*', name, { title })
 }
 
 /** Maps the labels of the docs to the names of the peers. */
@@ -60,6 +63,14 @@ const LIBRARIES = { Moleculer: 'Moleculer', NATS: 'NATS', 'grpc-js': 'grpc-js', 
 const PRODUCTION_PEERS = { shoal: 'shoal', ...LIBRARIES, 'JSON over TLS': 'JSON over TLS', 'Raw TCP': 'raw TCP' }
 const MINIMAL_PEERS = { shoal: 'shoal', ...LIBRARIES, "Erlang's `erpc`": 'erpc', 'Raw TCP': 'raw TCP' }
 const README_PEERS = ['shoal', 'NATS', 'Moleculer', 'HTTP', 'grpc-js']
+const MEMBER_PEERS = {
+  shoal: 'shoal, lan',
+  memberlist: 'memberlist, LAN',
+  Serf: 'serf, lan',
+  'swim-js, 1 s probes': 'swim-js, probe each 1 s',
+  'swim-js, 100 ms probes': 'swim-js, probe each 100 ms',
+}
+const README_MEMBER_PEERS = Object.values(MEMBER_PEERS).filter((name) => name !== MEMBER_PEERS.Serf)
 
 function rowsOf(peers: Readonly<Record<string, string>>, cells: (name: string) => Cell[]): Tables[string] {
   return Object.fromEntries(Object.entries(peers).map(([label, name]) => [label, cells(name)]))
@@ -68,9 +79,9 @@ function rowsOf(peers: Readonly<Record<string, string>>, cells: (name: string) =
 const TABLES: Readonly<Record<Page, Tables>> = {
   'README.md': {
     'Convergence of 30 processes': {
-      'A node joins (ms)': convergence('join'),
-      'A node leaves (ms)': convergence('leave'),
-      'A process is killed (ms)': convergence('kill'),
+      'A node joins (ms)': README_MEMBER_PEERS.map((name) => medianOf(convergence(name, 'join'))),
+      'A node leaves (ms)': README_MEMBER_PEERS.map((name) => medianOf(convergence(name, 'leave'))),
+      'A process is killed (ms)': README_MEMBER_PEERS.map((name) => medianOf(convergence(name, 'kill'))),
     },
     'Production profile': {
       'Calls per second, 64 in flight': README_PEERS.map((name) => medianOf(peer(production.table, name, throughput))),
@@ -82,21 +93,18 @@ const TABLES: Readonly<Record<Page, Tables>> = {
   },
   'docs/benchmarks.md': {
     Measurement: {
-      'Convergence after a join (ms)': summary('A node joins'),
       'Convergence after 1 to 15 new services (ms)': summary('A new process provides .*'),
-      'Convergence after a leave (ms)': summary('A node leaves'),
-      'Convergence after a kill (ms)': summary('A process is killed'),
       'All nodes suspect a frozen process (ms)': summary('A process freezes, and is suspected'),
-      'Call latency, median (µs)': summary('Latency, median'),
-      'Call latency, p99 (µs)': summary('Latency, p99'),
-      'Calls per second, 64 in flight': summary('Throughput, 64 in flight'),
       'Failover from a killed process (ms)': summary('From a killed process'),
       'Failover from a frozen process (ms)': summary('From a frozen process'),
       'Idle process: packets sent per second': summary('Packets sent'),
       'Idle process: CPU (% of a core)': summary('CPU time'),
       'Idle process: memory (MB)': summary('Memory'),
-      [BARE_MEMORY_ROW]: summary('Memory of a bare Node.js process'),
+      'Bare Node.js process: memory (MB)': summary('Memory of a bare Node.js process'),
     },
+    System: rowsOf(MEMBER_PEERS, (name) =>
+      withRanges(['join', 'leave', 'kill'].map((title) => convergence(name, title))),
+    ),
     'Production profile': rowsOf(PRODUCTION_PEERS, (name) =>
       withRanges([throughput, median, p99].map((column) => peer(production.table, name, column))),
     ),
@@ -113,10 +121,8 @@ const TABLES: Readonly<Record<Page, Tables>> = {
       'CPU time at 70 calls per second': [undefined, ...ratio(`${production.table}: ${lowRate.title}, against HTTP`)],
       'Throughput with 16 MiB values': [undefined, ...ratio('Large values: 16 MiB, each way, against erpc')],
       'Median latency beside 16 MiB values': [undefined, ...ratio('small call beside 16 MiB, .*')],
-      'CPU time of `shoal/nestjs`, 64 in flight': [
-        undefined,
-        ...withRanges(['nestjs / .* against .* / 64 in flight / CPU time'], twoDecimals),
-      ],
+      'CPU time of `shoal/nestjs`, one call at a time': nestRatio('one at a time'),
+      'CPU time of `shoal/nestjs`, 64 in flight': nestRatio('64 in flight'),
       'CPU time of a gateway `GET`': [undefined, ...withRanges(['gateway / .* / GET / ratio'], twoDecimals)],
       'CPU time of a gateway `GET` with `headers`': [
         undefined,
@@ -126,28 +132,17 @@ const TABLES: Readonly<Record<Page, Tables>> = {
   },
 }
 
-/** A result may lack the metrics of these rows. A page has such a row only if the published result has measured it. */
-const OPTIONAL_ROWS: ReadonlySet<string> = new Set([BARE_MEMORY_ROW, UNIQUE_KIND])
-
 /** Returns the page with the values, date and machine of `result`. Throws if a row or a metric is missing. */
 export function withCurrentTables(page: Page, text: string, result: Result): string {
   const lines = text.replace(/That run took place .*/, describeRun(result)).split('\n')
   for (const [table, rows] of Object.entries(TABLES[page])) {
     const start = lines.findIndex((line) => line.startsWith(`| ${table} |`))
-    let previous = start + 1
+    const end = lines.findIndex((line, i) => i > start && !line.startsWith('|'))
     for (const [label, cells] of Object.entries(rows)) {
-      const end = lines.findIndex((line, i) => i > start && !line.startsWith('|'))
-      let at = lines.findIndex((line, i) => start >= 0 && i > start && i < end && line.startsWith(`| ${label} |`))
-      if (OPTIONAL_ROWS.has(label)) {
-        if (at >= 0) lines.splice(at, 1)
-        if (cells.some((cell) => cell !== undefined && metricOf(cell, result) === undefined)) continue
-        at = previous + 1
-        lines.splice(at, 0, rowOf([label, ...cells.map(() => '')]))
-      }
+      const at = lines.findIndex((line, i) => start >= 0 && i > start && i < end && line.startsWith(`| ${label} |`))
       const texts = lines[at]?.slice(2, -2).split(' | ').slice(1)
       if (texts === undefined) throw new Error(`${page} has no row '${label}' in the table '${table}'`)
       lines[at] = rowOf([label, ...texts.map((former, i) => textOf(cells[i], former, result))])
-      previous = at
     }
   }
   return lines.join('\n')

@@ -16,9 +16,10 @@ const CALLS = ['shoal', 'Moleculer', 'NATS', 'grpc-js', 'HTTP'].flatMap((row, i)
     return { suite: 'peers', table: 'Production profile', row, column, unit: '', better: 'lower', values }
   }),
 )
-const CONVERGENCE = ['shoal, lan', 'memberlist, LAN'].flatMap((row) =>
+const MEMBER_PEERS = ['shoal, lan', 'swim-js, probe each 100 ms', 'swim-js, probe each 1 s', 'memberlist, LAN']
+const CONVERGENCE = MEMBER_PEERS.flatMap((row, i) =>
   ['join', 'leave', 'kill'].map((column): Metric => {
-    return { suite: 'peers', table: 'Time until all 30 know', row, column, unit: 'ms', better: 'lower', values: [1] }
+    return { suite: 'peers', table: 'Time until all 30 know', row, column, unit: 'ms', better: 'lower', values: [i] }
   }),
 )
 const FIGURES = [...CALLS, ...CONVERGENCE]
@@ -28,11 +29,11 @@ const PAGE = `| Production profile | shoal | NATS | Moleculer | HTTP (undici) | 
 | Median latency, one call at a time (µs) | 0 | 0 | 0 | 0 | 0 |
 | p99 latency (µs) | 0 | 0 | 0 | 0 | 0 |
 
-| Convergence of 30 processes | shoal | memberlist |
-|---|--:|--:|
-| A node joins (ms) | 0 | 0 |
-| A node leaves (ms) | 0 | 0 |
-| A process is killed (ms) | 0 | 0 |
+| Convergence of 30 processes | shoal | memberlist | swim-js, 1 s probes | swim-js, 100 ms probes |
+|---|--:|--:|--:|--:|
+| A node joins (ms) | 0 | 0 | 0 | 0 |
+| A node leaves (ms) | 0 | 0 | 0 | 0 |
+| A process is killed (ms) | 0 | 0 | 0 | 0 |
 `
 
 it('the published copy keeps all samples and the versions, but no text that can name the machine', () => {
@@ -52,17 +53,15 @@ it('the published copy keeps all samples and the versions, but no text that can 
   expect([suites[0]?.notes, misses]).toEqual([['* NATS: nats-server 2.9'], ['peers: a check failed']])
 })
 
-it("the README's table gets the rounded median of each peer in that peer's column", () => {
-  expect(
-    withCurrentTables('README.md', PAGE, benchResult({ figures: FIGURES }))
-      .split('\n')
-      .slice(2, 6),
-  ).toEqual([
+it("the README's tables get the rounded median of each peer in that peer's column", () => {
+  const lines = withCurrentTables('README.md', PAGE, benchResult({ figures: FIGURES })).split('\n')
+  expect(lines.slice(2, 6)).toEqual([
     '| Calls per second, 64 in flight | 1,230 | 3,700 | 2,470 | 6,170 | 4,940 |',
     '| Median latency, one call at a time (µs) | 123 | 370 | 247 | 617 | 494 |',
     '| p99 latency (µs) | 12 | 37 | 25 | 62 | 49 |',
     '',
   ])
+  expect(lines).toContain('| A node joins (ms) | 0 | 3 | 2 | 1 |')
 })
 
 it('a run is refused for the docs if it began on a busy machine, was quick or did not finish', async () => {
