@@ -2,7 +2,6 @@
  * A view of a cluster from outside, for `createClient` and the CLI. It holds the member list and the service registry of
  * one node, and opens RPC connections to nodes. It does not join the cluster, so it causes no membership events.
  */
-import { RpcError } from '../base/errors.js'
 import type { Member } from '../membership/index.js'
 import { GossipClient } from '../membership/net/gossip-client.js'
 import { TAG_BOOT_ID, TAG_ZONE } from '../membership/wire/tags.js'
@@ -39,11 +38,7 @@ export class ClusterClient {
     this.bootId = makeBootId(runtime.clock.wallMs(), runtime.random)
     this.#settings = settings
     this.gossip = new GossipClient(cluster, keys, runtime)
-    const inspectNodes: Inspect = (nodes) =>
-      this.rpc().then(
-        (rpc) => inspect(rpc, settings.timeoutMs, nodes),
-        (error: Error) => new RpcError('UNREACHABLE', error.message, { executed: 'no' }),
-      )
+    const inspectNodes: Inspect = async (nodes) => inspect(await this.rpc(), settings.timeoutMs, nodes)
     this.forwarded = via === undefined ? undefined : new ForwardedNode(via, settings, inspectNodes)
     // A registry ignores the records that carry its own name, and the caller may have the name of a node.
     this.#registry = createRegistry(`client-${this.bootId}`, this.bootId, settings)

@@ -74,8 +74,9 @@ export class LargeMeta {
   }
 
   async #fetch(service: string, instances: readonly Instance[]): Promise<void> {
-    const answer = await this.#inspect(instances.slice(0, NODES_ASKED_MAX).map(({ node }) => node))
-    if (isRpcError(answer)) return
+    const nodes = instances.slice(0, NODES_ASKED_MAX).map(({ node }) => node)
+    const answer = await this.#inspect(nodes).catch(() => undefined) // The client's certificate may have expired.
+    if (answer === undefined || isRpcError(answer)) return
     const listed = new Map(answer.services[service]?.map((each) => [each.node, each]))
     let hasChanged = false
     for (const instance of instances) {

@@ -251,6 +251,8 @@ describe('a client with via', () => {
       err: expect.stringContaining(advice),
     })
     expect((await cluster.shoal(`call bank.count --via ${node.address}`)).code).toBe(3)
+    const missing = { SHOAL_TLS_CERT_FILE: 'none.pem', SHOAL_TLS_KEY_FILE: 'none.pem', SHOAL_TLS_CA_FILE: 'none.pem' }
+    expect((await cluster.shoal(`call bank.count --via ${via}`, missing)).code).toBe(2)
     expect(faults).not.toContain('CALLER_REFUSED')
   })
 
