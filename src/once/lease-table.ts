@@ -99,8 +99,8 @@ export class LeaseTable {
   }
 
   /**
-   * Lists unfinished runs first, then the latest leases, and last the older IDs of the largest jobs, so that one job
-   * cannot make the others run twice. Of the older IDs of a job, those that expire first come last.
+   * Lists unfinished runs first, then the latest leases, and last the older IDs of the largest jobs, so that a job that
+   * fills the table loses its own IDs first. Of the older IDs of a job, those that expire first come last.
    */
   #idsByImportance(): string[] {
     const sizes = new Map<string, number>()
