@@ -251,7 +251,7 @@ describe('a client with via', () => {
       err: expect.stringContaining(advice),
     })
     expect((await cluster.shoal(`call bank.count --via ${node.address}`)).code).toBe(3)
-    const missing = { SHOAL_TLS_CERT_FILE: 'none.pem', SHOAL_TLS_KEY_FILE: 'none.pem', SHOAL_TLS_CA_FILE: 'none.pem' }
+    const missing = { SHOAL_CERT: 'none.pem', SHOAL_CERT_KEY: 'none.pem', SHOAL_CA: 'none.pem' }
     expect((await cluster.shoal(`call bank.count --via ${via}`, missing)).code).toBe(2)
     expect(faults).not.toContain('CALLER_REFUSED')
   })
