@@ -43,10 +43,10 @@ export type AcquisitionResult =
   /** The lease is not needed any more, and there is nothing to report. */
   | { readonly name: 'cancelled' }
 
-/** `grants` lists the arbiters that have stored this node's claim. */
+/** `grants` lists the arbiters that have stored this node's claim. `claimedAt` is a time of the node's clock. */
 type State =
   | { readonly name: 'claiming' }
-  | { readonly name: 'confirming'; readonly grants: readonly string[] }
+  | { readonly name: 'confirming'; readonly grants: readonly string[]; readonly claimedAt: number }
   | { readonly name: 'withdrawing'; readonly grants: readonly string[]; readonly next: State }
   | { readonly name: 'verifying'; readonly lease: Lease; readonly arbiter: string }
   | { readonly name: 'waiting'; readonly ms: number; readonly holder?: string }
@@ -75,6 +75,8 @@ export class Acquisition {
   #round = 0
   #hasYielded = false
   #isConfirming = false
+  /** Whether an arbiter may have told a competitor that this node runs the job. */
+  #hasSentConfirmation = false
   /** When this node was last known not to be isolated, by the lease clock. */
   #connectedAt: number
 
@@ -93,7 +95,7 @@ export class Acquisition {
 
   /** Steps through the states until it reaches a final state. */
   async acquire(): Promise<AcquisitionResult> {
-    const { client, owner, backOff } = this.#parts
+    const { client, owner, options, backOff } = this.#parts
     let state: State = { name: 'claiming' }
     for (;;) {
       const wasConfirming = this.#isConfirming
@@ -103,7 +105,7 @@ export class Acquisition {
           state = await this.#claim()
           break
         case 'confirming':
-          state = await this.#confirm(state.grants)
+          state = await this.#confirm(state.grants, state.claimedAt)
           break
         case 'withdrawing':
           await client.withdraw(state.grants, owner, wasConfirming)
@@ -118,6 +120,10 @@ export class Acquisition {
         case 'in-reserve':
           state = await this.#waitInReserve(state.holder)
           break
+        case 'cancelled':
+          return this.#hasSentConfirmation && !options.retry
+            ? { name: 'denied', kind: 'leaving', reason: LEAVING }
+            : state
         default:
           return state
       }
@@ -125,12 +131,12 @@ export class Acquisition {
   }
 
   async #claim(): Promise<State> {
-    const { clock, roster, options, isLeaving, isAbandoned } = this.#parts
+    const { node, clock, roster, options, isLeaving, isAbandoned } = this.#parts
     if (isLeaving()) return { name: 'cancelled' }
     if (isAbandoned())
       return options.retry ? { name: 'cancelled' } : { name: 'denied', kind: 'too-late', reason: TOO_LATE }
     this.#round++
-    const participants = roster.participants()
+    const [participants, claimedAt] = [roster.participants(), node.clock.now()]
     const { grants, replaced, conflict, arbiter, cause } = await this.#sendClaims(participants)
     reportTakeover(this.#parts, replaced, conflict)
     const withdraw = (next: State): State => ({ name: 'withdrawing', grants, next })
@@ -152,7 +158,7 @@ export class Acquisition {
     const reason = roster.whyNoQuorum(grants.length, options.quorum)
     if (reason !== undefined) return withdraw({ name: 'denied', kind: 'no-quorum', reason, cause })
     if (this.#parts.isDrained()) return withdraw(this.#yieldToOthers())
-    return isLeaving() || isAbandoned() ? withdraw({ name: 'claiming' }) : { name: 'confirming', grants }
+    return isLeaving() || isAbandoned() ? withdraw({ name: 'claiming' }) : { name: 'confirming', grants, claimedAt }
   }
 
   /** Stops at the first conflict. The next oldest participant stands in for an arbiter that fails with `cause`. */
@@ -178,8 +184,9 @@ export class Acquisition {
     return { grants, replaced, cause }
   }
 
-  async #confirm(claimed: readonly string[]): Promise<State> {
+  async #confirm(claimed: readonly string[], claimedAt: number): Promise<State> {
     const { roster, options, isLeaving, hasLeft, isAbandoned, startRun } = this.#parts
+    this.#hasSentConfirmation = true
     const { grants, replies, sentAt } = await this.#sendConfirmations(claimed)
     const conflict = replies.find(isConflict)
     if (conflict !== undefined) {
@@ -192,6 +199,11 @@ export class Acquisition {
       const cause = replies.find((reply) => reply instanceof Error)
       return { name: 'withdrawing', grants, next: { name: 'denied', kind: 'no-quorum', reason: noQuorum, cause } }
     }
+    // An arbiter that has missed the confirmation holds only the claim. That claim, like a lease with `retry`, may have
+    // passed to another node while this process was frozen, so the node claims the ID again.
+    const isOutdated =
+      countGrants(replies) < claimed.length ? this.#isOld(claimedAt) : options.retry && this.#isOld(sentAt)
+    if (options.quorum === undefined && isOutdated) return { name: 'withdrawing', grants, next: this.#backoff() }
     // Without `retry`, competitors that saw the confirmed lease have given up. The work therefore starts even if this
     // node has just begun to leave, and a run that is skipped must be reported.
     const mustLeave = options.retry ? isLeaving() : hasLeft()
@@ -226,7 +238,7 @@ export class Acquisition {
       if (quorum === undefined || replies.some(isConflict) || isAbandoned()) return result
       if (countGrants(replies) >= quorum) {
         // A lease with `retry` passes to another node if this node is declared dead, so old grants prove nothing.
-        if (!retry || node.clock.now() - sentAt < REPLY_TIMEOUT_MS) return result
+        if (!retry || !this.#isOld(sentAt)) return result
         arbiters = [...remote, node.name].filter((_, index) => replies[index] === 'granted')
       } else {
         if (++failures === CONFIRM_ATTEMPTS) return result
@@ -234,6 +246,11 @@ export class Acquisition {
         for (const arbiter of arbiters) contacted.add(arbiter)
       }
     }
+  }
+
+  /** No profile of the failure detector declares a node dead before its leases are old in this sense. */
+  #isOld(sentAt: number): boolean {
+    return this.#parts.node.clock.now() - sentAt >= REPLY_TIMEOUT_MS
   }
 
   /**
