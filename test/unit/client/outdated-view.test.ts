@@ -83,6 +83,21 @@ test('a call that waits for a connection to a deleted pod uses the new view', as
   expect(await who(client, { timeout: 300 })).toBe('new')
 })
 
+test('a call that has returned to a lost host for lack of another instance moves to a new instance', async () => {
+  const old = await start('old')
+  const client = await net.client({ seeds: ['seed'] })
+  await who(client)
+  net.partition([old.node])
+  net.crash(old.node)
+  // The first call finds the connection unresponsive, so the second call waits for a new connection.
+  await who(client, { timeout: 2_500 })
+  const node = await net.node({ name: 'new', seeds: ['seed'] })
+  const answer = client.stub<Shop>('shop', { retries: 0, timeout: 1_000 }).who()
+  await net.advance(100)
+  await node.provide('shop', handlersOf('new'))
+  expect(await net.run(answer)).toBe('new')
+})
+
 test.each([1, 3])('a view is old after a freeze that begins %i ms into its refresh', async (afterMs) => {
   const first = await start('first', { meta: { role: 'primary' } })
   const second = await start('second', { meta: { role: 'replica' } })
@@ -161,6 +176,16 @@ describe.each(['seeds', 'via'])('a client with %s', (route) => {
     await who(client)
     net.crash('a')
     await start('a')
+    expect(await who(client)).toBe('a')
+  })
+
+  test('reaches a restarted node if the new view arrives before the attempt on the old process fails', async () => {
+    await start('a')
+    const client = await connect()
+    net.crash('a')
+    await start('a')
+    // The view is now old enough to be refreshed in the background, while the call opens its connection.
+    await net.advance(5_000)
     expect(await who(client)).toBe('a')
   })
 
