@@ -19,8 +19,13 @@ import { reservePollMs, WAKE_SPACING_MS } from './standbys.js'
  * arbiters.
  */
 const CLAIM_ROUND_MS = 3_500
-/** How many rounds of a confirmation may miss the quorum before the node gives up. */
+/** How many rounds of a confirmation may miss the quorum or be outdated before the node stops repeating them. */
 const CONFIRM_ATTEMPTS = 3
+/**
+ * A claim, or a lease with `retry`, that is older than this may have passed to another node. The time is longer than one
+ * reply timeout, and shorter than the 1.4 s in which the profile `local` declares a frozen node dead.
+ */
+const OUTDATED_MS = 1_300
 /**
  * Members that fail to respond for this long without being suspected are refusing our calls, or a firewall blocks them.
  */
@@ -187,7 +192,7 @@ export class Acquisition {
   async #confirm(claimed: readonly string[], claimedAt: number): Promise<State> {
     const { roster, options, isLeaving, hasLeft, isAbandoned, startRun } = this.#parts
     this.#hasSentConfirmation = true
-    const { grants, replies, sentAt } = await this.#sendConfirmations(claimed)
+    const { grants, replies, sentAt, isOutdated } = await this.#sendConfirmations(claimed, claimedAt)
     const conflict = replies.find(isConflict)
     if (conflict !== undefined) {
       // The next round of claims verifies a lease that may be withdrawn.
@@ -199,11 +204,9 @@ export class Acquisition {
       const cause = replies.find((reply) => reply instanceof Error)
       return { name: 'withdrawing', grants, next: { name: 'denied', kind: 'no-quorum', reason: noQuorum, cause } }
     }
-    // An arbiter that has missed the confirmation holds only the claim. That claim, like a lease with `retry`, may have
-    // passed to another node while this process was frozen, so the node claims the ID again.
-    const isOutdated =
-      countGrants(replies) < claimed.length ? this.#isOld(claimedAt) : options.retry && this.#isOld(sentAt)
-    if (options.quorum === undefined && isOutdated) return { name: 'withdrawing', grants, next: this.#backoff() }
+    // The arbiters may have been replaced while this process was frozen. New claims wait until it knows the new ones.
+    if (isOutdated && roster.isIsolated(countGrants(replies)))
+      return { name: 'withdrawing', grants, next: this.#backoff() }
     // Without `retry`, competitors that saw the confirmed lease have given up. The work therefore starts even if this
     // node has just begun to leave, and a run that is skipped must be reported.
     const mustLeave = options.retry ? isLeaving() : hasLeft()
@@ -217,29 +220,24 @@ export class Acquisition {
   }
 
   /**
-   * Repeats the confirmation until a quorum has stored it, an arbiter rejects it, or the attempts are used up. The lease
-   * is not withdrawn in between, because competitors that saw it may have given up. Returns the replies of the last
-   * round, and as `grants` every node that may have stored the lease.
+   * Repeats the confirmation until a quorum has stored it and it is not outdated, an arbiter rejects it, or the attempts
+   * are used up. The lease is not withdrawn in between, because competitors that saw it may have given up. Returns the
+   * replies of the last round, and as `grants` every node that may have stored the lease.
    */
-  async #sendConfirmations(claimed: readonly string[]) {
-    const { node, roster, client, owner, options, isAbandoned } = this.#parts
+  async #sendConfirmations(claimed: readonly string[], claimedAt: number) {
+    const { node, roster, options, isAbandoned } = this.#parts
     const { quorum, retry } = options
     const contacted = new Set(claimed)
     let arbiters = claimed
-    for (let failures = 0; ; ) {
-      const lease = client.runningLease(owner, options)
-      const sentAt = node.clock.now()
-      // This node's own table is written last. If the node dies now, its table is then never the only one that has told
-      // a competitor that the work is running, so a surviving arbiter can report the lost run.
-      const remote = arbiters.filter((arbiter) => arbiter !== node.name)
-      const replies = await client.sendToAll(remote, lease)
-      if (arbiters.includes(node.name)) replies.push(await client.send(node.name, lease))
-      const result = { grants: [...contacted], replies, sentAt }
-      if (quorum === undefined || replies.some(isConflict) || isAbandoned()) return result
-      if (countGrants(replies) >= quorum) {
+    for (let failures = 0, round = 1; ; round++) {
+      const { replies, granted, sentAt, isOutdated } = await this.#sendConfirmation(arbiters, claimedAt)
+      const result = { grants: [...contacted], replies, sentAt, isOutdated }
+      if (replies.some(isConflict) || isAbandoned()) return result
+      if (quorum === undefined || granted.length >= quorum) {
+        if (isOutdated && round < CONFIRM_ATTEMPTS) continue
         // A lease with `retry` passes to another node if this node is declared dead, so old grants prove nothing.
-        if (!retry || !this.#isOld(sentAt)) return result
-        arbiters = [...remote, node.name].filter((_, index) => replies[index] === 'granted')
+        if (quorum === undefined || !retry || node.clock.now() - sentAt < REPLY_TIMEOUT_MS) return result
+        arbiters = granted
       } else {
         if (++failures === CONFIRM_ATTEMPTS) return result
         arbiters = roster.voters(quorum)
@@ -248,9 +246,21 @@ export class Acquisition {
     }
   }
 
-  /** No profile of the failure detector declares a node dead before its leases are old in this sense. */
-  #isOld(sentAt: number): boolean {
-    return this.#parts.node.clock.now() - sentAt >= REPLY_TIMEOUT_MS
+  /** Makes one round of the confirmation. */
+  async #sendConfirmation(arbiters: readonly string[], claimedAt: number) {
+    const { node, client, owner, options } = this.#parts
+    const lease = client.runningLease(owner, options)
+    const sentAt = node.clock.now()
+    // This node's own table is written last. If the node dies now, its table is then never the only one that has told
+    // a competitor that the work is running, so a surviving arbiter can report the lost run.
+    const remote = arbiters.filter((arbiter) => arbiter !== node.name)
+    const replies = await client.sendToAll(remote, lease)
+    if (arbiters.includes(node.name)) replies.push(await client.send(node.name, lease))
+    const granted = [...remote, node.name].filter((_, index) => replies[index] === 'granted')
+    const isOld = (at: number): boolean => node.clock.now() - at > OUTDATED_MS
+    // An arbiter that has missed the confirmation holds only the claim.
+    const isOutdated = granted.length < arbiters.length ? isOld(claimedAt) : options.retry && isOld(sentAt)
+    return { replies, granted, sentAt, isOutdated }
   }
 
   /**

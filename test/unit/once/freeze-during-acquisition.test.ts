@@ -1,4 +1,4 @@
-/** A node that freezes or is partitioned while it acquires a lease, without a quorum. Virtual time. */
+/** Freezes while a node acquires a lease, without a quorum that would protect the job. Virtual time. */
 import { describe, expect, it } from 'vitest'
 import type { OutgoingMiddleware, ShoalError, ShoalNode } from '../../../src/index.js'
 import { cronCoordinator, runOnce } from '../../../src/once/index.js'
@@ -7,11 +7,11 @@ import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.
 
 const ID = 'invoices:2026-12'
 
-/** Starts participants, oldest first. `onLease` is called before the youngest sends a lease, and may throw. */
+/** Starts participants, oldest first. `onLease` is called before the youngest sends a lease. */
 async function start(net: TestNetwork, count: number, onLease: (lease: Lease) => void) {
   const nodes: ShoalNode[] = []
   const notRun: string[] = []
-  for (const name of 'abcd'.slice(0, count)) {
+  for (const name of 'abcde'.slice(0, count)) {
     const observe: OutgoingMiddleware = (call, next) => {
       if (call.method === 'ask' && (call.args[0] as Lease).id === ID) onLease(call.args[0] as Lease)
       return next()
@@ -23,10 +23,12 @@ async function start(net: TestNetwork, count: number, onLease: (lease: Lease) =>
     await net.advance(10)
   }
   await net.advance(3_000)
-  return { oldest: nodes[0] as ShoalNode, youngest: nodes.at(-1) as ShoalNode, notRun }
+  return { nodes, oldest: nodes[0] as ShoalNode, youngest: nodes.at(-1) as ShoalNode, notRun }
 }
 
-describe.each([false, true])('a node that freezes while it acquires a job (retry: %s)', (retry) => {
+const OPTIONS = [{ retry: false }, { retry: true }, { quorum: 1 }]
+
+describe.each(OPTIONS)('a node that freezes while it acquires a job with %j', (options) => {
   it.each([2, 4])('does not start the job after another of %d nodes has run it', async (count) => {
     let takeovers = 0
     // The node freezes before it sends a message, or while the reply is on its way.
@@ -50,7 +52,7 @@ describe.each([false, true])('a node that freezes while it acquires a job (retry
         else void net.sleep(delayMs).then(freeze)
       })
       const started: string[] = []
-      const run = (node: ShoalNode) => runOnce(node, ID, () => started.push(node.name), { retry })
+      const run = (node: ShoalNode) => runOnce(node, ID, () => started.push(node.name), options)
       // The first job opens the connections.
       await net.run(runOnce(youngest, 'first', () => {}))
       const frozen = run(youngest)
@@ -67,31 +69,60 @@ describe.each([false, true])('a node that freezes while it acquires a job (retry
   })
 })
 
-describe('a node whose confirmation reaches no other arbiter', () => {
-  const cutOffBeforeConfirmation = (net: TestNetwork) =>
-    start(net, 3, ({ phase }) => phase === 'runs' && net.partition(['c']))
-
-  it('runs the job on its own side of a partition that lasts', async () => {
-    await using net = createTestNetwork({ latencyMs: 5 })
-    const { youngest } = await cutOffBeforeConfirmation(net)
-    expect(await net.run(runOnce(youngest, ID, () => 'sent'))).toEqual({ ran: true, value: 'sent' })
+it('does not start a job after a freeze during which the job ran and all arbiters were replaced', async () => {
+  await using net = createTestNetwork({ latencyMs: 2 })
+  let isDue = true
+  const { nodes, oldest, youngest } = await start(net, 5, ({ phase }) => {
+    if (!isDue || phase !== 'runs') return
+    isDue = false
+    net.partition([youngest])
+    net.freeze(youngest)
   })
+  const frozen = runOnce(youngest, ID, () => 'twice')
+  await net.advance(100)
+  expect(await net.run(runOnce(oldest, ID, () => 'sent'))).toEqual({ ran: true, value: 'sent' })
+  for (const old of nodes.slice(0, 3)) {
+    cronCoordinator(await net.node({ name: `new-${old.name}`, seeds: [old.name] }))
+    await net.advance(3_000)
+    await net.run(old.shutdown())
+  }
+  net.heal()
+  net.thaw(youngest)
+  expect(await net.run(frozen)).toEqual({ ran: false })
+})
 
-  it('reports the job if it leaves before its next claim, because competitors may have given up', async () => {
-    await using net = createTestNetwork({ latencyMs: 5 })
-    const { youngest, notRun } = await cutOffBeforeConfirmation(net)
-    const result = runOnce(youngest, ID, () => 'sent')
-    await net.advance(500)
-    await net.run(youngest.shutdown())
-    expect(await result).toMatchObject({ ran: false, reason: 'not-allowed' })
-    expect(notRun).toEqual([`c: '${ID}' was not run here: this node is leaving`])
+it('reports a job if the node leaves between an outdated confirmation and its next claim', async () => {
+  await using net = createTestNetwork({ latencyMs: 2 })
+  let confirmations = 0
+  const { youngest, notRun } = await start(net, 3, ({ phase }) => {
+    if (phase === 'free') void youngest.shutdown()
+    if (phase !== 'runs' || confirmations++ > 0) return
+    net.partition([youngest])
+    net.freeze(youngest)
+    void net.sleep(1_500).then(() => net.thaw(youngest))
   })
+  expect(await net.run(runOnce(youngest, ID, () => 'sent'))).toMatchObject({ ran: false, reason: 'not-allowed' })
+  expect(notRun).toEqual([`c: '${ID}' was not run here: this node is leaving`])
+})
 
-  it('runs the job in the end if the arbiters grant every claim and fail every confirmation', async () => {
-    await using net = createTestNetwork({ latencyMs: 5 })
-    const { youngest } = await start(net, 3, ({ phase }) => {
-      if (phase === 'runs') throw new Error('refused')
+it.each([2, 4])('starts a job after one reply timeout if an arbiter of %d nodes freezes', async (count) => {
+  await using net = createTestNetwork({ latencyMs: 2 })
+  const { oldest, youngest } = await start(net, count, ({ phase }) => phase === 'runs' && net.freeze(oldest))
+  const calledAt = net.now()
+  const { value } = await net.run(runOnce(youngest, ID, () => net.now() - calledAt))
+  expect(value).toBeLessThan(1_200)
+  net.thaw(oldest)
+})
+
+it('starts a job with retry on a node that is frozen during every confirmation', async () => {
+  await using net = createTestNetwork({ latencyMs: 2 })
+  const { youngest } = await start(net, 2, ({ phase }) => {
+    if (phase !== 'runs') return
+    void net.sleep(1).then(async () => {
+      net.freeze(youngest)
+      await net.sleep(1_400)
+      net.thaw(youngest)
     })
-    expect(await net.run(runOnce(youngest, ID, () => 'sent'))).toEqual({ ran: true, value: 'sent' })
   })
+  expect(await net.run(runOnce(youngest, ID, () => 'sent', { retry: true }))).toEqual({ ran: true, value: 'sent' })
 })
