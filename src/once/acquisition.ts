@@ -22,7 +22,7 @@ const CLAIM_ROUND_MS = 3_500
 /** How many rounds of a confirmation may miss the quorum or be outdated before the node stops repeating them. */
 const CONFIRM_ATTEMPTS = 3
 /**
- * A claim, or a lease with `retry`, that is older than this may have passed to another node. The time is longer than one
+ * After this time, another node may have taken over a claimed ID, or an ID with `retry`. The time is longer than one
  * reply timeout, and shorter than the 1.4 s in which the profile `local` declares a frozen node dead.
  */
 const OUTDATED_MS = 1_300
@@ -80,8 +80,8 @@ export class Acquisition {
   #round = 0
   #hasYielded = false
   #isConfirming = false
-  /** Whether an arbiter may have told a competitor that this node runs the job. */
-  #hasSentConfirmation = false
+  /** Whether this node has withdrawn an outdated confirmation, after which competitors may have given up. */
+  #wasOutdated = false
   /** When this node was last known not to be isolated, by the lease clock. */
   #connectedAt: number
 
@@ -126,9 +126,7 @@ export class Acquisition {
           state = await this.#waitInReserve(state.holder)
           break
         case 'cancelled':
-          return this.#hasSentConfirmation && !options.retry
-            ? { name: 'denied', kind: 'leaving', reason: LEAVING }
-            : state
+          return this.#wasOutdated && !options.retry ? { name: 'denied', kind: 'leaving', reason: LEAVING } : state
         default:
           return state
       }
@@ -191,7 +189,6 @@ export class Acquisition {
 
   async #confirm(claimed: readonly string[], claimedAt: number): Promise<State> {
     const { roster, options, isLeaving, hasLeft, isAbandoned, startRun } = this.#parts
-    this.#hasSentConfirmation = true
     const { grants, replies, sentAt, isOutdated } = await this.#sendConfirmations(claimed, claimedAt)
     const conflict = replies.find(isConflict)
     if (conflict !== undefined) {
@@ -205,8 +202,10 @@ export class Acquisition {
       return { name: 'withdrawing', grants, next: { name: 'denied', kind: 'no-quorum', reason: noQuorum, cause } }
     }
     // The arbiters may have been replaced while this process was frozen. New claims wait until it knows the new ones.
-    if (isOutdated && roster.isIsolated(countGrants(replies)))
+    if (isOutdated && roster.isIsolated(countGrants(replies))) {
+      this.#wasOutdated = true
       return { name: 'withdrawing', grants, next: this.#backoff() }
+    }
     // Without `retry`, competitors that saw the confirmed lease have given up. The work therefore starts even if this
     // node has just begun to leave, and a run that is skipped must be reported.
     const mustLeave = options.retry ? isLeaving() : hasLeft()
@@ -258,8 +257,10 @@ export class Acquisition {
     if (arbiters.includes(node.name)) replies.push(await client.send(node.name, lease))
     const granted = [...remote, node.name].filter((_, index) => replies[index] === 'granted')
     const isOld = (at: number): boolean => node.clock.now() - at > OUTDATED_MS
-    // An arbiter that has missed the confirmation holds only the claim.
-    const isOutdated = granted.length < arbiters.length ? isOld(claimedAt) : options.retry && isOld(sentAt)
+    // An arbiter that has missed the confirmation holds only the claim. A recent grant of another node makes up for that.
+    const isIncomplete = granted.length < arbiters.length
+    const restsOnClaims = isIncomplete && granted.every((name) => name === node.name)
+    const isOutdated = isOld(sentAt) ? options.retry || isIncomplete : restsOnClaims && isOld(claimedAt)
     return { replies, granted, sentAt, isOutdated }
   }
 

@@ -1,4 +1,4 @@
-/** Freezes while a node acquires a lease, without a quorum that would protect the job. Virtual time. */
+/** Freezes while a node acquires a lease, without a majority quorum. Virtual time. */
 import { describe, expect, it } from 'vitest'
 import type { OutgoingMiddleware, ShoalError, ShoalNode } from '../../../src/index.js'
 import { cronCoordinator, runOnce } from '../../../src/once/index.js'
@@ -105,13 +105,26 @@ it('reports a job if the node leaves between an outdated confirmation and its ne
   expect(notRun).toEqual([`c: '${ID}' was not run here: this node is leaving`])
 })
 
-it.each([2, 4])('starts a job after one reply timeout if an arbiter of %d nodes freezes', async (count) => {
+it.each([2, 4])(
+  'starts a job after one reply timeout if an arbiter of %d nodes freezes after the claims',
+  async (count) => {
+    await using net = createTestNetwork({ latencyMs: 2 })
+    const { oldest, youngest } = await start(net, count, ({ phase }) => phase === 'runs' && net.freeze(oldest))
+    const calledAt = net.now()
+    const { value } = await net.run(runOnce(youngest, ID, () => net.now() - calledAt))
+    expect(value).toBeLessThan(1_200)
+    net.thaw(oldest)
+  },
+)
+
+it('does not repeat a confirmation that another node has stored, even after slow claims', async () => {
   await using net = createTestNetwork({ latencyMs: 2 })
-  const { oldest, youngest } = await start(net, count, ({ phase }) => phase === 'runs' && net.freeze(oldest))
+  const { nodes, oldest, youngest } = await start(net, 5, ({ phase }) => phase === 'runs' && net.freeze('b'))
+  net.freeze(oldest)
   const calledAt = net.now()
   const { value } = await net.run(runOnce(youngest, ID, () => net.now() - calledAt))
-  expect(value).toBeLessThan(1_200)
-  net.thaw(oldest)
+  expect(value).toBeLessThan(2_200)
+  for (const node of nodes.slice(0, 2)) net.thaw(node)
 })
 
 it('starts a job with retry on a node that is frozen during every confirmation', async () => {
