@@ -38,6 +38,14 @@ export const RELEASES: readonly Release[] = [
     hasWeights: true,
     reportsTraffic: true,
   },
+  {
+    commit: '4a6340b4',
+    hasEvents: true,
+    servesInspect: true,
+    knowsLimits: true,
+    hasWeights: true,
+    reportsTraffic: true,
+  },
 ]
 
 const ROOT = resolve(import.meta.dirname, '..')

@@ -6,32 +6,35 @@ import { importReleaseWithAddOns, isInHistory } from '../support/released-versio
 import { heard, SocketIoServers } from '../support/socket-io-servers.js'
 import { until } from '../support/until.js'
 
-describe.each(['229a40d', '633f2f7', '40c64d2', '407c30c4'])('a cluster of release %s and this version', (commit) => {
-  it.skipIf(!isInHistory(commit))('replays events from the released server after a volatile event', async () => {
-    const released = await importReleaseWithAddOns(commit)
-    const options = { cluster: 'mixed', bind: '127.0.0.1:0' }
-    const oldNode = await released.createNode(options)
-    const newNode = await createNode({ ...options, seeds: [oldNode.address] })
-    const oldServers = new SocketIoServers({ Server, createAdapter: released.createAdapter })
-    const newServers = new SocketIoServers()
-    onTestFinished(async () => {
-      await Promise.all([oldNode.close(), newNode.close()])
-      await Promise.all([oldServers.close(), newServers.close()])
-    })
-    const sender = oldServers.serve(oldNode)
-    const io = newServers.serve(newNode, {}, { connectionStateRecovery: {} })
-    const client = await newServers.connect(io)
-    const [news, ticks] = [heard(client, 'news'), heard(client, 'tick')]
-    await until('the client is known', async () => (await sender.fetchSockets().catch(() => [])).length === 1)
+describe.each(['229a40d', '633f2f7', '40c64d2', '407c30c4', '4a6340b4'])(
+  'a cluster of release %s and this version',
+  (commit) => {
+    it.skipIf(!isInHistory(commit))('replays events from the released server after a volatile event', async () => {
+      const released = await importReleaseWithAddOns(commit)
+      const options = { cluster: 'mixed', bind: '127.0.0.1:0' }
+      const oldNode = await released.createNode(options)
+      const newNode = await createNode({ ...options, seeds: [oldNode.address] })
+      const oldServers = new SocketIoServers({ Server, createAdapter: released.createAdapter })
+      const newServers = new SocketIoServers()
+      onTestFinished(async () => {
+        await Promise.all([oldNode.close(), newNode.close()])
+        await Promise.all([oldServers.close(), newServers.close()])
+      })
+      const sender = oldServers.serve(oldNode)
+      const io = newServers.serve(newNode, {}, { connectionStateRecovery: {} })
+      const client = await newServers.connect(io)
+      const [news, ticks] = [heard(client, 'news'), heard(client, 'tick')]
+      await until('the client is known', async () => (await sender.fetchSockets().catch(() => [])).length === 1)
 
-    sender.emit('news', 'before')
-    await until('a volatile event has arrived', () => sender.volatile.emit('tick', 'text') && ticks.length > 0)
-    client.io.engine.close()
-    await until('the client has noticed', () => !client.connected)
-    sender.emit('news', 'missed')
-    await sender.timeout(60_000).fetchSockets()
-    client.connect()
-    await until('the client is back', () => client.connected)
-    expect([client.recovered, news.map(([text]) => text)]).toEqual([true, ['before', 'missed']])
-  })
-})
+      sender.emit('news', 'before')
+      await until('a volatile event has arrived', () => sender.volatile.emit('tick', 'text') && ticks.length > 0)
+      client.io.engine.close()
+      await until('the client has noticed', () => !client.connected)
+      sender.emit('news', 'missed')
+      await sender.timeout(60_000).fetchSockets()
+      client.connect()
+      await until('the client is back', () => client.connected)
+      expect([client.recovered, news.map(([text]) => text)]).toEqual([true, ['before', 'missed']])
+    })
+  },
+)

@@ -16,7 +16,7 @@ import { readJournal } from './journal.js'
 import { LINK, SoakNetwork } from './network.js'
 import { report } from './report.js'
 
-const PREVIOUS_RELEASE = '407c30c4'
+const PREVIOUS_RELEASE = '4a6340b4'
 const USAGE = 'Usage: npm run soak -- [--minutes 30] [--seed N] [--keys]'
 /** The time between faults. It is longer than the timeout of the calls that a fault has delayed. */
 const CALM_MS = 6_000
