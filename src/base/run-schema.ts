@@ -7,6 +7,7 @@
  * do not change what the schema returns, also when the application uses the schema itself.
  */
 import { isAsyncFunction } from 'node:util/types'
+import { tryOrUndefined } from './errors.js'
 import { ignoreRejection, isThenable } from './promises.js'
 
 interface Schema<Result> {
@@ -17,12 +18,16 @@ interface Schema<Result> {
 interface Part {
   readonly _def?: Record<string, unknown>
   readonly _parse?: (input: unknown) => unknown
-  readonly _zod?: { readonly def: Record<string, unknown>; readonly innerType?: unknown }
+  /** The shape of an object that zod 3 has already used. */
+  readonly _cached?: unknown
+  readonly _zod?: { readonly def: Record<string, unknown> }
 }
 
-/** A function that builds a recursive schema can create new parts without end. */
-const DEPTH_MAX = 500
-const PARTS_MAX = 20_000
+/**
+ * How many shapes and field getters of a schema are evaluated in advance, because zod may have cached their results. A
+ * function that builds a recursive schema creates new ones without end, so the others are wrapped when zod asks for them.
+ */
+const EAGER_GETTERS_MAX = 32
 const NEEDS_ASYNC_PASS = new Error('this check is asynchronous')
 
 const wrapped = new WeakSet<object>()
@@ -32,7 +37,7 @@ let isSyncPass = false
 export function runSchema<Result>(schema: Schema<Result>, value: unknown): Result | Promise<Result> {
   const standard = schema['~standard']
   if (standard.vendor !== 'zod') return standard.validate(value)
-  if (!wrapped.has(schema)) wrapCallbacks(schema)
+  if (!wrapped.has(schema)) wrapCallbacks(schema, EAGER_GETTERS_MAX)
   // The marker escapes if zod had begun its asynchronous pass without a wrapper noticing.
   const retry = (error: unknown) => (error === NEEDS_ASYNC_PASS ? standard.validate(value) : Promise.reject(error))
   isSyncPass = !('async' in standard) // With this flag, zod 3 skips its synchronous pass.
@@ -52,41 +57,77 @@ export function runSchemaSync<Result>(schema: Schema<Result>, value: unknown): R
   return isThenable(result) ? undefined : result
 }
 
-function wrapCallbacks(schema: object): void {
-  wrapped.add(schema)
-  const depths = new Map<Part, number>([[schema, 0]])
-  for (const [part, depth] of depths) {
-    if (depth > DEPTH_MAX || depths.size > PARTS_MAX) break
-    try {
-      for (const child of visit(part))
-        if (typeof child === 'object' && child !== null && !depths.has(child)) depths.set(child, depth + 1)
-    } catch {
-      wrapped.delete(schema) // A lazy part refers to a schema that is not defined yet, so the next run tries again.
-    }
+/** Returns whether the schema may have had callbacks of zod 3 that were not wrapped yet. */
+function wrapCallbacks(schema: unknown, gettersLeft: number): boolean {
+  const parts = new Set<Part>()
+  const add = (child: unknown): void => {
+    if (typeof child === 'object' && child !== null) parts.add(child)
   }
-  if (![...depths.keys()].some((part) => part._def?.['effect'] !== undefined)) return
-  // zod 3 awaits the fields of an object one by one, and abandons the remaining fields if one rejects.
-  for (const part of depths.keys()) {
-    const parse = part._parse
-    if (parse !== undefined && !Object.hasOwn(part, '_parse'))
-      Reflect.set(part, '_parse', (input: unknown) => ignoreRejection(parse.call(part, input)))
+  // A getter throws if it refers to a schema that is not defined yet.
+  const evaluate = (getter: () => unknown): unknown => gettersLeft-- > 0 && tryOrUndefined(getter)
+  let hasCallbacks = false
+  add(schema)
+  for (const part of parts) {
+    if (wrapped.has(part)) continue
+    for (const child of visit(part, evaluate)) add(child)
+    hasCallbacks ||= gettersLeft < 0 || (part._def?.['effect'] ?? part._def?.['getter']) !== undefined
+  }
+  if (hasCallbacks || [...parts].some((part) => Object.hasOwn(part, '_parse')))
+    for (const part of parts) wrapParse(part)
+  return hasCallbacks
+}
+
+/** zod 3 awaits the fields of an object one by one, and abandons the remaining fields if one rejects. */
+function wrapParse(part: Part): void {
+  const parse = part._parse
+  if (parse !== undefined && !Object.hasOwn(part, '_parse'))
+    Reflect.set(part, '_parse', (input: unknown) => ignoreRejection(parse.call(part, input)))
+}
+
+/** Wraps the callbacks and getters of one part, and yields its children. The getter of a lazy schema is never called. */
+function* visit(part: Part, evaluate: (getter: () => unknown) => unknown): Generator<unknown> {
+  const definition = part._zod?.def ?? part._def ?? (part as Record<string, unknown>)
+  if (definition !== part) wrapped.add(part)
+  if (part._zod?.def['check'] === 'custom') wrap(part._zod, 'check', definition['fn'])
+  // If the application has already used the schema, zod has cached the results of its getters in these two places.
+  yield part._cached
+  if (part._zod !== undefined) yield wrapProperty(part._zod, 'innerType').value
+  for (const key of Object.keys(definition)) {
+    if (definition !== part && (key === 'defaultValue' || key === 'params')) continue // These belong to the application.
+    const { get, value } = wrapProperty(definition, key)
+    if (get !== undefined) yield evaluate(() => get.call(definition))
+    else if (typeof value !== 'function') yield value
+    else if (key === 'transform' || key === 'refinement') wrap(definition, key)
+    else if (key === 'getter') Reflect.set(definition, key, wrapGetter(value, EAGER_GETTERS_MAX))
+    else if (key === 'shape') {
+      Reflect.set(definition, key, wrapGetter(value, 0))
+      yield evaluate(value)
+    }
   }
 }
 
-/** Wraps the callbacks of one part, and yields its children. */
-function* visit(part: Part): Generator<unknown> {
-  const definition = part._zod?.def ?? part._def ?? (part as Record<string, unknown>)
-  if (part._zod?.def['check'] === 'custom') wrap(part._zod, 'check', definition['fn'])
-  for (const key of Object.keys(definition)) {
-    if (definition !== part && (key === 'defaultValue' || key === 'params')) continue // These belong to the application.
-    const child = definition[key]
-    if (typeof child !== 'function') yield child
-    else if (key === 'transform' || key === 'refinement') wrap(definition, key)
-    else if (key === 'shape' || key === 'getter') {
-      const inner: unknown = child() // This call comes first, because zod 4 never retries an `innerType` that threw.
-      yield part._zod?.innerType ?? inner
-    }
+/** Wraps the getter of a property if it has one, and returns the property's former descriptor. */
+function wrapProperty(owner: object, key: string): PropertyDescriptor {
+  const property = Object.getOwnPropertyDescriptor(owner, key) ?? {}
+  if (property.get !== undefined) Reflect.defineProperty(owner, key, { get: wrapGetter(property.get, 0) })
+  return property
+}
+
+/**
+ * Makes a getter wrap the schemas that it returns. zod 3 calls the getter of a lazy schema for each value, so the
+ * wrapping stops when the getter has created no callback. A proxy keeps the properties that zod stores on its getters.
+ */
+function wrapGetter(getter: () => unknown, eagerGetters: number): () => unknown {
+  if (wrapped.has(getter)) return getter
+  let createsCallbacks = true
+  const apply = (_getter: unknown, owner: unknown): unknown => {
+    const result = getter.call(owner)
+    if (createsCallbacks) createsCallbacks = wrapCallbacks(result, eagerGetters)
+    return result
   }
+  const wrapper = new Proxy<() => unknown>(getter, { apply })
+  wrapped.add(wrapper)
+  return wrapper
 }
 
 /** Once a callback is known to be asynchronous, it ends zod's synchronous pass without running. */
@@ -98,10 +139,11 @@ function wrap(owner: object, key: string, inner?: unknown): void {
     const wasSyncPass = isSyncPass
     isSyncPass = false // The callback may parse another schema, and zod starts over if it throws.
     if (wasSyncPass && isAsync) throw NEEDS_ASYNC_PASS
-    const result = Reflect.apply(callback, this, args)
+    const result = ignoreRejection(Reflect.apply(callback, this, args))
     if (result instanceof Promise) isAsync = true
     else isSyncPass = wasSyncPass
-    return ignoreRejection(result)
+    if (wasSyncPass && isAsync) throw NEEDS_ASYNC_PASS // zod would derive a promise from the result, and abandon it.
+    return result
   }
   // `zod/compile` recognizes an asynchronous function by its prototype.
   wrapped.add(Object.setPrototypeOf(wrapper, Object.getPrototypeOf(callback)))

@@ -31,6 +31,8 @@ describe.each([
     ['a plain function that returns a promise', () => z.string().refine(() => lookUp()), 'a'],
     ['superRefine', () => z.string().superRefine(async () => void (await lookUp())), 'a'],
     ['transform', () => z.string().transform(lookUp), 'a'],
+    ['a transform that is not declared async', () => z.string().transform(() => lookUp()), 'a'],
+    ['a preprocess that is not declared async', () => z.preprocess(() => lookUp(), z.boolean()), 'a'],
     ['preprocess', () => z.preprocess(lookUp, z.boolean()), 'a'],
     ['a synchronous check', () => z.string().refine(throwing), 'a'],
     ['two checks of one value', () => id().refine(lookUp), 'a'],
@@ -38,6 +40,7 @@ describe.each([
     ['a record', () => z.record(z.string(), id()), { a: 'a', b: 'b' }],
     ['an array in a union', () => z.union([z.number(), z.array(id())]), ['a', 'b']],
     ['a lazy schema', () => lazy(id()), 'a'],
+    ['two lazy fields', () => z.object({ a: z.lazy(id), b: z.lazy(id) }), { a: 'a', b: 'b' }],
   ])('an error in %s rejects only the validation', async (_kind, make, value) => {
     const schema = make()
     for (let i = 0; i < 2; i++) await expect(run(schema, value)).rejects.toThrow('the database is down')
@@ -74,14 +77,41 @@ describe.each([
     expect(await run(schema, { id: 'a', name: 1 })).toEqual({ value: { id: 'a', name: 'Ada' } })
   })
 
-  it('covers deep values of a schema that a function builds recursively, without building thousands of levels', async () => {
-    const tree = vi.fn((): z4.ZodType => z.object({ id: id().optional(), child: z.lazy(tree).optional() }))
+  it('builds no lazy part that the value does not reach', () => {
+    const build = vi.fn(id)
+    runSchemaSync(z.object({ ids: z.array(z.lazy(build)) }), { ids: [] })
+    expect(build).not.toHaveBeenCalled()
+  })
+
+  it.each<[string, (next: () => z4.ZodType) => z4.ZodRawShape]>([
+    ['lazy schemas', (next) => ({ left: z.lazy(next).optional(), right: z.lazy(next).optional() })],
+    [
+      'getters',
+      (next) => ({
+        get left() {
+          return next().optional()
+        },
+        get right() {
+          return next().optional()
+        },
+      }),
+    ],
+  ])('covers deep values of a tree that a function builds with %s, and builds few levels', async (_kind, branches) => {
+    const tree = vi.fn((): z4.ZodType => z.object(Object.assign(branches(tree), { id: id().optional() })))
     const schema = tree()
-    runSchemaSync(schema, {})
-    expect(tree.mock.calls.length).toBeLessThan(300)
-    if (z !== z4) return // zod 3 builds the schema again for each value.
-    const deep = Array.from({ length: 50 }).reduce((child) => ({ child }), { id: 'a' })
+    runSchemaSync(schema, { left: {} })
+    expect(tree.mock.calls.length).toBeLessThan(100)
+    const deep = Array.from({ length: 50 }).reduce((left) => ({ left, right: { id: 'b' } }), { id: 'a' })
     await expect(run(schema, deep)).rejects.toThrow('the database is down')
+  })
+
+  it('covers a large schema that the application has already used', async () => {
+    const field = (): z4.ZodType => z.object({ ids: z.array(lazy(id().optional())) }).strict()
+    const names = Array.from({ length: 100 }, (_, i) => `field${i}`)
+    const schema = z.object(Object.fromEntries(names.map((name) => [name, field()])))
+    const valueWith = (id?: string): unknown => Object.fromEntries(names.map((name) => [name, { ids: [id] }]))
+    schema.parse(valueWith())
+    await expect(run(schema, valueWith('a'))).rejects.toThrow('the database is down')
   })
 
   it('neither calls nor replaces the functions in the params of a check', () => {
