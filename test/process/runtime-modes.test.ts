@@ -81,3 +81,33 @@ if (cluster.isWorker) {
     expect({ code, stdout }, stderr).toEqual({ code: 0, stdout: 'closed\nanswered true\n' })
   },
 )
+
+it('a worker that is disconnected while its web server has an open response leaves and exits', async () => {
+  const program = `
+import cluster from 'node:cluster'
+import { once } from 'node:events'
+import { createServer, get } from 'node:http'
+import { closeOnSignal, createNode } from 'shoal'
+if (cluster.isWorker) {
+  const node = await createNode({ cluster: 'workers', bind: '127.0.0.1:0' })
+  const server = createServer((_request, response) => {
+    response.write('first')
+    node.on('shutdown', () => response.end('last'))
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  closeOnSignal(node, { server, drain: 60_000, afterClose: () => console.log('closed') })
+  process.send(server.address().port)
+} else {
+  const worker = cluster.fork()
+  process.once('exit', () => worker.process.kill('SIGKILL'))
+  const exited = once(worker, 'exit')
+  const [port] = await once(worker, 'message')
+  const [response] = await once(get({ host: '127.0.0.1', port }), 'response')
+  worker.disconnect()
+  const body = (await response.toArray()).join('')
+  await exited
+  console.log(body, worker.exitedAfterDisconnect)
+}`
+  const { code, stdout, stderr } = await built.run('mjs', program)
+  expect({ code, stdout }, stderr).toEqual({ code: 0, stdout: 'closed\nfirstlast true\n' })
+})

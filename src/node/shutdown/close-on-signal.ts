@@ -84,6 +84,7 @@ const KUBERNETES_DELAY_MS = 5_000
 
 const WATCH_DRAIN_MS = 250
 const AFTER_CLOSE_MS = 10_000
+const DISCONNECT_POLL_MS = 200
 
 /**
  * Shuts a node down gracefully when the process receives a termination signal. First `server`, if given, finishes its
@@ -132,7 +133,14 @@ export function closeOnSignal(
   const onDisconnect = (): void => {
     if (!isClosing) onSignal('SIGTERM')
   }
+  // Node.js emits `disconnect` only after the worker's servers have lost all connections, but it sets this flag at once.
+  // Without `server`, the shutdown must wait for the event, because it would cut off the requests that are in flight.
+  const poll =
+    worker !== undefined && server !== undefined && (exit || !worker.exitedAfterDisconnect)
+      ? setInterval(() => worker.exitedAfterDisconnect && onDisconnect(), DISCONNECT_POLL_MS).unref()
+      : undefined
   const off = (): void => {
+    clearInterval(poll)
     worker?.removeListener('disconnect', onDisconnect)
     for (const signal of signals) process.removeListener(signal, onSignal)
     webServer?.release()
