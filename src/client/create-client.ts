@@ -2,6 +2,7 @@
 import { hostname } from 'node:os'
 import { outsideCalls } from '../base/async-context.js'
 import { invalidOption, ShoalError } from '../base/errors.js'
+import { messageOf } from '../base/names.js'
 import { checkOptions, fields, type Rules, TIMER_MS_MAX, text, unchecked } from '../base/options.js'
 import { type Runtime, systemRuntime } from '../base/runtime.js'
 import { Keyring, resolveSwimConfig } from '../membership/index.js'
@@ -100,7 +101,7 @@ async function connect(given: ClientOptions, runtime: Runtime, env: Environment)
   const options = resolveClientOptions(shared, runtime, env)
   if (via === undefined && [options.seeds].flat().length === 0)
     throw invalidOption("createClient needs the address of a node: set 'seeds' or SHOAL_SEEDS, or set 'via'")
-  resolveSwimConfig(options.profile ?? 'lan') // rejects an unknown profile
+  checkProfile(options, (shared.profile ?? undefined) === undefined)
   const { clock } = runtime
   const log = createLog(options, clock, (service) => cluster.countInstances(service))
   const report = (error: Error): void => (log === undefined ? warnOfFault(error) : log.handleFault(error))
@@ -202,6 +203,16 @@ async function connect(given: ClientOptions, runtime: Runtime, env: Environment)
     [Symbol.asyncDispose]: close,
   }
   return client
+}
+
+/** An unknown `SHOAL_PROFILE` causes only a warning, because clients of version 1.0 work with any value. */
+function checkProfile({ profile = 'lan' }: ResolvedOptions, isFromVariable: boolean): void {
+  try {
+    resolveSwimConfig(profile)
+  } catch (error) {
+    if (!isFromVariable) throw error
+    process.emitWarning(`the client ignores SHOAL_PROFILE: ${messageOf(error)}`, { code: 'SHOAL_UNKNOWN_VARIABLE' })
+  }
 }
 
 function resolveClientOptions(given: NodeOptions, { random }: Runtime, variables: Environment): ResolvedOptions {

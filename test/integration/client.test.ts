@@ -374,9 +374,15 @@ describe('a client with via', () => {
     expect(await reports.build()).toBe('built')
   })
 
-  it('reads SHOAL_PROFILE', async () => {
+  it('warns of an unknown SHOAL_PROFILE and works, but rejects an unknown profile in its options', async () => {
     const { address } = await startBank('a')
+    const emitWarning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => emitWarning.mockRestore())
     vi.stubEnv('SHOAL_PROFILE', 'debgu')
-    await expect(open({ seeds: [address] })).rejects.toThrow("profile 'debgu' is invalid")
+    await (await open({ seeds: [address] })).waitForServices(['bank'])
+    expect(emitWarning).toHaveBeenCalledWith(expect.stringContaining("profile 'debgu' is invalid"), {
+      code: 'SHOAL_UNKNOWN_VARIABLE',
+    })
+    await expect(open({ seeds: [address], profile: 'debgu' as 'debug' })).rejects.toThrow("profile 'debgu' is invalid")
   })
 })
