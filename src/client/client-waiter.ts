@@ -31,8 +31,8 @@ export class ClientWaiter {
     const { cluster, calls, clock, versions } = this.#parts
     let running: Instance[] = []
     let failure: string | undefined = 'no node has answered yet'
-    const poll = async (): Promise<void> => {
-      failure = await calls.refresh()
+    const poll = async (ageMsMax: number): Promise<void> => {
+      failure = await calls.refresh(ageMsMax)
       running = failure === undefined ? cluster.instances().filter(({ status }) => status === 'running') : []
       for (const instance of running) this.#feed.publish({ type: 'update', instance })
     }
@@ -46,9 +46,10 @@ export class ClientWaiter {
       failure ?? cluster.directory.whyMissing?.(services.map(nameOf).find((name) => !source.countInstances(name)) ?? '')
     const waiter = new ServiceWaiter({ source, versions, setTimer, whyMissing, lifecycle: this })
     this.assertOpen()
-    const firstPoll = poll()
+    const firstPoll = poll(0)
     if ((options?.timeout ?? options?.retries) === 0) await within(firstPoll, VIEW_WAIT_MS, clock)
-    const timer = clock.setInterval(() => void poll(), POLL_MS)
+    // Concurrent waits share a young view.
+    const timer = clock.setInterval(() => void poll(POLL_MS / 2), POLL_MS)
     return waiter.wait(services, options).finally(() => clock.clearTimer(timer))
   }
 

@@ -1,6 +1,7 @@
 /** A client gets the answers that a member gets, although its view of the cluster may be outdated. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { type Client, RpcError, type ShoalNode, type StubOptions } from '../../../src/index.js'
+import { z } from 'zod'
+import { type Client, defineService, method, RpcError, type ShoalNode, type StubOptions } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.js'
 
 interface Shop {
@@ -209,6 +210,30 @@ describe.each(['seeds', 'via'])('a client with %s', (route) => {
     expect(attempts).toBe(3)
   })
 
+  test('finds a service that has started just after the view was fetched', async () => {
+    const { node } = await start('a')
+    const client = await net.client(route === 'via' ? { via: 'a' } : { seeds: ['a'] })
+    await node.provide('stock', handlersOf('stock'))
+    expect(await net.run(client.stub<Shop>('stock', { retries: 0 }).who())).toBe('stock')
+  })
+
+  test.each([
+    ['refused arguments', 'checked', 'record', 'INVALID_ARGUMENT'],
+    ['an unknown method', 'shop', 'added', 'NO_METHOD'],
+    ['an unknown service', 'absent', 'who', 'NO_INSTANCES'],
+  ] as const)('does not delay a series of calls that fail for %s', async (_cause, service, name, code) => {
+    const { node } = await start('a')
+    await node.provide(defineService('checked', { version: '1.0.0' }, { record: method({ input: z.string() }) }), {
+      record() {},
+    })
+    await net.settled()
+    const stub = (await connect()).stub<Shop>(service, { retries: 0 })
+    const startedAt = net.now()
+    for (let i = 0; i < 100; i++) await expect(net.run<unknown>(stub[name]())).rejects.toMatchObject({ code })
+    // A round trip takes 2 ms, and a new view takes at least one more.
+    expect(net.now() - startedAt).toBeLessThan(300)
+  })
+
   test('sends nothing while it is idle', async () => {
     await start('a', { meta: { role: 'primary', SHARDS } })
     const client = await connect()
@@ -238,6 +263,26 @@ test('a client with via does not send an operation for another node to the forwa
     net.run(client.stub<{ recent(): unknown }>('shoal.node', { nodes: [node], retries: 0 }).recent())
   await expect(recentStats('seed')).rejects.toMatchObject({ code: 'NO_INSTANCES' })
   expect(await recentStats('a')).toBeInstanceOf(Array)
+})
+
+test('a client with via refuses a series of calls for another node without a delay', async () => {
+  await start('a')
+  const client = await net.client({ via: 'seed' })
+  const startedAt = net.now()
+  for (let i = 0; i < 100; i++) expect(await who(client)).toBe('NO_INSTANCES')
+  expect(net.now() - startedAt).toBeLessThan(50)
+})
+
+test('a call finds the new instance of a deploy directly after another call was refused', async () => {
+  const old = await start('old')
+  const client = await net.client({ seeds: ['new', 'seed'] })
+  const node = await net.node({ name: 'new', seeds: ['seed'] })
+  await net.settled()
+  await expect(net.run(client.stub<Shop>('shop', { retries: 0 }).added())).rejects.toMatchObject({ code: 'NO_METHOD' })
+  await node.provide('shop', handlersOf('new'))
+  await net.run(old.registration.stop())
+  await net.until(() => net.nodes().every((each) => each.getInstances('shop').some(({ node }) => node === 'new')))
+  expect(await who(client)).toBe('new')
 })
 
 test('a non-idempotent call that may have run is not repeated on an instance that is newer than the view', async () => {
