@@ -67,7 +67,7 @@ export class Adoption {
     for (const [index, record] of records.entries()) {
       const { event, stamp, id, group, retries, headers, localFirst } = record
       const sent = { event, data: data[index], stamp: tryParseStamp(stamp), id, headers, localFirst }
-      const stored = inEmptyContext(() => storeEvent(codec, sent)) // The event inherits nothing from this call.
+      const stored = inEmptyContext(() => storeEvent(codec, sent, false)) // The event inherits nothing from this call.
       if (!held.budget.hasCapacity(group, stored.size)) return index
       held.add({ stored, group, retries }, record)
       this.count++

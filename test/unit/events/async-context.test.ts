@@ -1,0 +1,137 @@
+/** Which code sees the async context of `publish` when an event is delivered later, and which events keep it. */
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
+import { afterEach, beforeEach, expect, it } from 'vitest'
+import { currentCall, type OutgoingMiddleware, type ShoalNode } from '../../../src/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+
+setFlagsFromString('--expose-gc')
+const gc = runInNewContext('gc') as () => void
+
+const RETRYING = { group: 'workers', retries: 2 }
+const requests = new AsyncLocalStorage<{ readonly tenant: string }>()
+const addTenant: OutgoingMiddleware = (call, next) => {
+  call.setHeader('tenant', requests.getStore()?.tenant ?? 'none')
+  return next()
+}
+
+let net: TestNetwork
+let seen: unknown[]
+
+beforeEach(() => {
+  net = createTestNetwork({ seed: 1 })
+  seen = []
+})
+afterEach(async () => {
+  await net.close()
+  requests.disable()
+})
+
+async function start(options: Parameters<TestNetwork['node']>[0] = {}): Promise<ShoalNode> {
+  const node = await net.node(options)
+  node.on('fault', () => {})
+  return node
+}
+
+/** Returns a weak reference to the store of the request. */
+async function publishAs(publisher: ShoalNode, tenant: string): Promise<WeakRef<object>> {
+  const request = { tenant }
+  await net.run(requests.run(request, () => publisher.publish('job', tenant, { headers: { own: 'yes' } })))
+  return new WeakRef(request)
+}
+
+/** Starts a subscriber that answers nothing until `resume` is called, so that further events for it are queued. */
+async function startStalled(publisher: ShoalNode): Promise<{ node: ShoalNode; resume: () => void }> {
+  let resume = (): void => {}
+  const resumed = new Promise<true>((resolve) => {
+    resume = () => resolve(true)
+  })
+  const node = await start({ authorize: () => resumed })
+  await node.subscribe('filler', () => {})
+  await net.settled()
+  for (let n = 0; n < 3; n++) await net.run(publisher.publish('filler', new Uint8Array(2 ** 20)))
+  return { node, resume }
+}
+
+it('client middleware sees the context of each held event in every attempt', async () => {
+  const [publisher, subscriber] = [await start({ useOutgoing: [addTenant] }), await start()]
+  const handle = (data: unknown, _name: string, { retry }: { retry: number }): void => {
+    seen.push(`${data} ${currentCall()?.headers['tenant']} ${retry}`)
+    if (retry === 0) throw new Error('the first attempt fails')
+  }
+  await subscriber.subscribe('job', handle, RETRYING)
+  await net.settled()
+  for (const tenant of ['a', 'b']) await publishAs(publisher, tenant)
+  await net.until(() => seen.length === 4)
+  expect(seen.sort()).toEqual(['a a 0', 'a a 1', 'b b 0', 'b b 1'])
+})
+
+it('a local handler sees the context of a held event in every attempt', async () => {
+  const publisher = await start()
+  const handle = (): void => {
+    if (seen.push(requests.getStore()?.tenant) === 1) throw new Error('the first attempt fails')
+  }
+  await publisher.subscribe('job', handle, RETRYING)
+  await publishAs(publisher, 'a')
+  await net.until(() => seen.length === 2)
+  expect(seen).toEqual(['a', 'a'])
+})
+
+it('client middleware sees the context of each queued event', async () => {
+  const publisher = await start({ useOutgoing: [addTenant] })
+  const { node, resume } = await startStalled(publisher)
+  await node.subscribe('job', () => void seen.push(currentCall()?.headers['tenant']))
+  await net.settled()
+  for (const tenant of ['a', 'b']) await publishAs(publisher, tenant)
+  resume()
+  await net.until(() => seen.length === 2)
+  expect(seen).toEqual(['a', 'b'])
+})
+
+it('a local handler sees the context of a queued event that fails over to it', async () => {
+  const publisher = await start()
+  const { node } = await startStalled(publisher)
+  await node.subscribe('job', () => {}, { group: 'workers' })
+  await publisher.subscribe('job', () => void seen.push(requests.getStore()?.tenant), { group: 'workers' })
+  await net.settled()
+  for (let n = 0; n < 10; n++)
+    await net.run(requests.run({ tenant: 'a' }, () => publisher.publish('job', n, { localFirst: false })))
+  expect(seen.length).toBeLessThan(10)
+  net.crash(node)
+  await net.until(() => seen.length === 10)
+  expect(seen).toEqual(Array(10).fill('a'))
+})
+
+it.each([
+  { kind: 'held', options: RETRYING },
+  { kind: 'queued', options: {} },
+])('a $kind event that reaches neither middleware nor a local handler keeps no context', async ({ options }) => {
+  const publisher = await start()
+  const { node, resume } = await startStalled(publisher)
+  await node.subscribe('job', (data) => void seen.push(data), options)
+  await publisher.subscribe('another', () => {}, RETRYING)
+  await net.settled()
+  const request = await publishAs(publisher, 'a')
+  await nextTurn()
+  gc()
+  expect(request.deref()).toBeUndefined()
+  resume()
+  await net.until(() => seen.length === 1)
+})
+
+it('an adopted event keeps the headers of publish, but not its context', async () => {
+  const publisher = await start({ useOutgoing: [addTenant] })
+  const subscriber = await start({ useOutgoing: [addTenant] })
+  const handle = (): void => {
+    if (subscriber.inspect().events.adopted === 0) throw new Error('the publisher still holds the event')
+    seen.push(currentCall()?.headers)
+  }
+  await subscriber.subscribe('job', handle, { group: 'workers', retries: 20 })
+  await net.settled()
+  await publishAs(publisher, 'a')
+  await net.run(publisher.shutdown())
+  await net.until(() => seen.length === 1)
+  expect(seen).toMatchObject([{ own: 'yes', tenant: 'none' }])
+})
