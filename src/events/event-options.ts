@@ -39,7 +39,7 @@ export interface PublishOptions {
   readonly signal?: AbortSignal | undefined
   /**
    * How long other nodes have to accept the event, in ms. It does not limit the handlers, and does not apply to groups
-   * with `retries`. With `handled`, it also limits how long `publish` waits. Default 30,000.
+   * with `retries`. It also limits how long `publish` waits for a slow subscriber, or for `handled`. Default 30,000.
    */
   readonly timeout?: number | undefined
 }

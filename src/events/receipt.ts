@@ -40,10 +40,14 @@ export class ReceiptBuilder {
   isOverdue = false
   /** The size of the event's encoded data, or 0 if the publisher has not encoded it. */
   dataBytes = 0
+  /** The waits for slow nodes. Each has recorded its outcome when it resolves, and none rejects. */
+  readonly waits: Promise<void>[] = []
+  /** The time at which those waits end at the latest. */
+  deadlineAt: number = Number.POSITIVE_INFINITY
 
   /** Whether any subscriber has received the event or may still receive it. */
   get mayBeReceived(): boolean {
-    return this.taken > 0 || this.missed.length > 0
+    return this.taken > 0 || this.missed.length > 0 || this.waits.length > 0
   }
 
   /** Records that `count` subscribers accepted the event, including one member of each of these groups. */

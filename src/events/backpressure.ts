@@ -1,0 +1,78 @@
+/**
+ * Tracks whether a node with queued events is making progress, and lets calls of `publish` wait for the node while it
+ * is. A node is making progress if it has replied within the last second. A new queue gets the same second for the first
+ * reply, because a burst can fill the queue before any reply could have arrived.
+ */
+import type { Deadlines, Expiring } from '../base/deadlines.js'
+import type { DeliveryOutcome } from './delivery.js'
+import { REPLY_TIMEOUT_MS } from './unresponsive-nodes.js'
+
+interface Wait extends Expiring {
+  readonly resolve: (outcome: DeliveryOutcome | undefined) => void
+}
+
+export class Backpressure<Event> {
+  readonly #now: () => number
+  readonly #deadlines: Deadlines
+  readonly #waits = new Map<Event, Wait>()
+  /** A deadline is used instead of the clock, so that a burst that blocks the event loop does not count as a stall. */
+  readonly #nextReply = { deadlineAt: 0, expire: (): void => this.stop() }
+  #hasReplied = false
+  #isProgressing = false
+
+  constructor(now: () => number, deadlines: Deadlines) {
+    this.#now = now
+    this.#deadlines = deadlines
+    this.#expectReply()
+  }
+
+  get isProgressing(): boolean {
+    return this.#isProgressing
+  }
+
+  /** The number of events for which `publish` waits. */
+  get waiting(): number {
+    return this.#waits.size
+  }
+
+  handleReply(): void {
+    this.#hasReplied = true
+    this.#expectReply()
+  }
+
+  /** One call has had no reply for a second. That does not count against a node that is replying to earlier calls. */
+  handleUnresponsive(): void {
+    if (!this.#hasReplied) this.stop()
+  }
+
+  /** Resolves with the outcome of the delivery, or with `undefined` if the node stalls or `deadlineAt` passes first. */
+  wait(event: Event, deadlineAt: number): Promise<DeliveryOutcome | undefined> {
+    return new Promise((resolve) => {
+      const wait: Wait = { deadlineAt, resolve, expire: () => this.endWait(event) }
+      this.#waits.set(event, wait)
+      this.#deadlines.add(wait)
+    })
+  }
+
+  /** Does nothing if `publish` does not wait for the event. */
+  endWait(event: Event, outcome?: DeliveryOutcome): void {
+    const wait = this.#waits.get(event)
+    if (wait === undefined) return
+    this.#waits.delete(event)
+    this.#deadlines.remove(wait)
+    wait.resolve(outcome)
+  }
+
+  /** Ends all waits. The node is not making progress until its next reply. */
+  stop(): void {
+    this.#isProgressing = false
+    this.#deadlines.remove(this.#nextReply)
+    for (const event of this.#waits.keys()) this.endWait(event)
+  }
+
+  #expectReply(): void {
+    this.#isProgressing = true
+    this.#nextReply.deadlineAt = this.#now() + REPLY_TIMEOUT_MS
+    this.#deadlines.add(this.#nextReply)
+  }
+}
