@@ -202,6 +202,16 @@ it('keeps a bounded number of events for a loop that never awaits, and reports t
   expect(losses).toContainEqual(expect.stringMatching(/'slow'.*the queue of its events is full/))
 })
 
+it('lets an event overtake the others if the full reserve would lose it', async () => {
+  void burst(200)
+  await net.until(() => slow.received.length === 20)
+  const lostBefore = lost()
+  // These small events fill the room that the deliveries so far have freed.
+  for (const n of range(150)) void publisher.publish('scan', { n: 200 + n })
+  await net.advance(1)
+  expect(lost()).toBe(lostBefore)
+})
+
 it('ends the waits when the publisher closes, and counts their events as lost', async () => {
   const publishing = burst()
   await net.advance(2_000)
