@@ -5,7 +5,9 @@
  */
 import type { Deadlines, Expiring } from '../base/deadlines.js'
 import type { DeliveryOutcome } from './delivery.js'
-import { REPLY_TIMEOUT_MS } from './unresponsive-nodes.js'
+
+/** The time without any reply after which a node counts as stalled. */
+const STALL_MS = 1_000
 
 interface Wait extends Expiring {
   readonly resolve: (outcome: DeliveryOutcome | undefined) => void
@@ -72,7 +74,7 @@ export class Backpressure<Event> {
 
   #expectReply(): void {
     this.#isProgressing = true
-    this.#nextReply.deadlineAt = this.#now() + REPLY_TIMEOUT_MS
+    this.#nextReply.deadlineAt = this.#now() + STALL_MS
     this.#deadlines.add(this.#nextReply)
   }
 }

@@ -7,8 +7,7 @@ import type { Clock } from '../base/clock.js'
 import { addCount } from '../base/counters.js'
 import { Deadlines, type Expiring } from '../base/deadlines.js'
 
-/** The time without a reply after which `publish` stops waiting for a node. */
-export const REPLY_TIMEOUT_MS = 1_000
+const REPLY_TIMEOUT_MS = 1_000
 /** The fractions of the heap limit for all pending calls, and for those that a node may have even beyond that limit. */
 const HEAP_SHARES = { total: 1 / 4, guaranteed: 1 / 1_024 }
 

@@ -1,6 +1,7 @@
 /** The limits of a publisher's pending, queued and held events for a given heap limit. */
 import { expect, it, onTestFinished } from 'vitest'
 import { systemClock } from '../../../src/base/clock.js'
+import { Deadlines } from '../../../src/base/deadlines.js'
 import { Backlogs } from '../../../src/events/backlogs.js'
 import type { StoredEvent } from '../../../src/events/delivery.js'
 import { HeldBudget } from '../../../src/events/held-budget.js'
@@ -14,6 +15,7 @@ function stalledQueues(heapMib: number) {
   const evicted: string[] = []
   const backlogs = new Backlogs(
     systemClock,
+    new Deadlines(systemClock.monotonicMs, systemClock),
     () => heapMib * MIB,
     ({ to }, isEvicted) => {
       if (isEvicted) evicted.push(to.node)
