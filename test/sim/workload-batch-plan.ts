@@ -35,7 +35,8 @@ export interface BatchWorkload {
   readonly batches: readonly Batch[]
 }
 
-export function generateBatchWorkload(seed: number): BatchWorkload {
+/** `length` multiplies the number of calls and the timeout of each batch that uses the pool. */
+export function generateBatchWorkload(seed: number, length = 1): BatchWorkload {
   const random = seededRandom(seed ^ 0x5bd1e995)
   const traffic = pick(random, ['steady', 'steady', 'steady', 'steady', 'steady', 'sparse', 'health check', 'none'])
   const slots = pick(random, [2, 4, 10, 20])
@@ -54,7 +55,7 @@ export function generateBatchWorkload(seed: number): BatchWorkload {
       wait: between(random, 100, 10_000),
     }[kind]
     const route = kind === 'wait' ? 'direct' : pick(random, ['direct', 'direct', 'direct', 'direct', 'chain', 'cycle'])
-    const workMs = between(random, 8_000, 20_000) / count
+    const workMs = (length * between(random, 8_000, 20_000)) / count
     const calls = Math.ceil(kind === 'wait' ? between(random, 100, 800) : (workMs * slots * (1 - utilization)) / ms)
     // Without normal traffic, a call that needs no pool may take nearly all of its timeout.
     const waitTimeoutMs = utilization === 0 ? Math.ceil(1.2 * ms + 100) : 60_000
@@ -65,7 +66,7 @@ export function generateBatchWorkload(seed: number): BatchWorkload {
       calls,
       atMs: firstAtMs + index * pick(random, [0, 1_000]),
       spreadMs: pick(random, [0, 0, 2_500]),
-      timeoutMs: kind === 'wait' ? waitTimeoutMs : 60_000,
+      timeoutMs: kind === 'wait' ? waitTimeoutMs : length * 60_000,
       callers: pick(random, [1, 1, 3, 8, 'client']),
       route,
     }

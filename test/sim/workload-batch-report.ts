@@ -27,11 +27,11 @@ function describe(results: readonly Result[]): string {
 }
 
 /** Returns whether the batches meet their targets. */
-export async function judgeBatches(from: number, to: number, printsAll: boolean): Promise<boolean> {
+export async function judgeBatches(from: number, to: number, printsAll: boolean, length: number): Promise<boolean> {
   const runs: (BatchResults & { group: string })[] = []
   let failedWhileIdle = 0
   for (let seed = from; seed <= to; seed++) {
-    const workload = generateBatchWorkload(seed)
+    const workload = generateBatchWorkload(seed, length)
     const run = { ...(await runBatchWorkload(workload)), group: groupOf(workload) }
     runs.push(run)
     const { group, normal, low, slowdown } = run

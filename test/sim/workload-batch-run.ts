@@ -67,10 +67,11 @@ class BatchRun {
   async #deploy(): Promise<void> {
     const { instances, slots, batches } = this.#workload
     const pool = new Pool(slots)
+    const timeout = Math.max(60_000, ...batches.map(({ timeoutMs }) => timeoutMs))
     for (let count = 0; count < instances; count++) {
       const node = await this.#startNode()
       const work = async (method: string, ms: number, usesPool: boolean, isCycle = false): Promise<void> => {
-        if (isCycle) await node.remote('relay', 'pass', [method, ms, usesPool], { timeout: 60_000 })
+        if (isCycle) await node.remote('relay', 'pass', [method, ms, usesPool], { timeout })
         else await (usesPool ? pool.use(() => this.#net.sleep(ms)) : this.#net.sleep(ms))
       }
       const names = ['query', 'cached', 'poll', ...batches.map(({ method }) => method)]
@@ -79,7 +80,7 @@ class BatchRun {
     }
     if (batches.every(({ route }) => route === 'direct')) return
     const relay = await this.#startNode()
-    const pass = (method: string, ...args: unknown[]) => relay.remote('backend', method, args, { timeout: 60_000 })
+    const pass = (method: string, ...args: unknown[]) => relay.remote('backend', method, args, { timeout })
     await this.#net.run(relay.provide('relay', { pass }))
   }
 

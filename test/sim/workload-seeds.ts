@@ -5,7 +5,8 @@
  *
  * `--all` prints every workload. `--cache FILE` keeps the results of the runs without load shedding in a file. Delete
  * the file after a change that can affect those runs. `--basic` leaves out impatient callers and long surges.
- * `--batches` runs workloads with low-priority batches instead (`workload-batch-report.ts`).
+ * `--batches` runs workloads with low-priority batches instead (`workload-batch-report.ts`), and `--length 10` makes
+ * those batches ten times as long.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
@@ -22,6 +23,7 @@ const { values, positionals } = parseArgs({
     all: { type: 'boolean' },
     cache: { type: 'string' },
     batches: { type: 'boolean' },
+    length: { type: 'string', default: '1' },
   },
   allowPositionals: true,
 })
@@ -29,7 +31,11 @@ const [from = 1, to = from] = positionals.map(Number)
 if (!Number.isInteger(from) || !Number.isInteger(to) || to < from)
   throw new Error(`expected a first and a last seed, such as 1 100, got ${positionals.join(' ')}`)
 
-if (values.batches === true) process.exit((await judgeBatches(from, to, values.all === true || from === to)) ? 0 : 1)
+if (values.batches === true) {
+  const length = Number(values.length)
+  if (!(length > 0)) throw new Error(`expected a positive --length, such as 10, got ${values.length}`)
+  process.exit((await judgeBatches(from, to, values.all === true || from === to, length)) ? 0 : 1)
+}
 
 const OFF = { node: { loadShedding: false } }
 /** The key is the whole workload, so that a change to the generator makes no entry stale. */
