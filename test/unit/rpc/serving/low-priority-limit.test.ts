@@ -81,3 +81,69 @@ describe('a low-priority batch that shares nothing with the normal calls', () =>
     expect(await net.run(countFailures(1_500, 5, 4_000))).toBe(0)
   })
 })
+
+describe('a low-priority batch beside a web page whose normal calls run in parallel', () => {
+  /** Starts a service without any shared resource, and lets the page call it for 5 s before the batch begins. */
+  async function start(durationsMs: readonly number[], pauseMs: number) {
+    const net = createTestNetwork({ seed: 1 })
+    const state = { isPageOpen: true, extraLatencyMs: 0, running: 0 }
+    onTestFinished(() => {
+      state.isPageOpen = false
+      return net.close()
+    })
+    const [server, caller] = [await net.node(), await net.node()]
+    const show = (ms: number) => net.sleep(ms + state.extraLatencyMs)
+    const resize = async (ms: number): Promise<void> => {
+      state.running++
+      await net.sleep(ms)
+      state.running--
+    }
+    await net.run(server.provide('photos', { show, resize }))
+    await net.settled()
+    const reloadPage = async (): Promise<void> => {
+      while (state.isPageOpen) {
+        await Promise.all(durationsMs.map((ms) => caller.remote('photos', 'show', [ms])))
+        await net.sleep(pauseMs)
+      }
+    }
+    reloadPage().catch(() => {}) // The last calls fail when the network closes.
+    await net.advance(5_000)
+    const startBatch = (length: number, ms: number, timeout: number) => {
+      const options = { priority: 'low', timeout } as const
+      return Promise.allSettled(Array.from({ length }, () => caller.remote('photos', 'resize', [ms], options)))
+    }
+    return { net, state, startBatch }
+  }
+
+  it.each([
+    { traffic: 'three calls without a pause', durationsMs: [30, 30, 30], pauseMs: 0 },
+    { traffic: 'bursts of six slow calls', durationsMs: [400, 500, 600, 700, 800, 900], pauseMs: 300 },
+  ])('is served in full if the page is not delayed: $traffic', async ({ durationsMs, pauseMs }) => {
+    const { net, startBatch } = await start(durationsMs, pauseMs)
+    const results = await net.run(startBatch(250, 1_000, 10_000))
+    expect(results.filter(({ status }) => status === 'rejected').length).toBe(0)
+  })
+
+  it('is held back while the page is delayed, and speeds up again afterwards', async () => {
+    const { net, state, startBatch } = await start([30, 30, 30], 0)
+    void startBatch(400, 1_000, 60_000)
+    await net.advance(2_500)
+    expect(state.running).toBeGreaterThan(10)
+    state.extraLatencyMs = 300
+    await net.advance(11_000)
+    expect(state.running).toBeLessThanOrEqual(2)
+    state.extraLatencyMs = 0
+    await net.advance(6_000)
+    expect(state.running).toBeGreaterThan(10)
+  })
+
+  it('speeds up again if holding it back does not end the delay of the page', async () => {
+    const { net, state, startBatch } = await start([30, 30, 30], 0)
+    const batch = startBatch(400, 1_000, 30_000)
+    await net.advance(1_000)
+    state.extraLatencyMs = 300
+    await net.advance(6_000)
+    expect(state.running).toBeLessThanOrEqual(2)
+    expect((await net.run(batch)).filter(({ status }) => status === 'rejected').length).toBe(0)
+  })
+})

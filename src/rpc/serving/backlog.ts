@@ -1,0 +1,44 @@
+/**
+ * Detects that the normal calls of one method are delayed. The backlog is the total age of the calls that are running,
+ * so it shows a queue before any delayed call has finished. Cache hits add almost nothing to the backlog, and regular
+ * bursts and long polls are part of its usual peak.
+ */
+
+/** A backlog is unusual if it exceeds `factor` times the usual peak plus `slackMs`. */
+const UNUSUAL = { factor: 1.75, slackMs: 100 } as const
+/** The time constant with which the usual peak decays. */
+const PEAK_DECAY_MS = 60_000
+/** The queue that a batch causes is not usual, so the peak is frozen until this long after a batch. */
+const FREEZE_MS = 10_000
+/** A new method has no usual peak. Its peak is learned even during a batch, for this many times the latency of a call. */
+const WARM_UP_LATENCIES = 4
+
+export class Backlog {
+  #count = 0
+  /** A sum of whole milliseconds, so that rounding errors do not accumulate. */
+  #sumOfStartTimes = 0
+  #warmUpUntil = Number.POSITIVE_INFINITY
+  #peakMs = 0
+  #peakAt = 0
+
+  add(startedAt: number): void {
+    this.#count++
+    this.#sumOfStartTimes += Math.round(startedAt)
+  }
+
+  remove(startedAt: number, now: number): void {
+    this.#count--
+    this.#sumOfStartTimes -= Math.round(startedAt)
+    this.#warmUpUntil = Math.min(this.#warmUpUntil, now + WARM_UP_LATENCIES * (now - startedAt))
+  }
+
+  /** Learns the usual peak from the current backlog. During a batch, it compares the backlog with that peak instead. */
+  sample(now: number, batchAt: number): 'usual' | 'unusual' {
+    const backlogMs = this.#count * now - this.#sumOfStartTimes
+    const isPeakFrozen = now - batchAt < FREEZE_MS && now > this.#warmUpUntil
+    if (isPeakFrozen) return backlogMs > UNUSUAL.factor * this.#peakMs + UNUSUAL.slackMs ? 'unusual' : 'usual'
+    this.#peakMs = Math.max(backlogMs, this.#peakMs * Math.exp((this.#peakAt - now) / PEAK_DECAY_MS))
+    this.#peakAt = now
+    return 'usual'
+  }
+}

@@ -1,0 +1,56 @@
+/** The backlog of a method's normal calls, which tells the limit for low-priority calls whether they are delayed. */
+import { describe, expect, it } from 'vitest'
+import { Backlog } from '../../../../src/rpc/serving/backlog.js'
+
+const NO_BATCH = Number.NEGATIVE_INFINITY
+
+/** Returns a backlog whose two calls have run from 0 to 200 ms, so that its usual peak is 400 ms. */
+function learnedBacklog(): Backlog {
+  const backlog = new Backlog()
+  backlog.add(0)
+  backlog.add(0)
+  backlog.sample(200, NO_BATCH)
+  backlog.remove(0, 200)
+  backlog.remove(0, 200)
+  return backlog
+}
+
+describe('the backlog of a method', () => {
+  it('is unusual during a batch once it exceeds 1.75 times its usual peak plus 100 ms', () => {
+    const backlog = learnedBacklog()
+    backlog.add(2_000)
+    backlog.add(2_000)
+    expect([backlog.sample(2_400, 2_000), backlog.sample(2_401, 2_000)]).toEqual(['usual', 'unusual'])
+  })
+
+  it('stays usual if many calls have only just started', () => {
+    const backlog = learnedBacklog()
+    for (let count = 0; count < 100; count++) backlog.add(2_000)
+    expect(backlog.sample(2_001, 2_000)).toBe('usual')
+  })
+
+  it('learns a higher peak only 10 s after a batch', () => {
+    const backlog = learnedBacklog()
+    backlog.add(2_000)
+    expect(backlog.sample(11_999, 2_000)).toBe('unusual')
+    expect(backlog.sample(12_000, 2_000)).toBe('usual')
+    expect(backlog.sample(13_000, 13_000)).toBe('usual')
+  })
+
+  it('forgets a peak after some minutes', () => {
+    const backlog = learnedBacklog()
+    backlog.sample(300_000, NO_BATCH)
+    backlog.add(300_000)
+    expect(backlog.sample(300_200, 300_000)).toBe('unusual')
+  })
+
+  it('learns the peak of a method that is first called during a batch', () => {
+    const backlog = new Backlog()
+    backlog.add(0)
+    expect(backlog.sample(3_000, 0)).toBe('usual')
+    backlog.remove(0, 3_000)
+    backlog.add(20_000)
+    expect(backlog.sample(23_000, 20_000)).toBe('usual')
+    expect(backlog.sample(26_000, 20_000)).toBe('unusual')
+  })
+})
