@@ -56,10 +56,19 @@ export function isInHistory(commit: string): boolean {
   return spawnSync('git', ['cat-file', '-e', `${commit}:src/index.ts`], { cwd: ROOT }).status === 0
 }
 
-/** Bundles entry points of a commit, such as `src/http`, in an empty folder, and returns the path of the bundle. */
-export async function bundleRelease(commit: string, entryPoints: readonly string[], folder: string): Promise<string> {
+/**
+ * Bundles entry points of a commit, such as `src/http`, in an empty folder, and returns the path of the bundle.
+ * `editSource` can change the extracted files before they are bundled.
+ */
+export async function bundleRelease(
+  commit: string,
+  entryPoints: readonly string[],
+  folder: string,
+  editSource?: (sourceFolder: string) => Promise<void>,
+): Promise<string> {
   await run('git', ['archive', '--output', join(folder, 'src.tar'), commit, 'src'], { cwd: ROOT })
   await run('tar', ['-xf', 'src.tar'], { cwd: folder })
+  await editSource?.(join(folder, 'src'))
   return bundleSource(entryPoints, folder)
 }
 

@@ -1,0 +1,46 @@
+/** Bundles and imports the builds that the simulation compares. */
+import { cp, mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { basename, join, resolve } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { bundleRelease, bundleWorkingTree, RELEASES } from '../../../harness/releases.js'
+import type * as main from '../../../src/index.js'
+import type * as testing from '../../../src/testing/index.js'
+import { addTestClients } from './test-clients.js'
+
+/** The exports of a build. They have today's types, but the programs may use only what 1.0.0 offers. */
+export type Shoal = typeof main & typeof testing
+
+export interface Build {
+  readonly name: string
+  readonly shoal: Shoal
+}
+
+export const VERSION_1_0_0 = '407c30c4'
+export const VERSION_1_1_0 = '4a6340b4'
+
+const commits = RELEASES.map(({ commit }) => commit)
+
+/** Version 1.0.0 and every later release. */
+export const DEFAULT_RELEASES: readonly string[] = commits.slice(commits.indexOf(VERSION_1_0_0))
+
+const ENTRY_POINTS = ['src', 'src/testing']
+/** Vitest imports files below `node_modules` without transforming them. */
+const IMPORT_FOLDER = resolve(import.meta.dirname, '../../../node_modules/.cache/releases')
+
+/** Imports the build of a commit. Without a commit, imports the working tree. */
+export async function importBuild(commit?: string): Promise<Build> {
+  const folder = await mkdtemp(join(tmpdir(), 'shoal-build-'))
+  const file = join(IMPORT_FOLDER, `${basename(folder)}.mjs`)
+  try {
+    const bundling =
+      commit === undefined
+        ? bundleWorkingTree(ENTRY_POINTS, folder)
+        : bundleRelease(commit, ENTRY_POINTS, folder, addTestClients)
+    await cp(await bundling, file)
+    return { name: commit ?? 'the working tree', shoal: await import(pathToFileURL(file).href) }
+  } finally {
+    await rm(folder, { recursive: true, force: true })
+    await rm(file, { force: true })
+  }
+}

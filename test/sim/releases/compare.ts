@@ -1,0 +1,95 @@
+/** Compares two runs of one program, and returns everything that the release did better than the candidate. */
+import type { Observation, Observations } from './observations.js'
+
+export interface Finding {
+  readonly kind:
+    | 'crashed'
+    | 'failed'
+    | 'lost'
+    | 'duplicated'
+    | 'result'
+    | 'header'
+    | 'context'
+    | 'slower'
+    | 'schema work'
+  /** The index of the activity, if the finding belongs to one. */
+  readonly activity?: number
+  /** The error code of a failure, or the name of a header. */
+  readonly subject?: string
+  readonly detail: string
+}
+
+/** A latency or an amount of work is worse if it exceeds this multiple of the release's value, plus a margin. */
+const FACTOR = 3
+const CALLBACK_MARGIN = 50
+/** Covers opening one more connection, and a handler that runs remotely instead of locally. */
+const latencyMarginMs = (networkLatencyMs: number): number => 20 + 8 * networkLatencyMs
+/** A percentile is compared only if at least this many latencies lie at or above it. */
+const SAMPLES_MIN = 4
+
+export function compareRuns(release: Observations, candidate: Observations, networkLatencyMs: number): Finding[] {
+  const findings: Finding[] = []
+  if (release.crashes.length === 0) for (const detail of candidate.crashes) findings.push({ kind: 'crashed', detail })
+  for (const [id, before] of release.byId) {
+    if (before.failure !== undefined) continue
+    const { activity } = before
+    const differences = compareObservations(before, candidate.byId.get(id))
+    if (candidate.duplicates.has(id) && !release.duplicates.has(id))
+      differences.push({ kind: 'duplicated', detail: 'the handler ran again' })
+    for (const difference of differences)
+      findings.push({ ...difference, activity, detail: `${id}: ${difference.detail}` })
+  }
+  for (const [schema, count] of candidate.schemaCallbacks) {
+    const before = release.schemaCallbacks.get(schema) ?? 0
+    if (count > FACTOR * before + CALLBACK_MARGIN)
+      findings.push({ kind: 'schema work', detail: `the ${schema} schema ran ${count} callbacks instead of ${before}` })
+  }
+  return [...findings, ...compareLatencies(release, candidate, latencyMarginMs(networkLatencyMs))]
+}
+
+function compareObservations(before: Observation, after: Observation | undefined): Finding[] {
+  if (after === undefined) return [{ kind: 'lost', detail: 'never arrived' }]
+  if (after.failure !== undefined)
+    return [{ kind: 'failed', subject: after.failure.code, detail: `${after.failure.code}: ${after.failure.message}` }]
+  const findings: Finding[] = []
+  if (after.result !== before.result)
+    findings.push({ kind: 'result', detail: `${after.result} instead of ${before.result}` })
+  // Timing decides which member receives an event, and the route decides which middleware and context apply.
+  if (after.route !== before.route) return findings
+  for (const name of Object.keys({ ...before.headers, ...after.headers })) {
+    const [was, is] = [before.headers?.[name], after.headers?.[name]]
+    if (is !== was) findings.push({ kind: 'header', subject: name, detail: `${name} is ${is} instead of ${was}` })
+  }
+  if (after.context !== before.context)
+    findings.push({
+      kind: 'context',
+      detail: `the ${after.route} handler saw ${after.context} instead of ${before.context}`,
+    })
+  return findings
+}
+
+function compareLatencies(release: Observations, candidate: Observations, marginMs: number): Finding[] {
+  const series = new Map<string, { activity: number; before: number[]; after: number[] }>()
+  for (const [id, { activity, observer, latencyMs, failure }] of release.byId) {
+    const other = candidate.byId.get(id)
+    if (latencyMs === undefined || other?.latencyMs === undefined || failure || other.failure) continue
+    const name = `${activity} at ${observer}`
+    const latencies = series.get(name) ?? { activity, before: [], after: [] }
+    series.set(name, latencies)
+    latencies.before.push(latencyMs)
+    latencies.after.push(other.latencyMs)
+  }
+  return [...series].flatMap(([name, { activity, before, after }]) =>
+    [50, 90].flatMap((percent): Finding[] => {
+      if ((before.length * (100 - percent)) / 100 < SAMPLES_MIN) return []
+      const [was, is] = [percentile(before, percent), percentile(after, percent)]
+      if (is <= FACTOR * was + marginMs) return []
+      const detail = `${name}: p${percent} is ${is.toFixed(1)} ms instead of ${was.toFixed(1)} ms`
+      return [{ kind: 'slower', activity, detail }]
+    }),
+  )
+}
+
+function percentile(values: readonly number[], percent: number): number {
+  return [...values].sort((a, b) => a - b)[Math.floor((values.length * percent) / 100)] as number
+}
