@@ -29,9 +29,13 @@ const SAMPLES_MIN = 4
 
 export function compareRuns(release: Observations, candidate: Observations, networkLatencyMs: number): Finding[] {
   const findings: Finding[] = []
+  const isNewFailure = (id: string): boolean =>
+    !release.byId.get(id)?.failure && Boolean(candidate.byId.get(id)?.failure)
   if (release.crashes.length === 0) for (const detail of candidate.crashes) findings.push({ kind: 'crashed', detail })
   for (const [id, before] of release.byId) {
     if (before.failure !== undefined) continue
+    // If an operation fails, that failure is reported instead of each handler that did not run.
+    if (!candidate.byId.has(id) && isNewFailure(`${id.split(' ')[0]} at caller`)) continue
     const { activity } = before
     const differences = compareObservations(before, candidate.byId.get(id))
     if (candidate.duplicates.has(id) && !release.duplicates.has(id))

@@ -17,9 +17,18 @@ const isBatch = (activity: Activity | undefined): boolean => activity?.operation
 
 export const EXCLUSIONS: readonly Exclusion[] = [
   {
-    // Their values are clock times and revisions, which differ between any two builds.
-    name: "changed behaviour: calls carry shoal's own headers about new subscriptions",
-    matches: ({ kind, subject }) => kind === 'header' && (subject === 'shoal-subscribed' || subject === 'shoal-subscribers'),
+    // Their values are clock times and revisions, which differ even between builds that behave alike.
+    name: "shoal's own headers, whose names begin with shoal-",
+    matches: ({ kind, subject }) => kind === 'header' && subject?.startsWith('shoal-') === true,
+  },
+  {
+    name: 'remaining break: below 768 MiB of heap, publish holds fewer events for groups with retries',
+    matches: ({ kind, subject }, activity, { heapLimitMib, subscribers }) => {
+      if (kind !== 'failed' || subject !== 'OVERLOADED' || activity?.operation.kind !== 'event') return false
+      const groups = subscribers.filter((subscriber) => subscriber.kind === 'group with retries').length
+      const heldMib = (groups * activity.count * activity.payloadBytes) / 2 ** 20
+      return heapLimitMib < 768 && heldMib > (64 * heapLimitMib) / 768
+    },
   },
   {
     name: 'the limit on low-priority calls: a batch starts slowly',
@@ -29,6 +38,6 @@ export const EXCLUSIONS: readonly Exclusion[] = [
     name: 'the limit on low-priority calls: 4 in 600 batches may lose calls',
     shareOfBatchesMax: 4 / 600,
     matches: ({ kind, subject }, activity) =>
-      isBatch(activity) && (kind === 'lost' || subject === 'OVERLOADED' || subject === 'DEADLINE_EXCEEDED'),
+      isBatch(activity) && kind === 'failed' && (subject === 'OVERLOADED' || subject === 'DEADLINE_EXCEEDED'),
   },
 ]

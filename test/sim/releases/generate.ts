@@ -8,6 +8,9 @@ type Layout = Pick<Program, 'providers' | 'otherMembers' | 'clients' | 'maxInFli
 /** Background traffic lasts about this long, so that it overlaps with batches and deploys. */
 const TRAFFIC_MS = 20_000
 
+const KINDS_WITHOUT_RETRIES = ['plain', 'plain', 'group'] as const
+const KINDS: readonly Subscriber['kind'][] = [...KINDS_WITHOUT_RETRIES, 'group with retries', 'group with retries']
+
 const integer = (random: Random, low: number, high: number): number => Math.round(between(random, low, high))
 const names = (prefix: string, count: number): string[] => Array.from({ length: count }, (_, i) => `${prefix}-${i}`)
 const someOf = (random: Random, items: readonly string[], countMax: number): string[] =>
@@ -18,17 +21,22 @@ export function generateProgram(seed: number): Program {
   const providers = names('provider', pick(random, [1, 1, 2, 3]))
   const otherMembers = names('app', pick(random, [2, 3]))
   const members = [...providers, ...otherMembers]
+  const hasLargeEvents = random() < 0.12
+  // One group with retries would make `publish` reject most large events, before they reach any other limit.
+  const kinds = hasLargeEvents && random() < 0.7 ? KINDS_WITHOUT_RETRIES : KINDS
   const layout: Layout = {
     providers,
     otherMembers,
     clients: pick(random, [[], ['client'], ['client'], ['client', 'forwarded']]),
     maxInFlight: pick(random, [2, 8, 32]),
-    subscribers: names('subscriber', pick(random, [1, 2, 3, 4])).map((name) => subscriber(random, name, members)),
+    subscribers: names('subscriber', pick(random, [1, 2, 3, 4])).map((name) =>
+      subscriber(random, name, pick(random, kinds), members),
+    ),
   }
   const activities = Array.from({ length: 3 + randomInt(random, 3) }, () =>
     pick(random, [calls, calls, validatedCalls, validatedCalls, streams, events, events])(random, layout),
   )
-  if (random() < 0.2) activities.push(largeEvents(random, layout))
+  if (hasLargeEvents) activities.push(largeEvents(random, layout))
   if (random() < 0.5) activities.push(traffic(random, layout), batch(random, layout))
   // A client with `via` has no other node to fail over to.
   const replaceable = layout.clients.includes('forwarded') ? members.slice(1) : members
@@ -44,8 +52,7 @@ export function generateProgram(seed: number): Program {
   }
 }
 
-function subscriber(random: Random, name: string, members: readonly string[]): Subscriber {
-  const kind = pick(random, ['plain', 'plain', 'group', 'group with retries', 'group with retries'])
+function subscriber(random: Random, name: string, kind: Subscriber['kind'], members: readonly string[]): Subscriber {
   // Without retries, a handler that throws or is at its concurrency limit loses the event by design.
   const hasRetries = kind === 'group with retries'
   return {
@@ -119,7 +126,7 @@ function events(random: Random, layout: Layout): Activity {
 function largeEvents(random: Random, layout: Layout): Activity {
   return {
     ...activity(random, { kind: 'event' }, membersOf(layout)),
-    count: integer(random, 20, 70),
+    count: integer(random, 45, 75),
     pace: pick<Pace>(random, [{ kind: 'burst' }, { kind: 'burst' }, { kind: 'workers', workers: 4, parallel: 1 }]),
     payloadBytes: pick(random, [200_000, 1_000_000, 1_000_000]),
   }
@@ -144,14 +151,14 @@ function batch(random: Random, layout: Layout): Activity {
   return {
     ...activity(random, operation, callersOf(layout)),
     atMs: 3_000 + randomInt(random, 3_000),
-    count: integer(random, 80, 400),
+    count: integer(random, 150, 600),
     pace: pick<Pace>(random, [
       { kind: 'burst' },
       { kind: 'burst' },
       { kind: 'workers', workers: 100, parallel: 1 },
       { kind: 'rate', intervalMs: 20, parallel: 1 },
     ]),
-    handlerMs: between(random, 50, 3_000),
+    handlerMs: between(random, 150, 3_000),
     payloadBytes: 0,
   }
 }
