@@ -16,6 +16,8 @@ export interface Finding {
   readonly activity?: number
   /** The error code of a failure, or the name of a header. */
   readonly subject?: string
+  /** Whether the release had no value for this header or context. */
+  readonly isAdded?: boolean
   readonly detail: string
 }
 
@@ -62,11 +64,18 @@ function compareObservations(before: Observation, after: Observation | undefined
   if (after.route !== before.route) return findings
   for (const name of Object.keys({ ...before.headers, ...after.headers })) {
     const [was, is] = [before.headers?.[name], after.headers?.[name]]
-    if (is !== was) findings.push({ kind: 'header', subject: name, detail: `${name} is ${is} instead of ${was}` })
+    if (is !== was)
+      findings.push({
+        kind: 'header',
+        subject: name,
+        isAdded: was === undefined,
+        detail: `${name} is ${is} instead of ${was}`,
+      })
   }
   if (after.context !== before.context)
     findings.push({
       kind: 'context',
+      isAdded: before.context === undefined,
       detail: `the ${after.route} handler saw ${after.context} instead of ${before.context}`,
     })
   return findings

@@ -1,8 +1,9 @@
 /**
- * The only differences that the simulation accepts. An entry must be a corrected result in `docs/upgrading.md`, a
- * remaining break in `docs/stability.md`, an effect of the limit on low-priority calls, or a header of shoal's own. The programs provoke none of
- * the corrected results of 1.1.0 in a way that looks worse, so those need no entry.
+ * The only differences that the simulation accepts. Apart from shoal's own headers, an entry must be a corrected result,
+ * a remaining break that `docs/stability.md` names, or an effect of the limit on low-priority calls. A corrected result
+ * needs an entry only if a generated program shows it as a difference.
  */
+import { VERSION_1_1_0 } from './builds.js'
 import type { Finding } from './compare.js'
 import type { Activity, Program } from './program.js'
 
@@ -10,7 +11,7 @@ interface Exclusion {
   readonly name: string
   /** Without this field, any number of programs may match. With it, only this share of the programs with a batch. */
   readonly shareOfBatchesMax?: number
-  readonly matches: (finding: Finding, activity: Activity | undefined, program: Program) => boolean
+  readonly matches: (finding: Finding, activity: Activity | undefined, program: Program, release: string) => boolean
 }
 
 const isBatch = (activity: Activity | undefined): boolean => activity?.operation.kind === 'batch call'
@@ -20,6 +21,12 @@ export const EXCLUSIONS: readonly Exclusion[] = [
     // Their values are clock times and revisions, which differ even between builds that behave alike.
     name: "shoal's own headers, whose names begin with shoal-",
     matches: ({ kind, subject }) => kind === 'header' && subject?.startsWith('shoal-') === true,
+  },
+  {
+    // The comparison with 1.0.0 still checks that the tenant is the right one.
+    name: 'corrected result: held and queued events keep the async context that 1.1.0 lost',
+    matches: ({ kind, subject, isAdded }, _activity, _program, release) =>
+      release.startsWith(VERSION_1_1_0) && isAdded === true && (kind === 'context' || subject === 'tenant'),
   },
   {
     name: 'remaining break: below 768 MiB of heap, publish holds fewer events for groups with retries',

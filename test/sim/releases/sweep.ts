@@ -43,7 +43,7 @@ export class Sweep {
     function addFinding(release: string, finding: Finding): void {
       const activity = finding.activity === undefined ? undefined : program.activities[finding.activity]
       const title = activity === undefined ? finding.kind : `${finding.kind} (${activity.operation.kind})`
-      const exclusion = EXCLUSIONS.find(({ matches }) => matches(finding, activity, program))?.name
+      const exclusion = EXCLUSIONS.find(({ matches }) => matches(finding, activity, program, release))?.name
       const key = [release, finding.activity, title, exclusion].join()
       if (!regressions.has(key)) regressions.set(key, { seed, release, title, exclusion, details: [] })
       regressions.get(key)?.details.push(finding.detail)
