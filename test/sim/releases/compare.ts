@@ -14,7 +14,7 @@ export interface Finding {
     | 'schema work'
   /** The index of the activity, if the finding belongs to one. */
   readonly activity?: number
-  /** The error code of a failure, or the name of a header. */
+  /** The error code of a failure, the name of a header, or the observer of a latency. */
   readonly subject?: string
   /** Whether the release had no value for this header or context. */
   readonly isAdded?: boolean
@@ -82,23 +82,23 @@ function compareObservations(before: Observation, after: Observation | undefined
 }
 
 function compareLatencies(release: Observations, candidate: Observations, marginMs: number): Finding[] {
-  const series = new Map<string, { activity: number; before: number[]; after: number[] }>()
+  const series = new Map<string, { activity: number; observer: string; before: number[]; after: number[] }>()
   for (const [id, { activity, observer, latencyMs, failure }] of release.byId) {
     const other = candidate.byId.get(id)
     if (latencyMs === undefined || other?.latencyMs === undefined || failure || other.failure) continue
     const name = `${activity} at ${observer}`
-    const latencies = series.get(name) ?? { activity, before: [], after: [] }
+    const latencies = series.get(name) ?? { activity, observer, before: [], after: [] }
     series.set(name, latencies)
     latencies.before.push(latencyMs)
     latencies.after.push(other.latencyMs)
   }
-  return [...series].flatMap(([name, { activity, before, after }]) =>
+  return [...series].flatMap(([name, { activity, observer, before, after }]) =>
     [50, 90].flatMap((percent): Finding[] => {
       if ((before.length * (100 - percent)) / 100 < SAMPLES_MIN) return []
       const [was, is] = [percentile(before, percent), percentile(after, percent)]
       if (is <= FACTOR * was + marginMs) return []
       const detail = `${name}: p${percent} is ${is.toFixed(1)} ms instead of ${was.toFixed(1)} ms`
-      return [{ kind: 'slower', activity, detail }]
+      return [{ kind: 'slower', activity, subject: observer, detail }]
     }),
   )
 }

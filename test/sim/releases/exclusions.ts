@@ -29,6 +29,14 @@ export const EXCLUSIONS: readonly Exclusion[] = [
       release.startsWith(VERSION_1_1_0) && isAdded === true && (kind === 'context' || subject === 'tenant'),
   },
   {
+    name: 'corrected result: publish waits where 1.1.0 dropped events because the queues were full',
+    matches: ({ kind, subject }, activity, { heapLimitMib, subscribers }, release) => {
+      if (kind !== 'slower' || subject !== 'caller' || activity?.operation.kind !== 'event') return false
+      const queuedMib = (subscribers.length * activity.count * activity.payloadBytes) / 2 ** 20
+      return release.startsWith(VERSION_1_1_0) && queuedMib > heapLimitMib / 8
+    },
+  },
+  {
     name: 'remaining break: below 768 MiB of heap, publish holds fewer events for groups with retries',
     matches: ({ kind, subject }, activity, { heapLimitMib, subscribers }) => {
       if (kind !== 'failed' || subject !== 'OVERLOADED' || activity?.operation.kind !== 'event') return false

@@ -34,7 +34,7 @@ export function createSchemas(onCallback: (schema: SchemaName) => void): Record<
 }
 
 /** Returns a value that fits every schema, or one that fits none. */
-export function generateValue(random: Random, isValid: boolean, levels = 1 + randomInt(random, 3)): object {
+export function generateValue(random: Random, isValid: boolean, levels: number = 1 + randomInt(random, 3)): object {
   const age = isValid ? randomInt(random, 100) : -1
   if (levels === 1) return { age, seen: new Date(age * 1_000), note: undefined }
   return { age, [random() < 0.7 ? 'and' : 'or']: [generateValue(random, isValid, levels - 1)] }
