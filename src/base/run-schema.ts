@@ -32,6 +32,7 @@ const NEEDS_ASYNC_PASS = new Error('this check is asynchronous')
 
 const wrapped = new WeakSet<object>()
 let isSyncPass = false
+let isAnyCallbackAsync = false
 
 /** Validates a value. Throws or rejects if a check does. A synchronous schema returns its result at once. */
 export function runSchema<Result>(schema: Schema<Result>, value: unknown): Result | Promise<Result> {
@@ -114,17 +115,19 @@ function wrapProperty(owner: object, key: string): PropertyDescriptor {
 }
 
 /**
- * Makes a getter wrap the schemas that it returns. zod 3 calls the getter of a lazy schema for each value, so the
- * wrapping stops when the getter has created no callback. A proxy keeps the properties that zod stores on its getters.
+ * Makes a getter wrap the schemas that it returns. zod 3 calls the getter of a lazy schema for each value, and wrapping
+ * doubles the cost. It therefore continues only if the getter creates callbacks, or if any callback is asynchronous.
  */
 function wrapGetter(getter: () => unknown, eagerGetters: number): () => unknown {
   if (wrapped.has(getter)) return getter
   let createsCallbacks = true
   const apply = (_getter: unknown, owner: unknown): unknown => {
     const result = getter.call(owner)
-    if (createsCallbacks) createsCallbacks = wrapCallbacks(result, eagerGetters)
+    if ((createsCallbacks || isAnyCallbackAsync) && !wrapped.has(result as object))
+      createsCallbacks = wrapCallbacks(result, eagerGetters)
     return result
   }
+  // A proxy keeps the properties that zod stores on its getters.
   const wrapper = new Proxy<() => unknown>(getter, { apply })
   wrapped.add(wrapper)
   return wrapper
@@ -135,6 +138,7 @@ function wrap(owner: object, key: string, inner?: unknown): void {
   const callback = Reflect.get(owner, key)
   if (typeof callback !== 'function' || wrapped.has(callback)) return
   let isAsync = isAsyncFunction(inner ?? callback)
+  isAnyCallbackAsync ||= isAsync
   const wrapper = function (this: unknown, ...args: unknown[]): unknown {
     const wasSyncPass = isSyncPass
     isSyncPass = false // The callback may parse another schema, and zod starts over if it throws.
@@ -142,6 +146,7 @@ function wrap(owner: object, key: string, inner?: unknown): void {
     const result = ignoreRejection(Reflect.apply(callback, this, args))
     if (result instanceof Promise) isAsync = true
     else isSyncPass = wasSyncPass
+    isAnyCallbackAsync ||= isAsync
     if (wasSyncPass && isAsync) throw NEEDS_ASYNC_PASS // zod would derive a promise from the result, and abandon it.
     return result
   }

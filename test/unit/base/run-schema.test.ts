@@ -77,6 +77,13 @@ describe.each([
     expect(await run(schema, { id: 'a', name: 1 })).toEqual({ value: { id: 'a', name: 'Ada' } })
   })
 
+  it('covers every value of a recursive schema that shares its check', async () => {
+    const shared = id()
+    const tree: z4.ZodType = z.lazy(() => z.object({ id: shared, children: z.array(tree) }))
+    const value = { id: 'a', children: [{ id: 'b', children: [] }] }
+    for (let i = 0; i < 3; i++) await expect(run(tree, value)).rejects.toThrow('the database is down')
+  })
+
   it('builds no lazy part that the value does not reach', () => {
     const build = vi.fn(id)
     runSchemaSync(z.object({ ids: z.array(z.lazy(build)) }), { ids: [] })
