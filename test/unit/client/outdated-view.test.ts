@@ -210,11 +210,13 @@ describe.each(['seeds', 'via'])('a client with %s', (route) => {
     expect(attempts).toBe(3)
   })
 
-  test('finds a service that has started just after the view was fetched', async () => {
+  test('finds a service that has started directly after a call to it has failed', async () => {
     const { node } = await start('a')
     const client = await net.client(route === 'via' ? { via: 'a' } : { seeds: ['a'] })
+    const stock = client.stub<Shop>('stock', { retries: 0 })
+    await expect(net.run(stock.who())).rejects.toMatchObject({ code: 'NO_INSTANCES' })
     await node.provide('stock', handlersOf('stock'))
-    expect(await net.run(client.stub<Shop>('stock', { retries: 0 }).who())).toBe('stock')
+    expect(await net.run(stock.who())).toBe('stock')
   })
 
   test.each([
