@@ -202,6 +202,25 @@ it('keeps a bounded number of events for a loop that never awaits, and reports t
   expect(losses).toContainEqual(expect.stringMatching(/'slow'.*the queue of its events is full/))
 })
 
+it('gives small events only a small reserve, because their overhead is on the heap', async () => {
+  slow.acceptMs = 10
+  await net.run(fast.node.shutdown())
+  for (const n of range(5_000)) void publisher.publish('scan', { n })
+  await net.until(() => slow.received.length + lost() === 5_000)
+  // A pending call takes about 4 KiB, a queued event 1.25 KiB, and a waiting `publish` another 4 KiB.
+  expect(slow.received.length).toBeLessThan(1_600)
+})
+
+it('loses no small event of loops that await publish', async () => {
+  slow.acceptMs = 5
+  const loops = range(20).map(async () => {
+    for (const n of range(150)) await publisher.publish('scan', { n })
+  })
+  await net.run(Promise.all(loops))
+  await net.until(() => slow.received.length + lost() === 3_000)
+  expect(lost()).toBe(0)
+})
+
 it('lets an event overtake the others if the full reserve would lose it', async () => {
   void burst(200)
   await net.until(() => slow.received.length === 20)
