@@ -18,6 +18,10 @@ export interface Finding {
   readonly subject?: string
   /** Whether the release had no value for this header or context. */
   readonly isAdded?: boolean
+  /** Whether the candidate has no value for this header. */
+  readonly isRemoved?: boolean
+  /** For a latency: whether the release has lost a part of the activity that the candidate has completed. */
+  readonly hasReleaseLost?: boolean
   readonly detail: string
 }
 
@@ -69,6 +73,7 @@ function compareObservations(before: Observation, after: Observation | undefined
         kind: 'header',
         subject: name,
         isAdded: was === undefined,
+        isRemoved: is === undefined,
         detail: `${name} is ${is} instead of ${was}`,
       })
   }
@@ -98,7 +103,10 @@ function compareLatencies(release: Observations, candidate: Observations, margin
       const [was, is] = [percentile(before, percent), percentile(after, percent)]
       if (is <= FACTOR * was + marginMs) return []
       const detail = `${name}: p${percent} is ${is.toFixed(1)} ms instead of ${was.toFixed(1)} ms`
-      return [{ kind: 'slower', activity, subject: observer, detail }]
+      const hasReleaseLost = [...candidate.byId].some(
+        ([id, each]) => each.activity === activity && !release.byId.has(id),
+      )
+      return [{ kind: 'slower', activity, subject: observer, hasReleaseLost, detail }]
     }),
   )
 }

@@ -19,8 +19,9 @@ const isBatch = (activity: Activity | undefined): boolean => activity?.operation
 export const EXCLUSIONS: readonly Exclusion[] = [
   {
     // Their values are clock times and revisions, which differ even between builds that behave alike.
-    name: "shoal's own headers, whose names begin with shoal-",
-    matches: ({ kind, subject }) => kind === 'header' && subject?.startsWith('shoal-') === true,
+    name: "new values of shoal's own headers, whose names begin with shoal-",
+    matches: ({ kind, subject, isRemoved }) =>
+      kind === 'header' && !isRemoved && subject?.startsWith('shoal-') === true,
   },
   {
     // The comparison with 1.0.0 still checks that the tenant is the right one.
@@ -30,10 +31,10 @@ export const EXCLUSIONS: readonly Exclusion[] = [
   },
   {
     name: 'corrected result: publish waits where 1.1.0 dropped events because the queues were full',
-    matches: ({ kind, subject }, activity, { heapLimitMib, subscribers }, release) => {
+    matches: ({ kind, subject, hasReleaseLost }, activity, { heapLimitMib, subscribers }, release) => {
       if (kind !== 'slower' || subject !== 'caller' || activity?.operation.kind !== 'event') return false
       const queuedMib = (subscribers.length * activity.count * activity.payloadBytes) / 2 ** 20
-      return release.startsWith(VERSION_1_1_0) && queuedMib > heapLimitMib / 8
+      return release.startsWith(VERSION_1_1_0) && queuedMib > heapLimitMib / 8 && hasReleaseLost === true
     },
   },
   {
