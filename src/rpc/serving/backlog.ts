@@ -12,6 +12,8 @@ const PEAK_DECAY_MS = 60_000
 const FREEZE_MS = 10_000
 /** A new method has no usual peak. Its peak is learned even during a batch, for this many times the latency of a call. */
 const WARM_UP_LATENCIES = 4
+/** Occasional slow calls can overlap by chance, so the usual peak is at least this many times the latency of a call. */
+const OVERLAPPING_CALLS = 4
 
 export class Backlog {
   #count = 0
@@ -20,6 +22,8 @@ export class Backlog {
   #warmUpUntil = Number.POSITIVE_INFINITY
   #peakMs = 0
   #peakAt = 0
+  /** When the backlog was last sampled without a recent batch. */
+  #noBatchAt = Number.NEGATIVE_INFINITY
 
   add(startedAt: number): void {
     this.#count++
@@ -30,12 +34,16 @@ export class Backlog {
     this.#count--
     this.#sumOfStartTimes -= Math.round(startedAt)
     this.#warmUpUntil = Math.min(this.#warmUpUntil, now + WARM_UP_LATENCIES * (now - startedAt))
+    // A call that started before a batch did not queue behind it, even if the call ends during the batch.
+    if (startedAt <= this.#noBatchAt) this.#peakMs = Math.max(this.#peakMs, OVERLAPPING_CALLS * (now - startedAt))
   }
 
   /** Learns the usual peak from the current backlog. During a batch, it compares the backlog with that peak instead. */
   sample(now: number, batchAt: number): 'usual' | 'unusual' {
     const backlogMs = this.#count * now - this.#sumOfStartTimes
-    const isPeakFrozen = now - batchAt < FREEZE_MS && now > this.#warmUpUntil
+    const isBatchRecent = now - batchAt < FREEZE_MS
+    if (!isBatchRecent) this.#noBatchAt = now
+    const isPeakFrozen = isBatchRecent && now > this.#warmUpUntil
     if (isPeakFrozen) return backlogMs > UNUSUAL.factor * this.#peakMs + UNUSUAL.slackMs ? 'unusual' : 'usual'
     this.#peakMs = Math.max(backlogMs, this.#peakMs * Math.exp((this.#peakAt - now) / PEAK_DECAY_MS))
     this.#peakAt = now

@@ -4,14 +4,12 @@ import { Backlog } from '../../../../src/rpc/serving/backlog.js'
 
 const NO_BATCH = Number.NEGATIVE_INFINITY
 
-/** Returns a backlog whose two calls have run from 0 to 200 ms, so that its usual peak is 400 ms. */
+/** Returns a backlog whose eight calls have run from 0 to 50 ms, so that its usual peak is 400 ms. */
 function learnedBacklog(): Backlog {
   const backlog = new Backlog()
-  backlog.add(0)
-  backlog.add(0)
-  backlog.sample(200, NO_BATCH)
-  backlog.remove(0, 200)
-  backlog.remove(0, 200)
+  for (let count = 0; count < 8; count++) backlog.add(0)
+  backlog.sample(50, NO_BATCH)
+  for (let count = 0; count < 8; count++) backlog.remove(0, 50)
   return backlog
 }
 
@@ -52,5 +50,18 @@ describe('the backlog of a method', () => {
     backlog.add(20_000)
     expect(backlog.sample(23_000, 20_000)).toBe('usual')
     expect(backlog.sample(26_000, 20_000)).toBe('unusual')
+  })
+
+  it.each([
+    { started: 'before', startedAt: 50, expected: 'usual' },
+    { started: 'during', startedAt: 1_100, expected: 'unusual' },
+  ])('is $expected with four slow calls if one such call started $started the batch', ({ startedAt, expected }) => {
+    const backlog = learnedBacklog()
+    backlog.add(startedAt)
+    backlog.sample(startedAt + 2_000, 1_000)
+    backlog.remove(startedAt, startedAt + 2_000)
+    for (let count = 0; count < 4; count++) backlog.add(4_000)
+    expect(backlog.sample(6_000, 6_000)).toBe(expected)
+    expect(backlog.sample(8_000, 8_000)).toBe('unusual')
   })
 })
