@@ -12,8 +12,11 @@ const PEAK_DECAY_MS = 60_000
 const FREEZE_MS = 10_000
 /** A new method has no usual peak. Its peak is learned even during a batch, for this many times the latency of a call. */
 const WARM_UP_LATENCIES = 4
-/** Occasional slow calls can overlap by chance, so the usual peak is at least this many times the latency of a call. */
-const OVERLAPPING_CALLS = 4
+/**
+ * Occasional slow calls can overlap by chance. In the first `forMs` of a batch, which decide whether a short batch ends in
+ * time, the usual peak is therefore at least `calls` times the latency of a call. A long batch gets no such allowance.
+ */
+const OVERLAP = { calls: 4, forMs: 10_000 } as const
 
 export class Backlog {
   #count = 0
@@ -21,6 +24,7 @@ export class Backlog {
   #sumOfStartTimes = 0
   #warmUpUntil = Number.POSITIVE_INFINITY
   #peakMs = 0
+  #overlapMs = 0
   #peakAt = 0
   /** When the backlog was last sampled without a recent batch. */
   #noBatchAt = Number.NEGATIVE_INFINITY
@@ -35,7 +39,7 @@ export class Backlog {
     this.#sumOfStartTimes -= Math.round(startedAt)
     this.#warmUpUntil = Math.min(this.#warmUpUntil, now + WARM_UP_LATENCIES * (now - startedAt))
     // A call that started before a batch did not queue behind it, even if the call ends during the batch.
-    if (startedAt <= this.#noBatchAt) this.#peakMs = Math.max(this.#peakMs, OVERLAPPING_CALLS * (now - startedAt))
+    if (startedAt <= this.#noBatchAt) this.#overlapMs = Math.max(this.#overlapMs, OVERLAP.calls * (now - startedAt))
   }
 
   /** Learns the usual peak from the current backlog. During a batch, it compares the backlog with that peak instead. */
@@ -43,9 +47,13 @@ export class Backlog {
     const backlogMs = this.#count * now - this.#sumOfStartTimes
     const isBatchRecent = now - batchAt < FREEZE_MS
     if (!isBatchRecent) this.#noBatchAt = now
-    const isPeakFrozen = isBatchRecent && now > this.#warmUpUntil
-    if (isPeakFrozen) return backlogMs > UNUSUAL.factor * this.#peakMs + UNUSUAL.slackMs ? 'unusual' : 'usual'
-    this.#peakMs = Math.max(backlogMs, this.#peakMs * Math.exp((this.#peakAt - now) / PEAK_DECAY_MS))
+    if (isBatchRecent && now > this.#warmUpUntil) {
+      const usualMs = Math.max(this.#peakMs, now - this.#noBatchAt < OVERLAP.forMs ? this.#overlapMs : 0)
+      return backlogMs > UNUSUAL.factor * usualMs + UNUSUAL.slackMs ? 'unusual' : 'usual'
+    }
+    const decay = Math.exp((this.#peakAt - now) / PEAK_DECAY_MS)
+    this.#peakMs = Math.max(backlogMs, this.#peakMs * decay)
+    this.#overlapMs *= decay
     this.#peakAt = now
     return 'usual'
   }

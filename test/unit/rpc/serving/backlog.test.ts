@@ -64,4 +64,13 @@ describe('the backlog of a method', () => {
     expect(backlog.sample(6_000, 6_000)).toBe(expected)
     expect(backlog.sample(8_000, 8_000)).toBe('unusual')
   })
+
+  it('allows for overlapping slow calls only in the first 10 s of a batch', () => {
+    const backlog = learnedBacklog()
+    backlog.add(50)
+    backlog.sample(2_050, NO_BATCH)
+    backlog.remove(50, 2_050)
+    for (let count = 0; count < 4; count++) backlog.add(10_000)
+    expect([backlog.sample(12_000, 12_000), backlog.sample(12_050, 12_050)]).toEqual(['usual', 'unusual'])
+  })
 })
