@@ -1,20 +1,37 @@
 /**
  * Runs a range of seeds of the application simulation, and prints the problems and the counters:
  * `npm run sim:app -- 1 1000`. With a single seed, it prints the application and every step.
+ * `--dependencies` runs services that depend on a sick service instead, and takes `--defaults` and `--candidate COMMIT`.
  */
+import { parseArgs } from 'node:util'
 import { addCounts, emptyCounts } from './app-counters.js'
 import { simulateApp } from './app-scenario.js'
+import { sweepDependencies } from './dependencies/sweep.js'
 
 Error.stackTraceLimit = 0 // stack traces of timeout errors would only slow the simulation down
-const [from = 1, to = from] = process.argv.slice(2).map(Number)
-const totals = emptyCounts()
-let wrong = 0
-for (let seed = from; seed <= to; seed++) {
-  const { problems, counts } = await simulateApp(seed, { log: from === to ? console.log : undefined })
-  addCounts(totals, counts)
-  if (problems.length > 0) wrong++
-  for (const problem of problems) console.log(`seed ${seed}: ${problem}`)
-  if (seed % 100 === 0 || seed === to) console.log(`seeds ${from} to ${seed}: ${wrong} with problems`)
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: { dependencies: { type: 'boolean' }, defaults: { type: 'boolean' }, candidate: { type: 'string' } },
+})
+const [from = 1, to = from] = positionals.map(Number)
+if (!Number.isInteger(from) || !Number.isInteger(to) || from > to)
+  throw new Error(`'${positionals.join(' ')}' is not a range of seeds: pass two integers, such as 1 300`)
+if (!values.dependencies && Object.keys(values).length > 0)
+  throw new Error('--defaults and --candidate need --dependencies')
+
+const hasPassed = values.dependencies ? await sweepDependencies(from, to, values) : await sweepGuarantees()
+process.exitCode = hasPassed ? 0 : 1
+
+async function sweepGuarantees(): Promise<boolean> {
+  const totals = emptyCounts()
+  let wrong = 0
+  for (let seed = from; seed <= to; seed++) {
+    const { problems, counts } = await simulateApp(seed, { log: from === to ? console.log : undefined })
+    addCounts(totals, counts)
+    if (problems.length > 0) wrong++
+    for (const problem of problems) console.log(`seed ${seed}: ${problem}`)
+    if (seed % 100 === 0 || seed === to) console.log(`seeds ${from} to ${seed}: ${wrong} with problems`)
+  }
+  console.log(totals)
+  return wrong === 0
 }
-console.log(totals)
-process.exitCode = wrong > 0 ? 1 : 0

@@ -1,0 +1,28 @@
+/** Runs a few seeds of the dependency simulation. `npm run sim:app -- --dependencies 1 300` runs many more. */
+import { describe, expect, it } from 'vitest'
+import { isInHistory } from '../../support/released-versions.js'
+import { importBuild, VERSION_1_1_0 } from '../releases/builds.js'
+import { compare, invalidComparisons, missedTargets } from './checker.js'
+import { RECOMMENDED, runSeed } from './sweep.js'
+
+// Version 1.1.0 fails calls in both of these seeds. Choose new seeds if the generator changes.
+const HEDGING_SEED = 4
+const DEPLOY_SEED = 29
+
+describe('generated services with a sick dependency', () => {
+  it.each([HEDGING_SEED, DEPLOY_SEED])('keep answering unrelated calls (seed %i)', async (seed) => {
+    const result = await runSeed(RECOMMENDED, seed)
+
+    expect(invalidComparisons(result)).toEqual([])
+    expect(missedTargets([result]), `reproduce with: npm run sim:app -- --dependencies ${seed}`).toEqual([])
+    expect(compare(result, 'idempotent in a deploy').failed).toBe(0)
+  })
+
+  it.skipIf(!isInHistory(VERSION_1_1_0))('miss both targets on version 1.1.0', async () => {
+    const { shoal } = await importBuild(VERSION_1_1_0)
+    const result = await runSeed({ shoal, usesRemedies: true, failFastAfter: undefined }, HEDGING_SEED)
+
+    expect(invalidComparisons(result)).toEqual([])
+    expect(missedTargets([result])).toHaveLength(2)
+  })
+})

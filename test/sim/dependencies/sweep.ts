@@ -1,0 +1,76 @@
+/** Runs seeds with and without their fault, on the working tree or on the build of a commit. */
+import { resolve } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import * as main from '../../../src/index.js'
+import * as testing from '../../../src/testing/index.js'
+import type * as builds from '../releases/builds.js'
+import { invalidComparisons, missedTargets, type SeedResult } from './checker.js'
+import { generateProgram } from './generate.js'
+import { printDetails, printSummary } from './report.js'
+import { runProgram, type Setup } from './run.js'
+
+const FAIL_FAST_AFTER_MS = 3_000
+
+/** The working tree, with programs that follow the section "When a dependency fails" of the manual. */
+export const RECOMMENDED: Setup = {
+  shoal: { ...main, ...testing },
+  usesRemedies: true,
+  failFastAfter: FAIL_FAST_AFTER_MS,
+}
+
+export interface SweepOptions {
+  /** Leaves out the remedies of the manual. The targets do not apply then. */
+  readonly defaults?: boolean
+  /** The commit to run instead of the working tree. */
+  readonly candidate?: string
+}
+
+export async function runSeed(setup: Setup, seed: number): Promise<SeedResult> {
+  const program = generateProgram(seed)
+  const withoutFault = await runProgram(setup, program, false)
+  const withFault = await runProgram(setup, program, true)
+  return { seed, withFault, withoutFault }
+}
+
+/** Runs a range of seeds, prints the results, and returns whether the seeds have passed. */
+export async function sweepDependencies(from: number, to: number, options: SweepOptions): Promise<boolean> {
+  const { defaults = false, candidate } = options
+  const shoal = candidate === undefined ? RECOMMENDED.shoal : await importCommit(candidate)
+  const failsFast = !defaults && (candidate === undefined || (await acceptsFailFastAfter(shoal)))
+  const setup = { shoal, usesRemedies: !defaults, failFastAfter: failsFast ? FAIL_FAST_AFTER_MS : undefined }
+  console.log(
+    `Seeds ${from} to ${to} on ${candidate ?? 'the working tree'}, ${defaults ? 'without' : 'with'} the remedies ` +
+      `of the manual. failFastAfter is ${setup.failFastAfter ?? 'not set'}.`,
+  )
+
+  const results = []
+  for (let seed = from; seed <= to; seed++) results.push(await runSeed(setup, seed))
+  if (from === to) results.forEach(printDetails)
+  else printSummary(results)
+
+  const problems = [...results.flatMap(invalidComparisons), ...(defaults ? [] : missedTargets(results))]
+  for (const problem of problems) console.log(`FAILED: ${problem}`)
+  return problems.length === 0
+}
+
+/** `builds.ts` finds the repository by its own path, so it cannot be part of the bundle that `sim:app` runs. */
+async function importCommit(commit: string): Promise<builds.Shoal> {
+  const { tsImport } = await import('tsx/esm/api')
+  const url = pathToFileURL(resolve('test/sim/releases/builds.ts')).href
+  const { importBuild }: typeof builds = await tsImport(url, import.meta.url)
+  return (await importBuild(commit)).shoal
+}
+
+/** Version 1.1.0 and earlier versions reject the option. */
+async function acceptsFailFastAfter(shoal: builds.Shoal): Promise<boolean> {
+  const net = shoal.createTestNetwork()
+  try {
+    await net.node({ failFastAfter: FAIL_FAST_AFTER_MS })
+    return true
+  } catch (error) {
+    if (error instanceof shoal.ShoalError && error.code === 'INVALID_OPTION') return false
+    throw error
+  } finally {
+    await net.close()
+  }
+}
