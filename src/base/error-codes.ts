@@ -91,3 +91,10 @@ export function executedToWire(executed: Executed): number {
 export function executedFromWire(wire: number): Executed | undefined {
   return EXECUTED[wire]
 }
+
+/** Returns the fields that identify a failed call, or `undefined` if one of them is missing or invalid. */
+export function failedCallOf(error: object): object | undefined {
+  const { service, method, executed } = error as Record<string, unknown>
+  const isValid = typeof service === 'string' && typeof method === 'string' && EXECUTED.includes(executed as Executed)
+  return isValid ? { service, method, executed } : undefined
+}

@@ -14,6 +14,7 @@ import type { Environment } from '../node/options/environment.js'
 import type { NodeOptions, RpcNodeOptions } from '../node/options/options.js'
 import { explainWithVariables, warnOfUnknownVariables } from '../node/options/process-environment.js'
 import { type ResolvedOptions, resolveOptions } from '../node/options/resolve-options.js'
+import { ServiceAbsences } from '../node/service-absences.js'
 import type { ShoalNode } from '../node/shoal-node.js'
 import type { NodeOrClient } from '../node/shutdown/close-on-signal.js'
 import { suppressClosedOnExit } from '../node/shutdown/process-shutdown.js'
@@ -24,7 +25,10 @@ import { ClusterClient } from './cluster-client.js'
 
 /** The options of `createClient`. Except for `via`, they work as for a node, and have the same `SHOAL_*` variables. */
 export interface ClientOptions
-  extends Pick<NodeOptions, 'cluster' | 'seeds' | 'keys' | 'name' | 'zone' | 'versions' | 'logger' | 'profile'> {
+  extends Pick<
+    NodeOptions,
+    'cluster' | 'seeds' | 'keys' | 'name' | 'zone' | 'versions' | 'logger' | 'profile' | 'failFastAfter'
+  > {
   /** The client's certificates, and the codec of the cluster. */
   readonly rpc?: Pick<RpcNodeOptions, 'tls' | 'codec'>
   /** A `host:port` that is forwarded to the RPC port of one node. The client calls only that node, and uses no seeds. */
@@ -63,6 +67,7 @@ const OPTIONS: Rules<ClientOptions> = {
   versions: unchecked,
   logger: unchecked,
   profile: unchecked,
+  failFastAfter: unchecked,
   rpc: fields<NonNullable<ClientOptions['rpc']>>({ tls: unchecked, codec: unchecked }),
   via: text,
 }
@@ -130,6 +135,7 @@ async function connect(given: ClientOptions, runtime: Runtime, env: Environment)
     },
   })
   const whyMissing = (): string => "list the instances with 'shoal services'"
+  const absences = new ServiceAbsences(cluster, clock.monotonicMs)
   const rpc: Rpc = new Rpc({
     ...common,
     bootId: cluster.bootId,
@@ -138,6 +144,7 @@ async function connect(given: ClientOptions, runtime: Runtime, env: Environment)
       ...cluster.directory,
       isBusy: (node) => calls.isBusy(node),
       refresh: (...call) => calls.refreshFor(...call),
+      msUntilFailFast: (service, afterMs = options.failFastAfter) => absences.msUntilFailFast(service, afterMs),
       timeoutMsMin: callTimeoutMsMinOf(options),
     },
     onFault: report,
@@ -156,8 +163,10 @@ async function connect(given: ClientOptions, runtime: Runtime, env: Environment)
     throw error
   })
   const calls: ClientCalls = new ClientCalls(cluster, rpc, clock, requestedAt)
+  calls.onStale = () => absences.restart()
   let hadFailed = false
   calls.onRefresh = (events, failure) => {
+    for (const event of events) absences.handleEvent(event)
     for (const event of events) log?.handleService(event)
     if (failure !== undefined && !hadFailed) log?.handleFault(new ShoalError('JOIN_FAILED', failure))
     hadFailed = failure !== undefined

@@ -13,7 +13,10 @@ export interface HealthCheckOptions {
   readonly interval?: number
   /** The longest a check may take, in ms. Default 5,000, or `interval` if that is shorter. */
   readonly timeout?: number
-  /** Failures in a row after which the service is `failed` and gets no calls. Default 3. */
+  /**
+   * Failures in a row after which the service is `failed` and gets no calls. The default is 3, but 1 until a check has
+   * passed after a start or a resume.
+   */
   readonly failures?: number
   /** Successes in a row after which a failed service runs again. Default 1. */
   readonly successes?: number

@@ -40,7 +40,7 @@ export class InstanceSelector {
       random,
       pending,
       rttMs: (to) => (to === node ? 0 : rttMs(to)),
-      turn: (name) => this.#roundRobin.next(name),
+      turn: (name, subset) => this.#roundRobin.next(name, subset),
       suspects: view.suspects,
     }
   }

@@ -358,7 +358,7 @@ describe('a health check', () => {
     }
   })
 
-  it('that keeps hanging is retried with backoff, and restores the service once it succeeds', async () => {
+  it('that keeps hanging is retried every third interval, and restores the service once it succeeds', async () => {
     await using net = createTestNetwork()
     const a = await net.node({ name: 'a' })
     let hangs = true
@@ -370,9 +370,9 @@ describe('a health check', () => {
     const registration = await a.provide('users', { get: () => 1 }, { healthCheck: { check, ...quick } })
     await net.advance(1_000 * quick.interval)
     expect(registration.status).toBe('failed')
-    expect(checks).toBeLessThan(50)
+    expect(checks).toBeLessThan(340)
     hangs = false
-    await net.advance(100 * quick.interval)
+    await net.advance(3 * quick.interval)
     expect(registration.status).toBe('running')
   })
 

@@ -121,6 +121,11 @@ export interface NodeOptions extends AdmissionHooks {
    */
   readonly loadShedding?: boolean
   /**
+   * Once a service has had no running instance for this many ms, calls to it fail with NO_INSTANCES instead of waiting
+   * for one. By default, each call waits until its retries end, which takes about 12 s.
+   */
+  readonly failFastAfter?: number | undefined
+  /**
    * Interval in ms at which this node compares its list of services with a random other node, which repairs lost
    * updates. From 100 to 3,600,000; 0 turns it off and leaves the repair to the slower push/pull. Default 10,000.
    */

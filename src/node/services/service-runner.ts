@@ -31,6 +31,8 @@ export interface ServiceRunnerParts {
   readonly start: ServiceHook | undefined
   readonly stop: ServiceHook | undefined
   readonly healthCheck: ResolvedHealthCheck | undefined
+  /** Whether the provider has set `failures` in the options of the health check. */
+  readonly hasExplicitFailures: boolean
   /** Limit for one run of the start hook. */
   readonly startTimeoutMs: number
   readonly paused: boolean
@@ -87,12 +89,13 @@ export class ServiceRunner {
     this.#parts = parts
     this.#state = firstStep(parts.paused).state
     this.#hooks = new ServiceHooks({ ...parts, stopTimeoutMs: STOP_HOOK_MS })
-    const { healthCheck: options, service, clock } = parts
+    const { healthCheck: options, hasExplicitFailures, service, clock } = parts
     if (options === undefined) return
     this.#probe = new HealthProbe({
       service,
       clock,
       options,
+      hasExplicitFailures,
       onChange: (health, detail) => this.#handleHealthChange(health, detail),
     })
   }

@@ -40,7 +40,7 @@ export interface SelectionContext {
   /** Nodes that membership suspects. */
   readonly suspects: ReadonlySet<string>
   /** Returns the next `round-robin` counter value, starting at 0. `name` identifies the service and the method. */
-  readonly turn: (name: string) => number
+  readonly turn: (name: string, subset?: number) => number
   /** Returns the number of this node's in-flight calls to the given node. */
   readonly pending: (node: string) => number
   /** Returns the smoothed round-trip time in ms, or undefined if it is unknown. */
@@ -127,12 +127,18 @@ export function orderByPolicy<T extends Candidate>(
   if (policy === undefined && zones !== undefined)
     return local.concat(...[zones.near, zones.far, suspected].map((group) => shuffle([...group], context.random)))
   // Advance the counter once per call, and use the same value for the healthy and the suspected instances.
-  const turn = policy === 'round-robin' ? context.turn(`${service} ${criteria.method ?? ''}`) : 0
+  const turn =
+    policy === 'round-robin' ? context.turn(`${service} ${criteria.method ?? ''}`, subsetOf(list, criteria)) : 0
   const parts = { policy: policy ?? 'random', key: criteria.key ?? '', turn, context }
   const rest = healthy.length < 2 ? healthy : sortByPolicy(healthy, parts)
   if (suspected.length > 0) return local.concat(rest, sortByPolicy(suspected, parts))
   if (local.length === 0) return rest
   return rest.length === 0 ? local : local.concat(rest)
+}
+
+/** Returns a hash that identifies the instances which a filter has selected, or `undefined` without a filter. */
+function subsetOf({ healthy }: Shortlist<Candidate>, criteria: SelectionWish): number | undefined {
+  return isFiltered(criteria) ? healthy.reduce((hash, { node }) => fnv1a(hash, node), 1) : undefined
 }
 
 /**
@@ -326,14 +332,17 @@ export function rendezvousWeight(keyHash: number, node: string): number {
 const METHODS_MAX = 16_384
 
 /**
- * Counts the `round-robin` calls of each method. With a shared count, calls that alternate would favour some instances.
+ * Counts the `round-robin` calls of each method, and of each subset of its instances that a filter selects. With a shared
+ * count, calls that alternate would favour some instances.
  */
 export class RoundRobinCounters {
   readonly #counts = new Map<string, number>()
 
-  next(name: string): number {
-    const turn = this.#counts.get(name) ?? 0
-    if (turn === 0 && this.#counts.size >= METHODS_MAX) this.#counts.clear()
+  next(method: string, subset?: number): number {
+    const name = subset === undefined ? method : `${method} ${subset}`
+    // New subsets start at successive positions, so that a filter whose result keeps changing favours no instance.
+    const turn = this.#counts.get(name) ?? (subset === undefined ? 0 : this.next(`${method} subsets`))
+    if (this.#counts.size >= METHODS_MAX && !this.#counts.has(name)) this.#counts.clear()
     this.#counts.set(name, (turn + 1) % Number.MAX_SAFE_INTEGER)
     return turn
   }

@@ -163,7 +163,7 @@ export class Chooser {
 
   /** These two states end without a call, so they have no trials. */
   #isClosed(target: Target, now: number): boolean {
-    return target.load.instance.isAtLimit(now) || this.#isUnreachable(target, now)
+    return target.load.isAtLimit(now) || this.#isUnreachable(target, now)
   }
 }
 

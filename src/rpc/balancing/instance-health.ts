@@ -9,12 +9,13 @@ export const SLOW_START_MS = 10_000
 const FIRST_SHARE = 0.1
 /** After this many failures in a row, the fault lies with the whole instance. */
 const FAILURES_MAX = 5
-/** How long an instance at its concurrency limit is tried last. It has free slots as soon as some of its calls end. */
-const AT_LIMIT_MS = 100
-/** The same for an instance that sheds load, which lasts longer. */
-const SHEDDING_MS = 1_000
 /** A call counts as active in the window in which it began and in the next one. After that it is taken to be waiting. */
 const WINDOW_MS = 1_000
+
+/** How long an instance at its concurrency limit is tried last. Its calls free slots soon, but load shedding lasts. */
+export function atLimitMs(isShedding: boolean): number {
+  return isShedding ? 1_000 : 100
+}
 
 export class InstanceHealth {
   readonly bootId: string
@@ -78,7 +79,7 @@ export class InstanceHealth {
   }
 
   recordAtLimit(now: number, isShedding: boolean): void {
-    this.#atLimitUntil = now + (isShedding ? SHEDDING_MS : AT_LIMIT_MS)
+    this.#atLimitUntil = now + atLimitMs(isShedding)
   }
 
   recordFreeSlot(): void {

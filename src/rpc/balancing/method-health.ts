@@ -6,9 +6,10 @@
 import { countsAsInstanceFailure, isNoReplyCode } from '../../base/error-codes.js'
 import type { RpcError } from '../../base/errors.js'
 import { declaredCode } from '../../base/errors.js'
-import { ITEM_TIMED_OUT } from '../api/call-failure.js'
+import { ITEM_TIMED_OUT, isOverdueAfter, SUPERSEDED } from '../api/call-failure.js'
+import type { CallRequest } from '../api/call-request.js'
 import type { CandidateLoad, MeasuredCall } from '../api/directory.js'
-import type { InstanceHealth } from './instance-health.js'
+import { atLimitMs, type InstanceHealth } from './instance-health.js'
 import type { MethodNorm } from './method-norm.js'
 import { Trials } from './trials.js'
 
@@ -21,7 +22,7 @@ const STALE_MS = 1_000
 const PEAK_DECAY = 0.998
 /** An instance is judged by the quickest of this many calls, so that occasional slow calls do not count against it. */
 const RECENT_CALLS = 5
-/** Calls of a method that usually takes longer, such as a long poll, are not counted as load on other methods. */
+/** Calls of a method that usually takes longer, or that times out everywhere, are not counted as load on other methods. */
 const QUICK_MS = 1_000
 /** Of the calls that take less than `SAMPLED_BELOW_MS`, one is timed in `SAMPLE_MS`, which saves most clock reads. */
 const SAMPLED_BELOW_MS = 10
@@ -38,8 +39,11 @@ export class MethodHealth implements CandidateLoad {
   deviationMs = 0
   /** The highest recent latency of an answered call. */
   peakMs = 0
+  /** The recent share of calls that timed out, or that their caller cancelled when they were overdue. */
+  timeoutRate = 0
   calledAt = 0
   readonly #trials = new Trials()
+  #atLimitUntil = 0
   #failedShare = 0
   #hasLastCallFailed = false
   #samples = 0
@@ -91,25 +95,54 @@ export class MethodHealth implements CandidateLoad {
     if (call.timedFrom !== undefined && !isRefusal) this.#addSample(call.timedFrom, now(), isAnswer)
     this.#unanswered = isRefusal && this.pending > 0 ? Math.max(0, this.#unanswered - 1) : 0
     if (isAnswer) this.#recordAnswer(wasTrial, now)
-    else this.recordFailure(error, now)
+    else this.recordFailure(error, now, this.#wasAbandoned(call.request, error, now))
+  }
+
+  /** Whether the caller has cancelled an overdue call. A failover judges the attempts that it cancels itself. */
+  #wasAbandoned(request: Partial<CallRequest>, { code, executed }: RpcError, now: () => number): boolean {
+    const { signal, parent, stream, input, triedAt } = request
+    if (code !== 'CANCELLED' || executed !== 'maybe' || stream === true || input !== undefined) return false
+    const isByCaller = (signal?.aborted === true && signal.reason !== SUPERSEDED) || parent?.isCancelled() === true
+    return isByCaller && triedAt !== undefined && isOverdueAfter(now() - triedAt, this.usualMs)
   }
 
   #recordAnswer(wasTrial: boolean, now: () => number): void {
     this.instance.recordAnswer()
     this.#hasLastCallFailed = false
     this.#failedShare = wasTrial || this.#failedShare < 0.01 ? 0 : this.#failedShare * (1 - WEIGHT)
+    this.timeoutRate *= 1 - WEIGHT
     if (this.#trials.hasBackedOff && this.floorMs(now()) <= this.norm.slowMs) this.#trials.reset()
   }
 
-  recordFailure(error: RpcError, now: () => number): void {
+  recordFailure(error: RpcError, now: () => number, wasAbandoned = false): void {
     // If the deadline passed before anything was sent, the instance is not to blame.
     if (error.code === 'DEADLINE_EXCEEDED' && error.executed === 'no') return
-    if (isMissingAnswer(error)) this.instance.recordNoAnswer(now())
-    else if (countsAsInstanceFailure(error)) this.instance.recordError(this)
-    else return
+    const isMissing = wasAbandoned || isMissingAnswer(error)
+    if (!isMissing && !countsAsInstanceFailure(error)) return
+    const isTimeout = isMissing && (error.code === 'DEADLINE_EXCEEDED' || error.code === 'CANCELLED')
+    // A method that times out on every instance waits for a dependency, which says nothing about the other methods.
+    if (isMissing && !(isTimeout && this.norm.timesOutEverywhere)) this.instance.recordNoAnswer(now())
+    else this.instance.recordError(this)
+    this.timeoutRate += (Number(isTimeout) - this.timeoutRate) * WEIGHT
     this.#hasLastCallFailed = true
     this.#failedShare += (1 - this.#failedShare) * WEIGHT
     this.#trials.postpone(now())
+  }
+
+  /** Records a refusal with OVERLOADED. The refusal has a `limit` only if the limit applies to a single method. */
+  recordAtLimit({ limit }: RpcError, now: number): void {
+    if (limit === undefined) this.instance.recordAtLimit(now, false)
+    else this.#atLimitUntil = now + atLimitMs(limit === 'adaptive')
+  }
+
+  recordFreeSlot(): void {
+    this.#atLimitUntil = 0
+    this.instance.recordFreeSlot()
+  }
+
+  /** Whether the limit of this method or of its service has just refused a call. */
+  isAtLimit(now: number): boolean {
+    return now < this.#atLimitUntil || this.instance.isAtLimit(now)
   }
 
   #addSample(from: number, now: number, isAnswer: boolean): void {
@@ -169,7 +202,7 @@ export class MethodHealth implements CandidateLoad {
   }
 
   #isQuick(): boolean {
-    return this.meanMs !== undefined && this.meanMs < QUICK_MS
+    return this.meanMs !== undefined && this.meanMs < QUICK_MS && !this.norm.timesOutEverywhere
   }
 }
 

@@ -10,6 +10,8 @@ export const SLOWER_MS = 20
 const SLOWER_THAN_BEFORE_MS = 250
 /** A method is failing on an instance if its failure rate there exceeds the lowest rate by this much. */
 const FAILING_RATE_GAP = 0.5
+/** An instance is in use for `calledMs` after a call. It exceeds `timeoutRate` if one of its last seven calls timed out. */
+const RECENT = { calledMs: 60_000, timeoutRate: 0.05 } as const
 /** The calls of a method usually take less than their mean plus this many deviations. */
 const USUAL_DEVIATIONS = 4
 /** The baseline follows a higher median by doubling in this time. */
@@ -22,6 +24,8 @@ interface Measurements {
   readonly meanMs: number | undefined
   readonly deviationMs: number
   readonly failureRate: number
+  readonly timeoutRate: number
+  readonly calledAt: number
   latencyMs(now: number): number
 }
 
@@ -32,6 +36,8 @@ export class MethodNorm {
   suspiciousMs = 0
   /** An instance with a higher failure rate is failing. */
   failingRate: number = FAILING_RATE_GAP
+  /** The method has recently timed out on each of several instances in use, so the cause is something that they share. */
+  timesOutEverywhere = false
   usualMs: number | undefined
   nextUpdateAt: number = Number.NEGATIVE_INFINITY
   /** The lowest recent median, which is the latency of the service when it is healthy. */
@@ -46,6 +52,8 @@ export class MethodNorm {
     const answering = measured.filter(({ meanMs }) => meanMs !== undefined)
     this.usualMs = lowerMedian(answering.map(({ meanMs = 0, deviationMs }) => meanMs + USUAL_DEVIATIONS * deviationMs))
     this.failingRate = FAILING_RATE_GAP + instances.reduce((low, { failureRate }) => Math.min(low, failureRate), 1)
+    const called = instances.filter(({ calledAt }) => calledAt > Math.max(0, now - RECENT.calledMs))
+    this.timesOutEverywhere = called.length > 1 && called.every((each) => each.timeoutRate > RECENT.timeoutRate)
     // A method that has no measurement yet is looked at again for each call.
     this.nextUpdateAt = now + (this.usualMs === undefined ? 0 : UPDATE_MS) + UPDATE_MS_PER_INSTANCE * instances.length
     this.#compare(

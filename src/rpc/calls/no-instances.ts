@@ -24,10 +24,20 @@ export function noInstances(call: Call, directory: Directory, now: number): RpcE
       executed: 'no',
     })
   }
-  const whyAlone = selection.nodes === undefined ? directory.whyAlone?.() : undefined
+  const cause =
+    selection.nodes === undefined ? (unlistedInstances(name, directory) ?? directory.whyAlone?.()) : undefined
   const message =
-    ofVersions ?? `${missing(name, selection)}; ${whyAlone ?? directory.whyMissing?.(name) ?? suggestedFix(selection)}`
+    ofVersions ?? `${missing(name, selection)}; ${cause ?? directory.whyMissing?.(name) ?? suggestedFix(selection)}`
   return new RpcError('NO_INSTANCES', message, { executed: 'no' })
+}
+
+/** The error of a health check may contain secrets, so only `shoal doctor` shows it. */
+function unlistedInstances(service: string, directory: Directory): string | undefined {
+  const statuses = directory.statusesOf?.(service) ?? []
+  const failed = statuses.filter((status) => status === 'failed').length
+  const paused = statuses.filter((status) => status === 'paused' || status === 'pausing').length
+  if (failed + paused === 0 || statuses.includes('running')) return undefined
+  return `${failed} of its instances failed a health check or a start, and ${paused} ${paused === 1 ? 'is' : 'are'} paused; run 'shoal doctor' to see the cause`
 }
 
 /** Names the needed and the running versions, but only if the option `versions` is what excluded the instances. */

@@ -16,7 +16,7 @@ import { type ConnectionProof, NOTHING_PROVEN } from '../wire/hello.js'
 import { type ChannelContext, createChannelContext, type Transport } from './channel.js'
 import { type FairShare, FairShareScheduler } from './fair-share.js'
 import { awaitHello, RefusalReporter } from './pending-connections.js'
-import { type AcceptedStats, ServerSide } from './server-side.js'
+import { type AcceptedStats, type ServerOptions, ServerSide } from './server-side.js'
 import { readAccepted, readTlsRecords, SocketLink } from './socket.js'
 import { SweepTimer } from './sweep-timer.js'
 
@@ -29,6 +29,8 @@ export interface RpcServerOptions extends Transport {
   /** Called when callers are refused, at most once a minute for each reason. */
   readonly onFault?: ((error: ShoalError) => void) | undefined
   readonly sockets?: Sockets | undefined
+  /** @internal */
+  readonly isMember?: ServerOptions['isMember']
 }
 
 export interface RpcServerStats {
@@ -229,13 +231,14 @@ export class RpcServer {
 
   /** Starts serving a connection. `bytes` holds its first frame, and possibly more. */
   #serve(socket: Socket, proof: ConnectionProof, bytes: Uint8Array): void {
-    const { services, deadlines, clock } = this.#options
+    const { services, deadlines, clock, isMember } = this.#options
     const read = this.#acceptor === undefined ? readAccepted : readTlsRecords
     const connection = new ServerSide({
       ...this.#context,
       open: (handler) => new SocketLink(read(socket, handler, clock), handler),
       services,
       deadlines,
+      isMember,
       proof,
       turns: this.#scheduler,
       onRefused: (refusal, address) => this.#refusals.report(refusal, address),

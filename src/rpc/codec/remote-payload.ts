@@ -4,15 +4,18 @@
  * payload is ignored.
  */
 import { EMPTY_BYTES } from '../../base/bytes.js'
+import { failedCallOf } from '../../base/error-codes.js'
 import type { CallErrorCode, OverloadLimit, RefusalData, RemoteFailure } from '../../base/errors.js'
 import { schemaFaults } from '../../base/schema-faults.js'
 import type { PayloadCodec } from './codec.js'
 
 /** The bytes are valid until the codec is used again. */
 export function remoteFailureToPayload(codec: PayloadCodec, failure: RemoteFailure, bytesMax: number): Uint8Array {
-  const { name, message, code, data, stack } = failure
-  const whole = tryEncode(codec, [name, message, code ?? null, data, stack ?? null], bytesMax)
-  return whole ?? tryEncode(codec, [name, message, code ?? null, undefined, null], bytesMax) ?? EMPTY_BYTES
+  const { name, message, code, data, stack, service, method, executed } = failure
+  // Earlier versions ignore these further elements.
+  const call = executed === undefined ? [] : [service, method, executed]
+  const whole = tryEncode(codec, [name, message, code ?? null, data, stack ?? null, ...call], bytesMax)
+  return whole ?? tryEncode(codec, [name, message, code ?? null, undefined, null, ...call], bytesMax) ?? EMPTY_BYTES
 }
 
 /** Returns `undefined` for an empty or unreadable payload. */
@@ -20,7 +23,7 @@ export function remoteFailureFromPayload(codec: PayloadCodec, payload: Uint8Arra
   if (payload.length === 0) return undefined
   const parts = tryDecode(codec, payload)
   if (!Array.isArray(parts)) return undefined
-  const [name, message, code, data, stack] = parts as readonly unknown[]
+  const [name, message, code, data, stack, service, method, executed] = parts as readonly unknown[]
   if (typeof name !== 'string' || typeof message !== 'string') return undefined
   return {
     name,
@@ -28,6 +31,7 @@ export function remoteFailureFromPayload(codec: PayloadCodec, payload: Uint8Arra
     ...(typeof code === 'string' || typeof code === 'number' ? { code } : undefined),
     ...(data === undefined ? undefined : { data }),
     ...(typeof stack === 'string' ? { stack } : undefined),
+    ...failedCallOf({ service, method, executed }),
   }
 }
 

@@ -45,6 +45,13 @@ export class CallWaits {
     if (this.#periods.length > PERIODS_MAX) this.#periods.splice(PERIODS_MAX / 2, 1)
   }
 
+  /** Counts the time until the answer settles. Returns a new promise, so that an unhandled rejection is still reported. */
+  track(answer: Promise<unknown>, now: () => number): Promise<unknown> {
+    const wait = { startedAt: now() }
+    this.begin(wait)
+    return answer.finally(() => this.end(wait, now()))
+  }
+
   recordFailure(error: unknown, now: number): void {
     this.#lastFailure = { error, at: now }
   }

@@ -2,6 +2,7 @@
  * Inspects the values that handlers throw. `remoteFailure` extracts the name, message, code and data that the caller
  * receives. `tryRefusal` recognizes a deliberate refusal. Both accept any value, even one whose getters throw.
  */
+import { failedCallOf } from '../../base/error-codes.js'
 import { isRpcError, isUserMadeRpcError, type RemoteFailure, tryOrUndefined } from '../../base/errors.js'
 import { describe, substituteMessage } from '../../base/names.js'
 
@@ -15,7 +16,9 @@ export function remoteFailure(thrown: unknown, withStack: boolean): RemoteFailur
   const name = tryText(original, 'name') ?? 'Error'
   const message = tryText(original, 'message') ?? `a handler threw ${describe(original)}`
   const code = tryRead(original, 'code')
-  const data = tryRead(original, 'data') ?? tryOrUndefined(() => contentOf(original))
+  // The innermost call is named by the `remote` of an error, which a handler may also throw itself, or else by the error.
+  const nestedCall = tryOrUndefined(() => 'name' in original && (failedCallOf(original) ?? failedCallOf(thrown)))
+  const data = tryRead(original, 'data') ?? (nestedCall ? undefined : tryOrUndefined(() => contentOf(original)))
   const stack = withStack ? tryText(original, 'stack') : undefined
   return {
     name,
@@ -23,6 +26,7 @@ export function remoteFailure(thrown: unknown, withStack: boolean): RemoteFailur
     ...(typeof code === 'number' ? { code } : typeof code === 'string' ? { code: clip(code) } : undefined),
     ...(data === undefined ? undefined : { data }),
     ...(stack === undefined ? undefined : { stack }),
+    ...nestedCall,
   }
 }
 

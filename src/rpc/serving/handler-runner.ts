@@ -6,7 +6,7 @@
 
 import { ErrorPlaces, type UnexpectedError } from '../../base/error-places.js'
 import { withoutStack } from '../../base/error-values.js'
-import { declaredCode, isRpcError, RpcError } from '../../base/errors.js'
+import { declaredCode, isRpcError, type RemoteFailure, RpcError } from '../../base/errors.js'
 import type { FaultReasons } from '../../base/fault-reasons.js'
 import { createFault } from '../../base/faults.js'
 import { describe } from '../../base/names.js'
@@ -97,8 +97,9 @@ export class HandlerRunner {
     const remote = remoteFailure(thrown, exposeStacks === true)
     const why = failureText(thrown)
     const message = `${nameOf(call)} on '${node}' failed: ${why}`
+    const executed = isCutOffByStopHook(call, thrown, remote) ? 'maybe' : 'yes'
     const make = (cause?: unknown, reason?: FaultReasons['REMOTE']): RpcError =>
-      new RpcError('REMOTE', message, { executed: 'yes', node, remote, cause, reason })
+      new RpcError('REMOTE', message, { executed, node, remote, cause, reason })
     // The error needs no stack, because the caller captures its own.
     const error = withoutStack(() => this.#deadlineError(call, why) ?? make())
     const reason = this.#faultReason(call, thrown)
@@ -213,6 +214,17 @@ export class HandlerRunner {
     call.verdict = error
     return error
   }
+}
+
+/**
+ * Whether a stop hook may have caused the error by closing what the handler uses. Such a handler counts as interrupted, so
+ * that an idempotent call fails over. An error that a contract lists is an answer.
+ */
+function isCutOffByStopHook(call: IncomingCall, thrown: unknown, { code }: RemoteFailure): boolean {
+  const { provided, method, cast, hasSentItem, lookedAt = 0 } = call
+  if (provided?.hasStoppedSince?.(lookedAt) !== true || cast || hasSentItem) return false
+  const isListed = isDeclared(thrown) || Object.hasOwn(provided.errors ?? {}, String(code))
+  return !isListed && provided.record.announced?.get(method)?.idempotent === true
 }
 
 /** `error` is what the caller receives. After a call has ended, its handler is expected to fail, but not with a bug. */

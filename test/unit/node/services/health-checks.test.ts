@@ -1,0 +1,100 @@
+/** When health checks run, and when their results delist an instance. */
+import { afterEach, beforeEach, expect, it } from 'vitest'
+import type { HealthCheckOptions, ShoalNode } from '../../../../src/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+
+let net: TestNetwork
+let node: ShoalNode
+let answer: () => unknown
+let checkedAt: number[]
+let running: { now: number; most: number }
+
+beforeEach(async () => {
+  net = createTestNetwork()
+  node = await net.node()
+  node.on('fault', () => {})
+  answer = () => false
+  checkedAt = []
+  running = { now: 0, most: 0 }
+})
+afterEach(() => net.close())
+
+function provide(options: Partial<HealthCheckOptions> = {}) {
+  const startedAt = net.now()
+  const check = async (): Promise<unknown> => {
+    checkedAt.push((net.now() - startedAt) / 1_000)
+    running.most = Math.max(running.most, ++running.now)
+    try {
+      return await answer()
+    } finally {
+      running.now--
+    }
+  }
+  return node.provide('stock', { count: () => 1 }, { healthCheck: { check, ...options } })
+}
+
+it('delists a new instance at its first failure, and checks it every second until it passes', async () => {
+  const registration = await provide()
+  await net.advance(1_500)
+  expect([registration.status, node.health().ready]).toEqual(['failed', false])
+  await net.advance(2_000)
+  answer = () => true
+  await net.advance(1_000)
+  expect(registration.status).toBe('running')
+  await net.advance(10_000)
+  expect(checkedAt).toEqual([1, 2, 3, 4, 14])
+})
+
+it('allows three failures after a check has passed, and only one after a resume', async () => {
+  answer = () => true
+  const registration = await provide()
+  await net.advance(1_500)
+  answer = () => false
+  await net.advance(20_000)
+  expect(registration.status).toBe('running')
+  await net.run(registration.pause())
+  await net.run(registration.resume())
+  await net.advance(1_500)
+  expect(registration.status).toBe('failed')
+})
+
+it('follows an explicit number of failures from the first check on', async () => {
+  const registration = await provide({ failures: 3 })
+  await net.advance(20_500)
+  expect(registration.status).toBe('running')
+  await net.advance(10_000)
+  expect([registration.status, checkedAt]).toEqual(['failed', [1, 11, 21]])
+})
+
+it.each([3_000, 8_000])('runs one check of a new instance at a time if each takes %i ms', async (ms) => {
+  answer = () => net.sleep(ms).then(() => false)
+  await provide()
+  await net.advance(120_000)
+  expect(running.most).toBe(1)
+  expect(checkedAt.slice(0, 2)).toEqual([1, 2 + ms / 1_000])
+})
+
+it('runs no further check after the service has stopped', async () => {
+  answer = () => net.sleep(500).then(() => false)
+  const registration = await provide()
+  await net.advance(1_200)
+  await net.run(registration.stop())
+  await net.advance(30_000)
+  expect(checkedAt).toEqual([1])
+})
+
+it.each([
+  ['a new instance', 0],
+  ['an instance that has passed', 5_000],
+])('lists %s within three intervals of a repair, although earlier checks still hang', async (_kind, healthyMs) => {
+  answer = () => true
+  const registration = await provide()
+  await net.advance(healthyMs)
+  for (const outageMs of [200_000, 487_000, 913_000]) {
+    answer = () => new Promise(() => {})
+    await net.advance(outageMs)
+    expect(registration.status).toBe('failed')
+    answer = () => true
+    await net.until(() => registration.status === 'running', { timeout: 30_000 })
+  }
+})
