@@ -8,7 +8,11 @@ import { secureOptions } from './security.js'
 
 const { DRAIN_MS = '10000' } = process.env
 
-const node = await createNode({ ...secureOptions(['greeter.greet']), health: { services: ['greeter'] } })
+const node = await createNode({
+  ...secureOptions(['greeter.greet']),
+  health: { services: ['greeter'] },
+  failFastAfter: 3_000, // Calls do not wait for a service that has been absent for 3 s.
+})
 // Install the signal handler first, because the orchestrator may stop the process while it is still starting.
 closeOnSignal(node, ['SIGTERM', 'SIGINT'], { drain: Number(DRAIN_MS) })
 node.on('fault', (error) => console.error(error.message))
