@@ -12,7 +12,7 @@ import { pollCertificates } from '../node/options/certificate-files.js'
 import { callTimeoutMsMinOf, rpcLimitsOf, timeoutMsMinOf } from '../node/options/debug-profile.js'
 import type { Environment } from '../node/options/environment.js'
 import type { NodeOptions, RpcNodeOptions } from '../node/options/options.js'
-import { explainWithVariables, warnOfUnknownVariables } from '../node/options/process-environment.js'
+import { explainWithVariables, warnOfUnknownVariables, warnOfVariable } from '../node/options/process-environment.js'
 import { type ResolvedOptions, resolveOptions } from '../node/options/resolve-options.js'
 import { ServiceAbsences } from '../node/service-absences.js'
 import type { ShoalNode } from '../node/shoal-node.js'
@@ -220,7 +220,7 @@ function checkProfile({ profile = 'lan' }: ResolvedOptions, isFromVariable: bool
     resolveSwimConfig(profile)
   } catch (error) {
     if (!isFromVariable) throw error
-    process.emitWarning(`the client ignores SHOAL_PROFILE: ${messageOf(error)}`, { code: 'SHOAL_UNKNOWN_VARIABLE' })
+    warnOfVariable(`the client ignores SHOAL_PROFILE: ${messageOf(error)}`)
   }
 }
 

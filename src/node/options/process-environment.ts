@@ -10,12 +10,14 @@ const warned = new Set<string>()
 /** The cluster and name of each open node that has its name from `SHOAL_NAME`. */
 const takenNames = new Set<string>()
 
-/** Emits each warning once per process. */
 export function warnOfUnknownVariables(env: Environment): void {
-  for (const message of unknownVariables(env)) {
-    if (!warned.has(message)) process.emitWarning(message, { code: 'SHOAL_UNKNOWN_VARIABLE' })
-    warned.add(message)
-  }
+  for (const message of unknownVariables(env)) warnOfVariable(message)
+}
+
+/** Emits each warning once per process. */
+export function warnOfVariable(message: string): void {
+  if (!warned.has(message)) process.emitWarning(message, { code: 'SHOAL_UNKNOWN_VARIABLE' })
+  warned.add(message)
 }
 
 /**
