@@ -18,8 +18,21 @@ function releasedWeight(key: string, node: string): number {
   return (hash ^ (hash >>> 16)) >>> 0
 }
 
+/** Counts the round-robin calls of each method, and of each set of healthy nodes that a filter selects. */
+function nextTurn(turns: Map<string, number>, method: string, subset?: string[]): number {
+  const name = subset === undefined ? method : `${method}: ${subset}`
+  const turn = turns.get(name) ?? (subset === undefined ? 0 : nextTurn(turns, `sets of ${method}`))
+  turns.set(name, turn + 1)
+  return turn
+}
+
 /** Returns the groups of nodes that a call tries one after another. The order within a group is random. */
-function plainOrder(all: Instance[], criteria: SelectionWish, suspects: Set<string>, turn: number): string[][] {
+function plainOrder(
+  all: Instance[],
+  criteria: SelectionWish,
+  suspects: Set<string>,
+  turns: Map<string, number>,
+): string[][] {
   const { version, major, inZone, where, method = '', key, policy, localFirst = key === undefined } = criteria
   const matching = all
     .filter((each) => version === undefined || satisfies(each.version, version))
@@ -32,7 +45,8 @@ function plainOrder(all: Instance[], criteria: SelectionWish, suspects: Set<stri
   if (key !== undefined)
     return [...local, ...others.sort((a, b) => releasedWeight(key, b) - releasedWeight(key, a))].map((node) => [node])
   const groups = [local, others.filter((node) => !suspects.has(node)), others.filter((node) => suspects.has(node))]
-  if (policy !== 'round-robin') return groups
+  if (policy !== 'round-robin' || all.length === 0) return groups
+  const turn = nextTurn(turns, method, (version ?? major ?? inZone ?? where) === undefined ? undefined : groups[1])
   return groups.flatMap((group) => group.map((_, i) => [group[(i + turn) % group.length] as string]))
 }
 
@@ -42,7 +56,7 @@ it.each([1, 2, 3, 4, 45])('selects what a plain scan selects while the cluster c
   const caller = newRegistry('caller', { zone: 'a' })
   const providers = [caller, ...Array.from({ length: 6 + 2 * seed }, (_, i) => newRegistry(`n${(i * 7) % 101}`))]
   const suspects = new Set<string>()
-  const turns = new Map<string | undefined, number>()
+  const turns = new Map<string, number>()
   const change = (provider: Registry, at: number): void => {
     const { node } = provider.inspect()
     const state = random() < 0.1 ? 'dead' : pick('alive', 'alive', 'suspect')
@@ -72,9 +86,7 @@ it.each([1, 2, 3, 4, 45])('selects what a plain scan selects while the cluster c
       where: pick(undefined, ({ meta }: Instance) => meta['n'] !== excluded),
     }
     const all = caller.getInstances('users')
-    const turn = turns.get(criteria.method) ?? 0
-    const expected = plainOrder(all, criteria, suspects, turn)
-    if (criteria.policy === 'round-robin' && all.length > 0) turns.set(criteria.method, turn + 1)
+    const expected = plainOrder(all, criteria, suspects, turns)
     const first = caller.firstCandidate('users', criteria)
     if (first !== undefined) expect(expected.find((group) => group.length > 0)).toContain(first.node)
     const nodes = caller.candidates('users', criteria).map(({ node }) => node)
