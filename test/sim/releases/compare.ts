@@ -43,7 +43,10 @@ export function compareRuns(release: Observations, candidate: Observations, netw
     // If an operation fails, that failure is reported instead of each handler that did not run.
     if (!candidate.byId.has(id) && isNewFailure(`${id.split(' ')[0]} at caller`)) continue
     const { activity } = before
-    const differences = compareObservations(before, candidate.byId.get(id))
+    // Timing decides which member receives an event, and the routes of all hops decide which middleware and context apply.
+    const hops = [id, id.replace(/^(\S+) from (\S+) at .*$/, '$1 at $2')]
+    const hasSameRoute = hops.every((hop) => release.byId.get(hop)?.route === candidate.byId.get(hop)?.route)
+    const differences = compareObservations(before, candidate.byId.get(id), hasSameRoute)
     if (candidate.duplicates.has(id) && !release.duplicates.has(id))
       differences.push({ kind: 'duplicated', detail: 'the handler ran again' })
     for (const difference of differences)
@@ -57,15 +60,14 @@ export function compareRuns(release: Observations, candidate: Observations, netw
   return [...findings, ...compareLatencies(release, candidate, latencyMarginMs(networkLatencyMs))]
 }
 
-function compareObservations(before: Observation, after: Observation | undefined): Finding[] {
+function compareObservations(before: Observation, after: Observation | undefined, hasSameRoute: boolean): Finding[] {
   if (after === undefined) return [{ kind: 'lost', detail: 'never arrived' }]
   if (after.failure !== undefined)
     return [{ kind: 'failed', subject: after.failure.code, detail: `${after.failure.code}: ${after.failure.message}` }]
   const findings: Finding[] = []
   if (after.result !== before.result)
     findings.push({ kind: 'result', detail: `${after.result} instead of ${before.result}` })
-  // Timing decides which member receives an event, and the route decides which middleware and context apply.
-  if (after.route !== before.route) return findings
+  if (!hasSameRoute) return findings
   for (const name of Object.keys({ ...before.headers, ...after.headers })) {
     const [was, is] = [before.headers?.[name], after.headers?.[name]]
     if (is !== was)

@@ -3,6 +3,7 @@
  * a remaining break that `docs/stability.md` names, or an effect of the limit on low-priority calls. A corrected result
  * needs an entry only if a generated program shows it as a difference.
  */
+import { HINT_HEADERS } from '../../../src/rpc/serving/current-call.js'
 import { VERSION_1_1_0 } from './builds.js'
 import type { Finding } from './compare.js'
 import type { Activity, Program } from './program.js'
@@ -22,6 +23,11 @@ export const EXCLUSIONS: readonly Exclusion[] = [
     name: "new values of shoal's own headers, whose names begin with shoal-",
     matches: ({ kind, subject, isRemoved }) =>
       kind === 'header' && !isRemoved && subject?.startsWith('shoal-') === true,
+  },
+  {
+    // A node adds these headers for 10 s after it has subscribed, so a call that starts a little later lacks them.
+    name: 'the absence of the headers that announce a new subscription',
+    matches: ({ kind, subject }) => kind === 'header' && HINT_HEADERS.some((name) => name === subject),
   },
   {
     // The comparison with 1.0.0 still checks that the tenant is the right one.
