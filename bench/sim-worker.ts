@@ -2,6 +2,7 @@
 
 import { serveRequests } from '../harness/serve-requests.js'
 import { runMassEvent } from '../harness/sim/mass-start.js'
+import { runPodEvent } from '../harness/sim/pod-events.js'
 import { unreachable } from '../src/base/errors.js'
 import type { Job, JobResult, SimRequests } from './lib/job.js'
 import { runBalance } from './scenarios/balance.js'
@@ -12,7 +13,7 @@ async function answer(job: Job): Promise<JobResult> {
     case 'growth':
       return { kind: 'growth', metrics: runGrowth(job.run) }
     case 'mass-start':
-      return { kind: 'mass-start', metrics: runMassEvent(job.run) }
+      return { kind: 'mass-start', metrics: 'speed' in job.run ? runMassEvent(job.run) : runPodEvent(job.run) }
     case 'balance':
       return { kind: 'balance', metrics: await runBalance(job.run) }
     default:

@@ -1,13 +1,14 @@
 /** The jobs that a simulation worker can run, and their results. */
 
 import type { MassEventResult, MassEventRun } from '../../harness/sim/mass-start.js'
+import type { PodEventRun } from '../../harness/sim/pod-events.js'
 import { unreachable } from '../../src/base/errors.js'
 import type { BalanceMetrics, BalanceRun } from '../scenarios/balance.js'
 import type { GrowthMetrics, GrowthRun } from '../scenarios/growth.js'
 
 export type Job =
   | { readonly kind: 'growth'; readonly run: GrowthRun }
-  | { readonly kind: 'mass-start'; readonly run: MassEventRun }
+  | { readonly kind: 'mass-start'; readonly run: MassEventRun | PodEventRun }
   | { readonly kind: 'balance'; readonly run: BalanceRun }
 
 export type JobResult =
@@ -19,6 +20,11 @@ export interface SimRequests {
   run(job: Job): Promise<JobResult>
 }
 
+/** Names the event and its conditions, as in `start, speed 0.5` or `scale-up, 100m, dns`. */
+export function describeMassEvent(run: MassEventRun | PodEventRun): string {
+  return 'speed' in run ? `${run.event}, speed ${run.speed}` : `${run.event}, ${run.millicores}m, ${run.discovery}`
+}
+
 /** Describes a job for the progress line. */
 export function describeJob(job: Job): string {
   switch (job.kind) {
@@ -26,10 +32,8 @@ export function describeJob(job: Job): string {
       const { nodes, lossRate, seed } = job.run
       return `${nodes} nodes, ${lossRate * 100} % loss, seed ${seed}`
     }
-    case 'mass-start': {
-      const { event, nodes, speed, seed } = job.run
-      return `${nodes} nodes, ${event}, speed ${speed}, seed ${seed}`
-    }
+    case 'mass-start':
+      return `${job.run.nodes} nodes, ${describeMassEvent(job.run)}, seed ${job.run.seed}`
     case 'balance':
       return `${job.run.situation}: ${job.run.policy}, seed ${job.run.seed}`
     default:

@@ -2,6 +2,7 @@
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
 import { type OverloadOptions, parseOverloadOptions } from '../overload/grid.js'
+import { MASS_START_HELP, type MassStartOptions, parseMassStartOptions } from './mass-start-options.js'
 import { PEER_HELP, type PeerOptions, parsePeerOptions } from './peer-options.js'
 
 export type Profile = 'lan' | 'wan' | 'local'
@@ -28,6 +29,7 @@ export interface BenchOptions {
   readonly jobs: number
   readonly overload: OverloadOptions
   readonly peers: PeerOptions
+  readonly massStart: MassStartOptions
 }
 
 export type Command =
@@ -73,6 +75,7 @@ Options of one suite:
   --instances N,N    overload: numbers of instances (default 1,3; --quick 1)
   --callers-from D   overload: the callers use the built checkout in directory D, to measure mixed versions
   --instances-from D overload: the instances use the built checkout in directory D
+${MASS_START_HELP}
 ${PEER_HELP}
 
 npm run bench -- regressions [--against COMMIT] [--only A,B]
@@ -114,6 +117,10 @@ export function parseCommandLine(
       instances: { type: 'string' },
       'callers-from': { type: 'string' },
       'instances-from': { type: 'string' },
+      event: { type: 'string' },
+      quota: { type: 'string' },
+      discovery: { type: 'string' },
+      speed: { type: 'string' },
       only: { type: 'string' },
       with: { type: 'string' },
       seconds: { type: 'string' },
@@ -165,6 +172,7 @@ export function parseCommandLine(
     jobs: integer('jobs', values.jobs, availableParallelism()),
     overload: parseOverloadOptions(values, quick),
     peers: parsePeerOptions(values),
+    massStart: parseMassStartOptions(values),
   }
   const measuring = { options, json, flags: tokens.flatMap((token) => (token.kind === 'option' ? [token.name] : [])) }
   if (values.seeds !== undefined) {

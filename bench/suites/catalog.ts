@@ -65,6 +65,7 @@ const USERS: readonly (readonly [flags: readonly string[], suites: readonly stri
   [['sub', 'full'], []],
   [['check'], ['peers', 'nestjs', 'balance', 'overload']],
   [['system', 'handler', 'load', 'callers', 'instances', 'callers-from', 'instances-from'], ['overload']],
+  [['event', 'quota', 'discovery', 'speed'], ['mass-start']],
   [['only', 'with', 'seconds', 'unpinned', 'install'], ['peers']],
   [['cluster'], ['cluster']],
 ]

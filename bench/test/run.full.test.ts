@@ -86,7 +86,7 @@ it('an interrupted default run removes its processes and folders, and prints the
 
 it('an interrupted simulation suite reports the jobs that have finished', async () => {
   const result = await interrupted(['mass-start', '--simulated', '10', '--repeats', '50', '--jobs', '1'], / 2\/\d+: /)
-  expect(tablesOf(result.figures, 'mass-start')[0]?.rows).toContain('start, speed 0.1')
+  expect(tablesOf(result.figures, 'mass-start')[0]?.rows).toContain('start, speed 0.25')
 })
 
 it('an interrupted measurement of a running cluster leaves the cluster gracefully', async () => {

@@ -152,3 +152,17 @@ it('warns about an option that none of the selected suites uses', () => {
     '--nodes has no effect on overload, growth',
   ])
 })
+
+it('the options of mass-start select one event for pods, or for a shared machine', () => {
+  const pods = optionsOf('--event', 'scale-up', '--quota', '250', '--discovery', 'dns').massStart
+  expect(pods).toEqual({ events: ['scale-up'], speeds: [], quotas: [250], discoveries: ['dns'] })
+  expect(optionsOf('--event', 'start', '--speed', '0.5').massStart).toMatchObject({ speeds: [0.5], quotas: [] })
+})
+
+it.each([
+  [['--quota', '100m'], '--quota 100m must be one or more positive numbers, without a unit'],
+  [['--discovery', 'mdns'], '--discovery mdns must be one or more of: address, dns'],
+  [['--event', 'half leave', '--quota', '100'], 'must be one or more of: start, scale-up, pool replacement'],
+])('the options %j of mass-start are rejected with the valid values', (args, error) => {
+  expect(() => optionsOf(...args)).toThrow(error)
+})

@@ -29,8 +29,8 @@ export interface ClusterOptions {
   /** Also observes member changes that emit no event. This is affordable only in small clusters. */
   readonly everyChange?: boolean
   readonly statsIntervalMs?: number
-  /** The indices of the seed nodes. The default is the first node. */
-  readonly seeds?: readonly number[]
+  /** The indices of the seed nodes. The default is the first node. A function models a DNS name. */
+  readonly seeds?: readonly number[] | (() => readonly number[])
   /** Returns a node's cluster label. Nodes with different labels belong to different clusters. */
   readonly labelOf?: (index: number) => string
   /** The interval of the registry's anti-entropy check. */
@@ -401,7 +401,7 @@ export class Cluster {
    * do.
    */
   #seedsOf(index: number, lives: number): string[] {
-    const { seeds } = this.#options
+    const seeds = typeof this.#options.seeds === 'function' ? this.#options.seeds() : this.#options.seeds
     if (seeds !== undefined) return seeds.filter((seed) => seed !== index).map((seed) => this.addressOf(seed))
     if (index > 0) return [this.addressOf(0)]
     return lives === 1 ? [] : [1, 2, 3, 4].filter((other) => other < this.size).map((other) => this.addressOf(other))

@@ -40,7 +40,7 @@ const STREAM_KILOBYTE_MS = 0.05
 const BOOT_MS = 100
 const STARTS_MS = 500
 const REST_MS = 60_000
-const LIMIT_MS = 200_000
+export const LIMIT_MS = 200_000
 const STOPPED_MS = 30_000
 /** The time that it takes to signal all processes, one after the other. */
 const SIGNALS_MS = 100
@@ -71,37 +71,40 @@ export function runMassEvent({ event, nodes, speed, seed, isRealistic }: MassEve
     streamKilobyteMs,
     bootMs: BOOT_MS / speed,
   })
-  if (event === 'start') return measure(cluster, { act: startAll, count: nodes })
+  if (event === 'start') return measureEvent(cluster, { act: startAll, count: nodes })
   cluster.run(REST_MS)
   const half = cluster.running().slice(nodes / 2)
   if (event === 'half leave') {
     const leave = (index: number): void => cluster.clock.after(LEAVES_MS * cluster.random(), () => cluster.leave(index))
-    return measure(cluster, { act: () => half.forEach(leave), count: nodes - half.length })
+    return measureEvent(cluster, { act: () => half.forEach(leave), count: nodes - half.length })
   }
   if (event === 'stopped for 30 s') {
     const stop = (index: number): void =>
       cluster.clock.after(SIGNALS_MS * cluster.random(), () => cluster.stall(index, STOPPED_MS))
     cluster.running().forEach(stop)
     cluster.run(STOPPED_MS)
-    return measure(cluster, { act: () => cluster.run(SIGNALS_MS), count: nodes })
+    return measureEvent(cluster, { act: () => cluster.run(SIGNALS_MS), count: nodes })
   }
   const heal = cluster.partition(half)
   cluster.run(PARTITION_MS)
-  return measure(cluster, { act: heal, count: nodes })
+  return measureEvent(cluster, { act: heal, count: nodes })
 }
 
 interface Event {
   readonly act: () => void
   /** The number of nodes that run after the event. */
   readonly count: number
+  /** The names of the nodes whose death is not false, because they were stopped. */
+  readonly stopped?: ReadonlySet<string>
 }
 
-function measure(cluster: Cluster, { act, count }: Event): MassEventResult {
+/** Runs `act`, and measures the time from its end until the cluster has converged. */
+export function measureEvent(cluster: Cluster, { act, count, stopped }: Event): MassEventResult {
   const { packets } = cluster.counts
   const usedMs = new Map(cluster.running().map((index) => [index, cluster.node(index).usedMs]))
   let falseDeaths = 0
   cluster.watch((seen) => {
-    if (seen.type === 'member' && seen.event === 'dead') falseDeaths++
+    if (seen.type === 'member' && seen.event === 'dead' && !stopped?.has(seen.member)) falseDeaths++
   })
   act()
   const settledMs = cluster.runUntil(() => hasConverged(cluster, count), LIMIT_MS, POLL_MS)
@@ -116,7 +119,7 @@ function measure(cluster: Cluster, { act, count }: Event): MassEventResult {
 }
 
 /** Whether exactly `count` nodes run, and each of them sees all the others as alive and lists their services. */
-function hasConverged(cluster: Cluster, count: number): boolean {
+export function hasConverged(cluster: Cluster, count: number): boolean {
   const nodes = cluster.running().map((index) => cluster.node(index))
   if (nodes.length !== count || nodes.some(({ aliveCount }) => aliveCount !== count)) return false
   const provided = cluster.providedCount()

@@ -4,9 +4,12 @@
  * gossip in no time.
  */
 import type { EventQueue } from '../../src/testing/event-queue.js'
+import { CpuQuota } from './cpu-quota.js'
 
 export interface CpuCosts {
   readonly cores: number
+  /** The CPU limit of each process. A throttled process keeps its core, so use it with one core for each process. */
+  readonly millicores?: number
   /** The cost of each packet or stream message that is read or sent. */
   readonly messageMs: number
   /** The additional cost per kilobyte, because a message with many entries takes longer. */
@@ -15,6 +18,14 @@ export interface CpuCosts {
    * The cost per kilobyte on streams, which mostly carry members that are already known. The default is `kilobyteMs`.
    */
   readonly streamKilobyteMs?: number
+  /** The cost per kilobyte that is written to a stream. The default is the cost of reading it. */
+  readonly streamWriteKilobyteMs?: number
+  /** The cost of a stream message, including half of the cost of its connection. The default is `messageMs`. */
+  readonly streamMessageMs?: number
+  /** The cost of listing, updating or removing one service instance. The default is 0. */
+  readonly instanceMs?: number
+  /** The cost of the cold code that a process runs when it meets its first member. The default is 0. */
+  readonly firstJoinMs?: number
   /** The time that a process needs to load before it runs its first line. */
   readonly bootMs: number
 }
@@ -33,6 +44,7 @@ export class Process {
    * credit.
    */
   virtualRuntime = 0
+  quota: CpuQuota | undefined
 }
 
 export class Processors {
@@ -49,10 +61,23 @@ export class Processors {
     this.#freeCores = prices.cores
   }
 
-  /** Adds the cost of one message to the process's current task. */
-  charge(process: Process, bytes: number, isStream: boolean = false): void {
-    const { messageMs, kilobyteMs, streamKilobyteMs = kilobyteMs } = this.#costs
-    process.spentMs += messageMs + ((isStream ? streamKilobyteMs : kilobyteMs) * bytes) / 1_000
+  /** Adds the cost of one packet to the process's current task. */
+  charge(process: Process, bytes: number): void {
+    const { messageMs, kilobyteMs } = this.#costs
+    process.spentMs += messageMs + (kilobyteMs * bytes) / 1_000
+  }
+
+  /** Adds the cost of one stream message to the process's current task. */
+  chargeStream(process: Process, bytes: number, direction: 'read' | 'write'): void {
+    const { messageMs, kilobyteMs, streamMessageMs = messageMs, streamKilobyteMs = kilobyteMs } = this.#costs
+    const { streamWriteKilobyteMs = streamKilobyteMs } = this.#costs
+    const perKilobyteMs = direction === 'read' ? streamKilobyteMs : streamWriteKilobyteMs
+    process.spentMs += streamMessageMs + (perKilobyteMs * bytes) / 1_000
+  }
+
+  /** Adds a cost that does not depend on the size of a message to the process's current task. */
+  chargeFixed(process: Process, cost: 'instanceMs' | 'firstJoinMs'): void {
+    process.spentMs += this.#costs[cost] ?? 0
   }
 
   /** Spends the CPU time that a new process needs to load, and then calls `begin`. */
@@ -95,8 +120,16 @@ export class Processors {
       process.tasks.shift()?.()
       process.usedMs += process.spentMs
       process.virtualRuntime += process.spentMs
-      this.#clock.after(process.spentMs, () => this.#finishTask(process))
+      this.#clock.after(this.#spend(process), () => this.#finishTask(process))
     }
+  }
+
+  /** Returns how long the current task takes. */
+  #spend(process: Process): number {
+    const { millicores } = this.#costs
+    if (millicores === undefined) return process.spentMs
+    process.quota ??= new CpuQuota(millicores, this.#clock.now)
+    return process.quota.spend(process.spentMs, this.#clock.now)
   }
 
   #finishTask(process: Process): void {

@@ -113,6 +113,7 @@ export class SimNode implements Endpoint {
   #exited = false
   #leaving = false
   #hasJoined = false
+  #hasMetMember = false
   /** True from the moment the timer fires until pending input has been read and the timeouts are evaluated. */
   #isTimeoutPending = false
   /** The input that has arrived during the current stall, in order. It is undefined while the node is not stalled. */
@@ -300,7 +301,7 @@ export class SimNode implements Endpoint {
     if (this.#stall?.sleeps !== undefined) return
     if (this.#inbox !== undefined) this.#backlog++
     this.#enqueue(() => {
-      this.#chargeStream(bytes)
+      this.#chargeStream(bytes, 'read')
       const decoded = this.#options.envelope.streamDecoder('accepted').push(bytes)
       if (!decoded.done || 'drop' in decoded) {
         this.#swim.count(decoded.done && 'drop' in decoded ? decoded.drop : 'truncated')
@@ -440,8 +441,10 @@ export class SimNode implements Endpoint {
       random,
       bootId,
       recheckIntervalMs,
-      onService: ({ type, instance: { service, node } }) =>
-        observe({ type: 'service', at: clock.now, observer: name, event: type, service, node }),
+      onService: ({ type, instance: { service, node } }) => {
+        this.#options.processors?.chargeFixed(this.#process, 'instanceMs')
+        observe({ type: 'service', at: clock.now, observer: name, event: type, service, node })
+      },
       defer: (task) => this.#deferred.push(task),
     })
   }
@@ -518,8 +521,8 @@ export class SimNode implements Endpoint {
     this.#options.processors?.charge(this.#process, bytes.length)
   }
 
-  #chargeStream(bytes: Uint8Array | undefined): void {
-    if (bytes !== undefined) this.#options.processors?.charge(this.#process, bytes.length, true)
+  #chargeStream(bytes: Uint8Array | undefined, direction: 'read' | 'write'): void {
+    if (bytes !== undefined) this.#options.processors?.chargeStream(this.#process, bytes.length, direction)
   }
 
   /** The simulated CPU time that this node has used. */
@@ -577,7 +580,7 @@ export class SimNode implements Endpoint {
         this.#unwatch(effect.id)
         break
       case 'reply':
-        this.#chargeStream(effect.bytes)
+        this.#chargeStream(effect.bytes, 'write')
         this.#streams.get(effect.stream)?.(effect.bytes)
         this.#streams.delete(effect.stream)
         break
@@ -616,7 +619,7 @@ export class SimNode implements Endpoint {
     const { network, address, envelope, isForeign = false } = this.#options
     if (isForeign && bytes[0] === MESSAGE_TYPE.pushPull && isJoin !== true) return // memberlist's first push/pull is 30 s away.
     if (isJoin === true) this.joinsSent++
-    this.#chargeStream(bytes)
+    this.#chargeStream(bytes, 'write')
     let answer: Uint8Array | undefined
     network.exchange({
       from: address,
@@ -632,7 +635,7 @@ export class SimNode implements Endpoint {
       done: (result) => {
         if (result.ok && isJoin === true && !isForeign) this.#keepJoinConnection(id, to)
         this.#input((swim, now) => {
-          this.#chargeStream(answer)
+          this.#chargeStream(answer, 'read')
           swim.handleExchange(id, result, now)
         })
       },
@@ -662,7 +665,7 @@ export class SimNode implements Endpoint {
 
   #watch({ id, to, bytes, timeoutMs }: Effect & { type: 'watch' }): void {
     const { network, address, envelope, name } = this.#options
-    this.#chargeStream(bytes)
+    this.#chargeStream(bytes, 'write')
     const report = (event: MonitorEvent): void => this.#input((swim, now) => swim.handleWatch(id, event, now))
     this.#connections.set(id, () => {})
     network.exchange({
@@ -697,6 +700,10 @@ export class SimNode implements Endpoint {
 
   #handleEvent(event: MemberEvent): void {
     this.#memberObserver.handleEvent(event)
+    if (!this.#hasMetMember && event.member.name !== this.#options.name) {
+      this.#hasMetMember = true
+      this.#options.processors?.chargeFixed(this.#process, 'firstJoinMs')
+    }
     if (event.type === 'leave' || event.type === 'dead') this.#seeds.handleEvent(event, this.liveCount <= 1)
     if (this.#options.isForeign !== true) this.#link.handleMember(event)
   }

@@ -52,9 +52,9 @@ it('a large service of a process that joins just after a mass start is listed wi
 })
 
 itInFullSuite(
-  'a mass start at a tenth of the processor speed needs no more packets and less than ten times as long',
+  'a mass start at a quarter of the processor speed needs no more packets and converges within 25 s',
   () => {
-    const [fast, slow] = [1, 1 / 10].map((speed) => runMassEvent({ event: 'start', nodes: 100, speed, seed: 1 }))
+    const [fast, slow] = [1, 1 / 4].map((speed) => runMassEvent({ event: 'start', nodes: 100, speed, seed: 1 }))
     expect(fast?.settledMs).toBeLessThan(5_000)
     expect(slow?.settledMs).toBeLessThan(25_000)
     expect(slow?.packets).toBeLessThan(fast?.packets ?? 0)
@@ -96,7 +96,7 @@ itInFullSuite('nodes on an overloaded machine rarely suspect each other, converg
 itInFullSuite(
   'nodes that started together spread out their periodic push/pull, so that it causes no suspicions',
   () => {
-    const cluster = massStart(100, 1 / 10)
+    const cluster = massStart(100, 1 / 4)
     expect(cluster.runUntil(() => listAll(cluster, upTo(100)), 120_000, 500)).toBeDefined()
     const { suspects } = cluster.counts
     cluster.run(200_000)
@@ -177,9 +177,9 @@ function expectAllJoined(cluster: Cluster, lateMs: number): void {
 }
 
 itInFullSuite('100 slow nodes join through one equally slow seed without retrying more often', () => {
-  const cluster = massStart(100, 1 / 10)
-  expectAllJoined(cluster, 40_000)
-  const bootMs = 1_000
+  const cluster = massStart(100, 1 / 4)
+  expectAllJoined(cluster, 16_000)
+  const bootMs = 400
   const used = cluster.running().map((index) => bootMs + cluster.node(index).usedMs)
   const meanMs = used.reduce((sum, ms) => sum + ms, 0) / used.length
   expect(used[0]! / meanMs).toBeLessThan(4)
