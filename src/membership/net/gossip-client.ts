@@ -56,7 +56,8 @@ export class GossipClient {
     state: Uint8Array = EMPTY_BYTES,
     recent = false,
   ): Promise<MemberView> {
-    const bytes = encodePushPull({ type: 'pushPull', join: false, recent, nodes: [], userState: state })
+    const shared = state.length > 0
+    const bytes = encodePushPull({ type: 'pushPull', join: false, recent, shared, nodes: [], userState: state })
     const { clock, sockets } = this.#runtime
     const context = { envelope: this.#envelope, clock, onDrop: () => {}, open: this.#open }
     const request = { to: at, bytes, expectReply: true, timeoutMs }
