@@ -8,7 +8,9 @@ import { MESSAGE_TYPE } from '../../src/membership/wire/messages.js'
 import { MsgpackWriter } from '../../src/membership/wire/msgpack-writer.js'
 import { encodeTags, TAG_BOOT_ID, TAG_RPC_ADDRESS } from '../../src/membership/wire/tags.js'
 import type { Registry } from '../../src/registry/index.js'
+import { encodeMessage } from '../../src/registry/records/codec.js'
 import { BOOT_1, BOOT_2, member, newRegistry, provideRunning, takeBroadcast } from '../support/registry-cluster.js'
+import { replicaSet } from '../support/replica-records.js'
 import { compressed, hex, pushPullSample, toHex, typed, vectors } from '../support/wire.js'
 
 /** The members that the fuzzed node knows. The node itself is called `me`. */
@@ -126,7 +128,20 @@ function payloads(): Payloads {
     messages.push(change, later, announced(later), ...[rest, records].filter((bytes) => bytes !== undefined))
     states.push(digest, state, later)
   }
+  for (const [state, records] of [sharedPayloads(false), sharedPayloads(true)]) {
+    states.push(state)
+    messages.push(records)
+  }
   return { messages, states }
+}
+
+/** Returns a state and a records message in which the peers share their descriptions. */
+function sharedPayloads(hasOwnMeta: boolean): [state: Uint8Array, records: Uint8Array] {
+  const sets = PEERS.map((peer) => replicaSet(peer, hasOwnMeta ? { meta: { peer } } : {}))
+  return [
+    encodeMessage({ kind: 'state', digest: sets, sets, isShared: true }),
+    encodeMessage({ kind: 'records', sets, isShared: true }),
+  ]
 }
 
 /** An announcement has the same head as a change, and fewer fields. */

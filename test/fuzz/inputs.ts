@@ -200,7 +200,8 @@ export class Inputs {
     if (kind < 0.65) return { bytes: encodeErrorReply(pick(SOME_ERRORS, random)), inflated: 0 }
     const nodes = Array.from({ length: this.#chance(0.02) ? 80 : randomInt(random, 5) }, () => this.#pushNode())
     const userState = this.#chance(0.5) ? this.#payload(PAYLOADS.states) : new Uint8Array(0)
-    return { bytes: encodePushPull({ type: 'pushPull', join: this.#chance(0.5), nodes, userState }), inflated: 0 }
+    const flags = { join: this.#chance(0.5), shared: this.#chance(0.5) }
+    return { bytes: encodePushPull({ type: 'pushPull', ...flags, nodes, userState }), inflated: 0 }
   }
 
   #pushNode(): PushNodeState {

@@ -3,13 +3,16 @@ import { afterEach, beforeEach, expect, test } from 'vitest'
 import { seededRandom } from '../../../src/base/random.js'
 import type { Runtime } from '../../../src/base/runtime.js'
 import { startClient } from '../../../src/client/create-client.js'
+import { defineService, method } from '../../../src/index.js'
 import { GossipClient } from '../../../src/membership/net/gossip-client.js'
 import { startNode } from '../../../src/node/create-node.js'
 import type { ShoalNode } from '../../../src/node/shoal-node.js'
+import { decodeMessage } from '../../../src/registry/records/codec.js'
 import { MemoryHost } from '../../../src/testing/memory-host.js'
 import { MemoryNetwork } from '../../../src/testing/memory-network.js'
 import { SimulatedLinks } from '../../../src/testing/simulated-links.js'
 import { VirtualTime } from '../../../src/testing/virtual-time.js'
+import { newRegistry } from '../../support/registry-cluster.js'
 
 const SEED = '127.7.0.1:7946'
 let time: VirtualTime
@@ -71,4 +74,15 @@ test('a client does not download the members that departed long ago, but the CLI
   expect(received).not.toContain('departed-long-ago')
   await run(new GossipClient('test', undefined, runtime).fetchState({ host: '127.7.0.1', port: 7946 }, 1_000))
   expect(received).toContain('departed-long-ago')
+})
+
+test('a client receives the description that two replicas share only once', async () => {
+  const Billing = defineService('billing', { version: '1.0.0' }, { findInvoice: method() })
+  for (const node of nodes) await run(node.provide(Billing, { findInvoice: () => undefined }))
+  await time.advance(1_000)
+  const gossip = new GossipClient('test', undefined, runtimeAt('127.7.0.99'))
+  const digest = newRegistry('client').localState(undefined)
+  const { state } = await run(gossip.fetchState({ host: '127.7.0.1', port: 7_946 }, 1_000, digest))
+  expect(decodeMessage(state)).toMatchObject({ sets: [{ records: [{}] }, { records: [{}] }] })
+  expect(new TextDecoder().decode(state).match(/findInvoice/g)).toHaveLength(1)
 })

@@ -458,3 +458,13 @@ it.each([
   h.advance(4_000)
   expect(h.exchanges.map(({ to }) => to)).toEqual(asked.map((name) => h.address(name)))
 })
+
+it('shared descriptions are requested in a join, and sent only in reply to such a request', () => {
+  const payload = Object.assign(new TextPayload(), { sharedState: () => shoalBytes('shared') })
+  const h = new SwimHarness({ tags: TAGS, payload })
+  joinTo(h, 'seed')
+  expect(decodePushPull(h.exchanges[0]!.bytes).shared).toBe(true)
+  const request = pushPull([h.pushNode('a', alive)], shoalBytes('digest'))
+  expect(decodePushPull(h.request('a', { ...request, shared: true })!).userState).toEqual(shoalBytes('shared'))
+  expect(decodePushPull(h.request('a', request)!).userState).not.toEqual(shoalBytes('shared'))
+})
