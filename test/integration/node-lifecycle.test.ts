@@ -376,7 +376,7 @@ describe('a health check', () => {
     expect(registration.status).toBe('running')
   })
 
-  it('that hangs counts as failed, has its signal aborted, and does not pile up', async () => {
+  it('that hangs counts as failed, has its signal aborted, and is started less often', async () => {
     await using net = createTestNetwork()
     const a = await net.node({ name: 'a' })
     const b = await net.node({ name: 'b' })
@@ -392,7 +392,7 @@ describe('a health check', () => {
     await net.until(() => !isListed(a, 'users'))
     expect(b.health().services['users']).toMatchObject({ status: 'failed', reason: expect.stringMatching(/30 ms/) })
     await net.advance(10 * quick.interval)
-    expect([hanging, aborted]).toEqual([6, 6]) // Four consecutive checks, then backoffs of one and two intervals.
+    expect([hanging, aborted]).toEqual([7, 7]) // Four consecutive checks, then skips of one, two and two intervals.
   })
 
   it('that hangs is aborted when the node closes', async () => {
