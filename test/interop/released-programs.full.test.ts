@@ -63,6 +63,12 @@ function entryPointsOf(folder: string): { readonly name: string; readonly path: 
   )
 }
 
+/** A module that has an `entry-point.ts` publishes that file, and its `index.ts` is internal. */
+function sourceOf(index: string): string {
+  const entryPoint = join(dirname(index), 'entry-point.ts')
+  return existsSync(entryPoint) ? entryPoint : index
+}
+
 function blocksOf(folder: string): CodeBlock[] {
   const docs = readdirSync(join(folder, 'docs'), { recursive: true, encoding: 'utf8' }).map((path) => `docs/${path}`)
   // The code in the architecture page of the first release is a sketch.
@@ -111,7 +117,7 @@ describe.skipIf(!COMMITS.every(isInHistory))('programs for released versions', (
   const modulesOf = (commit: string): { name: string; earlier: string; current: string }[] =>
     entryPointsOf(folderOf(commit)).map(({ name, path }) => ({
       name,
-      earlier: join(folderOf(commit), 'released-src', `${path}.ts`),
+      earlier: sourceOf(join(folderOf(commit), 'released-src', `${path}.ts`)),
       current: join(ROOT, 'dist', `${path}.d.ts`),
     }))
 
