@@ -34,7 +34,7 @@ export class LastingOverload {
     return this.isActive(now) && timeoutMs <= 2 * this.#timeoutMs
   }
 
-  /** `latencyMs` is that of the finished calls. Pass it only if calls are shed as soon as they arrive. */
+  /** `latencyMs` is that of the finished calls. Pass it only if calls are shed on arrival and the queue is growing. */
   recordShed(timeoutMs: number, now: number, latencyMs = 0): void {
     if (!this.isRecent(now) || timeoutMs > 2 * this.#timeoutMs) {
       this.#timeoutMs = timeoutMs
