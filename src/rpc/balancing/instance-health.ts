@@ -12,11 +12,6 @@ const FAILURES_MAX = 5
 /** A call counts as active in the window in which it began and in the next one. After that it is taken to be waiting. */
 const WINDOW_MS = 1_000
 
-/** How long an instance at its concurrency limit is tried last. Its calls free slots soon, but load shedding lasts. */
-export function atLimitMs(isShedding: boolean): number {
-  return isShedding ? 1_000 : 100
-}
-
 export class InstanceHealth {
   readonly bootId: string
   /** The trials of an ejected instance, which all its methods share. */
@@ -24,9 +19,10 @@ export class InstanceHealth {
   /** The circuit is open: the instance has failed repeatedly, and its latest failure was a missing answer. */
   isEjected = false
   calledAt: number
+  /** Every method tries the instance last until this time, because a limit of the whole service has refused a call. */
+  atLimitUntil = 0
   readonly #slowStartEndsAt: number
   readonly #onEjected: () => void
-  #atLimitUntil = 0
   /** Failures since the last answer. Consecutive errors of one method count once, so one broken method stays at 1. */
   #failures = 0
   #lastFailedMethod: object | undefined
@@ -76,18 +72,6 @@ export class InstanceHealth {
     if (!this.isEjected) return
     this.isEjected = false
     this.trials.reset()
-  }
-
-  recordAtLimit(now: number, isShedding: boolean): void {
-    this.#atLimitUntil = now + atLimitMs(isShedding)
-  }
-
-  recordFreeSlot(): void {
-    this.#atLimitUntil = 0
-  }
-
-  isAtLimit(now: number): boolean {
-    return now < this.#atLimitUntil
   }
 
   /** The part of its full share that slow start allows the instance, up to 1. */

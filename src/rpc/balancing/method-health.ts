@@ -9,7 +9,7 @@ import { declaredCode } from '../../base/errors.js'
 import { ITEM_TIMED_OUT, isOverdueAfter, SUPERSEDED } from '../api/call-failure.js'
 import type { CallRequest } from '../api/call-request.js'
 import type { CandidateLoad, MeasuredCall } from '../api/directory.js'
-import { atLimitMs, type InstanceHealth } from './instance-health.js'
+import type { InstanceHealth } from './instance-health.js'
 import type { MethodNorm } from './method-norm.js'
 import { Trials } from './trials.js'
 
@@ -24,6 +24,8 @@ const PEAK_DECAY = 0.998
 const RECENT_CALLS = 5
 /** Calls of a method that usually takes longer, or that times out everywhere, are not counted as load on other methods. */
 const QUICK_MS = 1_000
+/** How long an instance is tried last after a refusal. A fixed limit has free slots soon, but load shedding lasts. */
+const AT_LIMIT_MS = { fixed: 100, adaptive: 1_000 } as const
 /** Of the calls that take less than `SAMPLED_BELOW_MS`, one is timed in `SAMPLE_MS`, which saves most clock reads. */
 const SAMPLED_BELOW_MS = 10
 const SAMPLE_MS = 1
@@ -131,18 +133,18 @@ export class MethodHealth implements CandidateLoad {
 
   /** Records a refusal with OVERLOADED. The refusal has a `limit` only if the limit applies to a single method. */
   recordAtLimit({ limit }: RpcError, now: number): void {
-    if (limit === undefined) this.instance.recordAtLimit(now, false)
-    else this.#atLimitUntil = now + atLimitMs(limit === 'adaptive')
+    if (limit === undefined) this.instance.atLimitUntil = now + AT_LIMIT_MS.fixed
+    else this.#atLimitUntil = now + (limit === 'adaptive' ? AT_LIMIT_MS.adaptive : AT_LIMIT_MS.fixed)
   }
 
   recordFreeSlot(): void {
     this.#atLimitUntil = 0
-    this.instance.recordFreeSlot()
+    this.instance.atLimitUntil = 0
   }
 
   /** Whether the limit of this method or of its service has just refused a call. */
   isAtLimit(now: number): boolean {
-    return now < this.#atLimitUntil || this.instance.isAtLimit(now)
+    return now < this.#atLimitUntil || now < this.instance.atLimitUntil
   }
 
   #addSample(from: number, now: number, isAnswer: boolean): void {

@@ -57,7 +57,7 @@ describe('an instance', () => {
   it('at its concurrency limit is tried last for 100 ms, and this time does not grow on repetition', () => {
     const calls = new BalancedCalls('a', 'b', 'c')
     for (let i = 0; i < 3; i++) {
-      calls.load('a').instance.recordAtLimit(calls.at, false)
+      calls.load('a').recordAtLimit(failure('OVERLOADED', 'no'), calls.at)
       expect([orderAfter(calls, 99), calls.order('get', 'orders'), orderAfter(calls, 1)]).toEqual(['bca', 'abc', 'abc'])
     }
     expect(calls.balancer.health.ejections).toBe(0)

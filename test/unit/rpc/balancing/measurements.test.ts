@@ -76,11 +76,11 @@ describe('the load of an instance', () => {
   })
 
   it('is at its limit for a second after a shed call, unless a slot becomes free', () => {
-    const { instance } = measured().load('a')
-    instance.recordAtLimit(0, true)
-    expect([instance.isAtLimit(999), instance.isAtLimit(1_000)]).toEqual([true, false])
-    instance.recordFreeSlot()
-    expect(instance.isAtLimit(1)).toBe(false)
+    const load = measured().load('a')
+    load.recordAtLimit(Object.assign(failure('OVERLOADED', 'no'), { limit: 'adaptive' }), 0)
+    expect([load.isAtLimit(999), load.isAtLimit(1_000)]).toEqual([true, false])
+    load.recordFreeSlot()
+    expect(load.isAtLimit(1)).toBe(false)
   })
 })
 
