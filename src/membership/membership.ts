@@ -3,7 +3,7 @@
  * on the registry or on RPC.
  */
 
-import { type HostPort, ipToBytes } from '../base/address.js'
+import { formatHostPort, type HostPort, ipToBytes } from '../base/address.js'
 import { EMPTY_BYTES } from '../base/bytes.js'
 import type { Clock } from '../base/clock.js'
 import { ShoalError } from '../base/errors.js'
@@ -360,6 +360,7 @@ export class Membership {
       random,
       isOwn: (address) => this.#isOwn(bound.bind, address),
       join: (to, done) => void this.#join(to, this.#isOwnRange(bound, to)).then(done),
+      ping: (to, done) => void this.#answersPing(to).then(done),
       liveAddresses,
       onRound: (results, isWaiting) => {
         if (results.length > 0) log.write(this.name, `seeds: ${explainResults(results)}`)
@@ -369,6 +370,15 @@ export class Membership {
       },
       onUnresponsive: (seeds) => this.#notice({ kind: 'seeds-silent', seeds }),
     })
+  }
+
+  async #answersPing(at: HostPort): Promise<boolean> {
+    const member = this.#livePeers().find(({ address }) => address === formatHostPort(at))
+    if (member === undefined) return false
+    return this.ping(member.name).then(
+      () => true,
+      () => false,
+    )
   }
 
   /** Rejoins the cluster if this node has left, after waiting for a leave in progress. Returns true if it rejoined. */

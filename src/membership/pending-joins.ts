@@ -2,9 +2,9 @@
 import type { HostPort } from '../base/address.js'
 import type { Joined } from './core/effects.js'
 import type { Driver } from './driver.js'
+import type { JoinCallback } from './seeds/join-queue.js'
 import { JoinStatus } from './seeds/join-status.js'
 import { NO_OTHER_NODE } from './seeds/seed.js'
-import type { JoinCallback } from './seeds/seed-joiner.js'
 
 interface PendingJoin {
   readonly to: HostPort
