@@ -62,7 +62,7 @@ itInFullSuite(
   },
 )
 
-itInFullSuite('nodes turn to the next oldest member when their bulk sync source is killed during a mass start', () => {
+itInFullSuite('a mass start converges although its seed and oldest member is killed', () => {
   const cluster = massStart(100, 1)
   const others = upTo(100).slice(1)
   const areIn = (): boolean => others.every((index) => cluster.isRunning(index) && cluster.node(index).hasJoined)
@@ -203,4 +203,20 @@ itInFullSuite('existing members learn of every new node within 7 s when many nod
   cluster.run(70_000)
   Object.assign(prices, { messageMs: 0.1, kilobyteMs: 0.25, streamKilobyteMs: 0.05 })
   expect(cluster.runUntil(() => listAll(cluster, upTo(80)), 60_000, 200)).toBeLessThan(7_000)
+})
+
+it('no existing member does much more work than the others in a scale-up, unless it is the seed', () => {
+  const [existing, nodes] = [8, 48]
+  const prices = { cores: nodes, messageMs: 0.1, kilobyteMs: 0.25, bootMs: 0 }
+  const cluster = new Cluster({ nodes, seed: 1, prices, seeds: [existing - 1] })
+  for (const index of upTo(nodes)) {
+    cluster.provide(index, `service-${index}`)
+    cluster.clock.after(index < existing ? 1_000 * index : 70_000 + 20 * index, () => cluster.start(index))
+  }
+  cluster.run(70_000)
+  const before = upTo(existing - 1).map((index) => cluster.node(index).usedMs)
+  expect(cluster.runUntil(() => listAll(cluster, upTo(nodes)), 10_000, 200)).toBeDefined()
+  cluster.run(5_000)
+  const usedMs = before.map((ms, index) => cluster.node(index).usedMs - ms).sort((a, b) => a - b)
+  expect(usedMs.at(-1)! / usedMs[existing / 2 - 1]!).toBeLessThan(2)
 })

@@ -1,7 +1,8 @@
 /** Bundles and imports the builds that the simulation compares. */
+import { randomUUID } from 'node:crypto'
 import { cp, mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { basename, join, resolve } from 'node:path'
+import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { bundleRelease, bundleWorkingTree, RELEASES } from '../../../harness/releases.js'
 import type * as main from '../../../src/index.js'
@@ -31,16 +32,24 @@ const IMPORT_FOLDER = resolve(import.meta.dirname, '../../../node_modules/.cache
 /** Imports the build of a commit. Without a commit, imports the working tree. */
 export async function importBuild(commit?: string): Promise<Build> {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-build-'))
-  const file = join(IMPORT_FOLDER, `${basename(folder)}.mjs`)
   try {
     const bundling =
       commit === undefined
         ? bundleWorkingTree(ENTRY_POINTS, folder)
         : bundleRelease(commit, ENTRY_POINTS, folder, addTestClients)
-    await cp(await bundling, file)
-    return { name: commit ?? 'the working tree', shoal: await import(pathToFileURL(file).href) }
+    return { name: commit ?? 'the working tree', shoal: await importBundle(await bundling) }
   } finally {
     await rm(folder, { recursive: true, force: true })
+  }
+}
+
+/** Imports a bundle from a temporary folder. */
+export async function importBundle(bundle: string): Promise<Shoal> {
+  const file = join(IMPORT_FOLDER, `${randomUUID()}.mjs`)
+  try {
+    await cp(bundle, file)
+    return await import(pathToFileURL(file).href)
+  } finally {
     await rm(file, { force: true })
   }
 }

@@ -105,6 +105,7 @@ it('during a mass start, a join waits for the next gossip interval, but a dead m
   expect(countEagerRelays(h.alive('second', 1, SHOAL))).toBeGreaterThan(0) // The pause has ended the first mass start.
   for (let i = 0; i < 20; i++) h.receive('a', h.alive(`later-${i}`, 1, SHOAL))
   h.advance(300)
+  for (const fetch of h.exchanges.splice(0)) h.fail(fetch)
   expect(countEagerRelays(h.alive('third', 1, SHOAL))).toBe(0)
   expect(countEagerRelays(h.dead('third', 1, 'third'))).toBeGreaterThan(0)
   rest()

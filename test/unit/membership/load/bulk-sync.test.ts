@@ -21,29 +21,55 @@ const asked = (h: SwimHarness): unknown[] =>
 
 const within = (min: number, max: number): unknown => expect.toSatisfy((value) => value >= min && value <= max)
 
-it('during a mass start, a node fetches the state from the first member one second after the last join', () => {
-  const h = massStart()
-  h.advance(900)
-  h.receive('a', h.alive('last', 1, SHOAL))
-  h.advance(900)
-  expect(asked(h)).toEqual([])
-  h.advance(200)
-  expect(asked(h)).toEqual([h.address('first')])
-})
+interface Fetch {
+  readonly at: number
+  readonly host: string
+}
 
-it('the fetch is repeated a few times with jittered exponential backoff, and then stops', () => {
-  const h = massStart()
-  const delays: number[] = []
-  for (let at = h.now; h.now < 60_000; ) {
-    h.advance(100)
+/** Answers every fetch with an empty state, and returns the fetches. `onFetch` is called before each answer. */
+function answerFetches(h: SwimHarness, forMs: number, onFetch?: () => void): Fetch[] {
+  const fetches: Fetch[] = []
+  const startedAt = h.now
+  while (h.now - startedAt < forMs) {
+    h.advance(25)
     const fetch = h.exchanges.find(({ bytes }) => decodeStream(bytes).type === 'pushPull')
     if (fetch === undefined) continue
-    delays.push(Math.round((h.now - at) / 1_000))
-    at = h.now
+    fetches.push({ at: h.now - startedAt, host: fetch.to.host })
     h.clear()
+    onFetch?.()
     h.answer(fetch, { type: 'pushPull', join: false, nodes: [], userState: EMPTY_BYTES })
   }
-  expect(delays).toEqual([1, 4, within(2, 8), within(4, 16)])
+  return fetches
+}
+
+it('during a mass start, a node fetches the state soon, and from one member at a time', () => {
+  const h = massStart()
+  h.advance(400)
+  expect(asked(h)).toHaveLength(1)
+  h.receive('a', h.alive('last', 1, SHOAL))
+  h.advance(3_000)
+  expect(asked(h)).toHaveLength(1)
+})
+
+it('the fetch is repeated at random members with jittered exponential backoff, and then stops', () => {
+  const fetches = answerFetches(massStart(), 60_000)
+  const delays = fetches.map(({ at }, i) => at - (fetches[i - 1]?.at ?? 0))
+  expect(delays).toEqual([250, 750, 2_250, 6_750].map((ms) => within(0.5 * ms - 25, 1.5 * ms + 25)))
+  expect(new Set(fetches.map(({ host }) => host)).size).toBeGreaterThan(2)
+})
+
+it('the pause after a slow fetch is longer than the fetch', () => {
+  const h = massStart()
+  const [first, second] = answerFetches(h, 8_000, () => h.advance(800))
+  expect(second!.at - first!.at - 800).toEqual(within(1_600, 4_800))
+})
+
+it('fetches that bring new user state keep the pauses short, but steady updates do not prolong them forever', () => {
+  let merges = 0
+  const h = massStart({ payload: Object.assign(new TextPayload(), { mergeCount: () => merges }) })
+  const fetches = answerFetches(h, 60_000, () => merges++)
+  expect(fetches.filter(({ at }) => at < 3_000).length).toBeGreaterThan(5)
+  expect(fetches.at(-1)?.at).toBeLessThan(40_000)
 })
 
 it('during a mass start, a node starts no other push/pull and sends no best-effort messages', () => {

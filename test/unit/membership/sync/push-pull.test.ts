@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { EMPTY_BYTES, utf8Encode } from '../../../../src/base/bytes.js'
-import { type PushPull, WIRE_STATE } from '../../../../src/membership/wire/messages.js'
+import { MESSAGE_TYPE, type PushPull, WIRE_STATE } from '../../../../src/membership/wire/messages.js'
 import { encodeTags } from '../../../../src/membership/wire/tags.js'
 import { decodePushPull, decodeStream, SwimHarness, shoalBytes, TextPayload } from '../../../support/swim-harness.js'
 
@@ -392,10 +392,10 @@ it('a joining node falls back to the busy seed if all redirect targets fail', ()
   expect(h.joined).toEqual([{ id, error: undefined }])
 })
 
-/** A node that has just discovered `count` members of a mass start, of which `n0` and `n1` are the oldest. */
+/** A node that has just discovered `count` members of a mass start. */
 function amongStarting(count: number): SwimHarness {
   const { h } = shoalNode()
-  const rows = Array.from({ length: count }, (_, i) => h.pushNode(`n${i}`, alive, i < 2 ? 0 : 1, SHOAL_META))
+  const rows = Array.from({ length: count }, (_, i) => h.pushNode(`n${i}`, alive, 1, SHOAL_META))
   h.request('n0', pushPull(rows))
   h.clear()
   return h
@@ -406,7 +406,7 @@ function askOf(h: SwimHarness, name: string, join: boolean): PushPull {
   return decodePushPull(h.request(name, request)!)
 }
 
-it('bulk sync requests are redirected to the last members that got the list, up to a limit for each member', () => {
+it('bulk sync requests of released nodes are redirected to the last members that got the list, up to a limit for each member', () => {
   const h = amongStarting(999)
   const replies = Array.from({ length: 999 }, (_, i) => askOf(h, `n${i}`, false))
   const servedCount = replies.findIndex(({ refer }) => refer === true)
@@ -423,13 +423,19 @@ it('during a mass start, a repeated join is redirected instead of getting a seco
   expect(askOf(h, 'new', true)).toMatchObject({ refer: true, nodes: { length: 8 } })
 })
 
-it('a bulk sync follows the redirect of the oldest member, even to an unknown member', () => {
+/** Advances the time until the node starts a push/pull, which is then the first recorded exchange. */
+function advanceToExchange(h: SwimHarness): void {
+  for (let ms = 0; ms < 10_000; ms++) {
+    h.clear()
+    h.advance(1)
+    if (h.exchanges[0]?.bytes[0] === MESSAGE_TYPE.pushPull) return
+  }
+}
+
+it('a bulk sync does not allow a redirect, because its target is already random', () => {
   const h = amongStarting(50)
-  h.advance(1_000)
-  expect(h.exchanges.map(({ to }) => to)).toEqual([h.address('n0')])
-  h.answer(h.exchanges[0]!, { ...pushPull([h.pushNode('unknown', alive, 1, SHOAL_META)]), refer: true })
-  expect(h.exchanges[1]).toMatchObject({ to: h.address('unknown') })
-  expect(decodePushPull(h.exchanges[1]!.bytes).refer).not.toBe(true)
+  advanceToExchange(h)
+  expect(decodePushPull(h.exchanges[0]!.bytes).refer).not.toBe(true)
 })
 
 it.each([
@@ -438,25 +444,26 @@ it.each([
   [9_000, 54_000],
 ])('after a bulk sync that took %d ms, the next one has a timeout of %d ms', (tookMs, timeoutMs) => {
   const h = amongStarting(50)
-  h.advance(1_000)
+  advanceToExchange(h)
   h.advance(tookMs)
   const newcomers = Array.from({ length: 20 }, (_, i) => h.pushNode(`new${i}`, alive, 1, SHOAL_META))
   h.answer(h.exchanges[0]!, pushPull(newcomers))
-  h.clear()
-  h.advance(4_000)
-  expect(h.exchanges[0]).toMatchObject({ to: h.address('n0'), timeoutMs })
+  advanceToExchange(h)
+  expect(h.exchanges[0]?.timeoutMs).toBeCloseTo(timeoutMs, -1)
 })
 
 it.each([
-  ['is alive', [], alive],
-  ['has left', ['n1'], left],
-])('if the target of a pending bulk sync %s, the node sends new requests to %j', (_, asked, state) => {
+  ['is alive', 0, alive],
+  ['has left', 1, left],
+])('if the target of a pending bulk sync %s, the node sends %d new requests', (_, count, state) => {
   const h = amongStarting(50)
-  h.advance(1_000)
-  h.request('n2', pushPull([h.pushNode('n0', state, 0, SHOAL_META)]))
+  advanceToExchange(h)
+  const { host } = h.exchanges[0]!.to
+  const target = h.swim.members().find(({ address }) => address.startsWith(`${host}:`))!
+  h.request('n2', pushPull([h.pushNode(target.name, state, 1, SHOAL_META)]))
   h.clear()
   h.advance(4_000)
-  expect(h.exchanges.map(({ to }) => to)).toEqual(asked.map((name) => h.address(name)))
+  expect(h.exchanges).toHaveLength(count)
 })
 
 it('shared descriptions are requested in a join, and sent only in reply to such a request', () => {
