@@ -88,6 +88,7 @@ export const STREAMS: readonly Uint8Array[] = [
   concatBytes([Uint8Array.of(MESSAGE_TYPE.pushPull), header, node, node, node]),
   concatBytes([Uint8Array.of(MESSAGE_TYPE.user), hex(vectors.messages['umh']!), utf8Encode('body')]),
   encodePushPull(pushPullSample),
+  encodePushPull({ ...pushPullSample, shared: true, known: Uint8Array.of(1, 2, 3, 4, 5, 6, 7, 8) }),
   encodeStreamUser(utf8Encode('payload')),
   encodeErrorReply('boom'),
 ].map(withLocalVersions)

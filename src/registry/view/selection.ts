@@ -6,6 +6,7 @@
  */
 import satisfies from 'semver/functions/satisfies.js'
 import { RpcError, unreachable } from '../../base/errors.js'
+import { fnv1a } from '../../base/fnv.js'
 import { ignoreRejection } from '../../base/promises.js'
 import { type Random, randomInt, shuffle } from '../../base/random.js'
 import type { SelectionPolicy } from '../../base/service-types.js'
@@ -138,7 +139,7 @@ export function orderByPolicy<T extends Candidate>(
 
 /** Returns a hash that identifies the instances which a filter has selected, or `undefined` without a filter. */
 function subsetOf({ healthy }: Shortlist<Candidate>, criteria: SelectionWish): number | undefined {
-  return isFiltered(criteria) ? healthy.reduce((hash, { node }) => fnv1a(hash, node), 1) : undefined
+  return isFiltered(criteria) ? healthy.reduce((hash, { node }) => fnv1a(node, hash), 1) : undefined
 }
 
 /**
@@ -307,13 +308,7 @@ function sortByKey<T extends Candidate>(instances: readonly T[], key: string): T
 
 /** Returns the state of the hash after the key, which is the same for all nodes. */
 export function hashOfKey(key: string): number {
-  return fnv1a(fnv1a(0x811c9dc5, key), '\0')
-}
-
-function fnv1a(state: number, text: string): number {
-  let hash = state | 0
-  for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193)
-  return hash
+  return fnv1a('\0', fnv1a(key))
 }
 
 /**
@@ -322,7 +317,7 @@ function fnv1a(state: number, text: string): number {
  * last characters poorly.
  */
 export function rendezvousWeight(keyHash: number, node: string): number {
-  let hash = fnv1a(keyHash, node)
+  let hash = fnv1a(node, keyHash)
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b)
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35)
   return (hash ^ (hash >>> 16)) >>> 0

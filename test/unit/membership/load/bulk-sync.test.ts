@@ -58,10 +58,11 @@ it('the fetch is repeated at random members with jittered exponential backoff, a
   expect(new Set(fetches.map(({ host }) => host)).size).toBeGreaterThan(2)
 })
 
-it('the pause after a slow fetch is longer than the fetch', () => {
+it('the pause becomes longer than the fetches after two slow fetches, but not after one', () => {
   const h = massStart()
-  const [first, second] = answerFetches(h, 8_000, () => h.advance(800))
-  expect(second!.at - first!.at - 800).toEqual(within(1_600, 4_800))
+  const [first, second, third] = answerFetches(h, 12_000, () => h.advance(800))
+  expect(second!.at - first!.at - 800).toEqual(within(350, 1_150))
+  expect(third!.at - second!.at - 800).toEqual(within(1_600, 4_800))
 })
 
 it('fetches that bring new user state keep the pauses short, but steady updates do not prolong them forever', () => {

@@ -475,3 +475,18 @@ it('shared descriptions are requested in a join, and sent only in reply to such 
   expect(decodePushPull(h.request('a', { ...request, shared: true })!).userState).toEqual(shoalBytes('shared'))
   expect(decodePushPull(h.request('a', request)!).userState).not.toEqual(shoalBytes('shared'))
 })
+
+it('the reply to a bulk sync leaves out the known members, unless their state or incarnation has changed', () => {
+  const asking = amongStarting(50)
+  advanceToExchange(asking)
+  const { known } = decodePushPull(asking.exchanges[0]!.bytes)
+  const h = amongStarting(52)
+  h.request('n0', pushPull([h.pushNode('n1', alive, 2, SHOAL_META), h.pushNode('n2', left, 1, SHOAL_META)]))
+  const namesFor = (hashes: Uint8Array | undefined): string[] =>
+    decodePushPull(h.request('n0', { ...pushPull([h.pushNode('n0', alive, 1, SHOAL_META)]), known: hashes })!)
+      .nodes.map(({ name }) => name)
+      .sort()
+  expect(namesFor(known)).toEqual(['n1', 'n2', 'n50', 'n51'])
+  expect(namesFor(undefined)).toHaveLength(53)
+  expect(namesFor(Uint8Array.of(1, 2, 3, 4, 5))).toHaveLength(53)
+})
