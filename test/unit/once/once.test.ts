@@ -166,9 +166,11 @@ describe('keepOne', () => {
     expect(new Set(history.log.filter((line) => line.endsWith('begins'))).size).toBe(4)
   })
 
-  it.each(['lan', 'local'] as const)(
-    'stops on a partitioned node before it starts on another node, with profile %s',
-    async (profile) => {
+  it.each([['lan', 1] as const, ...Array.from({ length: 30 }, (_, index) => ['local', index + 1] as const)])(
+    'stops on a partitioned node before it starts on another node, with profile %s and seed %d',
+    async (profile, seed) => {
+      await net.close()
+      net = createTestNetwork({ latencyMs: 1, seed })
       const nodes = await Promise.all(['a', 'b', 'c', 'd', 'e'].map((name) => net.node({ name, profile })))
       const history = new WorkerLog(net)
       for (const node of nodes) await net.run(keepOne(node, 'outbox', history.on(node)))
