@@ -52,6 +52,15 @@ export function memoryUsage(): MemoryUsage {
   return { residentBytes, limitBytes, heapBytes, heapLimitBytes, used: Math.min(1, used) }
 }
 
+/**
+ * Returns the resident memory that the kernel cannot reclaim, which excludes the Node.js binary and cached files. It is
+ * 0 on systems without Linux's /proc.
+ */
+export function privateBytes(): number {
+  const status = tryOrUndefined(() => builtinModule('node:fs').readFileSync('/proc/self/status', 'latin1'))
+  return 1_024 * Number(/^RssAnon:\s+(\d+)/m.exec(status ?? '')?.[1] ?? 0)
+}
+
 function v8HeapUsage(memoryBytes: number): HeapUsage | undefined {
   // Bun does not run on V8. The heap limit that it reports is made up from the memory in use.
   if (runtimeName() === 'Bun') return undefined

@@ -1,0 +1,71 @@
+/** The limits for events in a container that is smaller than the heap limit. */
+import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import type { ShoalNode, SubscribeOptions } from '../../../src/index.js'
+import { privateBytes } from '../../../src/node/diagnostics/process-usage.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+
+const EVENTS = 200
+const page = new Uint8Array(64 * 1024)
+
+let net: TestNetwork
+let received: number
+beforeEach(() => {
+  net = createTestNetwork({ seed: 1 })
+  received = 0
+})
+afterEach(async () => {
+  vi.restoreAllMocks()
+  await net.close()
+})
+
+async function startPublisher(limitBytes: number, options?: SubscribeOptions): Promise<ShoalNode> {
+  vi.spyOn(process, 'constrainedMemory').mockReturnValue(limitBytes)
+  const [publisher, subscriber] = [await net.node({ name: 'scanner' }), await net.node({ name: 'archive' })]
+  for (const node of [publisher, subscriber]) node.on('fault', () => {})
+  await net.run(subscriber.subscribe('scan', () => void received++, options))
+  await net.advance(2_000)
+  return publisher
+}
+
+/** Returns the number of rejected events. */
+async function publishDuringFreeze(publisher: ShoalNode): Promise<number> {
+  let rejected = 0
+  net.freeze('archive')
+  for (let n = 0; n < EVENTS; n++) await net.run(publisher.publish('scan', page).catch(() => rejected++))
+  net.thaw('archive')
+  await net.advance(40_000)
+  return rejected
+}
+
+const onLinux = it.runIf(process.platform === 'linux')
+const GROUP = { group: 'archive', retries: 3 }
+
+onLinux.each([undefined, GROUP])(
+  'a publisher with free memory keeps the events of a frozen node (%j)',
+  async (group) => {
+    const publisher = await startPublisher(privateBytes() + 512 * 2 ** 20, group)
+    expect([await publishDuringFreeze(publisher), received]).toEqual([0, EVENTS])
+  },
+)
+
+onLinux('a publisher in a full container drops events for a frozen node, and counts them as lost', async () => {
+  const publisher = await startPublisher(privateBytes() / 2)
+  await publishDuringFreeze(publisher)
+  expect(received).toBeLessThan(EVENTS / 2)
+  expect(publisher.inspect().events.lost).toBe(EVENTS - received)
+})
+
+onLinux('a publisher in a full container rejects events for a frozen group with retries', async () => {
+  const publisher = await startPublisher(privateBytes() / 2, GROUP)
+  expect(await publishDuringFreeze(publisher)).toBe(EVENTS - received)
+  expect(received).toBeLessThan(EVENTS / 2)
+})
+
+onLinux('a publisher in a full container still delivers events to a healthy group', async () => {
+  const publisher = await startPublisher(privateBytes() / 2, GROUP)
+  for (let n = 0; n < EVENTS; n++) {
+    await net.run(publisher.publish('scan', page))
+    await net.advance(10)
+  }
+  expect(received).toBe(EVENTS)
+})
