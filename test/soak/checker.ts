@@ -17,7 +17,7 @@ export type Version = 'previous' | 'current'
 export const MIB: number = 2 ** 20
 /** The limit for the growth from the middle third of the samples to the last third. The first third is the warm-up. */
 export const HEAP_GROWTH_MAX: number = 2 * MIB
-/** The same limit for a run of at least `LONG_MINUTES`, as a fraction of the heap and of the resident memory. */
+/** The same limit for a run of at least `LONG_MINUTES`, as a fraction of the heap and of the private memory. */
 const LONG_GROWTH_MAX = 0.02
 /** In a shorter run, the heap still grows because V8 is compiling code. */
 export const HEAP_MINUTES = 20
@@ -43,7 +43,7 @@ export interface Journal extends ProcessId {
 /** The state of a long-lived process after a fault. The memory is in bytes. */
 export interface Sample {
   readonly heap: number
-  readonly resident: number
+  readonly private: number
   /** The CPU time of a call, as a multiple of a fixed workload's. */
   readonly callCost: number
 }
@@ -227,12 +227,12 @@ export function mediansOf(
 }
 
 function checkMemory(samples: Evidence['samples'], minutes: number): Check[] {
-  const violations = (field: 'heap' | 'resident', limitOf: (bytes: number) => number): string[] =>
+  const violations = (field: 'heap' | 'private', limitOf: (bytes: number) => number): string[] =>
     Object.entries(samples).flatMap(([name, ofProcess]) => {
       const medians = mediansOf(ofProcess, field)
       if (medians === undefined) return [`${name} has too few heap samples`]
       const growth = medians.last - medians.middle
-      const memory = field === 'heap' ? 'heap' : 'resident memory'
+      const memory = field === 'heap' ? 'heap' : 'private memory'
       return growth > limitOf(medians.middle)
         ? [`the ${memory} of ${name} grew by ${(growth / MIB).toFixed(2)} MiB`]
         : []
@@ -242,8 +242,8 @@ function checkMemory(samples: Evidence['samples'], minutes: number): Check[] {
     violations: violations('heap', () => HEAP_GROWTH_MAX),
   }
   const long: Check = {
-    rule: `No long-lived heap or resident memory grew by more than ${100 * LONG_GROWTH_MAX}%`,
-    violations: (['heap', 'resident'] as const).flatMap((field) =>
+    rule: `No long-lived heap or private memory grew by more than ${100 * LONG_GROWTH_MAX}%`,
+    violations: (['heap', 'private'] as const).flatMap((field) =>
       violations(field, (bytes) => LONG_GROWTH_MAX * bytes),
     ),
   }

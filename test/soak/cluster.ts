@@ -36,6 +36,8 @@ interface ClusterParts {
   readonly random: Random
   /** Without certificates, the shared key also protects the calls. */
   readonly certificates: Certificates | undefined
+  /** Returns the words that start a command with its own memory limit, or none if the soak has no limit. */
+  readonly limitMemory: () => string[]
 }
 
 export class Cluster {
@@ -59,7 +61,7 @@ export class Cluster {
 
   /** Starts a process, and waits until it sends traffic. The node gets a new name unless `name` is given. */
   async start(host: number, version: Version, name?: string): Promise<void> {
-    const { owner, network, program, libraries, folder, random, certificates } = this.#parts
+    const { owner, network, program, libraries, folder, random, certificates, limitMemory } = this.#parts
     const id = `p${this.processes.length + 1}`
     const settings: Settings = {
       id,
@@ -77,10 +79,19 @@ export class Cluster {
     const child = owner.fork<Requests>(program, {
       name: `${id} (${version} version)`,
       args: [JSON.stringify(settings)],
-      execArgv: ['--expose-gc'],
+      execArgv: ['--expose-gc', '--max-semi-space-size=8'],
       // A frozen process cannot notice that the soak itself was killed, so the kernel has to end it. Its own session
       // keeps the job control of the shell from sending it SIGHUP or SIGCONT.
-      wrapper: ['setsid', 'setpriv', '--pdeathsig', 'KILL', ...network.enter(host), 'env', ...variables],
+      wrapper: [
+        ...limitMemory(),
+        'setsid',
+        'setpriv',
+        '--pdeathsig',
+        'KILL',
+        ...network.enter(host),
+        'env',
+        ...variables,
+      ],
     })
     const started = { id, name: settings.name, version, journal: settings.journal, child }
     this.processes.push(started)

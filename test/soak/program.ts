@@ -7,6 +7,7 @@ import { newOrders } from '../../harness/orders.mjs'
 import { serveRequests } from '../../harness/serve-requests.js'
 import { seededRandom } from '../../src/base/random.js'
 import type { RpcNodeOptions, Subscription } from '../../src/index.js'
+import { privateBytes } from '../../src/node/diagnostics/process-usage.js'
 import type { Sample } from './checker.js'
 import { type Answer, type Kind, openJournal } from './journal.js'
 import type * as Library from './library.js'
@@ -39,7 +40,7 @@ export interface Requests {
   publish(topic: string): Promise<number>
   certificateExpiry(): string | undefined
   /** Measures the memory after garbage collection. The heap includes buffers, but no compiled code. */
-  memory(): Pick<Sample, 'heap' | 'resident'>
+  memory(): Pick<Sample, 'heap' | 'private'>
   /** Calls this node, and returns the CPU time of those calls as a multiple of a fixed workload's. */
   callCost(node: string): Promise<number>
   /** Shuts the node down in the middle of its traffic, and waits for all answers. */
@@ -177,11 +178,11 @@ serveRequests({
     // The second collection frees what the weak callbacks of the first one have released.
     gc!()
     gc!()
-    const { heapUsed, arrayBuffers, rss } = process.memoryUsage()
+    const { heapUsed, arrayBuffers } = process.memoryUsage()
     // V8 keeps compiling for a long time, at a pace that depends on the machine.
     const code = getHeapCodeStatistics()
     const heap = heapUsed + arrayBuffers - code.code_and_metadata_size - code.bytecode_and_metadata_size
-    return { heap, resident: rss }
+    return { heap, private: privateBytes() }
   },
   async leave() {
     isLeaving = true

@@ -70,7 +70,7 @@ function sampleLines(name: string, samples: readonly Sample[]): string[] {
   }
   return [
     ...line('Heap (MiB)', 'heap', MIB),
-    ...line('Resident memory (MiB)', 'resident', MIB),
+    ...line('Private memory (MiB)', 'private', MIB),
     ...line('CPU time of a call (times a fixed workload)', 'callCost', 1),
   ]
 }

@@ -3,6 +3,7 @@ import { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { constants, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
+import { CGROUPS_NEEDED, Cgroups, hasCgroups } from '../../harness/cgroup.js'
 import { ProcessOwner } from '../../harness/process.js'
 import { networkMissing } from '../../harness/switched-hosts.js'
 import { randomInt, seededRandom, shuffle } from '../../src/base/random.js'
@@ -17,13 +18,14 @@ import { LINK, SoakNetwork } from './network.js'
 import { report } from './report.js'
 
 const PREVIOUS_RELEASE = '4a6340b4'
-const USAGE = 'Usage: npm run soak -- [--minutes 30] [--seed N] [--keys]'
+const USAGE = 'Usage: npm run soak -- [--minutes 30] [--seed N] [--keys] [--memory MIB]'
 /** The time between faults. It is longer than the timeout of the calls that a fault has delayed. */
 const CALM_MS = 6_000
 /** The time in which an event that waits for a subscription list is delivered or reported. */
 const LATE_EVENTS_MS = 35_000
 
-const { minutes, seed, usesOnlyKeys } = readOptions()
+const { minutes, seed, usesOnlyKeys, memoryMib } = readOptions()
+if (memoryMib !== undefined && !hasCgroups()) refuse(CGROUPS_NEEDED)
 if (networkMissing('setsid', 'setpriv', 'nsenter', 'socat') !== undefined) {
   refuse(
     'The soak needs Linux network namespaces. Run it as root, with iproute2, nftables, socat and util-linux installed.',
@@ -57,7 +59,9 @@ const libraries = {
 }
 const network = await SoakNetwork.make(HOSTS.length)
 const certificates = usesOnlyKeys ? undefined : new Certificates(folder)
-const cluster = new Cluster({ owner, network, program, libraries, folder, random, certificates })
+const cgroups = new Cgroups()
+const limitMemory = (): string[] => (memoryMib === undefined ? [] : cgroups.withMemory(memoryMib))
+const cluster = new Cluster({ owner, network, program, libraries, folder, random, certificates, limitMemory })
 const faults: Fault[] = []
 const samples: Record<string, Sample[]> = {}
 
@@ -65,6 +69,7 @@ const interruptions: string[] = []
 await soak().catch((error: Error) => interruptions.push(error.message))
 await owner.stop()
 await network.remove()
+cgroups.remove()
 
 const journals = cluster.processes
   .filter(({ journal }) => existsSync(journal))
@@ -111,26 +116,30 @@ async function injectAndRecover(fault: Fault): Promise<void> {
     const memory = await cluster.request(host, 'memory')
     const callee = cluster.at(LONG_LIVED.find((other) => other !== host)!).name
     samples[id] = [...(samples[id] ?? []), { ...memory, callCost: await cluster.request(host, 'callCost', callee) }]
-    const [heap, resident] = [memory.heap, memory.resident].map((bytes) => (bytes / MIB).toFixed(2))
-    process.stdout.write(`  ${id}: heap ${heap} MiB, resident ${resident} MiB`)
+    const [heap, privateMemory] = [memory.heap, memory.private].map((bytes) => (bytes / MIB).toFixed(2))
+    process.stdout.write(`  ${id}: heap ${heap} MiB, private ${privateMemory} MiB`)
   }
   process.stdout.write('\n')
 }
 
-function readOptions(): { minutes: number; seed: number; usesOnlyKeys: boolean } {
+function readOptions(): { minutes: number; seed: number; usesOnlyKeys: boolean; memoryMib: number | undefined } {
   try {
     const { values } = parseArgs({
       options: {
         minutes: { type: 'string', default: '30' },
         seed: { type: 'string', default: String(randomInt(Math.random, 1_000_000)) },
         keys: { type: 'boolean', default: false },
+        memory: { type: 'string' },
       },
     })
     const [minutes, seed] = [Number(values.minutes), Number(values.seed)]
     if (!(Number.isFinite(minutes) && minutes > 0))
       throw new Error(`--minutes must be above 0, not '${values.minutes}'.`)
     if (!Number.isInteger(seed)) throw new Error(`--seed must be an integer, not '${values.seed}'.`)
-    return { minutes, seed, usesOnlyKeys: values.keys }
+    if (values.memory !== undefined && !/^[1-9]\d*$/.test(values.memory))
+      throw new Error(`--memory must be a number of MiB, such as 256, not '${values.memory}'.`)
+    const memoryMib = values.memory === undefined ? undefined : Number(values.memory)
+    return { minutes, seed, usesOnlyKeys: values.keys, memoryMib }
   } catch (error) {
     return refuse(`${(error as Error).message}\n${USAGE}`)
   }

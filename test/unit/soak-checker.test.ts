@@ -48,8 +48,8 @@ function evidenceOf(stories: readonly Story[]): Evidence {
   return { journals, faults: FAULTS, samples: { new: samplesOf([1, 1, 1]) }, minutes: 30 }
 }
 
-function samplesOf(heapsMib: readonly number[], residentMib: readonly number[] = []): Sample[] {
-  return heapsMib.map((heap, index) => ({ heap: heap * MIB, resident: (residentMib[index] ?? 100) * MIB, callCost: 1 }))
+function samplesOf(heapsMib: readonly number[], privateMib: readonly number[] = []): Sample[] {
+  return heapsMib.map((heap, index) => ({ heap: heap * MIB, private: (privateMib[index] ?? 100) * MIB, callCost: 1 }))
 }
 
 function failuresOf(evidence: Evidence): string[] {
@@ -98,12 +98,12 @@ describe('the soak checker', () => {
     expect(failuresOf({ ...evidenceOf(HEALTHY), samples: { new: samplesOf(samples) } })).toEqual(expected)
   })
 
-  it('allows the heap and the resident memory to grow by only 2% in a run of an hour', () => {
-    const failuresAfter = (minutes: number, heap: number, resident: number): string[] =>
-      failuresOf({ ...evidenceOf(HEALTHY), minutes, samples: { new: samplesOf([1, 20, heap], [1, 100, resident]) } })
+  it('allows the heap and the private memory to grow by only 2% in a run of an hour', () => {
+    const failuresAfter = (minutes: number, heap: number, privateMib: number): string[] =>
+      failuresOf({ ...evidenceOf(HEALTHY), minutes, samples: { new: samplesOf([1, 20, heap], [1, 100, privateMib]) } })
     expect(failuresAfter(60, 20.3, 101.9)).toEqual([])
     expect(failuresAfter(60, 20.5, 100)).toEqual([expect.stringContaining('the heap of new grew by 0.50 MiB')])
-    expect(failuresAfter(60, 20, 103)).toEqual([expect.stringContaining('resident memory of new grew by 3.00 MiB')])
+    expect(failuresAfter(60, 20, 103)).toEqual([expect.stringContaining('private memory of new grew by 3.00 MiB')])
     expect(failuresAfter(30, 20.5, 103)).toEqual([])
   })
 

@@ -1,0 +1,55 @@
+/** Runs processes under the memory and CPU limits of a container. It needs root, and version 1 of Linux's cgroups. */
+import { accessSync, constants, mkdtempSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { tryOrUndefined } from '../src/base/errors.js'
+
+/** Moves the shell into the cgroup, and replaces the shell by the command. */
+const ENTER = 'echo $$ > "$0/cgroup.procs" && exec "$@"'
+const CPU_PERIOD_US = 100_000
+
+export const CGROUPS_NEEDED = 'A real limit needs root, and the memory and CPU controllers of cgroups version 1.'
+
+export function hasCgroups(): boolean {
+  return ['memory', 'cpu'].every((controller) => ownCgroup(controller) !== undefined)
+}
+
+/** Creates cgroups below those of this process, so that the limits of this process still apply. */
+export class Cgroups {
+  readonly #folders: string[] = []
+
+  /** Returns the words to put before a command. Each call creates a cgroup. */
+  withMemory(mib: number): string[] {
+    return this.#create('memory', 'memory.limit_in_bytes', mib * 2 ** 20)
+  }
+
+  /** Like `withMemory`. A limit of 100 is the `100m` of a manifest. */
+  withCpu(millicores: number): string[] {
+    return this.#create('cpu', 'cpu.cfs_quota_us', (CPU_PERIOD_US * millicores) / 1_000)
+  }
+
+  /** Removes the cgroups whose processes have exited. */
+  remove(): void {
+    for (const folder of this.#folders) tryOrUndefined(() => rmdirSync(folder))
+  }
+
+  #create(controller: string, file: string, limit: number): string[] {
+    const parent = ownCgroup(controller)
+    if (parent === undefined) throw new Error(CGROUPS_NEEDED)
+    const folder = mkdtempSync(join(parent, 'shoal-'))
+    this.#folders.push(folder)
+    writeFileSync(join(folder, file), String(limit))
+    return ['sh', '-c', ENTER, folder]
+  }
+}
+
+/** Returns undefined unless this process may create cgroups for the controller. */
+function ownCgroup(controller: string): string | undefined {
+  return tryOrUndefined(() => {
+    const lines = readFileSync('/proc/self/cgroup', 'utf8').split('\n')
+    const path = lines.map((line) => line.split(':')).find(([, names]) => names?.split(',').includes(controller))?.[2]
+    if (path === undefined) return undefined
+    const folder = join('/sys/fs/cgroup', controller, path)
+    accessSync(folder, constants.W_OK)
+    return folder
+  })
+}
