@@ -19,6 +19,7 @@ if (!isPossible)
 
 let image: string
 let command: readonly string[] = []
+const variables: Record<string, string> = {}
 let container: ChildProcess | undefined
 
 beforeAll(async () => {
@@ -34,6 +35,10 @@ const STEPS: Readonly<Record<string, (rest: string) => Promise<unknown> | undefi
   FROM: () => undefined,
   WORKDIR: () => undefined,
   USER: () => undefined,
+  ENV: async (rest) => {
+    const [, name = '', value = ''] = /^(\w+)=(\S+)$/.exec(rest) ?? []
+    variables[name] = value
+  },
   COPY: async (rest) => {
     const names = rest.split(/\s+/)
     const to = names.pop() ?? ''
@@ -64,7 +69,15 @@ it('can be built: each step finds the files that it needs', async () => {
 it.skipIf(!isPossible)('leaves the cluster on SIGTERM when it runs as PID 1', async () => {
   const binds = { SHOAL_BIND: '127.0.0.1:0', SHOAL_HEALTH_BIND: '127.0.0.1:0' }
   const keys = { SHOAL_KEYS: Buffer.alloc(32, 1).toString('base64') }
-  const env = { ...process.env, ...binds, ...keys, SHOAL_NAME: 'greeter-0', SHOAL_CLUSTER: 'shop', SHOAL_SEEDS: '' }
+  const env = {
+    ...process.env,
+    ...variables,
+    ...binds,
+    ...keys,
+    SHOAL_NAME: 'greeter-0',
+    SHOAL_CLUSTER: 'shop',
+    SHOAL_SEEDS: '',
+  }
   container = spawn('unshare', [...AS_FIRST, ...command], { cwd: image, env, stdio: ['ignore', 'pipe', 'inherit'] })
   let text = ''
   container.stdout?.on('data', (chunk) => {

@@ -38,6 +38,10 @@ spec:
           image: greeter:1.0.0
           # Replace this command with the one that starts your own gateway.
           command: [node, gateway.js]
+          # Add what your own code needs. See "Cluster sizing" in docs/guide/kubernetes.md.
+          resources:
+            requests: { cpu: 100m, memory: 256Mi }
+            limits: { cpu: 500m, memory: 256Mi }
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:

@@ -34,6 +34,10 @@ spec:
       containers:
         - name: greeter
           image: greeter:1.0.0
+          # Add what your own code needs. See "Cluster sizing" in docs/guide/kubernetes.md.
+          resources:
+            requests: { cpu: 100m, memory: 256Mi }
+            limits: { cpu: 500m, memory: 256Mi }
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:
