@@ -6,6 +6,7 @@
 import type { Clock } from '../base/clock.js'
 import { addCount } from '../base/counters.js'
 import { Deadlines, type Expiring } from '../base/deadlines.js'
+import { type EventMemory, LOW_MEMORY_BYTES } from './event-memory.js'
 
 const REPLY_TIMEOUT_MS = 1_000
 /** The fractions of the heap limit for all pending calls, and for those that a node may have even beyond that limit. */
@@ -15,12 +16,12 @@ export class UnresponsiveNodes {
   readonly #now: () => number
   readonly #deadlines: Deadlines
   readonly #nodes = new Set<string>()
-  readonly #heapLimitBytes: () => number
+  readonly #memory: EventMemory
   readonly #pendingBytes = new Map<string, number>()
   #totalBytes = 0
 
-  constructor(clock: Clock, heapLimitBytes: () => number) {
-    this.#heapLimitBytes = heapLimitBytes
+  constructor(clock: Clock, memory: EventMemory) {
+    this.#memory = memory
     this.#now = clock.monotonicMs
     this.#deadlines = new Deadlines(clock.monotonicMs, clock)
   }
@@ -31,8 +32,9 @@ export class UnresponsiveNodes {
 
   /** Whether pending calls take too much memory for another call to this node. */
   isAtLimit(node: string): boolean {
-    const heap = this.#heapLimitBytes()
-    if (this.#totalBytes <= heap * HEAP_SHARES.total) return false
+    const heap = this.#memory.heapLimitBytes()
+    const isOverTotal = this.#totalBytes > heap * HEAP_SHARES.total
+    if (!isOverTotal && !(this.#totalBytes > LOW_MEMORY_BYTES && this.#memory.isLow())) return false
     return (this.#pendingBytes.get(node) ?? 0) > heap * HEAP_SHARES.guaranteed
   }
 

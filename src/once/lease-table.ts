@@ -14,11 +14,6 @@ const SMALL_JOB_IDS = 100
 /** Other nodes may still ask for a job that has just run, so this many of the latest leases are evicted last. */
 const LATEST_LEASES = LEASES_MAX / 2
 const REPORT_INTERVAL_MS = 60_000
-/**
- * A partitioned owner aborts its work up to 1.2 s after its last renewal (`run.ts`), but the profile `local` can declare
- * it dead after 0.9 s. A crash is detected before this range of times, so a takeover after a crash does not wait.
- */
-const ABORTING_MS = { from: 700, until: 1_300 }
 
 export class LeaseTable {
   /** In the order of their last writes. */
@@ -40,7 +35,7 @@ export class LeaseTable {
   write(lease: Lease, now: number): Lease | undefined {
     const current = this.find(lease.id, now)
     if (current !== undefined && !hasSameOwner(current, lease)) {
-      if (!this.#isAvailable(current) || this.#mayBeAborting(current, now)) return current
+      if (!this.#isAvailable(current)) return current
     } else if (current !== undefined && current.step > lease.step) return undefined // ignores a delayed message
     this.#store(lease, now)
     return undefined
@@ -92,11 +87,6 @@ export class LeaseTable {
   #isAvailable(lease: Lease): boolean {
     if (lease.phase === 'free') return true
     return (lease.phase === 'asks' || (lease.phase === 'runs' && lease.again)) && this.#isOwnerGone(lease)
-  }
-
-  #mayBeAborting({ id, phase, keepMs }: Lease, now: number): boolean {
-    const sinceRenewalMs = now + keepMs - (this.#entries.get(id)?.expiresAt ?? 0)
-    return phase === 'runs' && sinceRenewalMs > ABORTING_MS.from && sinceRenewalMs < ABORTING_MS.until
   }
 
   #store(lease: Lease, now: number): void {

@@ -61,8 +61,14 @@ onLinux('a publisher in a full container rejects events for a frozen group with 
   expect(received).toBeLessThan(EVENTS / 2)
 })
 
-onLinux('a publisher in a full container still delivers events to a healthy group', async () => {
+onLinux('a publisher in a full container still delivers events to a healthy group beside a full group', async () => {
   const publisher = await startPublisher(privateBytes() / 2, GROUP)
+  const stuck = await net.node({ name: 'stuck' })
+  await net.run(stuck.subscribe('mail', () => {}, { group: 'mailer', retries: 3 }))
+  await net.advance(2_000)
+  net.freeze(stuck)
+  const burst = Promise.all(Array.from({ length: EVENTS }, () => publisher.publish('mail', page)))
+  await expect(net.run(burst)).rejects.toThrow('near the memory limit of its container')
   for (let n = 0; n < EVENTS; n++) {
     await net.run(publisher.publish('scan', page))
     await net.advance(10)

@@ -46,7 +46,7 @@ describe('a stuck group', () => {
 
   it('keeps 100,000 small events, and leaves room for another group', () => {
     const budget = new HeldBudget(
-      () => 2 ** 31,
+      { heapLimitBytes: () => 2 ** 31, isLow: () => false },
       () => 0,
       () => {},
     )

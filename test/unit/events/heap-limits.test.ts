@@ -16,7 +16,7 @@ function stalledQueues(heapMib: number) {
   const backlogs = new Backlogs(
     systemClock,
     new Deadlines(systemClock.monotonicMs, systemClock),
-    () => heapMib * MIB,
+    { heapLimitBytes: () => heapMib * MIB, isLow: () => false },
     ({ to }, isEvicted) => {
       if (isEvicted) evicted.push(to.node)
       return never
@@ -50,7 +50,7 @@ it.each([
   { heapMib: 96, size: MIB / 2, count: 16 },
 ])('with a heap limit of $heapMib MiB, a group holds $count events of $size bytes', ({ heapMib, size, count }) => {
   const budget = new HeldBudget(
-    () => heapMib * MIB,
+    { heapLimitBytes: () => heapMib * MIB, isLow: () => false },
     () => 0,
     () => {},
   )
@@ -79,7 +79,7 @@ it('evicts from the longest queue when all queues together are at their limit', 
 })
 
 it('limits pending calls to a quarter of the heap limit, except for nodes with few pending calls', () => {
-  const nodes = new UnresponsiveNodes(systemClock, () => 128 * MIB)
+  const nodes = new UnresponsiveNodes(systemClock, { heapLimitBytes: () => 128 * MIB, isLow: () => false })
   onTestFinished(() => nodes.close())
   void nodes.wait('stalled', never, 31 * MIB)
   void nodes.wait('healthy', never, 10_000)

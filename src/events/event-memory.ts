@@ -1,0 +1,9 @@
+/** The memory from which the limits for pending, queued and held events follow. */
+export interface EventMemory {
+  readonly heapLimitBytes: () => number
+  /** Whether the process is near the memory limit of its container. */
+  readonly isLow: () => boolean
+}
+
+/** While memory is low, each node and each group may still have this much, which is enough if it is healthy. */
+export const LOW_MEMORY_BYTES: number = 2 * 2 ** 20
