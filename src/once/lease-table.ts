@@ -4,7 +4,7 @@
  */
 import { addCount } from '../base/counters.js'
 import { jobOf } from './job-log.js'
-import { hasSameOwner, isWorkerId, type Lease, PHASES } from './lease.js'
+import { hasSameOwner, isWorkerId, type Lease, LOCK_ID_PREFIX, PHASES } from './lease.js'
 
 export const LEASES_MAX = 10_000
 /** Choosing what to evict takes a sort of the whole table, so the table first grows by this many further leases. */
@@ -14,10 +14,22 @@ const SMALL_JOB_IDS = 100
 /** Other nodes may still ask for a job that has just run, so this many of the latest leases are evicted last. */
 const LATEST_LEASES = LEASES_MAX / 2
 const REPORT_INTERVAL_MS = 60_000
+/**
+ * A partitioned owner aborts its work up to 1.2 s after its last renewal (`run.ts`), but the profile `local` can declare
+ * it dead after 0.9 s. A crash is usually detected within 700 ms of a renewal, so that takeover does not wait.
+ */
+const ABORTING_MS = { from: 700, until: 1_300 }
+
+interface Entry {
+  readonly lease: Lease
+  readonly expiresAt: number
+  /** When the owner sent the lease. It is undefined for a copy from another arbiter. */
+  readonly renewedAt: number | undefined
+}
 
 export class LeaseTable {
   /** In the order of their last writes. */
-  readonly #entries = new Map<string, { readonly lease: Lease; readonly expiresAt: number }>()
+  readonly #entries = new Map<string, Entry>()
   readonly #isOwnerGone: (lease: Lease) => boolean
   readonly #onOverflow: () => void
   #checkedAt = Number.NEGATIVE_INFINITY
@@ -35,9 +47,9 @@ export class LeaseTable {
   write(lease: Lease, now: number): Lease | undefined {
     const current = this.find(lease.id, now)
     if (current !== undefined && !hasSameOwner(current, lease)) {
-      if (!this.#isAvailable(current)) return current
+      if (!this.#isAvailable(current) || this.#mayBeAborting(current, now)) return current
     } else if (current !== undefined && current.step > lease.step) return undefined // ignores a delayed message
-    this.#store(lease, now)
+    this.#store(lease, now, now)
     return undefined
   }
 
@@ -89,9 +101,16 @@ export class LeaseTable {
     return (lease.phase === 'asks' || (lease.phase === 'runs' && lease.again)) && this.#isOwnerGone(lease)
   }
 
-  #store(lease: Lease, now: number): void {
+  /** The owner of a lock does not abort its work, so there is nothing to wait for. */
+  #mayBeAborting({ id, phase }: Lease, now: number): boolean {
+    const renewedAt = this.#entries.get(id)?.renewedAt
+    if (renewedAt === undefined || phase !== 'runs' || id.startsWith(LOCK_ID_PREFIX)) return false
+    return now - renewedAt > ABORTING_MS.from && now - renewedAt < ABORTING_MS.until
+  }
+
+  #store(lease: Lease, now: number, renewedAt?: number): void {
     this.#entries.delete(lease.id)
-    this.#entries.set(lease.id, { lease, expiresAt: now + lease.keepMs })
+    this.#entries.set(lease.id, { lease, expiresAt: now + lease.keepMs, renewedAt })
     if (this.#entries.size < LEASES_MAX + EVICTION_BATCH) return
     this.#removeExpired(now)
     for (const id of this.#idsByImportance().slice(LEASES_MAX)) this.#entries.delete(id)

@@ -19,7 +19,7 @@ import { LeaseDeadline } from './lease-deadline.js'
 export const LEAVING = 'this node is leaving'
 /**
  * A run with `retry` must stop before another node takes it over. It is aborted after two failed renewals, which take
- * 2 × (200 + 400) ms. The arbiters grant the lease to no other node before that (`lease-table.ts`).
+ * 2 × (200 + 400) ms. If this node is declared dead sooner, the arbiters delay the takeover (`lease-table.ts`).
  */
 const RETRY_RENEWAL_INTERVAL_MS = 200
 const RENEWAL_TIMEOUT_MS = 400
