@@ -268,7 +268,7 @@ export class Membership {
    */
   leave(timeoutMs: number): Promise<LeaveResult> {
     if (this.#closed !== undefined) return Promise.resolve({ told: false })
-    this.#seeds.close()
+    this.#seeds.close('left')
     this.#leaving = this.#leave(timeoutMs)
     return this.#leaving
   }

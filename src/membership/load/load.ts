@@ -265,7 +265,7 @@ export class LoadControl implements Load {
 
   /**
    * A late list with many starting members indicates an overloaded mass start. The later it is, the longer this node
-   * backs off.
+   * backs off. The reply to a fetch leaves out the known members, so a late fetch counts only while it brings many new ones.
    */
   handleList(nodes: readonly PushNodeState[], tookMs: number, now: number): void {
     const { config, wallOffsetMs } = this.#context

@@ -29,7 +29,6 @@ interface QueuedJoin {
 const INITIAL_CONCURRENCY = 3
 /** At this interval, the last of the 32 addresses of a round is contacted after 1 s. */
 const DOUBLE_AFTER_MS = 250
-const CANCELLED: JoinFailure = { error: 'left or closed' }
 
 export class JoinQueue {
   readonly #options: JoinQueueOptions
@@ -38,7 +37,7 @@ export class JoinQueue {
   #inFlight = 0
   #inFlightMax = INITIAL_CONCURRENCY
   #isAnswered = false
-  #isClosed = false
+  #cancellation: JoinFailure | undefined
   #timer: Timer | undefined
 
   constructor(options: JoinQueueOptions) {
@@ -47,7 +46,7 @@ export class JoinQueue {
 
   /** Calls `done` exactly once. */
   add(to: HostPort, done: JoinCallback): void {
-    if (this.#isClosed) done(CANCELLED)
+    if (this.#cancellation !== undefined) done(this.#cancellation)
     else {
       this.#waiting.push({ to, done })
       this.#advance()
@@ -55,10 +54,10 @@ export class JoinQueue {
   }
 
   /** Fails the joins that have not started. Joins in flight still report their results. */
-  close(): void {
-    this.#isClosed = true
+  close(failure: JoinFailure): void {
+    this.#cancellation = failure
     this.#clearTimer()
-    for (const { done } of this.#waiting.splice(0)) done(CANCELLED)
+    for (const { done } of this.#waiting.splice(0)) done(failure)
   }
 
   #advance(): void {

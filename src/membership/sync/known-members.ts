@@ -1,8 +1,8 @@
 /**
- * Lets a fetch name the alive members that its sender already knows, so that the reply can leave them out. In a mass
+ * Lets a fetch identify the alive members that its sender already knows, so that the reply can leave them out. In a mass
  * start, every node fetches about ten times, and most of each member list would be a repetition.
  *
- * A member is named by a 32-bit hash of its name and incarnation. After a collision, the member is missing until
+ * A member is identified by a 32-bit hash of its name and incarnation. After a collision, the member is missing until
  * gossip or the periodic push/pull brings it.
  */
 import { fnv1a } from '../../base/fnv.js'
@@ -11,8 +11,11 @@ import { KNOWN_BYTES_MAX, type PushNodeState, WIRE_STATE } from '../wire/message
 
 const HASH_BYTES = 4
 
-export function encodeKnown(members: MemberTable): Uint8Array {
-  const alive = [...members.values()].filter(({ state }) => state === 'alive').slice(0, KNOWN_BYTES_MAX / HASH_BYTES)
+/** `ends` are the names of the two nodes of the exchange. Detecting a name conflict needs their entries in the reply. */
+export function encodeKnown(members: MemberTable, ends: readonly string[]): Uint8Array {
+  const alive = [...members.values()]
+    .filter(({ state, name }) => state === 'alive' && !ends.includes(name))
+    .slice(0, KNOWN_BYTES_MAX / HASH_BYTES)
   const view = new DataView(new ArrayBuffer(HASH_BYTES * alive.length))
   for (const [index, entry] of alive.entries()) view.setInt32(HASH_BYTES * index, hashOf(entry))
   return new Uint8Array(view.buffer)

@@ -486,7 +486,11 @@ it('the reply to a bulk sync leaves out the known members, unless their state or
     decodePushPull(h.request('n0', { ...pushPull([h.pushNode('n0', alive, 1, SHOAL_META)]), known: hashes })!)
       .nodes.map(({ name }) => name)
       .sort()
-  expect(namesFor(known)).toEqual(['n1', 'n2', 'n50', 'n51'])
+  const ends = asking.swim
+    .members()
+    .filter(({ name, address }) => !/^n\d/.test(name) || address.startsWith(`${asking.exchanges[0]!.to.host}:`))
+  expect(ends).toHaveLength(2)
+  expect(namesFor(known)).toEqual([...new Set(['n1', 'n2', 'n50', 'n51', ...ends.map(({ name }) => name)])].sort())
   expect(namesFor(undefined)).toHaveLength(53)
   expect(namesFor(Uint8Array.of(1, 2, 3, 4, 5))).toHaveLength(53)
 })
