@@ -7,13 +7,19 @@ import { simulateApp } from './app-scenario.js'
 
 /** Only some seeds end with a rollout, because a rollout takes long to simulate. */
 const ROLLOUT_SEEDS = seeds(16, 0)
+/** Few seeds hand over events, so some that do are added. */
+const HAND_OVER_SEEDS = cases([], [88, 94, 98])
 const totals = emptyCounts()
 
-it.each(seeds(60))('a generated application keeps the guarantees (seed %d)', { timeout: 120_000 }, async (seed) => {
-  const { problems, counts } = await simulateApp(seed, { hasRollout: ROLLOUT_SEEDS.includes(seed) })
-  expect(problems, `reproduce with: npm run sim:app -- ${seed}`).toEqual([])
-  addCounts(totals, counts)
-})
+it.each([...seeds(60), ...HAND_OVER_SEEDS])(
+  'a generated application keeps the guarantees (seed %d)',
+  { timeout: 120_000 },
+  async (seed) => {
+    const { problems, counts } = await simulateApp(seed, { hasRollout: ROLLOUT_SEEDS.includes(seed) })
+    expect(problems, `reproduce with: npm run sim:app -- ${seed}`).toEqual([])
+    addCounts(totals, counts)
+  },
+)
 
 it.each(
   cases<[string, number]>(
