@@ -44,7 +44,7 @@ function answerFetches(h: SwimHarness, forMs: number, onFetch?: () => void): Fet
 
 it('during a mass start, a node fetches the state soon, and from one member at a time', () => {
   const h = massStart()
-  h.advance(400)
+  h.advance(800)
   expect(asked(h)).toHaveLength(1)
   h.receive('a', h.alive('last', 1, SHOAL))
   h.advance(3_000)
@@ -52,16 +52,16 @@ it('during a mass start, a node fetches the state soon, and from one member at a
 })
 
 it('the fetch is repeated at random members with jittered exponential backoff, and then stops', () => {
-  const fetches = answerFetches(massStart(), 60_000)
+  const fetches = answerFetches(massStart(), 45_000)
   const delays = fetches.map(({ at }, i) => at - (fetches[i - 1]?.at ?? 0))
-  expect(delays).toEqual([250, 750, 2_250, 6_750].map((ms) => within(0.5 * ms - 25, 1.5 * ms + 25)))
+  expect(delays).toEqual([500, 1_000, 2_000, 4_000, 8_000].map((ms) => within(0.5 * ms - 25, 1.5 * ms + 25)))
   expect(new Set(fetches.map(({ host }) => host)).size).toBeGreaterThan(2)
 })
 
 it('the pause becomes longer than the fetches after two slow fetches, but not after one', () => {
   const h = massStart()
   const [first, second, third] = answerFetches(h, 12_000, () => h.advance(800))
-  expect(second!.at - first!.at - 800).toEqual(within(350, 1_150))
+  expect(second!.at - first!.at - 800).toEqual(within(475, 1_525))
   expect(third!.at - second!.at - 800).toEqual(within(1_600, 4_800))
 })
 
@@ -69,7 +69,7 @@ it('fetches that bring new user state keep the pauses short, but steady updates 
   let merges = 0
   const h = massStart({ payload: Object.assign(new TextPayload(), { mergeCount: () => merges }) })
   const fetches = answerFetches(h, 60_000, () => merges++)
-  expect(fetches.filter(({ at }) => at < 3_000).length).toBeGreaterThan(5)
+  expect(fetches.filter(({ at }) => at < 6_000).length).toBeGreaterThan(5)
   expect(fetches.at(-1)?.at).toBeLessThan(40_000)
 })
 

@@ -449,7 +449,8 @@ it.each([
   const newcomers = Array.from({ length: 20 }, (_, i) => h.pushNode(`new${i}`, alive, 1, SHOAL_META))
   h.answer(h.exchanges[0]!, pushPull(newcomers))
   advanceToExchange(h)
-  expect(h.exchanges[0]?.timeoutMs).toBeCloseTo(timeoutMs, -1)
+  // The fetch has started up to 1 ms before `advanceToExchange` returned, and the timeout is six times its duration.
+  expect(h.exchanges[0]!.timeoutMs - timeoutMs).toSatisfy((ms: number) => ms >= 0 && ms <= 6)
 })
 
 it.each([
