@@ -7,6 +7,7 @@
  */
 
 import { ProcessOwner, removeStaleFolders } from '../harness/process.js'
+import { runProcess } from '../src/cli/run-process.js'
 import { type BenchOptions, type Command, parseCommandLine } from './lib/options.js'
 import { publishResult, readFinalResult, readResult, writeDocsCharts, writeResult } from './lib/output.js'
 import { runSuites } from './lib/run-suites.js'
@@ -33,9 +34,12 @@ async function main(args: readonly string[]): Promise<number> {
     }
     case 'publish':
       return print(`Written: ${(await publishResult(await readFinalResult(command.file))).join(' ')}`, 0)
+    case 'load':
+      await runProcess(command.words)
+      return print('', Number(process.exitCode ?? 0))
     case 'probe':
     case 'run': {
-      const suites = command.do === 'probe' ? [probeSuite(command)] : suitesNamed(command.suites)
+      const suites = command.do === 'probe' ? [probeSuite(command.settings)] : suitesNamed(command.suites)
       if (command.do === 'run')
         for (const note of replacementNotes(command.suites)) process.stderr.write(`Note: ${note}\n`)
       for (const warning of unusedFlags(command.flags, suites)) process.stderr.write(`Warning: ${warning}\n`)

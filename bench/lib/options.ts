@@ -1,6 +1,7 @@
 /** Parses and validates the command line of `npm run bench`. */
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
+import { resolveSettings, type Settings } from '../../src/cli/settings.js'
 import { type OverloadOptions, parseOverloadOptions } from '../overload/grid.js'
 import { MASS_START_HELP, type MassStartOptions, parseMassStartOptions } from './mass-start-options.js'
 import { PEER_HELP, type PeerOptions, parsePeerOptions } from './peer-options.js'
@@ -35,7 +36,9 @@ export interface BenchOptions {
 export type Command =
   | { readonly do: 'help' }
   | ({ readonly do: 'run'; readonly suites: readonly string[] } & Measuring)
-  | ({ readonly do: 'probe'; readonly seeds: readonly string[]; readonly cluster: string } & Measuring)
+  | ({ readonly do: 'probe'; readonly settings: Settings } & Measuring)
+  /** A load test, with the arguments of the `shoal` command that runs it. */
+  | { readonly do: 'load'; readonly words: readonly string[] }
   | { readonly do: 'publish'; readonly file: string }
   | { readonly do: 'charts'; readonly files: readonly string[] }
   | {
@@ -53,6 +56,20 @@ interface Measuring {
 }
 
 const NODES_MAX = 100
+const TEXT = { type: 'string' } as const
+/** The options of `shoal bench`, which apply with `--seeds`. */
+const CONNECTION_OPTIONS = { name: TEXT, cert: TEXT, 'cert-key': TEXT, ca: TEXT } as const
+const LOAD_OPTIONS = {
+  rate: TEXT,
+  concurrency: TEXT,
+  duration: TEXT,
+  file: TEXT,
+  'max-p99': TEXT,
+  'max-failed': TEXT,
+  timeout: TEXT,
+  header: { type: 'string', multiple: true },
+  force: { type: 'boolean' },
+} as const
 
 export const OPTIONS_HELP: string = `Options:
   --quick            use smaller clusters, shorter measurements and fewer repeats
@@ -87,7 +104,9 @@ npm run bench -- --charts a.json [b.json ...]
 npm run bench -- --publish a.json
                      copy a result to docs/images, and update the charts and the tables of the README and the docs
 npm run bench -- --seeds host:port,... [--cluster NAME] [--repeats N]
-                     measure a running cluster (NAME defaults to SHOAL_CLUSTER; keys come from SHOAL_KEYS)
+                     measure a running cluster; the name, keys and certificates are read as by the shoal command
+npm run bench -- --seeds host:port,... <service.method> [...args] [--rate N] [--duration S]
+                     load test a method of a running cluster; it takes the options of shoal bench
 `
 
 /** Throws a usage error that explains the fix if the arguments are invalid. */
@@ -130,6 +149,8 @@ export function parseCommandLine(
       margin: { type: 'string' },
       seeds: { type: 'string' },
       cluster: { type: 'string' },
+      ...CONNECTION_OPTIONS,
+      ...LOAD_OPTIONS,
       quick: { type: 'boolean', default: false },
       full: { type: 'boolean', default: false }, // An option of a removed suite.
       check: { type: 'boolean', default: false },
@@ -143,6 +164,15 @@ export function parseCommandLine(
   })
   const { quick, json } = values
   if (values.help) return { do: 'help' }
+  const words = args.map((word) => word.replace(/^--seeds(?==|$)/, '--seed'))
+  if (
+    Object.keys(values).some((name) => name in LOAD_OPTIONS) ||
+    (values.seeds !== undefined && positionals[0]?.includes('.'))
+  ) {
+    if (positionals.length === 0)
+      throw new Error('a load test needs a method, as in: npm run bench -- --seeds 10.0.0.5:7946 users.get')
+    return { do: 'load', words: ['bench', ...words] }
+  }
   if (values.compare) {
     const [before, after, ...more] = positionals
     if (before === undefined || after === undefined || more.length > 0) throw new Error('--compare takes two files')
@@ -176,8 +206,12 @@ export function parseCommandLine(
   }
   const measuring = { options, json, flags: tokens.flatMap((token) => (token.kind === 'option' ? [token.name] : [])) }
   if (values.seeds !== undefined) {
-    const cluster = values.cluster ?? process.env['SHOAL_CLUSTER'] ?? ''
-    return { do: 'probe', seeds: values.seeds.split(',').map((seed) => seed.trim()), cluster, ...measuring }
+    const given = tokens
+      .filter((token) => token.kind === 'option')
+      .filter(({ name }) => name === 'cluster' || name in CONNECTION_OPTIONS)
+    const argv = [`--seed=${values.seeds}`, ...given.map(({ name, value }) => `--${name}=${value}`)]
+    const parsed = { ...values, seed: values.seeds, certKey: values['cert-key'] }
+    return { do: 'probe', settings: resolveSettings(parsed, argv, process.env), ...measuring }
   }
   const named = values.peers ? ['peers', ...positionals] : positionals
   return { do: 'run', suites: named.length === 0 ? standard(quick) : checkSuites(named, known), ...measuring }

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { promisify } from 'node:util'
-import { expect, it, vi } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { createNode } from '../../src/index.js'
 import { type Result, tablesOf } from '../report/result.js'
 import { summaryOf } from '../report/summary.js'
@@ -94,7 +94,7 @@ it('an interrupted measurement of a running cluster leaves the cluster gracefull
   try {
     const result = await interrupted(
       ['--seeds', node.address, '--cluster', 'shop', '--repeats', '1000'],
-      /: calls to one node$/,
+      /: calls to every node$/,
     )
     expect(summaryLines(result)).toContain('A node joins (ms)')
     const states = (): string[] => node.members().flatMap(({ name, state }) => (name === node.name ? [] : [state]))
@@ -102,6 +102,46 @@ it('an interrupted measurement of a running cluster leaves the cluster gracefull
   } finally {
     await node.close()
   }
+})
+
+it('a running cluster fails the benchmark if all instances of a service are unhealthy or have died', async () => {
+  const common = { cluster: 'shop', bind: '127.0.0.1:0' }
+  const first = await createNode(common)
+  const second = await createNode({ ...common, name: 'second', seeds: [first.address] })
+  onTestFinished(async () => void (await Promise.all([first.close(), second.close()])))
+  first.on('fault', () => {})
+  await first.provide('payments', { charge: () => 1 }, { healthCheck: { check: () => false, interval: 100, delay: 0 } })
+  await second.provide('mail', { send: () => 1 })
+  await first.waitForServices(['mail'])
+  await second.close()
+  await vi.waitFor(() => expect(first.members().map(({ state }) => state)).toContain('dead'), 60_000)
+  await vi.waitFor(() => expect(first.getInstances('payments')).toEqual([]), 60_000)
+  const { code, stdout } = await bench(
+    '--seeds',
+    first.address,
+    '--cluster',
+    'shop',
+    '--json',
+    '--quick',
+    '--repeats',
+    '1',
+  )
+  expect(code).toBe(1)
+  expect(JSON.stringify((JSON.parse(stdout) as Result).misses)).toMatch(
+    /payments has no running instance: failed on .*mail has no running instance: dead on second/,
+  )
+})
+
+it('a method after --seeds runs the load test of the shoal command', async () => {
+  const node = await createNode({ cluster: 'shop', name: 'api', bind: '127.0.0.1:0' })
+  onTestFinished(() => node.close())
+  const ids: unknown[] = []
+  await node.provide('users', { get: (id: unknown) => void ids.push(id) })
+  const words = ['--seeds', node.address, '--cluster', 'shop', 'users.get', '7', '--duration', '0.2', '--json']
+  expect(await bench(...words)).toMatchObject({ code: 1, stderr: expect.stringContaining('add --force') })
+  const { code, stdout } = await bench(...words, '--force')
+  expect([code, ids]).toEqual([0, [7, 7]])
+  expect(JSON.parse(stdout)).toMatchObject({ calls: 2, instances: [{ node: 'api', calls: 2 }] })
 })
 
 it('measures a running encrypted cluster without executing any service method', async () => {
@@ -130,6 +170,7 @@ it('measures a running encrypted cluster without executing any service method', 
     expect(code).toBe(0)
     const rows = tablesOf(result.figures, 'cluster').map(({ title, rows: names }) => [title, [...names].sort()])
     expect(Object.fromEntries(rows)).toEqual({
+      'Running instances': ['work'],
       Membership: ['join'],
       Nodes: ['first', 'second'],
       Services: ['work at second'],
@@ -139,6 +180,7 @@ it('measures a running encrypted cluster without executing any service method', 
       'A node joins (ms)',
       'A node leaves (ms)',
       ...CALL_LINES,
+      'Latency, median of the slowest node (us)',
       'Live members (nodes)',
       'Member lists that agree (%)',
     ])

@@ -45,7 +45,7 @@ export class ClusterPoller {
   /** Polls until the signal is aborted, and then resolves immediately, even if a poll is hanging. */
   async run(signal: AbortSignal, onChanges: (changes: readonly Change[]) => void = () => {}): Promise<void> {
     if (signal.aborted) return
-    this.#fetchDeathHistory(signal)
+    void this.fetchDeathHistory(signal)
     await Promise.race([this.#poll(signal, onChanges), once(signal, 'abort')])
   }
 
@@ -60,10 +60,10 @@ export class ClusterPoller {
   }
 
   /** Asks the oldest nodes about earlier deaths, because they have the longest history. */
-  #fetchDeathHistory(signal: AbortSignal): void {
+  async fetchDeathHistory(signal: AbortSignal): Promise<void> {
     const ageOf = (member: Member): number => -(startedAt(member) ?? Number.MAX_SAFE_INTEGER)
     const oldest = [...this.#client.live].sort((a, b) => ageOf(b) - ageOf(a)).slice(0, REPORTERS)
-    for (const { name } of oldest) void this.fetchReport(name, signal, [this.problems, this.losses])
+    await Promise.all(oldest.map(({ name }) => this.fetchReport(name, signal, [this.problems, this.losses])))
   }
 
   /** Adds the report of a node to each history. */

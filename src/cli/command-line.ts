@@ -247,12 +247,32 @@ function defineCommands(cli: CAC, { argv, env, screen, settingsOf, withClient }:
     return withClient(parsed, (client, { cluster }) => ui(client, screen, cluster))
   })
   cli
-    .command('bench', 'Measure RPC latency and throughput, without running any handler')
-    .option('--calls <count>', 'Number of calls in each measurement; default 200')
-    .action(async (parsed: ParsedOptions) => {
-      const calls = parseCount('calls', parsed['calls'] ?? 200)
-      const { bench } = await import('./commands/bench.js')
-      return withClient(parsed, (client, settings) => bench(client, screen, { ...settings, calls }))
+    .command('bench [service.method] [...args]', 'Load test a method, or measure each node without running a handler')
+    .option('--rate <calls>', 'Calls per second, on a fixed schedule; default 10')
+    .option('--concurrency <count>', 'Instead of a rate, keep this many calls in flight')
+    .option('--duration <seconds>', 'Length of the load test; default 10')
+    .option('--file <file>', 'Read the arguments from a file with one JSON array on each line')
+    .option('--max-p99 <ms>', 'Exit with 1 if the p99 latency is higher')
+    .option('--max-failed <percent>', 'Exit with 1 if more calls fail; default 0')
+    .option('--force', 'Call the method even if it is not declared idempotent')
+    .option('--calls <count>', 'Without a method, the number of calls in each measurement; default 200')
+    .option('--join', 'Without a method, also join and leave the cluster to measure convergence')
+    .example(`  npx shoal bench users.get ${quoteJson('"42"', process.platform)} --rate 200 --duration 30`)
+    .action(async (target: string | undefined, values: readonly unknown[], parsed: ParsedOptions) => {
+      const { parseLoadOptions, rejectLoadOptions } = await import('./load/load-options.js')
+      if (target === undefined) {
+        rejectLoadOptions(parsed)
+        const calls = parseCount('calls', parsed['calls'] ?? 200)
+        const joinEnv = String(parsed['join']) === 'true' ? env() : undefined
+        const { bench } = await import('./commands/bench.js')
+        return withClient(parsed, (client, settings) => bench(client, screen, { ...settings, calls, joinEnv }))
+      }
+      const options = parseLoadOptions(String(target), values.map(String), parsed, rawOption('file', parsed, argv))
+      const { loadTest } = await import('./load/load-test.js')
+      return withClient(parsed, (client, settings) => {
+        const callTimeoutMs = parsed['timeout'] === undefined ? undefined : settings.timeoutMs
+        return loadTest(client, screen, { ...settings, callTimeoutMs }, options)
+      })
     })
   cli.command('doctor', 'Diagnose problems in the cluster and suggest fixes').action(async (parsed: ParsedOptions) => {
     const settings = settingsOf(parsed)

@@ -16,7 +16,8 @@ export async function connectClient(settings: Settings): Promise<ClusterClient> 
       return createRpcClient({ ...settings, keys: keys as Settings['keys'] }, { node, bootId }, directory)
     },
     unreachable: (summary, reasons) => {
-      const hint = reasons.length === 0 ? [] : [`to find the cause, ${settings.suggest('doctor')}`]
+      const used = settings.cluster === '' ? 'no --cluster was given' : `--cluster was '${settings.cluster}'`
+      const hint = reasons.length === 0 ? [] : [`${used}; to find the cause, ${settings.suggest('doctor')}`]
       return new CliError('unreachable', summary, ...reasons.map((reason) => `  ${reason}`), ...hint)
     },
   })

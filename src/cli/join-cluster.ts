@@ -1,17 +1,22 @@
-/** Creates a temporary cluster member for `publish` and `listen`, because only members exchange events. */
+/** Creates a temporary cluster member, for `bench --join` and because only members exchange events. */
 
 import { formatHostPort, tryParseHostPort } from '../base/address.js'
+import { parseBind } from '../base/port-range.js'
 import { systemRuntime } from '../base/runtime.js'
 import type { ClusterClient } from '../client/cluster-client.js'
 import { isLoopback } from '../membership/index.js'
 import { startNode } from '../node/create-node.js'
 import { NODE_MODULE } from '../node/diagnostics/stats-service.js'
+import { type Environment, settingFrom } from '../node/options/environment.js'
 import type { NodeOptions } from '../node/options/options.js'
+import { sharedVariables } from '../node/options/process-environment.js'
 import type { ShoalNode } from '../node/shoal-node.js'
 import type { Middleware } from '../rpc/index.js'
 import { CliError } from './cli-error.js'
 import { readTls } from './rpc-client.js'
 import type { Settings } from './settings.js'
+
+const OF_APPLICATION = /^SHOAL_(NAME|SNAPSHOT|UP_NODE|HEALTH_\w+)$/
 
 /**
  * Declines the held events and the job IDs of leaving nodes, because a command can exit at any time and has no
@@ -23,10 +28,14 @@ const declineHandOvers: Middleware = ({ service, method }, next) => {
   return service === NODE_MODULE && method === 'handOver' ? false : next()
 }
 
-/** Joins the cluster through the node that has already answered. Throws a CliError if a live node has the name. */
+/**
+ * Joins the cluster through the node that has already answered. Throws a CliError if a live node has the name. `env` may
+ * be the environment of an application's node, whose name, files and ports this node does not use.
+ */
 export async function joinCluster(
   { source, live }: ClusterClient,
   { cluster, keys, name, tls }: Settings,
+  env: Environment = sharedVariables(),
 ): Promise<ShoalNode> {
   if (live.some((member) => member.name === name))
     throw new CliError(
@@ -42,9 +51,20 @@ export async function joinCluster(
     ...(keys === undefined ? {} : { keys }),
     ...(name === undefined ? {} : { name }),
     ...(tls === undefined ? {} : { rpc: { tls: await readTls(tls) } }),
-    // A cluster on loopback does not need this node to be reachable from other hosts.
-    bind: isLoopback(host) ? formatHostPort({ host, port: 0 }) : host.includes(':') ? '[::]:0' : '0.0.0.0:0',
   }
-  // Unlike createNode, this ignores the variables that describe an application's node, such as SHOAL_NAME.
-  return startNode(options, systemRuntime)
+  // A cluster on loopback does not need this node to be reachable from other hosts.
+  const bindHost = hostIn(env, 'SHOAL_BIND') ?? (isLoopback(host) ? host : host.includes(':') ? '::' : '0.0.0.0')
+  const rpcHost = hostIn(env, 'SHOAL_RPC_BIND')
+  return startNode(options, systemRuntime, {
+    ...Object.fromEntries(Object.entries(env).filter(([variable]) => !OF_APPLICATION.test(variable))),
+    SHOAL_BIND: formatHostPort({ host: bindHost, port: 0 }),
+    SHOAL_RPC_BIND: rpcHost && formatHostPort({ host: rpcHost, port: 0 }),
+    SHOAL_ADVERTISE: hostIn(env, 'SHOAL_ADVERTISE'),
+    SHOAL_RPC_ADVERTISE: hostIn(env, 'SHOAL_RPC_ADVERTISE'),
+  })
+}
+
+function hostIn(env: Environment, variable: string): string | undefined {
+  const text = settingFrom(env, variable)
+  return text ? parseBind(variable, text, 0).host : undefined
 }

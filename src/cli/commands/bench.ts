@@ -1,5 +1,5 @@
 /**
- * The `bench` command measures the latency and throughput of calls to each node. It calls a method that does not exist,
+ * Without a method, the `bench` command measures the latency and throughput of calls to each node. It calls a method that does not exist,
  * so the request makes a full round trip without running application code. The number of calls is bounded.
  */
 import { systemClock } from '../../base/clock.js'
@@ -7,16 +7,17 @@ import { isRpcError } from '../../base/errors.js'
 import type { ClusterClient } from '../../client/cluster-client.js'
 import { Percentiles } from '../../node/diagnostics/percentiles.js'
 import { NODE_MODULE } from '../../node/diagnostics/stats-service.js'
-import type { Rpc } from '../../rpc/index.js'
+import type { Environment } from '../../node/options/environment.js'
+import { PROBE_METHOD, type Rpc } from '../../rpc/index.js'
 import { CliError } from '../cli-error.js'
+import { measureJoin } from '../load/convergence.js'
 import type { Screen } from '../screen.js'
-import type { Suggest } from '../suggestion.js'
+import type { Settings } from '../settings.js'
 import { formatTable, jsonLine, printTable } from '../text.js'
 
-interface BenchSettings {
-  readonly json: boolean
-  readonly suggest: Suggest
-  readonly timeoutMs: number
+interface BenchSettings extends Settings {
+  /** With `--join`, the environment of the node that joins. */
+  readonly joinEnv: Environment | undefined
   /** The number of sequential calls to each node. As many concurrent calls follow. */
   readonly calls: number
 }
@@ -34,7 +35,6 @@ interface Measurement {
 }
 
 export const IN_FLIGHT = 64
-const NO_METHOD = 'bench:no-such-method'
 const EXPECTED_CODES: ReadonlySet<string> = new Set(['NO_METHOD', 'NOT_PROVIDED'])
 
 /** Throws a CliError if a node cannot be called. */
@@ -45,7 +45,9 @@ export async function bench(client: ClusterClient, screen: Screen, settings: Ben
     if (screen.signal.aborted) break
     measured.push(await measureCalls(rpc, name, { ...settings, signal: screen.signal }))
   }
-  const summary = summarize(measured)
+  const { joinEnv } = settings
+  const skipsJoin = joinEnv === undefined || screen.signal.aborted
+  const summary = { ...summarize(measured), ...(skipsJoin ? {} : await measureJoin(client, settings, joinEnv)) }
   if (settings.json) screen.print(jsonLine({ calls: settings.calls, nodes: measured, summary }))
   else {
     const rows = measured.map(({ node, firstMs, p50Ms, p99Ms, error }) => [
@@ -68,10 +70,12 @@ export async function bench(client: ClusterClient, screen: Screen, settings: Ben
 /** The medians over the nodes that answered. */
 interface Summary extends Pick<Measurement, 'p50Ms' | 'p99Ms' | 'callsPerSecond'> {
   readonly answered: number
+  readonly joinMs?: number
+  readonly leaveMs?: number
 }
 
 function summarize(measured: readonly Measurement[]): Summary {
-  const medianOf = (field: Exclude<keyof Summary, 'answered'>): number | undefined => {
+  const medianOf = (field: 'p50Ms' | 'p99Ms' | 'callsPerSecond'): number | undefined => {
     const values = measured.flatMap((measurement) => measurement[field] ?? []).sort((a, b) => a - b)
     return values[Math.floor(values.length / 2)]
   }
@@ -79,26 +83,31 @@ function summarize(measured: readonly Measurement[]): Summary {
   return { answered, p50Ms: medianOf('p50Ms'), p99Ms: medianOf('p99Ms'), callsPerSecond: medianOf('callsPerSecond') }
 }
 
-function describe({ answered, p50Ms, p99Ms, callsPerSecond }: Summary, nodes: number): string[] {
+function describe({ answered, p50Ms, p99Ms, callsPerSecond, joinMs, leaveMs }: Summary, nodes: number): string[] {
   const show = (value: number | undefined, digits: number, unit: string): string =>
     value === undefined ? 'not measured' : `${value.toFixed(digits)} ${unit}`
   const lines = formatTable([
     ['Latency, median', show(p50Ms, 3, 'ms')],
     ['Latency, p99', show(p99Ms, 3, 'ms')],
     [`Throughput, ${IN_FLIGHT} calls in flight`, show(callsPerSecond, 0, 'calls/s')],
-    ['Convergence and failover', 'not measured, because no node joins or stops'],
+    ['Convergence after a join', joinMs === undefined ? 'not measured; add --join' : show(joinMs, 0, 'ms')],
+    ['Convergence after a leave', show(leaveMs, 0, 'ms')],
   ])
-  return ['', `Summary: ${answered} of ${nodes} nodes answered. Each value is the median over those nodes.`, ...lines]
+  return [
+    '',
+    `Summary: ${answered} of ${nodes} nodes answered. Latency and throughput are the medians over those nodes.`,
+    ...lines,
+  ]
 }
 
 /** Measures sequential calls to one node, and then concurrent calls. An aborted signal ends the measurement early. */
 export async function measureCalls(
   caller: Pick<Rpc, 'callCb'>,
   node: string,
-  { calls, timeoutMs, signal }: Omit<BenchSettings, 'json' | 'suggest'> & { readonly signal: AbortSignal },
+  { calls, timeoutMs, signal }: Pick<BenchSettings, 'calls' | 'timeoutMs'> & { readonly signal: AbortSignal },
 ): Promise<Measurement> {
   const call = (): Promise<string> =>
-    errorCodeOf(caller.callCb(NODE_MODULE, NO_METHOD, [], { nodes: [node], timeout: timeoutMs }))
+    errorCodeOf(caller.callCb(NODE_MODULE, PROBE_METHOD, [], { nodes: [node], timeout: timeoutMs }))
   const times = new Percentiles()
   let firstMs: number | undefined
   for (let made = 0; made < calls && !signal.aborted; made++) {

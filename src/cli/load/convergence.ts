@@ -1,0 +1,64 @@
+/** Joins the cluster as an additional node, and measures how soon the other nodes see it join and leave. */
+import { randomBytes } from 'node:crypto'
+import { setTimeout as pause } from 'node:timers/promises'
+import { type HostPort, tryParseHostPort } from '../../base/address.js'
+import { systemClock } from '../../base/clock.js'
+import type { ClusterClient } from '../../client/cluster-client.js'
+import type { Member } from '../../membership/index.js'
+import type { Environment } from '../../node/options/environment.js'
+import type { ShoalNode } from '../../node/shoal-node.js'
+import { CliError } from '../cli-error.js'
+import { joinCluster } from '../join-cluster.js'
+import type { Settings } from '../settings.js'
+
+/** Convergence is measured by polling member lists, which are large in a large cluster. */
+export const POLLING = { nodesMax: 16, pauseMs: 10, limitMs: 30_000 } as const
+
+export function joinAsProbe(client: ClusterClient, settings: Settings, env: Environment): Promise<ShoalNode> {
+  return joinCluster(client, { ...settings, name: settings.name ?? `bench-${randomBytes(4).toString('hex')}` }, env)
+}
+
+export async function measureJoin(
+  client: ClusterClient,
+  settings: Settings,
+  env: Environment,
+): Promise<{ readonly joinMs: number; readonly leaveMs: number }> {
+  const startedAt = systemClock.monotonicMs()
+  await using node = await joinAsProbe(client, settings, env)
+  await untilSeen(client, settings, node.name, true)
+  const joinedAt = systemClock.monotonicMs()
+  const [leftAt] = await Promise.all([
+    untilSeen(client, settings, node.name, false).then(systemClock.monotonicMs),
+    node.leave(),
+  ])
+  return { joinMs: joinedAt - startedAt, leaveMs: leftAt - joinedAt }
+}
+
+/** Resolves when a sample of the nodes lists the node as alive, or no longer does. Throws a CliError after 30 s. */
+export async function untilSeen(
+  client: ClusterClient,
+  settings: Settings,
+  node: string,
+  isAlive: boolean,
+): Promise<void> {
+  const limitAt = systemClock.monotonicMs() + POLLING.limitMs
+  const poll = async (observer: Member): Promise<void> => {
+    while (((await viewOf(client, settings, observer)).get(node) === 'alive') !== isAlive) {
+      if (systemClock.monotonicMs() > limitAt)
+        throw new CliError('failed', `${observer.name} did not notice within ${POLLING.limitMs / 1_000} s`)
+      await pause(POLLING.pauseMs)
+    }
+  }
+  const observers = client.live.filter(({ name, state }) => name !== node && state === 'alive')
+  await Promise.all(observers.slice(0, POLLING.nodesMax).map(poll))
+}
+
+/** Returns the state of each member, as the observer lists it. */
+export async function viewOf(
+  { gossip }: ClusterClient,
+  { timeoutMs }: Settings,
+  { address }: Member,
+): Promise<Map<string, string>> {
+  const { members } = await gossip.fetchState(tryParseHostPort(address) as HostPort, timeoutMs)
+  return new Map(members.map(({ name, state }) => [name, state]))
+}

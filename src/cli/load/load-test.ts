@@ -1,0 +1,179 @@
+/**
+ * `shoal bench <service.method>` calls a method of the application under load. The calls go through a real client, so
+ * they use its load balancer, failover and retries.
+ */
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import { once } from 'node:events'
+import { systemClock } from '../../base/clock.js'
+import { isRpcError } from '../../base/errors.js'
+import { messageOf } from '../../base/names.js'
+import { systemRuntime } from '../../base/runtime.js'
+import type { ClusterClient } from '../../client/cluster-client.js'
+import { type Client, startClient } from '../../client/create-client.js'
+import type { CallTrace } from '../../rpc/index.js'
+import { CliError } from '../cli-error.js'
+import { otherServicesHint } from '../commands/services.js'
+import { pollChanges } from '../commands/watch.js'
+import { callerName } from '../connect-client.js'
+import { checkHeaders, readTls } from '../rpc-client.js'
+import type { Screen } from '../screen.js'
+import type { Settings } from '../settings.js'
+import { formatNames, formatNumber, jsonLine } from '../text.js'
+import { LoadGenerator, type Outcome } from './load-generator.js'
+import type { Arguments, LoadOptions } from './load-options.js'
+import { exceededLimits, printReport } from './load-report.js'
+import { type Failure, LoadResults } from './load-results.js'
+
+/** `callTimeoutMs` replaces the timeout that the method declares. */
+type LoadSettings = Settings & { readonly callTimeoutMs: number | undefined }
+
+const CALL_STARTS = 'tracing:shoal:rpc:call:start'
+const POLL_MS = 500
+/** A call that is refused with one of these codes would be refused again, so the run ends. */
+const FINAL_CODES: ReadonlySet<string> = new Set(['NO_METHOD', 'INVALID_ARGUMENT', 'UNAUTHORIZED', 'TOO_LARGE'])
+
+/** Throws a CliError if the method must not be called, if a call is refused for good, or if a limit is exceeded. */
+export async function loadTest(
+  view: ClusterClient,
+  screen: Screen,
+  settings: LoadSettings,
+  options: LoadOptions,
+): Promise<void> {
+  const results = new LoadResults()
+  for (const node of providersOf(view, options)) results.addInstance(node)
+  const ended = new AbortController()
+  const signal = AbortSignal.any([screen.signal, ended.signal])
+  let refusal: CliError | undefined
+  await using caller = await Caller.connect(view, settings, options)
+  const call = async (args: Arguments): Promise<Outcome> => {
+    const outcome = await caller.call(args.values)
+    const { failure } = outcome
+    if (failure?.executed !== 'no' || !FINAL_CODES.has(failure.code)) return outcome
+    refusal ??= new CliError('failed', `${args.origin ?? 'the call'} was refused: ${failure.code}: ${failure.message}`)
+    ended.abort()
+    return outcome
+  }
+  const generator = new LoadGenerator({ clock: systemClock, options, results, call, signal })
+  void followInstances(view, options.service, signal, (change) => results.addChange(generator.elapsedMs, change))
+  const stopProgress = showProgress(screen, generator, results)
+  if (!signal.aborted) await Promise.race([once(signal, 'abort'), generator.run()])
+  ended.abort()
+  stopProgress()
+  if (refusal !== undefined) throw refusal
+
+  const { elapsedMs, lateCalls, inFlight } = generator
+  const summary = results.summary()
+  const seconds = (screen.signal.aborted ? Math.min(elapsedMs, options.durationMs) : options.durationMs) / 1_000
+  const report = { seconds, callsPerSecond: summary.calls / seconds, lateCalls, ...summary }
+  if (settings.json) screen.print(jsonLine(report))
+  else printReport(screen, options, report)
+  if (inFlight > 0) screen.note(`${inFlight} calls were unanswered when the run was interrupted, and are not counted`)
+  if (lateCalls > summary.calls / 100)
+    screen.note(
+      `warning: this process could not keep the rate, and sent ${lateCalls} calls late or not at all. The latencies include that delay, so lower --rate or use a faster machine`,
+    )
+  const problems = exceededLimits(options, summary)
+  if (problems.length > 0) throw new CliError('failed', ...problems)
+}
+
+/** Returns the nodes that run the service. Throws a CliError unless the method exists and is safe to repeat. */
+function providersOf(view: ClusterClient, { service, method, force }: LoadOptions): string[] {
+  const instances = view.instances().filter((each) => each.service === service && each.status === 'running')
+  if (instances.length === 0)
+    throw new CliError('failed', `no instance of '${service}' is running${otherServicesHint(service, view)}`)
+  const methods = [...new Set(instances.flatMap((each) => each.methods))]
+  if (!methods.includes(method))
+    throw new CliError('failed', `'${service}' has no method '${method}'; available methods: ${methods.join(', ')}`)
+  const candidates = view.directory.candidates(service, method, {}, systemClock.monotonicMs())
+  const unsafe = candidates.filter(({ announced }) => announced?.get(method)?.idempotent !== true)
+  if (force || unsafe.length === 0) return instances.map(({ node }) => node)
+  const problem = `${service}.${method} is not declared idempotent on ${formatNames(unsafe.map(({ node }) => node))}`
+  throw new CliError('failed', `${problem}, so a load test may change data: to run it anyway, add --force`)
+}
+
+/** A client that also returns the node of each call. */
+class Caller {
+  readonly #client: Client
+  readonly #method: (...args: readonly unknown[]) => Promise<unknown>
+  /** The trace of the call that has started last. */
+  #trace: CallTrace | undefined
+  readonly #onStart = (trace: unknown): void => {
+    this.#trace = trace as CallTrace
+  }
+
+  static async connect(view: ClusterClient, settings: LoadSettings, target: LoadOptions): Promise<Caller> {
+    const { cluster, keys, tls, callTimeoutMs } = settings
+    const rpc = tls === undefined ? {} : { tls: await readTls(tls) }
+    const callOptions = { headers: checkHeaders(settings), timeout: callTimeoutMs }
+    const seeds = [view.source.address, ...settings.seeds]
+    const client = await startClient(
+      { cluster, ...(keys && { keys }), seeds, rpc, name: callerName(settings) },
+      systemRuntime,
+      {},
+    )
+    return new Caller(client, client.stub(target.service, callOptions)[target.method] as never)
+  }
+
+  private constructor(client: Client, method: (...args: readonly unknown[]) => Promise<unknown>) {
+    this.#client = client
+    this.#method = method
+    subscribe(CALL_STARTS, this.#onStart)
+  }
+
+  call(args: readonly unknown[]): Promise<Outcome> {
+    this.#trace = undefined
+    const answer = this.#method(...args)
+    const nodes = (this.#trace as CallTrace | undefined)?.nodes
+    return answer.then(
+      () => ({ node: nodes?.at(-1) }),
+      (error: unknown) => ({ node: nodes?.at(-1), failure: failureOf(error) }),
+    )
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    unsubscribe(CALL_STARTS, this.#onStart)
+    await this.#client.leave({ drain: 0 })
+    await this.#client.close()
+  }
+}
+
+function failureOf(error: unknown): Failure {
+  return isRpcError(error) ? error : { code: 'INVALID_ARGUMENT', executed: 'no', message: messageOf(error) }
+}
+
+async function followInstances(
+  view: ClusterClient,
+  service: string,
+  signal: AbortSignal,
+  onChange: (change: string) => void,
+): Promise<void> {
+  const running = (): string[] =>
+    view.instances().flatMap((each) => (each.service === service && each.status === 'running' ? [each.node] : []))
+  let before = running()
+  for await (const changes of pollChanges(view, signal, POLL_MS)) {
+    const now = running()
+    const whatOf = (node: string): string | undefined =>
+      changes.find(({ kind, name }) => kind === 'member' && name === node)?.what
+    for (const node of before) {
+      if (!now.includes(node)) onChange(`${node} ${whatOf(node) ?? 'down'}`)
+      else if (whatOf(node) !== undefined) onChange(`${node} ${whatOf(node)}`)
+    }
+    for (const node of now) if (!before.includes(node)) onChange(`${node} up`)
+    before = now
+  }
+}
+
+/** Rewrites one line on a terminal. Returns a function that removes the line. */
+function showProgress(screen: Screen, generator: LoadGenerator, results: LoadResults): () => void {
+  if (!screen.isTerminal) return () => {}
+  const write = (line: string): void => screen.write(`\r\x1b[K${line.slice(0, screen.columns() - 1)}`)
+  const timer = systemClock.setInterval(() => {
+    const { calls, failed, p99Ms } = results.total
+    const counts = `${calls} calls, ${failed} failed, ${generator.inFlight} in flight`
+    write(`${Math.round(generator.elapsedMs / 1_000)} s: ${counts}, p99 ${formatNumber(p99Ms ?? 0)} ms`)
+  }, POLL_MS)
+  return () => {
+    systemClock.clearTimer(timer)
+    write('')
+  }
+}

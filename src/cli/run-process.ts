@@ -1,0 +1,55 @@
+/** Runs a command as the only work of this process. It connects the command to the terminal and to signals, and sets the exit code. */
+import { setMaxListeners } from 'node:events'
+import { styleText } from 'node:util'
+import { systemClock } from '../base/clock.js'
+import { messageOf } from '../base/names.js'
+import { DUPLICATE_SIGNAL_MS } from '../node/shutdown/process-shutdown.js'
+import { CliError, EXIT_CODES } from './cli-error.js'
+import { runCommand } from './command-line.js'
+import type { Screen } from './screen.js'
+import { sanitize } from './text.js'
+
+export function runProcess(words: readonly string[]): Promise<void> {
+  const { stdout, stderr } = process
+  const interrupt = new AbortController()
+  setMaxListeners(0, interrupt.signal) // Commands that follow every node add one listener per node.
+  const screen: Screen = {
+    isTerminal: stdout.isTTY === true,
+    columns: () => (stdout.isTTY ? stdout.columns : Number.POSITIVE_INFINITY),
+    rows: () => (stdout.isTTY ? stdout.rows : Number.POSITIVE_INFINITY),
+    paint: (style, text) => styleText(style, text),
+    write: (text) => stdout.write(text),
+    print: (line) => stdout.write(`${line}\n`),
+    note: (line) => stderr.write(`${sanitize(line)}\n`),
+    input: () => process.stdin,
+    signal: interrupt.signal,
+  }
+
+  // Exit quietly when the reader closes the pipe, as in `shoal members | head -1`. A command that changes nodes runs to
+  // completion instead.
+  const changesNodes = words.some((word) => ['drain', 'resume', 'forget', 'rotate'].includes(word))
+  stdout.on('error', () => changesNodes || process.exit(0))
+  let signalledAt: number | undefined
+  // SIGHUP means that the terminal was closed. It is handled so that `up` does not leave orphaned processes, as is
+  // SIGBREAK, which Windows sends for Ctrl-Break.
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGBREAK'] as const) {
+    process.on(signal, () => {
+      // Under npx, one Ctrl-C may be delivered twice. Only a later signal forces an immediate exit.
+      signalledAt ??= systemClock.monotonicMs()
+      if (systemClock.monotonicMs() - signalledAt > DUPLICATE_SIGNAL_MS) process.exit(130)
+      interrupt.abort()
+    })
+  }
+
+  return runCommand(words, process.env, screen).catch((error: unknown) => {
+    const lines = error instanceof CliError ? error.message.split('\n') : [messageOf(error, String(error))]
+    if (!interrupt.signal.aborted) for (const line of lines) screen.note(line)
+    process.exitCode =
+      error instanceof CliError ? error.exitCode : isInvalidOption(error) ? EXIT_CODES.usage : EXIT_CODES.failed
+  })
+}
+
+/** The library throws INVALID_OPTION for a malformed key or name, which is a usage error here. */
+function isInvalidOption(error: unknown): boolean {
+  return error instanceof Error && 'code' in error && error.code === 'INVALID_OPTION'
+}

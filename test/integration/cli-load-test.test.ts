@@ -1,0 +1,176 @@
+/** Tests `shoal bench` with a method and with `--join` against nodes on loopback. */
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterEach, expect, it, onTestFinished } from 'vitest'
+import { z } from 'zod'
+import { CertificateAuthority } from '../../harness/certificates.js'
+import { currentCall, defineService, method, type NodeOptions, type ShoalNode } from '../../src/index.js'
+import { CliCluster } from '../support/cli-cluster.js'
+import { recordingScreen } from '../support/recording-screen.js'
+import { until } from '../support/until.js'
+
+const Users = defineService(
+  'users',
+  { version: '1.0.0' },
+  {
+    get: method({ input: z.string(), idempotent: true }),
+    remove: method({ input: z.string() }),
+  },
+)
+const cluster = new CliCluster()
+let calls: { node: string; id: string; user: string | undefined }[] = []
+
+afterEach(() => {
+  calls = []
+  return cluster.close()
+})
+
+async function provider(name: string, options?: NodeOptions): Promise<ShoalNode> {
+  const node = await cluster.start(name, options)
+  const handle = (id: string): string => {
+    calls.push({ node: name, id, user: currentCall()?.headers['user'] })
+    if (id === 'broken') throw new Error('no database')
+    return id
+  }
+  await node.provide(Users, { get: handle, remove: handle })
+  await until('the seed lists the instance', () => cluster.nodes[0]!.getNodes(Users).includes(name))
+  return node
+}
+
+async function fileWith(content: string | Buffer): Promise<string> {
+  const folder = await mkdtemp(join(tmpdir(), 'shoal-load-'))
+  onTestFinished(() => rm(folder, { recursive: true }))
+  await writeFile(join(folder, 'arguments.ndjson'), content)
+  return join(folder, 'arguments.ndjson')
+}
+
+it('reports for each instance the calls that its handler has seen, in an encrypted cluster', async () => {
+  cluster.keys = [Buffer.alloc(32, 7).toString('base64')]
+  for (const name of ['api-1', 'api-2']) await provider(name)
+  const { code, out } = await cluster.shoal(
+    'bench users.get "42" --concurrency 4 --duration 0.5s --header user=ada --json',
+  )
+  const report = JSON.parse(out)
+  expect([code, report.calls, report.failed]).toEqual([0, calls.length, 0])
+  const latencies = { failed: 0, p50Ms: expect.any(Number), p99Ms: expect.any(Number) }
+  expect(report.instances).toMatchObject(
+    ['api-1', 'api-2'].map((node) => ({
+      node,
+      calls: calls.filter((call) => call.node === node).length,
+      ...latencies,
+    })),
+  )
+  expect(new Set(calls.map(({ id, user }) => `${id} ${user}`))).toEqual(new Set(['42 ada']))
+})
+
+it('uses the certificate of the command, and ends when authorize refuses its name', async () => {
+  const authority = new CertificateAuthority()
+  const tlsOf = (name: string) => ({ ...authority.issue({ names: [name] }), ca: authority.ca })
+  await provider('api', { rpc: { tls: tlsOf('api') }, authorize: ({ caller }) => caller.node === 'ops' })
+  const runAs = (name: string) => {
+    const { cert, key, ca } = tlsOf(name)
+    const env = { SHOAL_CERT: String(cert), SHOAL_CERT_KEY: String(key), SHOAL_CA: String(ca), SHOAL_CERT_NAME: name }
+    return cluster.shoal(`bench users.get "42" --concurrency 1 --duration ${name === 'ops' ? 0.1 : 600}`, env)
+  }
+  expect(await runAs('guest')).toMatchObject({ code: 1, err: expect.stringContaining('refused: UNAUTHORIZED') })
+  expect(await runAs('ops')).toMatchObject({ code: 0 })
+})
+
+it.each(['utf8', 'utf16le'] as const)(
+  'takes the arguments in turn from a %s file with a BOM, CRLF and empty lines',
+  async (encoding) => {
+    await provider('api')
+    const file = await fileWith(Buffer.from('\uFEFF["a"]\r\n\r\n  \r\n["broken"]\r\n', encoding))
+    const words = ['bench', 'users.get', '--file', file, '--rate', '40/s', '--duration', '0.1']
+    const { code, out, err } = await cluster.shoal(words)
+    expect(calls.map(({ id }) => id)).toEqual(['a', 'broken', 'a', 'broken'])
+    expect(out).toMatch(/^REMOTE +yes +2 +.*no database/m)
+    expect([code, err]).toEqual([1, expect.stringContaining('2 of 4 calls failed, and --max-failed allows 0%')])
+    expect((await cluster.shoal([...words, '--max-failed', '50%'])).code).toBe(0)
+  },
+)
+
+it.each([
+  ['["a"]\n\n["b",]', 2, /line 3 of .*JSON/],
+  ['["a"]\n"b"', 2, /line 2 of .* must be a JSON array/],
+  ['[12345678901234567890]', 2, /line 1 of .* would be rounded/],
+  ['\n', 2, /is empty/],
+  ['\n[7]', 1, /line 2 of .* was refused: INVALID_ARGUMENT/],
+])('the file %j ends the run before any handler runs', async (content, code, message) => {
+  await provider('api')
+  const outcome = await cluster.shoal(['bench', 'users.get', '--duration', '10m', '--file', await fileWith(content)])
+  expect([outcome.code, outcome.err, calls]).toEqual([code, expect.stringMatching(message), []])
+})
+
+it.each([
+  [
+    'users.remove "42"',
+    1,
+    'not declared idempotent on api, so a load test may change data: to run it anyway, add --force',
+  ],
+  ['users.find "42"', 1, "'users' has no method 'find'; available methods: get, remove"],
+  ['user.get "42"', 1, "no instance of 'user' is running; available services: users"],
+  ['users.get 42', 1, 'the call was refused: INVALID_ARGUMENT'],
+  ['users.get "42" --rate 5 --concurrency 2', 2, 'remove one of them'],
+  ['users.get "42" --rate fast', 2, "--rate must be a number from 0.01 to 1000000 calls per second, got 'fast'"],
+  ['users.get "42" --join', 2, 'do not apply to a load test'],
+  ['--rate 5', 2, 'a load test needs a method'],
+  ['users.get "42" --cluster shopp', 3, "--cluster was 'shopp'"],
+])('bench %s ends at once with the cause', async (words, code, message) => {
+  await provider('api')
+  const outcome = await cluster.shoal(`bench ${words} --duration 1h`)
+  expect([outcome.code, outcome.err, calls]).toEqual([code, expect.stringContaining(message), []])
+})
+
+it('--force calls a method that is not idempotent', async () => {
+  await provider('api')
+  expect((await cluster.shoal('bench users.remove "42" --force --duration 0.1')).code).toBe(0)
+  expect(calls).toHaveLength(1)
+})
+
+it('the timeline shows the instances that crash and start, and Ctrl-C reports what was measured', async () => {
+  await provider('api-1')
+  const victim = await provider('api-2')
+  const screen = { ...recordingScreen(), isTerminal: true }
+  const running = cluster.shoal('bench users.get "42" --rate 200 --duration 1h', {}, screen)
+  await until('the instance has served a call', () => calls.some(({ node }) => node === 'api-2'))
+  await cluster.crash(victim)
+  await provider('api-3')
+  await until(
+    'the new instance has served many calls',
+    () => calls.filter(({ node }) => node === 'api-3').length > 200,
+    { within: 60_000 },
+  )
+  screen.interrupt()
+  const { code, out } = await running
+  expect(code).toBe(0)
+  expect(out).toMatch(/\d+ s: \d+ calls, 0 failed, \d+ in flight, p99/)
+  expect(out).toMatch(/^api-3 +[1-9]/m)
+  expect(out).toMatch(/^SECOND.*api-2 (dead|down).*api-3 up/ms)
+})
+
+it('--join measures convergence beside a node whose variables it sees, and its probes count as no errors', async () => {
+  const node = await provider('api', { health: { bind: '127.0.0.1:0' } })
+  node.metrics()
+  const snapshot = await fileWith('')
+  const own = node.members()[0]!
+  const env = {
+    SHOAL_NAME: 'api',
+    SHOAL_SNAPSHOT: snapshot,
+    SHOAL_BIND: own.address,
+    SHOAL_ADVERTISE: own.address,
+    SHOAL_RPC_BIND: own.rpcAddress,
+    SHOAL_RPC_ADVERTISE: own.rpcAddress,
+    SHOAL_HEALTH_BIND: own.address,
+  }
+  const { code, out } = await cluster.shoal('bench --join --calls 64 --json', env)
+  expect(code).toBe(0)
+  expect(JSON.parse(out).summary).toMatchObject({ joinMs: expect.any(Number), leaveMs: expect.any(Number) })
+  expect(node.members().find(({ name }) => name !== 'api')).toMatchObject({
+    name: expect.stringMatching(/^bench-/),
+    state: 'left',
+  })
+  expect(node.inspect().rpc.handlers.refused).toBe(0)
+  expect(node.metrics()).not.toContain('NO_METHOD')
+})
