@@ -1,6 +1,7 @@
 /** Parses and validates the command line of `npm run bench`. */
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
+import { withEnvFiles } from '../../src/cli/env-file.js'
 import { resolveSettings, type Settings } from '../../src/cli/settings.js'
 import { type OverloadOptions, parseOverloadOptions } from '../overload/grid.js'
 import { MASS_START_HELP, type MassStartOptions, parseMassStartOptions } from './mass-start-options.js'
@@ -58,7 +59,7 @@ interface Measuring {
 const NODES_MAX = 100
 const TEXT = { type: 'string' } as const
 /** The options of `shoal bench`, which apply with `--seeds`. */
-const CONNECTION_OPTIONS = { name: TEXT, cert: TEXT, 'cert-key': TEXT, ca: TEXT } as const
+const CONNECTION_OPTIONS = { name: TEXT, cert: TEXT, 'cert-key': TEXT, ca: TEXT, timeout: TEXT, header: { type: 'string', multiple: true }, env: { type: 'string', multiple: true } } as const
 const LOAD_OPTIONS = {
   rate: TEXT,
   concurrency: TEXT,
@@ -66,8 +67,6 @@ const LOAD_OPTIONS = {
   file: TEXT,
   'max-p99': TEXT,
   'max-failed': TEXT,
-  timeout: TEXT,
-  header: { type: 'string', multiple: true },
   force: { type: 'boolean' },
 } as const
 
@@ -210,8 +209,9 @@ export function parseCommandLine(
       .filter((token) => token.kind === 'option')
       .filter(({ name }) => name === 'cluster' || name in CONNECTION_OPTIONS)
     const argv = [`--seed=${values.seeds}`, ...given.map(({ name, value }) => `--${name}=${value}`)]
-    const parsed = { ...values, seed: values.seeds, certKey: values['cert-key'] }
-    return { do: 'probe', settings: resolveSettings(parsed, argv, process.env), ...measuring }
+    const parsed = { ...values, seed: values.seeds, certKey: values['cert-key'], timeout: values.timeout && Number(values.timeout) }
+    const env = withEnvFiles(process.env, values.env ?? [], (message) => process.stderr.write(`Warning: ${message}\n`))
+    return { do: 'probe', settings: resolveSettings(parsed, argv, env), ...measuring }
   }
   const named = values.peers ? ['peers', ...positionals] : positionals
   return { do: 'run', suites: named.length === 0 ? standard(quick) : checkSuites(named, known), ...measuring }

@@ -3,6 +3,7 @@
  * An interrupt ends the run with the results so far.
  */
 
+import { sanitize } from '../../src/cli/text.js'
 import type { ProcessOwner } from '../../harness/process.js'
 import {
   type Chart,
@@ -119,14 +120,14 @@ class Collection {
   for(suite: string): Pick<Bench, 'record' | 'chart' | 'miss'> {
     return {
       record: ({ value, ...key }: Sample) => {
-        const figure: Collected = { suite, ...key, values: [] }
+        const figure: Collected = { suite, ...key, row: sanitize(key.row), values: [] }
         const id = metricId(figure)
         const known = this.#metrics.get(id) ?? figure
         this.#metrics.set(id, known)
         known.values.push(value)
       },
       chart: (chart) => void this.#charts.push({ suite, ...chart }),
-      miss: (what) => void this.#misses.push(`${suite}: ${what}`),
+      miss: (what) => void this.#misses.push(`${suite}: ${what.split('\n').map(sanitize).join('\n')}`),
     }
   }
 

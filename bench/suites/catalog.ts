@@ -67,7 +67,7 @@ const USERS: readonly (readonly [flags: readonly string[], suites: readonly stri
   [['system', 'handler', 'load', 'callers', 'instances', 'callers-from', 'instances-from'], ['overload']],
   [['event', 'quota', 'discovery', 'speed'], ['mass-start']],
   [['only', 'with', 'seconds', 'unpinned', 'install'], ['peers']],
-  [['cluster', 'name', 'cert', 'cert-key', 'ca'], ['cluster']],
+  [['cluster', 'name', 'cert', 'cert-key', 'ca', 'timeout', 'header', 'env'], ['cluster']],
 ]
 
 export function suitesNamed(names: readonly string[]): Suite[] {

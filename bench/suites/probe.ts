@@ -8,7 +8,7 @@ import { IN_FLIGHT, measureCalls } from '../../src/cli/commands/bench.js'
 import { connectClient } from '../../src/cli/connect-client.js'
 import { joinAsProbe, POLLING, untilSeen, viewOf } from '../../src/cli/load/convergence.js'
 import type { Settings } from '../../src/cli/settings.js'
-import { sanitize } from '../../src/cli/text.js'
+import { formatNames, sanitize } from '../../src/cli/text.js'
 import type { ClusterClient } from '../../src/client/cluster-client.js'
 import { isRpcError, type Member, type ShoalNode } from '../../src/index.js'
 import { PROBE_METHOD } from '../../src/rpc/index.js'
@@ -73,19 +73,22 @@ async function listServices(bench: Bench, client: ClusterClient, signal: AbortSi
   const poller = new ClusterPoller(client, 0)
   await poller.fetchDeathHistory(AbortSignal.any([signal, AbortSignal.timeout(POLLING.limitMs)]))
   const instances = [...client.instances(), ...poller.losses.instances.map((lost) => ({ ...lost, status: 'dead' }))]
+  const unexplained = client.members.filter(({ name, state }) => state === 'dead' && !instances.some(({ node }) => node === name))
+  if (unexplained.length > 0)
+    bench.note(sanitize(`No node reports the services of these dead members: ${formatNames(unexplained.map(({ name }) => name))}`))
   for (const name of new Set(instances.map(({ service }) => service))) {
     const own = instances.filter(({ service }) => service === name)
     const value = own.filter(({ status }) => status === 'running').length
     bench.record({
       table: 'Running instances',
-      row: sanitize(name),
+      row: name,
       column: 'running',
       unit: '',
       better: 'neither',
       value,
     })
     const states = own.map(({ node, status }) => `${status} on ${node}`).join(', ')
-    if (value === 0) bench.miss(sanitize(`${name} has no running instance: ${states}`))
+    if (value === 0) bench.miss(`${name} has no running instance: ${states}`)
   }
 }
 
@@ -112,9 +115,9 @@ async function probe(parts: Probe, joinedAt: number): Promise<void> {
 }
 
 function measureConvergence(parts: Probe, row: string, since: number, isAlive: boolean): Promise<void> {
-  const { bench, client, settings, node } = parts
+  const { bench, client, settings, node, signal } = parts
   return bench.attempt(row, async () => {
-    await untilSeen(client, settings, node.name, isAlive)
+    await untilSeen(client, settings, { node: node.name, isAlive, signal })
     const table = 'Convergence of the running cluster'
     record(bench, { table, row, column: SUMMARY_COLUMN, value: machineMs() - since })
   })

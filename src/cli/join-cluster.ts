@@ -42,7 +42,9 @@ export async function joinCluster(
       'usage',
       `this command joins the cluster, and a node named '${name}' is already running: choose another name with --name or SHOAL_CERT_NAME, and with mTLS use a certificate for that name`,
     )
-  const host = tryParseHostPort(source.address)?.host ?? ''
+  // Inside a pod, the seed may be a loopback address of a node that advertises another address.
+  const { address } = live.find((member) => member.name === source.name) ?? source
+  const host = tryParseHostPort(address)?.host ?? ''
   const options: NodeOptions = {
     cluster,
     seeds: [source.address],

@@ -123,6 +123,13 @@ it.each([
   expect([outcome.code, outcome.err, calls]).toEqual([code, expect.stringContaining(message), []])
 })
 
+it('a line that is refused in the middle of a run ends the run with a report', async () => {
+  await provider('api')
+  const file = await fileWith('["a"]\n["b"]\n[7]')
+  const { code, out, err } = await cluster.shoal(['bench', 'users.get', '--file', file, '--concurrency', '1', '--json'])
+  expect([code, JSON.parse(out).calls, err]).toEqual([1, 2, expect.stringMatching(/line 3 of .* was refused/)])
+})
+
 it('--force calls a method that is not idempotent', async () => {
   await provider('api')
   expect((await cluster.shoal('bench users.remove "42" --force --duration 0.1')).code).toBe(0)

@@ -46,8 +46,10 @@ export async function bench(client: ClusterClient, screen: Screen, settings: Ben
     measured.push(await measureCalls(rpc, name, { ...settings, signal: screen.signal }))
   }
   const { joinEnv } = settings
-  const skipsJoin = joinEnv === undefined || screen.signal.aborted
-  const summary = { ...summarize(measured), ...(skipsJoin ? {} : await measureJoin(client, settings, joinEnv)) }
+  const failed = measured.filter(({ error }) => error !== undefined)
+  const skipsJoin = joinEnv === undefined || screen.signal.aborted || failed.length > 0
+  const convergence = skipsJoin ? {} : await measureJoin(client, settings, joinEnv, screen.signal)
+  const summary = { ...summarize(measured), ...convergence }
   if (settings.json) screen.print(jsonLine({ calls: settings.calls, nodes: measured, summary }))
   else {
     const rows = measured.map(({ node, firstMs, p50Ms, p99Ms, error }) => [
@@ -59,7 +61,6 @@ export async function bench(client: ClusterClient, screen: Screen, settings: Ben
     screen.note(`${settings.calls} calls to each node, one at a time; the first call includes the time to connect`)
     for (const line of describe(summary, client.live.length)) screen.note(line)
   }
-  const failed = measured.filter(({ error }) => error !== undefined)
   if (failed.length > 0)
     throw new CliError(
       'failed',
@@ -90,7 +91,7 @@ function describe({ answered, p50Ms, p99Ms, callsPerSecond, joinMs, leaveMs }: S
     ['Latency, median', show(p50Ms, 3, 'ms')],
     ['Latency, p99', show(p99Ms, 3, 'ms')],
     [`Throughput, ${IN_FLIGHT} calls in flight`, show(callsPerSecond, 0, 'calls/s')],
-    ['Convergence after a join', joinMs === undefined ? 'not measured; add --join' : show(joinMs, 0, 'ms')],
+    ['Convergence after a join', joinMs === undefined ? 'not measured; it needs --join and nodes that answer' : show(joinMs, 0, 'ms')],
     ['Convergence after a leave', show(leaveMs, 0, 'ms')],
   ])
   return [

@@ -22,13 +22,14 @@ export async function measureJoin(
   client: ClusterClient,
   settings: Settings,
   env: Environment,
+  signal: AbortSignal,
 ): Promise<{ readonly joinMs: number; readonly leaveMs: number }> {
   const startedAt = systemClock.monotonicMs()
   await using node = await joinAsProbe(client, settings, env)
-  await untilSeen(client, settings, node.name, true)
+  await untilSeen(client, settings, { node: node.name, isAlive: true, signal })
   const joinedAt = systemClock.monotonicMs()
   const [leftAt] = await Promise.all([
-    untilSeen(client, settings, node.name, false).then(systemClock.monotonicMs),
+    untilSeen(client, settings, { node: node.name, isAlive: false, signal }).then(systemClock.monotonicMs),
     node.leave(),
   ])
   return { joinMs: joinedAt - startedAt, leaveMs: leftAt - joinedAt }
@@ -38,15 +39,14 @@ export async function measureJoin(
 export async function untilSeen(
   client: ClusterClient,
   settings: Settings,
-  node: string,
-  isAlive: boolean,
+  { node, isAlive, signal }: { readonly node: string; readonly isAlive: boolean; readonly signal: AbortSignal },
 ): Promise<void> {
   const limitAt = systemClock.monotonicMs() + POLLING.limitMs
   const poll = async (observer: Member): Promise<void> => {
     while (((await viewOf(client, settings, observer)).get(node) === 'alive') !== isAlive) {
       if (systemClock.monotonicMs() > limitAt)
         throw new CliError('failed', `${observer.name} did not notice within ${POLLING.limitMs / 1_000} s`)
-      await pause(POLLING.pauseMs)
+      await pause(POLLING.pauseMs, undefined, { signal })
     }
   }
   const observers = client.live.filter(({ name, state }) => name !== node && state === 'alive')

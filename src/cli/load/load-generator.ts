@@ -4,7 +4,7 @@ import { type Arguments, IN_FLIGHT_MAX, type LoadOptions } from './load-options.
 import type { Failure, LoadResults } from './load-results.js'
 
 export interface Outcome {
-  /** The last node that the call has tried. */
+  /** The node that the call tried first. The time of a failover counts for the node that caused it. */
   readonly node: string | undefined
   readonly failure?: Failure
 }

@@ -59,19 +59,22 @@ export async function loadTest(
   if (!signal.aborted) await Promise.race([once(signal, 'abort'), generator.run()])
   ended.abort()
   stopProgress()
-  if (refusal !== undefined) throw refusal
+  if (refusal !== undefined && results.total.calls === 0) throw refusal
 
   const { elapsedMs, lateCalls, inFlight } = generator
   const summary = results.summary()
-  const seconds = (screen.signal.aborted ? Math.min(elapsedMs, options.durationMs) : options.durationMs) / 1_000
-  const report = { seconds, callsPerSecond: summary.calls / seconds, lateCalls, ...summary }
+  const isCutShort = screen.signal.aborted || refusal !== undefined
+  const seconds = Math.max(elapsedMs, isCutShort ? 0 : options.durationMs) / 1_000
+  const sent = summary.histogram.reduce((sum, { calls }) => sum + calls, 0)
+  const report = { seconds, callsPerSecond: sent / seconds, lateCalls, ...summary }
   if (settings.json) screen.print(jsonLine(report))
   else printReport(screen, options, report)
-  if (inFlight > 0) screen.note(`${inFlight} calls were unanswered when the run was interrupted, and are not counted`)
+  if (inFlight > 0) screen.note(`${inFlight} calls were unanswered when the run ended, and are not counted`)
   if (lateCalls > summary.calls / 100)
     screen.note(
       `warning: this process could not keep the rate, and sent ${lateCalls} calls late or not at all. The latencies include that delay, so lower --rate or use a faster machine`,
     )
+  if (refusal !== undefined) throw refusal
   const problems = exceededLimits(options, summary)
   if (problems.length > 0) throw new CliError('failed', ...problems)
 }
@@ -125,8 +128,8 @@ class Caller {
     const answer = this.#method(...args)
     const nodes = (this.#trace as CallTrace | undefined)?.nodes
     return answer.then(
-      () => ({ node: nodes?.at(-1) }),
-      (error: unknown) => ({ node: nodes?.at(-1), failure: failureOf(error) }),
+      () => ({ node: nodes?.[0] }),
+      (error: unknown) => ({ node: nodes?.[0], failure: failureOf(error) }),
     )
   }
 
@@ -152,6 +155,7 @@ async function followInstances(
   let before = running()
   for await (const changes of pollChanges(view, signal, POLL_MS)) {
     const now = running()
+    for (const { kind, what } of changes) if (kind === 'watch') onChange(`contact with the cluster ${what}`)
     const whatOf = (node: string): string | undefined =>
       changes.find(({ kind, name }) => kind === 'member' && name === node)?.what
     for (const node of before) {
