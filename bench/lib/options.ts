@@ -59,7 +59,15 @@ interface Measuring {
 const NODES_MAX = 100
 const TEXT = { type: 'string' } as const
 /** The options of `shoal bench`, which apply with `--seeds`. */
-const CONNECTION_OPTIONS = { name: TEXT, cert: TEXT, 'cert-key': TEXT, ca: TEXT, timeout: TEXT, header: { type: 'string', multiple: true }, env: { type: 'string', multiple: true } } as const
+const CONNECTION_OPTIONS = {
+  name: TEXT,
+  cert: TEXT,
+  'cert-key': TEXT,
+  ca: TEXT,
+  timeout: TEXT,
+  header: { type: 'string', multiple: true },
+  env: { type: 'string', multiple: true },
+} as const
 const LOAD_OPTIONS = {
   rate: TEXT,
   concurrency: TEXT,
@@ -209,7 +217,12 @@ export function parseCommandLine(
       .filter((token) => token.kind === 'option')
       .filter(({ name }) => name === 'cluster' || name in CONNECTION_OPTIONS)
     const argv = [`--seed=${values.seeds}`, ...given.map(({ name, value }) => `--${name}=${value}`)]
-    const parsed = { ...values, seed: values.seeds, certKey: values['cert-key'], timeout: values.timeout && Number(values.timeout) }
+    const parsed = {
+      ...values,
+      seed: values.seeds,
+      certKey: values['cert-key'],
+      timeout: values.timeout && Number(values.timeout),
+    }
     const env = withEnvFiles(process.env, values.env ?? [], (message) => process.stderr.write(`Warning: ${message}\n`))
     return { do: 'probe', settings: resolveSettings(parsed, argv, env), ...measuring }
   }

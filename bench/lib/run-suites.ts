@@ -3,8 +3,8 @@
  * An interrupt ends the run with the results so far.
  */
 
-import { sanitize } from '../../src/cli/text.js'
 import type { ProcessOwner } from '../../harness/process.js'
+import { sanitize } from '../../src/cli/text.js'
 import {
   type Chart,
   type Metric,

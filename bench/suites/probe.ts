@@ -73,9 +73,15 @@ async function listServices(bench: Bench, client: ClusterClient, signal: AbortSi
   const poller = new ClusterPoller(client, 0)
   await poller.fetchDeathHistory(AbortSignal.any([signal, AbortSignal.timeout(POLLING.limitMs)]))
   const instances = [...client.instances(), ...poller.losses.instances.map((lost) => ({ ...lost, status: 'dead' }))]
-  const unexplained = client.members.filter(({ name, state }) => state === 'dead' && !instances.some(({ node }) => node === name))
+  const unexplained = client.members.filter(
+    ({ name, state }) => state === 'dead' && !instances.some(({ node }) => node === name),
+  )
   if (unexplained.length > 0)
-    bench.note(sanitize(`No node reports the services of these dead members: ${formatNames(unexplained.map(({ name }) => name))}`))
+    bench.note(
+      sanitize(
+        `No node reports the services of these dead members: ${formatNames(unexplained.map(({ name }) => name))}`,
+      ),
+    )
   for (const name of new Set(instances.map(({ service }) => service))) {
     const own = instances.filter(({ service }) => service === name)
     const value = own.filter(({ status }) => status === 'running').length

@@ -7,6 +7,7 @@ import type { Member } from '../membership/index.js'
 import type { NodeReport } from '../node/diagnostics/report.js'
 import { RECENT_MS } from '../node/diagnostics/retention.js'
 import type { Instance } from '../registry/index.js'
+import { groupsOf } from './consumer-groups.js'
 
 export interface LostInstance {
   readonly service: string
@@ -14,6 +15,8 @@ export interface LostInstance {
   /** Undefined if the instance was lost before the first snapshot. */
   readonly version: string | undefined
   readonly at: number
+  /** For `shoal.events`, the consumer groups that have lost a member. */
+  readonly groups?: readonly string[]
 }
 
 const EXPECTED_TO_RUN: readonly Instance['status'][] = ['starting', 'running', 'failed']
@@ -48,7 +51,10 @@ export class LostInstances {
       providers.set(service, (providers.get(service) ?? new Set<string>()).add(node))
     const newlyLost = this.#instances
       .filter(({ node, status }) => isDead(node) && EXPECTED_TO_RUN.includes(status))
-      .map(({ service, node, version }) => ({ service, node, version, at: now }))
+      .map((instance) => {
+        const { service, node, version } = instance
+        return { service, node, version, at: now, groups: groupsOf(instance).map(({ group }) => group) }
+      })
     this.#lost = [...this.#lost, ...newlyLost].filter(({ service, node, at }) => {
       if (!states.has(node) || providers.get(service)?.has(node) === true) return false
       return now - at < RECENT_MS || (!providers.has(service) && isDead(node))

@@ -2,6 +2,7 @@
 
 const GROUPS_MAX = 200
 const EVENTS_MAX = 10
+const PROBLEM_LENGTH_MAX = 300
 
 /** A consumer group that has members on this node, or for which this node holds events. This type is sent to the CLI. */
 export interface GroupBacklog {
@@ -20,6 +21,8 @@ export interface GroupBacklog {
   readonly running: number
   /** The time until this node gives up the first of `heldWithoutMember`, or `null` if there are none. */
   readonly expiresInMs: number | null
+  /** Set if the members refuse the held events, or if the events are near their limit. */
+  readonly problem?: string | undefined
 }
 
 /** What one subscription or one queue adds to its group. */
@@ -35,13 +38,14 @@ type Sum = { -readonly [Name in keyof GroupBacklog]: GroupBacklog[Name] }
 export function sumByGroup(parts: Iterable<BacklogPart>): GroupBacklog[] {
   const sums = new Map<string, Sum>()
   for (const part of parts) {
-    const { group, event, expiresInMs } = part
+    const { group, event, expiresInMs, problem } = part
     const sum = sums.get(group) ?? emptySum(group)
     sums.set(group, sum)
     for (const name of ['members', 'held', 'heldWithoutMember', 'queued', 'running'] as const)
       sum[name] += part[name] ?? 0
     if (event !== undefined && sum.events.length < EVENTS_MAX && !sum.events.includes(event))
       sum.events = [...sum.events, event]
+    if (problem !== undefined) sum.problem = problem.slice(0, PROBLEM_LENGTH_MAX)
     if (expiresInMs !== undefined) sum.expiresInMs = Math.min(expiresInMs, sum.expiresInMs ?? expiresInMs)
   }
   return [...sums.values()]

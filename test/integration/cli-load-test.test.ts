@@ -28,10 +28,9 @@ afterEach(() => {
 
 async function provider(name: string, options?: NodeOptions): Promise<ShoalNode> {
   const node = await cluster.start(name, options)
-  const handle = (id: string): string => {
+  const handle = (id: string): void => {
     calls.push({ node: name, id, user: currentCall()?.headers['user'] })
     if (id === 'broken') throw new Error('no database')
-    return id
   }
   await node.provide(Users, { get: handle, remove: handle })
   await until('the seed lists the instance', () => cluster.nodes[0]!.getNodes(Users).includes(name))

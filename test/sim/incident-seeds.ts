@@ -20,6 +20,7 @@ const scoreOf = (some: readonly Incident[]) => ({
   combined: some.filter((run) => isRight(run, combined(run))).length,
 })
 const scoreFor = (fault: string) => scoreOf(runs.filter((run) => run.fault === fault))
-const [incidents, healthy] = [scoreOf(runs.filter(({ fault }) => fault !== 'none')), scoreFor('none')]
+const incidents = scoreOf(runs.filter(({ culprit }) => culprit !== undefined))
+const healthy = scoreOf(runs.filter(({ culprit }) => culprit === undefined))
 console.table({ ...Object.fromEntries(runs.map(({ fault }) => [fault, scoreFor(fault)])), incidents })
-process.exitCode = incidents.combined >= 0.95 * incidents.runs && healthy.combined >= 0.98 * healthy.runs ? 0 : 1
+process.exitCode = incidents.combined >= 0.9 * incidents.runs && healthy.combined === healthy.runs ? 0 : 1

@@ -54,7 +54,7 @@ export async function askMap(net: TestNetwork, observer: ShoalNode): Promise<Fir
   }
 }
 
-/** Reads the first of `names` in the first failure, or else in the first note on latency. UDP is not probed. */
+/** Reads the first of `names` in the first failure, or else in the first note on groups or latency. UDP is not probed. */
 export async function askDoctor(
   net: TestNetwork,
   observer: ShoalNode,
@@ -69,7 +69,9 @@ export async function askDoctor(
   let findings = await check()
   if (findings.some(({ ok, recheckKey }) => !ok && recheckKey !== undefined))
     findings = confirmFindings(findings, await net.advance(1_000).then(check))
-  const first = limitFindings(findings).find(({ ok }) => !ok) ?? findings.find(({ check }) => check === 'latency')
+  const first =
+    limitFindings(findings).find(({ ok }) => !ok) ??
+    findings.find(({ check, remark }) => remark && (check === 'latency' || check === 'groups'))
   if (first === undefined) return undefined
   const name = new RegExp(`'(${names.join('|')})\\b`).exec(first.text.replace(/^.* cannot reach /, ''))?.[1]
   return { name, isFailing: !first.ok, text: `${first.check}: ${first.text}` }

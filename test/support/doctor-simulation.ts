@@ -9,8 +9,13 @@ import type { TestNetwork } from '../../src/testing/index.js'
 
 export const USERS: { get: () => number } = { get: () => 1 }
 
-/** Runs the checks on the reports of these nodes, and returns the failures and notes, except those on `access`. */
+/** Like `runAllChecks`, but without the notes that only repeat the faults of the nodes. */
 export async function runChecks(net: TestNetwork, ...nodes: ShoalNode[]): Promise<string[]> {
+  return (await runAllChecks(net, ...nodes)).filter((line) => !line.startsWith('note faults:'))
+}
+
+/** Runs the checks on the reports of these nodes, and returns the failures and notes, except those on `access`. */
+export async function runAllChecks(net: TestNetwork, ...nodes: ShoalNode[]): Promise<string[]> {
   const probes: Probe[] = []
   for (const node of nodes) {
     const { name, address } = node

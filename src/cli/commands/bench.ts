@@ -91,7 +91,10 @@ function describe({ answered, p50Ms, p99Ms, callsPerSecond, joinMs, leaveMs }: S
     ['Latency, median', show(p50Ms, 3, 'ms')],
     ['Latency, p99', show(p99Ms, 3, 'ms')],
     [`Throughput, ${IN_FLIGHT} calls in flight`, show(callsPerSecond, 0, 'calls/s')],
-    ['Convergence after a join', joinMs === undefined ? 'not measured; it needs --join and nodes that answer' : show(joinMs, 0, 'ms')],
+    [
+      'Convergence after a join',
+      joinMs === undefined ? 'not measured; it needs --join and nodes that answer' : show(joinMs, 0, 'ms'),
+    ],
     ['Convergence after a leave', show(leaveMs, 0, 'ms')],
   ])
   return [

@@ -105,11 +105,30 @@ export interface ClusterState {
   readonly wallMs: number
 }
 
-export function viewOf(input: ClusterState): Pick<PageView, 'map' | 'nodes' | 'services' | 'trend'> {
+export function viewOf(input: ClusterState): Pick<PageView, 'map' | 'nodes' | 'services' | 'groups' | 'trend'> {
   const histories = input.rows.map(({ samples = [] }) => samples)
   const trend = trendOf(histories, ({ callsPerSecond, failedPerSecond = 0 }) => [callsPerSecond, failedPerSecond])
   const map = serviceMapOf(input)
-  return { map, nodes: nodesOf(input), services: servicesOf(input, map), trend }
+  return { map, nodes: nodesOf(input), services: servicesOf(input, map), groups: groupsOf(input, map), trend }
+}
+
+function groupsOf(
+  { members, problems, now }: ClusterState,
+  { vertices }: ServiceMapView,
+): NonNullable<PageView['groups']> {
+  return vertices
+    .filter(({ kind }) => kind === 'group')
+    .map(({ id, name, instances }) => {
+      const own = members.filter((member) => instances.some(({ node }) => node === member.name))
+      const restarts = own.flatMap((member) => {
+        const text = problems.restarts(member, now)
+        return text === undefined ? [] : `${member.name}: ${text}`
+      })
+      const others = instances.flatMap(({ node, status }) =>
+        status === 'lost' ? { node, status, mark: 'bad' as const } : [],
+      )
+      return { name, others, lastError: problems.lastError(id, now), restarts: restarts.join('; ') || undefined }
+    })
 }
 
 function nodesOf({ members, instances, rows, losses, problems: recent, now, wallMs }: ClusterState): NodeView[] {

@@ -8,6 +8,7 @@ import { accessFindings } from './access.js'
 import { addressFindings, seedFindings } from './addresses.js'
 import { callFindings } from './calls.js'
 import { deathFindings } from './deaths.js'
+import { faultFindings } from './faults.js'
 import type { Finding } from './finding.js'
 import { groupFindings } from './groups.js'
 import { latencyFindings } from './latency.js'
@@ -28,6 +29,7 @@ export function diagnose(
   const lost = lostInstances(snapshot)
   return [
     ...seedFindings(snapshot, cluster),
+    ...faultFindings(snapshot),
     ...addressFindings(snapshot, cluster),
     ...udpFindings(snapshot),
     ...nameFindings(snapshot),

@@ -3,6 +3,7 @@
 /** The names of the checks, in output order. */
 export type Check =
   | 'seeds'
+  | 'faults'
   | 'addresses'
   | 'udp'
   | 'names'

@@ -1,8 +1,11 @@
-/** The `groups` check of `doctor` finds events that wait for a consumer group that has no member. */
+/** The `groups` check of `doctor` finds events that wait for a consumer group. */
 import { pluralize } from '../text.js'
 import { passed } from './coverage.js'
 import { type Finding, formatSpan, groupBy, type Problem, quoteNames, toFindings } from './finding.js'
 import { reportOf, type Snapshot } from './snapshot.js'
+
+/** A smaller backlog is normal between two deliveries. */
+const BACKLOG_MIN = 10
 
 export function groupFindings(snapshot: Snapshot): Finding[] {
   const backlogs = snapshot.reports.flatMap(
@@ -23,9 +26,21 @@ export function groupFindings(snapshot: Snapshot): Finding[] {
     ].join('')
     return { text, recheckKey: `group ${group}` }
   })
+  const waiting = backlogs.filter(
+    ({ group, held, queued }) => held + queued > 0 && !stranded.some((each) => each.group === group),
+  )
+  const behind = groupBy(waiting, ({ group }) => group).flatMap((held): Problem | [] => {
+    const { group } = held[0]
+    const count = held.reduce((sum, each) => sum + each.held + each.queued, 0)
+    const waits = `the group '${group}' has ${pluralize(count, 'waiting event')} on ${quoteNames(held.map(({ name }) => name))}`
+    const problem = held.find((each) => each.problem)?.problem
+    if (problem !== undefined) return { text: `${waits}, and ${problem}` }
+    const text = `${waits}, because its members are slow or failing: check their handlers, or add members`
+    return count < BACKLOG_MIN ? [] : { text, remark: true }
+  })
   const claim = passed(snapshot, {
     covers: (probe) => reportOf(probe)?.groups !== undefined,
-    text: (node) => `no ${node} holds events for a group without a member`,
+    text: (node) => `no ${node} holds a backlog of events for a group`,
   })
-  return toFindings('groups', problems, claim)
+  return toFindings('groups', [...problems, ...behind], claim)
 }

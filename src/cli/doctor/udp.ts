@@ -1,21 +1,33 @@
 /** The `udp` check of `doctor` reports where UDP is blocked, and in which direction. */
 import { passed } from './coverage.js'
-import { type Finding, type Problem, toFindings } from './finding.js'
+import { type Finding, type Problem, quoteNames, toFindings } from './finding.js'
 import type { Probe, Snapshot } from './snapshot.js'
 
 export function udpFindings(snapshot: Snapshot): Finding[] {
   const ok = passed(snapshot, { covers: ({ udp }) => udp === true, text: (node) => `every ${node} responds over UDP` })
-  return toFindings('udp', udpProblems(snapshot.answered), ok)
+  // A node drops the packets that it cannot decrypt, which looks like a firewall.
+  const lacksUdp = (name: string): boolean =>
+    snapshot.answered.some(
+      ({ own, udp, withoutUdp }) => (own?.name === name && udp === false) || withoutUdp.includes(name),
+    )
+  const undecrypted = snapshot.reports.flatMap(({ name, report }) =>
+    report.faults?.some(({ code }) => code === 'OTHER_KEYS') && lacksUdp(name) ? name : [],
+  )
+  const text = `${quoteNames(undecrypted)} cannot decrypt the UDP packets of other nodes (OTHER_KEYS): compare the keys with 'shoal keys list', and give every node all keys that are in use`
+  const keyProblems = undecrypted.length === 0 ? [] : [{ text, recheckKey: 'udp keys' }]
+  return toFindings('udp', [...keyProblems, ...udpProblems(snapshot.answered, new Set(undecrypted))], ok)
 }
 
-function udpProblems(answered: readonly Probe[]): Problem[] {
+function udpProblems(answered: readonly Probe[], explained: ReadonlySet<string | undefined>): Problem[] {
   const nodes = new Map(answered.map((probe) => [probe.own?.name, probe]))
-  const blocked = answered.flatMap(({ own, withoutUdp }) => withoutUdp.map((other) => [own?.name, other].sort()))
+  const blocked = answered
+    .flatMap(({ own, withoutUdp }) => withoutUdp.map((other) => [own?.name, other].sort()))
+    .filter((pair) => !pair.some((name) => explained.has(name)))
   const pairs = new Map(blocked.map(([a, b]) => [`${a}\n${b}`, describeBlockedPair(nodes.get(a), nodes.get(b))]))
   const addresses = new Set(answered.map(({ own }) => own?.address))
   return [
     ...answered
-      .filter(({ udp }) => udp === false)
+      .filter(({ udp, own }) => udp === false && !explained.has(own?.name))
       .map((probe) => ({ text: describeNoReply(probe, addresses), recheckKey: `udp ${probe.address}` })),
     ...Array.from(pairs, ([pair, text]) => ({ text, recheckKey: `udp ${pair}` })),
   ]

@@ -27,6 +27,8 @@ export interface Vertex {
   readonly outgoing: Edge[]
   backlog: number
   backlogWithoutMember: number
+  /** Why a publisher regards the waiting events of a group as at risk. */
+  backlogProblem?: string
 }
 
 interface VertexInstance {
@@ -61,8 +63,10 @@ export function graphOf(
 ): ServiceGraph {
   const builder = new GraphBuilder(rows, instances)
   // What exists is added before the names that callers send, so that those names cannot use up the limit first.
-  for (const { service, node, version } of lost)
+  for (const { service, node, version, groups = [] } of lost) {
     builder.vertex('service', service)?.instances.set(node, { status: 'lost', version })
+    for (const group of groups) builder.vertex('group', group)?.instances.set(node, { status: 'lost' })
+  }
   for (const instance of instances) builder.addInstance(instance)
   const living = rows.filter(({ state }) => state !== 'dead')
   for (const row of living) builder.addBacklogs(row)
@@ -135,10 +139,11 @@ class GraphBuilder {
   }
 
   addBacklogs({ name, traffic = [] }: NodeRow): void {
-    for (const { group, members, held, heldWithoutMember, queued } of traffic.at(-1)?.groups ?? []) {
+    for (const { group, members, held, heldWithoutMember, queued, problem } of traffic.at(-1)?.groups ?? []) {
       const vertex = this.vertex('group', group)
       if (vertex === undefined) continue
       if (members > 0 && !vertex.instances.has(name)) vertex.instances.set(name, RUNNING)
+      if (problem !== undefined) vertex.backlogProblem = problem
       vertex.backlog += held + queued
       vertex.backlogWithoutMember += heldWithoutMember
     }

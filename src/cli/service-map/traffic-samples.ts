@@ -2,7 +2,9 @@
  * Validates the traffic that a node reports, converts it to a compact form, and limits how much of it is kept. Invalid
  * rows are counted and dropped.
  */
+
 import { type GroupBacklog, type Party, TRAFFIC_ROWS_MAX } from '../../node/diagnostics/traffic.js'
+import { clip } from '../doctor/responses.js'
 
 /** The fields have the meaning that they have in `ServedTraffic` and `EdgeTraffic`. */
 export interface TrafficRow {
@@ -35,7 +37,7 @@ export interface TrafficSample {
   readonly bytes: number
 }
 
-type Backlog = Pick<GroupBacklog, 'group' | 'members' | 'held' | 'heldWithoutMember' | 'queued'>
+type Backlog = Pick<GroupBacklog, 'group' | 'members' | 'held' | 'heldWithoutMember' | 'queued' | 'problem'>
 
 /** One or two calls that failed or were slow, and were the latest calls of their method on a node. */
 export interface Trial {
@@ -77,7 +79,7 @@ export function tryParseTraffic(value: unknown, bytesMax: number): TrafficSample
     bytes += size
     return true
   }
-  const keptGroups = backlogs.filter(({ group }) => fits(ROW_BYTES / 4 + 2 * group.length))
+  const keptGroups = backlogs.filter(({ group, problem = '' }) => fits(ROW_BYTES / 4 + 2 * (group + problem).length))
   const keptRows = rows.filter((row) => fits(bytesOf(row)))
   const isTruncated =
     omitted !== 0 || keptRows.length + keptGroups.length < served.length + edges.length + groups.length
@@ -141,9 +143,18 @@ function tryParseDurations(value: unknown): FlatDurations | undefined {
   return buckets.every(isBucket) ? { sumMs, buckets: buckets.flat() } : undefined
 }
 
-function tryParseBacklog({ group, members, held, heldWithoutMember, queued }: Fields): Backlog | undefined {
+function tryParseBacklog({ group, members, held, heldWithoutMember, queued, problem }: Fields): Backlog | undefined {
   const isValid = isName(group) && isCount(members) && isCount(held) && isCount(heldWithoutMember) && isCount(queued)
-  return isValid ? { group, members, held, heldWithoutMember, queued } : undefined
+  return isValid
+    ? {
+        group,
+        members,
+        held,
+        heldWithoutMember,
+        queued,
+        ...(typeof problem === 'string' && { problem: clip(problem) }),
+      }
+    : undefined
 }
 
 type Fields = Readonly<Record<string, unknown>>

@@ -2,6 +2,7 @@
  * Remembers the last error of each service and the restarts of each node, even if the node that reported them has died.
  * Both come from the reports that `doctor` reads, so the `authorize` hook of a node decides who may see them.
  */
+import { EVENTS_SERVICE } from '../../events/announcement.js'
 import type { Member } from '../../membership/index.js'
 import { TAG_BOOT_ID } from '../../membership/wire/tags.js'
 import type { NodeReport } from '../../node/diagnostics/report.js'
@@ -29,9 +30,14 @@ export class RecentProblems {
       const at = now - agoMs
       const error = { at, rank: code === 'INVALID_ARGUMENT' ? at - INVALID_DELAY_MS : at, text: `${code}: ${message}` }
       if (error.rank >= (this.#errors.get(service) ?? error).rank) this.#errors.set(service, error)
+      // All event handlers count as one service, and the message of a failure begins with the pattern of its handler.
+      for (const { group, events } of report.groups ?? [])
+        if (events.some((event) => message.startsWith(`${EVENTS_SERVICE}.${event} `)))
+          this.#errors.set(`group:${group}`, error)
     }
   }
 
+  /** `service` is the name of a service, or `group:` followed by the name of a consumer group. */
   lastError(service: string, now: number): string | undefined {
     const error = this.#errors.get(service)
     if (error === undefined || now - error.at >= RECENT_MS) return undefined

@@ -21,11 +21,11 @@ export function markOf({ verdict, isOnlySlow }) {
 }
 
 /** @param {string | undefined} id The ID of a vertex. @param {PageView} view */
-export function serviceOf(id, { services }) {
-  return services.find(({ name }) => `service:${name}` === id)
+export function serviceOf(id, { services, groups }) {
+  return services.find(({ name }) => `service:${name}` === id) ?? groups?.find(({ name }) => `group:${name}` === id)
 }
 
-/** Returns the nodes that recently died with an instance of this service. @param {MapVertex} vertex @param {PageView} view */
+/** Returns the nodes that recently died with an instance or a member. @param {MapVertex} vertex @param {PageView} view */
 function lostNodes({ id }, view) {
   return serviceOf(id, view)?.others.flatMap(({ status, node }) => (status === 'lost' ? node : [])) ?? []
 }

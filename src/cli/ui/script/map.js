@@ -14,6 +14,9 @@ import { withIdleParts } from './map-memory.js'
 /** @type {Readonly<Record<string, readonly [x: number, y: number]>>} */
 const DIRECTIONS = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDown: [0, 1] }
 
+/** A map of up to this size leaves room for the nodes on the first screen. */
+const SMALL_MAP_VERTICES = 8
+
 /** @type {{ view: PageView, graph: Graph, layout: Layout, shape: string } | undefined} */
 let shown
 /** The vertex whose details are open. @type {string | undefined} */
@@ -38,6 +41,7 @@ function draw() {
   if (shown === undefined) return
   const { view, graph, layout } = shown
   byId('map').classList.toggle('empty', graph.vertices.length === 0)
+  byId('map').classList.toggle('small', graph.vertices.length <= SMALL_MAP_VERTICES && selected === undefined)
   byId('map').classList.toggle('compact', layout.isCompact)
   const findings = findingItems(view)
   drawList('findings', findings.slice(0, FINDINGS_MAX))

@@ -218,7 +218,10 @@ describe('the service map', () => {
         edges: [edge(service(name), service(other), 900)],
       })
     const verdicts = verdictsOf(mapOf([stuck('a', 'b'), stuck('b', 'a')], 'a', 'b'))
-    expect(verdicts).toEqual(['a cause refuses 50% of calls', 'b cause refuses 50% of calls'])
+    expect(verdicts).toEqual([
+      'a cause refuses 50% of attempts, which callers repeat',
+      'b cause refuses 50% of attempts, which callers repeat',
+    ])
   })
 
   it('marks a slow event handler only if events pile up', () => {
