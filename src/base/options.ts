@@ -5,6 +5,7 @@
  */
 import { invalidInput } from './errors.js'
 import { describe, nameProblem } from './names.js'
+import { nearestName } from './similarity.js'
 
 /** The longest delay that a Node.js timer supports. A timer with a longer delay fires immediately. */
 export const TIMER_MS_MAX = 2_147_483_647
@@ -69,7 +70,7 @@ function findProblem(
   for (const name in values) {
     const rule = hasNoPrototype || Object.hasOwn(rules, name) ? rules[name] : undefined
     if (rule === undefined) {
-      if (Object.hasOwn(values, name)) return `unknown option of ${owner}: '${name}'; the names are ${namesIn(rules)}`
+      if (Object.hasOwn(values, name)) return explainUnknown(name, rules, owner)
       continue
     }
     const value = values[name]
@@ -93,6 +94,12 @@ function plainCopy(given: object, rules: object): Values {
 /** Returns a copy of the rules without a prototype, which halves the lookup time. */
 export function withoutPrototype<Options>(rules: Rules<Options>): Rules<Options> {
   return Object.assign(Object.create(null) as Rules<Options>, rules)
+}
+
+function explainUnknown(name: string, rules: object, owner: string): string {
+  const nearest = nearestName(name, Object.keys(rules))
+  const suggestion = nearest === undefined ? '' : `. Did you mean '${nearest}'?`
+  return `unknown option of ${owner}: '${name}'; the names are ${namesIn(rules)}${suggestion}`
 }
 
 function namesIn(rules: object): string {
