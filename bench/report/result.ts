@@ -96,7 +96,7 @@ export function metricId({ suite, table, row, column }: MetricKey): string {
 
 /** Parses a saved result, and gives its metrics their current labels. Throws if the text has another format or version. */
 export function parseResult(text: string, name: string): Result {
-  const value: unknown = JSON.parse(text)
+  const value = parseJson(text, name)
   const { format, version } = (typeof value === 'object' && value !== null ? value : {}) as Partial<Result>
   if (format !== RESULT_FORMAT) throw new Error(`${name} is not a benchmark result`)
   if (version !== RESULT_VERSION) {
@@ -106,6 +106,15 @@ export function parseResult(text: string, name: string): Result {
   }
   const result = value as Result
   return { ...result, figures: result.figures.map(withCurrentLabels) }
+}
+
+/** Skips a byte order mark, and the banner that `npm run` prints before redirected output. */
+function parseJson(text: string, name: string): unknown {
+  try {
+    return JSON.parse(text.replace(/^\s*(?:> .*\s+)*/, ''))
+  } catch (cause) {
+    throw new Error(`${name} is not a benchmark result, because it is not complete JSON in UTF-8`, { cause })
+  }
 }
 
 /** Groups the metrics of a suite into tables, in the order in which the tables first appear. The summary is left out. */

@@ -31,6 +31,9 @@ describe('a result', () => {
   it('survives a JSON round trip, and other formats and versions are rejected', () => {
     const result = benchResult({ figures: FIGURES, charts: [CHART] })
     expect(parseResult(JSON.stringify(result), 'a.json')).toEqual(result)
+    for (const start of ['\ufeff', '\r\n> shoal@1.1.0 bench\r\n> node bench/run.ts --json\r\n\r\n'])
+      expect(parseResult(start + JSON.stringify(result), 'a.json')).toEqual(result)
+    expect(() => parseResult('{"format":', 'cut.json')).toThrow(/^cut.json .* not complete JSON/)
     expect(() => parseResult('{"convergence":{}}', 'old.json')).toThrow('old.json is not a benchmark result')
     expect(() => parseResult(JSON.stringify({ ...result, version: 99 }), 'new.json')).toThrow(/version 99.*version 1/)
   })

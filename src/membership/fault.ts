@@ -8,8 +8,14 @@ import { explainResults } from './seeds/seed.js'
 /**
  * Returns the fault for a notice, or undefined if the notice is internal. For a stall, `latestCall` is the last call
  * that this node started to serve, and `gcMs` is the part of the stall that was spent in garbage collection.
+ * `heapUsed` is the size of the heap as a fraction of its limit.
  */
-export function faultOf(notice: Notice, latestCall?: string, gcMs?: number): MembershipFault | undefined {
+export function faultOf(
+  notice: Notice,
+  latestCall?: string,
+  gcMs?: number,
+  heapUsed?: number,
+): MembershipFault | undefined {
   switch (notice.kind) {
     case 'stalled': {
       if (notice.isSuspended) {
@@ -21,8 +27,8 @@ export function faultOf(notice: Notice, latestCall?: string, gcMs?: number): Mem
       const { ms, laggedMs } = notice
       const what =
         laggedMs === undefined
-          ? `the event loop was blocked for ${ms} ms${causeOf(ms, gcMs)}`
-          : `sustained event-loop lag: the longest single pause was ${ms} ms, but the event loop was slow for ${laggedMs} ms${causeOfLag(laggedMs, gcMs)}`
+          ? `the event loop was blocked for ${ms} ms${causeOf(ms, gcMs, heapUsed)}`
+          : `sustained event-loop lag: the longest single pause was ${ms} ms, but the event loop was slow for ${laggedMs} ms${causeOfLag(laggedMs, gcMs, heapUsed)}`
       return fault('STALLED', `${what}; ${reason}`, { reason: laggedMs === undefined ? 'pause' : 'sustained-lag' })
     }
     case 'udp-blocked': {
@@ -83,17 +89,23 @@ export function faultOf(notice: Notice, latestCall?: string, gcMs?: number): Mem
   }
 }
 
-function causeOf(stalledMs: number, gcMs: number | undefined): string {
+function causeOf(stalledMs: number, gcMs: number | undefined, heapUsed: number | undefined): string {
   if (gcMs === undefined) return ''
   return 2 * gcMs >= stalledMs
-    ? `, ${gcMs} ms of it in garbage collection: the process keeps too much in memory, or its heap is too small (--max-old-space-size)`
+    ? `, ${gcMs} ms of it in garbage collection: ${causeOfGc(heapUsed)}`
     : `, only ${gcMs} ms of it in garbage collection: the process was CPU-bound, made a synchronous call, or got no CPU time`
 }
 
-function causeOfLag(laggedMs: number, gcMs: number | undefined): string {
+function causeOfLag(laggedMs: number, gcMs: number | undefined, heapUsed: number | undefined): string {
   return gcMs !== undefined && 2 * gcMs >= laggedMs
-    ? `. Garbage collection took ${gcMs} ms of that time: the process keeps too much in memory, or its heap is too small (--max-old-space-size)`
+    ? `. Garbage collection took ${gcMs} ms of that time: ${causeOfGc(heapUsed)}`
     : '. The process has more work than CPU time: add instances or CPU, or move CPU-bound work to a worker thread'
+}
+
+function causeOfGc(heapUsed = 1): string {
+  return heapUsed >= 0.5
+    ? 'the process keeps too much in memory, or its heap is too small (--max-old-space-size)'
+    : `the heap is only ${Math.ceil(100 * heapUsed)}% full, so the process creates too many objects, or got too little CPU time`
 }
 
 /**

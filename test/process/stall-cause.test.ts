@@ -13,7 +13,7 @@ it('the STALLED fault distinguishes garbage collection from CPU-bound work', asy
         owner.fork<StallRequests>(file, { execArgv: ['--expose-gc'] }).request('stall', cause),
       ),
     )
-    expect(collecting).toMatch(/ms, \d+ ms of it in garbage collection: the process keeps too much in memory/)
+    expect(collecting).toMatch(/ms, \d+ ms of it in garbage collection: the heap is only \d+% full/)
     expect(computing).toMatch(/ms, only \d+ ms of it in garbage collection: the process was CPU-bound/)
   } finally {
     await owner.stop()

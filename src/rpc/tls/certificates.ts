@@ -107,13 +107,13 @@ export class Certificates {
       const lists = given.crl === undefined ? [] : pemBlocks('crl', given.crl, 'X509 CRL')
       const [pem = ''] = pemBlocks('key', given.key, 'PRIVATE KEY')
       const key = { key: pem, ...(given.passphrase === undefined ? {} : { passphrase: given.passphrase }) }
-      const presented = cert.map((each) => parsePart('cert', () => new X509Certificate(each)))
+      const presented = cert.map((each) => parsePart('cert', each, () => new X509Certificate(each)))
       this.leaf = leafForKey(key, presented)
       this.#intermediates = presented.slice(1)
-      this.#configuredCas = ca.map((each) => parsePart('ca', () => new X509Certificate(each)))
+      this.#configuredCas = ca.map((each) => parsePart('ca', each, () => new X509Certificate(each)))
       // A renewed CA certificate may have the same name and key as an expired one, and should be tried first.
       this.#cas = this.#configuredCas.toSorted((a, b) => validityOf(b).to - validityOf(a).to)
-      this.#revocations = parsePart('crl', () => new Revocations(lists))
+      this.#revocations = parsePart('crl', lists.join(''), () => new Revocations(lists))
       const anchors = this.#configuredCas.map((each, at) => toTrustAnchor(each, ca[at] ?? ''))
       this.options = { ...TLS_VERSION, cert: cert.join(''), ca: anchors, ...key }
       this.context = builtinModule('node:tls').createSecureContext(this.options)
@@ -249,7 +249,7 @@ function leafForKey(
   const isEncrypted = given.key.includes('ENCRYPTED')
   if (isEncrypted && given.passphrase === undefined) throw new Error('key is encrypted: set passphrase')
   const { createPrivateKey } = builtinModule('node:crypto')
-  const key = parsePart(isEncrypted ? 'key, with this passphrase,' : 'key', () => createPrivateKey(given))
+  const key = parsePart(isEncrypted ? 'key, with this passphrase,' : 'key', given.key, () => createPrivateKey(given))
   const [first] = certificates
   if (first?.checkPrivateKey(key) === true) return first
   if (certificates.some((each) => each.checkPrivateKey(key)))
@@ -257,10 +257,12 @@ function leafForKey(
   throw new Error('key does not belong to cert: use the private key that the certificate was issued for')
 }
 
-function parsePart<T>(what: string, read: () => T): T {
+function parsePart<T>(what: string, pem: string, read: () => T): T {
   try {
     return read()
   } catch (error) {
+    if (/^[ \t]+-----END/m.test(pem)) throw new Error(`${what} is indented: remove the spaces before each line`)
+    if (/^-----BEGIN .*-----END/m.test(pem)) throw new Error(`${what} is on one line: restore its line breaks`)
     throw new Error(`${what} cannot be read: ${messageOf(error, 'it is damaged')}`)
   }
 }
@@ -285,7 +287,10 @@ const PEM_BLOCK = /-----BEGIN ([A-Z0-9 ]+)-----[^\\]+?-----END \1-----/g
  */
 const MISTAKES: readonly (readonly [form: RegExp, words: string])[] = [
   [/^\s*$/, 'is empty'],
-  [/^\x30[\x80-\x84]/, 'is DER, not PEM: convert it with openssl, -inform DER -outform PEM'],
+  [
+    /^\x30[\x80-\x84]/,
+    'is DER, not PEM: convert it with openssl, using -inform DER, or the command pkcs12 for a PFX file',
+  ],
   [/^\s*LS0tLS1/, 'is base64-encoded PEM: decode it first'],
   [/^\xff\xfe|^\xfe\xff/, 'is UTF-16: save the file as UTF-8'],
   [/-----BEGIN [^\n]*\\n/, "contains a literal '\\n' in place of line breaks: use real line breaks"],

@@ -14,6 +14,8 @@ it('rejects invalid arguments with exit code 2 and a hint, without contacting th
     [['call', 'users'], 'service.method'],
     [['call', 'orders.place', '{item:"book"}'], 'keys and strings need double quotes, and your shell may have removed'],
     [['call', 'orders.place', '[book]'], `Quote the whole argument, as in '["text"]'`],
+    [['call', 'orders.place', '{"item":"book", }'], 'remove the comma before the closing bracket'],
+    [['call', 'orders.place', '{item:",}"}'], 'keys and strings need double quotes'],
     [['call', 'users.get', 'x'], `a string needs its own quotes, as in '"x"'`],
     [['bench', '--calls', '0'], 'whole number'],
   ]

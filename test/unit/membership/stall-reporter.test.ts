@@ -72,3 +72,11 @@ it('blames sustained lag on garbage collection only if that took at least half o
   expect(messageFor(4_000)).toContain('Garbage collection took 4000 ms')
   expect(messageFor(300)).toContain('more work than CPU time')
 })
+
+it.each([{}, { laggedMs: 2_000 }])('advises a larger heap only if the heap is at least half full (%j)', (lag) => {
+  const messageFor = (heapUsed: number): string | undefined =>
+    faultOf({ kind: 'stalled', ms: 2_000, ...lag }, undefined, 1_500, heapUsed)?.message
+  expect(messageFor(0.9)).toContain('--max-old-space-size')
+  expect(messageFor(0.01)).toContain('the heap is only 1% full')
+  expect(messageFor(0.01)).not.toContain('--max-old-space-size')
+})
