@@ -187,7 +187,7 @@ it('reads .env, names each process, and keeps the settings of a deployment from 
 
 it('allows gossip on loopback, leaves unset variables unset, and says which address the name is for', async () => {
   const print = 'web: echo $SHOAL_ALLOW $(env | grep -c SHOAL_RPC_BIND) $SHOAL_BIND $SHOAL_UP_NODE'
-  expect(await outputOf(print, 'SHOAL_ALLOW=10.0.0.0/8')).toEqual([
+  expect(await outputOf(print, 'SHOAL_ALLOW=[10.0.0.0/8]')).toEqual([
     expect.stringMatching(/^web \| 10.0.0.0\/8,127.0.0.1 0 (\S+) web.1@\1$/),
   ])
 })

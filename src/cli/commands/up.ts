@@ -10,7 +10,7 @@ import { statSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { describe } from '../../base/names.js'
-import { type Environment, settingFrom } from '../../node/options/environment.js'
+import { type Environment, listFrom, settingFrom } from '../../node/options/environment.js'
 import { UP_NODE_VARIABLE } from '../../node/options/known-variables.js'
 import { CliError } from '../cli-error.js'
 import type { Screen } from '../screen.js'
@@ -153,7 +153,7 @@ function withLocalSettings(env: Environment): Environment {
   const local: Record<string, string | undefined> = kept
   for (const name of CLEARED) if (env[name] !== undefined) local[name] = ''
   // The nodes would otherwise drop each other's gossip.
-  const allowed = settingFrom(env, 'SHOAL_ALLOW')
+  const allowed = listFrom(env, 'SHOAL_ALLOW')?.join(',')
   if (allowed) local['SHOAL_ALLOW'] = `${allowed},${HOST}`
   return local
 }

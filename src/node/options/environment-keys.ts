@@ -1,6 +1,7 @@
 /** Reads the encryption keys from the environment, for a node and for the CLI. */
 import { invalidOption } from '../../base/errors.js'
-import { type Environment, itemsOf, listFrom, settingFrom } from './environment.js'
+import { splitSeeds } from '../../membership/index.js'
+import { type Environment, listFrom, settingFrom } from './environment.js'
 import { readSettingFile } from './setting-file.js'
 
 /**
@@ -13,7 +14,7 @@ export function keysFrom(env: Environment): string[] | undefined {
   if (path === undefined) return listed
   if (path === '') return listed ?? []
   // Brackets are dropped, so that the file can be a JSON array, like Serf's keyring file.
-  const stored = itemsOf(readSettingFile('SHOAL_KEYS_FILE', path).replace(/#.*|[[\]]/g, ' '))
+  const stored = splitSeeds(readSettingFile('SHOAL_KEYS_FILE', path).replace(/#.*|[[\]]/g, ' '))
   if (stored.length === 0)
     throw invalidOption(`the file '${path}' in SHOAL_KEYS_FILE holds no key: write one key per line, the primary first`)
   // An entrypoint script may have copied the file into the variable.

@@ -2,6 +2,7 @@
  * Reads settings from environment variables, and tolerates what tools add to them. `docker --env-file` keeps quotes,
  * secrets often end with a newline, and lists may have one item per line.
  */
+import { splitSeeds } from '../../membership/index.js'
 
 export type Environment = Readonly<Record<string, string | undefined>>
 
@@ -11,17 +12,10 @@ export function settingFrom(env: Environment, name: string): string | undefined 
   return text === undefined ? undefined : (/^(["'])(.*)\1$/s.exec(text)?.[2]?.trim() ?? text)
 }
 
+/** Every list accepts the forms of `SHOAL_SEEDS`, such as JSON, YAML and trailing comments. */
 export function listFrom(env: Environment, name: string): string[] | undefined {
   const text = env[name]
-  return text === undefined ? undefined : itemsOf(text)
-}
-
-/**
- * Splits a list at commas, whitespace and quotes. No item can contain a quote, so quotes may surround each item or the
- * whole list.
- */
-export function itemsOf(text: string): string[] {
-  return text.split(/[\s,'"]+/).filter((item) => item !== '')
+  return text === undefined ? undefined : splitSeeds(text)
 }
 
 /** Treats an empty list as a setting that is not set. */

@@ -13,9 +13,11 @@ export function readTextFile(path: string): string {
   const text = bytes.toString(isBigEndian || isLittleEndian ? 'utf16le' : 'utf8')
   // PowerShell's `>>` appends UTF-16 to a file in any encoding. The appended lines would be unreadable.
   const hasUtf8InUtf16 = (isBigEndian || isLittleEndian) && /[A-Z_]{5}/.test(bytes.toString('latin1'))
-  if (text.includes('\0') || hasUtf8InUtf16)
-    throw new Error('the file is not text, or it mixes several encodings; save it as UTF-8')
-  return text.replace(/^\uFEFF/, '')
+  if (!text.includes('\0') && !hasUtf8InUtf16) return text.replace(/^\uFEFF/, '')
+  // DER begins with a sequence that has a long length, or in a short key with the version number.
+  if (first === 0x30 && ((second ?? 0) >= 0x80 || bytes[2] === 0x02))
+    throw new Error('the file is DER or PFX, not PEM: convert it with openssl, using -inform DER or the command pkcs12')
+  throw new Error('the file is not text, or it mixes several encodings; save it as UTF-8')
 }
 
 function readBytes(path: string): Buffer {
@@ -36,10 +38,11 @@ export function readSettingFile(variable: string, path: string): string {
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException
     const reason = code ?? message
+    const remedy = code === undefined ? '' : ': check the path, the mount and the permissions'
     throw invalidOption(
       mayBeSecret(path)
         ? `cannot read the file in ${variable} (${reason}): set the variable to the path of a file, not to its content`
-        : `cannot read the file '${path}' in ${variable} (${reason}): check the path, the mount and the permissions`,
+        : `cannot read the file '${path}' in ${variable} (${reason})${remedy}`,
     )
   }
 }

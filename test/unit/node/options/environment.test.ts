@@ -1,6 +1,7 @@
 /** Reading the options of a node from environment variables, in the forms that tools and people produce. */
 import { describe, expect, it } from 'vitest'
 import { isShoalError } from '../../../../src/base/errors.js'
+import { listFrom } from '../../../../src/node/options/environment.js'
 import { NODE_VARIABLES, unknownVariables } from '../../../../src/node/options/known-variables.js'
 import type { NodeOptions } from '../../../../src/node/options/options.js'
 import { type ResolvedOptions, resolveOptions } from '../../../../src/node/options/resolve-options.js'
@@ -168,6 +169,71 @@ it('adds a suffix to the name from shoal up in a child process that has another 
   expect(resolved({ ...env, SHOAL_BIND: '127.0.0.1:0' }).name).toBe('users.1-000000')
   expect(resolved({ ...env, SHOAL_BIND: '127.0.0.1:0', SHOAL_NAME: 'own' }).name).toBe('own')
   expect(unknownVariables(env)).toEqual([])
+})
+
+it.each(['A,B # both are needed', '["A","B"]', '[A B]', '- A\n# - old\n- B\n', 'A;B', '\u201cA\u201d, \u200bB'])(
+  'reads every list in the form %j, without a warning',
+  (form) => {
+    const lists = {
+      SHOAL_HEALTH_SERVICES: ['users', 'orders'],
+      SHOAL_ALLOW: ['fd00::/8', '10.0.0.0/8'],
+      SHOAL_KEYS: [Buffer.alloc(32, 255).toString('base64'), OTHER_KEY],
+      SHOAL_OPERATOR_TOKENS: ['-'.repeat(16), 'a/+='.repeat(4)],
+      SHOAL_OPERATOR_NAMES: ['ops', 'deployer'],
+    }
+    for (const [name, items] of Object.entries(lists)) {
+      const env = { [name]: form.replace(/[AB]/g, (letter) => items['AB'.indexOf(letter)]!) }
+      expect([listFrom(env, name), unknownVariables(env)]).toEqual([items, []])
+    }
+  },
+)
+
+it('does not turn encryption off if every key is commented out', () => {
+  expect(errorOf({ SHOAL_KEYS: '[]' })).toContain('SHOAL_KEYS is empty')
+  expect(resolved({ SHOAL_KEYS: `# ${KEY}` }).keys).toHaveLength(1) // The keyring rejects that item.
+})
+
+describe('stray text in a value', () => {
+  it.each([
+    ['SHOAL_CLUSTER', 'shop # production', 'a comment', { cluster: 'shop # production' }],
+    ['SHOAL_NAME', '\u201capi-1\u201d', 'a typographic quote', { name: '\u201capi-1\u201d' }],
+    ['SHOAL_CLUSTER', 'shop\u200b', 'an invisible character', { cluster: 'shop\u200b' }],
+    ['SHOAL_TAGS', 'role=api;rack=7', "a ';'", { tags: { role: 'api;rack=7' } }],
+    ['SHOAL_TAGS', 'rack=7 # top row', 'a comment', { tags: { rack: '7 # top row' } }],
+    ['SHOAL_HEALTH_SERVICES', 'users #orders', 'a comment', { healthServices: ['users', '#orders'] }],
+  ])('stays in %s=%j, and causes a warning', (name, value, what, options) => {
+    expect(resolved({ SHOAL_HEALTH_BIND: '127.0.0.1:0', [name]: value })).toMatchObject(options)
+    expect(unknownVariables({ [name]: value })).toEqual([expect.stringContaining(`${name} contains ${what}`)])
+  })
+
+  it('is reported without the value, which may be a key', () => {
+    const warnings = NODE_VARIABLES.flatMap((name) => unknownVariables({ [name]: `${KEY};key=${KEY} #${KEY}` }))
+    expect(warnings).not.toEqual([])
+    expect(warnings.join()).not.toContain(KEY.slice(0, 8))
+  })
+
+  it('is not reported for ordinary values', () => {
+    const env = { SHOAL_TAGS: 'color=#fff,path=a;b\r\nteam="red team"', SHOAL_ZONE: '\ufeff"Zürich"\r' }
+    expect(unknownVariables({ ...env, SHOAL_HEADERS: 'cookie: a=1;b=2' })).toEqual([])
+  })
+})
+
+it.each([
+  [{ seed: [] }, /Did you mean 'seeds'\?$/],
+  [{ rpc: { TLS: {} } }, /Did you mean 'tls'\?$/],
+  [{ helth: {} }, /Did you mean 'health'\?$/],
+  [{ database: 1 }, /the names are [\w, ]+$/],
+])('suggests a name for the unknown option in %j only if one is similar', (options, message) => {
+  expect(() => resolved({}, options as NodeOptions)).toThrow(message)
+})
+
+it.each([
+  ['a certificate or a PFX file', [0x30, 0x82, 1, 0, 0x30, 0]],
+  ['an Ed25519 key', [0x30, 0x2e, 2, 1, 0]],
+])('advises converting %s from DER to PEM', (_what, bytes) => {
+  const message = errorOf({ SHOAL_TLS_CERT_FILE: temporaryFile(Buffer.from(bytes)) })
+  expect(message).toContain('is DER or PFX, not PEM')
+  expect(message).not.toMatch(/UTF-8|permissions/)
 })
 
 describe('SHOAL_KEYS_FILE', () => {
