@@ -13,6 +13,6 @@ export function createLog(
   countInstances: (service: string) => number,
 ): NodeLog | undefined {
   if (logger === undefined) return undefined
-  const writer = new LogWriter(sharesTerminal ? terseIfConsole(logger) : logger, warnOfLoggerFailure)
+  const writer = new LogWriter(terseIfConsole(logger, sharesTerminal), warnOfLoggerFailure)
   return new NodeLog({ writer, clock, node, cluster, countInstances, sharesTerminal })
 }

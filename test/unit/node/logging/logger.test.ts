@@ -155,3 +155,17 @@ it.each([null, 'console', { info: () => {} }])('rejects the logger %o with INVAL
     message: expect.stringContaining('debug, info, warn and error'),
   })
 })
+
+it('prints one line for each record of `console`, and no debug records', async () => {
+  const printed: unknown[][] = []
+  for (const level of ['debug', 'info', 'warn', 'error'] as const)
+    vi.spyOn(console, level).mockImplementation((...args) => void printed.push([level, ...args]))
+  await net.node({ name: 'a', logger: console })
+  const b = await net.node({ name: 'b' })
+  await net.settled()
+  net.crash(b)
+  await net.advance(60_000)
+  expect(printed).toContainEqual(['info', "[shoal a] member 'b' joined the cluster"])
+  expect(printed).toContainEqual(['warn', "[shoal a] member 'b' was declared dead"])
+  expect(printed.filter((args) => args[0] === 'debug' || args.length > 2)).toEqual([])
+})
