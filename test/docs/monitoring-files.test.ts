@@ -86,3 +86,33 @@ describe('monitoring', () => {
     expect(found).toEqual(rules.map(({ alert }) => alert))
   })
 })
+
+describe('the counters of the alerts', () => {
+  async function zeroLabelsOf(counter: string, label: string): Promise<string[]> {
+    await using net = createTestNetwork()
+    const samples = parseMetrics((await net.node()).metrics()).get(counter) ?? []
+    return samples.filter(({ value }) => value === 0).map(({ labels }) => labels[label] ?? '')
+  }
+
+  // `increase()` misses the first value of a series. A rule may instead look for new series itself, which it must do
+  // if the values of the label are not known in advance.
+  const counters = rules.flatMap(({ alert, expr }) =>
+    Array.from(expr.matchAll(/(\w+_total)(?:\{(\w+)=~?"(.*?)"\})?/g))
+      .filter(([, counter]) => !expr.includes(`${counter} unless last_over_time(${counter}`))
+      .map(([, counter = '', label = '', values = '']) => ({ alert, counter, label, values })),
+  )
+
+  it.each(counters)('$counter of $alert exists at 0 on a new node', async ({ counter, label, values }) => {
+    const found = await zeroLabelsOf(counter, label)
+    for (const value of values.split('|')) expect(found).toContainEqual(expect.stringMatching(`^${value}$`))
+  })
+
+  it('ShoalOneWayCallsLost sees the first loss for each reason that the manual lists', async () => {
+    const table = /^\| What happened to the resolved call.*?\n\n/ms.exec(read('docs/reference/errors.md'))?.[0] ?? ''
+    const reasons = table.match(/(?<=`)\w+(?:-\w+)+(?=`)/g) ?? []
+    const { counter, label, values } = counters.find(({ alert }) => alert === 'ShoalOneWayCallsLost')!
+    const selected = (await zeroLabelsOf(counter, label)).filter((reason) => new RegExp(`^(${values})$`).test(reason))
+    expect(reasons).toContain('cast-draining')
+    expect(selected).toEqual(expect.arrayContaining(reasons))
+  })
+})

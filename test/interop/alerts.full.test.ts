@@ -172,6 +172,13 @@ describe.skipIf(isPromtoolMissing)('an alert fires', () => {
     await net.run(worker.subscribe('order.placed', handler, { group: 'mail' }))
     expect(await alertsOf(() => web.publish('order.placed', 1))).toContain('ShoalEventHandlersFail')
   })
+
+  it('when `authorize` denies the events of a consumer group', async () => {
+    const worker = await net.node({ logger, authorize: () => false })
+    await net.run(worker.subscribe('order.placed', succeed, { group: 'mail', retries: 3 }))
+    scrapes.add(net.nodes())
+    expect(await alertsOf(() => web.publish('order.placed', 1))).toContain('ShoalGroupBehind')
+  })
 })
 
 describe.skipIf(isPromtoolMissing)('no alert fires', () => {
@@ -187,7 +194,9 @@ describe.skipIf(isPromtoolMissing)('no alert fires', () => {
       await net.advance(10_000)
       providers.push(await start())
     }
-    expect(await alertsOf(() => Promise.all([charge(), web.publish('order.placed', 1)]), replace)).toEqual([])
+    const request = () =>
+      Promise.all([charge(), web.callCb('payments', 'charge', [5], { oneWay: true }), web.publish('order.placed', 1)])
+    expect(await alertsOf(request, replace)).toEqual([])
   })
 
   it('for typed errors, with or without the contract at the caller', async () => {
