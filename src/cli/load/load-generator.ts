@@ -3,18 +3,19 @@ import type { Clock } from '../../base/clock.js'
 import { type Arguments, IN_FLIGHT_MAX, type LoadOptions } from './load-options.js'
 import type { Failure, LoadResults } from './load-results.js'
 
-export interface Outcome {
-  /** The node that the call tried first. The time of a failover counts for the node that caused it. */
-  readonly node: string | undefined
-  readonly failure?: Failure
+export interface SentCall {
+  /** Rejects only with a `Failure`, such as an `RpcError`. */
+  readonly answer: Promise<unknown>
+  /** The nodes that the call has tried. It counts for the first, so a failover counts for the node that caused it. */
+  readonly nodes: readonly string[]
 }
 
 interface GeneratorParts {
   readonly clock: Pick<Clock, 'monotonicMs' | 'setTimeout'>
   readonly options: Pick<LoadOptions, 'argumentLists' | 'load' | 'durationMs'>
   readonly results: LoadResults
-  /** Never rejects. */
-  readonly call: (args: Arguments) => Promise<Outcome>
+  readonly call: (args: Arguments) => SentCall
+  readonly onFailure: (failure: Failure, args: Arguments) => void
   /** Stops the run. Calls that end afterwards are not counted. */
   readonly signal: AbortSignal
 }
@@ -59,7 +60,7 @@ export class LoadGenerator {
     const { options, signal } = this.#parts
     for (let at = this.elapsedMs; at < options.durationMs && !signal.aborted; at = this.elapsedMs) {
       // A call can fail without any I/O, and a loop of such calls would block the event loop.
-      if ((await this.#send(at, at)).failure !== undefined) await this.#sleep(0)
+      if ((await this.#send(at, at)) !== undefined) await this.#sleep(0)
     }
   }
 
@@ -83,16 +84,23 @@ export class LoadGenerator {
     if (!signal.aborted) this.lateCalls += total - next
   }
 
-  async #send(dueAt: number, measuredFrom: number): Promise<Outcome> {
-    const { options, results, call, signal } = this.#parts
+  async #send(dueAt: number, measuredFrom: number): Promise<Failure | undefined> {
+    const { options, results, call, onFailure, signal } = this.#parts
     const args = options.argumentLists[this.#sent++ % options.argumentLists.length] as Arguments
     this.inFlight++
     this.#inFlightBytes += args.size
-    const outcome = await call(args)
-    if (!signal.aborted) results.addCall(dueAt, this.elapsedMs - measuredFrom, outcome.node, outcome.failure)
+    const { answer, nodes } = call(args)
+    let failure: Failure | undefined
+    try {
+      await answer
+    } catch (error) {
+      failure = error as Failure
+      onFailure(failure, args)
+    }
+    if (!signal.aborted) results.addCall(dueAt, this.elapsedMs - measuredFrom, nodes[0], failure)
     this.#inFlightBytes -= args.size
     if (--this.inFlight === 0) this.#onIdle()
-    return outcome
+    return failure
   }
 
   #sleep(ms: number): Promise<void> {

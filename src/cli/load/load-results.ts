@@ -65,7 +65,7 @@ export class LoadResults {
 
   /** An instance has a row even if it gets no call. */
   addInstance(node: string): Tally {
-    const tally = this.#byNode.get(node) ?? new Tally()
+    const tally = new Tally()
     this.#byNode.set(node, tally)
     return tally
   }
@@ -76,8 +76,8 @@ export class LoadResults {
     second.calls++
     second.maxMs = Math.max(second.maxMs, ms ?? 0)
     this.#total.add(ms, failure !== undefined)
-    if (node !== undefined) this.addInstance(node).add(ms, failure !== undefined)
-    const bin = this.#histogram.find(({ belowMs }) => ms !== undefined && (belowMs === null || ms < belowMs))
+    if (node !== undefined) (this.#byNode.get(node) ?? this.addInstance(node)).add(ms, failure !== undefined)
+    const bin = ms === undefined ? undefined : this.#histogram.find(({ belowMs }) => belowMs === null || ms < belowMs)
     if (bin !== undefined) bin.calls++
     if (failure === undefined) return
     second.failed++

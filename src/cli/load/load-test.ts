@@ -5,8 +5,6 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { systemClock } from '../../base/clock.js'
-import { isRpcError } from '../../base/errors.js'
-import { messageOf } from '../../base/names.js'
 import { systemRuntime } from '../../base/runtime.js'
 import type { ClusterClient } from '../../client/cluster-client.js'
 import { type Client, startClient } from '../../client/create-client.js'
@@ -19,7 +17,7 @@ import { checkHeaders, readTls } from '../rpc-client.js'
 import type { Screen } from '../screen.js'
 import type { Settings } from '../settings.js'
 import { formatNames, formatNumber, jsonLine } from '../text.js'
-import { LoadGenerator, type Outcome } from './load-generator.js'
+import { LoadGenerator, type SentCall } from './load-generator.js'
 import type { Arguments, LoadOptions } from './load-options.js'
 import { exceededLimits, printReport } from './load-report.js'
 import { type Failure, LoadResults } from './load-results.js'
@@ -45,15 +43,13 @@ export async function loadTest(
   const signal = AbortSignal.any([screen.signal, ended.signal])
   let refusal: CliError | undefined
   await using caller = await Caller.connect(view, settings, options)
-  const call = async (args: Arguments): Promise<Outcome> => {
-    const outcome = await caller.call(args.values)
-    const { failure } = outcome
-    if (failure?.executed !== 'no' || !FINAL_CODES.has(failure.code)) return outcome
-    refusal ??= new CliError('failed', `${args.origin ?? 'the call'} was refused: ${failure.code}: ${failure.message}`)
+  const onFailure = ({ code, executed, message }: Failure, { origin = 'the call' }: Arguments): void => {
+    if (executed !== 'no' || !FINAL_CODES.has(code)) return
+    refusal ??= new CliError('failed', `${origin} was refused: ${code}: ${message}`)
     ended.abort()
-    return outcome
   }
-  const generator = new LoadGenerator({ clock: systemClock, options, results, call, signal })
+  const call = (args: Arguments): SentCall => caller.call(args.values)
+  const generator = new LoadGenerator({ clock: systemClock, options, results, call, onFailure, signal })
   void followInstances(view, options.service, signal, (change) => results.addChange(generator.elapsedMs, change))
   const stopProgress = showProgress(screen, generator, results)
   if (!signal.aborted) await Promise.race([once(signal, 'abort'), generator.run()])
@@ -123,14 +119,10 @@ class Caller {
     subscribe(CALL_STARTS, this.#onStart)
   }
 
-  call(args: readonly unknown[]): Promise<Outcome> {
+  call(args: readonly unknown[]): SentCall {
     this.#trace = undefined
     const answer = this.#method(...args)
-    const nodes = (this.#trace as CallTrace | undefined)?.nodes
-    return answer.then(
-      () => ({ node: nodes?.[0] }),
-      (error: unknown) => ({ node: nodes?.[0], failure: failureOf(error) }),
-    )
+    return { answer, nodes: (this.#trace as CallTrace | undefined)?.nodes ?? [] }
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -138,10 +130,6 @@ class Caller {
     await this.#client.leave({ drain: 0 })
     await this.#client.close()
   }
-}
-
-function failureOf(error: unknown): Failure {
-  return isRpcError(error) ? error : { code: 'INVALID_ARGUMENT', executed: 'no', message: messageOf(error) }
 }
 
 async function followInstances(

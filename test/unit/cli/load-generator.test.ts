@@ -1,10 +1,15 @@
 /** The load test measures a simulated cluster whose true latencies, failures and stalls are known. Virtual time. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import { LoadGenerator, type Outcome } from '../../../src/cli/load/load-generator.js'
+import { LoadGenerator } from '../../../src/cli/load/load-generator.js'
 import { IN_FLIGHT_MAX, type LoadOptions, parseLoadOptions } from '../../../src/cli/load/load-options.js'
 import { exceededLimits, printReport } from '../../../src/cli/load/load-report.js'
-import { LoadResults } from '../../../src/cli/load/load-results.js'
+import { type Failure, LoadResults } from '../../../src/cli/load/load-results.js'
 import { recordingScreen } from '../../support/recording-screen.js'
+
+interface Outcome {
+  readonly node: string | undefined
+  readonly failure?: Failure
+}
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
@@ -24,7 +29,15 @@ async function run(options: LoadOptions, call: (at: number, block: (ms: number) 
     clock,
     options,
     results,
-    call: () => call(monotonicMs(), (ms) => (blockedMs += ms)),
+    call: () => {
+      const nodes: string[] = []
+      const answer = call(monotonicMs(), (ms) => (blockedMs += ms)).then(({ node, failure }) => {
+        if (node !== undefined) nodes.push(node)
+        if (failure !== undefined) throw failure
+      })
+      return { answer, nodes }
+    },
+    onFailure: () => {},
     signal: new AbortController().signal,
   })
   await Promise.all([generator.run(), vi.runAllTimersAsync()])
