@@ -1,9 +1,17 @@
 /** The `faults` check of `doctor` repeats what the nodes have noticed themselves. It reports only notes. */
 import { type Finding, formatSpan, groupBy, quoteNames, toFindings } from './finding.js'
-import type { Snapshot } from './snapshot.js'
+import { type Probe, reportOf, type Snapshot } from './snapshot.js'
 
 /** Other checks describe these faults in more detail. */
-const COVERED_CODES: ReadonlySet<string> = new Set(['STALLED', 'TLS_EXPIRES', 'GROUP_BEHIND'])
+const COVERED_CODES: ReadonlySet<string> = new Set(['STALLED', 'TLS_EXPIRES'])
+
+export const KEYS_FIX =
+  "compare the keys with 'shoal keys list', and give every node all keys that are in use. Check the firewall only if the keys agree"
+
+/** A node drops the packets that it cannot decrypt, which looks like a firewall. */
+export function hasReportedOtherKeys(probe: Probe): boolean {
+  return reportOf(probe)?.faults?.some(({ code }) => code === 'OTHER_KEYS') === true
+}
 
 export function faultFindings({ reports }: Snapshot): Finding[] {
   const faults = reports

@@ -34,7 +34,7 @@ export function groupFindings(snapshot: Snapshot): Finding[] {
     const count = held.reduce((sum, each) => sum + each.held + each.queued, 0)
     const waits = `the group '${group}' has ${pluralize(count, 'waiting event')} on ${quoteNames(held.map(({ name }) => name))}`
     const problem = held.find((each) => each.problem)?.problem
-    if (problem !== undefined) return { text: `${waits}, and ${problem}` }
+    if (problem !== undefined) return { text: `${waits}, and ${problem}`, recheckKey: `group ${group}` }
     const text = `${waits}, because its members are slow or failing: check their handlers, or add members`
     return count < BACKLOG_MIN ? [] : { text, remark: true }
   })

@@ -21,7 +21,7 @@ export function latencyFindings(snapshot: Snapshot): Finding[] {
   )
 }
 
-/** Describes the slow methods, by the time that they take in total. With `caller`, only those that it has or waits for. */
+/** Describes the slow methods, by the time that they take in total. With `caller`, describes only the methods of that service and of its dependencies. */
 export function slowMethods({ answered }: Snapshot, caller?: string): string[] {
   const all = answered.flatMap(({ own, traffic }) =>
     own && traffic ? measuredOf({ name: own.name, traffic: [traffic] }) : [],

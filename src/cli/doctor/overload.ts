@@ -6,6 +6,7 @@ import type { Snapshot } from './snapshot.js'
 
 /** A member often makes most of the calls to a service by design, so it needs a larger share than a client. */
 const DOMINANT_SHARE = { client: 0.6, member: 0.9 }
+const MISSING_SHARE = 1 / 4
 const LOOP_BUSY = 0.9
 
 /** Whether every caller that was refused is a node that reports no failed call to the service. */
@@ -30,37 +31,36 @@ function isLoadFailure(code: string): boolean {
 
 /** Returns the probable cause with its fix, or undefined if there is no evidence for any cause. */
 export function overloadCause(service: string, snapshot: Snapshot): string | undefined {
+  const flood = dominantCaller(service, snapshot)
   return (
     missingInstances(service, snapshot) ??
-    dominantCaller(service, snapshot, 'client') ??
+    (flood?.isClient && flood.hasRivals ? flood.text : undefined) ??
     starvedLoop(service, snapshot) ??
     slowHandler(service, snapshot) ??
-    dominantCaller(service, snapshot, 'member')
+    flood?.text
   )
 }
 
 function missingInstances(service: string, snapshot: Snapshot): string | undefined {
-  const idle = snapshot.instances.filter((each) => each.service === service && each.status !== 'running')
+  const own = snapshot.instances.filter((each) => each.service === service)
+  const idle = own.filter(({ status }) => status !== 'running' && status !== 'starting')
   const lost = lostInstances(snapshot).filter((each) => each.service === service && each.hasDied && !each.isReplaced)
   const missing = [...idle, ...lost.map(({ node }) => ({ node, status: 'lost' }))]
-  if (missing.length === 0) return undefined
+  if (missing.length === 0 || missing.length < MISSING_SHARE * (own.length + lost.length)) return undefined
   const statuses = [...new Set(missing.map(({ status }) => status))].join(' or ')
   return `instances are missing: it is ${statuses} on ${quoteNames(missing.map(({ node }) => node))}. Resume or replace them`
 }
 
-function dominantCaller(
-  service: string,
-  { reports, members }: Snapshot,
-  kind: 'client' | 'member',
-): string | undefined {
+function dominantCaller(service: string, { reports, members }: Snapshot) {
   const tables = reports.map(({ report }) => report.callers?.filter((each) => each.service === service) ?? [])
   const count = tables.filter(({ length }) => length > 0).length
   const shares = new Map<string, number>()
   for (const { caller, share } of tables.flat()) shares.set(caller, (shares.get(caller) ?? 0) + share / count)
-  const [caller = '', share = 0] = [...shares].find(([, each]) => each >= DOMINANT_SHARE[kind]) ?? []
-  const isOfKind = members.has(caller) ? kind === 'member' && shares.size > 1 : kind === 'client'
-  if (caller === '' || !isOfKind) return undefined
-  return `the ${kind} '${caller}' makes ${percent(share)} of its calls. Slow that caller down, or give its calls priority: 'low'`
+  const [caller = '', share = 0] = [...shares].find(([, each]) => each >= DOMINANT_SHARE.client) ?? []
+  const [isClient, hasRivals] = [!members.has(caller), shares.size > 1]
+  if (caller === '' || (!isClient && (!hasRivals || share < DOMINANT_SHARE.member))) return undefined
+  const text = `the ${isClient ? 'client' : 'node'} '${caller}' makes ${percent(share)} of its calls. Slow that caller down, or give its calls priority: 'low'`
+  return { isClient, hasRivals, text }
 }
 
 function starvedLoop(service: string, { reports, instances }: Snapshot): string | undefined {

@@ -1,19 +1,20 @@
 /** The `udp` check of `doctor` reports where UDP is blocked, and in which direction. */
 import { passed } from './coverage.js'
+import { hasReportedOtherKeys, KEYS_FIX } from './faults.js'
 import { type Finding, type Problem, quoteNames, toFindings } from './finding.js'
 import type { Probe, Snapshot } from './snapshot.js'
 
 export function udpFindings(snapshot: Snapshot): Finding[] {
   const ok = passed(snapshot, { covers: ({ udp }) => udp === true, text: (node) => `every ${node} responds over UDP` })
-  // A node drops the packets that it cannot decrypt, which looks like a firewall.
   const lacksUdp = (name: string): boolean =>
     snapshot.answered.some(
       ({ own, udp, withoutUdp }) => (own?.name === name && udp === false) || withoutUdp.includes(name),
     )
-  const undecrypted = snapshot.reports.flatMap(({ name, report }) =>
-    report.faults?.some(({ code }) => code === 'OTHER_KEYS') && lacksUdp(name) ? name : [],
-  )
-  const text = `${quoteNames(undecrypted)} cannot decrypt the UDP packets of other nodes (OTHER_KEYS): compare the keys with 'shoal keys list', and give every node all keys that are in use`
+  const undecrypted = snapshot.answered
+    .filter(hasReportedOtherKeys)
+    .flatMap(({ own }) => own?.name ?? [])
+    .filter(lacksUdp)
+  const text = `${quoteNames(undecrypted)} misses UDP packets, and has reported packets that it cannot decrypt (OTHER_KEYS): ${KEYS_FIX}`
   const keyProblems = undecrypted.length === 0 ? [] : [{ text, recheckKey: 'udp keys' }]
   return toFindings('udp', [...keyProblems, ...udpProblems(snapshot.answered, new Set(undecrypted))], ok)
 }

@@ -4,6 +4,7 @@
  */
 import { TAG_ZONE } from '../../membership/wire/tags.js'
 import { passed } from './coverage.js'
+import { hasReportedOtherKeys, KEYS_FIX } from './faults.js'
 import { type Finding, groupBy, type Problem, quoteNames, toFindings } from './finding.js'
 import { bootKey, isLive, type Probe, type Snapshot } from './snapshot.js'
 
@@ -56,11 +57,10 @@ function viewProblem(group: readonly [View, ...View[]], largest: readonly [View,
   const lacks = [...known].filter(([key]) => !seen.has(key)).map(([, name]) => name)
   const adds = [...seen].filter(([key]) => !known.has(key)).map(([, name]) => name)
   const recheckKey = `view ${group.map(({ probe }) => probe.address).sort()[0]} ${[...lacks, ...adds].sort()[0]}`
-  if (adds.length === seen.size)
-    return {
-      text: `${names} and ${others} do not know each other: give all nodes the same 'seeds', and allow TCP and UDP between them`,
-      recheckKey,
-    }
+  const fix = [...group, ...largest].some(({ probe }) => hasReportedOtherKeys(probe))
+    ? KEYS_FIX
+    : "give all nodes the same 'seeds', and allow TCP and UDP between them"
+  if (adds.length === seen.size) return { text: `${names} and ${others} do not know each other: ${fix}`, recheckKey }
   const differences = Object.entries({ 'does not see': lacks, sees: adds }).filter(([, nodes]) => nodes.length > 0)
   const parts = differences.map(([verb, nodes]) => `${verb} ${quoteNames(nodes)}`)
   return { text: `${names} ${parts.join(' and ')}, unlike ${others}: check the network between them`, recheckKey }

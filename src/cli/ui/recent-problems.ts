@@ -31,9 +31,9 @@ export class RecentProblems {
       const error = { at, rank: code === 'INVALID_ARGUMENT' ? at - INVALID_DELAY_MS : at, text: `${code}: ${message}` }
       if (error.rank >= (this.#errors.get(service) ?? error).rank) this.#errors.set(service, error)
       // All event handlers count as one service, and the message of a failure begins with the pattern of its handler.
-      for (const { group, events } of report.groups ?? [])
-        if (events.some((event) => message.startsWith(`${EVENTS_SERVICE}.${event} `)))
-          this.#errors.set(`group:${group}`, error)
+      const hasFailed = (pattern: string): boolean => message.startsWith(`${EVENTS_SERVICE}.${pattern} `)
+      const [only, other] = report.groups?.filter(({ members, events }) => members > 0 && events.some(hasFailed)) ?? []
+      if (only !== undefined && other === undefined) this.#errors.set(`group:${only.group}`, error)
     }
   }
 

@@ -1,6 +1,7 @@
 /** `doctor` and the faults name the cause of waiting events, of an overload and of dropped packets. Virtual time. */
 import { describe, expect, it } from 'vitest'
-import { defineService, method, type ShoalNode } from '../../../../src/index.js'
+import { tryParseReport } from '../../../../src/cli/doctor/responses.js'
+import { defineService, method, ShoalError, type ShoalNode } from '../../../../src/index.js'
 import { NODE_MODULE } from '../../../../src/node/diagnostics/stats-service.js'
 import { CallerShares } from '../../../../src/rpc/api/caller-shares.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
@@ -43,7 +44,7 @@ describe('a consumer group', () => {
   it('whose backlog grows causes a fault, and only a note of doctor', async () => {
     await using net = createTestNetwork()
     expect(await publishFor(net, { handleMs: 1_000 }, [2])).toEqual({
-      faults: lines('the backlog keeps growing: .*concurrency limit'),
+      faults: lines('the backlog keeps growing: its members are too slow'),
       findings: lines("^note groups: the group 'mail' has \\d+ waiting events"),
     })
   })
@@ -81,6 +82,18 @@ describe('an overload', () => {
     expect(await callLines(net, node)).toEqual(lines('^FAIL calls: '))
   })
 
+  it('counts the caller of refused one-way calls as unknown, because that caller reports no loss', async () => {
+    await using net = createTestNetwork()
+    const [{ node }, web] = [await provider(net, 'users-1'), await net.node({ name: 'web' })]
+    for (const each of [node, web]) each.on('fault', ignore)
+    await net.run(
+      Promise.all(Array.from({ length: 2_000 }, () => web.callCb('users', 'get', [], { oneWay: true }).catch(ignore))),
+    )
+    await net.advance(40_000)
+    const { callers } = tryParseReport(await net.run(web.call(NODE_MODULE, 'report', [], { nodes: [node.name] })))!
+    expect(callers?.filter(({ wasRefused }) => wasRefused)).toMatchObject([{ service: 'users', caller: '' }])
+  })
+
   it('names a client that makes most of the calls', async () => {
     await using net = createTestNetwork()
     const { node } = await provider(net, 'users-1')
@@ -109,7 +122,7 @@ describe('an overload', () => {
     const shares = new CallerShares()
     for (let i = 0; i < 5_000; i++) shares.add(`script-${i}`, true)
     expect(shares.list().length).toBeLessThanOrEqual(33)
-    for (let i = 0; i < 10_000; i++) shares.add('backfill', false)
+    for (let i = 0; i < 10_000; i++) shares.add(i % 20 === 0 ? `script-${(i / 20) % 40}` : 'backfill', false)
     expect(shares.list().find(({ caller }) => caller === 'backfill')?.share).toBeGreaterThan(0.9)
   })
 })
@@ -128,4 +141,14 @@ it('doctor repeats the faults of the last 15 minutes, without the text of an app
   )
   await net.advance(15 * 60_000)
   expect(await faultLines()).toEqual([])
+})
+
+it('doctor blames the keys and not the firewall for a node that cannot decrypt what the others send', async () => {
+  await using net = createTestNetwork()
+  // A test network cannot encrypt, so the nodes are kept apart by their seeds.
+  const web = await net.node({ name: 'web', seeds: [] })
+  const stale = (await net.node({ name: 'stale', seeds: [] })).on('fault', ignore)
+  stale.report(new ShoalError('OTHER_KEYS', 'a node uses different encryption keys'))
+  const failures = (await runAllChecks(net, web, stale)).filter((line) => line.startsWith('FAIL'))
+  expect(failures).toEqual(lines('do not know each other: compare the keys'))
 })
