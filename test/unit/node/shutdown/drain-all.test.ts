@@ -51,7 +51,9 @@ describe('group events', () => {
     expect(received).toEqual([])
     await control('resume')
     await net.advance(3_000)
-    expect([received.sort(), faults]).toEqual([['a', 'b'], []])
+    expect(received.sort()).toEqual(['a', 'b'])
+    // Each publisher warns once a minute, and reports no loss.
+    expect(faults).toEqual(Array(10).fill(expect.stringMatching(/is behind.*its node is drained$/)))
   })
 
   it('without retries are reported as lost if the only member is drained', async () => {
