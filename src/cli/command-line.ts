@@ -12,7 +12,6 @@ import { CliError } from './cli-error.js'
 import { makeCall, parseCall, parseValue } from './commands/call.js'
 import { showMembers } from './commands/members.js'
 import { showServices } from './commands/services.js'
-import { watch } from './commands/watch.js'
 import { connectClient } from './connect-client.js'
 import type { Context } from './control-client.js'
 import { withEnvFiles } from './env-file.js'
@@ -230,9 +229,10 @@ function defineCommands(cli: CAC, { argv, env, screen, settingsOf, withClient }:
     const { showRuns } = await import('./commands/runs.js')
     return withClient(parsed, (client, settings) => showRuns(client, screen, { ...settings, now: now() }))
   })
-  cli
-    .command('watch', 'Print changes to nodes and services as they happen')
-    .action((parsed: ParsedOptions) => withClient(parsed, (client, { json }) => watch(client, screen, json)))
+  cli.command('watch', 'Print changes to nodes and services as they happen').action(async (parsed: ParsedOptions) => {
+    const { watch } = await import('./commands/watch.js')
+    return withClient(parsed, (client, { json }) => watch(client, screen, json))
+  })
   commandWithFilter('top', 'Show the call rate, failures, latency and memory of each node')
     .option('--by <node|service|method>', 'What each row stands for; default node')
     .action(async (parsed: ParsedOptions) => {

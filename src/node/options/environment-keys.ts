@@ -1,6 +1,6 @@
 /** Reads the encryption keys from the environment, for a node and for the CLI. */
 import { invalidOption } from '../../base/errors.js'
-import { splitSeeds } from '../../membership/index.js'
+import { splitSeeds } from '../../membership/seeds/seed-list.js'
 import { type Environment, listFrom, settingFrom } from './environment.js'
 import { readSettingFile } from './setting-file.js'
 

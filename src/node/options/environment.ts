@@ -2,7 +2,7 @@
  * Reads settings from environment variables, and tolerates what tools add to them. `docker --env-file` keeps quotes,
  * secrets often end with a newline, and lists may have one item per line.
  */
-import { splitSeeds } from '../../membership/index.js'
+import { splitSeeds } from '../../membership/seeds/seed-list.js'
 
 export type Environment = Readonly<Record<string, string | undefined>>
 
