@@ -289,7 +289,10 @@ describe('a publisher', () => {
       expect(faults).toEqual([expect.stringMatching(/group 'mailer' is full.*\(1 rejected.*add members/)])
       await net.advance(60_000)
       await publish()
-      expect(faults[1]).toContain(`(${rejected} rejected`)
+      expect(faults.slice(1)).toEqual([
+        expect.stringMatching(/group 'mailer' is behind.*near the limit/),
+        expect.stringContaining(`(${rejected} rejected`),
+      ])
       expect(shop.metrics()).toMatch(/^shoal_faults_total.*OVERLOADED.* 2$/m)
       expect(shop.metrics().match(/^shoal_events_rejected_total.*/gm)).toEqual([
         `shoal_events_rejected_total{messaging_consumer_group_name="mailer"} ${rejected + 1}`,
