@@ -26,7 +26,7 @@ export interface Features {
   readonly discovery: string
 }
 
-const ECHO = { production: ['order'], minimal: 'all' } as const
+const ECHO = { production: ['order'], container: 'all', minimal: 'all' } as const
 
 /**
  * A process idles while the other peers take their turns. V8 would then shrink its heap and discard optimized code,
@@ -124,7 +124,7 @@ export function callPeers(library: string, runId: string): readonly CallPeer[] {
     {
       name: 'JSON over TLS',
       needs: {},
-      parts: { production: ['order'] },
+      parts: { production: ['order'], container: 'all' },
       features: { ...jsonOverTls, metrics: 'none', discovery: 'none' },
       launch: () => nodeProgram('json-tls/json-tls.mjs'),
     },
@@ -146,7 +146,7 @@ export function callPeers(library: string, runId: string): readonly CallPeer[] {
     {
       name: 'raw TCP',
       needs: {},
-      parts: { ...ECHO, large: ['string', 'bulk'], 'fan-out': 'all' },
+      parts: { production: ['order'], minimal: 'all', large: ['string', 'bulk'], 'fan-out': 'all' },
       features: {
         format: 'fixed bytes',
         validation: 'none',

@@ -21,7 +21,7 @@ export interface BenchOptions {
   /** How often each measurement is repeated. See `repeatsOr()` for measurements that are too slow for the default. */
   readonly repeats: number
   /** The values that the command line gave. They take precedence over the defaults of every suite. */
-  readonly explicit: { readonly repeats?: number; readonly simulated?: number }
+  readonly explicit: { readonly repeats?: number; readonly simulated?: number; readonly pairs?: number }
   /** Microseconds of CPU time added to every handler, to check that a comparison detects a slower build. */
   readonly handicapUs: number
   /** Ignores the time budgets, so that nothing is skipped. */
@@ -78,9 +78,12 @@ const LOAD_OPTIONS = {
   force: { type: 'boolean' },
 } as const
 
+const ROUNDS_PER_PAIR = 8
+
 export const OPTIONS_HELP: string = `Options:
   --quick            use smaller clusters, shorter measurements and fewer repeats
   --repeats N        repeat each measurement N times, however long that takes (default up to 5; --quick up to 2)
+  --pairs N          measure each ratio of peers, gateway and nestjs in N pairs of processes, with ${ROUNDS_PER_PAIR} rounds in each
   --patient          skip nothing when a suite takes longer than planned
   --check            exit with 1 if a result misses one of the project's performance targets
   --nodes N          number of processes in a real cluster (default 30; --quick 10; at most ${NODES_MAX})
@@ -133,6 +136,7 @@ export function parseCommandLine(
       seed: { type: 'string' },
       repeats: { type: 'string' },
       rounds: { type: 'string' }, // Another name for --repeats.
+      pairs: { type: 'string' },
       'handicap-us': { type: 'string' },
       sub: { type: 'string' }, // An option of a removed suite.
       jobs: { type: 'string' },
@@ -202,7 +206,11 @@ export function parseCommandLine(
     profile: checkProfile(values.profile ?? 'lan'),
     seed: integer('seed', values.seed, 1, 0),
     repeats,
-    explicit: { ...(givenRepeats !== undefined && { repeats }), ...(values.simulated !== undefined && { simulated }) },
+    explicit: {
+      ...(givenRepeats !== undefined && { repeats }),
+      ...(values.simulated !== undefined && { simulated }),
+      ...(values.pairs !== undefined && { pairs: integer('pairs', values.pairs, 1) }),
+    },
     handicapUs: integer('handicap-us', values['handicap-us'], 0, 0),
     patient: values.patient,
     check: values.check,
@@ -235,6 +243,16 @@ export function repeatsOr({ explicit }: BenchOptions, fallback: number): number 
   return explicit.repeats ?? fallback
 }
 
+/**
+ * Returns how many pairs of caller and callee a comparison starts one after another, and how many rounds each pair
+ * runs. V8 optimizes each process a little differently, so further rounds in the same pair cannot remove all chance.
+ */
+export function pairsOf(options: BenchOptions): { readonly pairs: number; readonly rounds: number } {
+  const { pairs } = options.explicit
+  if (pairs === undefined) return { pairs: 1, rounds: options.repeats }
+  return { pairs, rounds: repeatsOr(options, ROUNDS_PER_PAIR) }
+}
+
 /** Returns one random seed for each repeat of a simulation, counting up from `--seed`. */
 export function seedsOr(options: BenchOptions, fallback: number): number[] {
   return Array.from({ length: repeatsOr(options, fallback) }, (_, i) => options.seed + i)
@@ -242,7 +260,7 @@ export function seedsOr(options: BenchOptions, fallback: number): number[] {
 
 /** Whether a suite that takes longer than planned skips the rest of its repeats. */
 export function hasTimeBudget({ patient, explicit }: BenchOptions): boolean {
-  return !patient && explicit.repeats === undefined
+  return !patient && explicit.repeats === undefined && explicit.pairs === undefined
 }
 
 function checkSuites(names: readonly string[], known: readonly string[]): string[] {

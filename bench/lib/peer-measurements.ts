@@ -4,7 +4,15 @@
  */
 import { DOCUMENT_KINDS } from '../peers/documents.mjs'
 
-export type CallPartName = 'production' | 'documents' | 'minimal' | 'large' | 'streams' | 'fan-out' | 'local'
+export type CallPartName =
+  | 'production'
+  | 'container'
+  | 'documents'
+  | 'minimal'
+  | 'large'
+  | 'streams'
+  | 'fan-out'
+  | 'local'
 
 export interface CallPart {
   readonly table: string
@@ -12,6 +20,8 @@ export interface CallPart {
   readonly callees: number
   /** The time budget, including the warm-up. On a slow machine, the part runs fewer rounds to stay near it. */
   readonly seconds: number
+  /** The memory limit of each process. */
+  readonly memoryMib?: number
   readonly measurements: readonly CallMeasurement[]
 }
 
@@ -41,7 +51,7 @@ export interface Column {
 }
 
 const IN_FLIGHT = 64
-const LOW_RATE_PER_SECOND = 70
+const CALLS_PER_SECOND = { low: 100, lowest: 10 } as const
 /**
  * A peer begins at less than half of its final speed, and on one core the JIT compiler also takes time from the calls.
  * grpc-js needs about 15,000 calls to reach a steady speed, which takes it 10 s or more.
@@ -68,6 +78,7 @@ type ColumnName =
   | 'median'
   | 'p99'
   | 'lowRate'
+  | 'lowestRate'
   | 'stringMedian'
   | 'stringP99'
   | 'bulk'
@@ -81,7 +92,8 @@ export const COLUMNS: Readonly<Record<ColumnName, Column>> = {
   throughput: rate(`${IN_FLIGHT} in flight`),
   median: latency('one at a time', 'p50'),
   p99: latency('one at a time', 'p99'),
-  lowRate: cpuTime(`CPU time at ${LOW_RATE_PER_SECOND} calls per second`),
+  lowRate: cpuTime(`CPU time at ${CALLS_PER_SECOND.low} calls per second`),
+  lowestRate: cpuTime(`CPU time at ${CALLS_PER_SECOND.lowest} calls per second`),
   stringMedian: latency('64 KiB string', 'p50'),
   stringP99: latency('64 KiB string', 'p99'),
   bulk: { ...rate('16 MiB, each way', 'MiB/s'), scale: BULK_MIB },
@@ -99,6 +111,11 @@ function sequential(what: string): CallMeasurement {
   return { what, inFlight: 1, warmupCalls: SEQUENTIAL_WARMUP_CALLS, columns: [COLUMNS.median, COLUMNS.p99] }
 }
 
+/** The CPU time of such calls includes whatever the processes do while they are idle. */
+function paced(perSecond: number, windows: number, column: Column): CallMeasurement {
+  return { what: 'pacedOrder', inFlight: 1, perSecond, warmupCalls: 0, windows, columns: [column] }
+}
+
 /** Measures a stream alone, and then beside 200 calls per second, for long enough to give those calls a p99. */
 function stream(what: string, alone: Column, beside: Column): CallMeasurement[] {
   const common = { what, inFlight: 0, warmupCalls: 0 }
@@ -113,19 +130,20 @@ export const CALL_PARTS: Readonly<Record<CallPartName, CallPart>> = {
   production: {
     table: 'Production profile',
     callees: 1,
-    seconds: 160,
+    seconds: 180,
     measurements: [
       concurrent('order'),
       sequential('order'),
-      {
-        what: 'pacedOrder',
-        inFlight: 1,
-        perSecond: LOW_RATE_PER_SECOND,
-        warmupCalls: 0,
-        windows: 2,
-        columns: [COLUMNS.lowRate],
-      },
+      paced(CALLS_PER_SECOND.low, 2, COLUMNS.lowRate),
+      paced(CALLS_PER_SECOND.lowest, 4, COLUMNS.lowestRate),
     ],
+  },
+  container: {
+    table: 'Production profile in 256 MiB',
+    callees: 1,
+    seconds: 80,
+    memoryMib: 256,
+    measurements: [concurrent('order')],
   },
   documents: {
     table: 'CPU time with varied documents',

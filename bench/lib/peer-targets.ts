@@ -37,18 +37,19 @@ function againstItself(part: CallPartName, column: Column, undisturbed: Column, 
   return { title, part, column, against: { peer: 'shoal', column: undisturbed }, ...bound }
 }
 
+const LIBRARIES = ['Moleculer', 'NATS', 'grpc-js', 'HTTP']
 const DOCUMENT_RATIOS = CALL_PARTS.documents.measurements
   .flatMap(({ columns }) => columns)
   .map((column) => againstPeer('documents', column, 'JSON over TCP'))
 
 /** A ratio without a bound is only reported. */
 export const RATIOS: readonly Ratio[] = [
-  ...['Moleculer', 'NATS', 'grpc-js', 'HTTP'].map((peer) =>
-    againstPeer('production', COLUMNS.throughput, peer, { atLeast: 2 }),
-  ),
+  ...LIBRARIES.map((peer) => againstPeer('production', COLUMNS.throughput, peer, { atLeast: 2 })),
   againstPeer('production', COLUMNS.throughput, 'JSON over TLS'),
   againstPeer('production', COLUMNS.p99, 'HTTP'),
   againstPeer('production', COLUMNS.lowRate, 'HTTP'),
+  againstPeer('production', COLUMNS.lowestRate, 'HTTP'),
+  ...[...LIBRARIES, 'JSON over TLS'].map((peer) => againstPeer('container', COLUMNS.throughput, peer)),
   ...DOCUMENT_RATIOS,
   {
     title: `${CALL_PARTS.documents.table}: Mean, against JSON over TCP`,

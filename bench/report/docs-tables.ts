@@ -15,8 +15,8 @@ type Cell = { readonly pattern: string; readonly format: (samples: Summary) => s
 /** The cells of each row after its label. A row is identified by the first cell of its table's header and its label. */
 type Tables = Readonly<Record<string, Readonly<Record<string, readonly Cell[]>>>>
 
-const { production, documents, minimal } = CALL_PARTS
-const { throughput, median, p99, lowRate } = COLUMNS
+const { production, container, documents } = CALL_PARTS
+const { throughput, median, p99, lowRate, lowestRate } = COLUMNS
 
 function medianOf(pattern: string): Cell {
   return { pattern, format: (samples) => rounded(samples.median) }
@@ -59,9 +59,14 @@ function convergence(name: string, title: string): string {
 }
 
 /** Maps the labels of the docs to the names of the peers. */
-const LIBRARIES = { Moleculer: 'Moleculer', NATS: 'NATS', 'grpc-js': 'grpc-js', HTTP: 'HTTP' }
-const PRODUCTION_PEERS = { shoal: 'shoal', ...LIBRARIES, 'JSON over TLS': 'JSON over TLS', 'Raw TCP': 'raw TCP' }
-const MINIMAL_PEERS = { shoal: 'shoal', ...LIBRARIES, "Erlang's `erpc`": 'erpc', 'Raw TCP': 'raw TCP' }
+const ALTERNATIVES = {
+  Moleculer: 'Moleculer',
+  NATS: 'NATS',
+  'grpc-js': 'grpc-js',
+  HTTP: 'HTTP',
+  'JSON over TLS': 'JSON over TLS',
+}
+const PRODUCTION_PEERS = { shoal: 'shoal', ...ALTERNATIVES, 'Raw TCP': 'raw TCP' }
 const README_PEERS = ['shoal', 'NATS', 'Moleculer', 'HTTP', 'grpc-js']
 const MEMBER_PEERS = {
   shoal: 'shoal, lan',
@@ -108,17 +113,18 @@ const TABLES: Readonly<Record<Page, Tables>> = {
     'Production profile': rowsOf(PRODUCTION_PEERS, (name) =>
       withRanges([throughput, median, p99].map((column) => peer(production.table, name, column))),
     ),
-    "shoal's throughput, relative to": rowsOf({ ...LIBRARIES, 'JSON over TLS': 'JSON over TLS' }, (name) =>
+    "shoal's throughput, relative to": rowsOf(ALTERNATIVES, (name) =>
       ratio(`${production.table}: ${throughput.title}, against ${name}`),
     ),
-    'Minimal payload': rowsOf(MINIMAL_PEERS, (name) =>
-      withRanges([throughput, median].map((column) => peer(minimal.table, name, column))),
+    "shoal's throughput in 256 MiB, relative to": rowsOf(ALTERNATIVES, (name) =>
+      ratio(`${container.table}: ${throughput.title}, against ${name}`),
     ),
     Documents: Object.fromEntries(
       [...DOCUMENT_KINDS, 'Mean'].map((kind) => [kind, ratio(`${documents.table}: ${kind}, against .*`)]),
     ),
     Case: {
-      'CPU time at 70 calls per second': [undefined, ...ratio(`${production.table}: ${lowRate.title}, against HTTP`)],
+      [lowRate.title]: [undefined, ...ratio(`${production.table}: ${lowRate.title}, against HTTP`)],
+      [lowestRate.title]: [undefined, ...ratio(`${production.table}: ${lowestRate.title}, against HTTP`)],
       'Throughput with 16 MiB values': [undefined, ...ratio('Large values: 16 MiB, each way, against erpc')],
       'Median latency beside 16 MiB values': [undefined, ...ratio('small call beside 16 MiB, .*')],
       'CPU time of `shoal/nestjs`, one call at a time': nestRatio('one at a time'),

@@ -6,7 +6,7 @@ import type { Result } from './result.js'
 
 /** Matches the notes in which the `peers` suite lists the versions of the other systems. */
 const VERSION_NOTE = /^\* [\w-]+: /
-const OPTIONS = ['quick', 'nodes', 'profile', 'seed', 'repeats', 'jobs', 'peers', 'productionDocuments']
+const OPTIONS = ['quick', 'nodes', 'profile', 'seed', 'repeats', 'explicit', 'jobs', 'peers', 'productionDocuments']
 const DIGITS = 5
 
 /** Returns JSON that `parseResult` reads, with one metric per line. */

@@ -25,6 +25,8 @@ export interface PeerCallsOptions {
   readonly core: number | undefined
   /** Environment variables for all processes. */
   readonly env: Readonly<Record<string, string>>
+  /** Returns the words that start one process under its own limits. */
+  readonly limit?: () => string[]
 }
 
 export interface PeerCallsSink {
@@ -123,8 +125,9 @@ export class PeerCalls {
   }
 
   #placed(launch: Launch): Launch {
-    const { core, env } = this.#options
-    return pinnedTo(core, { ...launch, env: { ...launch.env, ...env } })
+    const { core, env, limit } = this.#options
+    const [command, ...args] = [...(limit?.() ?? []), launch.command, ...launch.args]
+    return pinnedTo(core, { ...launch, command: command as string, args, env: { ...launch.env, ...env } })
   }
 }
 

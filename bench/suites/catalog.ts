@@ -62,6 +62,7 @@ const USERS: readonly (readonly [flags: readonly string[], suites: readonly stri
   [['handicap-us'], WITH_WORKERS],
   [['seed'], [...SEEDED, 'summary', 'convergence']],
   [['jobs'], [...SIMULATED, 'balance', 'overload']],
+  [['pairs'], ['peers', 'gateway', 'nestjs']],
   [['sub', 'full'], []],
   [['check'], ['peers', 'nestjs', 'balance', 'overload']],
   [['system', 'handler', 'load', 'callers', 'instances', 'callers-from', 'instances-from'], ['overload']],

@@ -7,6 +7,7 @@
 import { connect } from 'node:net'
 import type { ManagedProcess } from '../../harness/process.js'
 import type { GatewayRequests, Ports } from '../gateway-worker.js'
+import { pairsOf } from '../lib/options.js'
 import type { Bench, Suite } from '../lib/suite.js'
 
 const HEAD = 'HTTP/1.1\r\nhost: shop.test\r\nuser-agent: bench\r\naccept: */*\r\nauthorization: ada\r\n'
@@ -27,11 +28,17 @@ export const gatewaySuite: Suite = {
   name: 'gateway',
   alias: 'edge',
   description: 'shoal/http: CPU time per request, compared with a plain node:http handler',
-  plan: ({ repeats }) => ({ steps: CASES.length * repeats, seconds: 15 + 8 * repeats }),
-  run: runGateway,
+  plan: (options) => {
+    const { pairs, rounds } = pairsOf(options)
+    return { steps: pairs * CASES.length * rounds, seconds: pairs * (15 + 8 * rounds) }
+  },
+  run: async (bench) => {
+    const { pairs, rounds } = pairsOf(bench.options)
+    for (let pair = 0; pair < pairs; pair++) await measurePair(bench, rounds)
+  },
 }
 
-async function runGateway(bench: Bench): Promise<void> {
+async function measurePair(bench: Bench, rounds: number): Promise<void> {
   const file = await bench.program('gateway-worker')
   const provider = bench.owner.fork<GatewayRequests>(file, { name: 'provider' })
   const gateway = bench.owner.fork<GatewayRequests>(file, {
@@ -42,7 +49,7 @@ async function runGateway(bench: Bench): Promise<void> {
     const ports = await gateway.request('startGateway')
     // Warms up with two passes over all cases, because the threads of the JIT compiler count as CPU time too.
     for (const { request, gateway: kind } of [...CASES, ...CASES]) await compare(gateway, ports[kind], request)
-    for (let repeat = 0; repeat < bench.options.repeats; repeat++) {
+    for (let round = 0; round < rounds; round++) {
       for (const { row, request, gateway: kind } of CASES) {
         bench.step(row)
         const [byHand, listener] = await compare(gateway, ports[kind], request)

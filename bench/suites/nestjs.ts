@@ -4,6 +4,7 @@
  */
 
 import type { ManagedProcess } from '../../harness/process.js'
+import { pairsOf } from '../lib/options.js'
 import { summarize } from '../lib/statistics.js'
 import type { Bench, Suite } from '../lib/suite.js'
 import type { NestRequests, NestTransport } from '../nestjs-worker.js'
@@ -40,17 +41,32 @@ interface Cost {
 export const nestjsSuite: Suite = {
   name: 'nestjs',
   description: "a request over shoal/nestjs, against Nest's TCP transport",
-  plan: ({ repeats }) => ({ steps: 1 + repeats, seconds: 17 + 2 * repeats }),
+  plan: (options) => {
+    const { pairs, rounds } = pairsOf(options)
+    return { steps: pairs * (1 + rounds), seconds: pairs * (17 + 2 * rounds) }
+  },
   run: runNestjs,
 }
 
 async function runNestjs(bench: Bench): Promise<void> {
+  const { pairs, rounds } = pairsOf(bench.options)
+  const cpuRatios = new Map<Load, number[]>(LOADS.map((load) => [load, []]))
+  for (let pair = 0; pair < pairs; pair++) await compareTransports(bench, rounds, cpuRatios)
+  bench.note('CPU time is the sum of the client and the server.')
+  for (const [{ name }, ratios] of cpuRatios) {
+    const { median } = summarize(ratios)
+    if (median > CPU_RATIO_MAX)
+      bench.missTarget(`${name}: the ratio of CPU times is ${median.toFixed(2)} (target: at most ${CPU_RATIO_MAX})`)
+  }
+}
+
+/** Starts new processes for both transports, and adds the ratios of each round to `cpuRatios`. */
+async function compareTransports(bench: Bench, rounds: number, cpuRatios: Map<Load, number[]>): Promise<void> {
   bench.step('starting and warming up')
   const [shoal, tcp] = await Promise.all([startPair(bench, 'shoal'), startPair(bench, 'tcp')])
-  const cpuRatios = new Map<Load, number[]>(LOADS.map((load) => [load, []]))
   try {
-    for (let repeat = 0; repeat < bench.options.repeats; repeat++) {
-      bench.step(`repeat ${repeat + 1}`)
+    for (let round = 0; round < rounds; round++) {
+      bench.step(`round ${round + 1}`)
       for (const [load, ratios] of cpuRatios) {
         const [own, other] = [await measure(shoal, load), await measure(tcp, load)]
         record(bench, load, own, other)
@@ -59,12 +75,6 @@ async function runNestjs(bench: Bench): Promise<void> {
     }
   } finally {
     await Promise.all([shoal, tcp].flatMap(({ server, client }) => [server.kill(), client.kill()]))
-  }
-  bench.note('CPU time is the sum of the client and the server.')
-  for (const [{ name }, ratios] of cpuRatios) {
-    const { median } = summarize(ratios)
-    if (median > CPU_RATIO_MAX)
-      bench.missTarget(`${name}: the ratio of CPU times is ${median.toFixed(2)} (target: at most ${CPU_RATIO_MAX})`)
   }
 }
 

@@ -24,6 +24,11 @@ export function productionNotes(peers: readonly CallPeer[]): string[] {
   ]
 }
 
+/** The flags that the guides recommend for a small container. Every Node.js process gets them. */
+export const CONTAINER_FLAGS = '--max-semi-space-size=8'
+
+export const CONTAINER_NOTE: string = `\nUnder the memory limit, every Node.js process runs with ${CONTAINER_FLAGS}. The NATS broker shares the limit of its server.`
+
 export const MINIMAL_NOTE: string =
   '\nThe minimal payload is an object of 49 bytes in JSON, without headers, validation, encryption or metrics.'
 

@@ -4,11 +4,12 @@
  */
 import { randomBytes } from 'node:crypto'
 import { pathToFileURL } from 'node:url'
+import { CGROUPS_NEEDED, Cgroups, hasCgroups } from '../../harness/cgroup.js'
 import { networkMissing } from '../../harness/switched-hosts.js'
 import { type CallPeer, callPeers } from '../lib/call-peers.js'
 import { PeerProcesses } from '../lib/line-process.js'
 import { type MemberPeer, memberPeers } from '../lib/member-peers.js'
-import { type BenchOptions, hasTimeBudget } from '../lib/options.js'
+import { type BenchOptions, hasTimeBudget, pairsOf } from '../lib/options.js'
 import { writeCertificates } from '../lib/peer-certificates.js'
 import type { MembershipMeasurement, MembershipSink } from '../lib/peer-cluster.js'
 import { CALL_PARTS, type CallPartName } from '../lib/peer-measurements.js'
@@ -21,7 +22,14 @@ import type { Bench, Suite } from '../lib/suite.js'
 import { formatNumber } from '../lib/table.js'
 import { type PeerCallSample, PeerCalls } from '../scenarios/peer-calls.js'
 import { runHostLoss, runPeerMembership } from '../scenarios/peer-membership.js'
-import { MINIMAL_NOTE, placementNote, productionCharts, productionNotes } from './peers-report.js'
+import {
+  CONTAINER_FLAGS,
+  CONTAINER_NOTE,
+  MINIMAL_NOTE,
+  placementNote,
+  productionCharts,
+  productionNotes,
+} from './peers-report.js'
 
 type Peer = CallPeer | MemberPeer
 
@@ -62,7 +70,8 @@ export const peersSuite: Suite = {
 }
 
 /** Assumes that every peer is available. */
-function planOf(part: PartName, { repeats }: BenchOptions): { steps: number; seconds: number } {
+function planOf(part: PartName, options: BenchOptions): { steps: number; seconds: number } {
+  const { repeats } = options
   if (part === 'membership') {
     return { steps: clustersFor(repeats) * memberPeers('', '').length, seconds: MEMBERSHIP_SECONDS }
   }
@@ -71,7 +80,8 @@ function planOf(part: PartName, { repeats }: BenchOptions): { steps: number; sec
     return { steps, seconds: steps * HOST_LOSS_SECONDS_PER_CLUSTER }
   }
   const warmups = callPeers('', '').filter(({ parts }) => part in parts).length
-  return { steps: warmups + repeats, seconds: CALL_PARTS[part].seconds }
+  const { pairs, rounds } = pairsOf(options)
+  return { steps: pairs * (warmups + rounds), seconds: pairs * CALL_PARTS[part].seconds }
 }
 
 function clustersFor(repeats: number): number {
@@ -131,16 +141,43 @@ async function measureCalls(
   core: number | undefined,
   bench: Bench,
 ): Promise<void> {
-  const { quick, repeats } = bench.options
-  const { table, seconds } = CALL_PARTS[part]
-  const lateAt = hasTimeBudget(bench.options) ? performance.now() + seconds * 1_000 : Number.POSITIVE_INFINITY
+  const { table, memoryMib } = CALL_PARTS[part]
+  if (memoryMib !== undefined && !hasCgroups()) return bench.note(`\n${table} is NOT MEASURED. ${CGROUPS_NEEDED}`)
   if (part === 'production') for (const line of productionNotes(peers)) bench.note(line)
+  if (part === 'container') bench.note(CONTAINER_NOTE)
   if (part === 'minimal') bench.note(MINIMAL_NOTE)
-  const processes = new PeerProcesses(bench.owner)
-  const env = part === 'production' ? { BENCH_CERTIFICATES: writeCertificates(bench.owner.createFolder()) } : {}
+  const rounds: PeerCallSample[][] = []
+  bench.atEnd(() => {
+    if (part === 'production' && rounds.length > 0)
+      for (const chart of productionCharts(rounds.flat())) bench.chart(chart)
+  })
+  for (let pair = 0; pair < pairsOf(bench.options).pairs; pair++) await measurePair(part, peers, core, rounds, bench)
+  if (core !== undefined && !bench.options.quick) checkTargets(part, rounds, bench)
+}
+
+/** Starts a new caller and callee for each peer, and adds the samples of each round to `rounds`. */
+async function measurePair(
+  part: CallPartName,
+  peers: readonly CallPeer[],
+  core: number | undefined,
+  rounds: PeerCallSample[][],
+  bench: Bench,
+): Promise<void> {
+  const { options, owner } = bench
+  const { table, seconds, memoryMib } = CALL_PARTS[part]
+  const lateAt = hasTimeBudget(options) ? performance.now() + seconds * 1_000 : Number.POSITIVE_INFINITY
+  const processes = new PeerProcesses(owner)
+  const cgroups = new Cgroups()
+  const env = {
+    ...((part === 'production' || part === 'container') && {
+      BENCH_CERTIFICATES: writeCertificates(owner.createFolder()),
+    }),
+    ...(part === 'container' && { NODE_OPTIONS: CONTAINER_FLAGS }),
+  }
+  const limit = (): string[] => (memoryMib === undefined ? [] : cgroups.withMemory(memoryMib))
   const calls = new PeerCalls(
     processes,
-    { part, core, env, windowMs: bench.options.peers.windowMs, warmupShare: quick ? QUICK_WARMUP_SHARE : 1 },
+    { part, core, env, limit, windowMs: options.peers.windowMs, warmupShare: options.quick ? QUICK_WARMUP_SHARE : 1 },
     {
       miss: (what) => bench.miss(`${table}: ${what}`),
       warn: (what) => bench.note(`\nUnreliable: ${table}: ${what}.`),
@@ -150,17 +187,13 @@ async function measureCalls(
       },
     },
   )
-  const rounds: PeerCallSample[][] = []
-  bench.atEnd(() => {
-    if (part === 'production' && rounds.length > 0)
-      for (const chart of productionCharts(rounds.flat())) bench.chart(chart)
-  })
   try {
     for (const peer of peers) {
       bench.step(`${part}: warming up ${peer.name}`)
       await calls.add(peer)
     }
-    while (rounds.length < repeats && (rounds.length < ROUNDS_MIN || performance.now() < lateAt)) {
+    const wanted = pairsOf(options).rounds
+    for (let round = 0; round < wanted && (round < ROUNDS_MIN || performance.now() < lateAt); round++) {
       bench.step(`${part}: round ${rounds.length + 1}`)
       const samples = await calls.runRound(rounds.length)
       rounds.push(samples)
@@ -168,8 +201,8 @@ async function measureCalls(
     }
   } finally {
     await processes.endAll()
+    cgroups.remove()
   }
-  if (core !== undefined && !quick) checkTargets(part, rounds, bench)
 }
 
 function recordRatios(part: CallPartName, round: readonly PeerCallSample[], { record }: Bench): void {

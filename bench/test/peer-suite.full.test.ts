@@ -2,6 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it, onTestFinished, vi } from 'vitest'
+import { Cgroups, hasCgroups } from '../../harness/cgroup.js'
 import { ProcessOwner } from '../../harness/process.js'
 import { networkMissing } from '../../harness/switched-hosts.js'
 import { PeerProcesses } from '../lib/line-process.js'
@@ -39,6 +40,21 @@ it('measures the production profile and large values, and prints what each peer 
   })
   expect(result.figures.filter(({ values }) => !values.every((value) => value > 0))).toEqual([])
   expect(result.suites[0]?.notes.join('\n')).toMatch(/^shoal +MessagePack +zod +TLS 1.3 +counters/m)
+})
+
+it.skipIf(!hasCgroups())('starts each pair of processes anew, and under a memory limit of its own', async () => {
+  const withMemory = vi.spyOn(Cgroups.prototype, 'withMemory')
+  onTestFinished(() => withMemory.mockRestore())
+  const result = await runPeers('--only container --with tls --quick --pairs 2 --seconds 0.02'.split(' '))
+
+  expect(result.misses).toEqual([])
+  // Each pair of each of the two systems has a caller and a callee.
+  expect(withMemory.mock.calls).toEqual(Array(8).fill([256]))
+  expect(result.figures.map(({ row, values }) => [row, values.length])).toEqual([
+    ['shoal', 16],
+    ['JSON over TLS', 16],
+    [expect.stringMatching(/in 256 MiB.*against JSON over TLS$/), 16],
+  ])
 })
 
 const HOST_LOSS = ['--only', 'host-loss', '--with', 'none', '--quick', '--repeats', '1', '--nodes', '6']

@@ -27,11 +27,17 @@ if (!Number.isInteger(repeat) || repeat < 0) throw new Error(`--repeat must be a
 const BASELINE = { call: { policy: 'least-pending' } } as const
 const name = values.control === true ? 'control' : 'default'
 const percent = (count: number, all: number): string => `${((100 * count) / Math.max(1, all)).toFixed(1)} %`
-const describe = ({ calls, failed, empty }: BalancingTally): string =>
-  `${failed} of ${calls} failed (${percent(failed, calls)})${empty > 0 ? `, ${empty} empty` : ''}`
+const describe = ({ calls, failed, empty, leftZone }: BalancingTally): string =>
+  `${failed} of ${calls} failed (${percent(failed, calls)}), ${empty} empty, ${leftZone} left their zone`
 const sum = (tallies: BalancingTally[]): BalancingTally => {
   const total = (field: keyof BalancingTally): number => tallies.reduce((all, each) => all + each[field], 0)
-  return { calls: total('calls'), failed: total('failed'), empty: total('empty'), duplicated: total('duplicated') }
+  return {
+    calls: total('calls'),
+    failed: total('failed'),
+    empty: total('empty'),
+    duplicated: total('duplicated'),
+    leftZone: total('leftZone'),
+  }
 }
 
 /** Runs both policies. Each round has the same requests, and other random numbers in the nodes. */

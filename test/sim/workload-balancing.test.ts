@@ -62,13 +62,20 @@ describe('the comparison of policies', () => {
   })
 
   it('allows exactly one percentage point', () => {
-    const of = (failed: number, calls: number) => ({ calls, failed, empty: 0, duplicated: 0 })
+    const of = (failed: number, calls: number) => ({ calls, failed, empty: 0, duplicated: 0, leftZone: 0 })
     expect([70, 71].map((failed) => exceedsByOnePoint('failed', of(failed, 1_000), of(30, 500)))).toEqual([false, true])
   })
 
   it('counts the duplicates of an early hedge', async () => {
     const { duplicated, calls } = await count(small({ isIdempotent: true }), { call: { hedge: 1 } })
     expect(duplicated / calls).toBeGreaterThan(0.5)
+  })
+
+  it('counts the calls that leave their zone, which are half of the calls under round robin', async () => {
+    const workload = { ...small({ zones: 2 }), instances: 4 }
+    const [blind, own] = [await count(workload, ROUND_ROBIN), await count(workload, {})]
+    expect(blind.leftZone / blind.calls).toBeCloseTo(0.5, 1)
+    expect(own.leftZone).toBeLessThan(blind.leftZone / 2)
   })
 
   it('counts empty answers apart from failed calls', async () => {

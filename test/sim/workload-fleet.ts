@@ -1,5 +1,5 @@
 /** Starts the nodes of a workload that has a fleet, and makes its instances fail as planned. */
-import { RpcError } from '../../src/index.js'
+import { currentCall, RpcError } from '../../src/index.js'
 import type { ShoalNode, TestNetwork, TestNodeOptions } from '../../src/testing/index.js'
 import { SimulatedLinks } from '../../src/testing/simulated-links.js'
 import type { Failure, FleetWorkload } from './workload-fleet-plan.js'
@@ -23,10 +23,13 @@ export interface FleetParts {
 export class RunningFleet {
   /** For each request, the instances on which its handler ran. A refusal does not count. */
   readonly ranOn: Map<number, number[]> = new Map()
+  /** The requests that reached an instance outside their caller's zone. */
+  readonly leftZone: Set<number> = new Set()
   readonly #callers: ShoalNode[] = []
   readonly #workload: FleetWorkload
   readonly #parts: FleetParts
   readonly #zoneOfHost = new Map<string, string | undefined>()
+  readonly #zoneOfNode = new Map<string | undefined, string | undefined>()
   readonly #cuts = new Set<() => void>()
   readonly #delayMs = SimulatedLinks.prototype.delayMs
 
@@ -113,6 +116,7 @@ export class RunningFleet {
     const node = await this.#parts.net.node({ ...this.#parts.nodeOptions, ...zone, name: `${role}-${index}` })
     node.on('fault', () => {}) // Failures are expected, and would print a warning.
     this.#zoneOfHost.set(node.address.split(':')[0] as string, zone.zone)
+    this.#zoneOfNode.set(node.name, zone.zone)
     return node
   }
 
@@ -123,6 +127,8 @@ export class RunningFleet {
     const endMs = (failure?.atMs ?? 0) + (failure?.forMs ?? 2 * this.#workload.fleet.durationMs)
     let coldCalls = 0
     return async (id) => {
+      const callerZone = this.#zoneOfNode.get(currentCall()?.caller.node)
+      if (callerZone !== this.#zoneOfNode.get(`backend-${instance}`)) this.leftZone.add(id)
       const active = failure !== undefined && now() >= failure.atMs && now() < endMs ? failure : undefined
       const hit = active !== undefined && draw(id, instance) < active.share ? active.kind : undefined
       if (hit === 'refusals') throw new RpcError('UNAVAILABLE', 'the database is down', { executed: 'no' })

@@ -29,6 +29,8 @@ export interface Outcome {
   readonly error: string | undefined
   /** With a fleet, the instances on which the handler ran. */
   readonly ranOn?: readonly number[]
+  /** With a fleet, whether the request reached an instance outside its caller's zone. */
+  readonly leftZone?: boolean
 }
 
 /** Each source of requests, such as a worker or a burst, has a range of this many IDs. */
@@ -114,8 +116,9 @@ class Run {
     const all = Promise.all([traffic, ...this.#runBurstsAndPauses(), ...(this.fleet?.runOutages() ?? [])])
     await this.#net.advance(this.#durationMs) // Cheaper than `run`, which polls.
     await this.#net.run(all, { timeout: 10 * timeoutMs })
-    const ranOn = this.fleet?.ranOn
-    return ranOn ? this.#outcomes.map((each) => ({ ...each, ranOn: ranOn.get(each.id) ?? [] })) : this.#outcomes
+    if (this.fleet === undefined) return this.#outcomes
+    const { ranOn, leftZone } = this.fleet
+    return this.#outcomes.map((each) => ({ ...each, ranOn: ranOn.get(each.id) ?? [], leftZone: leftZone.has(each.id) }))
   }
 
   #createFleet(fleet: Fleet): RunningFleet {

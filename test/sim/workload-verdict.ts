@@ -59,6 +59,8 @@ export interface BalancingTally {
   readonly empty: number
   /** Calls whose handler ran more than once. */
   readonly duplicated: number
+  /** Calls that reached an instance outside their caller's zone. */
+  readonly leftZone: number
 }
 
 /** Counts the outcomes of one run with a fleet. */
@@ -69,6 +71,7 @@ export function tallyBalancing(outcomes: readonly Outcome[]): BalancingTally {
     failed: outcomes.filter(({ error }) => error !== undefined).length - empty,
     empty,
     duplicated: outcomes.filter(({ ranOn = [] }) => ranOn.length > 1).length,
+    leftZone: outcomes.filter(({ leftZone }) => leftZone).length,
   }
 }
 
