@@ -22,12 +22,11 @@ function medianOf(pattern: string): Cell {
   return { pattern, format: (samples) => rounded(samples.median) }
 }
 
-/** Returns the median, minimum and maximum of each metric, followed by the number of samples, which they share. */
+/** Returns the median, minimum and maximum of each metric. */
 function withRanges(patterns: readonly string[], format: (value: number) => string = rounded): Cell[] {
-  const values = patterns.flatMap((pattern) =>
+  return patterns.flatMap((pattern) =>
     (['median', 'min', 'max'] as const).map((key): Cell => ({ pattern, format: (samples) => format(samples[key]) })),
   )
-  return [...values, { pattern: patterns[0] as string, format: ({ count }) => `${count}` }]
 }
 
 function rounded(value: number): string {

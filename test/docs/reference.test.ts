@@ -225,12 +225,14 @@ describe('the error reference', () => {
     expect(sorted(codes)).toEqual(namesOf('allCodes'))
   })
 
-  it('has a row for every process warning, and for no other warning', () => {
+  it('lists every process warning, and no other warning', () => {
     const direct = SOURCE_FILES.flatMap((path) => matches(read(`src/${path}`), /code: '(SHOAL_\w+)'/g))
     const ofFaults = matches(read('src/node/logging/fault-warnings.ts'), /^ {2}'([A-Z_]+)',$/gm).map(
       (code) => `SHOAL_${code}`,
     )
-    expect(rowNames(section(ERRORS, '## Process warnings')).sort()).toEqual(sorted([...direct, ...ofFaults]))
+    const [table = '', prose = ''] = section(ERRORS, '## Process warnings').split('If a node has neither')
+    const documented = [...rowNames(table), ...matches(prose, /`(SHOAL_\w+)`/g)]
+    expect(documented.sort()).toEqual(sorted([...direct, ...ofFaults]))
   })
 
   it('has a row for every node event and every type of member event', () => {
@@ -252,7 +254,7 @@ describe('the error reference', () => {
 
 describe('the pages for contributors', () => {
   it('give every RPC frame kind its number in the wire protocol', () => {
-    const documented = rows(section('docs/wire-protocol.md', '### Frames'))
+    const documented = rows(section('docs/contributing/wire-protocol.md', '### Frames'))
       .filter((cells) => cells.length === 3 && /^\d+$/.test(cells[0] ?? ''))
       .map(([kind, name]) => [name, Number(kind)])
     const expected = Object.entries(FrameKind).map(([name, kind]) => [
@@ -272,8 +274,8 @@ describe('the pages for contributors', () => {
     ['DEVELOPMENT.md', ''],
     ['RELEASING.md', ''],
     ['test/README.md', ''],
-    ['docs/architecture.md', ''],
-    ['docs/wire-protocol.md', ''],
+    ['docs/contributing/architecture.md', ''],
+    ['docs/contributing/wire-protocol.md', ''],
     ['src/membership/README.md', 'src/membership/'],
     ['src/registry/README.md', 'src/registry/'],
     ['src/rpc/README.md', 'src/rpc/'],

@@ -24,8 +24,8 @@ export function writeProjects(folder: string): void {
 
   // The handler takes 200 ms here, so that calls are in flight whenever a server stops.
   const slowHandler = 'greet: (name) => new Promise((resolve) => setTimeout(resolve, 200, $1))'
-  const server = firstBlock('kubernetes.md', 'ts').replace(/greet: \(name\) => (`.*`)/, slowHandler)
-  assert(server.includes('setTimeout'), 'the handler in kubernetes.md has changed')
+  const server = firstBlock('before-production.md', 'ts').replace(/greet: \(name\) => (`.*`)/, slowHandler)
+  assert(server.includes('setTimeout'), 'the handler in before-production.md has changed')
   write('shop/server.ts', server)
   write('shop/server.js', transformSync(server, { loader: 'ts' }).code)
   write('shop/load.ts', read('test/engines/load.ts').replace('../../src/index.js', 'shoal'))

@@ -29,6 +29,13 @@ const EXAMPLES: Readonly<Record<string, string>> = {
 /** Matches fenced code, which stays as it is, or the target of a link. */
 const CODE_OR_LINK = /^ *```.*?^ *```|\]\(([^)\s]+)\)/gms
 
+const NO_SEARCH = '---\nsearch: false\n---'
+
+/** Such a page can be linked, but is in neither the navigation nor the search of the manual. */
+export function isForContributors(page: string): boolean {
+  return /^(CONTRIBUTING\.md|DEVELOPMENT\.md|docs\/dependencies\.md|docs\/contributing\/|src\/)/.test(page)
+}
+
 /** The anchor that repository hosts derive from a heading, so that one link works in both places. */
 export function anchorOf(heading: string): string {
   return heading
@@ -94,7 +101,7 @@ function examplePage(folder: string, title: string): string {
     return `## ${file}\n\n\`\`\`\`${language}\n${readFileSync(join(ROOT, folder, file), 'utf8')}\`\`\`\`\n`
   })
   const introduction = `These files are in the folder \`${folder}\` of the repository and of the installed package.`
-  return ['---\nsearch: false\n---', `# ${title}`, introduction, ...sections].join('\n\n')
+  return [NO_SEARCH, `# ${title}`, introduction, ...sections].join('\n\n')
 }
 
 function write(path: string, text: string): void {
@@ -103,7 +110,7 @@ function write(path: string, text: string): void {
 }
 
 export function collectPage(page: string): void {
-  write(sitePath(page), translate(page))
+  write(sitePath(page), isForContributors(page) ? `${NO_SEARCH}\n\n${translate(page)}` : translate(page))
 }
 
 export function collectPages(): void {

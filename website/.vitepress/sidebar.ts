@@ -2,16 +2,13 @@
  * The sidebars are derived from the lists in docs/README.md and website/api.md, so that each page is listed in only
  * one place.
  */
-import { filesIn, GENERATED, sitePath, sourcePages, translate } from './pages.js'
+import { filesIn, GENERATED, isForContributors, sitePath, sourcePages, translate } from './pages.js'
 
 interface Group {
   readonly text: string
   readonly collapsed: boolean
   readonly items: { text: string; link: string }[]
 }
-
-/** Few readers need this page, so only the pages on upgrading and stability link to it. */
-const UNLISTED_PAGE = 'docs/upgrading-from-early-builds.md'
 
 export const API_LINK = { text: 'API', link: '/api/' } as const
 
@@ -32,7 +29,7 @@ function groupsOf(contents: string, required: readonly string[]): Group[] {
 }
 
 export function manualSidebar(): Group[] {
-  const pages = sourcePages().filter((page) => page.startsWith('docs/') && page !== UNLISTED_PAGE)
+  const pages = sourcePages().filter((page) => page.startsWith('docs/') && !isForContributors(page))
   const groups = groupsOf('docs/README.md', pages.map(sitePath))
   groups.find(({ text }) => text === 'Reference')?.items.push(API_LINK)
   return groups

@@ -1,6 +1,13 @@
 /**
  * Parses the name and value pairs of a query string or a form into a tree, following the bracket notation of `qs`.
- * docs/dependencies.md explains why `qs.parse` is not used.
+ *
+ * The gateway must read a query exactly or refuse it, and `qs.parse` (version 6.17) has no options for that:
+ * - It silently drops the key `__proto__`, and any text between or after brackets, as in `a[b]x=1`.
+ * - It closes the gaps between indexes, or leaves them as holes, and never reports them.
+ * - It does not know the schema. It cannot tell a record with the key `0` from a list, or a field named `page[size]`
+ *   from an object. Its option `comma` splits either all values or none.
+ *
+ * Checking its input for these cases would need the same tokenizer that builds the tree here.
  */
 
 import { badRequest } from '../responses/problem.js'
