@@ -22,7 +22,7 @@ interface PeerFlags {
 }
 
 const PARTS: readonly PartName[] = [...(Object.keys(CALL_PARTS) as CallPartName[]), 'membership', 'host-loss']
-/** The parts that `--only calls` stands for. They give the published results of calls. */
+/** The parts that `--only calls` stands for. */
 const CALLS: readonly PartName[] = ['production', 'documents', 'minimal', 'large']
 
 export const PEER_HELP: string = `  --only A,B         peers: ${PARTS.join(', ')} (default ${CALLS.join(',')})

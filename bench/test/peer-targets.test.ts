@@ -61,7 +61,7 @@ describe('a ratio between shoal and a peer', () => {
 })
 
 describe('the options of the peers suite', () => {
-  it('select the parts behind the README by default, and leave out membership', () => {
+  it('select the main comparisons of calls by default, and leave out membership', () => {
     expect(parsePeerOptions({}).parts).toEqual(['production', 'documents', 'minimal', 'large'])
     expect(parsePeerOptions({ only: 'Membership, large' }).parts).toEqual(['large', 'membership'])
   })

@@ -13,6 +13,7 @@ import { type Attributes, DurationHistogram, type DurationSink } from './histogr
 
 /** Methods and pairs of pattern and group each have this limit, so that a pattern per user leaves room for methods. */
 const NAMES_MAX = 200
+/** At the limit, a scrape frees the names that have been unused for this long. */
 const IDLE_MS = 600_000
 /** The number of listed error codes that one method reports by name. Further codes are reported as `_OTHER`. */
 const LISTED_CODES_MAX = 20

@@ -6,6 +6,7 @@ const BACKOFF_MS_MAX = 30_000
 /** The preferred instances keep at least this many calls between two probes, and fewer while latency rises. */
 const CALLS_PER_PROBE = 20
 const CALLS_PER_PROBE_MIN = 4
+/** Latency counts as rising once it is this multiple of its value at the last probe. */
 const DEGRADED_FACTOR = 1.5
 
 /**
