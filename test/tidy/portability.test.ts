@@ -31,6 +31,7 @@ const EXCEPTIONS: Readonly<Record<string, readonly Rule[]>> = {
   'bench/lib/member-peers.ts': ['signal'],
   'bench/lib/pinning.ts': ['Unix path', 'Unix command'],
   'bench/suites/starts.ts': ['Unix command'],
+  'harness/cgroup.ts': ['Unix path', 'Unix command'],
   'harness/switched-hosts.ts': ['Unix path', 'Unix command'],
 }
 
