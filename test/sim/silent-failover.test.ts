@@ -207,6 +207,20 @@ describe('when five of six hosts are lost', () => {
   })
 })
 
+describe('a call that fails over from a frozen process', () => {
+  // The call fails over after half of its timeout, which is just before the lost host is declared dead.
+  it.each([10, 400_000])('passes a lost host and reaches a third instance, with %i bytes', async (bytes) => {
+    await start()
+    await load(20, 2_000)
+    net.freeze('a')
+    const result = call({ nodes: [...'abc'], idempotent: true, timeout: 8_000 }, 'x'.repeat(bytes))
+    await net.advance(1_250)
+    net.partition(['b'])
+    expect((await net.run(result)).isOk).toBe(true)
+    expect(runs.get(lastId)).toEqual(['c'])
+  })
+})
+
 describe('the last responsive instance', () => {
   /** Makes one call that blocks its instance for 3 s, amid 100 calls a second that take `usualMs`. */
   async function blockAmidLoad(usualMs: number): Promise<{ ranOn: string[] | undefined; late: Result[] }> {
