@@ -2,6 +2,7 @@
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { type CallOptions, detached, type ShoalNode } from '../../src/index.js'
 import { Channel } from '../../src/rpc/channel/channel.js'
+import { Peer } from '../../src/rpc/channel/peer.js'
 import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
 import { MemoryFlow } from '../../src/testing/memory-flow.js'
 import { cases, IS_FULL_SUITE, itInFullSuite } from '../support/suite-size.js'
@@ -366,6 +367,24 @@ describe('early failover does no harm', () => {
     await net.advance(13_000)
     expect(runs.get(lastId)).toHaveLength(2)
   })
+
+  it.each([0, 1])(
+    'a blocking call on a retired connection reaches two instances, after %i new calls',
+    async (count) => {
+      await start()
+      const ready = vi.spyOn(Peer.prototype, 'connectionReady')
+      await load(20, 2_000)
+      const heavyId = lastId + 1
+      work = (node, id) => (id === heavyId ? net.sleep(1_500).then(() => block(node, 120_000)) : net.sleep(5))
+      const result = call({ nodes: [...'abc'], idempotent: true, timeout: 60_000 })
+      await net.advance(100)
+      // A new key or certificate retires the connections. The next call opens a connection, which then stays idle.
+      for (const peer of ready.mock.contexts) peer.renew()
+      await load(20, count * 50, { nodes: ['a'] })
+      await net.run(result)
+      expect(runs.get(heavyId)).toEqual(['a', 'b'])
+    },
+  )
 
   it.each([
     { options: { nodes: [...'abcde'], timeout: 10_000 }, latencyMs: 100 },

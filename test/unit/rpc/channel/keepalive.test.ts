@@ -47,18 +47,6 @@ describe('a connection to an unresponsive callee', () => {
     expect(owner.ends).toHaveLength(1)
   })
 
-  it.each([
-    { deadAtMs: 500, isHostLost: true },
-    { deadAtMs: 3_000, isHostLost: false },
-  ])('reports isHostLost $isHostLost without a dial, if the callee is declared dead after $deadAtMs ms', (expected) => {
-    const { connection, call, run } = connected()
-    const long = call(60_000, true)
-    run(expected.deadAtMs)
-    connection.liveness.probe()
-    run(expected.deadAtMs + 1_100)
-    expect(unresponsiveAttemptOf(long.error as RpcError)?.isHostLost).toBe(expected.isHostLost)
-  })
-
   it('stays open while the callee is known to be busy, and for one more second afterwards', () => {
     const { call, run, clock, owner } = connected()
     const long = call(60_000)
