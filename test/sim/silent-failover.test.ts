@@ -379,7 +379,7 @@ describe('early failover does no harm', () => {
       const result = call({ nodes: [...'abc'], idempotent: true, timeout: 60_000 })
       await net.advance(100)
       // A new key or certificate retires the connections. The next call opens a connection, which then stays idle.
-      for (const peer of ready.mock.contexts) peer.renew()
+      for (const peer of ready.mock.contexts as Peer[]) peer.renew()
       await load(20, count * 50, { nodes: ['a'] })
       await net.run(result)
       expect(runs.get(heavyId)).toEqual(['a', 'b'])
