@@ -6,7 +6,7 @@ import { realisticService } from '../../harness/realistic-services.js'
 import { Cluster } from '../../harness/sim/cluster.js'
 import { type MassEvent, runMassEvent } from '../../harness/sim/mass-start.js'
 import type { SimNode } from '../../harness/sim/sim-node.js'
-import { cases, IS_FULL_SUITE, itInFullSuite } from '../support/suite-size.js'
+import { cases, IS_FULL_SUITE, itInFullSuite, seeds } from '../support/suite-size.js'
 
 /** Starts a cluster whose processors run at the fraction `speed` of the normal speed. */
 function massStart(nodes: number, speed: number): Cluster {
@@ -191,6 +191,25 @@ it('nodes whose only seed is stalled while they start join when the seed resumes
   cluster.run(1)
   cluster.stall(0, 40_000)
   expectAllJoined(cluster, 39_000)
+})
+
+itInFullSuite('nodes that stall briefly after joining a resumed seed find each other within 8 s', () => {
+  const nodes = 31
+  const lateSeeds = seeds(100).filter((seed) => {
+    const cluster = new Cluster({ nodes, seed })
+    const stallRepeatedly = (index: number): void => {
+      cluster.stall(index, 40 + 100 * cluster.random())
+      cluster.clock.after(600 * cluster.random(), () => stallRepeatedly(index))
+    }
+    cluster.startAll(4_000)
+    cluster.run(1)
+    cluster.stall(0, 14_000)
+    cluster.run(14_000)
+    for (const index of upTo(nodes).slice(1)) cluster.clock.after(300 * cluster.random(), () => stallRepeatedly(index))
+    const seeAll = (): boolean => upTo(nodes).every((index) => cluster.node(index).aliveCount === nodes)
+    return cluster.runUntil(seeAll, 8_000, 100) === undefined
+  })
+  expect(lateSeeds).toEqual([])
 })
 
 itInFullSuite('existing members learn of every new node within 7 s when many nodes join a running cluster', () => {

@@ -226,6 +226,8 @@ export class LoadControl implements Load {
       this.#lastStallAt = now
     }
     const mode = this.mode(now)
+    // These modes skip the regular push/pull. They can begin after the last arrival, if this node becomes slow then.
+    if (mode !== 'normal' && !this.bulkSync.isActive) this.requestSync(now)
     const isOverloaded = mode === 'bulk' || this.isSlow(now)
     const isThrottled = isOverloaded || mode === 'mass-start'
     // In a small cluster, no other member may relay what this node leaves out.

@@ -51,6 +51,23 @@ it('during a mass start, a node fetches the state soon, and from one member at a
   expect(asked(h)).toHaveLength(1)
 })
 
+it('a node that becomes slow only after the last start of a small cluster fetches the state, and then stops', () => {
+  const h = new SwimHarness({ tags: { _b: 'me' }, config: { pushPullIntervalMs: 1e9 } })
+  for (let i = 0; i < 20; i++) {
+    h.answering.add(`n${i}`)
+    h.receive('a', h.alive(`n${i}`, 1, SHOAL))
+  }
+  for (let stall = 0; stall < 2; stall++) {
+    h.now += 300
+    h.swim.handleTimeout(h.now)
+  }
+  h.collect()
+  h.clear()
+  const fetches = answerFetches(h, 90_000)
+  expect(fetches[0]?.at).toBeLessThan(800)
+  expect(fetches.at(-1)?.at).toBeLessThan(25_000)
+})
+
 it('the fetch is repeated at random members with jittered exponential backoff, and then stops', () => {
   const fetches = answerFetches(massStart(), 45_000)
   const delays = fetches.map(({ at }, i) => at - (fetches[i - 1]?.at ?? 0))
