@@ -193,7 +193,7 @@ it('nodes whose only seed is stalled while they start join when the seed resumes
   expectAllJoined(cluster, 39_000)
 })
 
-itInFullSuite('nodes that stall briefly after joining a resumed seed find each other within 8 s', () => {
+itInFullSuite('nodes that stall repeatedly after joining a resumed seed find each other within 8 s', () => {
   const nodes = 31
   const lateSeeds = seeds(100).filter((seed) => {
     const cluster = new Cluster({ nodes, seed })

@@ -226,7 +226,8 @@ export class LoadControl implements Load {
       this.#lastStallAt = now
     }
     const mode = this.mode(now)
-    // These modes skip the regular push/pull. They can begin after the last arrival, if this node becomes slow then.
+    // In a mass start, a series of exchanges must replace the regular push/pull. An arrival usually starts the series,
+    // but the mode also changes if this node becomes slow after the last arrival.
     if (mode !== 'normal' && !this.bulkSync.isActive) this.requestSync(now)
     const isOverloaded = mode === 'bulk' || this.isSlow(now)
     const isThrottled = isOverloaded || mode === 'mass-start'

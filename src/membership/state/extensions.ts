@@ -62,7 +62,7 @@ export interface Load {
   tryExempt(now: number): boolean
   /** Returns the members to which a push/pull request is redirected. The request is answered if there are none. */
   redirect(request: PushPull, now: number): readonly MemberEntry[]
-  /** Measures how late a timer is that was due at `dueAt`, and adapts `pace` and the fetches to the load. */
+  /** Measures how late a timer is that was due at `dueAt`, recomputes `pace`, and starts any missing fetches. */
   handleTimer(dueAt: number | undefined, now: number): void
   /** A member has joined, restarted or returned. The entry still has its previous incarnation. */
   handleArrival(entry: MemberEntry, now: number): void

@@ -8,7 +8,7 @@ import { decodeStream, SwimHarness, TextPayload } from '../../../support/swim-ha
 const SHOAL = { meta: encodeTags({ _b: 'boot-1' }) }
 
 /** A mass start: forty processes have started within one second. */
-function massStart(options: { readonly payload?: PayloadHandler } = {}): SwimHarness {
+function massStart(options: { readonly payload?: PayloadHandler; readonly seed?: number } = {}): SwimHarness {
   const h = new SwimHarness({ tags: { _b: 'me' }, config: { pushPullIntervalMs: 1e9 }, ...options })
   for (const name of ['first', ...Array.from({ length: 39 }, (_, i) => `n${i}`)])
     h.receive('a', h.alive(name, 1, SHOAL))
@@ -51,21 +51,49 @@ it('during a mass start, a node fetches the state soon, and from one member at a
   expect(asked(h)).toHaveLength(1)
 })
 
-it('a node that becomes slow only after the last start of a small cluster fetches the state, and then stops', () => {
-  const h = new SwimHarness({ tags: { _b: 'me' }, config: { pushPullIntervalMs: 1e9 } })
-  for (let i = 0; i < 20; i++) {
-    h.answering.add(`n${i}`)
-    h.receive('a', h.alive(`n${i}`, 1, SHOAL))
-  }
-  for (let stall = 0; stall < 2; stall++) {
-    h.now += 300
-    h.swim.handleTimeout(h.now)
-  }
-  h.collect()
-  h.clear()
-  const fetches = answerFetches(h, 90_000)
-  expect(fetches[0]?.at).toBeLessThan(800)
-  expect(fetches.at(-1)?.at).toBeLessThan(25_000)
+it.each([
+  { others: 'only shoal nodes', memberlistNodes: 0 },
+  { others: 'a memberlist node', memberlistNodes: 1 },
+])(
+  'a node that becomes slow after the last start fetches the state, in a cluster with $others',
+  ({ memberlistNodes }) => {
+    const h = new SwimHarness({ tags: { _b: 'me' }, config: { pushPullIntervalMs: 1e9 } })
+    for (let i = 0; i < 20; i++) {
+      h.answering.add(`n${i}`)
+      h.receive('a', h.alive(`n${i}`, 1, i < memberlistNodes ? {} : SHOAL))
+    }
+    for (let stall = 0; stall < 2; stall++) {
+      h.now += 300
+      h.swim.handleTimeout(h.now)
+    }
+    h.collect()
+    h.clear()
+    const fetches = answerFetches(h, 90_000)
+    expect(fetches[0]?.at).toBeLessThan(800)
+    expect(fetches.at(-1)?.at).toBeLessThan(25_000)
+  },
+)
+
+it('a final fetch that outlasts the mass start does not start another series of fetches', () => {
+  const runs = Array.from({ length: 100 }, (_, seed) => {
+    const h = massStart({ seed })
+    const starting = h.swim.members().slice(1, 10)
+    const nodes = starting.map(({ name }) => h.pushNode(name, WIRE_STATE.alive, 1, SHOAL.meta))
+    for (const { name } of h.swim.members()) h.answering.add(name)
+    let fetches = 0
+    while (h.now < 90_000) {
+      h.advance(25)
+      const fetch = h.exchanges.find(({ bytes }) => decodeStream(bytes).type === 'pushPull')
+      if (fetch === undefined) continue
+      h.clear()
+      const isFinal = ++fetches >= 5
+      h.advance(isFinal ? 1_500 : 600)
+      // A late list of starting members prolongs the mass start, sometimes until the fifth and final fetch begins.
+      h.answer(fetch, { type: 'pushPull', join: false, nodes: isFinal ? [] : nodes, userState: EMPTY_BYTES })
+    }
+    return fetches
+  })
+  expect(new Set(runs)).toEqual(new Set([5]))
 })
 
 it('the fetch is repeated at random members with jittered exponential backoff, and then stops', () => {
