@@ -46,6 +46,14 @@ export const RELEASES: readonly Release[] = [
     hasWeights: true,
     reportsTraffic: true,
   },
+  {
+    commit: 'd7e65e9c',
+    hasEvents: true,
+    servesInspect: true,
+    knowsLimits: true,
+    hasWeights: true,
+    reportsTraffic: true,
+  },
 ]
 
 const ROOT = resolve(import.meta.dirname, '..')

@@ -6,7 +6,7 @@ import { importReleaseWithAddOns, isInHistory } from '../support/released-versio
 import { heard, SocketIoServers } from '../support/socket-io-servers.js'
 import { until } from '../support/until.js'
 
-describe.each(['229a40d', '633f2f7', '40c64d2', '407c30c4', '4a6340b4'])(
+describe.each(['229a40d', '633f2f7', '40c64d2', '407c30c4', '4a6340b4', 'd7e65e9c'])(
   'a cluster of release %s and this version',
   (commit) => {
     it.skipIf(!isInHistory(commit))('replays events from the released server after a volatile event', async () => {
