@@ -123,7 +123,8 @@ export class MethodHealth implements CandidateLoad {
     if (!isMissing && !countsAsInstanceFailure(error)) return
     const isTimeout = isMissing && (error.code === 'DEADLINE_EXCEEDED' || error.code === 'CANCELLED')
     // A method that times out on every instance waits for a dependency, which says nothing about the other methods.
-    if (isMissing && !(isTimeout && this.norm.timesOutEverywhere)) this.instance.recordNoAnswer(now())
+    const hasSharedCause = isTimeout && this.norm.timesOutEverywhere && this.timeoutRate <= this.norm.hangingRate
+    if (isMissing && !hasSharedCause) this.instance.recordNoAnswer(now())
     else this.instance.recordError(this)
     this.timeoutRate += (Number(isTimeout) - this.timeoutRate) * WEIGHT
     this.#hasLastCallFailed = true

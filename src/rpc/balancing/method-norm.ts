@@ -38,6 +38,8 @@ export class MethodNorm {
   failingRate: number = FAILING_RATE_GAP
   /** The method has recently timed out on each of several instances in use, so the cause is something that they share. */
   timesOutEverywhere = false
+  /** An instance with a higher timeout rate has a fault of its own, even if the method times out everywhere. */
+  hangingRate: number = FAILING_RATE_GAP
   usualMs: number | undefined
   nextUpdateAt: number = Number.NEGATIVE_INFINITY
   /** The lowest recent median, which is the latency of the service when it is healthy. */
@@ -54,6 +56,7 @@ export class MethodNorm {
     this.failingRate = FAILING_RATE_GAP + instances.reduce((low, { failureRate }) => Math.min(low, failureRate), 1)
     const called = instances.filter(({ calledAt }) => calledAt > Math.max(0, now - RECENT.calledMs))
     this.timesOutEverywhere = called.length > 1 && called.every((each) => each.timeoutRate > RECENT.timeoutRate)
+    this.hangingRate = FAILING_RATE_GAP + (lowerMedian(called.map(({ timeoutRate }) => timeoutRate)) ?? 0)
     // A method that has no measurement yet is looked at again for each call.
     this.nextUpdateAt = now + (this.usualMs === undefined ? 0 : UPDATE_MS) + UPDATE_MS_PER_INSTANCE * instances.length
     this.#compare(

@@ -1,6 +1,7 @@
 /**
  * Limits the retries and hedges to each service with a token bucket, so that they cannot make an outage worse. Each call
- * adds a tenth of a token, each second adds ten tokens, and a bucket holds at most 100.
+ * adds a tenth of a token, each second adds ten tokens, and a bucket holds at most 100. Services do not share
+ * spare tokens, because the retries that a busy, healthy service would pay for can keep a stalled service overloaded.
  */
 import { BoundedMap } from '../../base/bounded-map.js'
 

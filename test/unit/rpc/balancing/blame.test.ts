@@ -224,3 +224,36 @@ it('a method that waits for an overloaded service sheds none of its cache hits',
   await net.advance(3_000)
   expect(hits).toEqual({ made: 600, failed: 0 })
 })
+
+it.each(['round-robin', 'random'] as const)(
+  'the circuit of a hung instance opens under %s although some calls time out on the healthy instance',
+  async (policy) => {
+    await start('ab')
+    const get = () => orders({ policy, timeout: 500 }).get()
+    let callsOfB = 0
+    hangs = (instance) => instance === 'b' && ++callsOfB % 6 === 0
+    await repeat(100, 50, get)
+    hangs = (instance) => instance === 'a' || ++callsOfB % 6 === 0
+    served = {}
+    await repeat(600, 50, get)
+    expect(served['a']).toBeLessThan(40)
+  },
+)
+
+it('calls to a healthy service do not pay for retries that would keep another service overloaded', async () => {
+  await web.provide('cache', { get: () => {} })
+  let databaseFreeAt = 0
+  // A query takes 6 ms, and the database runs it even if the handler has given up.
+  const get = async () => {
+    databaseFreeAt = Math.max(databaseFreeAt, net.now()) + 6
+    const waitMs = databaseFreeAt - net.now()
+    await net.sleep(Math.min(waitMs, 200))
+    if (waitMs > 200) throw new RpcError('UNAVAILABLE', 'the query timed out', { executed: 'no' })
+  }
+  await (await net.node({ name: 'a' })).provide('orders', { get })
+  await net.settled()
+  const cache = web.stub<Api>('cache')
+  databaseFreeAt = net.now() + 500
+  await repeat(800, 10, () => Promise.all([orders().get(), ...Array.from({ length: 10 }, () => cache.get())]))
+  expect(databaseFreeAt - net.now()).toBeLessThan(200)
+})
