@@ -18,7 +18,7 @@ export function remoteFailure(thrown: unknown, withStack: boolean): RemoteFailur
   const code = tryRead(original, 'code')
   // The innermost call is named by the `remote` of an error, which a handler may also throw itself, or else by the error.
   const nestedCall = tryOrUndefined(() => 'name' in original && (failedCallOf(original) ?? failedCallOf(thrown)))
-  const data = tryRead(original, 'data') ?? (nestedCall ? undefined : tryOrUndefined(() => contentOf(original)))
+  const data = tryRead(original, 'data') ?? tryOrUndefined(() => contentOf(original, nestedCall || {}))
   const stack = withStack ? tryText(original, 'stack') : undefined
   return {
     name,
@@ -64,14 +64,14 @@ export function tryRefusal(thrown: unknown): { readonly code: 'UNAVAILABLE'; rea
 
 /**
  * Returns the other properties of a thrown plain object, as in `throw { status: 404 }`. The other properties of class
- * instances may be private, so they are not sent.
+ * instances may be private, so they are not sent. The fields of `nestedCall` alone are not content.
  */
-function contentOf(thrown: object): unknown {
+function contentOf(thrown: object, nestedCall: object): unknown {
   if (Array.isArray(thrown)) return thrown
   const prototype: unknown = Object.getPrototypeOf(thrown)
   if (prototype !== null && Object.getPrototypeOf(prototype) !== null) return undefined
   const { name, message, code, stack, data, ...rest } = thrown as Record<string, unknown>
-  return Object.keys(rest).length === 0 ? undefined : rest
+  return Object.keys(rest).every((key) => Object.hasOwn(nestedCall, key)) ? undefined : rest
 }
 
 function tryRead(from: object, key: string): unknown {
