@@ -9,8 +9,10 @@ export function terseIfConsole(logger: Logger, sharesTerminal: boolean): Logger 
   if (logger !== console) return logger
   const write =
     (level: 'info' | 'warn' | 'error') =>
-    (message: string, { node, code, stack }: LogFields): void => {
-      const line = `${sharesTerminal ? '' : `[shoal ${node}] `}${code === undefined ? '' : `${code}: `}${message}`
+    (message: string, { node, code, reason, stack }: LogFields): void => {
+      // The message of a fault already explains its reason, but the message about a paused or failed service does not.
+      const parts = code === undefined ? [message, reason] : [code, message]
+      const line = `${sharesTerminal ? '' : `[shoal ${node}] `}${parts.filter(Boolean).join(': ')}`
       console[level](stack === undefined ? line : `${line}\n    ${stack}`)
     }
   return { debug: () => {}, info: write('info'), warn: write('warn'), error: write('error') }

@@ -169,3 +169,11 @@ it('prints one line for each record of `console`, and no debug records', async (
   expect(printed).toContainEqual(['warn', "[shoal a] member 'b' was declared dead"])
   expect(printed.filter((args) => args[0] === 'debug' || args.length > 2)).toEqual([])
 })
+
+it('prints the reason for a pause to `console`', async () => {
+  const info = vi.spyOn(console, 'info').mockImplementation(() => {})
+  const node = await net.node({ name: 'a', logger: console })
+  const registration = await node.provide('mail', { send: () => {} })
+  await net.run(registration.pause('the disk\nis full'))
+  expect(info).toHaveBeenLastCalledWith(expect.stringMatching(/'mail' is down on 'a'.*: the disk.+is full$/))
+})
