@@ -82,6 +82,62 @@ describe('an overload', () => {
     expect(await callLines(net, node)).toEqual(lines('^FAIL calls: '))
   })
 
+  /** Sends five bursts. The last `cancelled` calls of each burst are aborted after `afterMs`. */
+  async function cancelledBursts(net: TestNetwork, web: ShoalNode, afterMs: number, reason?: Error, cancelled = 30) {
+    for (let round = 0; round < 5; round++) {
+      const controller = new AbortController()
+      void net.sleep(afterMs).then(() => controller.abort(reason))
+      const call = (index: number) => web.stub(Users, index < 30 - cancelled ? {} : { signal: controller.signal }).get()
+      await net.run(Promise.allSettled(Array.from({ length: 30 }, (_, index) => call(index))))
+    }
+  }
+
+  it.each([
+    ['a timeout signal', 100, new DOMException('timed out', 'TimeoutError')],
+    ['any signal after a long wait', 400, undefined],
+  ])('fails doctor, and counts nowhere else, if %s ends the refused calls', async (_signal, afterMs, reason) => {
+    await using net = createTestNetwork()
+    const [{ node }, web] = [await provider(net, 'users-1'), await net.node({ name: 'web' })]
+    await cancelledBursts(net, web, afterMs, reason)
+    expect(await callLines(net, node, web)).toEqual(lines('^FAIL calls: '))
+    expect(web.inspect().rpc).toMatchObject({ calls: { failed: 0 }, circuits: { ejections: 0 } })
+    const report = tryParseReport(await net.run(node.call(NODE_MODULE, 'report', [], { nodes: [web.name] })))
+    expect(report?.lastErrors?.made).toEqual([])
+  })
+
+  it('is a note that does not claim success if only a few refused calls are abandoned', async () => {
+    await using net = createTestNetwork()
+    const [{ node }, web] = [await provider(net, 'users-1'), await net.node({ name: 'web' })]
+    await cancelledBursts(net, web, 400, undefined, 1)
+    expect(await callLines(net, node, web)).toEqual(lines('^note calls: .*repeated these calls$'))
+  })
+
+  it('is only a note if refused calls are cancelled quickly, or lose a hedge', async () => {
+    await using net = createTestNetwork()
+    const [one, two] = [await provider(net, 'users-1'), await provider(net, 'users-2')]
+    const web = await net.node({ name: 'web' })
+    await cancelledBursts(net, web, 100)
+    const hedged = web.stub(Users, { hedge: 10, idempotent: true })
+    await net.run(Promise.all(Array.from({ length: 60 }, () => hedged.get())))
+    expect(await callLines(net, one.node, two.node, web)).toEqual(lines('^note calls: .*none has failed'))
+  })
+
+  it('is only a note if long polls are cancelled after they have soon got a slot', async () => {
+    await using net = createTestNetwork()
+    const [node, web] = [await net.node({ name: 'feed-1' }), await net.node({ name: 'web' })]
+    await node.provide('feed', { poll: (ms: number) => net.sleep(ms) }, { maxInFlight: 2 })
+    await net.settled()
+    for (let round = 0; round < 5; round++) {
+      const controller = new AbortController()
+      for (const ms of [100, 100, 2_000, 2_000])
+        web.callCb('feed', 'poll', [ms], { signal: controller.signal }).catch(ignore)
+      await net.advance(1_000)
+      controller.abort()
+      await net.advance(1_500)
+    }
+    expect(await callLines(net, node, web)).toEqual(lines('^note calls: .*none has failed'))
+  })
+
   it('counts the caller of refused one-way calls as unknown, because that caller reports no loss', async () => {
     await using net = createTestNetwork()
     const [{ node }, web] = [await provider(net, 'users-1'), await net.node({ name: 'web' })]
