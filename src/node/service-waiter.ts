@@ -13,7 +13,7 @@ import type { NodeLifecycle } from './shutdown/node-lifecycle.js'
 export interface ServiceWaiterParts extends Required<Pick<WaitOptions, 'setTimer' | 'whyMissing'>> {
   readonly source: ServiceSource
   /** Returns the delisted instance of this node, if the caller can still call it. */
-  readonly leavingInstances?: (service: string) => readonly Instance[]
+  readonly delistedInstances?: (service: string) => readonly Instance[]
   readonly versions: ResolvedOptions['versions']
   readonly metrics?: Pick<NodeMetrics, 'watch'>
   readonly lifecycle: Pick<NodeLifecycle, 'assertOpen'>
@@ -47,14 +47,14 @@ export class ServiceWaiter {
 
   /** Counts the callable instances. If `contracts` has versions of the service, the one with the fewest instances counts. */
   #count(service: string, contracts: readonly Contract[]): number {
-    const { source, leavingInstances = () => [] } = this.#parts
-    const all = source.countInstances(service) + leavingInstances(service).length
+    const { source, delistedInstances = () => [] } = this.#parts
+    const all = source.countInstances(service) + delistedInstances(service).length
     return all - Math.max(0, ...contracts.map((each) => (each.name === service ? this.#incompatible(each).length : 0)))
   }
 
   /** Returns the version of each instance that calls through the contract cannot use. */
   #incompatible({ name, version: needed }: Contract): string[] {
-    const instances = [...this.#parts.source.getInstances(name), ...(this.#parts.leavingInstances?.(name) ?? [])]
+    const instances = [...this.#parts.source.getInstances(name), ...(this.#parts.delistedInstances?.(name) ?? [])]
     return instances.map(({ version }) => version).filter((version) => !isCompatible(version, needed))
   }
 

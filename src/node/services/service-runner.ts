@@ -59,6 +59,8 @@ const FINISH_MS = 5_000
 /** The statuses in which the service accepts no new calls and lets its running calls finish. */
 const DRAINING_STATUSES: ReadonlySet<ServiceStatus> = new Set(['pausing', 'paused', 'draining', 'stopping', 'stopped'])
 const OPERATOR_DRAIN_REASON = 'drained by an operator'
+const EARLY_DELISTING_HINT =
+  '. It was delisted at its first failure, because no check has passed since it started or resumed. If it connects only at its first call, set failures: 3 in healthCheck'
 
 export class ServiceRunner {
   readonly #parts: ServiceRunnerParts
@@ -313,7 +315,8 @@ export class ServiceRunner {
   #handleHealthChange(health: 'healthy' | 'unhealthy', detail: string | undefined): void {
     this.#unhealthyReason = detail
     if (health === 'unhealthy') {
-      const message = `service '${this.#parts.service}' is unhealthy: ${detail ?? 'its health check failed'}`
+      const hint = this.#probe?.isUnproven === true ? EARLY_DELISTING_HINT : ''
+      const message = `service '${this.#parts.service}' is unhealthy: ${detail ?? 'its health check failed'}${hint}`
       this.#parts.onFault(createFault('SERVICE_FAILED', 'unhealthy', message))
     }
     this.#report(health, detail)

@@ -1,6 +1,6 @@
 /** When health checks run, and when their results delist an instance. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import type { HealthCheckOptions, ShoalNode } from '../../../../src/index.js'
+import { defineService, type HealthCheckOptions, method, type ShoalNode } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 
 let net: TestNetwork
@@ -97,4 +97,64 @@ it.each([
     answer = () => true
     await net.until(() => registration.status === 'running', { timeout: 30_000 })
   }
+})
+
+it('checks a new instance every second until it has enough successes', async () => {
+  const registration = await provide({ successes: 3 })
+  await net.advance(1_500)
+  answer = () => true
+  await net.advance(3_000)
+  expect(registration.status).toBe('running')
+  answer = () => false
+  await net.advance(20_000)
+  expect([registration.status, checkedAt]).toEqual(['running', [1, 2, 3, 4, 14, 24]])
+})
+
+it('repeats the hung checks of a new instance before a long interval has passed', async () => {
+  answer = () => new Promise(() => {})
+  const registration = await provide({ interval: 120_000 })
+  await net.advance(60_000)
+  answer = () => true
+  await net.advance(150_000)
+  expect([registration.status, checkedAt.map(Math.round)]).toEqual(['running', [1, 11, 21, 31, 51, 81, 201]])
+})
+
+it('recommends failures: 3 only in the fault of an early delisting', async () => {
+  const messages: string[] = []
+  node.on('fault', ({ message }) => messages.push(message))
+  answer = () => checkedAt.length === 2
+  await provide()
+  await net.advance(40_000)
+  expect(messages.map((message) => message.includes('failures: 3'))).toEqual([true, false])
+})
+
+const Stock = defineService('stock', { version: '1.0.0' }, { count: method<[], number>() })
+const NO_DATABASE = Object.assign(new Error('no database'), { code: 'NO_DATABASE' })
+const count = (): Promise<number> => (answer() ? Promise.resolve(1) : Promise.reject(NO_DATABASE))
+
+it.each<[string, () => Promise<unknown>]>([
+  ['a stub', () => node.stub(Stock).count()],
+  ['a stub for its own node', () => node.stub(Stock, { nodes: [node.name] }).count()],
+  ['a stub with a key', () => node.stub(Stock, { key: 'a' }).count()],
+  ['a stub with round-robin', () => node.stub(Stock, { policy: 'round-robin' }).count()],
+  ['a stub after waiting for it', () => node.waitForServices([Stock]).then(() => node.stub(Stock).count())],
+])('lists an instance again whose check calls it through %s', async (_route, healthCheck) => {
+  const registration = await node.provide(Stock, { count }, { healthCheck })
+  for (const recoveryMs of [1_100, 10_100]) {
+    answer = () => false
+    await net.advance(60_000)
+    expect(registration.status).toBe('failed')
+    answer = () => true
+    await net.until(() => registration.status === 'running', { timeout: recoveryMs })
+  }
+})
+
+it('refuses other local callers while the check of a delisted instance runs', async () => {
+  await provide()
+  await net.advance(1_500)
+  answer = () => net.sleep(4_000)
+  await net.advance(1_000)
+  const call = node.stub(Stock, { nodes: [node.name], retries: 0, timeout: 500 }).count()
+  await expect(net.run(call)).rejects.toMatchObject({ executed: 'no' })
+  expect(running.now).toBe(1)
 })

@@ -1,6 +1,6 @@
 /**
- * Adds the delisted instance of a leaving node to the candidates of a call that this node makes. It is a fallback:
- * healthy instances elsewhere come first, so that the node finishes sooner and keys go where all other nodes send them.
+ * Adds this node's delisted instance to the candidates of a call that this node makes. It is a fallback:
+ * healthy instances elsewhere come first, so that a leaving node exits sooner and keys go where all other nodes send them.
  */
 import type { ServiceEndpoint } from './records/effects.js'
 import type { Instance } from './records/record.js'
@@ -14,7 +14,7 @@ interface Query {
   readonly nodes: readonly string[] | undefined
 }
 
-export function withLeavingInstance(
+export function withDelistedInstance(
   listed: readonly ServiceEndpoint[],
   own: Instance,
   query: Query,
