@@ -1,0 +1,51 @@
+/** A client does synchronous work for each item, and for longer in total than a provider waits for a pong. */
+import { afterAll, beforeAll, it } from 'vitest'
+import { createNode } from '../../src/index.js'
+import { BuiltPackage } from '../support/built-package.js'
+
+const KEYS = [Buffer.alloc(32, 1).toString('base64')]
+
+let built: BuiltPackage
+
+beforeAll(async () => {
+  built = await BuiltPackage.make()
+})
+
+afterAll(() => built?.remove())
+
+it.concurrent.for([
+  ['an open stream', {}, 400],
+  ['an open stream over TLS', { keys: KEYS }, 400],
+  ['a fully received stream', {}, 60],
+] as const)(
+  'a client keeps its streams while it works through %s',
+  { timeout: 180_000 },
+  async ([, security, count], { expect }) => {
+    const options = { cluster: 'reader', ...security }
+    await using node = await createNode({ ...options, bind: '127.0.0.1:0' })
+    await node.provide('numbers', {
+      async *upTo(last: number) {
+        for (let number = 1; number <= last; number++) yield number
+      },
+    })
+    const source = `import { createClient, defineService, stream } from 'shoal'
+const Numbers = defineService('numbers', { version: '1.0.0' }, { upTo: stream({ timeout: Infinity }) })
+const numbers = (await createClient(${JSON.stringify({ ...options, seeds: [node.address] })})).stub(Numbers)
+const [worked, other] = [numbers.upTo(${count}), numbers.upTo(1000)]
+await worked.next()
+await other.next()
+// This round trip gives both buffers time to fill.
+for await (const _ of numbers.upTo(1000));
+let total = 2
+for await (const number of worked) {
+  if (number <= 50) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1000)
+  total++
+}
+for await (const _ of other) total++
+process.stdout.write(String(total))`
+    expect(await built.run('mjs', source, { limitMs: 150_000 })).toMatchObject({
+      code: 0,
+      stdout: String(count + 1_000),
+    })
+  },
+)
