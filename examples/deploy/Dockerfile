@@ -7,9 +7,6 @@ COPY src src
 COPY examples/deploy examples/deploy
 # Compile the programs now, because a TypeScript loader would take memory in every container.
 RUN npx esbuild examples/deploy/server.ts examples/deploy/gateway.ts --bundle --packages=external --platform=node --format=esm --outdir=.
-# With a memory limit of 512 MiB or less, V8 would choose a semi-space of 1 MiB.
-# Calls under load would then take about 1.4 times the CPU time.
-ENV NODE_OPTIONS=--max-semi-space-size=8
 # This is the image's user `node`. Kubernetes can verify `runAsNonRoot` only for a numeric user.
 USER 1000:1000
 # Use the exec form. With the shell form or npm, a shell could keep SIGTERM from reaching Node.js.

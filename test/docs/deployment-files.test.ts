@@ -99,6 +99,11 @@ describe.each(['deployment', 'statefulset', 'gateway'])('the workload in %s.yaml
     })
   })
 
+  it('sets the size of the young generation beside a memory limit of at most 512 MiB', () => {
+    expect(env['NODE_OPTIONS']).toBe('--max-semi-space-size=8')
+    expect(Number(container.resources.limits.memory.replace('Mi', ''))).toBeLessThanOrEqual(512)
+  })
+
   it('forms a separate cluster in another namespace', () => {
     expect(optionsOf(environment(container, 'staging')).cluster).toBe('staging')
   })
@@ -225,6 +230,18 @@ describe('the deployment recipes', () => {
     expect(optionsOf(env)).toMatchObject({ cluster: 'shop', rpcBind: { port: CALLS_PORT }, healthBind: { port: 8080 } })
     expect(container.secrets.map(({ name }: Yaml) => name)).toEqual(Object.keys(SECRETS))
   })
+
+  it('give the container on ECS a memory limit that suits its young generation', () => {
+    expect(JSON.parse(block('json')).containerDefinitions[0].memory).toBeLessThanOrEqual(512)
+  })
+
+  it.each(['Dockerfile', 'compose.yaml', '../../docs/guide/before-production.md', '../../docs/guide/kubernetes.md'])(
+    'do not set the size of the young generation without a memory limit in %s',
+    (file) => {
+      const lines = readFileSync(`${DEPLOY_FOLDER}${file}`, 'utf8').split('\n')
+      expect(lines.filter((line) => line.includes('semi-space') && !line.includes('at most 512 MiB'))).toEqual([])
+    },
+  )
 
   it.each(['Amazon ECS', 'Fly.io'])('say that the recipe for %s is untested', (name) => {
     expect(readme).toContain(`\n## ${name}\n\n**This recipe is untested.**`)

@@ -43,6 +43,10 @@ spec:
             capabilities:
               drop: [ALL]
           env:
+            # This saves CPU time with a memory limit of at most 512 MiB. Remove it if you set a higher limit, because
+            # it can then double the CPU time.
+            - name: NODE_OPTIONS
+              value: --max-semi-space-size=8
             - name: POD_NAMESPACE
               valueFrom:
                 fieldRef:
