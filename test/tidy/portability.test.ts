@@ -33,6 +33,7 @@ const EXCEPTIONS: Readonly<Record<string, readonly Rule[]>> = {
   'bench/suites/starts.ts': ['Unix command'],
   'harness/cgroup.ts': ['Unix path', 'Unix command'],
   'harness/switched-hosts.ts': ['Unix path', 'Unix command'],
+  'test/support/container.ts': ['Unix path'],
 }
 
 const THIS_FILE = 'test/tidy/portability.test.ts'

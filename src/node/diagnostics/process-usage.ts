@@ -39,11 +39,8 @@ export function memoryUsage(): MemoryUsage {
   // Reading the current RSS needs a file descriptor. If none is available, the peak RSS is used.
   const residentBytes =
     tryOrUndefined(() => process.memoryUsage.rss()) ?? tryOrUndefined(() => 1_024 * process.resourceUsage().maxRSS) ?? 0
-  const machineBytes = tryOrUndefined(totalmem) ?? Number.MAX_SAFE_INTEGER
-  // Without a limit, Node.js returns undefined, 0 or a huge number, depending on its version.
-  const constrained = tryOrUndefined(() => process.constrainedMemory()) ?? 0
-  const limitBytes = constrained > 0 && constrained < machineBytes ? constrained : undefined
-  const memoryBytes = limitBytes ?? machineBytes
+  const limitBytes = reportedLimitBytes()
+  const memoryBytes = limitBytes ?? machineBytes()
   const { heapBytes, heapLimitBytes } = tryOrUndefined(() => v8HeapUsage(memoryBytes)) ?? {
     heapBytes: tryOrUndefined(() => process.memoryUsage().heapUsed) ?? 0,
     heapLimitBytes: memoryBytes,
@@ -52,28 +49,48 @@ export function memoryUsage(): MemoryUsage {
   return { residentBytes, limitBytes, heapBytes, heapLimitBytes, used: Math.min(1, used) }
 }
 
+/** Returns the memory limit of the container according to Node.js, or undefined if there is none. */
+export function reportedLimitBytes(): number | undefined {
+  // Without a limit, Node.js returns undefined, 0 or a huge number, depending on its version.
+  const constrained = tryOrUndefined(() => process.constrainedMemory()) ?? 0
+  return constrained > 0 && constrained < machineBytes() ? constrained : undefined
+}
+
+function machineBytes(): number {
+  return tryOrUndefined(totalmem) ?? Number.MAX_SAFE_INTEGER
+}
+
 /**
  * Returns the resident memory that the kernel cannot reclaim, which excludes the Node.js binary and cached files. It is
  * 0 on systems without Linux's /proc.
  */
 export function privateBytes(): number {
-  const status = tryOrUndefined(() => builtinModule('node:fs').readFileSync('/proc/self/status', 'latin1'))
-  return 1_024 * Number(/^RssAnon:\s+(\d+)/m.exec(status ?? '')?.[1] ?? 0)
+  return 1_024 * Number(/^RssAnon:\s+(\d+)/m.exec(readSystemFile('/proc/self/status'))?.[1] ?? 0)
+}
+
+export function readSystemFile(path: string): string {
+  return tryOrUndefined(() => builtinModule('node:fs').readFileSync(path, 'utf8')) ?? ''
+}
+
+/** Reads no file, so it is much cheaper than `memoryUsage`. It is 0 on Bun, whose heap has no limit. */
+export function oldGenerationBytes(measure: 'space_size' | 'space_used_size'): number {
+  if (runtimeName() === 'Bun') return 0
+  const spaces = tryOrUndefined(() => builtinModule('node:v8').getHeapSpaceStatistics()) ?? []
+  const old = spaces.filter(({ space_name }) => !space_name.startsWith('new_'))
+  return old.reduce((sum, space) => sum + space[measure], 0)
 }
 
 function v8HeapUsage(memoryBytes: number): HeapUsage | undefined {
   // Bun does not run on V8. The heap limit that it reports is made up from the memory in use.
   if (runtimeName() === 'Bun') return undefined
-  const { getHeapStatistics, getHeapSpaceStatistics } = builtinModule('node:v8')
-  const old = getHeapSpaceStatistics().filter(({ space_name }) => !space_name.startsWith('new_'))
   const heapLimitBytes = oldGenerationLimit({
-    heapLimitBytes: getHeapStatistics().heap_size_limit,
+    heapLimitBytes: builtinModule('node:v8').getHeapStatistics().heap_size_limit,
     memoryBytes,
     options: [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv].join(' '),
     workerYoungMib: builtinModule('node:worker_threads').resourceLimits?.maxYoungGenerationSizeMb,
     v8Major: Number.parseInt(process.versions.v8, 10),
   })
-  return { heapBytes: old.reduce((sum, { space_used_size }) => sum + space_used_size, 0), heapLimitBytes }
+  return { heapBytes: oldGenerationBytes('space_used_size'), heapLimitBytes }
 }
 
 export function loopTimes(): LoopTimes {

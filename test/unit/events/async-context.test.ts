@@ -1,9 +1,9 @@
 /** Which code sees the async context of `publish` when an event is delivered later, and which events keep it. */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { setFlagsFromString } from 'node:v8'
+import v8, { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { currentCall, type OutgoingMiddleware, type ShoalNode } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 
@@ -25,6 +25,7 @@ beforeEach(() => {
   seen = []
 })
 afterEach(async () => {
+  vi.restoreAllMocks()
   await net.close()
   requests.disable()
 })
@@ -134,4 +135,74 @@ it('an adopted event keeps the headers of publish, but not its context', async (
   await net.run(publisher.shutdown())
   await net.until(() => seen.length === 1)
   expect(seen).toMatchObject([{ own: 'yes', tenant: 'none' }])
+})
+
+/** Publishes 50 events while this fraction of the heap seems to be in use. */
+async function publishWithHeap(publisher: ShoalNode, tenant: string, used: number): Promise<void> {
+  const space = { space_name: 'old_space', space_size: used * publisher.inspect().memory.heapLimitBytes }
+  vi.spyOn(v8, 'getHeapSpaceStatistics').mockReturnValue([space as v8.HeapSpaceInfo])
+  for (let n = 0; n < 50; n++) await publishAs(publisher, tenant)
+}
+
+/** Starts a publisher with middleware, and a stalled subscriber that records the headers of its events. */
+async function startBacklog(options: object): Promise<{ publisher: ShoalNode; resume: () => void; faults: string[] }> {
+  const publisher = await start({ useOutgoing: [addTenant] })
+  const faults: string[] = []
+  publisher.on('fault', (fault) => 'code' in fault && fault.code === 'GROUP_BEHIND' && faults.push(fault.message))
+  const { node, resume } = await startStalled(publisher)
+  await node.subscribe('job', () => void seen.push(currentCall()?.headers), options)
+  await net.settled()
+  return { publisher, resume, faults }
+}
+
+it.each([
+  { kind: 'held', options: RETRYING },
+  { kind: 'queued', options: {} },
+])('$kind events keep only their own headers while a backlog fills the heap, with one fault', async ({ options }) => {
+  const { publisher, resume, faults } = await startBacklog(options)
+  await publishWithHeap(publisher, 'early', 0.1)
+  await publishWithHeap(publisher, 'late', 0.8)
+  const request = await publishAs(publisher, 'late')
+  await publishWithHeap(publisher, 'recovered', 0.5)
+  await nextTurn()
+  gc()
+  expect(request.deref()).toBeUndefined()
+  resume()
+  await net.until(() => seen.length === 151)
+  const expected = ['early', 'none', 'recovered'].map((tenant) => ({ own: 'yes', tenant }))
+  expect([seen[49], seen[100], seen[150]]).toMatchObject(expected)
+  expect(faults).toEqual([expect.stringContaining('pass essential headers to publish')])
+})
+
+it('held events keep their context beside a cache that has grown since the previous backlog', async () => {
+  const { publisher, resume, faults } = await startBacklog(RETRYING)
+  await publishWithHeap(publisher, 'a', 0.1)
+  resume()
+  await net.advance(5_000)
+  await publishWithHeap(publisher, 'a', 0.85)
+  expect(publisher.inspect().events.held).toBe(50)
+  await net.until(() => seen.length === 100)
+  expect(seen).toMatchObject(Array(100).fill({ tenant: 'a' }))
+  expect(faults).toEqual([])
+})
+
+it('an event for a healthy group keeps its context while the backlog of another group fills the heap', async () => {
+  const { publisher, resume } = await startBacklog(RETRYING)
+  await publisher.subscribe('mail', () => void seen.push(requests.getStore()), { group: 'mailer', retries: 2 })
+  for (const used of [0.1, 0.8]) await publishWithHeap(publisher, 'a', used)
+  await net.run(requests.run({ tenant: 'b' }, () => publisher.publish('mail', null)))
+  await net.until(() => seen.length === 1)
+  expect(seen).toEqual([{ tenant: 'b' }])
+  resume()
+})
+
+it('events in flight to a frozen node count as its backlog', async () => {
+  const [publisher, subscriber] = [await start({ useOutgoing: [addTenant] }), await start()]
+  await subscriber.subscribe('job', () => void seen.push(currentCall()?.headers['tenant']))
+  await net.settled()
+  net.freeze(subscriber)
+  for (const used of [0.1, 0.8]) await publishWithHeap(publisher, 'a', used)
+  net.thaw(subscriber)
+  await net.until(() => seen.length === 100)
+  expect(new Set(seen)).toEqual(new Set(['a', 'none']))
 })

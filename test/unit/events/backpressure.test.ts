@@ -5,6 +5,7 @@ import { runInNewContext } from 'node:vm'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import type { PublishOptions, ShoalNode, SubscribeOptions } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { simulateContainer } from '../../support/container.js'
 
 setFlagsFromString('--expose-gc')
 const gc = runInNewContext('gc') as () => void
@@ -45,6 +46,7 @@ beforeEach(async () => {
 })
 afterEach(async () => {
   vi.unstubAllEnvs()
+  vi.restoreAllMocks()
   await net.close()
 })
 
@@ -244,4 +246,30 @@ it('delivers the events for which publish waits before the publisher leaves', as
   const publishing = burst()
   await net.run(Promise.all([publisher.shutdown(), publishing]))
   expect(slow.received).toEqual(range(BURST))
+})
+
+it.each([
+  { usedMib: 100, losesEvents: false },
+  { usedMib: 250, losesEvents: true },
+])('lets many events wait only if the container has room ($usedMib of 256 MiB)', async ({ usedMib, losesEvents }) => {
+  simulateContainer({ usedMib, reportedMib: 256 })
+  await net.run(burst(85))
+  expect(lost() > 0).toBe(losesEvents)
+  expect(fast.received.length + slow.received.length + lost()).toBe(2 * 85)
+})
+
+it('loses no event of small awaited batches in a full container', async () => {
+  simulateContainer({ usedMib: 250, reportedMib: 256 })
+  await net.run(burst(50).then(() => burst(50)))
+  expect([slow.received.length, lost()]).toEqual([100, 0])
+})
+
+it('keeps the events that already wait when the container becomes full', async () => {
+  const container = simulateContainer({ usedMib: 100, reportedMib: 256 })
+  const publishing = burst(85)
+  await net.advance(10)
+  container.usedMib = 250
+  await net.advance(500)
+  await net.run(Promise.all([publishing, burst(20)]))
+  expect(slow.received.slice(0, 85)).toEqual(range(85))
 })

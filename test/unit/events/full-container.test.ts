@@ -1,9 +1,11 @@
 /** The limits for events in a container that is smaller than the heap limit. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import type { ShoalNode, SubscribeOptions } from '../../../src/index.js'
-import { privateBytes } from '../../../src/node/diagnostics/process-usage.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { type Container, simulateContainer } from '../../support/container.js'
 
+const FULL = { usedMib: 250, reportedMib: 256 }
+const ROOMY = { usedMib: 100, reportedMib: 256 }
 const EVENTS = 200
 const page = new Uint8Array(64 * 1024)
 
@@ -18,8 +20,8 @@ afterEach(async () => {
   await net.close()
 })
 
-async function startPublisher(limitBytes: number, options?: SubscribeOptions): Promise<ShoalNode> {
-  vi.spyOn(process, 'constrainedMemory').mockReturnValue(limitBytes)
+async function startPublisher(container: Container, options?: SubscribeOptions): Promise<ShoalNode> {
+  simulateContainer(container)
   const [publisher, subscriber] = [await net.node({ name: 'scanner' }), await net.node({ name: 'archive' })]
   for (const node of [publisher, subscriber]) node.on('fault', () => {})
   await net.run(subscriber.subscribe('scan', () => void received++, options))
@@ -37,32 +39,28 @@ async function publishDuringFreeze(publisher: ShoalNode): Promise<number> {
   return rejected
 }
 
-const onLinux = it.runIf(process.platform === 'linux')
 const GROUP = { group: 'archive', retries: 3 }
 
-onLinux.each([undefined, GROUP])(
-  'a publisher with free memory keeps the events of a frozen node (%j)',
-  async (group) => {
-    const publisher = await startPublisher(privateBytes() + 512 * 2 ** 20, group)
-    expect([await publishDuringFreeze(publisher), received]).toEqual([0, EVENTS])
-  },
-)
+it.each([undefined, GROUP])('a publisher with free memory keeps the events of a frozen node (%j)', async (group) => {
+  const publisher = await startPublisher(ROOMY, group)
+  expect([await publishDuringFreeze(publisher), received]).toEqual([0, EVENTS])
+})
 
-onLinux('a publisher in a full container drops events for a frozen node, and counts them as lost', async () => {
-  const publisher = await startPublisher(privateBytes() / 2)
+it('a publisher in a full container drops events for a frozen node, and counts them as lost', async () => {
+  const publisher = await startPublisher(FULL)
   await publishDuringFreeze(publisher)
   expect(received).toBeLessThan(EVENTS / 2)
   expect(publisher.inspect().events.lost).toBe(EVENTS - received)
 })
 
-onLinux('a publisher in a full container rejects events for a frozen group with retries', async () => {
-  const publisher = await startPublisher(privateBytes() / 2, GROUP)
+it('a publisher in a full container rejects events for a frozen group with retries', async () => {
+  const publisher = await startPublisher(FULL, GROUP)
   expect(await publishDuringFreeze(publisher)).toBe(EVENTS - received)
   expect(received).toBeLessThan(EVENTS / 2)
 })
 
-onLinux('a publisher in a full container still delivers events to a healthy group beside a full group', async () => {
-  const publisher = await startPublisher(privateBytes() / 2, GROUP)
+it('a publisher in a full container still delivers events to a healthy group beside a full group', async () => {
+  const publisher = await startPublisher(FULL, GROUP)
   const stuck = await net.node({ name: 'stuck' })
   await net.run(stuck.subscribe('mail', () => {}, { group: 'mailer', retries: 3 }))
   await net.advance(2_000)
@@ -74,4 +72,9 @@ onLinux('a publisher in a full container still delivers events to a healthy grou
     await net.advance(10)
   }
   expect(received).toBe(EVENTS)
+})
+
+it('a publisher above a soft limit keeps the events of a frozen group', async () => {
+  const publisher = await startPublisher({ usedMib: 250, reportedMib: 128 }, GROUP)
+  expect([await publishDuringFreeze(publisher), received]).toEqual([0, EVENTS])
 })

@@ -1,0 +1,52 @@
+/**
+ * Decides whether an event in a backlog may keep the async context of `publish`. A context can retain a whole request,
+ * and its size is unknown, so the growth of the heap since the backlog began is limited instead. A limit on the size of
+ * the heap would take the contexts from a healthy process that has a large cache.
+ */
+import { ShoalError } from '../base/errors.js'
+import { FaultLimiter } from '../base/faults.js'
+
+/** A healthy subscriber can have this many events waiting, so a shorter backlog always keeps its contexts. */
+const BACKLOG_MIN = 32
+const EVENTS_PER_MEASUREMENT = 8
+/** The heap may grow by this fraction of what was free when the backlog began. */
+const FREE_HEAP_SHARE = 0.75
+
+interface ContextBudgetParts {
+  readonly heapBytes: () => number
+  readonly heapLimitBytes: () => number
+  readonly onFault: (fault: ShoalError) => void
+}
+
+export class ContextBudget {
+  readonly #parts: ContextBudgetParts
+  readonly #faults: FaultLimiter
+  #eventsSinceStart = 0
+  /** The smallest heap since the backlog began, because any single measurement includes garbage. */
+  #baseBytes = 0
+  #isSpent = false
+
+  constructor(parts: ContextBudgetParts, now: () => number) {
+    this.#parts = parts
+    this.#faults = new FaultLimiter(now)
+  }
+
+  /** `ahead` is the length of the longest backlog that the event joins, and `total` is the length of all backlogs. */
+  admits(event: string, ahead: number, total: number): boolean {
+    if (total < BACKLOG_MIN) this.#eventsSinceStart = 0
+    if (ahead < BACKLOG_MIN) return true
+    if (this.#eventsSinceStart === 0) this.#baseBytes = Number.POSITIVE_INFINITY
+    if (this.#eventsSinceStart++ % EVENTS_PER_MEASUREMENT === 0) this.#measure()
+    if (this.#isSpent && this.#faults.add('contexts') !== undefined) {
+      const message = `the heap is nearly full while ${total} events wait for subscribers, so further events such as '${event}' do not keep the async context of publish; client middleware and local handlers cannot read that context, so pass essential headers to publish`
+      this.#parts.onFault(new ShoalError('GROUP_BEHIND', message))
+    }
+    return !this.#isSpent
+  }
+
+  #measure(): void {
+    const bytes = this.#parts.heapBytes()
+    this.#baseBytes = Math.min(this.#baseBytes, bytes)
+    this.#isSpent = bytes - this.#baseBytes > FREE_HEAP_SHARE * (this.#parts.heapLimitBytes() - this.#baseBytes)
+  }
+}
