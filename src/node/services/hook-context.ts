@@ -3,13 +3,19 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import type { ServiceHook } from './service-hooks.js'
 
 export class HookContext {
-  readonly #inHook = new AsyncLocalStorage<true>()
+  readonly #inHook = new AsyncLocalStorage<AbortSignal>()
   /** The signals of the hooks that run and have not exceeded their time limit. */
   readonly #runningHooks = new Set<AbortSignal>()
 
   /** Whether the current async context belongs to a tracked hook. */
   isCaller(): boolean {
-    return this.#inHook.getStore() === true
+    return this.#inHook.getStore() !== undefined
+  }
+
+  /** Like `isCaller`, but excludes the timers and connections that have outlived their hook. */
+  isRunningCaller(): boolean {
+    const signal = this.#inHook.getStore()
+    return signal !== undefined && this.#runningHooks.has(signal)
   }
 
   /** Wraps a hook, so that `isCaller` recognizes it and everything that it awaits. */
@@ -24,7 +30,7 @@ export class HookContext {
       this.#runningHooks.add(signal)
       signal.addEventListener('abort', untrack, { once: true })
       try {
-        return await this.#inHook.run(true, hook, options)
+        return await this.#inHook.run(signal, hook, options)
       } finally {
         untrack()
       }

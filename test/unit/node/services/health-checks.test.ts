@@ -110,13 +110,13 @@ it('checks a new instance every second until it has enough successes', async () 
   expect([registration.status, checkedAt]).toEqual(['running', [1, 2, 3, 4, 14, 24]])
 })
 
-it('repeats the hung checks of a new instance before a long interval has passed', async () => {
+it('repeats only the first hung check of a new instance before a long interval has passed', async () => {
   answer = () => new Promise(() => {})
   const registration = await provide({ interval: 120_000 })
   await net.advance(60_000)
   answer = () => true
   await net.advance(150_000)
-  expect([registration.status, checkedAt.map(Math.round)]).toEqual(['running', [1, 11, 21, 31, 51, 81, 201]])
+  expect([registration.status, checkedAt.map(Math.round)]).toEqual(['running', [1, 11, 131]])
 })
 
 it('recommends failures: 3 only in the fault of an early delisting', async () => {
@@ -157,4 +157,32 @@ it('refuses other local callers while the check of a delisted instance runs', as
   const call = node.stub(Stock, { nodes: [node.name], retries: 0, timeout: 500 }).count()
   await expect(net.run(call)).rejects.toMatchObject({ executed: 'no' })
   expect(running.now).toBe(1)
+})
+
+it('refuses the calls of a background loop that an earlier check has started', async () => {
+  const statuses = new Set<string>()
+  let polling: Promise<void> | undefined
+  const poll = async (): Promise<void> => {
+    const stock = node.stub(Stock, { retries: 0, timeout: 100 })
+    for (let calls = 0; calls < 60; calls++) await Promise.allSettled([stock.count(), net.sleep(1_000)])
+  }
+  const healthCheck = async (): Promise<unknown> => {
+    if (answer()) polling ??= poll()
+    await net.sleep(2_000)
+    return answer()
+  }
+  const registration = await node.provide(
+    Stock,
+    { count: (): number => statuses.add(registration.status).size },
+    { healthCheck },
+  )
+  await net.until(() => registration.status === 'failed')
+  answer = () => true
+  await net.until(() => registration.status === 'running')
+  statuses.clear()
+  answer = () => false
+  await net.advance(45_000)
+  await net.run(registration.pause())
+  await net.advance(20_000)
+  expect([...statuses]).toEqual(['running'])
 })
