@@ -9,11 +9,16 @@ import { FaultLimiter } from '../base/faults.js'
 /** A healthy subscriber can have this many events waiting, so a shorter backlog always keeps its contexts. */
 const BACKLOG_MIN = 32
 const EVENTS_PER_MEASUREMENT = 8
-/** The heap may grow by this fraction of what was free when the backlog began. */
-const FREE_HEAP_SHARE = 0.75
+/**
+ * The budget is spent when both sizes have grown by these fractions of what was free when the backlog began. Large
+ * objects can fill the heap while much of each page is unused, but a busy cache adds pages without retaining more.
+ */
+const FREE_HEAP_SHARES = { space_size: 0.75, space_used_size: 0.5 }
+
+export type HeapMeasure = keyof typeof FREE_HEAP_SHARES
 
 interface ContextBudgetParts {
-  readonly heapBytes: () => number
+  readonly heapBytes: (measure: HeapMeasure) => number
   readonly heapLimitBytes: () => number
   readonly onFault: (fault: ShoalError) => void
 }
@@ -23,7 +28,7 @@ export class ContextBudget {
   readonly #faults: FaultLimiter
   #eventsSinceStart = 0
   /** The smallest heap since the backlog began, because any single measurement includes garbage. */
-  #baseBytes = 0
+  readonly #baseBytes = new Map<HeapMeasure, number>()
   #isSpent = false
 
   constructor(parts: ContextBudgetParts, now: () => number) {
@@ -35,7 +40,7 @@ export class ContextBudget {
   admits(event: string, ahead: number, total: number): boolean {
     if (total < BACKLOG_MIN) this.#eventsSinceStart = 0
     if (ahead < BACKLOG_MIN) return true
-    if (this.#eventsSinceStart === 0) this.#baseBytes = Number.POSITIVE_INFINITY
+    if (this.#eventsSinceStart === 0) this.#baseBytes.clear()
     if (this.#eventsSinceStart++ % EVENTS_PER_MEASUREMENT === 0) this.#measure()
     if (this.#isSpent && this.#faults.add('contexts') !== undefined) {
       const message = `the heap is nearly full while ${total} events wait for subscribers, so further events such as '${event}' do not keep the async context of publish; client middleware and local handlers cannot read that context, so pass essential headers to publish`
@@ -45,8 +50,15 @@ export class ContextBudget {
   }
 
   #measure(): void {
-    const bytes = this.#parts.heapBytes()
-    this.#baseBytes = Math.min(this.#baseBytes, bytes)
-    this.#isSpent = bytes - this.#baseBytes > FREE_HEAP_SHARE * (this.#parts.heapLimitBytes() - this.#baseBytes)
+    const havePagesGrown = this.#hasGrown('space_size')
+    const haveObjectsGrown = this.#hasGrown('space_used_size')
+    this.#isSpent = havePagesGrown && haveObjectsGrown
+  }
+
+  #hasGrown(measure: HeapMeasure): boolean {
+    const bytes = this.#parts.heapBytes(measure)
+    const baseBytes = Math.min(this.#baseBytes.get(measure) ?? bytes, bytes)
+    this.#baseBytes.set(measure, baseBytes)
+    return bytes - baseBytes > FREE_HEAP_SHARES[measure] * (this.#parts.heapLimitBytes() - baseBytes)
   }
 }

@@ -138,8 +138,9 @@ it('an adopted event keeps the headers of publish, but not its context', async (
 })
 
 /** Publishes 50 events while this fraction of the heap seems to be in use. */
-async function publishWithHeap(publisher: ShoalNode, tenant: string, used: number): Promise<void> {
-  const space = { space_name: 'old_space', space_size: used * publisher.inspect().memory.heapLimitBytes }
+async function publishWithHeap(publisher: ShoalNode, tenant: string, used: number, pages = used): Promise<void> {
+  const { heapLimitBytes } = publisher.inspect().memory
+  const space = { space_name: 'old_space', space_size: pages * heapLimitBytes, space_used_size: used * heapLimitBytes }
   vi.spyOn(v8, 'getHeapSpaceStatistics').mockReturnValue([space as v8.HeapSpaceInfo])
   for (let n = 0; n < 50; n++) await publishAs(publisher, tenant)
 }
@@ -205,4 +206,16 @@ it('events in flight to a frozen node count as its backlog', async () => {
   net.thaw(subscriber)
   await net.until(() => seen.length === 100)
   expect(new Set(seen)).toEqual(new Set(['a', 'none']))
+})
+
+it.each([
+  ['keep their context if a busy cache only fragments the heap', 0.7, 'a'],
+  ['lose their context if large objects fill the pages of the heap', 0.8, 'none'],
+])('held events %s', async (_outcome, used, tenant) => {
+  const { publisher, resume } = await startBacklog(RETRYING)
+  await publishWithHeap(publisher, 'a', 0.5)
+  await publishWithHeap(publisher, 'a', used, 0.95)
+  resume()
+  await net.until(() => seen.length === 100)
+  expect(seen[99]).toMatchObject({ tenant })
 })

@@ -183,6 +183,6 @@ it('refuses the calls of a background loop that an earlier check has started', a
   answer = () => false
   await net.advance(45_000)
   await net.run(registration.pause())
-  await net.advance(20_000)
+  await net.run(Promise.resolve(polling))
   expect([...statuses]).toEqual(['running'])
 })
