@@ -12,6 +12,10 @@ export class AbortWatch<T> {
     this.#onAbort = onAbort
   }
 
+  get hasUserSignals(): boolean {
+    return this.#watched.size > 0
+  }
+
   add(signal: AbortSignal, call: T): void {
     if (signal instanceof LightSignal) {
       signal.watch(call, this.#onAbort)

@@ -49,3 +49,26 @@ process.stdout.write(String(total))`
     })
   },
 )
+
+it.concurrent('a timeout signal does not cancel a reader that needs only buffered items', async ({ expect }) => {
+  await using node = await createNode({ cluster: 'reader', bind: '127.0.0.1:0' })
+  await node.provide('numbers', {
+    async *upTo(last: number) {
+      for (let number = 1; number <= last; number++) yield number
+    },
+  })
+  const source = `import { createClient, defineService, stream } from 'shoal'
+const Numbers = defineService('numbers', { version: '1.0.0' }, { upTo: stream({ timeout: Infinity }) })
+const client = await createClient(${JSON.stringify({ cluster: 'reader', seeds: [node.address] })})
+const timeout = new AbortController()
+const worked = client.stub(Numbers, { signal: timeout.signal }).upTo(1000)
+await worked.next()
+for await (const _ of client.stub(Numbers).upTo(1000));
+setTimeout(() => timeout.abort(), 10_000)
+for await (const number of worked) {
+  if (number === 20) break
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1000)
+}
+process.stdout.write('finished')`
+  expect(await built.run('mjs', source, { limitMs: 150_000 })).toMatchObject({ code: 0, stdout: 'finished' })
+})

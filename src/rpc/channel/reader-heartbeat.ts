@@ -10,13 +10,15 @@ export class ReaderHeartbeat {
   activeAt: number | undefined
   readonly #clock: Clock
   readonly #intervalMs: number
+  readonly #mayYield: () => boolean
   readonly #ping: () => void
   /** All readers wait for the same turn of the event loop, because any other reader would delay that turn. */
   #turn: Promise<void> | undefined
 
-  constructor(clock: Clock, intervalMs: number, ping: () => void) {
+  constructor(clock: Clock, intervalMs: number, mayYield: () => boolean, ping: () => void) {
     this.#clock = clock
     this.#intervalMs = intervalMs
+    this.#mayYield = mayYield
     this.#ping = ping
   }
 
@@ -25,8 +27,8 @@ export class ReaderHeartbeat {
     this.activeAt ??= now
     if (now - this.activeAt < this.#intervalMs) return this.#turn
     this.activeAt = now
-    // A stream that has arrived completely never yields, or the timer of its signal could still cancel it.
-    if (stream.hasEnded) this.#ping()
+    // Yielding lets timers run, and the timer of a signal could cancel a reader that already has all the items it needs.
+    if (stream.hasEnded || !this.#mayYield()) this.#ping()
     else this.#turn ??= this.#pingAfterPoll(stream)
     return this.#turn
   }

@@ -15,7 +15,12 @@ function setUp() {
       callback()
     })
   const clock = { ...systemClock, monotonicMs: () => now, setImmediate }
-  const { beforeRead } = new ReaderHeartbeat(clock, 15_000, () => log.push('ping'))
+  const { beforeRead } = new ReaderHeartbeat(
+    clock,
+    15_000,
+    () => true,
+    () => log.push('ping'),
+  )
   const flowControl = { window: windowFor(0), isGranted: true, budget: new ByteBudget(1_000_000), grant() {} }
   const stream = new ReceivedItems({ ...flowControl, onStopped() {}, beforeRead })
   for (const item of [1, 2, 3, 4]) stream.push(item, 1)
