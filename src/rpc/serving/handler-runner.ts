@@ -10,7 +10,7 @@ import { declaredCode, isRpcError, type RemoteFailure, RpcError } from '../../ba
 import type { FaultReasons } from '../../base/fault-reasons.js'
 import { createFault } from '../../base/faults.js'
 import { describe } from '../../base/names.js'
-import { whenSettled } from '../../base/promises.js'
+import { isThenable, whenSettled } from '../../base/promises.js'
 import { TokenBucket } from '../../base/token-bucket.js'
 import { isDeclared } from '../api/call-counters.js'
 import { type ItemSink, nameOf, type Outcome } from '../api/call-request.js'
@@ -56,10 +56,11 @@ export class HandlerRunner {
     const service = call.provided as CallableService
     const handler = call.handler as AnyFunction
     const schemas = service.schemas?.get(call.method)
-    // The handler gets no async context of its own, because that would make a local call 10% slower. Before Node.js 24,
-    // a handler's `enterWith` therefore leaks into later calls on the same connection.
-    if (schemas === undefined && output === undefined && service.use.length === 0)
-      return Reflect.apply(handler, service.methods, call.args)
+    if (schemas === undefined && output === undefined && service.use.length === 0) {
+      const result: unknown = Reflect.apply(handler, service.methods, call.args)
+      // A lazy query starts when its `then` is called, which must happen in the context of this call.
+      return isThenable(result) ? Promise.resolve(result) : result
+    }
     const run = (args: readonly unknown[]): unknown => {
       // The call may have been cancelled during middleware or schema checks.
       if (call.isCancelled()) throw call.signal.reason
@@ -155,7 +156,8 @@ export class HandlerRunner {
     schemas: MethodSchemas | undefined,
   ): Promise<undefined> {
     const { node } = this.#options
-    const items = await given
+    // Awaiting a query that is also an async iterable would load all of its rows into an array.
+    const items = isThenable(given) && isAsyncIterable(given) ? given : await given
     if (!isAsyncIterable(items)) {
       closeStreams(items)
       const message = `${nameOf(call)} on '${node}' must return a stream, got ${describe(items)}`
