@@ -10,7 +10,7 @@ import { isAsyncFunction } from 'node:util/types'
 import { tryOrUndefined } from './errors.js'
 import { ignoreRejection, isThenable } from './promises.js'
 
-interface Schema<Result> {
+export interface Schema<Result> {
   readonly '~standard': { readonly vendor: string; readonly validate: (value: unknown) => Result | Promise<Result> }
 }
 

@@ -3,11 +3,17 @@
  * and addresses, so they are not sent to the client.
  */
 import { STATUS_CODES } from 'node:http'
+import { systemClock } from '../../base/clock.js'
 import { type CallErrorCode, type Executed, isRpcError, type RemoteFailure, type RpcError } from '../../base/errors.js'
+import { errorSchemaOf, listedFields } from '../../base/listed-fields.js'
+import { within } from '../../base/promises.js'
 import type { Route } from '../routes.js'
 import { toJson } from '../values.js'
 
 export const PROBLEM_TYPE = 'application/problem+json'
+
+/** If an asynchronous schema takes longer than this, its error is sent without data. */
+const SCHEMA_WAIT_MS = 10_000
 
 /** The codes of a call whose service was overloaded, absent or too slow. */
 const OUTAGE_CODES: ReadonlySet<unknown> = new Set<CallErrorCode>([
@@ -53,7 +59,7 @@ export function badRequest(detail: string): Problem {
 }
 
 /** Maps the error of a failed call to a response. `caller` is the name of the gateway's node. */
-export function problemOfCall(error: RpcError, route: Route, caller: string): Problem {
+export async function problemOfCall(error: RpcError, route: Route, caller: string): Promise<Problem> {
   const { code, executed, remote, cause } = error
   // The gateway itself aborted the call, because the upload was too large or too slow.
   if (cause instanceof Problem) return new Problem(cause.status, cause.code, { ...JSON.parse(cause.json), executed })
@@ -62,7 +68,10 @@ export function problemOfCall(error: RpcError, route: Route, caller: string): Pr
     const own = String(remote.code)
     const status = errors[own] as number
     const declared = Object.hasOwn(contract.errors, own) ? contract.errors[own] : undefined
-    const data = declared !== undefined && isRpcError(error, declared) ? remote.data : undefined
+    let data = declared !== undefined && isRpcError(error, declared) ? remote.data : undefined
+    // A contract from an earlier version of shoal does not expose its schemas.
+    const schema = errorSchemaOf(declared)
+    if (data !== undefined && schema) data = await within(listedFields(schema, data), SCHEMA_WAIT_MS, systemClock)
     // The message of a failed downstream call contains node names.
     const message = isDownstreamOutage(remote) ? '' : remote.message
     return new Problem(status, own, { executed, detail: detailOf(own, message, status), data })

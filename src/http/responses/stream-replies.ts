@@ -47,7 +47,7 @@ const UNBUFFERED = { 'cache-control': 'no-cache, no-transform', 'x-accel-bufferi
 export interface StreamErrors {
   /** Set if the response has started with the headers of a failed attempt. The stream then fails. */
   readonly staleHead: Problem | undefined
-  problemOf(error: unknown): Problem
+  problemOf(error: unknown): Promise<Problem>
   report(error: unknown, problem: Problem): void
 }
 
@@ -192,8 +192,8 @@ class OpenStream {
     }
   }
 
-  #failed(error: unknown): LastStep {
-    return { kind: 'failed', problem: this.#errors.problemOf(error), error }
+  async #failed(error: unknown): Promise<LastStep> {
+    return { kind: 'failed', problem: await this.#errors.problemOf(error), error }
   }
 }
 

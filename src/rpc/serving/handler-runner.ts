@@ -9,7 +9,8 @@ import { withoutStack } from '../../base/error-values.js'
 import { declaredCode, isRpcError, type RemoteFailure, RpcError } from '../../base/errors.js'
 import type { FaultReasons } from '../../base/fault-reasons.js'
 import { createFault } from '../../base/faults.js'
-import { describe } from '../../base/names.js'
+import { errorSchemaOf, listedFields } from '../../base/listed-fields.js'
+import { describe, messageOf } from '../../base/names.js'
 import { isThenable, whenSettled } from '../../base/promises.js'
 import { TokenBucket } from '../../base/token-bucket.js'
 import { isDeclared } from '../api/call-counters.js'
@@ -23,12 +24,12 @@ import type { AnyFunction } from './methods.js'
 import { MiddlewareRunner } from './middleware.js'
 import type { CallableService } from './provided.js'
 import type { ServingOptions } from './service-table.js'
-import { framesOf, hasOwnCode, isCancellation, looksLikeBug, placeOf, tracesOf } from './unexpected-errors.js'
+import { codeOf, framesOf, hasOwnCode, isCancellation, looksLikeBug, placeOf, tracesOf } from './unexpected-errors.js'
 
 export interface HandlerRunnerOptions extends Pick<ServingOptions, 'exposeStacks' | 'onFault'> {
   readonly node: string
   readonly now: () => number
-  /** Reports the first unexpected error from each place in the source code. */
+  /** Reports an unexpected error once an hour for each source location and error code. */
   readonly onUnexpectedError?: ((error: UnexpectedError) => void) | undefined
 }
 
@@ -84,8 +85,25 @@ export class HandlerRunner {
       .then((given) => (isAnswered ? closeStreams(given) : this.#stream(call, output, given, schemas)))
   }
 
-  /** The outcome of a call whose handler, middleware or schema check has thrown. */
-  failure(call: IncomingCall, thrown: unknown): Outcome {
+  /** If the data of a typed error cannot be sent, returns a promise of its listed fields. The promise never rejects. */
+  replaceUnsendableData(call: IncomingCall, thrown: unknown): Promise<unknown> | undefined {
+    if (call.cast || call.isAnswered) return undefined
+    const { code, data } = remoteFailure(thrown, false)
+    const schema = errorSchemaOf(thrown) ?? errorSchemaOf(Reflect.get(call.provided?.errors ?? {}, String(code)))
+    if (data === undefined || (schema === undefined && !isDeclared(thrown))) return undefined
+    const problem = errorDataProblem(call, data)
+    if (problem === undefined) return undefined
+    return Promise.resolve(schema && listedFields(schema, data)).then((listed) => {
+      const why = listed === undefined ? problem : errorDataProblem(call, listed)
+      if (why === undefined) return listed
+      const message = `${nameOf(call)} threw ${code}, but its caller '${call.caller.node}' receives no error data: ${why}`
+      this.#options.onFault?.(createFault('NOT_SENDABLE', 'result-not-sent', message))
+      return undefined
+    })
+  }
+
+  /** The outcome of a call whose handler, middleware or schema check has thrown. `data` replaces the error's data. */
+  failure(call: IncomingCall, thrown: unknown, data?: unknown): Outcome {
     // Compared by identity, so that a handler cannot pass an error of its own off as one of shoal's.
     if (thrown !== undefined && thrown === call.verdict) return { ok: false, error: call.verdict }
     const { node, exposeStacks, onFault } = this.#options
@@ -96,6 +114,7 @@ export class HandlerRunner {
       return { ok: false, error: withoutStack(() => new RpcError(refusal.code, message, { executed: 'no', node })) }
     }
     const remote = remoteFailure(thrown, exposeStacks === true)
+    if (data !== undefined) Object.assign(remote, { data })
     const why = failureText(thrown)
     const message = `${nameOf(call)} on '${node}' failed: ${why}`
     const executed = isCutOffByStopHook(call, thrown, remote) ? 'maybe' : 'yes'
@@ -120,7 +139,7 @@ export class HandlerRunner {
   #faultReason(call: IncomingCall, thrown: unknown): FaultReasons['REMOTE'] | undefined {
     if (call.cast) return call.eventHandler === undefined ? 'one-way-failed' : 'event-failed'
     if (this.#bugPlaces.isFull || !looksLikeBug(thrown)) return undefined
-    return this.#bugPlaces.tryAdd(placeOf(framesOf(thrown), nameOf(call))) ? 'handler-bug' : undefined
+    return this.#bugPlaces.tryAdd(placeOf(framesOf(thrown), nameOf(call)), codeOf(thrown)) ? 'handler-bug' : undefined
   }
 
   #reportUnexpected(call: IncomingCall, thrown: unknown, isFault: boolean): void {
@@ -129,10 +148,12 @@ export class HandlerRunner {
     // A caller that waits learns all that there is to know about these errors.
     if (!call.cast && (frames.length === 0 || hasOwnCode(thrown, frames))) return
     const place = placeOf(frames, nameOf(call))
-    if (!this.#errorPlaces.tryAdd(place)) return
+    const code = codeOf(thrown)
+    if (!this.#errorPlaces.tryAdd(place, code)) return
     const traces = tracesOf(thrown)
     const { service, method, eventHandler } = call
-    this.#options.onUnexpectedError?.({ service, method, isEvent: eventHandler !== undefined, place, traces, isFault })
+    const isEvent = eventHandler !== undefined
+    this.#options.onUnexpectedError?.({ service, method, isEvent, place, code, traces, isFault })
   }
 
   /**
@@ -215,6 +236,15 @@ export class HandlerRunner {
   #asOwnError(call: IncomingCall, error: RpcError): RpcError {
     call.verdict = error
     return error
+  }
+}
+
+function errorDataProblem(call: IncomingCall, data: unknown): string | undefined {
+  try {
+    call.source.checkErrorData?.(data)
+    return undefined
+  } catch (error) {
+    return messageOf(error, 'the data cannot be serialized')
   }
 }
 

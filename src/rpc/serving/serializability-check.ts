@@ -64,7 +64,10 @@ export class SerializabilityCheck {
         change ??= findChangedType(value, this.#codec.decode(bytes), root)
       }
     } catch (error) {
-      const effect = 'error.data' in values ? 'its error would lose its data on' : 'would fail from'
+      const effect =
+        'error.data' in values
+          ? 'its error would lose its data, except for sendable fields that a schema lists, on'
+          : 'would fail from'
       const why = messageOf(error, 'a value cannot be sent')
       const message = `${name} works only within this process, and ${effect} another node: ${why}`
       return createFault('NOT_SENDABLE', 'local-only', message)

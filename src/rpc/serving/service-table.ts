@@ -19,7 +19,7 @@ export interface ServingOptions {
    */
   readonly exposeStacks?: boolean | undefined
   /**
-   * Reports a failed one-way call, whose caller never sees the error, a likely bug in a handler, once for each source
+   * Reports a failed one-way call, whose caller never sees the error, a likely bug in a handler, hourly for each source
    * location, and a result that does not match its schema.
    */
   readonly onFault?: ((error: ShoalError) => void) | undefined

@@ -1,6 +1,6 @@
 /**
  * Decides which errors of handlers the provider reports, and finds the place in the source code that threw each one, so
- * that a place is reported only once. Every function accepts any thrown value, even one whose getters throw.
+ * that repeats are not reported. Every function accepts any thrown value, even one whose getters throw.
  */
 
 import { isNativeError } from 'node:util/types'
@@ -10,6 +10,7 @@ import { failureText, tryText } from './handler-errors.js'
 
 const FRAMES_MAX = 30
 const FRAME_LENGTH_MAX = 512
+const CODE_LENGTH_MAX = 64
 
 const FRAME = /^ {4}at .*$/gm
 /** A frame of a built-in function has no line number. */
@@ -49,6 +50,12 @@ export function tracesOf(thrown: unknown): UnexpectedError['traces'] {
 export function placeOf(frames: readonly string[], method: string): string {
   const frame = frames.find((each) => HAS_LINE.test(each) && !OUTSIDE_APPLICATION.test(each))
   return frame ?? `${method} ${frames[0] ?? ''}`
+}
+
+/** Returns the code of an error, or else of its cause, because some ORMs wrap the error of their driver. */
+export function codeOf(thrown: unknown): string {
+  const error = Object(thrown)
+  return tryOrUndefined(() => String(error.code ?? error.cause?.code ?? '').slice(0, CODE_LENGTH_MAX)) ?? ''
 }
 
 /**

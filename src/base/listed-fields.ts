@@ -1,0 +1,81 @@
+/**
+ * Reduces the data of a typed error to the fields that its schema lists. Callers expect the schema's input type, so the
+ * schema's output only shows which fields to keep, and no key or value is changed.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import { isMap, isSet } from 'node:util/types'
+import { tryOrUndefined } from './errors.js'
+import { runSchema, type Schema } from './run-schema.js'
+
+type DataSchema = Schema<{ readonly value?: unknown; readonly issues?: unknown }>
+
+/** The symbol is registered, so that the ESM and CJS builds of this package share it. */
+const SCHEMA = Symbol.for('shoal.error-schema')
+
+/** Attaches the schema of its data to a typed error, or to the function that creates the error. */
+export function withErrorSchema<Owner extends object>(owner: Owner, schema: DataSchema): Owner {
+  return Object.defineProperty(owner, SCHEMA, { value: schema })
+}
+
+export function errorSchemaOf(owner: unknown): DataSchema | undefined {
+  return tryOrUndefined(() => Object(owner)[SCHEMA])
+}
+
+/** Resolves with `undefined` if the data is invalid, and with all data if a transform hides what is listed. Never rejects. */
+export async function listedFields(schema: DataSchema, data: unknown): Promise<unknown> {
+  const whole = await tryParse(schema, data)
+  if (whole === undefined) return undefined
+  for (const keepsRenamed of [false, true]) {
+    const reduced = tryOrUndefined(() => reduce(data, whole.value, keepsRenamed))
+    const parsed = reduced === undefined ? undefined : await tryParse(schema, reduced)
+    if (parsed === undefined) continue
+    // Another output means that a transform read a dropped field, unless the output always varies, as a generated ID does.
+    if (isSameData(whole, parsed) || !isSameData(whole, await tryParse(schema, data))) return reduced
+  }
+  return data
+}
+
+async function tryParse(schema: DataSchema, data: unknown): Promise<{ readonly value: unknown } | undefined> {
+  try {
+    const result = await runSchema(schema, data)
+    return result.issues ? undefined : { value: result.value }
+  } catch {
+    return undefined
+  }
+}
+
+/** Also compares clones, because arktype keeps the class of an entity in its output. */
+function isSameData(first: unknown, second: unknown): boolean {
+  if (tryOrUndefined(() => isDeepStrictEqual(first, second))) return true
+  return tryOrUndefined(() => isDeepStrictEqual(structuredClone(first), structuredClone(second))) === true
+}
+
+/** Copies `input` without the fields that `output` lacks. With `keepsRenamed`, an object that gained a key loses none. */
+function reduce(input: unknown, output: unknown, keepsRenamed: boolean): unknown {
+  if (input === output || !isObject(input) || !isObject(output)) return input
+  const inner = (value: unknown, parsed: unknown): unknown => reduce(value, parsed, keepsRenamed)
+  if (Array.isArray(input)) return Array.from(input, (item, at) => inner(item, output[at]))
+  if (isSet(input) && isSet(output)) return new Set(inner([...input], [...output]) as unknown[])
+  if (isMap(input) && isMap(output)) return new Map(inner([...input], [...output]) as [unknown, unknown][])
+  const [given, listed] = [Object.keys(input), Object.keys(output)]
+  const isListed = (key: string): boolean => Object.hasOwn(output, key)
+  // The schema has only copied this instance, so its fields may be private.
+  if (!isPlain(input) && !isPlain(output) && given.every(isListed)) return input
+  const keepsAll = keepsRenamed && listed.some((key) => !(key in input))
+  if (keepsAll && !isPlain(input)) return input
+  // The fields of an entity may be getters of its class.
+  const keys = [...new Set([...given, ...listed])].filter((key) => key in input && (keepsAll || isListed(key)))
+  const copy = Object.fromEntries(keys.map((key) => [key, inner(input[key], output[key])]))
+  const { toJSON } = input
+  if (typeof toJSON !== 'function') return copy
+  // `toJSON` may hide or mask a listed field.
+  return Object.defineProperty(copy, 'toJSON', { value: () => inner(toJSON.call(input), output) })
+}
+
+function isObject(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null
+}
+
+function isPlain(value: object): boolean {
+  return Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value) === null
+}

@@ -1,0 +1,124 @@
+/** Which fields of a typed error's data reach HTTP clients and other nodes, and which driver errors are logged. */
+import { type } from 'arktype'
+import * as v from 'valibot'
+import { describe, expect, it } from 'vitest'
+import { z } from 'zod'
+import { createGateway } from '../../../../src/http/index.js'
+import { defineService, method, stream } from '../../../../src/index.js'
+import type { StandardSchemaV1 } from '../../../../src/rpc/api/schemas.js'
+import { createTestNetwork } from '../../../../src/testing/index.js'
+
+class Entity {
+  id = 1
+  secret = 'hash'
+}
+const row = { ...new Entity() }
+const Id = z.object({ id: z.number() })
+
+async function received(schema: StandardSchemaV1, data: unknown, placement = 'remote') {
+  await using net = createTestNetwork()
+  const errors = { TAKEN: 409 }
+  const methods = {
+    add: method<[], void>({ http: { route: 'GET /add', errors } }),
+    list: stream<[], number>({ http: { route: 'GET /list', errors } }),
+  }
+  const Users = defineService('users', { version: '1.0.0', errors: { TAKEN: schema } }, methods)
+  const provider = await net.node(placement === 'clone' ? { local: 'clone' } : {})
+  const caller = placement === 'remote' ? await net.node() : provider
+  const faults: unknown[] = []
+  provider.on('fault', (fault) => faults.push(fault))
+  await provider.provide(Users, {
+    add: () => Promise.reject(Users.errors.TAKEN(data)),
+    async *list() {
+      yield 1
+      throw Users.errors.TAKEN(data)
+    },
+  })
+  await net.settled()
+  const gateway = createGateway(caller, [Users])
+  const get = (path: string) => {
+    const request = new Request(`http://localhost${path}`, { headers: { accept: 'text/event-stream' } })
+    return net.run(gateway.fetch(request).then((response) => response.text()))
+  }
+  const body = await get('/add')
+  expect(JSON.parse(body).status).toBe(409)
+  expect(await get('/list')).toContain(body)
+  const rpc = await net.run(caller.callCb('users', 'add', []).catch((error) => error.remote.data))
+  return { http: JSON.parse(body).data, rpc, faults }
+}
+
+describe.each<[string, StandardSchemaV1]>([
+  ['zod', Id],
+  ['asynchronous zod', Id.refine(async () => true)],
+  ['valibot', v.object({ id: v.number() })],
+  ['asynchronous valibot', v.objectAsync({ id: v.number() })],
+  ['arktype', type({ id: 'number', '+': 'delete' })],
+])('a typed error with a schema of %s', (_name, schema) => {
+  it('loses its unlisted fields at the gateway, but not between nodes', async () => {
+    expect(await received(schema, row)).toEqual({ http: { id: 1 }, rpc: { id: 1, secret: 'hash' }, faults: [] })
+  })
+
+  it.each(['remote', 'clone'])('carries the listed fields of an entity (%s)', async (placement) => {
+    expect(await received(schema, new Entity(), placement)).toEqual({ http: { id: 1 }, rpc: { id: 1 }, faults: [] })
+  })
+
+  it('has no data at the gateway if the data is invalid', async () => {
+    expect((await received(schema, { ...row, id: 'one' })).http).toBeUndefined()
+  })
+})
+
+const Renamed = Id.partial().transform(({ id }) => ({ key: id }))
+
+it.each<[string, StandardSchemaV1, unknown, unknown]>([
+  ['reduces array items', z.array(Id), [row], [{ id: 1 }]],
+  ['reduces maps and sets', z.map(z.string(), z.set(Id)), new Map([['a', new Set([row])]]), { a: [{ id: 1 }] }],
+  ['transforms no value', z.object({ id: z.number().transform(String) }), row, { id: 1 }],
+  ['adds no generated default', Id.extend({ trace: z.number().default(Math.random) }), row, { id: 1 }],
+  ['keeps the fields of a loose object', Id.loose(), row, row],
+  ['keeps an object whose keys are renamed', Renamed, row, row],
+  ['keeps an object that becomes a number', Id.transform(({ id }) => id), row, row],
+  [
+    'reduces the sibling of a renamed object',
+    z.object({ a: Renamed, b: Id }),
+    { a: row, b: row },
+    { a: row, b: { id: 1 } },
+  ],
+  ['reads inherited fields', Id, Object.create(row), { id: 1 }],
+  ['keeps the values of toJSON', Id, { ...row, toJSON: () => ({ ...row, id: 'masked' }) }, { id: 'masked' }],
+  ['omits the data if a check rejects', Id.refine(() => Promise.reject(new Error('down'))), row, undefined],
+])('the gateway %s', async (_name, schema, data, expected) => {
+  expect((await received(schema, data, 'local')).http).toEqual(expected)
+})
+
+it.each<[string, StandardSchemaV1]>([
+  ['accepts any value', z.any()],
+  ['rejects the entity', z.string()],
+  ['keeps unlisted fields', type({ id: 'number' })],
+  ['copies unlisted fields', type({ id: type('number').pipe(String) })],
+])('the provider sends no entity and emits NOT_SENDABLE if the schema %s', async (_name, schema) => {
+  const { rpc, faults } = await received(schema, new Entity())
+  expect(rpc).toBeUndefined()
+  expect(faults[0]).toMatchObject({ code: 'NOT_SENDABLE', message: expect.stringContaining('users.add threw TAKEN') })
+})
+
+it('logs each code of a driver once an hour, although the errors share a source location', async () => {
+  await using net = createTestNetwork()
+  const warnings: string[] = []
+  const node = await net.node({
+    logger: { debug() {}, info() {}, error() {}, warn: (text: string) => warnings.push(text) },
+  })
+  const stack = 'Error: failed\n    at parse (/app/node_modules/pg/parser.js:1:1)\n    at query (/app/db.js:1:1)'
+  await node.provide('rows', {
+    find: (fields: object) => Promise.reject(Object.assign(new Error('failed'), { stack }, fields)),
+  })
+  const errors = [{ code: '23505' }, { code: 11000 }, { cause: { code: '42703' } }, {}]
+  for (const [waitMs, total] of [
+    [0, 4],
+    [1_000, 4],
+    [3_600_000, 8],
+  ] as const) {
+    await net.advance(waitMs)
+    for (const fields of errors) await net.run(node.callCb('rows', 'find', [fields]).catch(() => {}))
+    expect(warnings).toHaveLength(total)
+  }
+})

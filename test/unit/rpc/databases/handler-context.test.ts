@@ -1,0 +1,76 @@
+/** The async context of the queries that handlers return, and of the stores that handlers set. */
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { describe, expect, it } from 'vitest'
+import { currentCall, detached } from '../../../../src/index.js'
+import { createTestNetwork } from '../../../../src/testing/index.js'
+
+/** Records the tenant each time that it is started. */
+class Query {
+  readonly tenants: unknown[] = []
+
+  // biome-ignore lint/suspicious/noThenProperty: an ORM query is a thenable
+  then(resolve: (rows: unknown[]) => void): void {
+    this.tenants.push(currentCall()?.headers['tenant'])
+    resolve([])
+  }
+
+  async *[Symbol.asyncIterator]() {
+    yield currentCall()?.headers['tenant']
+  }
+}
+
+const headers = { tenant: 'north' }
+
+describe.each(['local', 'remote'])('a %s handler', (placement) => {
+  async function start(handler: () => unknown) {
+    const net = createTestNetwork()
+    const provider = await net.node()
+    const caller = placement === 'local' ? provider : await net.node()
+    await provider.provide('rows', { find: handler })
+    await provider.subscribe('rows.changed', handler)
+    await net.settled()
+    return { net, caller, [Symbol.asyncDispose]: () => net.close() }
+  }
+
+  it('starts a returned query once, in the context of its call, one-way call or event', async () => {
+    const query = new Query()
+    await using cluster = await start(() => query)
+    const { net, caller } = cluster
+    await net.run(caller.callCb('rows', 'find', [], { headers }))
+    await net.run(caller.callCb('rows', 'find', [], { headers, oneWay: true }))
+    await net.run(caller.publish('rows.changed', 1, { headers }))
+    await net.advance(100)
+    expect(query.tenants).toEqual(['north', 'north', 'north'])
+  })
+
+  it('streams a query that is an async iterable, without awaiting the query', async () => {
+    const query = new Query()
+    await using cluster = await start(() => query)
+    const first = await cluster.net.run(cluster.caller.streamCb('rows', 'find', [], { headers }).next())
+    expect([first.value, query.tenants]).toEqual(['north', []])
+  })
+
+  it('starts a detached query only if an async function returns it', async () => {
+    const query = new Query()
+    await using cluster = await start(() => {
+      expect(detached(() => query)).toBe(query)
+      void detached(async () => query)
+    })
+    await cluster.net.run(cluster.caller.callCb('rows', 'find', [], { headers }))
+    expect(query.tenants).toEqual(['north'])
+  })
+
+  it('passes the store of enterWith neither to its caller nor to a later call', async () => {
+    const store = new AsyncLocalStorage<string>()
+    await using cluster = await start(() => {
+      const inherited = store.getStore()
+      store.enterWith('handler')
+      return inherited
+    })
+    const find = () => cluster.caller.callCb('rows', 'find', [])
+    const request = async () => [await find(), await find(), store.getStore()]
+    const inherited = placement === 'local' ? 'caller' : undefined
+    expect(await cluster.net.run(store.run('caller', request))).toEqual([inherited, inherited, 'caller'])
+    store.disable()
+  })
+})
