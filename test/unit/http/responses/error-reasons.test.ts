@@ -15,18 +15,19 @@ afterEach(() => net.close())
 describe('the HTTP status of a call that authorize rejected', () => {
   const [route] = routesOf([defineService('orders', { version: '1.0.0' }, { list: method({ http: 'GET /orders' }) })])
   const DENIED = "node 'shop' does not allow orders.list to 'gateway'"
-  const statusOf = (message: string, reason?: string): number =>
-    problemOfCall(new RpcError('UNAUTHORIZED', message, { executed: 'no', reason }), route as Route, 'gateway').status
+  const statusOf = async (message: string, reason?: string): Promise<number> =>
+    (await problemOfCall(new RpcError('UNAUTHORIZED', message, { executed: 'no', reason }), route as Route, 'gateway'))
+      .status
 
-  it('follows the reason, whatever the message says', () => {
-    expect(statusOf('a reworded message', '401 no token')).toBe(401)
-    expect(statusOf(`${DENIED}: 401`, 'not an admin')).toBe(403)
+  it('follows the reason, whatever the message says', async () => {
+    expect(await statusOf('a reworded message', '401 no token')).toBe(401)
+    expect(await statusOf(`${DENIED}: 401`, 'not an admin')).toBe(403)
   })
 
-  it('follows the message of a released node, which sends no reason', () => {
-    expect(statusOf(`${DENIED}: 401 no token`)).toBe(401)
-    expect(statusOf(`${DENIED}: order 401 is not yours`)).toBe(403)
-    expect(statusOf(DENIED)).toBe(403)
+  it('follows the message of a released node, which sends no reason', async () => {
+    expect(await statusOf(`${DENIED}: 401 no token`)).toBe(401)
+    expect(await statusOf(`${DENIED}: order 401 is not yours`)).toBe(403)
+    expect(await statusOf(DENIED)).toBe(403)
   })
 })
 
