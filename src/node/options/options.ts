@@ -209,6 +209,9 @@ export interface RpcNodeOptions {
    * How arguments and results are serialized. `plain` writes MessagePack with shoal's own fast encoder. `msgpack`
    * writes the same bytes with the package `@msgpack/msgpack`, so the two can be mixed. Default `plain`.
    *
+   * With `{ types: { Decimal: { class: Decimal, from: (text) => new Decimal(text) } } }`, instances of these classes
+   * keep their type. A receiver that has not registered a type gets the `toJSON()` value.
+   *
    * A custom codec must be set on every node from the start, because calls between nodes with different codecs fail
    * with UNREACHABLE. It must also limit how much memory decoding can use.
    */

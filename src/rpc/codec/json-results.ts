@@ -2,6 +2,10 @@
  * Remembers what `toJSON()` returned for the objects of one payload. The fast path and the reference codec may both
  * visit an object, and its `toJSON()`, which may be slow or have side effects, must still run only once.
  */
+import { isDeepStrictEqual } from 'node:util'
+
+/** A chain of `toJSON()` results that is longer than this counts as endless. */
+const CHAIN_LENGTH_MAX = 10_000
 
 export interface WithToJson {
   toJSON(): unknown
@@ -9,6 +13,35 @@ export interface WithToJson {
 
 export function hasToJson(value: object): value is WithToJson {
   return typeof (value as Partial<WithToJson>).toJSON === 'function'
+}
+
+/**
+ * Calls `toJSON()`, and follows results that may be copies of the value with a `toJSON` of their own. If that chain
+ * is endless, the first copy is the data, as it is for `JSON.stringify`.
+ */
+function dataOf(value: WithToJson): unknown {
+  const first = value.toJSON()
+  if (!mayBeCopy(first, value)) return first
+  let copy = first
+  for (let length = 0; length < CHAIN_LENGTH_MAX; length++) {
+    const next = copy.toJSON()
+    if (!mayBeCopy(next, copy)) return next
+    // Instances that look equal may differ in their private fields.
+    if (isPlain(next) && isDeepStrictEqual(next, copy)) break
+    copy = next
+  }
+  if (!isPlain(first)) throw new Error('its toJSON() always returns another instance of its class: return plain data')
+  const { toJSON: _, ...fields } = first
+  return fields
+}
+
+function mayBeCopy(data: unknown, source: object): data is WithToJson {
+  if (typeof data !== 'object' || data === null || data === source || !hasToJson(data)) return false
+  return isPlain(data) || Object.getPrototypeOf(data) === Object.getPrototypeOf(source)
+}
+
+function isPlain(value: object): boolean {
+  return Object.getPrototypeOf(value) === Object.prototype
 }
 
 type Result = { readonly data: unknown } | { readonly error: unknown }
@@ -22,7 +55,7 @@ export class JsonResults {
     let result = this.#results.get(value)
     if (result === undefined) {
       try {
-        result = { data: value.toJSON() }
+        result = { data: dataOf(value) }
       } catch (error) {
         result = { error }
       }

@@ -1,0 +1,73 @@
+/** The classes of `rpc.codec.types`. An instance is sent as the name of its type and the result of its `toJSON()`. */
+import { isPromise } from 'node:util/types'
+import { invalidOption } from '../../base/errors.js'
+import { describe, messageOf } from '../../base/names.js'
+import { ignoreRejection } from '../../base/promises.js'
+
+/** A class whose instances keep their type between nodes that register it under the same name. */
+export interface ApplicationType {
+  /** The class, which must have a `toJSON` method. Subclasses match too, unless they override that method. */
+  readonly class: { readonly prototype: { toJSON(): unknown } }
+  /**
+   * Creates an instance from what `toJSON()` returned. It receives network input, and should throw if that is invalid,
+   * which fails the call. It must be synchronous and free of side effects, because it may run more than once.
+   */
+  // biome-ignore lint/suspicious/noExplicitAny: like the result of JSON.parse, the data must be usable without a cast
+  from(data: any): unknown
+}
+
+/** The codec never calls the `toJSON()` of these classes. */
+const BUILT_IN_CLASSES = [Array, Date, Error, Map, Set, URL, ArrayBuffer, DataView, Object.getPrototypeOf(Uint8Array)]
+
+/** The `from` function of a type has failed. */
+export class RevivalError extends Error {}
+
+export class ApplicationTypes {
+  readonly #byName = new Map<string, ApplicationType>()
+  readonly #namesByPrototype = new Map<object, string>()
+
+  /** Throws INVALID_OPTION. */
+  constructor(types: unknown) {
+    if (typeof types !== 'object' || types === null || Symbol.iterator in types)
+      throw invalidOption(
+        `rpc.codec.types must be an object such as { Money: { class, from } }, got ${describe(types)}`,
+      )
+    for (const [name, type] of Object.entries(types)) this.#add(name, type)
+  }
+
+  #add(name: string, type: ApplicationType | undefined): void {
+    const invalid = (problem: string): Error => invalidOption(`rpc.codec.types.${name}.${problem}`)
+    const prototype = type?.class?.prototype
+    if (typeof prototype?.toJSON !== 'function')
+      throw invalid(`class must be a class with a toJSON() method on its prototype, got ${describe(type?.class)}`)
+    if (typeof type?.from !== 'function')
+      throw invalid(`from must be a function that creates an instance, got ${describe(type?.from)}`)
+    const builtIn = BUILT_IN_CLASSES.find((base) => Object.create(prototype) instanceof base)
+    if (builtIn !== undefined) throw invalid(`class is always sent as the built-in ${builtIn.name}: remove this type`)
+    const other = this.#namesByPrototype.get(prototype)
+    if (other !== undefined) throw invalid(`class has the same prototype as the type '${other}': remove one of them`)
+    this.#byName.set(name, type)
+    this.#namesByPrototype.set(prototype, name)
+  }
+
+  /** Finds the nearest registered class. The search stops at another `toJSON`, whose result `from` does not expect. */
+  nameOf(value: object): string | undefined {
+    const prototype: object | null = Object.getPrototypeOf(value)
+    if (prototype === null) return undefined
+    const name = this.#namesByPrototype.get(prototype)
+    return name !== undefined || Object.hasOwn(prototype, 'toJSON') ? name : this.nameOf(prototype)
+  }
+
+  /** Returns the data unchanged if the name is not registered. Throws a RevivalError. */
+  revive(name: string, data: unknown): unknown {
+    const type = this.#byName.get(name)
+    if (type === undefined) return data
+    try {
+      const value = ignoreRejection(type.from(data))
+      if (isPromise(value)) throw new Error('it returned a promise, but must be synchronous')
+      return value
+    } catch (error) {
+      throw new RevivalError(`from() of the type '${name}' failed: ${messageOf(error, 'the data is invalid')}`)
+    }
+  }
+}
