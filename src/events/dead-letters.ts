@@ -8,7 +8,7 @@ import { messageOf } from '../base/names.js'
 import { within } from '../base/promises.js'
 import type { PayloadCodec } from '../rpc/index.js'
 import type { DropCounter } from './drop-counter.js'
-import { decodeData } from './event-data.js'
+import { decodeDataLeniently } from './event-data.js'
 import type { GiveUpReason, HeldEntry } from './held-events.js'
 
 /** An event that a node held for a consumer group, and has given up. */
@@ -99,7 +99,7 @@ export class DeadLetters {
     this.#running++
     await undefined // The hook may publish, so it must not run while the queues are being changed.
     try {
-      const data = decodeData(this.#parts.codec, bytes)
+      const data = decodeDataLeniently(this.#parts.codec, bytes)
       const letter = { id, event, group, data, headers: { ...headers }, attempts, reason, message }
       await inEmptyContext(() => hook(letter))
     } catch (cause) {

@@ -33,6 +33,15 @@ export function decodeData(codec: PayloadCodec, bytes: Uint8Array): unknown {
   return (codec.decode(bytes) as readonly unknown[])[0]
 }
 
+/** Falls back to the `toJSON()` values if the `from` function of an application type rejects the data. */
+export function decodeDataLeniently(codec: PayloadCodec, bytes: Uint8Array): unknown {
+  try {
+    return decodeData(codec, bytes)
+  } catch {
+    return decodeData(codec, codec.withoutTypes?.(bytes) ?? bytes)
+  }
+}
+
 function tooLarge(event: string, problem: string): RpcError {
   return new RpcError('TOO_LARGE', `'${event}' was not published: ${problem}`, { executed: 'no' })
 }

@@ -127,8 +127,8 @@ export class EventTransfer {
     })
     const answered = Promise.all(
       nodes.map(async (node) => {
-        const rank = await this.#call(run, node, { method: 'canAdopt', args: [], timeoutMs: PROBE_TIMEOUT_MS })
-        if (rank === undefined) return
+        const rank = await this.#call(run, node, { method: 'canAdopt', args: () => [], timeoutMs: PROBE_TIMEOUT_MS })
+        if (typeof rank !== 'number') return
         if (rank > best.rank) Object.assign(best, { node, rank })
         if (rank > 0) onAgreed()
         else run.failures.set(node, FAILURES_MAX)
@@ -172,16 +172,27 @@ export class EventTransfer {
     if (batch.length > 0) yield batch
   }
 
-  /** Returns whether the node adopted the whole batch. */
+  /** Returns whether the node adopted the whole batch, apart from events with invalid data. */
   async #send(run: Run, node: string, batch: readonly HeldEntry[]): Promise<boolean> {
-    const data = batch.map(({ stored }) => decodeData(this.#parts.rpc.codec, stored.bytes))
-    const args = [batch.map((held) => this.#recordOf(held)), ...data]
+    const dataOf = ({ stored }: HeldEntry): unknown => decodeData(this.#parts.rpc.codec, stored.bytes)
+    const args = (): unknown[] => [batch.map((held) => this.#recordOf(held)), ...batch.map(dataOf)]
     const count = await this.#call(run, node, { method: 'adopt', args, timeoutMs: BATCH_TIMEOUT_MS })
+    if (count === 'invalid') return this.#sendInHalves(run, node, batch)
     if (count === 0 && batch[0] !== undefined) run.refusedGroups.get(node)?.add(batch[0].group)
     const adopted = batch.slice(0, count ?? 0)
     for (const held of adopted) this.#held.remove(held)
     this.count += adopted.length
     return adopted.length === batch.length
+  }
+
+  /** Isolates the events that the `from` function of an application type rejects, so that the others are adopted. */
+  async #sendInHalves(run: Run, node: string, batch: readonly HeldEntry[]): Promise<boolean> {
+    const { codec } = this.#parts.rpc
+    const hasTypes = batch.some(({ stored: { bytes } }) => (codec.withoutTypes?.(bytes) ?? bytes) !== bytes)
+    if (!hasTypes || this.#leftMs(run) === 0) return false
+    if (batch.length === 1) return true
+    const middle = Math.floor(batch.length / 2)
+    return (await this.#send(run, node, batch.slice(0, middle))) && this.#send(run, node, batch.slice(middle))
   }
 
   #recordOf(held: HeldEntry): EventRecord {
@@ -193,22 +204,23 @@ export class EventTransfer {
     return { event, stamp, id, group: held.group, localFirst, headers, ...this.#held.progressOf(held), ...counts }
   }
 
-  /** Returns the number with which the node replied, or records a failure and returns `undefined`. */
+  /** Returns the number with which the node replied, or records a failure. `'invalid'` refers to the arguments. */
   async #call(
     run: Run,
     node: string,
-    { method, args, timeoutMs }: { readonly method: string; readonly args: unknown[]; readonly timeoutMs: number },
-  ): Promise<number | undefined> {
+    { method, args, timeoutMs }: Readonly<{ method: string; args: () => unknown[]; timeoutMs: number }>,
+  ): Promise<number | 'invalid' | undefined> {
     const options = { nodes: [node], timeout: Math.max(1, Math.min(timeoutMs, this.#leftMs(run))) }
     try {
       // `leave` may have been called by a handler, whose deadline and headers must not apply here.
-      const reply = await inEmptyContext(() => this.#parts.rpc.callCb(EVENTS_SERVICE, method, args, options))
+      const reply = await inEmptyContext(() => this.#parts.rpc.callCb(EVENTS_SERVICE, method, args(), options))
       run.timeouts.delete(node)
       if (Number.isSafeInteger(reply) && (reply as number) >= 0) return reply as number
       run.failures.set(node, FAILURES_MAX)
     } catch (error) {
       run.failures.set(node, (run.failures.get(node) ?? 0) + failuresOf(error))
       if (isRpcError(error, 'DEADLINE_EXCEEDED')) run.timeouts.set(node, (run.timeouts.get(node) ?? 0) + 1)
+      if (!isRpcError(error) || error.code === 'INVALID_ARGUMENT') return 'invalid'
     }
     return undefined
   }

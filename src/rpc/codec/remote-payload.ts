@@ -7,6 +7,7 @@ import { EMPTY_BYTES } from '../../base/bytes.js'
 import { failedCallOf } from '../../base/error-codes.js'
 import type { CallErrorCode, OverloadLimit, RefusalData, RemoteFailure } from '../../base/errors.js'
 import { schemaFaults } from '../../base/schema-faults.js'
+import { RevivalError } from './application-types.js'
 import type { PayloadCodec } from './codec.js'
 
 /** The bytes are valid until the codec is used again. */
@@ -18,10 +19,12 @@ export function remoteFailureToPayload(codec: PayloadCodec, failure: RemoteFailu
   return whole ?? tryEncode(codec, [name, message, code ?? null, undefined, null, ...call], bytesMax) ?? EMPTY_BYTES
 }
 
-/** Returns `undefined` for an empty or unreadable payload. */
+/** Returns `undefined` for an empty or malformed payload. Data that a `from` function rejects gives a ValueError. */
 export function remoteFailureFromPayload(codec: PayloadCodec, payload: Uint8Array): RemoteFailure | undefined {
   if (payload.length === 0) return undefined
   const parts = tryDecode(codec, payload)
+  if (parts instanceof RevivalError)
+    return { name: 'ValueError', message: `the data of the error could not be read: ${parts.message}` }
   if (!Array.isArray(parts)) return undefined
   const [name, message, code, data, stack, service, method, executed] = parts as readonly unknown[]
   if (typeof name !== 'string' || typeof message !== 'string') return undefined
@@ -84,7 +87,7 @@ function tryEncode(codec: PayloadCodec, value: unknown, bytesMax: number): Uint8
 function tryDecode(codec: PayloadCodec, payload: Uint8Array): unknown {
   try {
     return codec.decode(payload)
-  } catch {
-    return undefined // the error frame still has its code and message
+  } catch (error) {
+    return error instanceof RevivalError ? error : undefined // the error frame still has its code and message
   }
 }

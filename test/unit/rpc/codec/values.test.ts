@@ -154,6 +154,30 @@ describe('an object with toJSON is sent as the result of toJSON', () => {
     expect(roundTrip(value)).toStrictEqual(expected)
   })
 
+  it('and arrives as in JSON if toJSON copies itself into its result', () => {
+    class Account {
+      pin = 1234
+      toJSON = (): object => ({ ...this, pin: null, roles: ['owner'] })
+    }
+    const counter = {
+      count: 0,
+      toJSON(): object {
+        return { ...this, count: this.count + 1 }
+      },
+    }
+    expect(roundTrip([new Account(), counter])).toStrictEqual([{ pin: null, roles: ['owner'] }, { count: 1 }])
+  })
+
+  it('and a finite chain of copies is followed to its end', () => {
+    const countdown = {
+      left: 500,
+      toJSON(): unknown {
+        return this.left === 0 ? 'done' : { ...this, left: this.left - 1 }
+      },
+    }
+    expect(roundTrip([countdown, new Entity(new Entity(new Entity(new Entity([1]))))])).toStrictEqual(['done', [1]])
+  })
+
   it('and is refused with its path if that result is not serializable or recurses forever', () => {
     class Same {
       toJSON(): unknown {
@@ -169,6 +193,7 @@ describe('an object with toJSON is sent as the result of toJSON', () => {
     expect(() => codec.encode([{ user: inner }], 'args')).toThrow('args[0].user.save is a function')
     expect(() => codec.encode([new Same()], 'args')).toThrow('args[0] is an instance of Same')
     expect(() => codec.encode([new Endless()], 'args')).toThrow(ValueError)
+    expect(() => codec.encode([new Endless()], 'args')).toThrow('always returns another instance of its class')
   })
 })
 
