@@ -2,10 +2,11 @@
  * Remembers what `toJSON()` returned for the objects of one payload. The fast path and the reference codec may both
  * visit an object, and its `toJSON()`, which may be slow or have side effects, must still run only once.
  */
-import { isDeepStrictEqual } from 'node:util'
 
 /** A chain of `toJSON()` results that is longer than this counts as endless. */
 const CHAIN_LENGTH_MAX = 10_000
+/** Bounds the comparison of two copies, which may have circular references. */
+const COMPARED_DEPTH_MAX = 8
 
 export interface WithToJson {
   toJSON(): unknown
@@ -26,8 +27,7 @@ function dataOf(value: WithToJson): unknown {
   for (let length = 0; length < CHAIN_LENGTH_MAX; length++) {
     const next = copy.toJSON()
     if (!mayBeCopy(next, copy)) return next
-    // Instances that look equal may differ in their private fields.
-    if (isPlain(next) && isDeepStrictEqual(next, copy)) break
+    if (isSameData(next, copy, 0)) break
     copy = next
   }
   if (!isPlain(first)) throw new Error('its toJSON() always returns another instance of its class: return plain data')
@@ -40,8 +40,17 @@ function mayBeCopy(data: unknown, source: object): data is WithToJson {
   return isPlain(data) || Object.getPrototypeOf(data) === Object.getPrototypeOf(source)
 }
 
-function isPlain(value: object): boolean {
-  return Object.getPrototypeOf(value) === Object.prototype
+/** Compares class instances by identity, because they may differ in their private fields. */
+function isSameData(a: unknown, b: unknown, depth: number): boolean {
+  if (Object.is(a, b)) return true
+  if (depth === COMPARED_DEPTH_MAX || !([a, b].every(isPlain) || [a, b].every(Array.isArray))) return false
+  const entries = Object.entries(a as object)
+  if (entries.length !== Object.keys(b as object).length) return false
+  return entries.every(([key, item]) => isSameData(item, Reflect.get(b as object, key), depth + 1))
+}
+
+function isPlain(value: unknown): boolean {
+  return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype
 }
 
 type Result = { readonly data: unknown } | { readonly error: unknown }
