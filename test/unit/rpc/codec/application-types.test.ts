@@ -14,7 +14,7 @@ import { invoice, invoiceAsJson, Money, money, types } from '../../../support/ap
 const options = { types: new ApplicationTypes(types) }
 const typed = (...items: unknown[]) => new ExtData(Extension.applicationType, encode(items))
 
-describe.each([PlainCodec, MsgpackCodec])('application types in $name', (Codec) => {
+describe.each(Object.entries({ PlainCodec, MsgpackCodec }))('application types in %s', (_name, Codec) => {
   const codec = new Codec(options)
   const copy = (value: unknown) => codec.decode(codec.encode(value, 'value'))
 
@@ -50,8 +50,8 @@ describe.each([PlainCodec, MsgpackCodec])('application types in $name', (Codec) 
     for (let i = 0; i < 64; i++) deep = typed('', deep)
     for (const value of [typed('Decimal'), typed(1, 1), typed('Decimal', 1, 1), deep])
       expect(() => codec.decode(encode(value))).toThrow(PayloadError)
-    const many = encode(Array(10_000).fill(typed('Decimal', 1)))
-    expect(() => new Codec({ ...options, decodedBytesMax: 2_000_000 }).decode(many)).toThrow('of memory')
+    const many = encode(Array(10_000).fill(typed('', 0)))
+    expect(() => new Codec({ ...options, decodedBytesMax: 1_000_000 }).decode(many)).toThrow('of memory')
   })
 })
 
