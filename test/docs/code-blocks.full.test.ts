@@ -13,7 +13,11 @@ import { type CodeBlock, codeBlocks, manualPages } from '../support/code-blocks.
 const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 /** `DOCS_PAGES=events,streams` checks only the pages whose path contains one of these words. */
 const WANTED = process.env['DOCS_PAGES']?.split(',')
-const PAGES = manualPages().filter((page) => WANTED?.some((word) => page.includes(word)) ?? true)
+/** This page imports ORMs that the root package does not install, so `test/databases` compiles and runs its code. */
+const DATABASE_GUIDE = 'docs/guide/databases.md'
+const PAGES = manualPages()
+  .filter((page) => page !== DATABASE_GUIDE)
+  .filter((page) => WANTED?.some((word) => page.includes(word)) ?? true)
 /** The entry points of the package, as its `exports` name them. */
 const ENTRY_POINTS = {
   shoal: 'src/index.ts',
