@@ -1,0 +1,108 @@
+/**
+ * Compiles the code blocks of "Databases and ORMs", and runs them on PostgreSQL. The files in `programs` import the
+ * blocks. Each runs in its own process, because the ORMs keep global state.
+ */
+import { spawnSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { cp, mkdir, readdir, readFile, symlink, writeFile } from 'node:fs/promises'
+import { join, resolve } from 'node:path'
+import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest'
+import { BuiltPackage } from '../support/built-package.js'
+import { codeBlocks } from '../support/code-blocks.js'
+import { freshDatabase, POSTGRES_MISSING } from '../support/postgres.js'
+
+const ROOT = resolve(import.meta.dirname, '../..')
+const PAGE = 'docs/guide/databases.md'
+const LIBRARIES = join(import.meta.dirname, 'node_modules')
+const MISSING = existsSync(LIBRARIES) ? POSTGRES_MISSING : 'needs `npm ci --prefix test/databases`'
+
+let built: BuiltPackage
+let compilation: { status: number | null; stdout: string }
+
+beforeAll(async () => {
+  if (MISSING !== undefined) return
+  built = await BuiltPackage.make()
+  const modules = join(built.folder, 'node_modules')
+  for (const name of await readdir(LIBRARIES)) await symlink(join(LIBRARIES, name), join(modules, name))
+  await symlink(join(ROOT, 'node_modules/zod'), join(modules, 'zod'))
+  await cp(join(import.meta.dirname, 'programs'), built.folder, { recursive: true })
+
+  const guide = join(built.folder, 'guide')
+  await mkdir(guide)
+  for (const { at, code } of codeBlocks(PAGE, await readFile(join(ROOT, PAGE), 'utf8'))) {
+    const name = /^\/\/ ([\w-]+\.ts)/.exec(code)?.[1]
+    if (name === undefined) throw new Error(`${at}: begin the block with a comment that names its file.`)
+    await writeFile(join(guide, name), code)
+  }
+  const compilerOptions = { strict: true, module: 'NodeNext', target: 'ES2023', types: ['node'], skipLibCheck: true }
+  await writeFile(join(guide, 'tsconfig.json'), JSON.stringify({ compilerOptions }))
+  await writeFile(join(guide, 'package.json'), '{ "type": "module" }')
+  await writeFile(join(guide, 'globals.d.ts'), "declare const node: import('shoal').ShoalNode")
+  compilation = spawnSync(join(ROOT, 'node_modules/.bin/tsc'), { cwd: guide, encoding: 'utf8', timeout: 120_000 })
+})
+
+beforeEach(({ skip }) => skip(MISSING !== undefined, MISSING))
+
+afterAll(() => built?.remove())
+
+/** Runs a program on an empty database, and returns the comparisons that it prints. */
+async function run(program: string, variables: Record<string, string> = {}): Promise<unknown[]> {
+  const env = { ...variables, DATABASE_URL: await freshDatabase(), SHOAL_BIND: '127.0.0.1:0' }
+  const { code, stdout, stderr } = await built.run('mjs', `import './${program}.mjs'`, { env })
+  expect(code, stderr).toBe(0)
+  return stdout
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line))
+}
+
+const everywhere = (result: object) => ({ local: result, remote: result })
+
+it('the code of the guide compiles against the types of the real libraries', () => {
+  expect(compilation).toMatchObject({ status: 0, stdout: '' })
+})
+
+it('the pool connects at the start, survives a lost connection, and closes at the stop', async () => {
+  expect(await run('pool')).toEqual([everywhere({ before: [{ item: 'book' }], after: [{ item: 'book' }] })])
+})
+
+it('a lazy query sees only the rows of its tenant, whether it is returned or detached', async () => {
+  expect(await run('tenants')).toEqual([
+    everywhere({
+      lists: [[{ tenant: 'a' }], [{ tenant: 'b' }]],
+      withoutTenant: expect.stringContaining('The tenant is missing.'),
+      remaining: [{ tenant: 'b' }],
+    }),
+  ])
+})
+
+const SEPARATE = {
+  rollbackAfterCall: ['handler'],
+  rollbackBesideSubscriber: ['subscriber'],
+  commitAfterFailedSubscriber: ['caller', 'subscriber'],
+  publishAfterCommit: ['caller', 'subscriber'],
+  entity: { name: 'caller' },
+}
+const JOINED = { ...SEPARATE, rollbackAfterCall: [], rollbackBesideSubscriber: [], commitAfterFailedSubscriber: [] }
+
+it.each([
+  ['Sequelize', { ORM: 'sequelize' }],
+  ['TypeORM on cls-hooked', { ORM: 'typeorm', STORAGE_DRIVER: 'CLS_HOOKED' }],
+  ['TypeORM on AsyncLocalStorage', { ORM: 'typeorm', STORAGE_DRIVER: 'ASYNC_LOCAL_STORAGE' }],
+  ['MikroORM', { ORM: 'mikroOrm' }],
+])(
+  'with %s, local handlers join a transaction only without the middleware, and entities arrive as data',
+  async (_name, variables) => {
+    expect(await run('transactions', variables)).toEqual([{ local: JOINED, remote: SEPARATE }, everywhere(SEPARATE)])
+  },
+)
+
+it('a registered Decimal keeps its class and digits as an argument and as a result', async () => {
+  expect(await run('types')).toEqual([everywhere({ total: '18014398509481986.02', isDecimal: true })])
+})
+
+it('a remote call drops the operators of a Sequelize filter, and runs toJSON outside the call', async () => {
+  expect(await run('mistakes')).toMatchObject([
+    { local: { matches: 1 }, remote: { matches: 2, profile: { seesCall: false } } },
+  ])
+})
