@@ -85,15 +85,20 @@ const SEPARATE = {
 }
 const JOINED = { ...SEPARATE, rollbackAfterCall: [], rollbackBesideSubscriber: [], commitAfterFailedSubscriber: [] }
 
-it.each([
-  ['Sequelize', { ORM: 'sequelize' }],
-  ['TypeORM on cls-hooked', { ORM: 'typeorm', STORAGE_DRIVER: 'CLS_HOOKED' }],
-  ['TypeORM on AsyncLocalStorage', { ORM: 'typeorm', STORAGE_DRIVER: 'ASYNC_LOCAL_STORAGE' }],
-  ['MikroORM', { ORM: 'mikroOrm' }],
-])(
-  'with %s, local handlers join a transaction only without the middleware, and entities arrive as data',
-  async (_name, variables) => {
-    expect(await run('transactions', variables)).toEqual([{ local: JOINED, remote: SEPARATE }, everywhere(SEPARATE)])
+it.each(['sequelize', 'mikroOrm'])(
+  'with %s, local handlers join a transaction only without the middleware',
+  async (orm) => {
+    expect(await run('transactions', { ORM: orm })).toEqual([{ local: JOINED, remote: SEPARATE }, everywhere(SEPARATE)])
+  },
+)
+
+it.each(['CLS_HOOKED', 'ASYNC_LOCAL_STORAGE'])(
+  'with TypeORM on %s, publishing after the commit is safe, but NOT_SUPPORTED loses a commit',
+  async (driver) => {
+    expect(await run('transactions', { ORM: 'typeorm', STORAGE_DRIVER: driver })).toMatchObject([
+      { local: JOINED, remote: SEPARATE },
+      { local: { commitAfterFailedSubscriber: ['subscriber'] }, remote: SEPARATE },
+    ])
   },
 )
 

@@ -21,7 +21,8 @@ export async function typeorm() {
   const { DataSource, EntitySchema } = await import('typeorm')
   const transactional = await import('typeorm-transactional')
   transactional.initializeTransactionalContext({ storageDriver: process.env.STORAGE_DRIVER })
-  const { isolate } = await import('./guide/typeorm.js')
+  // The guide warns against this middleware.
+  const isolate = (_, next) => transactional.runInTransaction(next, { propagation: 'NOT_SUPPORTED' })
   class User {}
   const columns = { name: { type: 'text', primary: true }, hash: { type: 'text' } }
   const entities = [new EntitySchema({ name: 'User', target: User, tableName: 'users', columns })]

@@ -1,4 +1,4 @@
-/** Calls and publishes inside transactions, first without and then with the guide's middleware. */
+/** Calls and publishes inside transactions, first without and then with the ORM's middleware. */
 import assert from 'node:assert/strict'
 import { EventEmitter, once } from 'node:events'
 import { Users } from './guide/entities.js'
