@@ -95,9 +95,9 @@ it.each(['sequelize', 'mikroOrm'])(
 it.each(['CLS_HOOKED', 'ASYNC_LOCAL_STORAGE'])(
   'with TypeORM on %s, publishing after the commit is safe, but NOT_SUPPORTED loses a commit',
   async (driver) => {
-    expect(await run('transactions', { ORM: 'typeorm', STORAGE_DRIVER: driver })).toMatchObject([
+    expect(await run('transactions', { ORM: 'typeorm', STORAGE_DRIVER: driver })).toEqual([
       { local: JOINED, remote: SEPARATE },
-      { local: { commitAfterFailedSubscriber: ['subscriber'] }, remote: SEPARATE },
+      { local: expect.objectContaining({ commitAfterFailedSubscriber: ['subscriber'] }), remote: SEPARATE },
     ])
   },
 )
