@@ -10,6 +10,7 @@ import { json } from 'node:stream/consumers'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { copyShop, DRILLS, type RunningShop, shopMissing, startShop } from '../support/example-shop.js'
+import { freshDatabase, POSTGRES_MISSING } from '../support/postgres.js'
 import { until } from '../support/until.js'
 
 interface Span {
@@ -41,7 +42,9 @@ it('the lock file names no registry', () => {
 it.skipIf(shopMissing)('the example passes its type check and its own tests', async () => {
   const cwd = await copyShop()
   onTestFinished(() => rm(cwd, { recursive: true, force: true }))
-  const { stdout } = await promisify(execFile)('npm', ['test'], { cwd }).catch((error) => {
+  // Without a server, the tests of the SQL run on PGlite.
+  const env = { ...process.env, TEST_DATABASE_URL: POSTGRES_MISSING ? '' : await freshDatabase() }
+  const { stdout } = await promisify(execFile)('npm', ['test'], { cwd, env }).catch((error) => {
     throw new Error(`${error.stdout}${error.stderr}`)
   })
   expect(stdout).toMatch(/ pass [1-9]/)
@@ -141,6 +144,25 @@ describe.skipIf(shopMissing)('the running example', () => {
     await eventually('the process dies', () => /^checkout\.1 +\| was terminated by SIGKILL/m.test(shop.output()))
     await placeOrder()
     shop.restart('checkout.1')
+  })
+
+  it('loses no confirmed order and no mail when the database process is killed', async () => {
+    const isDead = (): boolean => /^database +\| was terminated by SIGKILL/m.test(shop.output())
+    const orders = [await placeOrder()]
+    const orderUntilKilled = async (): Promise<void> => {
+      while (!isDead()) orders.push(await placeOrder())
+    }
+    const killAndRestart = async (): Promise<void> => {
+      await shop.drill('killDatabase')
+      await eventually('the process dies', isDead)
+      expect(await answerTo('GET /products')).toMatchObject({ status: 200 })
+      shop.restart('database')
+    }
+    await Promise.all([orderUntilKilled(), killAndRestart()])
+
+    for (const { route, body, text } of orders) expect(await answerTo(route, body)).toMatchObject({ status: 200, text })
+    await eventually('the mails are sent', () => orders.every(({ mailLine }) => mailLine()))
+    expect(shop.output()).toMatch(/"orders":[1-9].*the database is open/)
   })
 
   it('delays product lookups in the slow drill', async () => {

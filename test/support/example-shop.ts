@@ -5,7 +5,7 @@
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
-import { cp, mkdtemp, rm, symlink } from 'node:fs/promises'
+import { appendFile, cp, mkdtemp, rm, symlink } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
@@ -16,13 +16,14 @@ const EXAMPLE = join(ROOT, 'examples/shop')
 const START_MS = 240_000
 
 /** The reason to skip a test of the example, or undefined if the example can run. */
-export const shopMissing: string | undefined = existsSync(join(EXAMPLE, 'node_modules/pino'))
+export const shopMissing: string | undefined = existsSync(join(EXAMPLE, 'node_modules/@electric-sql/pglite'))
   ? undefined
   : 'needs `npm ci --ignore-scripts` in examples/shop'
 
 /** The arguments of `shoal publish` that start each drill, and those that end it. */
 export const DRILLS = {
   kill: ['drill.kill.checkout.1'],
+  killDatabase: ['drill.kill.database.1'],
   slow: ['drill.slow', '700'],
   endSlow: ['drill.slow', '0'],
   overload: ['drill.load', '150'],
@@ -46,7 +47,7 @@ export interface RunningShop {
   /** Runs the CLI against the shop, and resolves with its standard output. Rejects if the command fails. */
   cli(...args: readonly string[]): Promise<string>
   drill(name: keyof typeof DRILLS): Promise<void>
-  /** Types `restart NAME`, which ends the drills `kill` (`checkout.1`) and `stopMailer` (`mailer`). */
+  /** Types `restart NAME`, which ends the drills that kill or stop a process. */
   restart(name: string): void
   /** Presses Ctrl-C, waits until all processes have exited, and removes the copy. */
   stop(): Promise<void>
@@ -55,16 +56,26 @@ export interface RunningShop {
 /** Copies the example to a temporary folder, so that tests which run at the same time do not share its build output. */
 export async function copyShop(): Promise<string> {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-shop-'))
-  await cp(EXAMPLE, folder, { recursive: true, filter: (path) => !/shop[\\/](node_modules|dist)$/.test(path) })
+  await cp(EXAMPLE, folder, {
+    recursive: true,
+    filter: (path) => !/shop[\\/](node_modules|dist|data|\.env)$/.test(path),
+  })
   await symlink(join(EXAMPLE, 'node_modules'), join(folder, 'node_modules'))
   return folder
 }
 
-/** Resolves when every service runs and the load generator has begun. */
-export async function startShop(env: Readonly<Record<string, string>> = {}): Promise<RunningShop> {
+/**
+ * Resolves when every service runs and the load generator has begun. The shop uses PGlite unless `env` has a
+ * `DATABASE_URL`. Each of `extraRoles` adds a process to the Procfile.
+ */
+export async function startShop(
+  env: Readonly<Record<string, string>> = {},
+  extraRoles: readonly string[] = [],
+): Promise<RunningShop> {
   const cwd = await copyShop()
+  for (const role of extraRoles) await appendFile(join(cwd, 'Procfile'), `${role}: node dist/src/main.js ${role}\n`)
   // A process group of its own receives a signal as it would from a terminal.
-  const child = spawn('npm', ['start'], { cwd, env: { ...process.env, ...env }, detached: true })
+  const child = spawn('npm', ['start'], { cwd, env: { ...process.env, DATABASE_URL: '', ...env }, detached: true })
   const closed = once(child, 'close')
   let output = ''
   let isClosed = false

@@ -60,7 +60,9 @@ export const MOSTLY_WAITING: string[] = [
 ]
 
 /** These files have real deadlines under a heavy load of their own, so each gets the machine to itself. */
-export const ALONE: string[] = ['test/process/{example-shop,gateway-restart,shop-map,stopped-under-load}.full.test.ts']
+export const ALONE: string[] = [
+  'test/process/{example-shop,gateway-restart,shop-map,shop-postgres,stopped-under-load}.full.test.ts',
+]
 
 /** These files run only in `npm run test:release`. The full suite has the same scenarios with smaller clusters. */
 export const RELEASE_ONLY: string[] = ['test/sim/thousand.full.test.ts']

@@ -85,7 +85,7 @@ export const Frontend = defineService(
   },
 )
 
-/** The stand-in for a database. Each method is one transaction. */
+/** The only service that stores data. Each method is one transaction. */
 export const Database = defineService(
   'database',
   { version, errors: checkoutErrors },

@@ -8,11 +8,11 @@ import { reviewCarts } from '../src/cart-review.js'
 import { startCatalog } from '../src/catalog.js'
 import { startCheckout } from '../src/checkout.js'
 import { Checkout, Database, Frontend } from '../src/contracts.js'
-import { startDatabase } from '../src/database.js'
 import { startFrontend } from '../src/frontend.js'
 import { type Mail, startMailer } from '../src/mailer.js'
 import { startOutboxRelay } from '../src/outbox.js'
 import { scheduleSalesReports, writeSalesReport } from '../src/sales-report.js'
+import { startFakeDatabase } from './fake-database.js'
 
 const ADA = { user: 'ada', idempotencyKey: 'key-1', email: 'ada@example.com' }
 const BOB = { user: 'bob', idempotencyKey: 'key-1', email: 'bob@example.com' }
@@ -25,7 +25,7 @@ async function openShop(t: TestContext, databaseMiddleware: Middleware[] = []) {
   const checkouts = [await net.node({ name: 'checkout-1' }), await net.node({ name: 'checkout-2' })]
   const jobs = await net.node({ name: 'jobs' })
   const databaseNode = await net.node({ name: 'database', use: databaseMiddleware })
-  const services = [startFrontend(web), startCatalog(web), startCart(web), startDatabase(databaseNode)]
+  const services = [startFrontend(web), startCatalog(web), startCart(web), startFakeDatabase(databaseNode)]
   await net.run(Promise.all([...services, ...checkouts.map(startCheckout), startOutboxRelay(jobs)]))
   await net.settled()
 
