@@ -19,6 +19,7 @@ export interface Build {
 
 export const VERSION_1_0_0 = '407c30c4'
 export const VERSION_1_1_0 = '4a6340b4'
+export const VERSION_1_2_0 = 'd7e65e9c'
 
 const commits = RELEASES.map(({ commit }) => commit)
 

@@ -76,6 +76,10 @@ export function describeRegression({ seed, release, title, details }: Regression
   return `seed ${seed}, compared with ${release}: ${details.length} × ${title}, such as ${details[0]}`
 }
 
-function increment(counts: Map<string, number>, name: string): void {
+export function countSeeds(regressions: readonly Regression[]): number {
+  return new Set(regressions.map(({ seed }) => seed)).size
+}
+
+export function increment(counts: Map<string, number>, name: string): void {
   counts.set(name, (counts.get(name) ?? 0) + 1)
 }

@@ -1,0 +1,36 @@
+/** Runs a few generated programs with faults on the releases and on the working tree. `npm run sim:releases` runs many more. */
+import { beforeAll, describe, expect, it } from 'vitest'
+import { isInHistory } from '../support/released-versions.js'
+import { type Build, importBuild, VERSION_1_1_0, VERSION_1_2_0 } from './releases/builds.js'
+import { FaultSweep } from './releases/faults/sweep.js'
+import { describeRegression } from './releases/sweep.js'
+
+/** Programs that 1.1.0 ran better than 1.2.0. Choose new seeds if a generator changes. */
+const REGRESSIONS = [
+  { seed: 39, title: 'failed (restart)', cause: 'a health check that cannot call its own delisted instance' },
+  { seed: 91, title: 'failed (hung instance)', cause: 'a few timeouts that keep a circuit closed' },
+  { seed: 2, title: 'failed (short fault at peak load)', cause: 'a smaller retry budget' },
+]
+
+describe.skipIf(![VERSION_1_1_0, VERSION_1_2_0].every(isInHistory))('generated programs with faults', () => {
+  let older: Build
+  let newer: Build
+
+  beforeAll(async () => {
+    older = await importBuild(VERSION_1_1_0)
+    newer = await importBuild(VERSION_1_2_0)
+  }, 600_000)
+
+  it.each(REGRESSIONS)('reveal $cause in 1.2.0', async ({ seed, title }) => {
+    const regressions = await new FaultSweep([older], newer).runSeed(seed)
+
+    expect(regressions).toContainEqual(expect.objectContaining({ title }))
+  })
+
+  it('show no difference between a release and its control', async () => {
+    const sweep = new FaultSweep([newer], newer)
+    for (const { seed } of REGRESSIONS) await sweep.runSeed(seed)
+
+    expect(sweep.regressions.map(describeRegression)).toEqual([])
+  })
+})
