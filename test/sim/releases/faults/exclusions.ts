@@ -42,13 +42,16 @@ export const FAULT_EXCLUSIONS: readonly FaultExclusion[] = [
       const { healthCheck, coldStart } = program
       if (healthCheck === undefined || healthCheck.failures !== undefined || coldStart.durationMs < CHECK_MS)
         return false
-      if (replacementAgeMs === undefined || !needsSickService(flow.method, program)) return false
+      if (replacementAgeMs === undefined || !waitsForSickService(flow.method, program)) return false
       const failingMs = coldStart.fault === 'hangs' ? HUNG_CHECK_MS : coldStart.durationMs
       return replacementAgeMs <= failingMs + (healthCheck.successes ?? 1) * CHECK_MS + GOSSIP_MS
     },
   },
 ]
 
-function needsSickService({ service, dependencies }: Method, program: FaultProgram): boolean {
-  return service === program.application.sick || dependencies.some(({ method }) => needsSickService(method, program))
+/** A method also waits if it shares its `maxInFlight` with a method that calls the sick service. */
+function waitsForSickService(method: Method, { application: { sick, methods } }: FaultProgram): boolean {
+  const { service } = method
+  const sharing = service.hasSharedLimit ? methods.filter((each) => each.service === service) : [method]
+  return service === sick || sharing.flatMap((each) => each.dependencies).some((call) => call.method.service === sick)
 }
