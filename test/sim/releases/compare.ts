@@ -22,6 +22,8 @@ export interface Finding {
   readonly isRemoved?: boolean
   /** For a latency: whether the release has lost a part of the activity that the candidate has completed. */
   readonly hasReleaseLost?: boolean
+  /** For a latency: how much higher it is. */
+  readonly addedMs?: number
   readonly detail: string
 }
 
@@ -108,7 +110,7 @@ function compareLatencies(release: Observations, candidate: Observations, margin
       const hasReleaseLost = [...candidate.byId].some(
         ([id, each]) => each.activity === activity && !release.byId.has(id),
       )
-      return [{ kind: 'slower', activity, subject: observer, hasReleaseLost, detail }]
+      return [{ kind: 'slower', activity, subject: observer, hasReleaseLost, addedMs: is - was, detail }]
     }),
   )
 }

@@ -4,7 +4,7 @@
  * needs an entry only if a generated program shows it as a difference.
  */
 import { HINT_HEADERS } from '../../../src/rpc/serving/current-call.js'
-import { VERSION_1_1_0 } from './builds.js'
+import { VERSION_1_0_0, VERSION_1_1_0 } from './builds.js'
 import type { Finding } from './compare.js'
 import type { Activity, Program } from './program.js'
 
@@ -16,6 +16,11 @@ interface Exclusion {
 }
 
 const isBatch = (activity: Activity | undefined): boolean => activity?.operation.kind === 'batch call'
+const isOlderRelease = (release: string): boolean =>
+  release.startsWith(VERSION_1_0_0) || release.startsWith(VERSION_1_1_0)
+
+/** How much later than on each release the calls of a batch may run. Version 1.0.0 did not limit a new batch. */
+const batchDelayMsMax = (release: string): number => (release.startsWith(VERSION_1_0_0) ? 12_000 : 7_000)
 
 export const EXCLUSIONS: readonly Exclusion[] = [
   {
@@ -45,21 +50,25 @@ export const EXCLUSIONS: readonly Exclusion[] = [
   },
   {
     name: 'remaining break: below 768 MiB of heap, publish holds fewer events for groups with retries',
-    matches: ({ kind, subject }, activity, { heapLimitMib, subscribers }) => {
+    matches: ({ kind, subject }, activity, { heapLimitMib, subscribers }, release) => {
       if (kind !== 'failed' || subject !== 'OVERLOADED' || activity?.operation.kind !== 'event') return false
       const groups = subscribers.filter((subscriber) => subscriber.kind === 'group with retries').length
       const heldMib = (groups * activity.count * activity.payloadBytes) / 2 ** 20
-      return heapLimitMib < 768 && heldMib > (64 * heapLimitMib) / 768
+      return isOlderRelease(release) && heapLimitMib < 768 && heldMib > (64 * heapLimitMib) / 768
     },
   },
   {
     name: 'the limit on low-priority calls: a batch starts slowly',
-    matches: ({ kind }, activity) => isBatch(activity) && kind === 'slower',
+    matches: ({ addedMs = Number.POSITIVE_INFINITY }, activity, _program, release) =>
+      isOlderRelease(release) && isBatch(activity) && addedMs <= batchDelayMsMax(release),
   },
   {
     name: 'the limit on low-priority calls: 4 in 600 batches may lose calls',
     shareOfBatchesMax: 4 / 600,
-    matches: ({ kind, subject }, activity) =>
-      isBatch(activity) && kind === 'failed' && (subject === 'OVERLOADED' || subject === 'DEADLINE_EXCEEDED'),
+    matches: ({ kind, subject }, activity, _program, release) =>
+      isOlderRelease(release) &&
+      isBatch(activity) &&
+      kind === 'failed' &&
+      (subject === 'OVERLOADED' || subject === 'DEADLINE_EXCEEDED'),
   },
 ]
