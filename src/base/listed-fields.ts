@@ -26,11 +26,13 @@ export async function listedFields(schema: DataSchema, data: unknown): Promise<u
   const whole = await tryParse(schema, data)
   if (whole === undefined) return undefined
   for (const keepsRenamed of [false, true]) {
-    const reduced = tryOrUndefined(() => reduce(data, whole.value, keepsRenamed))
-    const parsed = reduced === undefined ? undefined : await tryParse(schema, reduced)
+    const copy = (isProbe: boolean): unknown =>
+      tryOrUndefined(() => reduce(data, whole.value, { keepsRenamed, isProbe }))
+    const probe = copy(true)
+    const parsed = probe === undefined ? undefined : await tryParse(schema, probe)
     if (parsed === undefined) continue
     // Another output means that a transform read a dropped field, unless the output always varies, as a generated ID does.
-    if (isSameData(whole, parsed) || !isSameData(whole, await tryParse(schema, data))) return reduced
+    if (isSameData(whole, parsed) || !isSameData(whole, await tryParse(schema, data))) return copy(false)
   }
   return data
 }
@@ -50,24 +52,33 @@ function isSameData(first: unknown, second: unknown): boolean {
   return tryOrUndefined(() => isDeepStrictEqual(structuredClone(first), structuredClone(second))) === true
 }
 
-/** Copies `input` without the fields that `output` lacks. With `keepsRenamed`, an object that gained a key loses none. */
-function reduce(input: unknown, output: unknown, keepsRenamed: boolean): unknown {
+/**
+ * Copies `input` without the fields that `output` lacks. With `keepsRenamed`, an object that gained a key loses none.
+ * A probe has NaN in those fields instead, so that a schema that lists one of them rejects it, even if it is optional.
+ */
+function reduce(input: unknown, output: unknown, mode: { keepsRenamed: boolean; isProbe: boolean }): unknown {
   if (input === output || !isObject(input) || !isObject(output)) return input
-  const inner = (value: unknown, parsed: unknown): unknown => reduce(value, parsed, keepsRenamed)
+  const inner = (value: unknown, parsed: unknown): unknown => reduce(value, parsed, mode)
   if (Array.isArray(input)) return Array.from(input, (item, at) => inner(item, output[at]))
+  if (ArrayBuffer.isView(input)) return input
   if (isSet(input) && isSet(output)) return new Set(inner([...input], [...output]) as unknown[])
   if (isMap(input) && isMap(output)) return new Map(inner([...input], [...output]) as [unknown, unknown][])
   const [given, listed] = [Object.keys(input), Object.keys(output)]
   const isListed = (key: string): boolean => Object.hasOwn(output, key)
   // The schema has only copied this instance, so its fields may be private.
   if (!isPlain(input) && !isPlain(output) && given.every(isListed)) return input
-  const keepsAll = keepsRenamed && listed.some((key) => !(key in input))
+  const keepsAll = mode.keepsRenamed && listed.some((key) => !(key in input))
   if (keepsAll && !isPlain(input)) return input
   // The fields of an entity may be getters of its class.
   const keys = [...new Set([...given, ...listed])].filter((key) => key in input && (keepsAll || isListed(key)))
   const copy = Object.fromEntries(keys.map((key) => [key, inner(input[key], output[key])]))
+  if (mode.isProbe) return { ...Object.fromEntries(given.map((key) => [key, Number.NaN])), ...copy }
   const { toJSON } = input
   if (typeof toJSON !== 'function') return copy
+  const json: object = Object(toJSON.call(input))
+  // The schema does not describe the JSON form if `toJSON` renames a field, or unwraps a model that was kept whole.
+  const isReshaped = given.every(isListed) || Object.keys(json).some((key) => !(key in input))
+  if (isReshaped && keys.some((key) => copy[key] !== undefined && !(key in json))) return input
   // `toJSON` may hide or mask a listed field.
   return Object.defineProperty(copy, 'toJSON', { value: () => inner(toJSON.call(input), output) })
 }

@@ -177,8 +177,10 @@ export class HandlerRunner {
     schemas: MethodSchemas | undefined,
   ): Promise<undefined> {
     const { node } = this.#options
-    // Awaiting a query that is also an async iterable would load all of its rows into an array.
-    const items = isThenable(given) && isAsyncIterable(given) ? given : await given
+    // Awaiting a lazy query that is also an async iterable would load all of its rows. A promise has already started.
+    const isLazy = isThenable(given) && isAsyncIterable(given) && !(given instanceof Promise)
+    const result = isLazy ? given : await given
+    const items = [result, given].find(isAsyncIterable) ?? result
     if (!isAsyncIterable(items)) {
       closeStreams(items)
       const message = `${nameOf(call)} on '${node}' must return a stream, got ${describe(items)}`

@@ -52,10 +52,13 @@ export function placeOf(frames: readonly string[], method: string): string {
   return frame ?? `${method} ${frames[0] ?? ''}`
 }
 
-/** Returns the code of an error, or else of its cause, because some ORMs wrap the error of their driver. */
+/** Returns the code of an error, or else of the driver's error that an ORM has wrapped. Sequelize uses `original`. */
 export function codeOf(thrown: unknown): string {
   const error = Object(thrown)
-  return tryOrUndefined(() => String(error.code ?? error.cause?.code ?? '').slice(0, CODE_LENGTH_MAX)) ?? ''
+  return (
+    tryOrUndefined(() => String(error.code ?? (error.cause ?? error.original)?.code ?? '').slice(0, CODE_LENGTH_MAX)) ??
+    ''
+  )
 }
 
 /**

@@ -2,6 +2,7 @@
 import { ExtData, encode } from '@msgpack/msgpack'
 import { Decimal } from 'decimal.js'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { z } from 'zod'
 import { randomInt, seededRandom } from '../../../../src/base/random.js'
 import { createGateway } from '../../../../src/http/index.js'
 import { type DeadLetter, defineService, method, stream } from '../../../../src/index.js'
@@ -138,6 +139,25 @@ describe('application types between nodes', () => {
       { reason: { code: 'REMOTE', executed: 'yes', remote: { message: namesType } } },
       { value: money(1) },
     ])
+  })
+
+  it('arrive in the listed fields of an entity, or as JSON values for a caller without the types', async () => {
+    class Order {
+      invoice = invoice
+      secret = 'hash'
+    }
+    const errors = { UNPAID: z.object({ invoice: z.record(z.string(), z.unknown()) }) }
+    const Orders = defineService('orders', { version: '1.0.0', errors }, { ship: method<[], void>() })
+    await (await start('orders')).provide(Orders, {
+      ship: () => Promise.reject(Orders.errors.UNPAID(new Order() as never)),
+    })
+    for (const [clientOptions, expected] of [
+      [{ rpc }, invoice],
+      [{}, invoiceAsJson],
+    ] as const) {
+      const shipped = (await net.client(clientOptions)).stub(Orders).ship()
+      expect(await net.run(shipped.catch((error) => error.remote.data))).toStrictEqual({ invoice: expected })
+    }
   })
 
   it('reach HTTP clients and callers without the type as their toJSON value', async () => {

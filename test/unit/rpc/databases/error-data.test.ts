@@ -13,6 +13,21 @@ class Entity {
   secret = 'hash'
 }
 const row = { ...new Entity() }
+
+/** Stores its attributes as Sequelize does. */
+class Model {
+  dataValues = row
+  get id() {
+    return this.dataValues.id
+  }
+  get secret() {
+    return this.dataValues.secret
+  }
+  toJSON() {
+    return this.dataValues
+  }
+}
+
 const Id = z.object({ id: z.number() })
 
 async function received(schema: StandardSchemaV1, data: unknown, placement = 'remote') {
@@ -83,6 +98,17 @@ it.each<[string, StandardSchemaV1, unknown, unknown]>([
     { a: row, b: row },
     { a: row, b: { id: 1 } },
   ],
+  ['keeps a renamed field that equals its fallback', Id.partial().transform(({ id = 1 }) => ({ key: id })), row, row],
+  ['keeps a renamed field beside a generated one', Renamed.transform((o) => ({ ...o, at: Math.random() })), row, row],
+  [
+    'keeps the listed fields of a filtered array',
+    z.array(Id.partial()).transform((all) => all.slice(1)),
+    [{ id: 1 }, {}],
+    [{ id: 1 }, {}],
+  ],
+  ['keeps the keys that toJSON renames', Id, { ...row, toJSON: () => ({ key: 1 }) }, { key: 1 }],
+  ['keeps the attributes of a model in a loose object', Id.loose(), new Model(), row],
+  ['reduces the attributes of a model', Id, new Model(), { id: 1 }],
   ['reads inherited fields', Id, Object.create(row), { id: 1 }],
   ['keeps the values of toJSON', Id, { ...row, toJSON: () => ({ ...row, id: 'masked' }) }, { id: 'masked' }],
   ['omits the data if a check rejects', Id.refine(() => Promise.reject(new Error('down'))), row, undefined],
@@ -111,11 +137,11 @@ it('logs each code of a driver once an hour, although the errors share a source 
   await node.provide('rows', {
     find: (fields: object) => Promise.reject(Object.assign(new Error('failed'), { stack }, fields)),
   })
-  const errors = [{ code: '23505' }, { code: 11000 }, { cause: { code: '42703' } }, {}]
+  const errors = [{ code: '23505' }, { code: 11000 }, { cause: { code: '42703' } }, { original: { code: '40001' } }, {}]
   for (const [waitMs, total] of [
-    [0, 4],
-    [1_000, 4],
-    [3_600_000, 8],
+    [0, 5],
+    [1_000, 5],
+    [3_600_000, 10],
   ] as const) {
     await net.advance(waitMs)
     for (const fields of errors) await net.run(node.callCb('rows', 'find', [fields]).catch(() => {}))

@@ -1,7 +1,8 @@
 /** The async context of the queries that handlers return, and of the stores that handlers set. */
 import { AsyncLocalStorage } from 'node:async_hooks'
+import { Readable } from 'node:stream'
 import { describe, expect, it } from 'vitest'
-import { currentCall, detached } from '../../../../src/index.js'
+import { currentCall, defineService, detached, stream } from '../../../../src/index.js'
 import { createTestNetwork } from '../../../../src/testing/index.js'
 
 /** Records the tenant each time that it is started. */
@@ -73,4 +74,22 @@ describe.each(['local', 'remote'])('a %s handler', (placement) => {
     expect(await cluster.net.run(store.run('caller', request))).toEqual([inherited, inherited, 'caller'])
     store.disable()
   })
+})
+
+it.each<[string, () => Promise<unknown>, unknown]>([
+  ['sends the stream that it resolves with', async () => Readable.from(['resolved']), { value: 'resolved' }],
+  ['sends its own items if it resolves with a page', async () => ['page'], { value: 'own' }],
+  ['fails the stream if it rejects', () => Promise.reject('down'), { code: 'REMOTE' }],
+])('a returned promise that is also an async iterable %s', async (_name, start, expected) => {
+  await using net = createTestNetwork()
+  const node = await net.node()
+  const Rows = defineService('rows', { version: '1.0.0' }, { list: stream<[], string>() })
+  const items = {
+    async *[Symbol.asyncIterator]() {
+      yield 'own'
+    },
+  }
+  await node.provide(Rows, { list: () => Object.assign(start(), items) })
+  const first = node.stub(Rows).list()[Symbol.asyncIterator]().next()
+  expect(await net.run(first.catch((error) => error))).toMatchObject(expected as object)
 })
