@@ -103,6 +103,19 @@ it('reports the losses of 500 subscribers with ten faults and one summary', asyn
 })
 
 describe('a group without retries whose last member has left', () => {
+  it('counts a missed event when it returns after an hour in which nothing was published', async () => {
+    await worker.subscribe('order.placed', ignore, { group: 'mailer' })
+    await net.settled()
+    await net.run(worker.shutdown())
+    await net.settled()
+    expect(await lostByPublishing()).toBe(0)
+    await net.advance(3_601_000)
+    const successor = await net.node()
+    await successor.subscribe('order.placed', ignore, { group: 'mailer' })
+    await net.settled()
+    expect(shop.inspect().events.lost).toBe(1)
+  })
+
   it('counts the events that it missed when it returns, and not before', async () => {
     for (const pattern of ['order.placed', 'order.*']) await worker.subscribe(pattern, ignore, { group: 'mailer' })
     await net.settled()
