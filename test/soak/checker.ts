@@ -17,8 +17,11 @@ export type Version = 'previous' | 'current'
 export const MIB: number = 2 ** 20
 /** The limit for the growth from the middle third of the samples to the last third. The first third is the warm-up. */
 export const HEAP_GROWTH_MAX: number = 2 * MIB
-/** The same limit for a run of at least `LONG_MINUTES`, as a fraction of the heap and of the private memory. */
-const LONG_GROWTH_MAX = 0.02
+/**
+ * The limit for private memory in a run of at least `LONG_MINUTES`, as a fraction. It catches native leaks, and leaves
+ * room for the free memory that V8 and malloc keep. `test/process/heap-leaks.full.test.ts` finds small heap leaks.
+ */
+const PRIVATE_GROWTH_MAX = 0.1
 /** In a shorter run, the heap still grows because V8 is compiling code. */
 export const HEAP_MINUTES = 20
 const LONG_MINUTES = 60
@@ -242,10 +245,8 @@ function checkMemory(samples: Evidence['samples'], minutes: number): Check[] {
     violations: violations('heap', () => HEAP_GROWTH_MAX),
   }
   const long: Check = {
-    rule: `No long-lived heap or private memory grew by more than ${100 * LONG_GROWTH_MAX}%`,
-    violations: (['heap', 'private'] as const).flatMap((field) =>
-      violations(field, (bytes) => LONG_GROWTH_MAX * bytes),
-    ),
+    rule: `No long-lived process grew by more than ${100 * PRIVATE_GROWTH_MAX}% in private memory`,
+    violations: violations('private', (bytes) => PRIVATE_GROWTH_MAX * bytes),
   }
   return [...(minutes >= HEAP_MINUTES ? [heap] : []), ...(minutes >= LONG_MINUTES ? [long] : [])]
 }

@@ -98,13 +98,13 @@ describe('the soak checker', () => {
     expect(failuresOf({ ...evidenceOf(HEALTHY), samples: { new: samplesOf(samples) } })).toEqual(expected)
   })
 
-  it('allows the heap and the private memory to grow by only 2% in a run of an hour', () => {
+  it('allows the heap to grow by 2 MiB and the private memory by 10% in a run of an hour', () => {
     const failuresAfter = (minutes: number, heap: number, privateMib: number): string[] =>
       failuresOf({ ...evidenceOf(HEALTHY), minutes, samples: { new: samplesOf([1, 20, heap], [1, 100, privateMib]) } })
-    expect(failuresAfter(60, 20.3, 101.9)).toEqual([])
-    expect(failuresAfter(60, 20.5, 100)).toEqual([expect.stringContaining('the heap of new grew by 0.50 MiB')])
-    expect(failuresAfter(60, 20, 103)).toEqual([expect.stringContaining('private memory of new grew by 3.00 MiB')])
-    expect(failuresAfter(30, 20.5, 103)).toEqual([])
+    expect(failuresAfter(60, 21.9, 109.9)).toEqual([])
+    expect(failuresAfter(60, 22.1, 100)).toEqual([expect.stringContaining('the heap of new grew by 2.10 MiB')])
+    expect(failuresAfter(60, 20, 110.1)).toEqual([expect.stringContaining('private memory of new grew by 10.10 MiB')])
+    expect(failuresAfter(30, 20.5, 111)).toEqual([])
   })
 
   it('reports a runOnce that took over 60 s, and shows the longest duration', () => {
