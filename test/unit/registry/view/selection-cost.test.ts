@@ -7,7 +7,7 @@ import type { Instance } from '../../../../src/registry/records/record.js'
 import type { Registry } from '../../../../src/registry/registry.js'
 import { ClusterView } from '../../../../src/registry/view/cluster-view.js'
 import type { SelectionWish } from '../../../../src/registry/view/selection.js'
-import { member, newRegistry, takeBroadcast } from '../../../support/registry-cluster.js'
+import { BOOT_2, member, newRegistry, provideRunning, takeBroadcast } from '../../../support/registry-cluster.js'
 
 /** The hash of the released versions. It must never change, or callers of two versions would disagree about a key. */
 function releasedWeight(key: string, node: string): number {
@@ -164,6 +164,33 @@ describe('among 300 instances of two versions in two zones, one of them suspecte
       for (let i = 0; i < 10; i++) choose(caller, { version: '^1' })
     })
     expect(work).toEqual({ endpoints: COUNT - 1, rangeChecks: 2, sorts: 0 })
+  })
+
+  it('a list survives changes of other services, and member updates that do not affect it', () => {
+    const caller = cluster()
+    const list = caller.shortlist('users', {})
+    const other = newRegistry('other')
+    provideRunning(other, 'orders')
+    other.provide({ service: 'users', version: '1.0.0', methods: ['get'], status: 'paused' }, 1)
+    caller.handleMember(member('other'))
+    caller.handleMessage(takeBroadcast(other))
+    expect(caller.getNodes('orders')).toEqual(['other'])
+    for (const state of ['suspect', 'alive', 'dead'] as const) caller.handleMember(member('other', { state }))
+    caller.handleMember(member('other', { bootId: BOOT_2 }))
+    caller.handleMember(member('n0', { zone: 'z0' }))
+    provideRunning(caller, 'orders')
+    expect(caller.shortlist('users', {})).toBe(list)
+  })
+
+  it('dropped lists do not count towards the limits of the cache', () => {
+    const caller = cluster(64)
+    provideRunning(caller, 'orders')
+    const list = caller.shortlist('orders', {})
+    for (let i = 0; i < 4_200; i++) {
+      caller.handleMember(member('n0', { zone: 'z0', state: i % 2 === 0 ? 'suspect' : 'alive' }))
+      choose(caller, {})
+    }
+    expect(caller.shortlist('orders', {})).toBe(list)
   })
 
   it.each([
