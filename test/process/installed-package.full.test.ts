@@ -35,7 +35,7 @@ async function run(cwd: string, command: string, ...args: string[]): Promise<str
   return stdout
 }
 
-it('runs in plain Jest', async () => {
+it('runs in plain Jest, which can spy on its exports', async () => {
   await writeFile(
     join(project, 'node.test.js'),
     `const { isRpcError } = require('shoal')
@@ -49,6 +49,10 @@ test('a call and a failed one', async () => {
   const failure = await web.callCb('users', 'put', []).catch((error) => error)
   expect(isRpcError(failure, 'NO_METHOD')).toBe(true)
   await network.close()
+})
+test('a spy replaces an export', async () => {
+  jest.spyOn(require('shoal'), 'createNode').mockResolvedValue('mock')
+  expect(await require('shoal').createNode()).toBe('mock')
 })
 `,
   )

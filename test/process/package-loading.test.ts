@@ -30,7 +30,7 @@ it.for([
   { format: 'mjs', load: "import { createNode } from 'shoal'" },
   { format: 'cjs', load: "const { createNode } = require('shoal')" },
 ] as const)(
-  'a stack trace in a $format program names functions and points to short lines',
+  'a stack trace in a $format program names functions and points to readable code below the name of its source file',
   async ({ format, load }) => {
     const source = `${load}
 createNode({ cluster: 42 }).catch((error) => console.log(error.stack))`
@@ -38,6 +38,8 @@ createNode({ cluster: 42 }).catch((error) => console.log(error.stack))`
     const [, file = '', line = ''] = /at resolveOptions \((.+):(\d+):\d+\)/.exec(stdout) ?? []
     expect(file, stdout).toContain('dist')
     const lines = (await readFile(file.startsWith('file:') ? fileURLToPath(file) : file, 'utf8')).split('\n')
-    expect(lines[Number(line) - 1]?.length).toBeLessThan(500)
+    expect(lines[Number(line) - 1]).toMatch(/^ {2}.{1,200}$/)
+    const sources = lines.slice(0, Number(line)).filter((text) => text.startsWith('// src/'))
+    expect(sources.at(-1)).toBe('// src/node/options/resolve-options.ts')
   },
 )
