@@ -18,7 +18,7 @@ export interface CallPart {
   readonly table: string
   /** The number of servers in the serving process. */
   readonly callees: number
-  /** The time budget, including the warm-up. On a slow machine, the part runs fewer rounds to stay near it. */
+  /** The time budget, including both warm-ups. On a slow machine, the part runs fewer rounds to stay near it. */
   readonly seconds: number
   /** The memory limit of each process. */
   readonly memoryMib?: number
@@ -130,7 +130,7 @@ export const CALL_PARTS: Readonly<Record<CallPartName, CallPart>> = {
   production: {
     table: 'Production profile',
     callees: 1,
-    seconds: 180,
+    seconds: 270,
     measurements: [
       concurrent('order'),
       sequential('order'),
@@ -141,14 +141,14 @@ export const CALL_PARTS: Readonly<Record<CallPartName, CallPart>> = {
   container: {
     table: 'Production profile in 256 MiB',
     callees: 1,
-    seconds: 80,
+    seconds: 120,
     memoryMib: 256,
     measurements: [concurrent('order')],
   },
   documents: {
     table: 'CPU time with varied documents',
     callees: 1,
-    seconds: 55,
+    seconds: 75,
     measurements: DOCUMENT_KINDS.map((what) => ({
       what,
       inFlight: IN_FLIGHT,
@@ -160,13 +160,13 @@ export const CALL_PARTS: Readonly<Record<CallPartName, CallPart>> = {
   minimal: {
     table: 'Minimal payload',
     callees: 1,
-    seconds: 100,
+    seconds: 150,
     measurements: [concurrent('small'), sequential('small')],
   },
   large: {
     table: 'Large values',
     callees: 1,
-    seconds: 50,
+    seconds: 75,
     measurements: [
       {
         what: 'string',
@@ -183,18 +183,18 @@ export const CALL_PARTS: Readonly<Record<CallPartName, CallPart>> = {
   streams: {
     table: 'One stream, alone and beside 200 calls per second',
     callees: 1,
-    seconds: 110,
+    seconds: 130,
     measurements: [
       ...stream('download', COLUMNS.download, COLUMNS.downloadBeside),
       ...stream('upload', rate('upload', 'MiB/s'), rate('upload beside calls', 'MiB/s')),
       ...stream('objects', rate('objects'), rate('objects beside calls')),
     ],
   },
-  'fan-out': { table: 'Minimal payload, 16 servers', callees: 16, seconds: 12, measurements: [concurrent('small')] },
+  'fan-out': { table: 'Minimal payload, 16 servers', callees: 16, seconds: 18, measurements: [concurrent('small')] },
   local: {
     table: 'Calls within one process',
     callees: 1,
-    seconds: 10,
+    seconds: 14,
     measurements: [
       { what: 'local', inFlight: 1, warmupCalls: WARMUP_CALLS, columns: [COLUMNS.median] },
       { what: 'localRate', inFlight: 1, warmupCalls: WARMUP_CALLS, columns: [rate('one at a time')] },

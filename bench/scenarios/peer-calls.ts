@@ -1,6 +1,7 @@
 /**
  * Measures one part of the comparison of calls. Each peer starts a caller and a callee, and warms them up. The peers
  * then take short turns in a rotating order, so that the values in a ratio are measured within seconds of each other.
+ * Only the turns of the first round are further apart, because each of them begins with a second warm-up.
  */
 import type { CallPeer } from '../lib/call-peers.js'
 import type { Launch, LineProcess, PeerProcesses, Report } from '../lib/line-process.js'
@@ -52,6 +53,7 @@ export class PeerCalls {
   readonly #options: PeerCallsOptions
   readonly #sink: PeerCallsSink
   #contestants: Contestant[] = []
+  #isFirstRound = true
 
   constructor(processes: PeerProcesses, options: PeerCallsOptions, sink: PeerCallsSink) {
     this.#processes = processes
@@ -82,6 +84,8 @@ export class PeerCalls {
       const first = round % contestants.length
       for (const contestant of [...contestants.slice(first), ...contestants.slice(0, first)]) {
         await this.#attempt(contestant, async () => {
+          // A connection can close while the other peers warm up, and V8 discards optimized code when it reopens.
+          if (this.#isFirstRound) await this.#warmUp(contestant, measurement)
           const ms = this.#options.windowMs * (measurement.windows ?? 1)
           const report = measurement.columns.some((column) => column.measure === 'cpu')
             ? await measureCpu(contestant, measurement, ms)
@@ -94,6 +98,7 @@ export class PeerCalls {
         })
       }
     }
+    this.#isFirstRound = false
     return samples
   }
 

@@ -7,12 +7,14 @@ import { PeerCalls } from '../scenarios/peer-calls.js'
 /** `answers` gives each peer's reply to every measurement. */
 async function compare(answers: Readonly<Record<string, Report>>) {
   const warmupCalls: Record<string, number> = {}
+  const steps: string[] = []
   const misses: string[] = []
   const warnings: string[] = []
   const start = ({ command: name }: Launch) => ({
     end: async () => {},
     request: async (command: Report) => {
       if (command['warmupMs'] === 0) warmupCalls[name] = (warmupCalls[name] ?? 0) + Number(answers[name]!['calls'])
+      if (command['do'] === 'calls') steps.push(`${name} ${command['warmupMs'] === 0 ? 'warms up' : 'is measured'}`)
       return { seconds: 1, ...answers[name] }
     },
   })
@@ -26,13 +28,24 @@ async function compare(answers: Readonly<Record<string, Report>>) {
     await calls.add(peer)
   }
   const order = async (round: number) => (await calls.runRound(round)).map(({ peer }) => peer)
-  return { warmupCalls, misses, warnings, order }
+  return { warmupCalls, steps, misses, warnings, order }
 }
 
 it('a slow peer warms up for 20,000 calls, and a fast peer for three seconds', async () => {
   const { warmupCalls, misses } = await compare({ slow: { calls: 1_000 }, fast: { calls: 100_000 } })
   expect(warmupCalls).toEqual({ slow: 20_000, fast: 300_000 })
   expect(misses).toEqual([])
+})
+
+it('every peer warms up again immediately before its first turn, and before no later turn', async () => {
+  const { steps, order } = await compare({ a: { calls: 10_000 }, b: { calls: 5_000 } })
+  const [warmupOfA, warmupOfB] = [Array(3).fill('a warms up'), Array(4).fill('b warms up')]
+  expect(steps.splice(0)).toEqual([...warmupOfA, ...warmupOfB])
+  // Only the first pair of processes begins with round 0.
+  await order(8)
+  expect(steps.splice(0)).toEqual([...warmupOfA, 'a is measured', ...warmupOfB, 'b is measured'])
+  await order(9)
+  expect(steps).toEqual(['b is measured', 'a is measured'])
 })
 
 it('a peer that is too slow to finish its warm-up causes a warning, but no failure', async () => {
