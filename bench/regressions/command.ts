@@ -5,16 +5,18 @@
 import { randomBytes } from 'node:crypto'
 import { pathToFileURL } from 'node:url'
 import type { ProcessOwner } from '../../harness/process.js'
-import { bundleRelease, bundleWorkingTree, isInHistory } from '../../harness/releases.js'
+import { isInHistory } from '../../harness/releases.js'
 import { nodeProgram } from '../lib/call-peers.js'
 import { PeerProcesses } from '../lib/line-process.js'
 import { writeCertificates } from '../lib/peer-certificates.js'
 import { pinnableCore, pinnedTo } from '../lib/pinning.js'
+import { type Build, buildCommit, buildWorkingTree } from './build.js'
 import type { Measurement, Side } from './measurements.js'
 import { parseRegressionOptions, REGRESSIONS_HELP, type RegressionOptions } from './options.js'
 import { type Ratios, type Round, ratiosOf, renderRatios } from './ratios.js'
 
 type SideName = keyof Round
+type Sides = Record<SideName, Side>
 
 /** Each side runs first, second and last equally often, and follows each other side equally often. */
 const ORDERS: readonly (readonly SideName[])[] = [
@@ -43,11 +45,12 @@ export async function runRegressions(
     )
   }
   const processes = new PeerProcesses(owner)
-  const sides = await buildSides(options, owner, processes)
+  const sidesByLoader = await buildSides(options, owner, processes)
   const results: Ratios[] = []
   const failures: string[] = []
   for (const measurement of options.measurements) {
     process.stderr.write(`Measuring ${measurement.name}\n`)
+    const sides = sidesByLoader[measurement.loader ?? 'import']
     try {
       results.push(ratiosOf(measurement.name, await runRounds(measurement, rounds, sides, processes)))
     } catch (error) {
@@ -66,11 +69,11 @@ async function buildSides(
   { commit, quick, isPinned }: RegressionOptions,
   owner: ProcessOwner,
   processes: PeerProcesses,
-): Promise<Record<SideName, Side>> {
+): Promise<Record<keyof Build, Sides>> {
   const core = isPinned ? pinnableCore() : undefined
   const production = { BENCH_CERTIFICATES: writeCertificates(owner.createFolder()) }
-  const sideOf = (bundle: string): Side => {
-    const env = { BENCH_SHOAL_ENTRY: pathToFileURL(bundle).href, BENCH_SHOAL_CLUSTER: randomBytes(6).toString('hex') }
+  const sideOf = (entry: string): Side => {
+    const env = { BENCH_SHOAL_ENTRY: pathToFileURL(entry).href, BENCH_SHOAL_CLUSTER: randomBytes(6).toString('hex') }
     return {
       quick,
       start: (program, profile) => {
@@ -79,15 +82,20 @@ async function buildSides(
       },
     }
   }
-  const tree = await bundleWorkingTree(['src'], owner.createFolder())
-  const release = await bundleRelease(commit, ['src'], owner.createFolder())
-  return { tree: sideOf(tree), release: sideOf(release), control: sideOf(release) }
+  const tree = await buildWorkingTree(owner.createFolder())
+  const release = await buildCommit(commit, owner.createFolder())
+  const sidesOf = (loader: keyof Build): Sides => ({
+    tree: sideOf(tree[loader]),
+    release: sideOf(release[loader]),
+    control: sideOf(release[loader]),
+  })
+  return { import: sidesOf('import'), require: sidesOf('require') }
 }
 
 async function runRounds(
   { prepare }: Measurement,
   count: number,
-  sides: Record<SideName, Side>,
+  sides: Sides,
   processes: PeerProcesses,
 ): Promise<Round[]> {
   const rounds: Round[] = []

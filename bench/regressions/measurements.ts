@@ -2,6 +2,7 @@
 import type { LineProcess } from '../lib/line-process.js'
 import { DOCUMENT_KINDS } from '../peers/documents.mjs'
 import { usedCpuUs } from '../scenarios/peer-calls.js'
+import type { Build } from './build.js'
 
 /** One build of shoal, with a cluster name of its own. */
 export interface Side {
@@ -17,6 +18,8 @@ export type Turn = () => Promise<number>
 export interface Measurement {
   /** The name for `--only`. */
   readonly name: string
+  /** Selects the ESM or the CommonJS build. Default: `import`. */
+  readonly loader?: keyof Build
   /** Starts the processes and warms them up. */
   prepare(side: Side): Promise<Turn>
 }
@@ -69,17 +72,21 @@ async function startOnce({ start }: Side, addresses?: string): Promise<number> {
   return Number(us)
 }
 
+function inBothBuilds(measurement: Measurement): Measurement[] {
+  return [measurement, { ...measurement, name: `${measurement.name}-commonjs`, loader: 'require' }]
+}
+
 export const DOCUMENTS: readonly Measurement[] = DOCUMENT_KINDS.map((what) =>
   calls(what.toLowerCase().replaceAll(' ', '-'), { what, turnCalls: 600, warmupTurns: 8 }),
 )
 
 export const MEASUREMENTS: readonly Measurement[] = [
-  calls('production', { what: 'order', profile: 'production', turnCalls: 800, warmupTurns: 25 }),
-  calls('minimal', { what: 'small', turnCalls: 8_000, warmupTurns: 8 }),
+  ...inBothBuilds(calls('production', { what: 'order', profile: 'production', turnCalls: 800, warmupTurns: 25 })),
+  ...inBothBuilds(calls('minimal', { what: 'small', turnCalls: 8_000, warmupTurns: 8 })),
   calls('narrow-rows', { what: 'rows', turnCalls: 600, warmupTurns: 10 }),
-  calls('local', { what: 'localRate', inFlight: 1, turnCalls: 40_000, warmupTurns: 5 }),
-  calls('event', { what: 'small', program: 'events.mjs', turnCalls: 3_000, warmupTurns: 10 }),
-  { name: 'import', prepare: async (side) => () => startOnce(side) },
+  ...inBothBuilds(calls('local', { what: 'localRate', inFlight: 1, turnCalls: 40_000, warmupTurns: 5 })),
+  ...inBothBuilds(calls('event', { what: 'small', program: 'events.mjs', turnCalls: 3_000, warmupTurns: 10 })),
+  ...inBothBuilds({ name: 'import', prepare: async (side) => () => startOnce(side) }),
   {
     name: 'join',
     async prepare(side) {

@@ -1,7 +1,8 @@
 /** Like `shoal.mjs`, but each call of the load generator publishes an event to a subscriber in the other process. */
 import { runCallPeer } from '../calls.mjs'
+import { loadShoal } from './load.mjs'
 
-const { createNode } = await import(process.env.BENCH_SHOAL_ENTRY)
+const { createNode } = await loadShoal()
 const options = { cluster: process.env.BENCH_SHOAL_CLUSTER, bind: '127.0.0.1:0' }
 
 runCallPeer({

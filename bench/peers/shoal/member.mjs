@@ -1,7 +1,8 @@
 /** One shoal node that reports the members that join and depart. */
 import { machineMs, sendReport, serveCommands } from '../program.mjs'
+import { loadShoal } from './load.mjs'
 
-const { createNode } = await import(process.env.BENCH_SHOAL_ENTRY)
+const { createNode } = await loadShoal()
 const profile = process.argv[2]
 let node
 

@@ -4,8 +4,9 @@ import { orderSchema } from '../../../harness/orders.mjs'
 import { runCallPeer } from '../calls.mjs'
 import { isProduction, newHeaders, requireHeaders, sharedKey } from '../production.mjs'
 import { newChunk, newObject } from '../streams.mjs'
+import { loadShoal } from './load.mjs'
 
-const { createNode, currentCall, defineService, method } = await import(process.env.BENCH_SHOAL_ENTRY)
+const { createNode, currentCall, defineService, method } = await loadShoal()
 const cluster = process.env.BENCH_SHOAL_CLUSTER
 let caller
 let provided = false

@@ -3,13 +3,14 @@
  * `{ do: join, addresses }` joins a node of `shoal.mjs` and waits for its service. Both report `{ event: cpu, us }`.
  */
 import { cpuUs, serveCommands } from '../program.mjs'
+import { loadShoal } from './load.mjs'
 
 let shoal
 
 serveCommands({
   import: async () => {
     const before = cpuUs()
-    shoal = await import(process.env.BENCH_SHOAL_ENTRY)
+    shoal = await loadShoal()
     return { event: 'cpu', us: cpuUs() - before }
   },
   join: async ({ addresses }) => {
