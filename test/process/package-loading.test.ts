@@ -43,3 +43,26 @@ createNode({ cluster: 42 }).catch((error) => console.log(error.stack))`
     expect(sources.at(-1)).toBe('// src/node/options/resolve-options.ts')
   },
 )
+
+it('an error in a CommonJS program starts its JSON with the name, and uses the accessors of a subclass', async () => {
+  const source = `const { RpcError } = require('shoal')
+class RedactedError extends RpcError {
+  get data() { return 'redacted' }
+  set data(value) {}
+}
+console.log(JSON.stringify(new RedactedError('TIMEOUT', 'too late', { executed: 'no', data: 'secret' })))`
+  expect((await built.run('cjs', source)).stdout.trim()).toBe('{"name":"RpcError","code":"TIMEOUT","executed":"no"}')
+})
+
+it('the trace of a call in a CommonJS program has either a result or an error property', async () => {
+  const source = `require('node:diagnostics_channel').subscribe('tracing:shoal:rpc:call:asyncEnd', (trace) => {
+  console.log(['result', 'error'].filter((key) => key in trace).join())
+})
+require('shoal').createNode({ cluster: 'test', bind: '127.0.0.1:0' }).then(async (node) => {
+  await node.provide('users', { count: () => 1 })
+  await node.callCb('users', 'count', [])
+  await node.callCb('users', 'missing', []).catch(() => {})
+  await node.close()
+})`
+  expect((await built.run('cjs', source)).stdout.trim()).toBe('result\nerror')
+})

@@ -134,8 +134,9 @@ class TracedCall implements CallTrace {
   readonly all: boolean
   readonly nodes: string[] = []
   headers: Headers
-  result?: unknown
-  error?: unknown
+  // The tracing channel adds these properties, and subscribers may test for them with `in`.
+  declare result?: unknown
+  declare error?: unknown
   readonly #call: Call
   #isSent = false
 
