@@ -41,8 +41,8 @@ export interface Bound {
   /** The bound IP literal with the configured port or range of ports. */
   readonly requested: HostPortRange
   readonly advertised: ResolvedAddress
-  /** Resolves the advertised address again. This is needed if the network or DNS was not ready at the start. */
-  readonly findAdvertised: () => Promise<ResolvedAddress>
+  /** Resolves the advertised address again. A host name that still includes `current` resolves to that address. */
+  readonly findAdvertised: (current?: string) => Promise<ResolvedAddress>
   readonly isAllowed: ((host: string) => boolean) | undefined
 }
 
@@ -67,8 +67,8 @@ export async function bindAll(options: MembershipOptions, { clock, sockets }: Ru
   const { udp, streams } = await bindFirstFree('bind', requested, (address) => bindBoth(address, streamOptions))
   try {
     const bind = { host: requested.host, port: udp.port }
-    const findAdvertised = (): Promise<ResolvedAddress> =>
-      resolveAdvertise(options.advertise, bind, () => hostsOfSeeds(options))
+    const findAdvertised = (current?: string): Promise<ResolvedAddress> =>
+      resolveAdvertise(options.advertise, { ...bind, current }, () => hostsOfSeeds(options))
     const advertised = await findAdvertised()
     return { udp, streams, envelope, keyring, config, bind, requested, advertised, findAdvertised, isAllowed }
   } catch (error) {

@@ -1,8 +1,8 @@
 /** The membership module, as the other modules of shoal import it. A name that is added here is not published. */
 
-export { type MaybeFound, untilFound } from './advertise/follow.js'
+export { type FollowOptions, followAddress, type MaybeFound, untilFound } from './advertise/follow.js'
 export { isLocalAddress, isLoopback, isWildcard } from './advertise/interfaces.js'
-export { type ResolvedAddress, resolveAdvertise, resolveBind, untilBindable } from './advertise/resolve.js'
+export { hasHostName, type ResolvedAddress, resolveAdvertise, resolveBind, untilBindable } from './advertise/resolve.js'
 export { broadcastRoom } from './binding.js'
 export { faultOf, missingAddress } from './fault.js'
 export * from './public.js'

@@ -12,7 +12,7 @@ import { DebugLog } from '../base/log.js'
 import { type Runtime, systemRuntime } from '../base/runtime.js'
 import { type AdmissionHooks, askAdmissionHook, type Refusal } from './admission/hooks.js'
 import { AdvertisedAddress } from './advertise/follow.js'
-import { isOwnAddress, reaches } from './advertise/resolve.js'
+import { hasHostName, isOwnAddress, reaches } from './advertise/resolve.js'
 import { type Bound, bindAll, DEFAULT_PORT } from './binding.js'
 import type { NameConflictState } from './conflict/name-conflict.js'
 import type { SwimConfig } from './core/config.js'
@@ -91,6 +91,7 @@ export class Membership {
       ...bound,
       clock: this.#clock,
       isConfigured: options.advertise !== undefined,
+      isHostName: hasHostName(options.advertise),
       isRealNetwork: runtime.sockets === undefined,
       peers: () => this.#livePeers(),
       dead: () => this.members().filter(({ state }) => state === 'dead'),
@@ -135,7 +136,12 @@ export class Membership {
     checkSeeds(seeds, DEFAULT_PORT)
   }
 
-  /** The advertised `host:port`. Unless it was configured, it changes when the host's address changes. */
+  /** @internal Whether other members reach this node's gossip port at this IP address. */
+  isReachedAt(host: string): boolean {
+    return host === this.#advertised.address.host && this.#advertised.isReached()
+  }
+
+  /** The advertised `host:port`. It can change unless an IP address was configured. */
   get address(): string {
     return this.#advertised.text
   }

@@ -44,6 +44,8 @@ export interface RpcServerStats {
 const KEEP_ALIVE_MS = 30_000
 
 export class RpcServer {
+  /** @internal Set when a node connects, because idle connections do not stay open. */
+  wasReached = false
   readonly #options: RpcServerOptions
   readonly #context: ChannelContext
   readonly #counters: Counters
@@ -113,6 +115,11 @@ export class RpcServer {
       // In a worker of node:cluster a shared port would give our callers to other workers.
       server.listen({ host, port, exclusive: true })
     })
+  }
+
+  /** @internal */
+  isReached(): boolean {
+    return this.wasReached || Array.from(this.#connections).some(({ value }) => value.isFromNode)
   }
 
   stats(): RpcServerStats {
@@ -247,6 +254,7 @@ export class RpcServer {
     })
     const entry = this.#connections.add(connection)
     connection.handleBytes(bytes, bytes.length)
+    this.wasReached ||= connection.isFromNode
   }
 
   /**
