@@ -94,6 +94,7 @@ export class Membership {
       isHostName: hasHostName(options.advertise),
       isRealNetwork: runtime.sockets === undefined,
       peers: () => this.#livePeers(),
+      ping: (name) => this.ping(name),
       dead: () => this.members().filter(({ state }) => state === 'dead'),
       seeds: () => this.#seeds.results,
       onMoved: ({ host }) => this.#driver.input((swim, now) => swim.moveTo(ipToBytes(host) ?? EMPTY_BYTES, now)),
@@ -137,7 +138,7 @@ export class Membership {
   }
 
   /** @internal Whether other members reach this node's gossip port at this IP address. */
-  isReachedAt(host: string): boolean {
+  async isReachedAt(host: string): Promise<boolean> {
     return host === this.#advertised.address.host && this.#advertised.isReached()
   }
 

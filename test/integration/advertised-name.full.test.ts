@@ -34,10 +34,12 @@ it.runIf(process.platform === 'linux').each([
   await node.join([peer.address])
   const echo = peer.stub<{ get(): string }>('echo')
   if (reached === 'rpc') await echo.get()
-  else await until('the peer answers', () => memberOf(node, 'peer')?.udpReachable === true)
+  // The acks of monitor pings arrive even if the advertised address is wrong.
+  await until('the peer answers', () => memberOf(node, 'peer')?.udpReachable === true)
   record = OWN
   lookup.mockClear()
-  await until('both names were looked up twice', () => lookup.mock.calls.length >= 4)
+  for (const name of ['gossip.test', 'rpc.test'])
+    await until(`${name} was looked up twice`, () => lookup.mock.calls.filter(([each]) => each === name).length >= 2)
   expect([node.address, node.rpcAddress].map((address) => address.split(':')[0])).toEqual([gossip, rpc])
   await until('the peer knows both addresses', () => {
     const member = memberOf(peer, 'node')
