@@ -32,6 +32,11 @@ export class Backpressure<Event> {
     return this.#isProgressing
   }
 
+  /** Whether the node has replied since its queue was created. */
+  get hasReplied(): boolean {
+    return this.#hasReplied
+  }
+
   /** The number of events for which `publish` waits. */
   get waiting(): number {
     return this.#waits.size
@@ -43,8 +48,10 @@ export class Backpressure<Event> {
   }
 
   /** One call has had no reply for a second. That does not count against a node that is replying to earlier calls. */
-  handleUnresponsive(): void {
-    if (!this.#hasReplied) this.stop()
+  handleUnresponsive(repliedAt: number | undefined): void {
+    if (this.#hasReplied) return
+    if (repliedAt !== undefined && this.#now() - repliedAt < STALL_MS) this.#expectReply(repliedAt)
+    else this.stop()
   }
 
   /** Resolves with the outcome of the delivery, or with `undefined` if the node stalls or `deadlineAt` passes first. */
@@ -72,9 +79,9 @@ export class Backpressure<Event> {
     for (const event of this.#waits.keys()) this.endWait(event)
   }
 
-  #expectReply(): void {
+  #expectReply(since = this.#now()): void {
     this.#isProgressing = true
-    this.#nextReply.deadlineAt = this.#now() + STALL_MS
+    this.#nextReply.deadlineAt = since + STALL_MS
     this.#deadlines.add(this.#nextReply)
   }
 }

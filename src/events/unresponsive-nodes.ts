@@ -18,6 +18,7 @@ export class UnresponsiveNodes {
   readonly #nodes = new Set<string>()
   readonly #memory: EventMemory
   readonly #pendingBytes = new Map<string, number>()
+  readonly #repliedAt = new Map<string, number>()
   #totalBytes = 0
 
   constructor(clock: Clock, memory: EventMemory) {
@@ -28,6 +29,15 @@ export class UnresponsiveNodes {
 
   has(node: string): boolean {
     return this.#nodes.has(node)
+  }
+
+  /** Returns when the node last replied to a delivery. The time is kept only while the node has pending calls. */
+  repliedAt(node: string): number | undefined {
+    return this.#repliedAt.get(node)
+  }
+
+  handleReply(node: string): void {
+    if (this.#pendingBytes.has(node)) this.#repliedAt.set(node, this.#now())
   }
 
   /** Whether pending calls take too much memory for another call to this node. */
@@ -72,6 +82,6 @@ export class UnresponsiveNodes {
 
   #account(node: string, bytes: number): void {
     this.#totalBytes += bytes
-    addCount(this.#pendingBytes, node, bytes)
+    if (addCount(this.#pendingBytes, node, bytes) === 0) this.#repliedAt.delete(node)
   }
 }
