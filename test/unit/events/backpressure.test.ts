@@ -112,6 +112,34 @@ it('loses nothing for a slow subscriber while many loops await publish', async (
   expect([fast.received.length, slow.received.length]).toEqual([250, 250])
 })
 
+/** Publishes 200 events from 30 loops. With a single subscriber, no queue exists until the first reply is late. */
+function publishFromLoops(): Promise<unknown> {
+  let next = 0
+  const loop = async (): Promise<void> => {
+    while (next < 200) await publisher.publish('scan', scan(next++))
+  }
+  return Promise.all(range(30).map(loop))
+}
+
+it('loses nothing when one reply is late but the subscriber keeps replying', async () => {
+  await net.run(fast.node.shutdown())
+  slow.acceptMs = 70
+  await net.run(publishFromLoops())
+  await net.until(() => slow.received.length + lost() === 200)
+  expect(lost()).toBe(0)
+})
+
+it.each([5, 15])('waits one second and keeps no reserve for a subscriber that stalls after %d replies', async (replies) => {
+  await net.run(fast.node.shutdown())
+  const publishing = publishFromLoops()
+  await net.until(() => slow.received.length === replies)
+  await net.advance(10)
+  net.freeze(slow.node)
+  expect(await durationOf(publishing)).toBeLessThan(1_050)
+  // The publisher keeps 30 pending calls, a window of 2 events, and a queue of 1 MiB.
+  expect(200 - slow.received.length - lost()).toBeLessThanOrEqual(30 + 2 + 16)
+})
+
 it('waits at most for the timeout, and then reports the event as lost', async () => {
   void burst()
   const publishing = publisher.publish('scan', scan(BURST), { timeout: 2_000, receipt: true })
