@@ -59,6 +59,8 @@ export interface Plan {
   readonly hasBacklog: boolean
   /** Whether one process freezes until it is declared dead. This is rare, because it takes long to simulate. */
   readonly hasLongFreeze: boolean
+  /** Whether processes publish their events in large bursts. */
+  readonly hasBursts?: boolean
   readonly endpoints: readonly Endpoint[]
   /** What the processes do by themselves. */
   readonly traffic: readonly Step[]

@@ -115,7 +115,8 @@ export class AppProcess implements Caller {
     }
     const sendBurst = (): void => {
       const step = pick(random, plan.traffic)
-      for (let left = pick(random, [1, 1, 1, 3]); left > 0; left--) this.#perform(step).catch(() => {})
+      const sizes = plan.hasBursts && isEvent(step.endpoint) ? [1, 20] : [1, 1, 1, 3]
+      for (let left = pick(random, sizes); left > 0; left--) this.#perform(step).catch(() => {})
     }
     const runJobs = (): void => {
       for (const step of plan.traffic) if (step.endpoint.kind === 'job') this.#perform(step).catch(() => {})

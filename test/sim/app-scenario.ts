@@ -13,6 +13,7 @@ import { type Random, randomInt, seededRandom, shuffle } from '../../src/base/ra
 import type { OutgoingMiddleware } from '../../src/index.js'
 import { type Lease, ONCE_SERVICE } from '../../src/once/lease.js'
 import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
+import { limitBandwidth } from '../support/limited-bandwidth.js'
 import { AppCaller } from './app-caller.js'
 import { type AppClient, type ClientStage, ClientUser } from './app-client.js'
 import {
@@ -34,6 +35,7 @@ import { RolloutCaller } from './app-rollout-caller.js'
 import { checkRollout, countersOfRollout } from './app-rollout-history.js'
 import { generateRolloutPlan, type Release, type RolloutPlan } from './app-rollout-plan.js'
 import { type Rollout, RolloutProcess } from './app-rollout-process.js'
+import { checkBurstRecovery } from './burst-recovery.js'
 import { hasOutcome, type Job, type Period } from './once-history.js'
 
 export interface AppFindings {
@@ -58,22 +60,27 @@ export interface AppOptions {
   readonly hasRollout?: boolean
   /** Whether the phase follows in which a member is the oracle for clients. The default is `true`. */
   readonly hasOracle?: boolean
+  /** Whether links have limited bandwidth, events come in bursts, and a recovery check follows. The default is `false`. */
+  readonly hasBursts?: boolean | undefined
 }
 
 export async function simulateApp(seed: number, options: AppOptions = {}): Promise<AppFindings> {
-  const { log = () => {}, hasRollout = true, hasOracle = true } = options
+  const { log = () => {}, hasRollout = true, hasOracle = true, hasBursts = false } = options
   const random = seededRandom(seed)
-  const plan = generatePlan(random)
+  const plan = { ...generatePlan(random), hasBursts }
   await using net = createTestNetwork({ seed, latencyMs: plan.latencyMs, jitterMs: plan.latencyMs * random() })
+  using links = hasBursts ? limitBandwidth(net, 500 + randomInt(random, 1_500)) : undefined
   const rolloutPlan = generateRolloutPlan(seededRandom(~seed), plan.zones.length)
   const simulation = new Simulation(net, plan, rolloutPlan, random, log)
   const run = async (): Promise<string[]> => {
     const problems = [...(await simulation.run()), ...(hasRollout ? await simulation.rollForwardAndBack() : [])]
     await simulation.closeClients()
+    if (links !== undefined) problems.push(...(await checkBurstRecovery(net, links, random)))
     return problems
   }
   const problems = await net.run(run(), { timeout: 600_000 }).catch((error: Error) => [error.message])
   stopWatchingAttempts()
+  links?.[Symbol.dispose]() // The oracle has a network of its own.
   const counts = { ...simulation.counts }
   if (hasOracle) problems.push(...(await simulateOracle(seed, (counter) => counts[counter]++, log)))
   return { problems, counts }

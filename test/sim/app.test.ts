@@ -21,6 +21,15 @@ it.each([...seeds(60), ...HAND_OVER_SEEDS])(
   },
 )
 
+it.each(seeds(2, 0))(
+  'an application recovers from bursts on slow links (seed %d)',
+  { timeout: 120_000 },
+  async (seed) => {
+    const { problems } = await simulateApp(seed, { hasBursts: true })
+    expect(problems, `reproduce with: npm run sim:app -- --bursts ${seed}`).toEqual([])
+  },
+)
+
 it.each(
   cases<[string, number]>(
     [],

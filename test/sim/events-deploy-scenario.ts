@@ -8,6 +8,8 @@
 import { type Random, randomInt, seededRandom, shuffle } from '../../src/base/random.js'
 import { type EventDelivery, isRpcError, type ShoalNode } from '../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
+import { limitBandwidth } from '../support/limited-bandwidth.js'
+import { checkBurstRecovery } from './burst-recovery.js'
 
 /** How often each situation occurred, which shows that a sweep has tested it. */
 export type DeployCounts = Record<
@@ -37,6 +39,7 @@ interface Process {
 }
 
 const GROUP_OF = { 'order.placed': 'mailer', 'mail.sent': 'audit' } as const
+const BURST_EVENTS = 40
 const DRAINS_MS = [0, 100, 500, 2_000]
 
 export function noCounts(): DeployCounts {
@@ -53,11 +56,16 @@ export function noCounts(): DeployCounts {
   }
 }
 
-export async function simulateDeploys(seed: number): Promise<DeployResult> {
+/** With `hasBursts`, links have limited bandwidth, orders also come in bursts, and a recovery check follows. */
+export async function simulateDeploys(seed: number, hasBursts = false): Promise<DeployResult> {
   const random = seededRandom(seed)
   const net = createTestNetwork({ seed, latencyMs: 5 * random(), jitterMs: 5 * random() })
   try {
-    return await new Deployment(net, random).run()
+    using links = hasBursts ? limitBandwidth(net, 200 + randomInt(random, 800)) : undefined
+    const { problems, counts } = await new Deployment(net, random, hasBursts).run()
+    if (links === undefined) return { problems, counts }
+    const recoveryProblems = await net.run(checkBurstRecovery(net, links, random), { timeout: 600_000 })
+    return { problems: [...problems, ...recoveryProblems], counts }
   } finally {
     await net.close()
   }
@@ -66,6 +74,7 @@ export async function simulateDeploys(seed: number): Promise<DeployResult> {
 class Deployment {
   readonly #net: TestNetwork
   readonly #random: Random
+  readonly #hasBursts: boolean
   readonly #processes = new Set<Process>()
   readonly #closed = new Set<ShoalNode>()
   readonly #problems: string[] = []
@@ -78,9 +87,10 @@ class Deployment {
   #isMailServerUp = true
   #isOver = false
 
-  constructor(net: TestNetwork, random: Random) {
+  constructor(net: TestNetwork, random: Random, hasBursts: boolean) {
     this.#net = net
     this.#random = random
+    this.#hasBursts = hasBursts
   }
 
   async run(): Promise<DeployResult> {
@@ -149,7 +159,9 @@ class Deployment {
     const waits: Promise<void>[] = []
     while (!this.#isOver) {
       const shop = this.#pick(({ role, state }) => role === 'shop' && state === 'running')
-      if (shop !== undefined && this.#random() < 0.2) waits.push(this.#publishAndWait(shop.node))
+      if (shop !== undefined && this.#hasBursts && this.#random() < 0.1)
+        await Promise.all(Array.from({ length: BURST_EVENTS }, () => this.#publish(shop.node, 'order.placed')))
+      else if (shop !== undefined && this.#random() < 0.2) waits.push(this.#publishAndWait(shop.node))
       else if (shop !== undefined) await this.#publish(shop.node, 'order.placed')
       await this.#net.sleep(800 * this.#random() ** 2)
     }

@@ -15,6 +15,11 @@ it.each(seeds(60, 2))(
   },
 )
 
+it.each(seeds(4, 0))('recovers from bursts of events on slow links (seed %d)', { timeout: 120_000 }, async (seed) => {
+  const { problems } = await simulateDeploys(seed, true)
+  expect(problems, `reproduce with: npm run sim:events -- --bursts ${seed}`).toEqual([])
+})
+
 afterAll(() => {
   // Guards against a sweep that passes only because a situation never occurred.
   expect(totals.handedOver).toBeGreaterThan(0)

@@ -129,16 +129,19 @@ it('loses nothing when one reply is late but the subscriber keeps replying', asy
   expect(lost()).toBe(0)
 })
 
-it.each([5, 15])('waits one second and keeps no reserve for a subscriber that stalls after %d replies', async (replies) => {
-  await net.run(fast.node.shutdown())
-  const publishing = publishFromLoops()
-  await net.until(() => slow.received.length === replies)
-  await net.advance(10)
-  net.freeze(slow.node)
-  expect(await durationOf(publishing)).toBeLessThan(1_050)
-  // The publisher keeps 30 pending calls, a window of 2 events, and a queue of 1 MiB.
-  expect(200 - slow.received.length - lost()).toBeLessThanOrEqual(30 + 2 + 16)
-})
+it.each([5, 15])(
+  'waits one second and keeps no reserve for a subscriber that stalls after %d replies',
+  async (replies) => {
+    await net.run(fast.node.shutdown())
+    const publishing = publishFromLoops()
+    await net.until(() => slow.received.length === replies)
+    await net.advance(10)
+    net.freeze(slow.node)
+    expect(await durationOf(publishing)).toBeLessThan(1_050)
+    // The publisher keeps 30 pending calls, a window of 2 events, and a queue of 1 MiB.
+    expect(200 - slow.received.length - lost()).toBeLessThanOrEqual(30 + 2 + 16)
+  },
+)
 
 it('waits at most for the timeout, and then reports the event as lost', async () => {
   void burst()
