@@ -319,3 +319,37 @@ it('after a long local stall, a member is verified again instead of being judged
   runFor(h, 5_000, { door: 'accepted' })
   expect(h.events).toEqual([])
 })
+
+/** `c` declares `b` dead just after `d` has refuted a suspicion, as when a partition heals. */
+function withDoubtedVerdict(): SwimHarness {
+  const h = withUnresponsiveB()
+  h.receive('c', h.suspect('d', 1, 'c'))
+  h.receive('d', h.alive('d', 2, SHOAL))
+  h.receive('c', h.dead('b', 1, 'c'))
+  return h
+}
+
+it('a repeated verdict after a partition is doubted until the verification has a result', () => {
+  const h = withDoubtedVerdict()
+  runFor(h, 600, { door: 'silent' })
+  h.receive('a', h.dead('b', 1, 'c'))
+  runFor(h, 2_000, { door: 'accepted' })
+  expect(h.swim.member('b')).toMatchObject({ state: 'suspect', busy: true })
+})
+
+it('a repeated verdict after a partition is believed once a round has failed', () => {
+  const h = withDoubtedVerdict()
+  runFor(h, 1_200, { door: 'silent', nacks: false })
+  expect(h.state('b')).toBe('suspect')
+  h.receive('a', h.dead('b', 1, 'c'))
+  expect(h.state('b')).toBe('dead')
+})
+
+it('a repeated verdict after a partition is believed if only a proxy may be accepting connections', () => {
+  const h = withDoubtedVerdict()
+  h.lose('b')
+  runFor(h, 1_200, { door: 'accepted' })
+  expect(h.state('b')).toBe('suspect')
+  h.receive('a', h.dead('b', 1, 'c'))
+  expect(h.state('b')).toBe('dead')
+})
