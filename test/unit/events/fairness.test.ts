@@ -91,7 +91,7 @@ it('a waiting publisher does not delay the leave of a subscriber', async () => {
   expect(net.now() - startedAt).toBeLessThan(3_000)
 })
 
-it('offers a busy group one event a second, and a whole window once the group has grown', async () => {
+it.each(['added', 'replaced'])('offers a busy group one event a second until a member is %s', async (change) => {
   await using network = createTestNetwork({ seed: 1, latencyMs: 1 })
   let offers = 0
   let running = 0
@@ -103,13 +103,14 @@ it('offers a busy group one event a second, and a whole window once the group ha
   const options = { group: 'mailer', retries: 1, maxInFlight: 10 }
   const [shop, busy, added] = [await network.node(), await network.node({ authorize }), await network.node()]
   for (const node of [shop, busy, added]) node.on('fault', () => {})
-  await busy.subscribe('order', handle, options)
+  const subscription = await busy.subscribe('order', handle, options)
   await network.settled()
   for (let n = 0; n < 30; n++) await network.run(shop.publish('order', n))
   await network.advance(1_200)
   offers = 0
   await network.advance(3_000)
   expect(offers).toBe(3)
+  if (change === 'replaced') void subscription.stop()
   await added.subscribe('order', handle, options)
   await network.advance(1_000)
   expect(running).toBe(20)
