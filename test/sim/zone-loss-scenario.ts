@@ -55,7 +55,8 @@ const AGREEMENT_MS_MAX = 90_000
 export async function simulateZoneLoss(plan: ZoneLossPlan): Promise<ZoneLossResult> {
   const net = createTestNetwork({ seed: plan.seed, latencyMs: 0.5, jitterMs: 0.5 })
   try {
-    return await new ZoneLoss(net, plan).run()
+    // The result is copied, because the listeners would add the deaths of the nodes that the teardown closes.
+    return structuredClone(await new ZoneLoss(net, plan).run())
   } finally {
     await net.close()
   }

@@ -36,6 +36,10 @@ describe('an application that loses a zone', () => {
     expect(problemsOf({ plan, result: await simulateZoneLoss(plan) })).toEqual([])
   })
 
+  itInFullSuite('counts no false death while the simulation closes its nodes under packet loss', async () => {
+    expect((await simulateZoneLoss(planZoneLoss(1037))).falseDeaths).toEqual([])
+  })
+
   itInFullSuite('is reported by the judge if the other nodes cannot reach each other either', async () => {
     const plan = { ...SMALL, nodes: 8, lost: 2, callsPerSecond: 2 }
     const result = await simulateZoneLoss({ ...plan, disturbances: { loss: 0.85 } })
