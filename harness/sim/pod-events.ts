@@ -1,10 +1,11 @@
 /**
- * Simulates a start, a scale-up or the replacement of a node pool in Kubernetes. Every pod has a CPU limit and realistic
- * services, and the pods do not compete for cores.
+ * Simulates a start, a scale-up, a rolling deploy or the replacement of a node pool in Kubernetes. Every pod has a CPU
+ * limit and realistic services, and the pods do not compete for cores.
  */
 import { unreachable } from '../../src/base/errors.js'
 import { Cluster } from './cluster.js'
 import { hasConverged, LIMIT_MS, type MassEventResult, measureEvent } from './mass-start.js'
+import { type CallCounts, PodCalls } from './pod-calls.js'
 
 export const POD_EVENTS = ['start', 'scale-up', 'pool replacement'] as const
 export type PodEvent = (typeof POD_EVENTS)[number]
@@ -23,6 +24,16 @@ export interface PodEventRun {
   readonly seed: number
 }
 
+export interface Rollout extends Pick<PodEventRun, 'nodes' | 'millicores' | 'seed'> {
+  /** The number of pods that provide each of the called services. */
+  readonly replicas: number
+  /** The number of pods that are replaced in total, and at a time. The first pod always stays. */
+  readonly replaced: number
+  readonly surge: number
+  /** The time from a new pod's readiness until its predecessor is stopped, like `minReadySeconds`. */
+  readonly minReadyMs: number
+}
+
 /** Measured in real processes. `CpuCosts` describes each cost. */
 const COSTS = {
   messageMs: 0.1,
@@ -38,6 +49,7 @@ const LOAD_MS = 300
 /** The containers of one batch start within this time. */
 const STARTS_MS = 2_000
 const LEAVES_MS = 1_000
+const READINESS_POLL_MS = 100
 const SCALE_FACTOR = 10
 const POOL_BATCHES = 4
 const POOL_BATCH_INTERVAL_MS = 30_000
@@ -48,6 +60,11 @@ const EXISTING_AGE_MS = 65_000
 /** The convergence time counts from the moment at which the last pod listens. */
 export function runPodEvent(run: PodEventRun): MassEventResult {
   return new Deployment(run).measure()
+}
+
+/** Replaces pods while all ready pods call each other. */
+export function runRollout(rollout: Rollout): MassEventResult & CallCounts {
+  return new Deployment({ ...rollout, event: 'pool replacement', discovery: 'dns' }).measureRollout(rollout)
 }
 
 class Deployment {
@@ -84,6 +101,47 @@ class Deployment {
       while (this.#pendingStarts > 0) this.#cluster.run(1)
     }
     return measureEvent(this.#cluster, { act, count: nodes, stopped: this.#stopped })
+  }
+
+  measureRollout({ nodes, millicores, replicas, replaced, surge, minReadyMs }: Rollout): MassEventResult & CallCounts {
+    const cluster = this.#cluster
+    const services = Array.from({ length: Math.ceil(nodes / replicas) }, (_, i) => `workload-${i}`)
+    const serviceOf = (old: number): string => services[old % services.length] as string
+    const calls = new PodCalls(cluster, services, millicores)
+    for (let i = 0; i < nodes; i++) cluster.provide(i, serviceOf(i))
+    this.#startExisting(nodes)
+    Object.assign(this.#prices, COSTS)
+    for (let i = 0; i < nodes; i++) calls.add(i)
+    const waiting = cluster.running().slice(1, 1 + replaced)
+    const replaceNext = (): void => {
+      const old = waiting.shift()
+      if (old === undefined) return
+      const successor = nodes + old - 1
+      cluster.provide(successor, serviceOf(old))
+      this.#launch(successor, 0)
+      this.#whenReady(successor, () => {
+        calls.add(successor)
+        cluster.clock.after(minReadyMs, () => {
+          calls.remove(old)
+          this.#evict(old, 0)
+          replaceNext()
+        })
+      })
+    }
+    const act = (): void => {
+      for (let i = 0; i < surge; i++) replaceNext()
+      if (cluster.runUntil(() => this.#stopped.size === replaced, LIMIT_MS * Math.ceil(replaced / surge)) === undefined)
+        throw new Error(`the rolling deploy stalled after ${this.#stopped.size} of ${replaced} pods`)
+    }
+    const result = measureEvent(cluster, { act, count: nodes, stopped: this.#stopped })
+    return { ...result, ...calls.counts }
+  }
+
+  /** A pod is ready once it has joined and its event loop has answered the readiness probe. */
+  #whenReady(index: number, onReady: () => void): void {
+    const cluster = this.#cluster
+    if (cluster.isRunning(index) && cluster.node(index).hasJoined) cluster.node(index).work(0, onReady)
+    else cluster.clock.after(READINESS_POLL_MS, () => this.#whenReady(index, onReady))
   }
 
   #startExisting(count: number): void {

@@ -240,6 +240,14 @@ export class SimNode implements Endpoint {
     }
   }
 
+  /** Runs application code that costs `ms` of CPU time on the event loop. */
+  work(ms: number, run?: () => void): void {
+    this.#enqueue(() => {
+      this.#process.spentMs += ms
+      run?.()
+    })
+  }
+
   /** Delays every incoming packet by this time from now on. */
   slowDown(ms: number): void {
     this.#extraLatencyMs = ms
@@ -365,6 +373,10 @@ export class SimNode implements Endpoint {
   /** The number of instances that this node lists, over all services. */
   get listedCount(): number {
     return Object.values(this.#registry.inspect().services).reduce((sum, count) => sum + count, 0)
+  }
+
+  providersOf(service: string): string[] {
+    return this.#registry.getNodes(service)
   }
 
   lists(service: string, node: string): boolean {

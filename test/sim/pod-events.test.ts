@@ -1,7 +1,7 @@
 /** The CPU quota of the simulator, and the events in a cluster of pods that have such a quota. */
 import { describe, expect, it } from 'vitest'
 import { CpuQuota } from '../../harness/sim/cpu-quota.js'
-import { DISCOVERIES, POD_EVENTS, runPodEvent } from '../../harness/sim/pod-events.js'
+import { DISCOVERIES, POD_EVENTS, runPodEvent, runRollout } from '../../harness/sim/pod-events.js'
 import { Process, Processors } from '../../harness/sim/processors.js'
 import { EventQueue } from '../../src/testing/event-queue.js'
 
@@ -53,4 +53,10 @@ it('a start of pods takes longer with a lower CPU limit', () => {
   const settledMsAt = (millicores: number): number =>
     runPodEvent({ event: 'start', nodes: 12, millicores, discovery: 'address', seed: 1 }).settledMs ?? Number.NaN
   expect(settledMsAt(100)).toBeGreaterThan(2 * settledMsAt(1_000))
+})
+
+it('a rolling deploy delays calls only if old pods stop as soon as their successors are ready', () => {
+  const rollout = { nodes: 8, millicores: 100, replicas: 1, replaced: 7, surge: 4, seed: 1 }
+  expect(runRollout({ ...rollout, minReadyMs: 0 }).delayed).toBeGreaterThan(0)
+  expect(runRollout({ ...rollout, minReadyMs: 10_000 })).toMatchObject({ delayed: 0, falseDeaths: 0 })
 })
