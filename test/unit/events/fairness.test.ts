@@ -91,27 +91,30 @@ it('a waiting publisher does not delay the leave of a subscriber', async () => {
   expect(net.now() - startedAt).toBeLessThan(3_000)
 })
 
-it.each(['added', 'replaced'])('offers a busy group one event a second until a member is %s', async (change) => {
-  await using network = createTestNetwork({ seed: 1, latencyMs: 1 })
-  let offers = 0
-  let running = 0
-  const authorize = (): boolean => ++offers > 0
-  const handle = (): Promise<void> => {
-    running++
-    return network.sleep(20_000)
-  }
-  const options = { group: 'mailer', retries: 1, maxInFlight: 10 }
-  const [shop, busy, added] = [await network.node(), await network.node({ authorize }), await network.node()]
-  for (const node of [shop, busy, added]) node.on('fault', () => {})
-  const subscription = await busy.subscribe('order', handle, options)
-  await network.settled()
-  for (let n = 0; n < 30; n++) await network.run(shop.publish('order', n))
-  await network.advance(1_200)
-  offers = 0
-  await network.advance(3_000)
-  expect(offers).toBe(3)
-  if (change === 'replaced') void subscription.stop()
-  await added.subscribe('order', handle, options)
-  await network.advance(1_000)
-  expect(running).toBe(20)
-})
+it.each(['added', 'replaced', 'enlarged'])(
+  'offers a busy group one event a second until a member is %s',
+  async (change) => {
+    await using network = createTestNetwork({ seed: 1, latencyMs: 1 })
+    let offers = 0
+    let running = 0
+    const authorize = (): boolean => ++offers > 0
+    const handle = (): Promise<void> => {
+      running++
+      return network.sleep(20_000)
+    }
+    const options = { group: 'mailer', retries: 1, maxInFlight: 10 }
+    const [shop, busy, added] = [await network.node(), await network.node({ authorize }), await network.node()]
+    for (const node of [shop, busy, added]) node.on('fault', () => {})
+    const subscription = await busy.subscribe('order', handle, options)
+    await network.settled()
+    for (let n = 0; n < 30; n++) await network.run(shop.publish('order', n))
+    await network.advance(1_200)
+    offers = 0
+    await network.advance(3_000)
+    expect(offers).toBe(3)
+    if (change === 'replaced') void subscription.stop()
+    await (change === 'enlarged' ? busy : added).subscribe('order', handle, options)
+    await network.advance(1_000)
+    expect(running).toBe(20)
+  },
+)
