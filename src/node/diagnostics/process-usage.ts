@@ -18,7 +18,10 @@ export interface MemoryUsage {
   readonly heapBytes: number
   /** The limit of `heapBytes`. On Bun, whose heap has no limit, this is the memory of the container or machine. */
   readonly heapLimitBytes: number
-  /** The usage as a fraction of the heap limit or the container limit, whichever is higher (0 to 1). */
+  /**
+   * The usage as a fraction of the heap limit or the container limit, whichever is higher (0 to 1). Only private memory
+   * counts toward the container limit, because the kernel can reclaim mapped files such as the Node.js binary.
+   */
   readonly used: number
 }
 
@@ -45,7 +48,8 @@ export function memoryUsage(): MemoryUsage {
     heapBytes: tryOrUndefined(() => process.memoryUsage().heapUsed) ?? 0,
     heapLimitBytes: memoryBytes,
   }
-  const used = Math.max(heapBytes / heapLimitBytes, residentBytes / (limitBytes ?? Number.POSITIVE_INFINITY))
+  const containerUsed = limitBytes === undefined ? 0 : (privateBytes() || residentBytes) / limitBytes
+  const used = Math.max(heapBytes / heapLimitBytes, containerUsed)
   return { residentBytes, limitBytes, heapBytes, heapLimitBytes, used: Math.min(1, used) }
 }
 

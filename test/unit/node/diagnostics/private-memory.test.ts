@@ -1,0 +1,21 @@
+/** `doctor` and the memory utilization compare private memory with the limit of the container. */
+import { afterEach, expect, it, vi } from 'vitest'
+import { createTestNetwork } from '../../../../src/testing/index.js'
+import { simulateContainer } from '../../../support/container.js'
+import { lines, runAllChecks } from '../../../support/doctor-simulation.js'
+
+afterEach(() => void vi.restoreAllMocks())
+
+it.each([
+  ['passes if mapped files fill the container', 96, 96, []],
+  ['fails if private memory fills the container', 116, 116, ['^FAIL.*116 of the 128 MiB']],
+  ['uses resident memory if private memory is unknown', 0, 124, ['^FAIL.*124 of the 128 MiB']],
+])('the memory check %s', async (_, usedMib, countedMib, expected) => {
+  await using net = createTestNetwork()
+  const node = await net.node()
+  simulateContainer({ usedMib, reportedMib: 128 })
+  vi.spyOn(process.memoryUsage, 'rss').mockReturnValue(124 * 2 ** 20)
+  const findings = await runAllChecks(net, node)
+  expect(findings.filter((line) => line.includes('of its container'))).toEqual(lines(...expected))
+  expect(node.inspect().memory).toMatchObject({ used: countedMib / 128, residentBytes: 124 * 2 ** 20 })
+})
