@@ -23,7 +23,9 @@ export function faultOf(
         return fault('STALLED', message, { reason: 'suspended' })
       }
       const reason =
-        latestCall === undefined ? 'it had not served any call' : `the last call that it started was ${latestCall}`
+        latestCall === undefined
+          ? 'it had not served any call'
+          : `the last call that it started was ${latestCall}, which may be unrelated`
       const { ms, laggedMs } = notice
       const what =
         laggedMs === undefined

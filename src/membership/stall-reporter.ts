@@ -3,6 +3,9 @@
  * each turn of the event loop until the loop has caught up. One long pause and a series of slow turns have different
  * causes, so they are reported differently, and their durations are never added up into a pause.
  *
+ * The part of a pause before the timer was due is not measured. The event loop's active time cannot replace that part,
+ * because it is the same for one pause as for the many short turns of a busy, healthy process.
+ *
  * A timer is also late after the machine has slept, because the monotonic clocks of macOS and Windows keep running. The
  * event loop spends such a pause waiting for events, whereas code that blocks the loop keeps it active.
  */

@@ -2,8 +2,9 @@
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import type { Clock } from '../../../src/base/clock.js'
 import { seededRandom } from '../../../src/base/random.js'
-import type { ShoalNode } from '../../../src/index.js'
+import { isShoalError, type ShoalNode } from '../../../src/index.js'
 import { startNode } from '../../../src/node/create-node.js'
+import { createTestNetwork } from '../../../src/testing/index.js'
 import { MemoryHost } from '../../../src/testing/memory-host.js'
 import { MemoryNetwork } from '../../../src/testing/memory-network.js'
 import { SimulatedLinks } from '../../../src/testing/simulated-links.js'
@@ -62,7 +63,8 @@ it('a stall is reported with its duration and the last call that started before 
   expect(faults).toEqual([])
   await node.callCb('reports', 'compute', [9_000])
   await pace.advance(5_000)
-  const message = 'the event loop was blocked for 9000 ms; the last call that it started was reports.compute'
+  const message =
+    'the event loop was blocked for 9000 ms; the last call that it started was reports.compute, which may be unrelated'
   expect(faults).toMatchObject([{ code: 'STALLED', message }])
 })
 
@@ -81,6 +83,21 @@ it.each([
   lostMs += 9_000
   await pace.advance(5_000)
   expect(faults[1]?.message).toContain('the last call that it started was reports.list')
+})
+
+it('a pause of 2 s is always reported, because the gossip timer is due at least once a second', async () => {
+  await using net = createTestNetwork()
+  const [paused] = [await net.node(), await net.node()]
+  let stalls = 0
+  paused.on('fault', (fault) => isShoalError(fault, 'STALLED') && stalls++)
+  for (let pause = 0; pause < 10; pause++) {
+    await net.advance(20_000 + 100 * pause)
+    net.freeze(paused)
+    await net.advance(2_000)
+    net.thaw(paused)
+  }
+  await net.advance(1_000)
+  expect(stalls).toBe(10)
 })
 
 it('a stall that begins right after the gossip timer has fired is reported too', async () => {
