@@ -14,6 +14,7 @@ describe('a consumer group', () => {
     net: TestNetwork,
     group: { handleMs: number; isDenied?: boolean },
     counts: readonly number[],
+    seconds = 70,
   ) {
     const orders = await net.node({ name: 'orders' })
     const mailer = await net.node({
@@ -24,7 +25,7 @@ describe('a consumer group', () => {
     orders.on('fault', (fault) => 'code' in fault && fault.code === 'GROUP_BEHIND' && faults.push(fault.message))
     await mailer.subscribe('placed', () => net.sleep(group.handleMs), { group: 'mail', retries: 5, maxInFlight: 1 })
     await net.settled()
-    for (let second = 0; second < 70; second++) {
+    for (let second = 0; second < seconds; second++) {
       for (let left = counts[second] ?? counts.at(-1)!; left > 0; left--) await net.run(orders.publish('placed', null))
       await net.advance(1_000)
     }
@@ -43,7 +44,7 @@ describe('a consumer group', () => {
 
   it('whose backlog grows causes a fault, and only a note of doctor', async () => {
     await using net = createTestNetwork()
-    expect(await publishFor(net, { handleMs: 1_000 }, [2])).toEqual({
+    expect(await publishFor(net, { handleMs: 1_000 }, [2], 190)).toEqual({
       faults: lines('the backlog keeps growing: its members are too slow'),
       findings: lines("^note groups: the group 'mail' has \\d+ waiting events"),
     })
@@ -51,7 +52,7 @@ describe('a consumer group', () => {
 
   it('that works off a burst causes no fault', async () => {
     await using net = createTestNetwork()
-    expect((await publishFor(net, { handleMs: 1_000 }, [200, 0])).faults).toEqual([])
+    expect((await publishFor(net, { handleMs: 1_000 }, [300, 0], 190)).faults).toEqual([])
   })
 })
 
