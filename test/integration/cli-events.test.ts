@@ -28,6 +28,16 @@ it('listen prints events with control characters escaped, and leaves the cluster
   await until('both have left', () => node.members().filter(({ state }) => state === 'left').length === 2)
 })
 
+it('listen names the address that publishers must reach', async () => {
+  const screen = recordingScreen()
+  const listening = run(['listen', 'orders.*', '--name', 'listener'], screen)
+  await until('it listens', () => node.getNodes('shoal.events').length === 1)
+  const { rpcAddress } = node.members().find(({ name }) => name === 'listener')!
+  screen.interrupt()
+  await listening
+  expect(screen.notes).toContainEqual(expect.stringContaining(`must reach ${rpcAddress} over TCP`))
+})
+
 it('listen adopts neither the events nor the records of a node that leaves', async () => {
   const screen = recordingScreen()
   const listening = run(['listen', 'audit.*'], screen)

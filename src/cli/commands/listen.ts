@@ -25,6 +25,7 @@ export async function listen(
     else printLogLine(screen, at, [event, publisher, jsonLine(data)])
   })
   screen.note(sanitize(`${node.name} is listening to ${settings.pattern}; press Ctrl-C to stop`))
+  screen.note(`publishers must reach ${node.rpcAddress} over TCP: allow that port in firewalls and network policies`)
   if (screen.signal.aborted) return
   await new Promise((resolve) => screen.signal.addEventListener('abort', resolve, { once: true }))
 }
