@@ -38,10 +38,12 @@ const ENVIRONMENT_HELP = `  SHOAL_SEEDS, SHOAL_CLUSTER  Defaults for --seed and 
   SHOAL_CA, SHOAL_CERT_NAME   Defaults for --ca and --name
   SHOAL_HEADERS               Headers as for --header, one per line (use this for tokens)`
 const EXIT_CODE_HELP = '  0 success, 1 the command failed or found a problem, 2 usage error, 3 no seed answered'
+const CERTIFICATE_ADVICE =
+  'this command needs its own certificate: pass --cert, --cert-key and --ca, and the name in that certificate as --name'
 
 /** Runs one command line. Throws a CliError for a usage error or a failed command. */
 export async function runCommand(words: readonly string[], env: Environment, screen: Screen): Promise<void> {
-  const argv = withEnvAlias(words.map(decodeEscapes))
+  const argv = withAliases(words.map(decodeEscapes))
   const cli = cac('shoal')
   defineOptions(cli)
   const invocation = createInvocation(argv, env, screen)
@@ -73,14 +75,21 @@ export async function runCommand(words: readonly string[], env: Environment, scr
         'usage',
         `${redactKeys(error.message, cli)}; for usage, run: npx shoal ${cli.matchedCommandName ?? ''} --help`,
       )
+    if (error instanceof Error && 'nameMismatch' in error)
+      throw new CliError('usage', `${error.nameMismatch}; ${CERTIFICATE_ADVICE}`)
     throw error
   }
 }
 
-/** Rewrites `--env-file` to `--env`. The help does not offer `--env-file`, because Node.js itself acts on that option. */
-function withEnvAlias(argv: readonly string[]): string[] {
+/**
+ * Rewrites `--seeds` to `--seed`, and `--env-file` to `--env`. The help does not offer `--env-file`, because Node.js
+ * itself acts on that option.
+ */
+function withAliases(argv: readonly string[]): string[] {
   const end = argv.includes('--') ? argv.indexOf('--') : argv.length
-  return argv.map((word, index) => (index < end ? word.replace(/^--env-file(?==|$)/, '--env') : word))
+  return argv.map((word, index) =>
+    index < end ? word.replace(/^--env-file(?==|$)/, '--env').replace(/^--seeds(?==|$)/, '--seed') : word,
+  )
 }
 
 /**
@@ -115,12 +124,15 @@ async function completeWords(cli: CAC, argv: readonly string[], { env, screen }:
 
 function defineOptions(cli: CAC): void {
   cli
-    .option('--seed <host:port>', 'Gossip address of a node, or a comma-separated list; default 127.0.0.1:7946')
+    .option(
+      '--seed <host:port>',
+      'Gossip address of a node, or a comma-separated list (also --seeds); default 127.0.0.1:7946',
+    )
     .option('--cluster <name>', 'Name of the cluster, as in the cluster option of its nodes')
     .option('--json', 'Output JSON (NDJSON for streaming commands)')
     .option(
       '--timeout <seconds>',
-      'Timeout for each request; default 3, 30 for call, publish and drain, and 60 for wait',
+      'Timeout for each request; default 3, 30 for call, publish and drain, 60 for wait, and that of the method for a load test',
     )
     .option('--name <name>', 'Caller name that the authorize hook receives')
     .option('--cert <file>', 'Client certificate for a cluster that uses rpc.tls; must be issued for --name')
@@ -170,6 +182,10 @@ function createInvocation(argv: readonly string[], processEnv: Environment, scre
     if (warning !== undefined) screen.note(warning)
     try {
       await use(client, settings)
+    } catch (error) {
+      if (error instanceof CliError && settings.tls === undefined && env()['SHOAL_TLS_CERT_FILE'])
+        screen.note(`to call nodes that use mTLS, ${CERTIFICATE_ADVICE}`)
+      throw error
     } finally {
       await client.close()
     }
@@ -248,11 +264,16 @@ function defineCommands(cli: CAC, { argv, env, screen, settingsOf, withClient }:
   })
   cli
     .command('bench [service.method] [...args]', 'Load test a method, or measure each node without running a handler')
-    .option('--rate <calls>', 'Calls per second, on a fixed schedule; default 10')
+    .option(
+      '--rate <calls>',
+      'Calls per second, on a fixed schedule; default 10. A range such as 100..1000 finds the capacity',
+    )
     .option('--concurrency <count>', 'Instead of a rate, keep this many calls in flight')
-    .option('--duration <seconds>', 'Length of the load test; default 10')
+    .option('--duration <seconds>', 'Length of the load test; default 10, or 50 for a range of rates')
+    .option('--warmup <seconds>', 'First send calls for this long without counting them; default 0')
     .option('--file <file>', 'Read the arguments from a file with one JSON array on each line')
-    .option('--max-p99 <ms>', 'Exit with 1 if the p99 latency is higher')
+    .option('--script <module>', 'Get the arguments of each call from a module: export default (n) => [n]')
+    .option('--max-p99 <ms>', 'Exit with 1 if the p99 latency of all calls or of the successful calls is higher')
     .option('--max-failed <percent>', 'Exit with 1 if more calls fail; default 0')
     .option('--force', 'Call the method even if it is not declared idempotent')
     .option('--calls <count>', 'Without a method, the number of calls in each measurement; default 200')
@@ -268,10 +289,13 @@ function defineCommands(cli: CAC, { argv, env, screen, settingsOf, withClient }:
         return withClient(parsed, (client, settings) => bench(client, screen, { ...settings, calls, joinEnv }))
       }
       const options = parseLoadOptions(String(target), values.map(String), parsed, rawOption('file', parsed, argv))
+      const script = rawOption('script', parsed, argv)
+      const { importArguments } = await import('./load/load-arguments.js')
+      const argumentsOf = script === undefined ? options.argumentsOf : await importArguments(script)
       const { loadTest } = await import('./load/load-test.js')
       return withClient(parsed, (client, settings) => {
         const callTimeoutMs = parsed['timeout'] === undefined ? undefined : settings.timeoutMs
-        return loadTest(client, screen, { ...settings, callTimeoutMs }, options)
+        return loadTest(client, screen, { ...settings, callTimeoutMs }, { ...options, argumentsOf })
       })
     })
   cli.command('doctor', 'Diagnose problems in the cluster and suggest fixes').action(async (parsed: ParsedOptions) => {

@@ -2,9 +2,10 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterEach, expect, it, onTestFinished } from 'vitest'
+import { afterEach, expect, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
 import { CertificateAuthority } from '../../harness/certificates.js'
+import { readArguments } from '../../src/cli/load/load-arguments.js'
 import { currentCall, defineService, method, type NodeOptions, type ShoalNode } from '../../src/index.js'
 import { CliCluster } from '../support/cli-cluster.js'
 import { recordingScreen } from '../support/recording-screen.js'
@@ -37,11 +38,11 @@ async function provider(name: string, options?: NodeOptions): Promise<ShoalNode>
   return node
 }
 
-async function fileWith(content: string | Buffer): Promise<string> {
+async function fileWith(content: string | Buffer, name = 'arguments.ndjson'): Promise<string> {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-load-'))
   onTestFinished(() => rm(folder, { recursive: true }))
-  await writeFile(join(folder, 'arguments.ndjson'), content)
-  return join(folder, 'arguments.ndjson')
+  await writeFile(join(folder, name), content)
+  return join(folder, name)
 }
 
 it('reports for each instance the calls that its handler has seen, in an encrypted cluster', async () => {
@@ -94,6 +95,7 @@ it.each([
   ['["a"]\n\n["b",]', 2, /line 3 of .*JSON/],
   ['["a"]\n"b"', 2, /line 2 of .* must be a JSON array/],
   ['[12345678901234567890]', 2, /line 1 of .* would be rounded/],
+  [Buffer.from('["a"]\r\n["é"]', 'latin1'), 2, /line 2 of .* is not valid UTF-8/],
   ['\n', 2, /is empty/],
   ['\n[7]', 1, /line 2 of .* was refused: INVALID_ARGUMENT/],
 ])('the file %j ends the run before any handler runs', async (content, code, message) => {
@@ -128,6 +130,70 @@ it('a line that is refused in the middle of a run ends the run with a report', a
   const { code, out, err } = await cluster.shoal(['bench', 'users.get', '--file', file, '--concurrency', '1', '--json'])
   expect([code, JSON.parse(out).calls, err]).toEqual([1, 2, expect.stringMatching(/line 3 of .* was refused/)])
 })
+
+it('reads a long file in turn, with a very long string and a replacement character', async () => {
+  const texts = [...Array<string>(10_000).fill('a'), 'x'.repeat(10 * 2 ** 20), '\uFFFD"12345678901234567890']
+  const argumentsOf = readArguments(await fileWith(texts.map((text) => JSON.stringify([text])).join('\r')))
+  expect(argumentsOf(10_001)).toMatchObject({ values: [texts[10_001]], origin: expect.stringMatching(/^line 10002/) })
+  expect(argumentsOf(10_002).values).toEqual(['a'])
+})
+
+it('a script gets the number of each call, counting the warm-up', async () => {
+  const { address } = await provider('api')
+  const script = await fileWith('export default (n) => [String(n)]', 'ids.mjs')
+  const words = `bench users.get --seeds ${address} --rate 20 --warmup 0.1 --duration 0.1 --json --script`.split(' ')
+  const { out } = await cluster.shoal([...words, script], { SHOAL_SEEDS: undefined })
+  expect([JSON.parse(out).succeeded.calls, calls.map(({ id }) => id)]).toEqual([2, ['0', '1', '2', '3']])
+})
+
+it.each([
+  ['(n) => { if (n > 1) throw new Error("no IDs left"); return ["a"] }', 1, /call 2 of .*: no IDs left/],
+  ['async () => { throw new Error() }', 2, /returned a promise/],
+  ['() => Array(1_000_000).fill(0)', 2, /has 1000000 arguments/],
+  ['[]', 2, /must be a function/],
+])('the script %s ends the run with the cause', async (source, code, message) => {
+  await provider('api')
+  const script = await fileWith(`export default ${source}`, 'ids.mjs')
+  const outcome = await cluster.shoal(['bench', 'users.get', '--duration', '1h', '--script', script])
+  expect(outcome).toMatchObject({ code, err: expect.stringMatching(message) })
+})
+
+it.each([
+  ['["a"]\n["broken"]', 0, 'Capacity: 1 calls/s'],
+  ['["broken"]', 1, 'No step held'],
+])('a search with the arguments %j exits with %d', async (content, code, text) => {
+  await provider('api')
+  const words = ['bench', 'users.get', '--rate', '1..10', '--duration', '1', '--file', await fileWith(content)]
+  expect(await cluster.shoal(words)).toMatchObject({ code, out: expect.stringContaining(text) })
+})
+
+it('calls that are unanswered at a stop count for --max-p99, and are not failures', async () => {
+  const screen = recordingScreen()
+  let received = 0
+  const hang = (): Promise<void> => new Promise(() => ++received === 3 && screen.interrupt())
+  await (await cluster.start('api')).provide(Users, { get: hang, remove: hang })
+  const { out, err } = await cluster.shoal('bench users.get "42" --max-p99 50 --json', {}, screen)
+  expect([JSON.parse(out).failed, err]).toEqual([0, expect.stringContaining('--max-p99 allows 50 ms')])
+})
+
+it.each(['bench --join --calls 1', 'bench users.get "42" --duration 0.1 --timeout 1', 'publish placed'])(
+  '%s names the certificate options of the command in a pod with mTLS',
+  async (words) => {
+    const authority = new CertificateAuthority()
+    const tls = { ...authority.issue({ names: ['api'] }), ca: authority.ca }
+    await provider('api', { rpc: { tls } })
+    const env: Record<string, string> = {}
+    onTestFinished(() => void vi.unstubAllEnvs())
+    for (const part of ['cert', 'key', 'ca'] as const) {
+      const variable = `SHOAL_TLS_${part.toUpperCase()}_FILE`
+      env[variable] = await fileWith(String(tls[part]))
+      vi.stubEnv(variable, env[variable])
+    }
+    const { err } = await cluster.shoal(words, env)
+    expect(err).toMatch(/--cert.*--name/)
+    expect(err).not.toContain('verifyName')
+  },
+)
 
 it('--force calls a method that is not idempotent', async () => {
   await provider('api')

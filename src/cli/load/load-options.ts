@@ -1,24 +1,16 @@
-/** Parses the options of a load test, and reads its file of arguments. */
-import { messageOf } from '../../base/names.js'
-import { readTextFile } from '../../node/options/setting-file.js'
+/** Parses the options of a load test. */
 import { CliError } from '../cli-error.js'
-import { parseCall, parseValue } from '../commands/call.js'
+import { parseCall } from '../commands/call.js'
 import type { ParsedOptions } from '../settings.js'
-
-export interface Arguments {
-  readonly values: readonly unknown[]
-  /** The length of the arguments as JSON. */
-  readonly size: number
-  /** The file and line of the arguments, unless they come from the command line. */
-  readonly origin?: string
-}
+import { type ArgumentSource, readArguments } from './load-arguments.js'
 
 export interface LoadOptions {
   readonly service: string
   readonly method: string
-  /** The calls use these arguments in turn. */
-  readonly argumentLists: readonly Arguments[]
-  readonly load: { readonly rate: number } | { readonly concurrency: number }
+  readonly argumentsOf: ArgumentSource
+  /** Several rates are the steps of a search for capacity. */
+  readonly load: { readonly rates: readonly number[] } | { readonly concurrency: number }
+  readonly warmupMs: number
   readonly durationMs: number
   readonly maxP99Ms: number | undefined
   readonly maxFailedPercent: number
@@ -32,14 +24,16 @@ const NUMBERS = {
   rate: { flag: 'rate', what: 'calls per second', min: 0.01, max: 1_000_000, units: { '/s': 1 } },
   concurrency: { flag: 'concurrency', what: 'calls', min: 1, max: IN_FLIGHT_MAX, units: {} },
   duration: { flag: 'duration', what: 'seconds', min: 0.1, max: 86_400, units: { ms: 0.001, s: 1, m: 60, h: 3_600 } },
+  warmup: { flag: 'warmup', what: 'seconds', min: 0, max: 86_400, units: { ms: 0.001, s: 1, m: 60, h: 3_600 } },
   maxP99: { flag: 'max-p99', what: 'milliseconds', min: 0, max: 600_000, units: { ms: 1, s: 1_000 } },
   maxFailed: { flag: 'max-failed', what: 'percent', min: 0, max: 100, units: { '%': 1 } },
 } as const
-const DEFAULTS = { rate: 10, duration: 10 }
+const DEFAULTS = { rate: 10, duration: 10, searchDuration: 50 }
+const SEARCH_STEPS = 10
 
 /** Throws a CliError if an option needs a method. */
 export function rejectLoadOptions(parsed: ParsedOptions): void {
-  if ([...Object.keys(NUMBERS), 'file', 'force'].some((option) => parsed[option] !== undefined))
+  if ([...Object.keys(NUMBERS), 'file', 'script', 'force'].some((option) => parsed[option] !== undefined))
     throw new CliError('usage', 'a load test needs a method, as in: npx shoal bench users.get --rate 100')
 }
 
@@ -51,19 +45,24 @@ export function parseLoadOptions(
   file: string | undefined,
 ): LoadOptions {
   const { service, method, args } = parseCall(target, values)
-  const [rate, concurrency] = [parseNumber('rate', parsed), parseNumber('concurrency', parsed)]
+  const [rates, concurrency] = [parseRates(parsed), parseNumber('concurrency', parsed)]
   if (parsed['join'] !== undefined || parsed['calls'] !== undefined)
     throw new CliError('usage', `--join and --calls do not apply to a load test: remove either them or '${target}'`)
-  if (rate !== undefined && concurrency !== undefined)
+  if (parsed['rate'] !== undefined && concurrency !== undefined)
     throw new CliError('usage', '--rate and --concurrency each set the load: remove one of them')
   if (file !== undefined && values.length > 0)
     throw new CliError('usage', '--file replaces the arguments on the command line: remove either of them')
+  if (parsed['script'] !== undefined && (file !== undefined || values.length > 0))
+    throw new CliError('usage', '--script replaces --file and the arguments on the command line: use only one of them')
+  const fixed = { values: args, size: values.join().length }
+  const defaultDuration = rates.length > 1 ? DEFAULTS.searchDuration : DEFAULTS.duration
   return {
     service,
     method,
-    argumentLists: file === undefined ? [{ values: args, size: values.join().length }] : readArguments(file),
-    load: concurrency === undefined ? { rate: rate ?? DEFAULTS.rate } : { concurrency },
-    durationMs: 1_000 * (parseNumber('duration', parsed) ?? DEFAULTS.duration),
+    argumentsOf: file === undefined ? () => fixed : readArguments(file),
+    load: concurrency === undefined ? { rates } : { concurrency },
+    warmupMs: 1_000 * (parseNumber('warmup', parsed) ?? 0),
+    durationMs: 1_000 * (parseNumber('duration', parsed) ?? defaultDuration),
     maxP99Ms: parseNumber('maxP99', parsed),
     maxFailedPercent: parseNumber('maxFailed', parsed) ?? 0,
     force: String(parsed['force']) === 'true',
@@ -82,26 +81,13 @@ function parseNumber(option: keyof typeof NUMBERS, parsed: ParsedOptions): numbe
   )
 }
 
-function readArguments(file: string): Arguments[] {
-  const lines = explained(`cannot read ${file}`, () => readTextFile(file)).split(/\r\n?|\n/)
-  const lists = lines.flatMap((line, index) => {
-    if (line.trim() === '') return []
-    const origin = `line ${index + 1} of ${file}`
-    const values = explained(origin, () => {
-      JSON.parse(line) // The message of `parseValue` for invalid JSON is about shell quoting.
-      return parseValue(line)
-    })
-    if (Array.isArray(values)) return [{ values, size: line.length, origin }]
-    throw new CliError('usage', `${origin} must be a JSON array of arguments: put the value in brackets, as in ["42"]`)
-  })
-  if (lists.length > 0) return lists
-  throw new CliError('usage', `${file} is empty: write one JSON array of arguments on each line, as in ["42"]`)
-}
-
-function explained<T>(context: string, read: () => T): T {
-  try {
-    return read()
-  } catch (error) {
-    throw new CliError('usage', `${context}: ${messageOf(error)}`)
-  }
+function parseRates(parsed: ParsedOptions): number[] {
+  const range = String(parsed['rate'])
+  if (!range.includes('..')) return [parseNumber('rate', parsed) ?? DEFAULTS.rate]
+  const ends = /^([\d.]*\d(?:\/s)?) ?\.\. ?(\d.*)$/.exec(range)?.slice(1) ?? []
+  const [from = 0, to = 0] = ends.map((rate) => parseNumber('rate', { rate }))
+  if (from >= to)
+    throw new CliError('usage', `--rate must go from a lower to a higher rate, as in 100..1000, got '${range}'`)
+  const increase = (to - from) / (SEARCH_STEPS - 1)
+  return Array.from({ length: SEARCH_STEPS }, (_, step) => Number((from + step * increase).toFixed(2)))
 }

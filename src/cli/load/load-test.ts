@@ -4,6 +4,7 @@
  */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
+import { platform } from 'node:os'
 import { systemClock } from '../../base/clock.js'
 import { systemRuntime } from '../../base/runtime.js'
 import type { ClusterClient } from '../../client/cluster-client.js'
@@ -17,9 +18,10 @@ import { checkHeaders, readTls } from '../rpc-client.js'
 import type { Screen } from '../screen.js'
 import type { Settings } from '../settings.js'
 import { formatNames, formatNumber, jsonLine } from '../text.js'
+import type { Arguments } from './load-arguments.js'
 import { LoadGenerator, type SentCall } from './load-generator.js'
-import type { Arguments, LoadOptions } from './load-options.js'
-import { exceededLimits, printReport } from './load-report.js'
+import type { LoadOptions } from './load-options.js'
+import { createReport, exceededLimits, printReport } from './load-report.js'
 import { type Failure, LoadResults } from './load-results.js'
 
 /** `callTimeoutMs` replaces the timeout that the method declares. */
@@ -41,37 +43,54 @@ export async function loadTest(
   for (const node of providersOf(view, options)) results.addInstance(node)
   const ended = new AbortController()
   const signal = AbortSignal.any([screen.signal, ended.signal])
-  let refusal: CliError | undefined
+  let refusal: Error | undefined
   await using caller = await Caller.connect(view, settings, options)
   const onFailure = ({ code, executed, message }: Failure, { origin = 'the call' }: Arguments): void => {
     if (executed !== 'no' || !FINAL_CODES.has(code)) return
     refusal ??= new CliError('failed', `${origin} was refused: ${code}: ${message}`)
     ended.abort()
   }
-  const call = (args: Arguments): SentCall => caller.call(args.values)
-  const generator = new LoadGenerator({ clock: systemClock, options, results, call, onFailure, signal })
+  const call = (args: Arguments): SentCall => caller.call(args)
+  const generator = new LoadGenerator({
+    clock: systemClock,
+    platform: platform(),
+    options,
+    results,
+    call,
+    onFailure,
+    signal,
+  })
   void followInstances(view, options.service, signal, (change) => results.addChange(generator.elapsedMs, change))
   const stopProgress = showProgress(screen, generator, results)
-  if (!signal.aborted) await Promise.race([once(signal, 'abort'), generator.run()])
+  if (!signal.aborted) {
+    const running = generator.run().catch((error: Error) => {
+      refusal ??= error
+      ended.abort()
+    })
+    await Promise.race([once(signal, 'abort'), running])
+  }
+  const report = createReport(generator, results)
+  const ages = generator.unansweredAges()
   ended.abort()
   stopProgress()
   if (refusal !== undefined && results.total.calls === 0) throw refusal
 
-  const { elapsedMs, lateCalls, inFlight } = generator
-  const summary = results.summary()
-  const isCutShort = screen.signal.aborted || refusal !== undefined
-  const seconds = Math.max(elapsedMs, isCutShort ? 0 : options.durationMs) / 1_000
-  const sent = summary.histogram.reduce((sum, { calls }) => sum + calls, 0)
-  const report = { seconds, callsPerSecond: sent / seconds, lateCalls, ...summary }
+  const { lateCalls } = report
   if (settings.json) screen.print(jsonLine(report))
   else printReport(screen, options, report)
-  if (inFlight > 0) screen.note(`${inFlight} calls were unanswered when the run ended, and are not counted`)
-  if (lateCalls > summary.calls / 100)
+  if (ages.length > 0)
+    screen.note(`${ages.length} calls were unanswered when the run ended, and count only for --max-p99`)
+  if (lateCalls > report.calls / 100)
     screen.note(
       `warning: this process could not keep the rate, and sent ${lateCalls} calls late or not at all. The latencies include that delay, so lower --rate or use a faster machine`,
     )
   if (refusal !== undefined) throw refusal
-  const problems = exceededLimits(options, summary)
+  if (report.capacity === null) throw new CliError('failed', 'no step held: start --rate lower, or add --warmup')
+  if (report.capacity !== undefined) return
+  const p99Ms = Math.max(results.worstP99Ms([]), results.worstP99Ms(ages))
+  const problems = exceededLimits(options, { ...report, p99Ms })
+  // The error of an interrupted command is not printed.
+  if (screen.signal.aborted) for (const problem of problems) screen.note(problem)
   if (problems.length > 0) throw new CliError('failed', ...problems)
 }
 
@@ -119,10 +138,16 @@ class Caller {
     subscribe(CALL_STARTS, this.#onStart)
   }
 
-  call(args: readonly unknown[]): SentCall {
+  call({ values, origin = 'the call' }: Arguments): SentCall {
     this.#trace = undefined
-    const answer = this.#method(...args)
-    return { answer, nodes: (this.#trace as CallTrace | undefined)?.nodes ?? [] }
+    try {
+      const answer = this.#method(...values)
+      return { answer, nodes: (this.#trace as CallTrace | undefined)?.nodes ?? [] }
+    } catch (error) {
+      if (!(error instanceof RangeError)) throw error
+      const problem = `${origin} has ${values.length} arguments, which is more than JavaScript can pass`
+      throw new CliError('usage', `${problem}: to pass one list, put it in a second pair of brackets`)
+    }
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -161,8 +186,9 @@ function showProgress(screen: Screen, generator: LoadGenerator, results: LoadRes
   const write = (line: string): void => screen.write(`\r\x1b[K${line.slice(0, screen.columns() - 1)}`)
   const timer = systemClock.setInterval(() => {
     const { calls, failed, p99Ms } = results.total
-    const counts = `${calls} calls, ${failed} failed, ${generator.inFlight} in flight`
-    write(`${Math.round(generator.elapsedMs / 1_000)} s: ${counts}, p99 ${formatNumber(p99Ms ?? 0)} ms`)
+    const counts = `${calls} calls, ${failed} failed, ${generator.unansweredAges().length} in flight`
+    if (generator.elapsedMs < 0) write('warming up')
+    else write(`${Math.round(generator.elapsedMs / 1_000)} s: ${counts}, p99 ${formatNumber(p99Ms ?? 0)} ms`)
   }, POLL_MS)
   return () => {
     systemClock.clearTimer(timer)

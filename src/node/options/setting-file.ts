@@ -5,7 +5,11 @@ import { builtinModule } from '../../base/platform.js'
 
 /** Reads UTF-8 or UTF-16, with or without a byte order mark. The path may be a pipe. */
 export function readTextFile(path: string): string {
-  const bytes = readBytes(path)
+  return decodeText(readBytes(path))
+}
+
+/** Decodes the content of a file as `readTextFile` does. It may change the bytes. */
+export function decodeText(bytes: Buffer): string {
   const [first, second] = bytes
   const isBigEndian = (first === 0xfe && second === 0xff) || first === 0
   const isLittleEndian = (first === 0xff && second === 0xfe) || second === 0
@@ -20,7 +24,8 @@ export function readTextFile(path: string): string {
   throw new Error('the file is not text, or it mixes several encodings; save it as UTF-8')
 }
 
-function readBytes(path: string): Buffer {
+/** Reads a file or a pipe. */
+export function readBytes(path: string): Buffer {
   const { readFileSync } = builtinModule('node:fs')
   try {
     return readFileSync(path)
