@@ -32,6 +32,8 @@ export class Step {
   readonly plannedCalls: number
   readonly results: LoadResults = new LoadResults()
   lateCalls = 0
+  /** The longest delay with which this process has sent a call. */
+  lateMsMax = 0
   verdict: Verdict | undefined
   readonly #samples: TimedCall[] = []
   #sent = 0
@@ -55,7 +57,8 @@ export class Step {
     const lateShare = this.lateCalls / this.plannedCalls
     if (isTooMany(failed - notSent)) return 'max-failed'
     if (this.#keepsRising(now)) return lateShare > 0.5 ? 'tool' : 'rising-latency'
-    if (this.results.worstP99Ms(ages) > maxP99Ms) return lateShare > 0.01 ? 'tool' : 'max-p99'
+    const excessMs = this.results.worstP99Ms(ages) - maxP99Ms
+    if (excessMs > 0) return lateShare > 0.01 && excessMs <= this.lateMsMax ? 'tool' : 'max-p99'
     if (calls + ages.length < this.plannedCalls) return 'tool'
     if (ages.length > 0) return undefined
     return isTooMany(failed) ? 'tool' : 'held'

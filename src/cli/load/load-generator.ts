@@ -124,6 +124,7 @@ export class LoadGenerator {
         const [at, now] = [dueAt(next), this.elapsedMs]
         if (at > now + 2 * tickMs) break
         if (now - at > LATE_MS) step.lateCalls++
+        step.lateMsMax = Math.max(step.lateMsMax, now - at)
         const isFull = this.#inFlight.size >= IN_FLIGHT_MAX || this.#inFlightBytes >= IN_FLIGHT_BYTES_MAX
         if (isFull) this.#count({ dueAt: at, measuredFrom: at, step }, undefined, NOT_SENT)
         else void this.#send(at, step)

@@ -217,6 +217,18 @@ it('a search says so if the tool cannot send the rate', async () => {
   expect(report).toMatchObject({ limitedBy: 'tool' })
 })
 
+it.each([
+  [5, 'tool'],
+  [900, 'max-p99'],
+])('after a pause of the tool, a search of a method that takes %d ms is limited by %s', async (ms, limitedBy) => {
+  let n = 0
+  const report = await run(optionsOf({ rate: '10..100', maxP99: 100 }), (_, block) => {
+    if (++n === 20) block(400)
+    return answerAfter(ms)
+  })
+  expect(report).toMatchObject({ capacity: null, limitedBy })
+})
+
 it('a search finds the capacity of a method with maxInFlight through a real client', async () => {
   vi.useRealTimers()
   const net = createTestNetwork({ seed: 1, latencyMs: 1 })
