@@ -58,7 +58,8 @@ export class Step {
     if (isTooMany(failed - notSent)) return 'max-failed'
     if (this.#keepsRising(now)) return lateShare > 0.5 ? 'tool' : 'rising-latency'
     const excessMs = this.results.worstP99Ms(ages) - maxP99Ms
-    if (excessMs > 0) return lateShare > 0.01 && excessMs <= this.lateMsMax ? 'tool' : 'max-p99'
+    const ownPauseMs = this.lateMsMax + 1_000 / this.rate // A pause can begin right after the previous call.
+    if (excessMs > 0) return lateShare > 0.01 && excessMs <= ownPauseMs ? 'tool' : 'max-p99'
     if (calls + ages.length < this.plannedCalls) return 'tool'
     if (ages.length > 0) return undefined
     return isTooMany(failed) ? 'tool' : 'held'

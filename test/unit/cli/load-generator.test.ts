@@ -183,7 +183,6 @@ it('the coarse timers of Windows add no latency', async () => {
 it.each([
   ['a pool', {}, pool(9, 200), 40, 'rising-latency'],
   ['a handler that runs one call at a time', {}, pool(1, 28), 30, 'rising-latency'],
-  ['a service below the range', {}, pool(1, 200), null, 'rising-latency'],
   ['a method that always takes 2 s', {}, () => answerAfter(2_000), 100, 'range'],
   ['a method that takes longer than a step', { duration: 10 }, () => answerAfter(2_000), 100, 'range'],
   ['a single stall', {}, (at: number) => answerAfter(at > 8_000 && at < 9_500 ? 9_500 - at : 5), 100, 'range'],
@@ -192,6 +191,12 @@ it.each([
   const report = await run(optionsOf({ rate: '10..100', ...parsed }), call)
   expect(report).toMatchObject({ capacity, limitedBy })
   expect(report.calls).toEqual(near(report.steps!.reduce((sum, { calls }) => sum + calls, 0)))
+})
+
+it('a search that starts at twice the capacity ends early in the second step, once the latency is known', async () => {
+  const report = await run(optionsOf({ rate: '10..100' }), pool(1, 200))
+  expect(report).toMatchObject({ capacity: null, limitedBy: 'rising-latency', steps: [{ calls: 50 }] })
+  expect(report.calls).toBeLessThan(100)
 })
 
 it('a search finds a queue that only a third of the calls enter', async () => {
