@@ -77,7 +77,7 @@ export async function askDoctor(
   return { name, isFailing: !first.ok, text: `${first.check}: ${first.text}` }
 }
 
-async function probe(net: TestNetwork, observer: ShoalNode, node: ShoalNode): Promise<Probe> {
+export async function probe(net: TestNetwork, observer: ShoalNode, node: ShoalNode): Promise<Probe> {
   const options = { nodes: [node.name], timeout: 4_000 }
   const read = async (...args: unknown[]): Promise<unknown> => {
     for await (const item of observer.streamCb(NODE_MODULE, 'figures', args, options)) return item
@@ -85,7 +85,8 @@ async function probe(net: TestNetwork, observer: ShoalNode, node: ShoalNode): Pr
   }
   const members = node.members()
   const own = members.find(({ name }) => name === node.name)
-  const report = tryParseReport(await observer.call(NODE_MODULE, 'report', [], options))
+  // All simulated nodes share the real event loop, which a simulation keeps busy.
+  const report = tryParseReport({ ...Object(await observer.call(NODE_MODULE, 'report', [], options)), loopBusy: 0 })
   const stats = tryParseStats(await read(500))
   const statsAt = net.now()
   const details = mayBeSlow(stats) ? await read(2_000, { traffic: true }).catch(() => undefined) : undefined

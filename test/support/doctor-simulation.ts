@@ -19,7 +19,9 @@ export async function runAllChecks(net: TestNetwork, ...nodes: ShoalNode[]): Pro
   const probes: Probe[] = []
   for (const node of nodes) {
     const { name, address } = node
-    const report = tryParseReport(await net.run(node.call(NODE_MODULE, 'report', [], { nodes: [name] })))
+    const response = await net.run(node.call(NODE_MODULE, 'report', [], { nodes: [name] }))
+    // All simulated nodes share the real event loop, which a simulation keeps busy.
+    const report = tryParseReport({ ...Object(response), loopBusy: 0 })
     expect(report).toBeDefined()
     const members = node.members()
     const own = members.find((member) => member.name === name)

@@ -16,23 +16,27 @@ export function mayBeSlow(stats: Probe['stats']): boolean {
 export function latencyFindings(snapshot: Snapshot): Finding[] {
   return toFindings(
     'latency',
-    slowMethods(snapshot).map((text) => ({ text, remark: true })),
+    slowMethods(servedCalls(snapshot)).map((text) => ({ text, remark: true })),
     undefined,
   )
 }
 
-/** Describes the slow methods, by the time that they take in total. With `caller`, describes only the methods of that service and of its dependencies. */
-export function slowMethods({ answered }: Snapshot, caller?: string): string[] {
+/** Returns the handled calls, with the most own time first. `caller` limits them to a service and its dependencies. */
+export function servedCalls({ answered }: Snapshot, caller?: string): Measured[] {
   const all = answered.flatMap(({ own, traffic }) =>
     own && traffic ? measuredOf({ name: own.name, traffic: [traffic] }) : [],
   )
   const reached = new Set([caller])
   for (const name of reached)
     for (const { row } of all) if (row.from && row.from.name === name) reached.add(row.to.name)
-  const served = all
+  return all
     .filter(({ row }) => caller === undefined || reached.has(row.to.name))
     .filter(({ row: { from, to } }) => from === undefined && to.kind === 'service' && !isBuiltIn(to.name))
     .sort((a, b) => b.row.own.sumMs - a.row.own.sumMs)
+}
+
+/** Describes each method whose own work is slow on some instance. */
+export function slowMethods(served: readonly Measured[]): string[] {
   const nameOf = ({ row }: Measured): string => `${row.to.name}.${row.method}`
   const byInstance = groupBy(served, (each) => `${each.node}\0${nameOf(each)}`)
   const slow = byInstance.filter((measured) => slowMsOf(summarize(measured).own) !== undefined).flat()

@@ -1,25 +1,23 @@
 /** Explains the calls that a service refuses because of overload, for the `calls` check of `doctor`. */
-import { percent, quoteNames } from './finding.js'
-import { slowMethods } from './latency.js'
+import { type Measured, summarize } from '../service-map/traffic-summary.js'
+import { groupBy, percent, quoteNames } from './finding.js'
+import { servedCalls, slowMethods } from './latency.js'
 import { lostInstances } from './services.js'
 import type { Snapshot } from './snapshot.js'
 
-/** A member often makes most of the calls to a service by design, so it needs a larger share than a client. */
-const DOMINANT_SHARE = { client: 0.6, member: 0.9 }
+const DOMINANT_SHARE = 0.6
 const MISSING_SHARE = 1 / 4
 const LOOP_BUSY = 0.9
+const LISTED_MAX = 3
 
 /** Whether every caller that was refused is a node that reports no failed call to the service. */
-export function haveCallersSucceeded(service: string, { reports }: Snapshot): boolean {
-  const refusing = reports.filter(({ report }) =>
-    report.served.some((each) => each.service === service && each.code === 'OVERLOADED'),
-  )
+export function haveCallersSucceeded(service: string, snapshot: Snapshot): boolean {
   const hasSucceeded = (caller: string): boolean =>
-    reports.some(
+    snapshot.reports.some(
       ({ name, report }) =>
         name === caller && !report.made.some((each) => each.service === service && isLoadFailure(each.code)),
     )
-  return refusing.every(({ report }) => {
+  return refusingNodes(service, snapshot).every(({ report }) => {
     const refused = report.callers?.filter((each) => each.service === service && each.wasRefused) ?? []
     return refused.length > 0 && refused.every(({ caller }) => hasSucceeded(caller))
   })
@@ -31,14 +29,33 @@ function isLoadFailure(code: string): boolean {
 
 /** Returns the probable cause with its fix, or undefined if there is no evidence for any cause. */
 export function overloadCause(service: string, snapshot: Snapshot): string | undefined {
-  const flood = dominantCaller(service, snapshot)
   return (
     missingInstances(service, snapshot) ??
-    (flood?.isClient && flood.hasRivals ? flood.text : undefined) ??
+    dominantClient(service, snapshot) ??
     starvedLoop(service, snapshot) ??
-    slowHandler(service, snapshot) ??
-    flood?.text
+    slowHandler(service, snapshot)
   )
+}
+
+/** Describes the busiest event loop, the handler times and the largest callers, as far as they were measured. */
+export function overloadMeasurements(service: string, snapshot: Snapshot): string[] {
+  // A node reports a utilization of 0 if it has no measurement.
+  const loops = refusingNodes(service, snapshot)
+    .filter(({ report }) => report.loopBusy > 0)
+    .sort((a, b) => b.report.loopBusy - a.report.loopBusy)
+    .map(({ name, report }) => `the event loop of '${name}' is ${percent(report.loopBusy)} busy`)
+  const times = methodsOf(service, snapshot)
+    .map((measured) => ({ method: measured[0].row.method, ...summarize(measured) }))
+    .sort((a, b) => b.refused - a.refused)
+    .flatMap(({ method, latency, own }) => {
+      if (latency === undefined || own === undefined) return []
+      const ms = `${latency.isLowerBound ? 'at least ' : ''}${Math.round(latency.meanMs)}`
+      return `'${service}.${method}' takes ${ms} ms including queueing (own time ${Math.round(own.meanMs)} ms)`
+    })
+  const callers = callersOf(service, snapshot)
+    .filter(([caller]) => caller !== '')
+    .map(([caller, share]) => `'${caller}' makes ${percent(share)} of the calls`)
+  return [...loops.slice(0, 1), ...times.slice(0, LISTED_MAX), ...callers.slice(0, LISTED_MAX)]
 }
 
 function missingInstances(service: string, snapshot: Snapshot): string | undefined {
@@ -51,29 +68,42 @@ function missingInstances(service: string, snapshot: Snapshot): string | undefin
   return `instances are missing: it is ${statuses} on ${quoteNames(missing.map(({ node }) => node))}. Resume or replace them`
 }
 
-function dominantCaller(service: string, { reports, members }: Snapshot) {
+/** Returns the callers with their shares of the calls, with the largest first. The caller '' stands for many. */
+function callersOf(service: string, { reports }: Snapshot): [caller: string, share: number][] {
   const tables = reports.map(({ report }) => report.callers?.filter((each) => each.service === service) ?? [])
   const count = tables.filter(({ length }) => length > 0).length
   const shares = new Map<string, number>()
   for (const { caller, share } of tables.flat()) shares.set(caller, (shares.get(caller) ?? 0) + share / count)
-  const [caller = '', share = 0] = [...shares].find(([, each]) => each >= DOMINANT_SHARE.client) ?? []
-  const [isClient, hasRivals] = [!members.has(caller), shares.size > 1]
-  if (caller === '' || (!isClient && (!hasRivals || share < DOMINANT_SHARE.member))) return undefined
-  const text = `the ${isClient ? 'client' : 'node'} '${caller}' makes ${percent(share)} of its calls. Slow that caller down, or give its calls priority: 'low'`
-  return { isClient, hasRivals, text }
+  return [...shares].sort(([, a], [, b]) => b - a)
 }
 
-function starvedLoop(service: string, { reports, instances }: Snapshot): string | undefined {
-  const starved = reports.filter(
-    ({ name, report }) =>
-      (report.loopBusy >= LOOP_BUSY || (report.lags ?? 0) > 0) &&
-      instances.some((each) => each.service === service && each.node === name),
-  )
+/** A member, or the only caller of a service, often makes most of the calls by design. */
+function dominantClient(service: string, snapshot: Snapshot): string | undefined {
+  const [largest, second] = callersOf(service, snapshot)
+  const [caller = '', share = 0] = largest ?? []
+  if (caller === '' || snapshot.members.has(caller) || second === undefined || share < DOMINANT_SHARE) return undefined
+  return `the client '${caller}' makes ${percent(share)} of its calls. Slow that caller down, or give its calls priority: 'low'`
+}
+
+function starvedLoop(service: string, snapshot: Snapshot): string | undefined {
+  const starved = refusingNodes(service, snapshot).filter(({ report }) => report.loopBusy >= LOOP_BUSY)
   if (starved.length === 0) return undefined
   return `the event loop of ${quoteNames(starved.map(({ name }) => name))} is starved. Give the process more CPU, or start more instances`
 }
 
 function slowHandler(service: string, snapshot: Snapshot): string | undefined {
-  const [slow] = slowMethods(snapshot, service)
+  const refused = methodsOf(service, snapshot).filter((measured) => summarize(measured).refused > 0)
+  const [slow] = slowMethods(refused.flat())
   return slow && `${slow}. More instances would add load to a slow database`
+}
+
+function methodsOf(service: string, snapshot: Snapshot): [Measured, ...Measured[]][] {
+  const served = servedCalls(snapshot).filter(({ row }) => row.to.name === service)
+  return groupBy(served, ({ row }) => row.method)
+}
+
+function refusingNodes(service: string, { reports }: Snapshot): Snapshot['reports'] {
+  return reports.filter(({ report }) =>
+    report.served.some((each) => each.service === service && each.code === 'OVERLOADED'),
+  )
 }

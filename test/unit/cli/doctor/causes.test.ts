@@ -151,13 +151,11 @@ describe('an overload', () => {
     expect(callers?.filter(({ wasRefused }) => wasRefused)).toMatchObject([{ service: 'users', caller: '' }])
   })
 
-  it('names a client that makes most of the calls', async () => {
+  it('names a client that is the only caller, without blaming it', async () => {
     await using net = createTestNetwork()
     const { node } = await provider(net, 'users-1')
     await bursts(net, await net.client({ name: 'backfill' }), 200)
-    expect(await callLines(net, node)).toEqual(
-      lines("^FAIL calls: 'users' is overloaded, probably because the client 'backfill' makes 100 %"),
-    )
+    expect(await callLines(net, node)).toEqual(lines("^FAIL calls: \\d+ of .*Measured: 'backfill' makes 100 %"))
   })
 
   it('names an instance that takes no calls', async () => {

@@ -1,0 +1,57 @@
+/** `doctor` gives only the advice that its measurements support. Virtual time. */
+import { expect, it } from 'vitest'
+import { diagnose } from '../../../../src/cli/doctor/diagnosis.js'
+import { reportOf } from '../../../../src/cli/doctor/snapshot.js'
+import { defineService, method } from '../../../../src/index.js'
+import type { NodeReport } from '../../../../src/node/diagnostics/report.js'
+import { createTestNetwork } from '../../../../src/testing/index.js'
+import { probe } from '../../../sim/incident-tools.js'
+import { provider, runChecks } from '../../../support/doctor-simulation.js'
+
+const ignore = (): void => {}
+const Users = defineService('users', { version: '1.0.0' }, { get: method({ maxInFlight: 1 }), archive: method() })
+
+/** Overloads `get` from a member, while another member calls `archive`, which is slow by design. */
+async function overloadFinding(getMs: number, changes: Partial<NodeReport>): Promise<string | undefined> {
+  await using net = createTestNetwork()
+  const users = await net.node({ name: 'users-1' })
+  const [web, cron] = [await net.node({ name: 'web' }), await net.node({ name: 'cron' })]
+  await users.provide(Users, { get: () => net.sleep(getMs), archive: () => net.sleep(900) })
+  await net.settled()
+  const sendCalls = async (): Promise<void> => {
+    for (let step = 0; step < 120; step++) {
+      web.stub(Users, { timeout: 2_000 }).get().catch(ignore)
+      if (step % 20 === 0) cron.stub(Users).archive().catch(ignore)
+      await net.sleep(50)
+    }
+  }
+  const [probed] = await net.run(Promise.all([net.sleep(3_000).then(() => probe(net, cron, users)), sendCalls()]))
+  const report = { ...reportOf(probed)!, ...changes }
+  const findings = diagnose([{ ...probed, report }], 'test', users.getInstances('users'))
+  return findings.find(({ text }) => text.includes('with OVERLOADED'))?.text
+}
+
+it('shows the measurements of an overload instead of blaming an old lag, a member or another method', async () => {
+  const text = await overloadFinding(100, { loopBusy: 0.12, lags: 1 })
+  expect(text).toMatch(/'users-1' is 12 % busy; 'users.get' takes \d+ ms.*'web' makes 9\d % of the calls; 'cron'/)
+  expect(text).not.toMatch(/because|more instances/)
+})
+
+it.each([
+  ["'users.get' takes", 600, 0.12],
+  ["the event loop of 'users-1' is starved", 100, 0.95],
+])('explains an overload with "%s" if it has measured that', async (cause, getMs, loopBusy) => {
+  expect(await overloadFinding(getMs, { loopBusy })).toContain(`probably because ${cause}`)
+})
+
+it('advises checking the port if calls time out without a connection', async () => {
+  await using net = createTestNetwork()
+  const [users, web] = [await provider(net, 'users-1'), await net.node({ name: 'web' })]
+  await net.node({ name: 'relay' })
+  await net.settled()
+  net.cut(web, users)
+  for (let call = 0; call < 8; call++) await net.run(web.callCb('users', 'get', [], { timeout: 500 }).catch(ignore))
+  expect(await runChecks(net, web, users)).toContainEqual(
+    expect.stringMatching(/DEADLINE_EXCEEDED.*no connection to users-1.*its RPC port is open/),
+  )
+})
