@@ -204,6 +204,22 @@ describe('the service map', () => {
     expect(verdictsOf(mapOf([web, reporting('cart', { served: rows })], 'cart'))[1]).toBe(verdict)
   })
 
+  it.each([
+    ['3 of 20 handlers wait for it', 20, {}, 0, 'cause'],
+    ['3 of 4 handlers wait for it', 4, {}, 0, 'waiting'],
+    ['the other handlers belong to another service', 20, {}, 1_600, 'waiting'],
+    ['the calls to it have not ended', 20, { count: 0 }, 0, 'waiting'],
+    ['the calls to it fail', 20, { failed: 5 }, 0, 'waiting'],
+  ])('judges a saturated service with a slow dependency when %s', (_, inFlight, calls, otherMs, verdict) => {
+    const cart = reporting('cart', {
+      served: [served(service('cart'), 330, 30, { refused: 20 }), served(service('pdf'), otherMs)],
+      edges: [edge(service('cart'), service('users'), 300, calls)],
+    })
+    const users = reporting('users', { served: [served(service('users'), 300)] })
+    const map = mapOf([{ ...cart, stats: { ...STATS, inFlight } }, users], 'cart', 'users')
+    expect(map.vertices[0]).toMatchObject({ name: 'cart', verdict })
+  })
+
   it('blames a caller with an overloaded event loop instead of its callees', () => {
     const samples = [{ ageMs: 0, spanMs: 1_000, stats: { ...STATS, loopLagMs: 400 } }]
     const web = { ...reporting('web', { edges: [edge(PROCESS, service('cart'), 800)] }), samples }
