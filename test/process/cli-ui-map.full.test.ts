@@ -4,7 +4,7 @@ import type { ServiceMapView } from '../../src/cli/service-map/service-map-view.
 import { PageServer } from '../../src/cli/ui/page-server.js'
 import type { PageView } from '../../src/cli/ui/page-view.js'
 import { Browser } from '../support/browser.js'
-import { pageOf } from '../support/cli-fixtures.js'
+import { pageOf, rowNamed, STATS } from '../support/cli-fixtures.js'
 import { edgeOf, fiftyServices, mapOf, trafficOf, vertexOf } from '../support/map-fixtures.js'
 import { until } from '../support/until.js'
 
@@ -54,9 +54,9 @@ describe.skipIf(Browser.isMissing())('the service map with fixture data, in Chro
   const boxes = (selector = '.vertex') => all<Box>(selector, 'each.getBoundingClientRect().toJSON()')
   const card = (id: string): string => `#vertices [data-key="${id}"] button`
 
-  async function show(map: ServiceMapView, services: PageView['services'] = []): Promise<void> {
+  async function show(map: ServiceMapView, services: PageView['services'] = [], rest = pageOf({})): Promise<void> {
     const cluster = `view-${++views}`
-    server.show(JSON.stringify({ ...pageOf({}), cluster, map, services }))
+    server.show(JSON.stringify({ ...rest, cluster, map, services }))
     await until('the page has drawn it', async () => (await texts('#cluster'))?.[0] === cluster, { within: 60_000 })
   }
 
@@ -91,6 +91,21 @@ describe.skipIf(Browser.isMissing())('the service map with fixture data, in Chro
       'solid',
     ])
     expect(await texts('#findings button')).toEqual(['Cause: stock get(): own work takes 700 ms'])
+  })
+
+  it('shows the worst card in the tiles, and a node with little free memory in the headline', async () => {
+    const stats = { ...trafficOf(20, 700), refusedPercent: 52 }
+    const rows = [{ ...rowNamed('cart-1'), stats: { ...STATS, memoryUsed: 0.94 } }]
+    await show(mapOf([vertexOf(CART), vertexOf(STOCK, { stats })], []), [], pageOf({ rows }))
+    expect(await texts('#failed dd, #p99 dd')).toEqual(['52%', 'stock', '1.4 s', 'stock'])
+    expect(await texts('#memory-warning')).toEqual(['Memory use is 94% on cart-1.'])
+  })
+
+  it('shows three causes with long reasons in full', async () => {
+    const reason = 'refuses 52% of calls, most of which come from clients; own work takes at least 2500 ms'
+    const causes = [CART, STOCK, MAIL].map((id) => vertexOf(id, { verdict: 'cause', reason }))
+    await show(mapOf(causes, []))
+    expect(await all('#findings button', 'each.scrollWidth - each.clientWidth')).toEqual([0, 0, 0])
   })
 
   it('names a service that has lost an instance, although its other instances are healthy', async () => {

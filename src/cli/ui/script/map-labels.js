@@ -40,7 +40,7 @@ export function reasonOf({ kind, reason, methods }) {
 }
 
 /** @param {TrafficStats} stats */
-function unsuccessfulPercent({ failedPercent, refusedPercent }) {
+export function unsuccessfulPercent({ failedPercent, refusedPercent }) {
   return Math.min(100, failedPercent + refusedPercent)
 }
 
@@ -117,6 +117,14 @@ export function summaryOf({ vertices, edges }) {
   if (causes + waiting === 0) return edges.length === 0 ? 'No calls were reported.' : 'No service is slow or failing.'
   const more = causes > FINDINGS_MAX ? [formatCount(causes - FINDINGS_MAX, 'more cause')] : []
   return [...more, ...(waiting > 0 ? [`${waiting} only waiting`] : [])].join(', ')
+}
+
+/** Names the nodes whose memory is nearly exhausted, which no card shows. @param {PageView} view */
+export function memoryWarningOf({ nodes }) {
+  const [first, ...others] = nodes.filter(({ marks }) => marks.memoryUsed === 'bad')
+  if (first === undefined) return ''
+  const more = others.length === 0 ? '' : `, and high on ${formatCount(others.length, 'more node')}`
+  return `Memory use is ${formatGauge('memoryUsed', first.figures?.memoryUsed)} on ${shortName(first.name)}${more}.`
 }
 
 /** Says which traffic is missing from the map. @param {ServiceMapView} map */

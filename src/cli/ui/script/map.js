@@ -7,7 +7,16 @@
  */
 import { byId, drawList, setAttribute, setText } from './lists.js'
 import { drawDetails } from './map-details.js'
-import { cardItem, edgeLabelItem, FINDINGS_MAX, findingItems, gapsOf, serviceOf, summaryOf } from './map-labels.js'
+import {
+  cardItem,
+  edgeLabelItem,
+  FINDINGS_MAX,
+  findingItems,
+  gapsOf,
+  memoryWarningOf,
+  serviceOf,
+  summaryOf,
+} from './map-labels.js'
 import { curveOf, fitted, freeBoxOn, layOut } from './map-layout.js'
 import { withIdleParts } from './map-memory.js'
 
@@ -50,6 +59,7 @@ function draw() {
   setText(byId('last-error'), failed === undefined ? '' : `${failed.name}: ${failed.lastError}`)
   for (const finding of byId('findings').querySelectorAll('button')) finding.tabIndex = 0
   setText(byId('map-summary'), summaryOf(view.map))
+  setText(byId('memory-warning'), memoryWarningOf(view))
   setText(byId('map-gaps'), gapsOf(view.map))
   drawDetails(graph.vertices.find(({ id }) => id === selected))
   const viewport = byId('viewport')

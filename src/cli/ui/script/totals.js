@@ -1,10 +1,11 @@
 /**
- * Draws the tiles that summarize all nodes.
+ * Draws the tiles that summarize the nodes and the cards of the map.
  *
- * @import { Mark, PageView } from '../page-view.js'
+ * @import { Gauge, Mark, PageView } from '../page-view.js'
  */
-import { formatGauge, formatNumber, PERCENT_GAUGES, shortName } from './format.js'
+import { formatGauge, formatNumber, formatTime, PERCENT_GAUGES, shortName } from './format.js'
 import { byId, drawTrend, setAttribute, setText } from './lists.js'
+import { markOf, unsuccessfulPercent } from './map-labels.js'
 
 /** @param {string} id @param {{ value: string, note: string, mark?: Mark | undefined }} total */
 function drawTotal(id, { value, note, mark }) {
@@ -13,8 +14,23 @@ function drawTotal(id, { value, note, mark }) {
   setAttribute(byId(id).querySelector('.value'), 'data-high', mark)
 }
 
+/**
+ * Returns the values that the cards show for a gauge.
+ * @param {Gauge} gauge @param {PageView['map']} map @returns {{ name: string, value: number, mark: Mark | undefined }[]}
+ */
+function cardValues(gauge, { vertices }) {
+  return vertices.flatMap((vertex) => {
+    const { name, stats, backlog, verdict } = vertex
+    if (stats === null || stats.perSecond === 0) return []
+    const mark = verdict === 'healthy' ? undefined : markOf(vertex)
+    if (gauge === 'p99' && stats.p99Ms !== null) return { name, value: stats.p99Ms, mark }
+    const value = unsuccessfulPercent(stats)
+    return gauge === 'failed' && !backlog ? { name, value, mark: value >= 1 ? 'bad' : undefined } : []
+  })
+}
+
 /** @param {PageView} shown */
-export function drawTotals({ nodes, trend }) {
+export function drawTotals({ map, nodes, trend }) {
   const living = nodes.filter(({ life }) => life === 'lives')
   const died = nodes.filter(({ life }) => life === 'died').map(({ name }) => name)
   const unhealthy = living.filter(({ mark }) => mark === 'bad' || mark === 'odd').length
@@ -29,16 +45,16 @@ export function drawTotals({ nodes, trend }) {
   drawTotal('calls', { value: figures.length === 0 ? '–' : formatNumber(calls), note: '' })
   drawTrend(byId('calls'), trend)
   for (const gauge of /** @type {const} */ (['failed', 'p99', 'lag', 'memoryUsed'])) {
-    const [worst] = living
-      .flatMap(({ name, marks, figures }) => {
-        const value = figures?.[gauge] ?? null
-        return value === null ? [] : { name, value, mark: marks[gauge] }
-      })
-      .sort((a, b) => b.value - a.value)
+    const ofCards = cardValues(gauge, map)
+    const ofNodes = living.flatMap(({ name, marks, figures }) => {
+      const value = figures?.[gauge] ?? null
+      return value === null ? [] : { name, value, mark: marks[gauge] }
+    })
+    const isOnMap = ofCards.length > 0 && map.nodesWithoutTraffic === 0
+    const [worst] = (isOnMap ? ofCards : [...ofCards, ...ofNodes]).sort((a, b) => b.value - a.value)
     if (worst === undefined) drawTotal(gauge, { value: '–', note: '' })
     else {
-      const time = worst.value < 1_000 ? `${formatNumber(worst.value)} ms` : `${(worst.value / 1_000).toFixed(1)} s`
-      const value = PERCENT_GAUGES.includes(gauge) ? formatGauge(gauge, worst.value) : time
+      const value = PERCENT_GAUGES.includes(gauge) ? formatGauge(gauge, worst.value) : formatTime(worst.value)
       drawTotal(gauge, { value, note: worst.value === 0 ? '' : shortName(worst.name), mark: worst.mark })
     }
   }
