@@ -12,12 +12,15 @@ for (let seed = from; seed <= to; seed++) {
       console.log(`seed ${seed}, ${run.fault} (${run.culprit ?? 'healthy'}), ${tool}: ${run[tool]?.text ?? 'no cause'}`)
 }
 
+const namesCulprit = (run: Incident): boolean =>
+  [run.culprit, run.accomplice].some((name) => name !== undefined && name === combined(run)?.name)
 const scoreOf = (some: readonly Incident[]) => ({
   runs: some.length,
   map: some.filter((run) => isRight(run, run.map)).length,
   doctor: some.filter((run) => isRight(run, run.doctor)).length,
   either: some.filter((run) => isRight(run, run.map) || isRight(run, run.doctor)).length,
   combined: some.filter((run) => isRight(run, combined(run))).length,
+  service: some.filter(namesCulprit).length,
 })
 const scoreFor = (fault: string) => scoreOf(runs.filter((run) => run.fault === fault))
 const incidents = scoreOf(runs.filter(({ culprit }) => culprit !== undefined))
