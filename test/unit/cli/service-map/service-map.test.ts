@@ -168,6 +168,7 @@ describe('the service map', () => {
 
   it.each([
     [{ failed: 20, code: 'REMOTE' }, '100% fail'],
+    [{ failed: 4, refused: 20, code: 'OVERLOADED' }, '10% fail; refuses 50%'],
     [{ refused: 20, code: 'UNAVAILABLE' }, 'refuses 50% of calls (UNAVAILABLE)'],
   ])('lists a service with %o before its slow method and its slow callee', (problem, reason) => {
     const shop = reporting('shop', {
