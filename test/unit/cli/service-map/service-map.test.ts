@@ -207,6 +207,7 @@ describe('the service map', () => {
 
   it.each([
     ['3 of 20 handlers wait for it', 20, {}, 0, 'cause'],
+    ['3 of 20 handlers wait for it, and some time out', 20, { failed: 5, code: 'DEADLINE_EXCEEDED' }, 0, 'cause'],
     ['3 of 4 handlers wait for it', 4, {}, 0, 'waiting'],
     ['the other handlers belong to another service', 20, {}, 1_600, 'waiting'],
     ['the calls to it have not ended', 20, { count: 0 }, 0, 'waiting'],
