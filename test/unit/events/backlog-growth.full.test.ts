@@ -5,11 +5,11 @@ import { isShoalError } from '../../../src/index.js'
 import { createTestNetwork } from '../../../src/testing/index.js'
 
 /** Publishes to a group that handles two events a second, and returns the minutes in which faults were emitted. */
-async function faultMinutes(minutes: number, countAt: (second: number) => number, hasMember = true): Promise<number[]> {
+async function faultMinutes(minutes: number, countAt: (second: number) => number, { hasMember = true, handleMs = 4_000 } = {}): Promise<number[]> {
   await using net = createTestNetwork({ seed: 1 })
   const [orders, mailer] = [await net.node(), await net.node()]
   const options = { group: 'mail', retries: 3, maxInFlight: 8 }
-  const subscription = await net.run(mailer.subscribe('placed', () => net.sleep(4_000), options))
+  const subscription = await net.run(mailer.subscribe('placed', () => net.sleep(handleMs), options))
   await net.settled()
   if (!hasMember) await net.run(subscription.stop())
   const faults: number[] = []
@@ -40,5 +40,17 @@ it('a backlog that grows in batches causes a fault, although it shrinks between 
 })
 
 it('a growing backlog of a group without members causes a fault after one minute', async () => {
-  expect(await faultMinutes(2, () => 1, false)).toEqual([1])
+  expect(await faultMinutes(2, () => 1, { hasMember: false })).toEqual([1])
+})
+
+it('a group that gets twice what it handles causes a fault after one minute', async () => {
+  expect(await faultMinutes(2, () => 4)).toEqual([1])
+})
+
+it('a group whose handlers hang causes a fault after one minute', async () => {
+  expect(await faultMinutes(2, () => 1, { handleMs: 3_600_000 })).toEqual([1])
+})
+
+it('a group that works off a batch that took five seconds to publish causes no fault', async () => {
+  expect(await faultMinutes(5, (second) => (second < 5 ? 100 : 0))).toEqual([])
 })

@@ -44,7 +44,7 @@ describe('a consumer group', () => {
 
   it('whose backlog grows causes a fault, and only a note of doctor', async () => {
     await using net = createTestNetwork()
-    expect(await publishFor(net, { handleMs: 1_000 }, [2], 190)).toEqual({
+    expect(await publishFor(net, { handleMs: 1_000 }, [2])).toEqual({
       faults: lines('the backlog keeps growing: its members are too slow'),
       findings: lines("^note groups: the group 'mail' has \\d+ waiting events"),
     })
