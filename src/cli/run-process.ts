@@ -9,7 +9,7 @@ import { runCommand } from './command-line.js'
 import type { Screen } from './screen.js'
 import { sanitize } from './text.js'
 
-export function runProcess(words: readonly string[]): Promise<void> {
+export async function runProcess(words: readonly string[]): Promise<void> {
   const { stdout, stderr } = process
   const interrupt = new AbortController()
   setMaxListeners(0, interrupt.signal) // Commands that follow every node add one listener per node.
@@ -41,12 +41,17 @@ export function runProcess(words: readonly string[]): Promise<void> {
     })
   }
 
-  return runCommand(words, process.env, screen).catch((error: unknown) => {
+  await runCommand(words, process.env, screen).catch((error: unknown) => {
     const lines = error instanceof CliError ? error.message.split('\n') : [messageOf(error, String(error))]
     if (!interrupt.signal.aborted) for (const line of lines) screen.note(line)
     process.exitCode =
       error instanceof CliError ? error.exitCode : isInvalidOption(error) ? EXIT_CODES.usage : EXIT_CODES.failed
   })
+  // The script of a load test may have left a handle open, such as a database connection.
+  if (words.some((word) => /^--script(=|$)/.test(word))) {
+    for (const stream of [stdout, stderr]) await new Promise((resolve) => stream.write('', resolve))
+    process.exit()
+  }
 }
 
 /** The library throws INVALID_OPTION for a malformed key or name, which is a usage error here. */

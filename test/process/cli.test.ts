@@ -1,5 +1,5 @@
 /** Tests the built `shoal` executable against a running cluster, in which it must cause no membership events. */
-import { readFile } from 'node:fs/promises'
+import { readFile, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { createNode, type MemberEvent, type NodeOptions, type ShoalNode } from '../../src/index.js'
@@ -106,6 +106,15 @@ describe('the shoal executable', () => {
       code: 0,
       stdout: expect.stringContaining('call <service.method>'),
     })
+  })
+
+  it('exits after a load test whose script leaves a handle open', async () => {
+    const seed = await start(1, { cluster: 'load' })
+    const script = join(shoal.folder, 'ids.mjs')
+    await writeFile(script, 'setInterval(() => {}, 1000); export default (n) => [n]')
+    const words = `bench users.fail --force --duration 0.1 --json --cluster load --timeout 20 --seed ${seed}`.split(' ')
+    const { code, stdout } = await shoal.cli([...words, '--script', script])
+    expect([code, JSON.parse(stdout).failed]).toEqual([1, 1])
   })
 
   it('is not imported by the library, and loads less than 250 kB at startup', async () => {

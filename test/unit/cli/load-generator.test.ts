@@ -206,6 +206,13 @@ it('a search finds a queue that only a third of the calls enter', async () => {
   expect(report.capacity).toBe(40)
 })
 
+it('a search ignores a rise that is small compared with the spread of the latencies', async () => {
+  let n = 0
+  const scatteredMs = (call: number): number => 100 * (call % 16) + 50 * Math.floor(call / 16)
+  const report = await run(optionsOf({ rate: '10..100' }), () => answerAfter(n < 48 ? scatteredMs(n++) : 5))
+  expect(report.limitedBy).toBe('range')
+})
+
 it('a late failure belongs to the step that sent the call', async () => {
   let n = 0
   const report = await run(optionsOf({ rate: '10..100' }), () =>

@@ -5,7 +5,11 @@ import { isShoalError } from '../../../src/index.js'
 import { createTestNetwork } from '../../../src/testing/index.js'
 
 /** Publishes to a group that handles two events a second, and returns the minutes in which faults were emitted. */
-async function faultMinutes(minutes: number, countAt: (second: number) => number, { hasMember = true, handleMs = 4_000 } = {}): Promise<number[]> {
+async function faultMinutes(
+  minutes: number,
+  countAt: (second: number) => number,
+  { hasMember = true, handleMs = 4_000 } = {},
+): Promise<number[]> {
   await using net = createTestNetwork({ seed: 1 })
   const [orders, mailer] = [await net.node(), await net.node()]
   const options = { group: 'mail', retries: 3, maxInFlight: 8 }
