@@ -9,9 +9,7 @@ import { type Environment, listFrom } from '../node/options/environment.js'
 import { unknownVariables } from '../node/options/known-variables.js'
 import { VERSION } from '../node/version.js'
 import { CliError } from './cli-error.js'
-import { makeCall, parseCall, parseValue } from './commands/call.js'
 import { showMembers } from './commands/members.js'
-import { showServices } from './commands/services.js'
 import { connectClient } from './connect-client.js'
 import type { Context } from './control-client.js'
 import { withEnvFiles } from './env-file.js'
@@ -206,16 +204,18 @@ function defineCommands(cli: CAC, { argv, env, screen, settingsOf, withClient }:
   )
   cli
     .command('services [name]', 'List the service instances, their methods and the consumer groups')
-    .action((name: string | undefined, parsed: ParsedOptions) =>
-      withClient(parsed, (client, { json }) => showServices(client, screen, { json, now: now(), name })),
-    )
+    .action(async (name: string | undefined, parsed: ParsedOptions) => {
+      const { showServices } = await import('./commands/services.js')
+      return withClient(parsed, (client, { json }) => showServices(client, screen, { json, now: now(), name }))
+    })
   cli
     .command('call <service.method> [...args]', 'Call a method; each argument is a JSON value')
     .option('--node <name>', 'Send the call to this node')
     .option('--via <host:port>', 'Call the node behind this forwarded RPC address, without using seeds')
     .example(`  npx shoal call users.get ${quoteJson('"42"', process.platform)}`)
     .example('  npx shoal call stock.add "--" -5')
-    .action((target: string, values: readonly unknown[], parsed: ParsedOptions) => {
+    .action(async (target: string, values: readonly unknown[], parsed: ParsedOptions) => {
+      const { makeCall, parseCall } = await import('./commands/call.js')
       const call = parseCall(target, values.map(String))
       const node = rawOption('node', parsed, argv)
       return withClient(parsed, (client, settings) => {
@@ -227,6 +227,7 @@ function defineCommands(cli: CAC, { argv, env, screen, settingsOf, withClient }:
     .command('publish <event> [data]', 'Publish an event; the data is a JSON value')
     .example(`  npx shoal publish orders.placed ${quoteJson('{"id":"42"}', process.platform)}`)
     .action(async (event: string, data: unknown, parsed: ParsedOptions) => {
+      const { parseValue } = await import('./commands/call.js')
       const value = data === undefined ? undefined : parseValue(String(data))
       const { publishEvent } = await import('./commands/publish.js')
       return withClient(parsed, (client, settings) => {
