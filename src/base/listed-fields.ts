@@ -2,9 +2,9 @@
  * Reduces the data of a typed error to the fields that its schema lists. Callers expect the schema's input type, so the
  * schema's output only shows which fields to keep, and no key or value is changed.
  */
-import { isDeepStrictEqual } from 'node:util'
 import { isMap, isSet } from 'node:util/types'
 import { tryOrUndefined } from './errors.js'
+import { builtinModule } from './platform.js'
 import { runSchema, type Schema } from './run-schema.js'
 
 type DataSchema = Schema<{ readonly value?: unknown; readonly issues?: unknown }>
@@ -48,6 +48,7 @@ async function tryParse(schema: DataSchema, data: unknown): Promise<{ readonly v
 
 /** Also compares clones, because arktype keeps the class of an entity in its output. */
 function isSameData(first: unknown, second: unknown): boolean {
+  const { isDeepStrictEqual } = builtinModule('node:util')
   if (tryOrUndefined(() => isDeepStrictEqual(first, second))) return true
   return tryOrUndefined(() => isDeepStrictEqual(structuredClone(first), structuredClone(second))) === true
 }

@@ -23,6 +23,8 @@ await node.close()`
   const { builtins, packages } = JSON.parse((await built.run('mjs', source)).stdout)
   expect(builtins).toContain('dgram')
   expect(['crypto', 'tls', 'http', 'https', 'fs/promises'].filter((name) => builtins.includes(name))).toEqual([])
+  // An import of `node:util` would load this module and a dozen others.
+  expect(builtins).not.toContain('internal/util/parse_args/parse_args')
   expect(packages).toEqual([])
 })
 
