@@ -1,4 +1,10 @@
-/** Compares heap snapshots while members, connections, calls, streams and subscriptions come and go. */
+/**
+ * Compares heap snapshots while members, connections, calls, streams and subscriptions come and go.
+ *
+ * The test does not see native memory, real sockets, TLS, or objects that only a pending timeout holds. It skips
+ * compiled code and the bounded collections that `test/leaks/churn-program.ts` lists. The soak test measures whole
+ * processes.
+ */
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, it } from 'vitest'

@@ -3,6 +3,11 @@
  * 99 % of all normal calls must be answered, and each workload must finish within 1.5 times the time that the spare
  * capacity allows. On an idle service, no call may fail unless a batch has a cycle. The other groups are only
  * reported.
+ *
+ * Load shedding has known weak workloads. Normal calls can fail if they are rare (seed 3272), if a batch is slow (seed
+ * 3013 with `--length 10`), or if a batch calls back into its own service (seed 5124). Some also fail beside a quick
+ * batch (seed 3131). A batch that does not use the pool can time out beside a long batch that does (seed 3034 with
+ * `--length 10`).
  */
 import { type BatchWorkload, generateBatchWorkload } from './workload-batch-plan.js'
 import { type BatchResults, QUICK_MS_MAX, type Result, runBatchWorkload } from './workload-batch-run.js'

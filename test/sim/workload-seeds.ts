@@ -7,6 +7,9 @@
  * the file after a change that can affect those runs. `--basic` leaves out impatient callers and long surges.
  * `--batches` runs workloads with low-priority batches instead (`workload-batch-report.ts`), and `--length 10` makes
  * those batches ten times as long.
+ *
+ * Under a lasting overload, shedding keeps the median latency low, but the slowest tenth of the answers can still take
+ * most of their timeout.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
