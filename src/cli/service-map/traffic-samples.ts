@@ -19,6 +19,7 @@ export interface TrafficRow {
   readonly code?: string | undefined
   readonly latency: FlatDurations
   readonly own: FlatDurations
+  readonly inFlight?: number | undefined
 }
 
 interface FlatDurations {
@@ -127,7 +128,8 @@ function tryParseRow(fields: Fields, isEdge: boolean): TrafficRow | undefined {
     return undefined
   if (failed > count || passedOn > failed) return undefined
   const code = isName(fields['code']) && /^[A-Z_]{1,32}$/.test(fields['code']) ? fields['code'] : undefined
-  return { from, to, method, count, failed, passedOn, refused, code, latency, own }
+  const inFlight = isCount(fields['inFlight']) ? fields['inFlight'] : undefined
+  return { from, to, method, count, failed, passedOn, refused, code, latency, own, inFlight }
 }
 
 function tryParseParty(value: unknown): Party | undefined {

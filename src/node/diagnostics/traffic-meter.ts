@@ -15,7 +15,7 @@ const PROCESS: Party = { kind: 'process', name: '' }
 
 interface TrafficSources {
   readonly clock: Clock
-  readonly rpc: Pick<Rpc, 'watch'>
+  readonly rpc: Pick<Rpc, 'watch' | 'services'>
   readonly events: Pick<Events, 'listen' | 'groups'>
   readonly registry: { hasMethod(service: string, method: string): boolean }
 }
@@ -48,7 +48,11 @@ export class TrafficMeter {
         const forMs = clock.monotonicMs() - since
         since += forMs
         rpc.watch.reportRunning(this.#listenerFor(() => [table]))
-        return { forMs, ...table.take(), groups: events.groups() }
+        const rows = table.take()
+        const served = rows.served.map((row) =>
+          row.by.kind === 'service' ? { ...row, inFlight: rpc.services.running(row.by.name, row.method) } : row,
+        )
+        return { forMs, ...rows, served, groups: events.groups() }
       },
       close: () => {
         this.#tables = this.#tables.filter((other) => other !== table)

@@ -51,6 +51,8 @@ export interface ServedTraffic {
   readonly latency: Durations
   /** The part of `latency` in which the handler was not waiting for a shoal call or for `publish`. */
   readonly own: Durations
+  /** The running calls of a method at the end of the interval, however old. Earlier versions do not send it. */
+  readonly inFlight?: number
 }
 
 /** The calls to one method, or the events of one name for one group, that ended in the interval. */

@@ -51,7 +51,8 @@ export interface ServiceTable {
    * count.
    */
   isBusy(name?: string): boolean
-  running(name: string): number
+  /** With `method`, counts only the calls of that method, and a stream only until its first item. */
+  running(name: string, method?: string): number
   /** The number of handlers that are still running long after their calls ended. `running` does not count them. */
   overdueOf(name: string): number
   /** Aborts or resets `drainSignal` for the named service, or else for all services and modules. */

@@ -209,16 +209,17 @@ describe('the service map', () => {
     ['3 of 20 handlers wait for it', 20, {}, 0, 'cause'],
     ['3 of 20 handlers wait for it, and some time out', 20, { failed: 5, code: 'DEADLINE_EXCEEDED' }, 0, 'cause'],
     ['3 of 4 handlers wait for it', 4, {}, 0, 'waiting'],
-    ['the other handlers belong to another service', 20, {}, 1_600, 'waiting'],
+    ['the other handlers belong to another service', 4, {}, 1_600, 'waiting'],
+    ['its node does not report the running calls', undefined, {}, 0, 'waiting'],
     ['the calls to it have not ended', 20, { count: 0 }, 0, 'waiting'],
     ['the calls to it fail', 20, { failed: 5 }, 0, 'waiting'],
   ])('judges a saturated service with a slow dependency when %s', (_, inFlight, calls, otherMs, verdict) => {
     const cart = reporting('cart', {
-      served: [served(service('cart'), 330, 30, { refused: 20 }), served(service('pdf'), otherMs)],
+      served: [served(service('cart'), 330, 30, { refused: 20, inFlight }), served(service('pdf'), otherMs)],
       edges: [edge(service('cart'), service('users'), 300, calls)],
     })
     const users = reporting('users', { served: [served(service('users'), 300)] })
-    const map = mapOf([{ ...cart, stats: { ...STATS, inFlight } }, users], 'cart', 'users')
+    const map = mapOf([{ ...cart, stats: { ...STATS, inFlight: 20 } }, users], 'cart', 'users')
     expect(map.vertices[0]).toMatchObject({ name: 'cart', verdict })
   })
 
