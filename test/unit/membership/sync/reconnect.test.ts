@@ -171,6 +171,16 @@ describe('an unknown node that sends a ping', () => {
     }
   }
 
+  it('gets a push/pull even if a member and a sender without a name have pinged first', () => {
+    const h = alone()
+    h.settleWith('a')
+    ping(h, 'a')
+    h.receive('monitor', { type: 'ping', seqNo: 1, node: 'me', source: undefined })
+    ping(h, 'b')
+    h.advance(2_000)
+    expect(toB(h)).toHaveLength(1)
+  })
+
   it('gets a push/pull that lists only this node, and its reply is merged', () => {
     const h = alone()
     ping(h, 'b')

@@ -90,6 +90,16 @@ it('a member whose port refuses connections is not suspected while it sends ping
   expect(h.state('b')).toBe('dead')
 })
 
+it('a member whose port refuses connections is declared dead although another address sends pings in its name', () => {
+  const h = withUnresponsiveB()
+  const source = { ...h.source('other'), node: 'b' }
+  for (let second = 0; second < 15; second++) {
+    h.receive('other', { type: 'ping', seqNo: second, node: 'me', source })
+    runFor(h, 1_000, { door: 'refused' })
+  }
+  expect(h.state('b')).toBe('dead')
+})
+
 it('persistent refusals lead to a dead verdict only after a nack from another member', () => {
   const h = withUnresponsiveB()
   const since = h.now

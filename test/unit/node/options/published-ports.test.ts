@@ -93,7 +93,10 @@ describe('the advertised RPC address', () => {
     'is rejected with an error that names the option if it is %j',
     async (advertise) => {
       const refused = start(INSIDE, { rpc: { advertise } })
-      await expect(refused).rejects.toMatchObject({ code: 'INVALID_OPTION', message: /^rpc\.advertise/ })
+      await expect(refused).rejects.toMatchObject({
+        code: 'INVALID_OPTION',
+        message: expect.stringMatching(/^rpc\.advertise/),
+      })
     },
   )
 })
