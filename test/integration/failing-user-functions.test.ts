@@ -238,6 +238,20 @@ const SCENARIOS: Record<string, Scenario> = {
   ...each('PayloadCodec', 'encode decode', (name) =>
     withNodeOptions((broken) => ({ rpc: { codec: codecWith({ [name]: broken }) } })),
   ),
+  'ApplicationType.from': async (from, scene) => {
+    class Money {
+      toJSON(): string {
+        return '1.50'
+      }
+    }
+    const options = { rpc: { codec: { types: { Money: { class: Money, from } } } } }
+    const [provider, caller] = await scene.pair(options, options)
+    provider.expose('prices', { get: () => new Money() })
+    await scene.answer(() => caller.callCb('orders', 'get', [new Money()]))
+    await scene.answer(() => caller.callCb('orders', 'get', [new Money()], { oneWay: true }))
+    await scene.answer(() => caller.call('prices', 'get', [], { nodes: [provider.name] }))
+    await scene.answer(() => caller.publish('placed', new Money()))
+  },
   'Selection.where': withCallOptions('where'),
   'CallCbOptions.onReplyMetadata': withCallOptions('onReplyMetadata'),
   'StreamCbOptions.onEnd': withCallOptions('onEnd'),
