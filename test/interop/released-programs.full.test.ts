@@ -170,7 +170,7 @@ describe.skipIf(!COMMITS.every(isInHistory))('programs for released versions', (
   it.each<[string, string[]]>([
     ['membership', []],
     ['registry', []],
-    ['rpc', []],
+    ['rpc', ['ApplicationType']],
   ])('shoal/%s adds only the intended exports to those of the releases', (name, intended) => {
     const comparison = new ApiComparison(program)
     const modules = COMMITS.flatMap(modulesOf).filter((module) => module.name === `shoal/${name}`)
