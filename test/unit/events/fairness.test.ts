@@ -118,3 +118,17 @@ it.each(['added', 'replaced', 'enlarged'])(
     expect(running).toBe(20)
   },
 )
+
+it('keeps delivering to slow handlers while the authorize hook denies the first event of the queue', async () => {
+  const guarded = await net.node({ authorize: ({ headers }) => headers['tenant'] !== 'suspended' })
+  for (const node of [guarded, web]) node.on('fault', () => {})
+  let handled = 0
+  await guarded.subscribe('report', () => net.sleep(3_000).then(() => handled++), { group: 'reports', retries: 3 })
+  await net.settled()
+  for (let n = 0; n < 60; n++) {
+    await net.run(web.publish('report', n, { headers: { tenant: n === 20 ? 'suspended' : 'active' } }))
+    await net.advance(200)
+  }
+  await net.advance(10_000)
+  expect(handled).toBe(59)
+})
