@@ -186,3 +186,16 @@ it('refuses the calls of a background loop that an earlier check has started', a
   await net.run(Promise.resolve(polling))
   expect([...statuses]).toEqual(['running'])
 })
+
+it.each([11_000, 14_500, 20_000])(
+  'lists an instance a second after its first check has warmed it up in %d ms, although the repeat still hangs',
+  async (warmUpMs) => {
+    answer = async () => {
+      await net.sleep(warmUpMs)
+      answer = () => true
+    }
+    const registration = await provide({ interval: 30_000 })
+    await net.advance(warmUpMs + 2_100)
+    expect(registration.status).toBe('running')
+  },
+)
