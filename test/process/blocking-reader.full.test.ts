@@ -1,5 +1,8 @@
 /** A client does synchronous work for each item, and for longer in total than a provider waits for a pong. */
-import { afterAll, beforeAll, it } from 'vitest'
+import { existsSync, mkdtempSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, beforeAll, it, vi } from 'vitest'
 import { createNode } from '../../src/index.js'
 import { BuiltPackage } from '../support/built-package.js'
 
@@ -72,3 +75,38 @@ for await (const number of worked) {
 process.stdout.write('finished')`
   expect(await built.run('mjs', source, { limitMs: 150_000 })).toMatchObject({ code: 0, stdout: 'finished' })
 })
+
+// Other systems may discard the unread input of a connection that the peer has reset.
+it.runIf(process.platform === 'linux').concurrent(
+  'a reader that pings without yielding receives the last items of a provider that has closed',
+  { timeout: 180_000 },
+  async ({ expect }) => {
+    // The reader cannot send anything while it blocks, so it removes this folder to show that it has begun.
+    const marker = mkdtempSync(join(tmpdir(), 'shoal-reader-'))
+    await using node = await createNode({ cluster: 'reader', bind: '127.0.0.1:0' })
+    await node.provide('numbers', {
+      async *upTo(last: number) {
+        for (let number = 1; number <= last; number++) yield number
+      },
+      async *inTwoPages() {
+        yield* Array(40).fill('first')
+        await vi.waitUntil(() => !existsSync(marker), 60_000)
+        yield 'last'
+        setImmediate(() => void node.close())
+      },
+    })
+    const source = `import { rmdirSync } from 'node:fs'
+import { createClient, defineService, stream } from 'shoal'
+const Numbers = defineService('numbers', { version: '1.0.0' }, { upTo: stream(), inTwoPages: stream({ timeout: Infinity }) })
+const client = await createClient(${JSON.stringify({ cluster: 'reader', seeds: [node.address] })})
+const worked = client.stub(Numbers, { signal: new AbortController().signal }).inTwoPages()
+await worked.next()
+for await (const _ of client.stub(Numbers).upTo(1000));
+rmdirSync(${JSON.stringify(marker)})
+for await (const page of worked) {
+  if (page === 'last') process.stdout.write(page)
+  else Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1000)
+}`
+    expect(await built.run('mjs', source, { limitMs: 150_000 })).toMatchObject({ code: 0, stdout: 'last' })
+  },
+)

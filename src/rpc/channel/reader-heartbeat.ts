@@ -35,7 +35,7 @@ export class ReaderHeartbeat {
 
   /**
    * Pings alone are not enough. A TLS socket sends only one write per turn of the event loop, and writing to a provider
-   * that has exited discards its unread items. Only the second immediate is certain to run after sockets were polled.
+   * that has exited can discard its unread items. Only the second immediate is certain to run after sockets were polled.
    */
   async #pingAfterPoll(stream: ReceivedItems): Promise<void> {
     for (let turns = 0; turns < 2 && !stream.hasEnded; turns++)
