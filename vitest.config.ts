@@ -1,7 +1,7 @@
 import { defineConfig, type ViteUserConfig } from 'vitest/config'
-import { fastImports } from './test/support/fast-imports.js'
-import FileOrder from './test/support/file-order.js'
-import { FAST, FULL_ONLY } from './test/support/suites.js'
+import { fastImports } from './test/support/vitest/fast-imports.js'
+import FileOrder from './test/support/vitest/file-order.js'
+import { FAST, FULL_ONLY } from './test/support/vitest/suites.js'
 import { browserScript } from './tsup.config.js'
 
 /** The fast suite: tests in virtual time, and a smoke set with real sockets and processes. */
@@ -22,7 +22,7 @@ const config: ViteUserConfig = defineConfig({
     // These limits only guard against hanging. No test passes or fails by its speed.
     testTimeout: 120_000,
     hookTimeout: 120_000,
-    reporters: ['default', './test/support/plain-reporter.ts'],
+    reporters: ['default', './test/support/vitest/plain-reporter.ts'],
   },
 })
 export default config

@@ -1,6 +1,6 @@
 import { defineConfig, type TestProjectInlineConfiguration, type ViteUserConfig } from 'vitest/config'
-import { fastImports } from './test/support/fast-imports.js'
-import FileOrder from './test/support/file-order.js'
+import { fastImports } from './test/support/vitest/fast-imports.js'
+import FileOrder from './test/support/vitest/file-order.js'
 import {
   ALONE,
   FIXED_SIZE,
@@ -11,7 +11,7 @@ import {
   REAL_TIME,
   RELEASE_ONLY,
   SMOKE,
-} from './test/support/suites.js'
+} from './test/support/vitest/suites.js'
 import { browserScript } from './tsup.config.js'
 
 const IS_RELEASE = process.env['npm_lifecycle_event'] === 'test:release' || process.env['RELEASE_SUITE'] === '1'
@@ -57,7 +57,7 @@ const config: ViteUserConfig = defineConfig({
     pool: 'forks',
     testTimeout: 600_000,
     hookTimeout: 300_000,
-    reporters: ['default', './test/support/plain-reporter.ts'],
+    reporters: ['default', './test/support/vitest/plain-reporter.ts'],
   },
 })
 export default config

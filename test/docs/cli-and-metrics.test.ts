@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs'
 import { describe, expect, it, vi } from 'vitest'
 import { runCommand } from '../../src/cli/command-line.js'
 import { INSTRUMENTS, type Instrument, prometheusName } from '../../src/metrics/instruments.js'
+import { recordingScreen } from '../support/cli/recording-screen.js'
 import { projectFiles } from '../support/project-files.js'
-import { recordingScreen } from '../support/recording-screen.js'
 
 const read = (page: string): string => readFileSync(new URL(`../../docs/reference/${page}`, import.meta.url), 'utf8')
 

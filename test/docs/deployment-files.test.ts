@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest'
 import { resolveOptions } from '../../src/node/options/resolve-options.js'
 import { STOP_HOOK_MS } from '../../src/node/services/service-runner.js'
 import { LEAVE_TIMEOUT_MS } from '../../src/node/shutdown/node-lifecycle.js'
-import { DEPLOY_FOLDER, parseDeployFile as parse, type Yaml } from '../support/deployment-files.js'
+import { DEPLOY_FOLDER, parseDeployFile as parse, type Yaml } from '../support/docs/deployment-files.js'
 import { temporaryFile } from '../support/temporary-file.js'
 
 const GOSSIP_PORT = 7_946

@@ -3,7 +3,7 @@
  * covers it.
  */
 import { expect, it } from 'vitest'
-import { linesOf, marksOf } from '../support/doc-markers.js'
+import { linesOf, marksOf } from '../support/docs/doc-markers.js'
 
 /** The manual has the common functions, and the second page has the rest. */
 const PAGES = ['docs/malla.md', 'test/paper/malla-parity.md']

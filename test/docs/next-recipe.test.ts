@@ -6,7 +6,7 @@ import { z } from 'zod'
 import { createGateway } from '../../src/http/index.js'
 import { defineService, method } from '../../src/index.js'
 import { createTestNetwork } from '../../src/testing/index.js'
-import { codeBlocks } from '../support/code-blocks.js'
+import { codeBlocks } from '../support/docs/code-blocks.js'
 
 const PAGE = readFileSync(new URL('../../docs/guide/http.md', import.meta.url), 'utf8')
 const RECIPE = codeBlocks('', PAGE).find(({ code }) => code.startsWith('// app/api/'))!.code

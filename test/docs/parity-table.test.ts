@@ -1,6 +1,6 @@
 /** Keeps test/paper/memberlist-parity.md current: every behaviour has a marker comment on the test that covers it. */
 import { expect, it } from 'vitest'
-import { linesOf, marksOf } from '../support/doc-markers.js'
+import { linesOf, marksOf } from '../support/docs/doc-markers.js'
 
 const BEHAVIOURS = 53
 

@@ -9,7 +9,7 @@ import { PROFILES } from '../../src/membership/core/config.js'
 import { NODE_VARIABLES } from '../../src/node/options/known-variables.js'
 import { mayTryAgain } from '../../src/rpc/calls/retry-rule.js'
 import { FrameKind } from '../../src/rpc/wire/frame.js'
-import { manualPages } from '../support/code-blocks.js'
+import { manualPages } from '../support/docs/code-blocks.js'
 import { projectFiles } from '../support/project-files.js'
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url))

@@ -4,7 +4,7 @@ import { compileFunction } from 'node:vm'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { defineService, method } from '../../src/index.js'
 import { createTestNetwork, type TestClientOptions } from '../../src/testing/index.js'
-import { codeBlocks } from '../support/code-blocks.js'
+import { codeBlocks } from '../support/docs/code-blocks.js'
 
 const PAGE = readFileSync(new URL('../../docs/guide/calls.md', import.meta.url), 'utf8')
 const RECIPE = codeBlocks('', PAGE).find(({ code }) => code.startsWith('// handler.ts'))!.code

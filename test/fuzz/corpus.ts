@@ -9,9 +9,16 @@ import { MsgpackWriter } from '../../src/membership/wire/msgpack-writer.js'
 import { encodeTags, TAG_BOOT_ID, TAG_RPC_ADDRESS } from '../../src/membership/wire/tags.js'
 import type { Registry } from '../../src/registry/index.js'
 import { encodeMessage } from '../../src/registry/records/codec.js'
-import { BOOT_1, BOOT_2, member, newRegistry, provideRunning, takeBroadcast } from '../support/registry-cluster.js'
-import { replicaSet } from '../support/replica-records.js'
-import { compressed, hex, pushPullSample, toHex, typed, vectors } from '../support/wire.js'
+import { compressed, hex, pushPullSample, toHex, typed, vectors } from '../support/membership/wire.js'
+import {
+  BOOT_1,
+  BOOT_2,
+  member,
+  newRegistry,
+  provideRunning,
+  takeBroadcast,
+} from '../support/registry/registry-cluster.js'
+import { replicaSet } from '../support/registry/replica-records.js'
 
 /** The members that the fuzzed node knows. The node itself is called `me`. */
 export const PEERS: readonly string[] = Array.from({ length: 12 }, (_, index) => `p${index}`)

@@ -9,9 +9,9 @@ import { COMPOUND_PARTS_MAX, encodeCompound } from '../../src/membership/wire/co
 import { INFLATED_BYTES_MAX } from '../../src/membership/wire/decode.js'
 import { encodeErrorReply, encodeMessage, encodePushPull, encodeStreamUser } from '../../src/membership/wire/encode.js'
 import type { PacketMessage, PushNodeState, Source, WireState } from '../../src/membership/wire/messages.js'
-import { damaged, damagedOne, pick, specialBytes } from '../support/hostile-bytes.js'
-import { BOOT_1, BOOT_2, BOOT_3 } from '../support/registry-cluster.js'
-import { compressed, withCrc } from '../support/wire.js'
+import { compressed, withCrc } from '../support/membership/wire.js'
+import { damaged, damagedOne, pick, specialBytes } from '../support/network/hostile-bytes.js'
+import { BOOT_1, BOOT_2, BOOT_3 } from '../support/registry/registry-cluster.js'
 import {
   BOMBS,
   makeStreamBomb,

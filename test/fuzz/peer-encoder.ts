@@ -7,8 +7,8 @@ import { type Random, randomInt } from '../../src/base/random.js'
 import { Envelope } from '../../src/membership/net/envelope.js'
 import { ENCRYPTION_OVERHEAD_BYTES, encryptedHeader, streamAad } from '../../src/membership/wire/encryption.js'
 import { labelHeader } from '../../src/membership/wire/label.js'
-import { encryptionWith, envelopeOf, KEY_A, KEY_B, KEY_C } from '../support/gossip-encryption.js'
-import { pick } from '../support/hostile-bytes.js'
+import { encryptionWith, envelopeOf, KEY_A, KEY_B, KEY_C } from '../support/membership/gossip-encryption.js'
+import { pick } from '../support/network/hostile-bytes.js'
 
 interface Setup {
   readonly label: string

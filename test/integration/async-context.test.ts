@@ -4,7 +4,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { afterEach, describe, expect, it } from 'vitest'
 import { type CallContext, currentCall, type Middleware, type NodeOptions } from '../../src/index.js'
-import { TestNodes } from '../support/test-nodes.js'
+import { TestNodes } from '../support/nodes/test-nodes.js'
 import { until } from '../support/until.js'
 
 const tenant = new AsyncLocalStorage<string>()

@@ -11,7 +11,7 @@ import { systemRuntime } from '../../src/base/runtime.js'
 import { startClient } from '../../src/client/create-client.js'
 import { currentCall } from '../../src/index.js'
 import { startNode } from '../../src/node/create-node.js'
-import { TestNodes } from '../support/test-nodes.js'
+import { TestNodes } from '../support/nodes/test-nodes.js'
 
 const MINUTE_MS = 60_000
 const NAME = 'api.shop.internal'

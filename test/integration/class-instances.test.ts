@@ -3,7 +3,7 @@ import { Readable } from 'node:stream'
 import { afterEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { defineService, method, type ShoalNode, stream } from '../../src/index.js'
-import { CALL_WAYS, rejection, TestNodes } from '../support/test-nodes.js'
+import { CALL_WAYS, rejection, TestNodes } from '../support/nodes/test-nodes.js'
 import { until } from '../support/until.js'
 
 class Row {

@@ -2,9 +2,9 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { createNode, type NodeOptions, type ShoalNode } from '../../src/index.js'
 import { NODE_MODULE } from '../../src/node/diagnostics/stats-service.js'
-import { NodeProcesses } from '../support/node-process.js'
-import { eventually, refusingAddress } from '../support/run-cli.js'
-import { doctorFailures } from '../support/run-doctor.js'
+import { eventually, refusingAddress } from '../support/cli/run-cli.js'
+import { doctorFailures } from '../support/cli/run-doctor.js'
+import { NodeProcesses } from '../support/nodes/node-process.js'
 import { until } from '../support/until.js'
 
 const [KEY, OTHER_KEY] = [1, 2].map((byte) => Buffer.alloc(32, byte).toString('base64'))

@@ -2,8 +2,8 @@
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { publishEvent } from '../../src/cli/commands/publish.js'
 import { createNode, type ShoalNode } from '../../src/index.js'
-import { recordingScreen } from '../support/recording-screen.js'
-import { runCli } from '../support/run-cli.js'
+import { recordingScreen } from '../support/cli/recording-screen.js'
+import { runCli } from '../support/cli/run-cli.js'
 import { until } from '../support/until.js'
 
 let node: ShoalNode

@@ -2,8 +2,8 @@
 import { expect, it } from 'vitest'
 import { createNode } from '../../src/index.js'
 import { runOnce } from '../../src/once/index.js'
-import { recordingScreen } from '../support/recording-screen.js'
-import { runCli } from '../support/run-cli.js'
+import { recordingScreen } from '../support/cli/recording-screen.js'
+import { runCli } from '../support/cli/run-cli.js'
 import { until } from '../support/until.js'
 
 it('emits a fault for the job IDs of a leaving node if the only other member is shoal listen', async () => {

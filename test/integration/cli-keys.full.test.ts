@@ -8,8 +8,8 @@ import { afterEach, beforeEach, expect, it } from 'vitest'
 import { CertificateAuthority } from '../../harness/certificates.js'
 import type { NodeOptions, ShoalNode } from '../../src/index.js'
 import { fingerprintOf } from '../../src/node/diagnostics/key-transfer.js'
-import { CliCluster } from '../support/cli-cluster.js'
-import { recordingScreen } from '../support/recording-screen.js'
+import { CliCluster } from '../support/cli/cli-cluster.js'
+import { recordingScreen } from '../support/cli/recording-screen.js'
 import { gate, until } from '../support/until.js'
 
 const [OLD, NEW] = [randomBytes(32).toString('base64'), randomBytes(32).toString('base64')]

@@ -2,8 +2,8 @@
 import { afterEach, expect, it, onTestFinished } from 'vitest'
 import { createNode, type NodeOptions, type ShoalNode } from '../../src/index.js'
 import { NODE_MODULE } from '../../src/node/diagnostics/stats-service.js'
-import { recordingScreen } from '../support/recording-screen.js'
-import { eventually, runCli } from '../support/run-cli.js'
+import { recordingScreen } from '../support/cli/recording-screen.js'
+import { eventually, runCli } from '../support/cli/run-cli.js'
 import { until } from '../support/until.js'
 
 const nodes: ShoalNode[] = []

@@ -7,8 +7,8 @@ import { z } from 'zod'
 import { CertificateAuthority } from '../../harness/certificates.js'
 import { readArguments } from '../../src/cli/load/load-arguments.js'
 import { currentCall, defineService, method, type NodeOptions, type ShoalNode } from '../../src/index.js'
-import { CliCluster } from '../support/cli-cluster.js'
-import { recordingScreen } from '../support/recording-screen.js'
+import { CliCluster } from '../support/cli/cli-cluster.js'
+import { recordingScreen } from '../support/cli/recording-screen.js'
 import { until } from '../support/until.js'
 
 const Users = defineService(

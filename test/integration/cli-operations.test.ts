@@ -5,9 +5,9 @@ import { join } from 'node:path'
 import { afterEach, expect, it, onTestFinished } from 'vitest'
 import { CertificateAuthority } from '../../harness/certificates.js'
 import { createNode, currentCall } from '../../src/index.js'
-import { CliCluster } from '../support/cli-cluster.js'
-import { recordingScreen } from '../support/recording-screen.js'
-import { eventually } from '../support/run-cli.js'
+import { CliCluster } from '../support/cli/cli-cluster.js'
+import { recordingScreen } from '../support/cli/recording-screen.js'
+import { eventually } from '../support/cli/run-cli.js'
 import { gate, until } from '../support/until.js'
 
 const cluster = new CliCluster()

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { afterEach, expect, it } from 'vitest'
 import { CertificateAuthority } from '../../harness/certificates.js'
 import { currentCall } from '../../src/index.js'
-import { CliCluster } from '../support/cli-cluster.js'
+import { CliCluster } from '../support/cli/cli-cluster.js'
 
 const TOKEN = 'operator-token-0123456789'
 const cluster = new CliCluster()

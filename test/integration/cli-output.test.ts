@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process'
 import { afterEach, describe, expect, it } from 'vitest'
 import { createSuggest, decodeEscapes, quoteJson } from '../../src/cli/suggestion.js'
-import { CliCluster } from '../support/cli-cluster.js'
+import { CliCluster } from '../support/cli/cli-cluster.js'
 import { temporaryFile } from '../support/temporary-file.js'
 
 const cluster = new CliCluster()

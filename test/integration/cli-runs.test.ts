@@ -2,8 +2,8 @@
 import { expect, it } from 'vitest'
 import { createNode, type ShoalNode } from '../../src/index.js'
 import { keepOne, runOnce } from '../../src/once/index.js'
-import { recordingScreen } from '../support/recording-screen.js'
-import { runCli } from '../support/run-cli.js'
+import { recordingScreen } from '../support/cli/recording-screen.js'
+import { runCli } from '../support/cli/run-cli.js'
 import { until } from '../support/until.js'
 
 async function runs({ address }: ShoalNode): Promise<string[]> {

@@ -2,8 +2,8 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { afterEach, expect, it, onTestFinished } from 'vitest'
 import type { MapVertex } from '../../src/cli/service-map/service-map-view.js'
-import { CliCluster } from '../support/cli-cluster.js'
-import { eventually } from '../support/run-cli.js'
+import { CliCluster } from '../support/cli/cli-cluster.js'
+import { eventually } from '../support/cli/run-cli.js'
 import { until } from '../support/until.js'
 
 const cluster = new CliCluster()

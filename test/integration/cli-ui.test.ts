@@ -2,9 +2,9 @@
 import { request } from 'node:http'
 import { afterEach, expect, it } from 'vitest'
 import type { PageView } from '../../src/cli/ui/page-view.js'
-import { type RecordingScreen, recordingScreen } from '../support/recording-screen.js'
-import { runCli } from '../support/run-cli.js'
-import { stateOf, TestNodes } from '../support/test-nodes.js'
+import { type RecordingScreen, recordingScreen } from '../support/cli/recording-screen.js'
+import { runCli } from '../support/cli/run-cli.js'
+import { stateOf, TestNodes } from '../support/nodes/test-nodes.js'
 import { until } from '../support/until.js'
 
 const MARKUP = '<img src=x onerror=alert(1)>'

@@ -17,8 +17,8 @@ import {
   type ShoalNode,
   stream,
 } from '../../src/index.js'
-import { CliCluster } from '../support/cli-cluster.js'
-import { NameServer, type SrvRecord } from '../support/name-server.js'
+import { CliCluster } from '../support/cli/cli-cluster.js'
+import { NameServer, type SrvRecord } from '../support/network/name-server.js'
 import { gate, until } from '../support/until.js'
 
 const KEYS = [Buffer.alloc(32, 1).toString('base64')]

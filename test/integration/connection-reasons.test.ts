@@ -9,7 +9,7 @@ import type { ChannelSecurity } from '../../src/rpc/tls/channel-security.js'
 import { KeySecurity } from '../../src/rpc/tls/key-security.js'
 import { ByteWriter } from '../../src/rpc/wire/bytes.js'
 import { encodeErrorHead } from '../../src/rpc/wire/envelope.js'
-import { RpcTestbed, request } from '../support/rpc-transport.js'
+import { RpcTestbed, request } from '../support/rpc/rpc-transport.js'
 
 const testbed = new RpcTestbed()
 afterEach(() => testbed.close())

@@ -13,7 +13,7 @@ import {
   type ServiceImpl,
   type ShoalNode,
 } from '../../src/index.js'
-import { CALL_WAYS, rejection, TestNodes } from '../support/test-nodes.js'
+import { CALL_WAYS, rejection, TestNodes } from '../support/nodes/test-nodes.js'
 
 const Orders = defineService(
   'orders',

@@ -4,10 +4,10 @@ import cron from 'node-cron'
 import { afterEach, expect, it, vi } from 'vitest'
 import { createNode } from '../../src/index.js'
 import { cronCoordinator, runOnce } from '../../src/once/index.js'
-import { parseMetrics, sampleValue } from '../support/prometheus.js'
+import { parseMetrics, sampleValue } from '../support/observability/prometheus.js'
 import { until } from '../support/until.js'
 
-const TASK_FILE = fileURLToPath(new URL('../support/cron-background-task.mjs', import.meta.url))
+const TASK_FILE = fileURLToPath(new URL('../support/add-ons/cron-background-task.mjs', import.meta.url))
 const OUTCOME_BY_ENDING = { returns: 'succeeded', throws: 'failed', SIGKILL: 'failed', SIGTERM: 'lost' }
 const logger = { info() {}, warn() {}, error() {}, debug() {} }
 

@@ -3,8 +3,8 @@ import { afterEach, expect, it } from 'vitest'
 import { CertificateAuthority } from '../../harness/certificates.js'
 import { createNode, type NodeOptions, type ShoalNode } from '../../src/index.js'
 import { NODE_MODULE } from '../../src/node/diagnostics/stats-service.js'
-import { eventually } from '../support/run-cli.js'
-import { doctorFailures, doctorFindings } from '../support/run-doctor.js'
+import { eventually } from '../support/cli/run-cli.js'
+import { doctorFailures, doctorFindings } from '../support/cli/run-doctor.js'
 import { until } from '../support/until.js'
 
 const HOUR_MS = 3_600_000

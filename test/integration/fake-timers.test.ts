@@ -1,6 +1,6 @@
 /** Nodes with real sockets keep working in a user's test that fakes the global timers. */
 import { afterEach, expect, it, vi } from 'vitest'
-import { TestNodes } from '../support/test-nodes.js'
+import { TestNodes } from '../support/nodes/test-nodes.js'
 
 const nodes = new TestNodes()
 afterEach(() => nodes.close())

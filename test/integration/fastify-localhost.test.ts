@@ -7,7 +7,7 @@ import { text } from 'node:stream/consumers'
 import Fastify from 'fastify'
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest'
 import { closeOnSignal } from '../../src/index.js'
-import { TestNodes } from '../support/test-nodes.js'
+import { TestNodes } from '../support/nodes/test-nodes.js'
 import { gate, holdsFor, until } from '../support/until.js'
 
 const nodes = new TestNodes()

@@ -10,10 +10,10 @@ import { afterAll, beforeAll, expect, it } from 'vitest'
 import { type HostPort, tryParseHostPort } from '../../src/base/address.js'
 import { type Random, randomInt, seededRandom } from '../../src/base/random.js'
 import { Peers } from '../../src/rpc/channel/peers.js'
-import { HostileInputs, type RpcSamples } from '../support/hostile-inputs.js'
-import { type NodeProcess, NodeProcesses } from '../support/node-process.js'
+import { HostileInputs, type RpcSamples } from '../support/network/hostile-inputs.js'
+import { type NodeProcess, NodeProcesses } from '../support/nodes/node-process.js'
+import { transportOf } from '../support/rpc/transport.js'
 import { TEST_SEED } from '../support/suite-size.js'
-import { transportOf } from '../support/transport.js'
 import { until } from '../support/until.js'
 
 const SEED = TEST_SEED

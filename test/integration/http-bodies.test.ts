@@ -3,9 +3,9 @@ import { afterEach, expect, it } from 'vitest'
 import { z } from 'zod'
 import { createGateway } from '../../src/http/index.js'
 import { defineService, method } from '../../src/index.js'
-import { part } from '../support/http-bodies.js'
-import { exchange, WebServers } from '../support/http-shop.js'
-import { TestNodes } from '../support/test-nodes.js'
+import { part } from '../support/http/http-bodies.js'
+import { exchange, WebServers } from '../support/http/http-shop.js'
+import { TestNodes } from '../support/nodes/test-nodes.js'
 
 const nodes = new TestNodes()
 const servers = new WebServers()

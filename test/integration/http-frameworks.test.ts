@@ -14,8 +14,8 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { z } from 'zod'
 import { createEdge, createGateway, type GatewayOptions, setResponse } from '../../src/http/index.js'
 import { currentCall, defineService, method, type ShoalNode, stream } from '../../src/index.js'
-import { WebServers } from '../support/http-shop.js'
-import { onFault, TestNodes } from '../support/test-nodes.js'
+import { WebServers } from '../support/http/http-shop.js'
+import { onFault, TestNodes } from '../support/nodes/test-nodes.js'
 
 declare module 'fastify' {
   interface Session {

@@ -10,8 +10,8 @@ import {
   type StandardSchemaV1,
   stream,
 } from '../../src/index.js'
-import { exchange, json, Shop, shop, WebServers } from '../support/http-shop.js'
-import { onFault, TestNodes } from '../support/test-nodes.js'
+import { exchange, json, Shop, shop, WebServers } from '../support/http/http-shop.js'
+import { onFault, TestNodes } from '../support/nodes/test-nodes.js'
 import { gate, until } from '../support/until.js'
 
 const nodes = new TestNodes()

@@ -12,9 +12,9 @@ import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
 import { createEdge } from '../../src/http/index.js'
 import { defineService, isRpcError, method, type RpcError, type ShoalNode } from '../../src/index.js'
-import { json, Shop, shop, WebServers } from '../support/http-shop.js'
-import { checkShop } from '../support/http-suite.js'
-import { TestNodes } from '../support/test-nodes.js'
+import { json, Shop, shop, WebServers } from '../support/http/http-shop.js'
+import { checkShop } from '../support/http/http-suite.js'
+import { TestNodes } from '../support/nodes/test-nodes.js'
 
 const INFO = { title: 'Shop', version: '1.2.0' }
 const nodes = new TestNodes()

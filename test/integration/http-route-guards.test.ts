@@ -10,8 +10,8 @@ import { Hono } from 'hono'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { createGateway } from '../../src/http/index.js'
 import { defineService, method, type ShoalNode } from '../../src/index.js'
-import { WebServers } from '../support/http-shop.js'
-import { TestNodes } from '../support/test-nodes.js'
+import { WebServers } from '../support/http/http-shop.js'
+import { TestNodes } from '../support/nodes/test-nodes.js'
 
 const express = createRequire(import.meta.url)('express') // Express ships without types.
 /** Literal segments come before parameters, because Hono and Express try routes in this order. */

@@ -11,8 +11,8 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import { createEdge, type EdgeOptions } from '../../src/http/index.js'
 import type { ShoalNode } from '../../src/index.js'
 import { WebServer } from '../../src/node/shutdown/web-server.js'
-import { CHUNK_BYTES, json, Shop, shop, WebServers } from '../support/http-shop.js'
-import { TestNodes } from '../support/test-nodes.js'
+import { CHUNK_BYTES, json, Shop, shop, WebServers } from '../support/http/http-shop.js'
+import { TestNodes } from '../support/nodes/test-nodes.js'
 import { until } from '../support/until.js'
 
 const express = createRequire(import.meta.url)('express') // Express ships without types.

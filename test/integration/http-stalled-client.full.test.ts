@@ -7,8 +7,8 @@ import Fastify from 'fastify'
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest'
 import { createGateway, type Gateway } from '../../src/http/index.js'
 import { defineService, stream } from '../../src/index.js'
-import { WebServers } from '../support/http-shop.js'
-import { TestNodes } from '../support/test-nodes.js'
+import { WebServers } from '../support/http/http-shop.js'
+import { TestNodes } from '../support/nodes/test-nodes.js'
 import { until } from '../support/until.js'
 
 const Files = defineService('files', { version: '1.0.0' }, { get: stream({ http: 'GET /file', timeout: 200 }) })

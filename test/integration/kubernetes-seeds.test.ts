@@ -11,7 +11,7 @@ import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { CertificateAuthority, type Identity } from '../../harness/certificates.js'
 import { type Clock, systemClock, type Timer } from '../../src/base/clock.js'
 import { SeedLookup } from '../../src/membership/seeds/seed-lookup.js'
-import { TestResolver, v6Missing } from '../support/test-resolver.js'
+import { TestResolver, v6Missing } from '../support/network/test-resolver.js'
 import { until } from '../support/until.js'
 
 const POD = '127.1.0.1'

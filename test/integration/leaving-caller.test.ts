@@ -2,7 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { afterEach, expect, it } from 'vitest'
 import type { ShoalNode } from '../../src/index.js'
-import { TestNodes } from '../support/test-nodes.js'
+import { TestNodes } from '../support/nodes/test-nodes.js'
 
 const RUN_MS = 300
 const nodes = new TestNodes()

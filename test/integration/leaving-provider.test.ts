@@ -5,7 +5,7 @@
 import { afterEach, expect, it } from 'vitest'
 import { CertificateAuthority } from '../../harness/certificates.js'
 import type { NodeOptions } from '../../src/index.js'
-import { TestNodes } from '../support/test-nodes.js'
+import { TestNodes } from '../support/nodes/test-nodes.js'
 
 const DRAIN = { drain: 120_000 }
 const nodes = new TestNodes()

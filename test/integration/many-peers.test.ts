@@ -5,8 +5,8 @@ import { mapNodes } from '../../src/cli/control-client.js'
 import { resolveOptions } from '../../src/node/options/resolve-options.js'
 import { readIntoOwnBuffer } from '../../src/rpc/channel/socket.js'
 import { resolveRpcLimits } from '../../src/rpc/wire/limits.js'
-import { CliCluster } from '../support/cli-cluster.js'
-import { recordingScreen } from '../support/recording-screen.js'
+import { CliCluster } from '../support/cli/cli-cluster.js'
+import { recordingScreen } from '../support/cli/recording-screen.js'
 import { until } from '../support/until.js'
 
 /** Makes /proc report this limit of file descriptors. Without a limit, /proc does not exist. */

@@ -1,8 +1,8 @@
 import { afterEach, expect, it } from 'vitest'
 import { isShoalError } from '../../src/base/errors.js'
 import type { MembershipOptions } from '../../src/membership/options.js'
-import { base64, KEY_A, KEY_B, KEY_C } from '../support/gossip-encryption.js'
-import { MembershipCluster, type WatchedMembership } from '../support/membership-node.js'
+import { base64, KEY_A, KEY_B, KEY_C } from '../support/membership/gossip-encryption.js'
+import { MembershipCluster, type WatchedMembership } from '../support/membership/membership-node.js'
 import { until } from '../support/until.js'
 
 const LABEL = 'sealed'

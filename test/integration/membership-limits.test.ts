@@ -9,8 +9,8 @@ import type { DatagramSocket } from '../../src/base/runtime.js'
 import { Envelope } from '../../src/membership/net/envelope.js'
 import { UdpTransport } from '../../src/membership/net/udp-transport.js'
 import { encodeMessage } from '../../src/membership/wire/encode.js'
-import { MembershipCluster } from '../support/membership-node.js'
-import { rejection } from '../support/test-nodes.js'
+import { MembershipCluster } from '../support/membership/membership-node.js'
+import { rejection } from '../support/nodes/test-nodes.js'
 import { until } from '../support/until.js'
 
 const cluster = new MembershipCluster()

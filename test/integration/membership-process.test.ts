@@ -8,8 +8,8 @@ import { type Bundle, bundle } from '../../harness/bundle.js'
 import { tryParseHostPort } from '../../src/base/address.js'
 import { Envelope } from '../../src/membership/net/envelope.js'
 import { encodeMessage } from '../../src/membership/wire/encode.js'
-import { MembershipCluster } from '../support/membership-node.js'
-import type { WorkerOrder, WorkerReport } from '../support/membership-worker.js'
+import { MembershipCluster } from '../support/membership/membership-node.js'
+import type { WorkerOrder, WorkerReport } from '../support/membership/membership-worker.js'
 
 const LIMIT_MS = 20_000
 
@@ -18,7 +18,7 @@ const workers: ChildProcess[] = []
 let program: Bundle
 
 beforeAll(async () => {
-  program = await bundle('test/support/membership-worker.ts')
+  program = await bundle('test/support/membership/membership-worker.ts')
 })
 
 afterAll(() => rm(program.folder, { recursive: true, force: true }))

@@ -5,9 +5,9 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { createNode } from '../../src/index.js'
 import type { MembershipOptions } from '../../src/membership/index.js'
-import { MembershipCluster, type WatchedMembership } from '../support/membership-node.js'
-import { NameServer, RESPONSE_CODES } from '../support/name-server.js'
-import { TestResolver } from '../support/test-resolver.js'
+import { MembershipCluster, type WatchedMembership } from '../support/membership/membership-node.js'
+import { NameServer, RESPONSE_CODES } from '../support/network/name-server.js'
+import { TestResolver } from '../support/network/test-resolver.js'
 import { until } from '../support/until.js'
 
 const clusters: MembershipCluster[] = []

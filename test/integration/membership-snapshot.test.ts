@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { createNode } from '../../src/index.js'
 import { encodeSnapshot, parseSnapshot } from '../../src/membership/seeds/snapshot.js'
-import { MembershipCluster, type WatchedMembership } from '../support/membership-node.js'
-import { rejection } from '../support/test-nodes.js'
+import { MembershipCluster, type WatchedMembership } from '../support/membership/membership-node.js'
+import { rejection } from '../support/nodes/test-nodes.js'
 import { until } from '../support/until.js'
 
 interface Scene {

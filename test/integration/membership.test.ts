@@ -1,7 +1,7 @@
 import { afterEach, expect, it } from 'vitest'
 import { isShoalError } from '../../src/base/errors.js'
 import type { Membership } from '../../src/membership/membership.js'
-import { MembershipCluster, type WatchedMembership } from '../support/membership-node.js'
+import { MembershipCluster, type WatchedMembership } from '../support/membership/membership-node.js'
 import { until } from '../support/until.js'
 
 const clusters: MembershipCluster[] = []

@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { ShoalNode } from '../../src/index.js'
 import { type ShoalClient, type ShoalContext, ShoalRecord, ShoalServer } from '../../src/nestjs/index.js'
 import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
-import { type HandlerEntry, moduleOf, NestApps } from '../support/nest-apps.js'
+import { type HandlerEntry, moduleOf, NestApps } from '../support/add-ons/nest-apps.js'
 
 const apps = new NestApps()
 let net: TestNetwork

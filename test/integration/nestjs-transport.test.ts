@@ -8,8 +8,8 @@ import { firstValueFrom, from, lastValueFrom, NEVER, type Observable, of, Subjec
 import { afterEach, expect, it, vi } from 'vitest'
 import { RpcError } from '../../src/index.js'
 import { ShoalClient, type ShoalContext, ShoalServer } from '../../src/nestjs/index.js'
-import { type HandlerEntry, moduleOf, NestApps } from '../support/nest-apps.js'
-import { codeOf, rejection, stateOf, TestNodes } from '../support/test-nodes.js'
+import { type HandlerEntry, moduleOf, NestApps } from '../support/add-ons/nest-apps.js'
+import { codeOf, rejection, stateOf, TestNodes } from '../support/nodes/test-nodes.js'
 import { gate, until } from '../support/until.js'
 
 const nodes = new TestNodes()

@@ -9,8 +9,8 @@ import { firstValueFrom, from, lastValueFrom, materialize, NEVER, Observable, ra
 import { afterEach, expect, it } from 'vitest'
 import { type ApiStub, isRpcError, type OutgoingMiddleware } from '../../src/index.js'
 import { ShoalClient, type ShoalContext, ShoalRecord, ShoalServer } from '../../src/nestjs/index.js'
-import { moduleOf, NestApps } from '../support/nest-apps.js'
-import { rejection, stateOf, TestNodes } from '../support/test-nodes.js'
+import { moduleOf, NestApps } from '../support/add-ons/nest-apps.js'
+import { rejection, stateOf, TestNodes } from '../support/nodes/test-nodes.js'
 import { until } from '../support/until.js'
 
 const nodes = new TestNodes()

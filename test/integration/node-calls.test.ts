@@ -1,7 +1,7 @@
 /** Local and remote calls through the public API, with real sockets in one process. */
 import { afterEach, describe, expect, it } from 'vitest'
 import { currentCall, defineService, isRpcError, method, type ShoalNode } from '../../src/index.js'
-import { rejection, TestNodes } from '../support/test-nodes.js'
+import { rejection, TestNodes } from '../support/nodes/test-nodes.js'
 import { until } from '../support/until.js'
 
 interface User {

@@ -3,8 +3,8 @@ import { connect } from 'node:tls'
 import { afterEach, expect, it, onTestFinished } from 'vitest'
 import { CertificateAuthority, type Identity } from '../../harness/certificates.js'
 import { currentCall, type RpcTlsOptions, type ShoalNode } from '../../src/index.js'
-import { isPromtoolMissing, Scrapes } from '../support/fired-alerts.js'
-import { onFault, rejection, stateOf, TestNodes } from '../support/test-nodes.js'
+import { onFault, rejection, stateOf, TestNodes } from '../support/nodes/test-nodes.js'
+import { isPromtoolMissing, Scrapes } from '../support/observability/fired-alerts.js'
 import { until } from '../support/until.js'
 
 const HOUR_MS = 3_600_000

@@ -7,9 +7,9 @@ import { expect, it, type TestContext } from 'vitest'
 import type { ShoalNode } from '../../src/index.js'
 import { JoinStatus } from '../../src/membership/seeds/join-status.js'
 import { createTestNetwork } from '../../src/testing/index.js'
-import { closedPort } from '../support/call-scene.js'
-import { base64, KEY_A, KEY_B } from '../support/gossip-encryption.js'
-import { TestNodes } from '../support/test-nodes.js'
+import { base64, KEY_A, KEY_B } from '../support/membership/gossip-encryption.js'
+import { TestNodes } from '../support/nodes/test-nodes.js'
+import { closedPort } from '../support/rpc/call-scene.js'
 import { until } from '../support/until.js'
 
 function ownNodes({ onTestFinished }: TestContext): TestNodes {

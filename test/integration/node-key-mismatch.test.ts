@@ -3,8 +3,8 @@
  */
 import { expect, it, type TestContext, vi } from 'vitest'
 import type { ShoalNode } from '../../src/index.js'
-import { base64, KEY_A, KEY_B } from '../support/gossip-encryption.js'
-import { TestNodes } from '../support/test-nodes.js'
+import { base64, KEY_A, KEY_B } from '../support/membership/gossip-encryption.js'
+import { TestNodes } from '../support/nodes/test-nodes.js'
 import { until } from '../support/until.js'
 
 /** Each test has its own nodes, so that the tests, which mostly wait, can run concurrently. */

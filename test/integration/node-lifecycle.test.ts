@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { isRpcError, isShoalError, type ShoalNode } from '../../src/index.js'
 import { createTestNetwork } from '../../src/testing/index.js'
-import { codeOf, onFault, rejection, TestNodes } from '../support/test-nodes.js'
+import { codeOf, onFault, rejection, TestNodes } from '../support/nodes/test-nodes.js'
 import { gate, until } from '../support/until.js'
 
 const nodes = new TestNodes()

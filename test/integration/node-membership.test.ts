@@ -1,7 +1,7 @@
 /** The membership features of a node: pings, admission hooks, limits and fault codes. */
 import { afterEach, expect, it } from 'vitest'
 import { createNode, isShoalError } from '../../src/index.js'
-import { memberOf, onFault, rejection, stateOf, TestNodes } from '../support/test-nodes.js'
+import { memberOf, onFault, rejection, stateOf, TestNodes } from '../support/nodes/test-nodes.js'
 import { until } from '../support/until.js'
 
 const nodes = new TestNodes()

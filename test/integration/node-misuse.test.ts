@@ -17,10 +17,10 @@ import {
   stream,
 } from '../../src/index.js'
 import { startNode } from '../../src/node/create-node.js'
-import { onFault, rejection, TestNodes } from '../support/test-nodes.js'
+import { onFault, rejection, TestNodes } from '../support/nodes/test-nodes.js'
 import { until } from '../support/until.js'
 
-const WORKER = fileURLToPath(new URL('../support/cluster-worker.ts', import.meta.url))
+const WORKER = fileURLToPath(new URL('../support/nodes/cluster-worker.ts', import.meta.url))
 const nodes = new TestNodes()
 afterEach(() => nodes.close())
 

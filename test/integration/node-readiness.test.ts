@@ -3,8 +3,8 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { afterEach, expect, it } from 'vitest'
 import { createNode, defineService, method } from '../../src/index.js'
-import { closedPort } from '../support/call-scene.js'
-import { rejection, TestNodes } from '../support/test-nodes.js'
+import { rejection, TestNodes } from '../support/nodes/test-nodes.js'
+import { closedPort } from '../support/rpc/call-scene.js'
 import { until } from '../support/until.js'
 
 const nodes = new TestNodes()

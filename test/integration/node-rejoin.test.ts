@@ -1,7 +1,7 @@
 /** Rejoining after a leave, and name conflicts, with real sockets in one process. */
 import { afterEach, describe, expect, it } from 'vitest'
 import { isShoalError, type MemberEvent, type ShoalNode } from '../../src/index.js'
-import { memberOf, onFault, rejection, stateOf, TestNodes } from '../support/test-nodes.js'
+import { memberOf, onFault, rejection, stateOf, TestNodes } from '../support/nodes/test-nodes.js'
 import { until } from '../support/until.js'
 
 const nodes = new TestNodes()

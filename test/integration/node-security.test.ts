@@ -10,7 +10,7 @@ import {
   type RpcTlsOptions,
   type ShoalNode,
 } from '../../src/index.js'
-import { onFault, rejection, stateOf, TestNodes } from '../support/test-nodes.js'
+import { onFault, rejection, stateOf, TestNodes } from '../support/nodes/test-nodes.js'
 import { gate, until } from '../support/until.js'
 
 const OLD = Buffer.alloc(32, 1).toString('base64')

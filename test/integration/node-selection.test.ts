@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { type CallOptions, defineService, isRpcError, method, type ShoalNode } from '../../src/index.js'
 import { createTestNetwork } from '../../src/testing/index.js'
-import { rejection, TestNodes } from '../support/test-nodes.js'
+import { rejection, TestNodes } from '../support/nodes/test-nodes.js'
 import { until } from '../support/until.js'
 
 const nodes = new TestNodes()

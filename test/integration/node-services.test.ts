@@ -1,7 +1,7 @@
 /** Providing, discovering, watching, pausing, draining and stopping services, with real sockets in one process. */
 import { afterEach, describe, expect, it } from 'vitest'
 import { isRpcError, isShoalError, type ServiceWatch, type ShoalNode, type WaitTimeoutError } from '../../src/index.js'
-import { rejection, TestNodes } from '../support/test-nodes.js'
+import { rejection, TestNodes } from '../support/nodes/test-nodes.js'
 import { gate, until } from '../support/until.js'
 
 const nodes = new TestNodes()

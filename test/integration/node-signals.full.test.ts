@@ -1,8 +1,8 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { afterEach, expect, it } from 'vitest'
-import { callWithSignal, METHODS, SERVICE } from '../support/signal-calls.js'
-import { TestNodes } from '../support/test-nodes.js'
+import { TestNodes } from '../support/nodes/test-nodes.js'
+import { callWithSignal, METHODS, SERVICE } from '../support/rpc/signal-calls.js'
 import { until } from '../support/until.js'
 
 const MIB = 1_048_576

@@ -1,6 +1,6 @@
 import { afterEach, expect, it } from 'vitest'
-import { callWithSignal, listenersOf, METHODS, SERVICE } from '../support/signal-calls.js'
-import { TestNodes } from '../support/test-nodes.js'
+import { TestNodes } from '../support/nodes/test-nodes.js'
+import { callWithSignal, listenersOf, METHODS, SERVICE } from '../support/rpc/signal-calls.js'
 import { until } from '../support/until.js'
 
 const nodes = new TestNodes()

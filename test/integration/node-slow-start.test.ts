@@ -4,7 +4,7 @@
  */
 import { describe, expect, it } from 'vitest'
 import { createTestNetwork } from '../../src/testing/index.js'
-import { codeOf } from '../support/test-nodes.js'
+import { codeOf } from '../support/nodes/test-nodes.js'
 
 describe('a start hook that ignores its signal', () => {
   /** Simulates a connection pool that takes half a second to open and cannot be aborted. */

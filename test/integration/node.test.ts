@@ -2,7 +2,7 @@
 import { createServer } from 'node:net'
 import { afterEach, describe, expect, it } from 'vitest'
 import { createNode, isShoalError, type Member, type MemberEvent, type RegistryEvent } from '../../src/index.js'
-import { memberOf, rejection, stateOf, TestNodes } from '../support/test-nodes.js'
+import { memberOf, rejection, stateOf, TestNodes } from '../support/nodes/test-nodes.js'
 import { until } from '../support/until.js'
 
 const nodes = new TestNodes()

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { afterEach, expect, it } from 'vitest'
 
-const reporter = fileURLToPath(new URL('../support/plain-reporter.ts', import.meta.url))
+const reporter = fileURLToPath(new URL('../support/vitest/plain-reporter.ts', import.meta.url))
 const vitest = fileURLToPath(new URL('../../node_modules/vitest/vitest.mjs', import.meta.url))
 const folders: string[] = []
 

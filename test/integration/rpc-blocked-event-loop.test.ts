@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it } from 'vitest'
-import { RpcTestbed, request } from '../support/rpc-transport.js'
+import { RpcTestbed, request } from '../support/rpc/rpc-transport.js'
 
 const testbed = new RpcTestbed()
 afterEach(() => testbed.close())

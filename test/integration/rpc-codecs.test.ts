@@ -1,7 +1,7 @@
 /** Tests the `rpc.codec` option, including two nodes with different codecs. Uses real sockets in one process. */
 import { afterEach, describe, expect, it } from 'vitest'
 import type { CodecChoice, NodeOptions, PayloadCodec, ShoalNode } from '../../src/index.js'
-import { rejection, TestNodes } from '../support/test-nodes.js'
+import { rejection, TestNodes } from '../support/nodes/test-nodes.js'
 import { until } from '../support/until.js'
 
 const nodes = new TestNodes()

@@ -3,7 +3,7 @@
 import { describe, expect, it } from 'vitest'
 import { randomInt, seededRandom } from '../../src/base/random.js'
 import { Rpc } from '../../src/rpc/index.js'
-import { directoryOf } from '../support/rpc-fakes.js'
+import { directoryOf } from '../support/rpc/rpc-fakes.js'
 import { TEST_SEED } from '../support/suite-size.js'
 
 const SEED = TEST_SEED

@@ -3,7 +3,7 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { formatHostPort } from '../../src/base/address.js'
 import type { CallErrorCode, Executed, RpcError } from '../../src/base/errors.js'
 import { type Candidate, currentCall, type Provided, Rpc, type RpcOptions } from '../../src/rpc/index.js'
-import { rejection } from '../support/rpc-fakes.js'
+import { rejection } from '../support/rpc/rpc-fakes.js'
 import { gate } from '../support/until.js'
 
 const opened: { close(): unknown }[] = []

@@ -13,8 +13,8 @@ import {
   type SceneOptions,
   STAGES,
   type Stage,
-} from '../support/call-scene.js'
-import { ScriptedCallee } from '../support/scripted-callee.js'
+} from '../support/rpc/call-scene.js'
+import { ScriptedCallee } from '../support/rpc/scripted-callee.js'
 import { until } from '../support/until.js'
 
 const FAULTS = ['refuse', 'reset', 'blackHole', 'slow', 'crash', 'cancel', 'deadline', 'drain', 'close'] as const

@@ -1,7 +1,7 @@
 /** Floods a node with 100,000 invalid or abusive frames while it serves a well-behaved caller. */
 
 import { it } from 'vitest'
-import { expectHonestServed } from '../support/rpc-flood.js'
+import { expectHonestServed } from '../support/rpc/rpc-flood.js'
 import { TEST_SEED } from '../support/suite-size.js'
 
 const SEED = TEST_SEED

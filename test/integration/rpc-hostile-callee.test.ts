@@ -2,9 +2,9 @@
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import type { Candidate } from '../../src/rpc/api/directory.js'
 import { FrameKind } from '../../src/rpc/wire/frame.js'
-import { RpcTestbed, request } from '../support/rpc-transport.js'
-import { ScriptedCallee } from '../support/scripted-callee.js'
-import { rawFrame } from '../support/session-pair.js'
+import { RpcTestbed, request } from '../support/rpc/rpc-transport.js'
+import { ScriptedCallee } from '../support/rpc/scripted-callee.js'
+import { rawFrame } from '../support/rpc/session-pair.js'
 import { until } from '../support/until.js'
 
 const testbed = new RpcTestbed()

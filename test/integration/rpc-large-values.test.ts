@@ -3,8 +3,8 @@ import { connect, createServer, type Socket } from 'node:net'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { Candidate } from '../../src/rpc/api/directory.js'
 import { FrameKind, MORE_FLAG } from '../../src/rpc/wire/frame.js'
-import { failureOf, RpcTestbed, request } from '../support/rpc-transport.js'
-import { rawFrame, SessionPair } from '../support/session-pair.js'
+import { failureOf, RpcTestbed, request } from '../support/rpc/rpc-transport.js'
+import { rawFrame, SessionPair } from '../support/rpc/session-pair.js'
 import { until } from '../support/until.js'
 
 const MIB = 1_048_576

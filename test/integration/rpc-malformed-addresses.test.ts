@@ -3,7 +3,7 @@ import { afterEach, expect, it } from 'vitest'
 import { CertificateAuthority } from '../../harness/certificates.js'
 import { CertificateSecurity } from '../../src/rpc/tls/certificate-security.js'
 import { KeySecurity } from '../../src/rpc/tls/key-security.js'
-import { failureOf, RpcTestbed, request } from '../support/rpc-transport.js'
+import { failureOf, RpcTestbed, request } from '../support/rpc/rpc-transport.js'
 
 const testbed = new RpcTestbed()
 afterEach(() => testbed.close())

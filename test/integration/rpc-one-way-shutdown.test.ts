@@ -3,9 +3,9 @@ import { afterEach, expect, it, vi } from 'vitest'
 import { FRAGMENT_BYTES } from '../../src/rpc/channel/fragment-queue.js'
 import { FrameKind, OWN_FEATURES } from '../../src/rpc/wire/frame.js'
 import { encodeWelcome } from '../../src/rpc/wire/hello.js'
-import { RpcTestbed, request } from '../support/rpc-transport.js'
-import { bodyOf } from '../support/scripted-callee.js'
-import { rawFrame } from '../support/session-pair.js'
+import { RpcTestbed, request } from '../support/rpc/rpc-transport.js'
+import { bodyOf } from '../support/rpc/scripted-callee.js'
+import { rawFrame } from '../support/rpc/session-pair.js'
 
 const testbed = new RpcTestbed()
 afterEach(() => testbed.close())

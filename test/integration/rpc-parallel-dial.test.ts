@@ -6,8 +6,8 @@ import { isTransportFailure } from '../../src/rpc/api/call-failure.js'
 import { CertificateSecurity } from '../../src/rpc/tls/certificate-security.js'
 import type { ChannelSecurity } from '../../src/rpc/tls/channel-security.js'
 import { KeySecurity } from '../../src/rpc/tls/key-security.js'
-import { rejection } from '../support/rpc-fakes.js'
-import { RpcTestbed, request } from '../support/rpc-transport.js'
+import { rejection } from '../support/rpc/rpc-fakes.js'
+import { RpcTestbed, request } from '../support/rpc/rpc-transport.js'
 import { until } from '../support/until.js'
 
 const testbed = new RpcTestbed()

@@ -3,7 +3,7 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { CertificateAuthority, type Identity } from '../../harness/certificates.js'
 import { CertificateSecurity } from '../../src/rpc/tls/certificate-security.js'
 import type { RpcTlsOptions } from '../../src/rpc/tls/certificates.js'
-import { RpcTestbed, request } from '../support/rpc-transport.js'
+import { RpcTestbed, request } from '../support/rpc/rpc-transport.js'
 
 const HOUR_MS = 3_600_000
 const root = new CertificateAuthority('root')

@@ -6,7 +6,7 @@ import { CertificateAuthority, type CertificateOptions } from '../../harness/cer
 import { CertificateSecurity } from '../../src/rpc/tls/certificate-security.js'
 import type { ChannelSecurity } from '../../src/rpc/tls/channel-security.js'
 import { KeySecurity } from '../../src/rpc/tls/key-security.js'
-import { failureOf, RpcTestbed, request } from '../support/rpc-transport.js'
+import { failureOf, RpcTestbed, request } from '../support/rpc/rpc-transport.js'
 import { until } from '../support/until.js'
 
 const testbed = new RpcTestbed()

@@ -11,7 +11,7 @@ import type { ChannelSecurity } from '../../src/rpc/tls/channel-security.js'
 import { KeySecurity } from '../../src/rpc/tls/key-security.js'
 import { type PendingConnection, SecureAcceptor } from '../../src/rpc/tls/secure-acceptor.js'
 import { resolveRpcLimits } from '../../src/rpc/wire/limits.js'
-import { type Callee, failureOf, RpcTestbed, request } from '../support/rpc-transport.js'
+import { type Callee, failureOf, RpcTestbed, request } from '../support/rpc/rpc-transport.js'
 import { until } from '../support/until.js'
 
 const testbed = new RpcTestbed()

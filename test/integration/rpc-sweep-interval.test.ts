@@ -3,9 +3,9 @@ import { afterEach, expect, it } from 'vitest'
 import { type Clock, systemClock } from '../../src/base/clock.js'
 import type { RpcServer } from '../../src/rpc/channel/server.js'
 import type { RpcLimits } from '../../src/rpc/wire/limits.js'
-import { rejection } from '../support/rpc-fakes.js'
-import { RpcTestbed, request, ScriptedDispatcher } from '../support/rpc-transport.js'
-import { newServer, transportOf } from '../support/transport.js'
+import { rejection } from '../support/rpc/rpc-fakes.js'
+import { RpcTestbed, request, ScriptedDispatcher } from '../support/rpc/rpc-transport.js'
+import { newServer, transportOf } from '../support/rpc/transport.js'
 import { until } from '../support/until.js'
 
 const testbed = new RpcTestbed()

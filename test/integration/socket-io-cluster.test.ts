@@ -6,8 +6,8 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { currentCall, type NodeOptions, type ShoalNode } from '../../src/index.js'
 import { createAdapter } from '../../src/socket-io/index.js'
 import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
-import { dropped, heard, SocketIoServers } from '../support/socket-io-servers.js'
-import { TestNodes } from '../support/test-nodes.js'
+import { dropped, heard, SocketIoServers } from '../support/add-ons/socket-io-servers.js'
+import { TestNodes } from '../support/nodes/test-nodes.js'
 import { until } from '../support/until.js'
 
 interface TestServer {

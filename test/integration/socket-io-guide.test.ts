@@ -6,7 +6,7 @@ import { trackPresence } from '../../examples/socket-io/presence.js'
 import { limitChat } from '../../examples/socket-io/rate-limit.js'
 import type { ShoalNode } from '../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
-import { heard, SocketIoServers } from '../support/socket-io-servers.js'
+import { heard, SocketIoServers } from '../support/add-ons/socket-io-servers.js'
 import { until } from '../support/until.js'
 
 type Recipe = (io: Server, node: ShoalNode) => unknown

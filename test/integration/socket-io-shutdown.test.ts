@@ -7,8 +7,8 @@ import type { AddressInfo } from 'node:net'
 import type { Server } from 'socket.io'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { closeOnSignal, type ShoalNode } from '../../src/index.js'
-import { heard, RELEASES, SocketIoServers } from '../support/socket-io-servers.js'
-import { onFault, TestNodes } from '../support/test-nodes.js'
+import { heard, RELEASES, SocketIoServers } from '../support/add-ons/socket-io-servers.js'
+import { onFault, TestNodes } from '../support/nodes/test-nodes.js'
 import { gate, until } from '../support/until.js'
 
 const TEN_MINUTES = 600_000

@@ -8,7 +8,7 @@ import { PassThrough, Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { afterEach, describe, expect, it } from 'vitest'
 import { currentCall } from '../../src/index.js'
-import { CALL_WAYS, rejection, TestNodes } from '../support/test-nodes.js'
+import { CALL_WAYS, rejection, TestNodes } from '../support/nodes/test-nodes.js'
 import { until } from '../support/until.js'
 
 const nodes = new TestNodes()

@@ -2,7 +2,7 @@
 import { Readable } from 'node:stream'
 import { afterEach, describe, expect, it } from 'vitest'
 import { currentCall, defineService, method, stream } from '../../src/index.js'
-import { CALL_WAYS, rejection, TestNodes } from '../support/test-nodes.js'
+import { CALL_WAYS, rejection, TestNodes } from '../support/nodes/test-nodes.js'
 import { until } from '../support/until.js'
 
 const Store = defineService(

@@ -15,7 +15,7 @@ import {
   stream,
 } from '../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
-import { CALL_WAYS, rejection, TestNodes } from '../support/test-nodes.js'
+import { CALL_WAYS, rejection, TestNodes } from '../support/nodes/test-nodes.js'
 import { until } from '../support/until.js'
 
 const Feed = defineService(

@@ -8,7 +8,7 @@ import { connect as connectTls } from 'node:tls'
 import { afterEach, expect, it, vi } from 'vitest'
 import { CertificateAuthority } from '../../harness/certificates.js'
 import { closeOnSignal, type ShoalNode } from '../../src/index.js'
-import { TestNodes } from '../support/test-nodes.js'
+import { TestNodes } from '../support/nodes/test-nodes.js'
 import { until } from '../support/until.js'
 
 const nodes = new TestNodes()

@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { defineService, method, RpcError, type ShoalNode } from '../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
-import { isPromtoolMissing, Scrapes } from '../support/fired-alerts.js'
+import { isPromtoolMissing, Scrapes } from '../support/observability/fired-alerts.js'
 import { longerForRelease } from '../support/suite-size.js'
 
 const contractOf = (input: z.ZodType) =>

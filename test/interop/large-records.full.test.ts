@@ -2,9 +2,9 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import type { NodeOptions, ShoalNode } from '../../src/index.js'
 import * as current from '../../src/index.js'
-import { lastMethodOf, provideAll, servicesOfRole } from '../support/realistic-provider.js'
-import { importRelease, isInHistory, RELEASES, type Shoal } from '../support/released-versions.js'
-import { SerfCluster, serfMissing } from '../support/serf.js'
+import { SerfCluster, serfMissing } from '../support/membership/serf.js'
+import { importRelease, isInHistory, RELEASES, type Shoal } from '../support/package/released-versions.js'
+import { lastMethodOf, provideAll, servicesOfRole } from '../support/registry/realistic-provider.js'
 import { until } from '../support/until.js'
 
 const SERVICES = 15

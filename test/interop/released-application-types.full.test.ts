@@ -1,8 +1,8 @@
 /** A node with application types beside each release that has events, on loopback. */
 import { describe, expect, it, onTestFinished } from 'vitest'
 import * as current from '../../src/index.js'
-import { invoice, invoiceAsJson, types } from '../support/application-types.js'
-import { importRelease, isInHistory, RELEASES } from '../support/released-versions.js'
+import { importRelease, isInHistory, RELEASES } from '../support/package/released-versions.js'
+import { invoice, invoiceAsJson, types } from '../support/rpc/application-types.js'
 
 function contractOf({ defineService, method, stream }: typeof current) {
   const methods = { get: method<[], unknown>(), fail: method<[], unknown>(), list: stream<[], unknown>() }

@@ -1,8 +1,8 @@
 /** `shoal doctor` in clusters with released versions, whose reports lack the optional fields. */
 import { expect, it, onTestFinished } from 'vitest'
 import { createNode } from '../../src/index.js'
-import { importRelease, isInHistory, RELEASES } from '../support/released-versions.js'
-import { doctorFindings } from '../support/run-doctor.js'
+import { doctorFindings } from '../support/cli/run-doctor.js'
+import { importRelease, isInHistory, RELEASES } from '../support/package/released-versions.js'
 
 for (const { commit } of RELEASES) {
   it.skipIf(!isInHistory(commit))(`finds the failing service of release ${commit}`, { timeout: 90_000 }, async () => {

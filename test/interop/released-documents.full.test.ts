@@ -1,7 +1,7 @@
 /** Realistic documents between each release and this version, on loopback. No release supports records. */
 import { afterEach, beforeAll, describe, expect, it } from 'vitest'
 import * as current from '../../src/index.js'
-import { importRelease, isInHistory, RELEASES } from '../support/released-versions.js'
+import { importRelease, isInHistory, RELEASES } from '../support/package/released-versions.js'
 
 type Version = typeof current
 

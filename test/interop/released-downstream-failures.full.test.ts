@@ -2,8 +2,8 @@
 import { expect, it, onTestFinished } from 'vitest'
 import { createGateway } from '../../src/http/index.js'
 import { defineService, method } from '../../src/index.js'
-import { importRelease, isInHistory, RELEASES } from '../support/released-versions.js'
-import { TestNodes } from '../support/test-nodes.js'
+import { TestNodes } from '../support/nodes/test-nodes.js'
+import { importRelease, isInHistory, RELEASES } from '../support/package/released-versions.js'
 
 const VERSION = { version: '1.0.0' }
 const Stock = defineService('stock', VERSION, { reserve: method() })

@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import * as current from '../../src/index.js'
-import { importRelease, isInHistory, RELEASES } from '../support/released-versions.js'
+import { importRelease, isInHistory, RELEASES } from '../support/package/released-versions.js'
 import { until } from '../support/until.js'
 
 const nodes: current.ShoalNode[] = []

@@ -2,9 +2,9 @@
 import { expect, it, onTestFinished } from 'vitest'
 import { createGateway, setResponse } from '../../src/http/index.js'
 import { defineService, method } from '../../src/index.js'
-import { WebServers } from '../support/http-shop.js'
-import { importReleaseWithGateway, isInHistory } from '../support/released-versions.js'
-import { TestNodes } from '../support/test-nodes.js'
+import { WebServers } from '../support/http/http-shop.js'
+import { TestNodes } from '../support/nodes/test-nodes.js'
+import { importReleaseWithGateway, isInHistory } from '../support/package/released-versions.js'
 
 const COMMIT = '229a40d'
 const VERSION = { version: '1.0.0' }

@@ -4,8 +4,8 @@ import { concat, EMPTY, firstValueFrom, materialize, of, Subject, throwError, to
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { createNode } from '../../src/index.js'
 import * as nestjs from '../../src/nestjs/index.js'
-import { moduleOf, NestApps } from '../support/nest-apps.js'
-import { importReleaseWithNest, isInHistory, RELEASES } from '../support/released-versions.js'
+import { moduleOf, NestApps } from '../support/add-ons/nest-apps.js'
+import { importReleaseWithNest, isInHistory, RELEASES } from '../support/package/released-versions.js'
 import { until } from '../support/until.js'
 
 const current = { createNode, ...nestjs }

@@ -1,7 +1,7 @@
 /** New subscriptions in chains of calls that pass through version 1.0.0, on real sockets. */
 import { expect, it, onTestFinished } from 'vitest'
 import * as current from '../../src/index.js'
-import { importRelease, isInHistory } from '../support/released-versions.js'
+import { importRelease, isInHistory } from '../support/package/released-versions.js'
 import { until } from '../support/until.js'
 
 const COMMIT = '407c30c4'

@@ -6,10 +6,10 @@ import { dirname, join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import ts from 'typescript'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { ApiComparison } from '../support/api-comparison.js'
-import { BuiltPackage } from '../support/built-package.js'
-import { type CodeBlock, codeBlocks } from '../support/code-blocks.js'
-import { isInHistory, RELEASES } from '../support/released-versions.js'
+import { type CodeBlock, codeBlocks } from '../support/docs/code-blocks.js'
+import { ApiComparison } from '../support/package/api-comparison.js'
+import { BuiltPackage } from '../support/package/built-package.js'
+import { isInHistory, RELEASES } from '../support/package/released-versions.js'
 
 const ROOT = resolve(import.meta.dirname, '../..')
 const COMMITS = RELEASES.map(({ commit }) => commit)

@@ -2,8 +2,8 @@
 import { Server } from 'socket.io'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { createNode } from '../../src/index.js'
-import { importReleaseWithAddOns, isInHistory } from '../support/released-versions.js'
-import { heard, SocketIoServers } from '../support/socket-io-servers.js'
+import { heard, SocketIoServers } from '../support/add-ons/socket-io-servers.js'
+import { importReleaseWithAddOns, isInHistory } from '../support/package/released-versions.js'
 import { until } from '../support/until.js'
 
 describe.each(['229a40d', '633f2f7', '40c64d2', '407c30c4', '4a6340b4', 'd7e65e9c'])(

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { createGateway } from '../../src/http/index.js'
 import * as current from '../../src/index.js'
-import { importRelease, isInHistory } from '../support/released-versions.js'
+import { importRelease, isInHistory } from '../support/package/released-versions.js'
 
 type Version = typeof current
 

@@ -3,7 +3,7 @@ import { afterEach, describe, expect, it } from 'vitest'
 import type { ShoalNode } from '../../src/index.js'
 import * as current from '../../src/index.js'
 import { NODE_MODULE, type NodeStats } from '../../src/node/diagnostics/stats-service.js'
-import { importRelease, isInHistory, RELEASES, type Shoal } from '../support/released-versions.js'
+import { importRelease, isInHistory, RELEASES, type Shoal } from '../support/package/released-versions.js'
 
 /** The release that has no stats stream. */
 const WITHOUT_STATS = '854cc6f'

@@ -2,7 +2,7 @@
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import type { RpcError, ShoalNode } from '../../src/index.js'
 import * as current from '../../src/index.js'
-import { importRelease, isInHistory, RELEASES, type Shoal } from '../support/released-versions.js'
+import { importRelease, isInHistory, RELEASES, type Shoal } from '../support/package/released-versions.js'
 import { gate, until } from '../support/until.js'
 
 /** The longest wait for something that must happen. Only a failing test waits this long. */

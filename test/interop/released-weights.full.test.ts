@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import type { ShoalNode } from '../../src/index.js'
 import * as current from '../../src/index.js'
-import { importRelease, isInHistory, RELEASES, type Shoal } from '../support/released-versions.js'
+import { importRelease, isInHistory, RELEASES, type Shoal } from '../support/package/released-versions.js'
 import { until } from '../support/until.js'
 
 let nodes: ShoalNode[] = []

@@ -6,7 +6,7 @@ import { afterAll, expect, it } from 'vitest'
 import { Membership } from '../../src/membership/index.js'
 import { encodeCompressed } from '../../src/membership/wire/compress.js'
 import { encodeTags } from '../../src/membership/wire/tags.js'
-import { eventually, SerfCluster, serfMissing } from '../support/serf.js'
+import { eventually, SerfCluster, serfMissing } from '../support/membership/serf.js'
 
 const missing = serfMissing()
 if (missing !== undefined) process.stderr.write(`\n!!! the interop tests with serf are skipped: ${missing}\n\n`)

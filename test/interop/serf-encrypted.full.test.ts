@@ -5,7 +5,7 @@
 import { randomBytes } from 'node:crypto'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type MemberEvent, Membership } from '../../src/membership/index.js'
-import { eventually, SerfCluster, type SerfMember, serfMissing } from '../support/serf.js'
+import { eventually, SerfCluster, type SerfMember, serfMissing } from '../support/membership/serf.js'
 import { pause } from '../support/until.js'
 
 const HOSTS = ['127.0.0.21', '127.0.0.22', '127.0.0.23']

@@ -9,9 +9,9 @@ import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type MemberEvent, Membership } from '../../src/membership/index.js'
-import { eventually, type SerfAgent, SerfCluster, serfMissing } from '../support/serf.js'
+import { eventually, type SerfAgent, SerfCluster, serfMissing } from '../support/membership/serf.js'
 
-const WORKER = fileURLToPath(new URL('../support/serf-guest-worker.ts', import.meta.url))
+const WORKER = fileURLToPath(new URL('../support/membership/serf-guest-worker.ts', import.meta.url))
 /** Covers failure detection, the time for which memberlist reserves a dead member's address, and a round of probes. */
 const MOVE_WITHIN_MS = 240_000
 const DETECT_WITHIN_MS = 120_000

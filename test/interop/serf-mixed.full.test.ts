@@ -7,7 +7,7 @@ import { randomBytes } from 'node:crypto'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { createNode, type ShoalNode } from '../../src/index.js'
 import { Membership } from '../../src/membership/index.js'
-import { eventually, type SerfAgent, SerfCluster, serfMissing } from '../support/serf.js'
+import { eventually, type SerfAgent, SerfCluster, serfMissing } from '../support/membership/serf.js'
 import { longerForRelease } from '../support/suite-size.js'
 import { pause } from '../support/until.js'
 

@@ -5,7 +5,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { createNode, type Member, type ShoalNode } from '../../src/index.js'
 import { Membership } from '../../src/membership/index.js'
-import { eventually, type SerfAgent, SerfCluster, type SerfMember, serfMissing } from '../support/serf.js'
+import { eventually, type SerfAgent, SerfCluster, type SerfMember, serfMissing } from '../support/membership/serf.js'
 import { pause } from '../support/until.js'
 
 const HOSTS = ['127.0.0.11', '127.0.0.12', '127.0.0.13']

@@ -5,8 +5,8 @@
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { between, networkMissing } from '../../harness/switched-hosts.js'
-import { NetworkedNodes, nameOf, SERVICE } from '../support/networked-nodes.js'
-import type { AttemptResult } from '../support/node-protocol.js'
+import { NetworkedNodes, nameOf, SERVICE } from '../support/network/networked-nodes.js'
+import type { AttemptResult } from '../support/nodes/node-protocol.js'
 import { until } from '../support/until.js'
 
 /** The timeout of calls that are expected to fail. */

@@ -1,7 +1,7 @@
 /** Nodes that start while their machine boots, before its network is up and while a disk is read-only. */
 import { expect, it } from 'vitest'
 import { networkMissing, SwitchedHosts } from '../../harness/switched-hosts.js'
-import { NodeProcesses } from '../support/node-process.js'
+import { NodeProcesses } from '../support/nodes/node-process.js'
 import { until } from '../support/until.js'
 
 it.skipIf(networkMissing() !== undefined)('nodes start before their network, and join once it is there', async () => {

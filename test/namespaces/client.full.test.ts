@@ -1,8 +1,8 @@
 /** An installed package calls an encrypted cluster from a laptop that no node can reach. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { networkMissing, SwitchedHosts } from '../../harness/switched-hosts.js'
-import { BuiltPackage } from '../support/built-package.js'
-import { NodeProcesses } from '../support/node-process.js'
+import { NodeProcesses } from '../support/nodes/node-process.js'
+import { BuiltPackage } from '../support/package/built-package.js'
 
 const [ROUTER, LAPTOP] = [3, 4]
 const KEY = Buffer.alloc(32, 7).toString('base64')

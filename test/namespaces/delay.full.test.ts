@@ -1,8 +1,8 @@
 /** High latency and a short latency spike must not get any node declared dead. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { networkMissing } from '../../harness/switched-hosts.js'
-import { DelayedNetwork } from '../support/delayed-network.js'
-import { NetworkedNodes, nameOf, SERVICE } from '../support/networked-nodes.js'
+import { DelayedNetwork } from '../support/network/delayed-network.js'
+import { NetworkedNodes, nameOf, SERVICE } from '../support/network/networked-nodes.js'
 import { holdsFor, until } from '../support/until.js'
 
 const HIGH_LATENCY = { delayMs: 50, jitterMs: 10 }

@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { it } from 'vitest'
 import { between, networkMissing } from '../../harness/switched-hosts.js'
-import { NetworkedNodes } from '../support/networked-nodes.js'
+import { NetworkedNodes } from '../support/network/networked-nodes.js'
 import { until } from '../support/until.js'
 
 const UDP = 'meta l4proto udp drop'

@@ -1,7 +1,7 @@
 /** Faults on a host: sends that the kernel refuses, ICMP errors instead of replies, and an interface that goes down. */
 import { describe, expect, it } from 'vitest'
 import { networkMissing } from '../../harness/switched-hosts.js'
-import { GOSSIP_PORT, NetworkedNodes, nameOf, QUICK_SUSPICION_MAX_MS } from '../support/networked-nodes.js'
+import { GOSSIP_PORT, NetworkedNodes, nameOf, QUICK_SUSPICION_MAX_MS } from '../support/network/networked-nodes.js'
 import { holdsFor, until } from '../support/until.js'
 
 /** A suspicion that is not refuted expires well within this time. */

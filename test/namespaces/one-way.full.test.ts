@@ -4,8 +4,8 @@
  */
 import { describe, expect, it } from 'vitest'
 import { between, networkMissing } from '../../harness/switched-hosts.js'
-import { NetworkedNodes, nameOf, QUICK_SUSPICION_MAX_MS } from '../support/networked-nodes.js'
-import type { View } from '../support/node-protocol.js'
+import { NetworkedNodes, nameOf, QUICK_SUSPICION_MAX_MS } from '../support/network/networked-nodes.js'
+import type { View } from '../support/nodes/node-protocol.js'
 import { holdsFor, until } from '../support/until.js'
 
 /** A suspicion that is not refuted expires well within this time. */

@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { describe, expect, it } from 'vitest'
 
-const SCRIPT = fileURLToPath(new URL('../support/partitioned-nodes.ts', import.meta.url))
+const SCRIPT = fileURLToPath(new URL('../support/network/partitioned-nodes.ts', import.meta.url))
 
 /** Returns why no namespace can be created on this machine, or `undefined` if one can. */
 function namespacesMissing(): string | undefined {

@@ -3,8 +3,8 @@
  */
 import { describe, it } from 'vitest'
 import { networkMissing } from '../../harness/switched-hosts.js'
-import { NetworkedNodes, nameOf, QUICK } from '../support/networked-nodes.js'
-import type { View } from '../support/node-protocol.js'
+import { NetworkedNodes, nameOf, QUICK } from '../support/network/networked-nodes.js'
+import type { View } from '../support/nodes/node-protocol.js'
 import { holdsFor } from '../support/until.js'
 
 const LEFT = [1, 2, 3]

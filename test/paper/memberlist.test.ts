@@ -4,7 +4,7 @@
  */
 import { expect, it } from 'vitest'
 import { utf8Encode } from '../../src/base/bytes.js'
-import { SwimHarness } from '../support/swim-harness.js'
+import { SwimHarness } from '../support/membership/swim-harness.js'
 
 const typesOf = (h: SwimHarness, name: string): string[] =>
   h.events.filter(({ member }) => member.name === name).map(({ type }) => type)

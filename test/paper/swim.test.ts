@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { utf8Encode } from '../../src/base/bytes.js'
-import { SwimHarness } from '../support/swim-harness.js'
+import { SwimHarness } from '../support/membership/swim-harness.js'
 
 /** Claims of "SWIM: Scalable Weakly-consistent Infection-style Process Group Membership Protocol" (DSN 2002). */
 

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, it, vi } from 'vitest'
 import { createNode } from '../../src/index.js'
-import { BuiltPackage } from '../support/built-package.js'
+import { BuiltPackage } from '../support/package/built-package.js'
 
 const KEYS = [Buffer.alloc(32, 1).toString('base64')]
 

@@ -3,8 +3,8 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterAll, expect, it } from 'vitest'
 import { ProcessOwner } from '../../harness/process.js'
-import { BuiltPackage } from '../support/built-package.js'
-import { stateOf, TestNodes } from '../support/test-nodes.js'
+import { stateOf, TestNodes } from '../support/nodes/test-nodes.js'
+import { BuiltPackage } from '../support/package/built-package.js'
 import { holdsFor, until } from '../support/until.js'
 
 /** Longer than the default timeout of a call, and than the time after which a frozen process is declared dead. */

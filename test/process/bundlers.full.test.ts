@@ -13,7 +13,7 @@ import { build } from 'esbuild'
 import { type Plugin, rollup } from 'rollup'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import webpack from 'webpack'
-import { BuiltPackage } from '../support/built-package.js'
+import { BuiltPackage } from '../support/package/built-package.js'
 
 interface Job {
   readonly entry: string
@@ -65,7 +65,7 @@ let built: BuiltPackage
 beforeAll(async () => {
   built = await BuiltPackage.make()
   for (const file of ['bundled-program.mjs', 'bundled-add-ons.mjs'])
-    await copyFile(join(ROOT, 'test/support', file), join(built.folder, file))
+    await copyFile(join(ROOT, 'test/support/package', file), join(built.folder, file))
 })
 
 afterAll(() => built?.remove())

@@ -3,9 +3,9 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import type { ServiceMapView } from '../../src/cli/service-map/service-map-view.js'
 import { PageServer } from '../../src/cli/ui/page-server.js'
 import type { PageView } from '../../src/cli/ui/page-view.js'
-import { Browser } from '../support/browser.js'
-import { pageOf, rowNamed, STATS } from '../support/cli-fixtures.js'
-import { edgeOf, fiftyServices, mapOf, trafficOf, vertexOf } from '../support/map-fixtures.js'
+import { Browser } from '../support/cli/browser.js'
+import { pageOf, rowNamed, STATS } from '../support/cli/cli-fixtures.js'
+import { edgeOf, fiftyServices, mapOf, trafficOf, vertexOf } from '../support/cli/map-fixtures.js'
 import { until } from '../support/until.js'
 
 const [WEB, CART, STOCK, MAIL] = ['process:web', 'service:cart', 'service:stock', 'group:mail']

@@ -2,8 +2,8 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { NodeRow } from '../../src/cli/stats-board.js'
 import { PageServer } from '../../src/cli/ui/page-server.js'
-import { Browser } from '../support/browser.js'
-import { goneMembers, pageOf, rowNamed } from '../support/cli-fixtures.js'
+import { Browser } from '../support/cli/browser.js'
+import { goneMembers, pageOf, rowNamed } from '../support/cli/cli-fixtures.js'
 import { until } from '../support/until.js'
 
 const NAMES = `[...document.querySelectorAll('#nodes .name')].map((name) => name.textContent)`

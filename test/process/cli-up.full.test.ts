@@ -10,8 +10,8 @@ import { PassThrough } from 'node:stream'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { type Bundle, bundle } from '../../harness/bundle.js'
 import { runCommand } from '../../src/cli/command-line.js'
-import { BuiltPackage } from '../support/built-package.js'
-import { recordingScreen } from '../support/recording-screen.js'
+import { recordingScreen } from '../support/cli/recording-screen.js'
+import { BuiltPackage } from '../support/package/built-package.js'
 import { temporaryFile } from '../support/temporary-file.js'
 import { until } from '../support/until.js'
 
@@ -21,7 +21,7 @@ const WAITING = `"${process.execPath}" -e "process.on('SIGTERM', () => setTimeou
 let program: Bundle
 let folder: string
 beforeAll(async () => {
-  program = await bundle('test/support/plain-program.ts')
+  program = await bundle('test/support/nodes/plain-program.ts')
   folder = await mkdtemp(join(tmpdir(), 'shoal-up-'))
 })
 afterAll(() => Promise.all([folder, program.folder].map((path) => rm(path, { recursive: true, force: true }))))

@@ -3,8 +3,8 @@ import { readFile, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { createNode, type MemberEvent, type NodeOptions, type ShoalNode } from '../../src/index.js'
-import { BuiltPackage } from '../support/built-package.js'
-import { refusingAddress } from '../support/run-cli.js'
+import { refusingAddress } from '../support/cli/run-cli.js'
+import { BuiltPackage } from '../support/package/built-package.js'
 import { until } from '../support/until.js'
 
 const KEY = Buffer.alloc(32, 7).toString('base64')

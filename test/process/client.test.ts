@@ -3,7 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest'
 import { CertificateAuthority } from '../../harness/certificates.js'
 import { createNode, type ShoalNode } from '../../src/index.js'
-import { BuiltPackage } from '../support/built-package.js'
+import { BuiltPackage } from '../support/package/built-package.js'
 import { until } from '../support/until.js'
 
 let built: BuiltPackage

@@ -9,9 +9,9 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { expect, it, onTestFinished } from 'vitest'
 import { type ManagedProcess, ProcessOwner } from '../../harness/process.js'
-import { createShopDatabase, outboxRows, placeOrder, relaySource } from '../support/outbox-recipe.js'
-import type { Role, ShopEvent, ShopRequests, ShopSettings } from '../support/shop-program.js'
-import { hasSqlite } from '../support/sqlite.js'
+import { createShopDatabase, outboxRows, placeOrder, relaySource } from '../support/docs/outbox-recipe.js'
+import type { Role, ShopEvent, ShopRequests, ShopSettings } from '../support/docs/shop-program.js'
+import { hasSqlite } from '../support/docs/sqlite.js'
 import { longerForRelease } from '../support/suite-size.js'
 import { pause, until } from '../support/until.js'
 
@@ -110,7 +110,7 @@ it.skipIf(!hasSqlite())('loses no mail and runs each scheduled time once during 
     mailServer.close()
     await owner.stop()
   })
-  const program = await owner.bundle('test/support/shop-program.ts')
+  const program = await owner.bundle('test/support/docs/shop-program.ts')
   const db = await createShopDatabase(join(owner.createFolder(), 'shop.db'))
   const shop = new Shop((name) => owner.fork(program, { name }), {
     cluster: `shop-${process.pid}`,

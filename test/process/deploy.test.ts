@@ -6,7 +6,7 @@ import { rm } from 'node:fs/promises'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { type Bundle, bundle } from '../../harness/bundle.js'
 import { createNode } from '../../src/index.js'
-import { CliCluster } from '../support/cli-cluster.js'
+import { CliCluster } from '../support/cli/cli-cluster.js'
 import { until } from '../support/until.js'
 
 const ANY_PORT = '127.0.0.1:0'

@@ -5,15 +5,15 @@ import { rm } from 'node:fs/promises'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest'
 import { type Bundle, bundle } from '../../harness/bundle.js'
 import { createNode, type ShoalNode } from '../../src/index.js'
-import { eventually } from '../support/run-cli.js'
-import { doctorFailures } from '../support/run-doctor.js'
+import { eventually } from '../support/cli/run-cli.js'
+import { doctorFailures } from '../support/cli/run-doctor.js'
 
 let program: Bundle
 let first: ShoalNode
 const children: ChildProcess[] = []
 
 beforeAll(async () => {
-  program = await bundle('test/support/unhealthy-program.ts')
+  program = await bundle('test/support/cli/unhealthy-program.ts')
 })
 afterAll(() => rm(program.folder, { recursive: true }))
 beforeEach(async () => {

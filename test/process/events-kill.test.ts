@@ -1,8 +1,8 @@
 /** Restarts and kills subscriber processes while 1,000 events per second are published. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { createNode, type ShoalNode } from '../../src/index.js'
-import { loggedTicks } from '../support/event-logs.js'
-import { type NodeProcess, NodeProcesses } from '../support/node-process.js'
+import { loggedTicks } from '../support/nodes/event-logs.js'
+import { type NodeProcess, NodeProcesses } from '../support/nodes/node-process.js'
 import { until } from '../support/until.js'
 
 const PER_MS = 1

@@ -1,8 +1,8 @@
 /** Publishes 10,000 orders to two mailer processes, one of which is killed or suspended every two seconds. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { createNode, type ShoalNode } from '../../src/index.js'
-import { mailedOrders } from '../support/event-logs.js'
-import { type NodeProcess, NodeProcesses } from '../support/node-process.js'
+import { mailedOrders } from '../support/nodes/event-logs.js'
+import { type NodeProcess, NodeProcesses } from '../support/nodes/node-process.js'
 import { until } from '../support/until.js'
 
 const ORDERS = 10_000

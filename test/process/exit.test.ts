@@ -6,7 +6,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { createNode } from '../../src/index.js'
-import { BuiltPackage } from '../support/built-package.js'
+import { BuiltPackage } from '../support/package/built-package.js'
 import { pause } from '../support/until.js'
 
 /** Only ends a program that hangs. */

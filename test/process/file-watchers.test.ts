@@ -5,7 +5,7 @@ import { writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { isTsxWatchCommand } from '../../src/node/shutdown/file-watcher.js'
-import { BuiltPackage } from '../support/built-package.js'
+import { BuiltPackage } from '../support/package/built-package.js'
 import { until } from '../support/until.js'
 
 const TSX = resolve(import.meta.dirname, '../../node_modules/.bin/tsx')

@@ -11,9 +11,9 @@ import { z } from 'zod'
 import { createGateway, type RequestTarget } from '../../src/http/index.js'
 import { currentCall, defineService, method, type ShoalNode, stream } from '../../src/index.js'
 import { WebServer } from '../../src/node/shutdown/web-server.js'
-import { Browser } from '../support/browser.js'
-import { WebServers } from '../support/http-shop.js'
-import { TestNodes } from '../support/test-nodes.js'
+import { Browser } from '../support/cli/browser.js'
+import { WebServers } from '../support/http/http-shop.js'
+import { TestNodes } from '../support/nodes/test-nodes.js'
 import { until } from '../support/until.js'
 
 const PATIENT = { within: 60_000 }

@@ -4,15 +4,19 @@ import { rm } from 'node:fs/promises'
 import { expect, it, onTestFinished } from 'vitest'
 import { bundle } from '../../harness/bundle.js'
 import { createEdge } from '../../src/http/index.js'
-import { type Order, Shop, WebServers } from '../support/http-shop.js'
-import { TestNodes } from '../support/test-nodes.js'
+import { type Order, Shop, WebServers } from '../support/http/http-shop.js'
+import { TestNodes } from '../support/nodes/test-nodes.js'
 import { until } from '../support/until.js'
 
 const PROVIDERS = 6
 const CLIENTS = 32
 
 it('no GET fails while providers are killed one by one, as long as one instance is alive', async () => {
-  const [nodes, servers, program] = [new TestNodes(), new WebServers(), await bundle('test/support/http-provider.ts')]
+  const [nodes, servers, program] = [
+    new TestNodes(),
+    new WebServers(),
+    await bundle('test/support/http/http-provider.ts'),
+  ]
   const providers = new Map<string, ChildProcess>()
   let isOver = false
   onTestFinished(async () => {

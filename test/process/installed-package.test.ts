@@ -1,7 +1,7 @@
 /** Loads the built package as the programs of users do. */
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { Membership } from '../../src/membership/index.js'
-import { BuiltPackage, type ProgramResult } from '../support/built-package.js'
+import { BuiltPackage, type ProgramResult } from '../support/package/built-package.js'
 
 let built: BuiltPackage
 

@@ -1,7 +1,7 @@
 /** Kills one of ten processes while all processes call each other. */
 import { afterEach, expect, it } from 'vitest'
-import { LedgerCluster } from '../support/ledger-cluster.js'
-import { PortWatch } from '../support/port-watch.js'
+import { PortWatch } from '../support/network/port-watch.js'
+import { LedgerCluster } from '../support/nodes/ledger-cluster.js'
 import { until } from '../support/until.js'
 
 const VICTIM = 'p4'

@@ -4,9 +4,9 @@
  */
 import { setImmediate } from 'node:timers/promises'
 import { afterEach, expect, it } from 'vitest'
-import { Ledger } from '../support/ledger.js'
-import { LedgerCluster } from '../support/ledger-cluster.js'
-import { PortWatch } from '../support/port-watch.js'
+import { PortWatch } from '../support/network/port-watch.js'
+import { Ledger } from '../support/nodes/ledger.js'
+import { LedgerCluster } from '../support/nodes/ledger-cluster.js'
 import { until } from '../support/until.js'
 
 const VICTIM = 'p1'

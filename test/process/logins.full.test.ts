@@ -1,7 +1,7 @@
 /** Tests subscription churn in real processes with a small heap. */
 import { expect, it, onTestFinished } from 'vitest'
 import { ProcessOwner } from '../../harness/process.js'
-import type { LoginRequests } from '../support/login-program.js'
+import type { LoginRequests } from '../support/nodes/login-program.js'
 import { longerForRelease } from '../support/suite-size.js'
 
 const LOGINS = longerForRelease(300, 10_000)
@@ -10,7 +10,7 @@ const HEAP_MB = longerForRelease(64, 256)
 it(`${LOGINS} logins among 1,000 online users complete with a heap of ${HEAP_MB} MB`, async () => {
   const owner = new ProcessOwner()
   onTestFinished(() => owner.stop())
-  const file = await owner.bundle('test/support/login-program.ts')
+  const file = await owner.bundle('test/support/nodes/login-program.ts')
   const execArgv = [`--max-old-space-size=${HEAP_MB}`]
   const server = owner.fork<LoginRequests>(file, { execArgv })
   const publisher = owner.fork<LoginRequests>(file, { execArgv, args: [await server.request('address')] })

@@ -1,13 +1,13 @@
 /**
  * Three processes schedule the same node-cron task every second. The oldest process, which is the first arbiter, is
  * killed and replaced, and the next oldest is suspended until it is declared dead. No assertion depends on how fast
- * the machine is. `test/sim/once-cron.test.ts` checks in virtual time which scheduled times may be missed.
+ * the machine is. `test/sim/once/once-cron.test.ts` checks in virtual time which scheduled times may be missed.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { type ManagedProcess, ProcessOwner } from '../../harness/process.js'
-import type { CronRequests } from '../support/cron-program.js'
+import type { CronRequests } from '../support/add-ons/cron-program.js'
 import { until } from '../support/until.js'
 
 const SIZE = 3
@@ -21,7 +21,7 @@ const running: { child: ManagedProcess<CronRequests>; address: string; bootId: s
 let started = 0
 
 beforeEach(async () => {
-  program = await owner.bundle('test/support/cron-program.ts')
+  program = await owner.bundle('test/support/add-ons/cron-program.ts')
   file = join(owner.createFolder(), 'runs.txt')
   writeFileSync(file, '')
 })

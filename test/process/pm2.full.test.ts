@@ -7,8 +7,8 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, it, onTestFinished } from 'vitest'
 import { createNode } from '../../src/index.js'
-import { BuiltPackage } from '../support/built-package.js'
-import { freePortRange } from '../support/free-ports.js'
+import { freePortRange } from '../support/network/free-ports.js'
+import { BuiltPackage } from '../support/package/built-package.js'
 import { until } from '../support/until.js'
 
 const WORKERS = 2

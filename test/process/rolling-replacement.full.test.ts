@@ -4,7 +4,7 @@
  */
 import { afterEach, expect, it } from 'vitest'
 import { type ManagedProcess, ProcessOwner } from '../../harness/process.js'
-import type { RoleRequests } from '../support/role-worker.js'
+import type { RoleRequests } from '../support/registry/role-worker.js'
 import { longerForRelease } from '../support/suite-size.js'
 import { until } from '../support/until.js'
 
@@ -20,7 +20,7 @@ const owner = new ProcessOwner()
 afterEach(() => owner.stop())
 
 it(`${REPLACED} of ${PROCESSES} processes are replaced: no call fails and no node is declared dead`, async () => {
-  const file = await owner.bundle('test/support/role-worker.ts')
+  const file = await owner.bundle('test/support/registry/role-worker.ts')
   const seeds: string[] = []
   const start = async (name: string, role: number): Promise<Worker> => {
     const worker = owner.fork<RoleRequests>(file, { name })

@@ -8,9 +8,9 @@ import { createInterface } from 'node:readline'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { CertificateAuthority } from '../../harness/certificates.js'
 import type { NodeOptions, RpcTlsOptions, ShoalNode } from '../../src/index.js'
-import { BuiltPackage } from '../support/built-package.js'
-import { parseMetrics, sampleValue } from '../support/prometheus.js'
-import { stateOf, TestNodes } from '../support/test-nodes.js'
+import { stateOf, TestNodes } from '../support/nodes/test-nodes.js'
+import { parseMetrics, sampleValue } from '../support/observability/prometheus.js'
+import { BuiltPackage } from '../support/package/built-package.js'
 import { gate, until } from '../support/until.js'
 
 /** Deno gets only the permissions that the guide lists. */
@@ -33,7 +33,7 @@ beforeAll(async () => {
   // Deno uses node_modules only in a project that has a package.json.
   await writeFile(join(built.folder, 'package.json'), JSON.stringify({ dependencies: { shoal: '*' } }))
   await writeFile(join(built.folder, 'system-ca.pem'), systemCa.ca)
-  await copyFile(join(import.meta.dirname, '../support/runtime-program.mjs'), join(built.folder, 'guest.mjs'))
+  await copyFile(join(import.meta.dirname, '../support/package/runtime-program.mjs'), join(built.folder, 'guest.mjs'))
 })
 
 afterEach(async () => {

@@ -1,7 +1,7 @@
 /** Runs drills of `examples/shop`, and reads their effect from the service map in a real browser. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { Browser } from '../support/browser.js'
-import { type RunningShop, shopMissing, startShop } from '../support/example-shop.js'
+import { Browser } from '../support/cli/browser.js'
+import { type RunningShop, shopMissing, startShop } from '../support/docs/example-shop.js'
 import { until } from '../support/until.js'
 
 interface Card {

@@ -1,8 +1,8 @@
 /** Runs `examples/shop` on a PostgreSQL server, and compares the orders that customers saw with the stored rows. */
 import { randomUUID } from 'node:crypto'
 import { expect, it, onTestFinished } from 'vitest'
-import { type RunningShop, shopMissing, startShop } from '../support/example-shop.js'
-import { freshDatabase, POSTGRES_MISSING, queryRows } from '../support/postgres.js'
+import { type RunningShop, shopMissing, startShop } from '../support/docs/example-shop.js'
+import { freshDatabase, POSTGRES_MISSING, queryRows } from '../support/docs/postgres.js'
 import { pause, until } from '../support/until.js'
 
 const CUSTOMERS = 4

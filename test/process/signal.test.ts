@@ -1,6 +1,6 @@
 /** Tests `closeOnSignal` in real processes. */
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { BuiltPackage } from '../support/built-package.js'
+import { BuiltPackage } from '../support/package/built-package.js'
 
 let built: BuiltPackage
 

@@ -1,6 +1,6 @@
 /** Suspends the only seed while many processes start, which simulates a seed that gets no CPU time. */
 import { expect, it } from 'vitest'
-import { NodeProcesses } from '../support/node-process.js'
+import { NodeProcesses } from '../support/nodes/node-process.js'
 import { pause } from '../support/until.js'
 
 const PROCESSES = 30

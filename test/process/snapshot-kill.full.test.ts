@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest'
 import { ProcessOwner } from '../../harness/process.js'
 import { seededRandom } from '../../src/base/random.js'
 import { parseSnapshot } from '../../src/membership/seeds/snapshot.js'
-import { numberOf } from '../support/numbered-snapshot.js'
+import { numberOf } from '../support/membership/numbered-snapshot.js'
 import { pause } from '../support/until.js'
 
 const KILLS = 60
@@ -17,7 +17,7 @@ const owner = new ProcessOwner()
 let file: string
 
 beforeAll(async () => {
-  file = await owner.bundle('test/support/snapshot-writer.ts')
+  file = await owner.bundle('test/support/membership/snapshot-writer.ts')
 })
 
 afterAll(() => owner.stop())

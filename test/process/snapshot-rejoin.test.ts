@@ -6,7 +6,7 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { type NodeProcess, NodeProcesses } from '../support/node-process.js'
+import { type NodeProcess, NodeProcesses } from '../support/nodes/node-process.js'
 import { until } from '../support/until.js'
 
 const NAMES = ['a', 'b', 'c'] as const

@@ -6,8 +6,8 @@ import type { Server } from 'socket.io'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { type Bundle, bundle } from '../../harness/bundle.js'
 import type { ShoalNode } from '../../src/index.js'
-import { heard, SocketIoServers } from '../support/socket-io-servers.js'
-import { stateOf, TestNodes } from '../support/test-nodes.js'
+import { heard, SocketIoServers } from '../support/add-ons/socket-io-servers.js'
+import { stateOf, TestNodes } from '../support/nodes/test-nodes.js'
 import { until } from '../support/until.js'
 
 const nodes = new TestNodes()
@@ -18,7 +18,7 @@ let node: ShoalNode
 let io: Server
 
 beforeEach(async () => {
-  program = await bundle('test/support/socket-io-program.ts')
+  program = await bundle('test/support/add-ons/socket-io-program.ts')
   node = await nodes.start('a')
   io = servers.serve(node)
   children = ['b', 'c'].map((name) => fork(program.file, [nodes.cluster, name, node.address], { execArgv: [] }))

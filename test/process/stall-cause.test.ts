@@ -2,11 +2,11 @@
 
 import { expect, it } from 'vitest'
 import { ProcessOwner } from '../../harness/process.js'
-import type { StallRequests } from '../support/stalling-program.js'
+import type { StallRequests } from '../support/observability/stalling-program.js'
 
 it('the STALLED fault distinguishes garbage collection from CPU-bound work', async () => {
   const owner = new ProcessOwner()
-  const file = await owner.bundle('test/support/stalling-program.ts')
+  const file = await owner.bundle('test/support/observability/stalling-program.ts')
   try {
     const [collecting, computing] = await Promise.all(
       (['gc', 'cpu'] as const).map((cause) =>

@@ -7,7 +7,7 @@ import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { ProcessOwner } from '../../harness/process.js'
-import type { WorkerOrder, WorkerReport } from '../support/membership-worker.js'
+import type { WorkerOrder, WorkerReport } from '../support/membership/membership-worker.js'
 import { pause, until } from '../support/until.js'
 
 const NAMES = ['a', 'b', 'c', 'd', 'e']
@@ -21,7 +21,7 @@ const owner = new ProcessOwner()
 let file: string
 
 beforeAll(async () => {
-  file = await owner.bundle('test/support/membership-worker.ts')
+  file = await owner.bundle('test/support/membership/membership-worker.ts')
 })
 
 afterAll(() => owner.stop())

@@ -1,7 +1,7 @@
 /** Suspends one of three processes for 25 s while all processes call each other. */
 import { afterEach, expect, it } from 'vitest'
-import { Ledger } from '../support/ledger.js'
-import { LedgerCluster } from '../support/ledger-cluster.js'
+import { Ledger } from '../support/nodes/ledger.js'
+import { LedgerCluster } from '../support/nodes/ledger-cluster.js'
 import { pause } from '../support/until.js'
 
 const VICTIM = 'p1'

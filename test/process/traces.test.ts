@@ -2,12 +2,12 @@
 
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { ProcessOwner } from '../../harness/process.js'
-import type { TracedRequests } from '../support/traced-program.js'
+import type { TracedRequests } from '../support/observability/traced-program.js'
 
 const owner = new ProcessOwner()
 let file: string
 beforeAll(async () => {
-  file = await owner.bundle('test/support/traced-program.ts')
+  file = await owner.bundle('test/support/observability/traced-program.ts')
 })
 afterAll(() => owner.stop())
 

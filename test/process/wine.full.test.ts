@@ -6,9 +6,9 @@ import { randomBytes } from 'node:crypto'
 import { copyFile, readdir, readFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { codeBlocks } from '../support/code-blocks.js'
+import { codeBlocks } from '../support/docs/code-blocks.js'
+import { type WindowsProcess, Wine, whyNoWine } from '../support/package/wine.js'
 import { until } from '../support/until.js'
-import { type WindowsProcess, Wine, whyNoWine } from '../support/wine.js'
 
 const ROOT = resolve(import.meta.dirname, '../..')
 const CLI = 'node_modules/shoal/dist/cli.js'
@@ -23,7 +23,7 @@ describe.skipIf(obstacle !== undefined)('on the Windows build of Node.js under W
   beforeAll(async () => {
     wine = new Wine()
     await wine.start()
-    await copyFile(join(ROOT, 'test/support/wine-server.mjs'), join(wine.project, 'server.js'))
+    await copyFile(join(ROOT, 'test/support/package/wine-server.mjs'), join(wine.project, 'server.js'))
   }, 600_000)
 
   afterAll(() => wine?.stop())

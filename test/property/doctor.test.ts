@@ -8,7 +8,7 @@ import type { Member } from '../../src/index.js'
 import { TAG_BOOT_ID, TAG_ZONE } from '../../src/membership/wire/tags.js'
 import type { NodeReport } from '../../src/node/diagnostics/report.js'
 import type { Instance } from '../../src/registry/index.js'
-import { instanceAt, memberNamed, STATS } from '../support/cli-fixtures.js'
+import { instanceAt, memberNamed, STATS } from '../support/cli/cli-fixtures.js'
 
 const REPORT: NodeReport = {
   served: [],

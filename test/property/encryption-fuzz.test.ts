@@ -2,8 +2,8 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { concatBytes } from '../../src/base/bytes.js'
 import { randomInt, seededRandom } from '../../src/base/random.js'
-import { encryptedEnvelope, feedStream, KEY_A } from '../support/gossip-encryption.js'
-import { toHex } from '../support/wire.js'
+import { encryptedEnvelope, feedStream, KEY_A } from '../support/membership/gossip-encryption.js'
+import { toHex } from '../support/membership/wire.js'
 
 const SEED = Number(process.env['SEED'] ?? 20_261)
 

@@ -10,7 +10,7 @@ import qs from 'qs'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { z } from 'zod'
 import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
-import { type Echo, type Parameter, startEcho } from '../support/http-echo.js'
+import { type Echo, type Parameter, startEcho } from '../support/http/http-echo.js'
 import { seeds } from '../support/suite-size.js'
 
 type Fields = Record<string, unknown>

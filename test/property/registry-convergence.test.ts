@@ -10,7 +10,7 @@ import { makeBootId } from '../../src/registry/records/boot-id.js'
 import type { RegistryEffect } from '../../src/registry/records/effects.js'
 import type { ServiceStatus } from '../../src/registry/records/record.js'
 import type { Registry } from '../../src/registry/registry.js'
-import { member, newRegistry, pushPull } from '../support/registry-cluster.js'
+import { member, newRegistry, pushPull } from '../support/registry/registry-cluster.js'
 
 const STATUS_OF = {
   pause: 'paused',

@@ -1,4 +1,4 @@
-import { codecsAgree } from '../support/codec-agreement.js'
+import { codecsAgree } from '../support/rpc/codec-agreement.js'
 import { longerForRelease } from '../support/suite-size.js'
 
 codecsAgree(longerForRelease(8, 20))

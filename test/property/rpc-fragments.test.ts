@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { Reassembly } from '../../src/rpc/channel/reassembly.js'
 import { FrameKind, FrameReader, MORE_FLAG } from '../../src/rpc/wire/frame.js'
 import { ByteBudget } from '../../src/rpc/wire/memory.js'
-import { ManualLink, writerTo } from '../support/session-pair.js'
+import { ManualLink, writerTo } from '../support/rpc/session-pair.js'
 import { TEST_SEED } from '../support/suite-size.js'
 
 const seed = TEST_SEED

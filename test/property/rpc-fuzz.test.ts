@@ -1,3 +1,3 @@
-import { fuzzConnections } from '../support/rpc-fuzz.js'
+import { fuzzConnections } from '../support/rpc/rpc-fuzz.js'
 
 fuzzConnections(6_000)

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { type Random, randomInt, seededRandom } from '../../src/base/random.js'
 import { findInput } from '../../src/rpc/api/user-streams.js'
 import { FrameKind, MORE_FLAG } from '../../src/rpc/wire/frame.js'
-import { creditBody, SessionPair } from '../support/session-pair.js'
+import { creditBody, SessionPair } from '../support/rpc/session-pair.js'
 import { TEST_SEED } from '../support/suite-size.js'
 
 const seed = TEST_SEED

@@ -5,8 +5,8 @@ import { decodeMessage, encodeMessage } from '../../src/registry/records/codec.j
 import type { RecordSet } from '../../src/registry/records/messages.js'
 import { parseMeta } from '../../src/registry/records/parse.js'
 import { META_LIMITS, type RegistryRecord } from '../../src/registry/records/record.js'
-import { BOOT_1 } from '../support/registry-cluster.js'
-import { replicaRecord } from '../support/replica-records.js'
+import { BOOT_1 } from '../support/registry/registry-cluster.js'
+import { replicaRecord } from '../support/registry/replica-records.js'
 
 /** Values that a careless comparison would confuse. */
 const METAS = [{}, { a: null }, { a: 1 }, { a: '1' }, { a: [1] }, { a: { 0: 1 } }, { 7: 'x' }, { toJSON: 1 }, { a: {} }]

@@ -10,7 +10,7 @@ import type { MemberView } from '../../src/registry/records/effects.js'
 import type { Registry } from '../../src/registry/registry.js'
 import type { SelectionWish } from '../../src/registry/view/selection.js'
 import { ShortlistCache } from '../../src/registry/view/shortlist-cache.js'
-import { broadcastOf, member, newRegistry, pushPull, settle } from '../support/registry-cluster.js'
+import { broadcastOf, member, newRegistry, pushPull, settle } from '../support/registry/registry-cluster.js'
 
 const STEPS = 300
 const SERVICES = ['users', 'orders', 'mail']

@@ -9,8 +9,8 @@ import { encodeCompound } from '../../src/membership/wire/compound.js'
 import { decodePacket } from '../../src/membership/wire/decode.js'
 import { encodeMessage, encodePushPull } from '../../src/membership/wire/encode.js'
 import { StreamDecoder } from '../../src/membership/wire/stream.js'
-import { compressed, hex, withCrc } from '../support/wire.js'
-import { packetMessage, pushPull } from '../support/wire-arbitraries.js'
+import { compressed, hex, withCrc } from '../support/membership/wire.js'
+import { packetMessage, pushPull } from '../support/membership/wire-arbitraries.js'
 
 describe('any push/pull', () => {
   test('round-trips when split at any offset, with or without compression', () => {

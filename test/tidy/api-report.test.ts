@@ -1,7 +1,7 @@
 /** The API report shows only what is meant for users. `npm run check:api` verifies that the report matches the build. */
 import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
-import { manualPages } from '../support/code-blocks.js'
+import { manualPages } from '../support/docs/code-blocks.js'
 
 const REPORT = readFileSync('test/api/shoal.api.md', 'utf8')
 

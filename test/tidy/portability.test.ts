@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import { projectFiles } from '../support/project-files.js'
-import { FAST, FULL_ONLY } from '../support/suites.js'
+import { FAST, FULL_ONLY } from '../support/vitest/suites.js'
 import { parseImports } from './checks.js'
 
 /** Each rule has a pattern, a line that the pattern must find, and the portable alternative. */
@@ -33,7 +33,7 @@ const EXCEPTIONS: Readonly<Record<string, readonly Rule[]>> = {
   'bench/suites/starts.ts': ['Unix command'],
   'harness/cgroup.ts': ['Unix path', 'Unix command'],
   'harness/switched-hosts.ts': ['Unix path', 'Unix command'],
-  'test/support/container.ts': ['Unix path'],
+  'test/support/observability/container.ts': ['Unix path'],
 }
 
 const THIS_FILE = 'test/tidy/portability.test.ts'

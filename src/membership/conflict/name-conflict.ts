@@ -10,7 +10,7 @@
  * keeps the name, except that a node that no member has accepted yet always yields. The rule applies only to nodes with
  * boot ids.
  *
- * `test/sim/name-conflicts.test.ts` covers restarts and duplicates.
+ * `test/sim/membership/name-conflicts.test.ts` covers restarts and duplicates.
  */
 import { formatHostPort, type HostPort } from '../../base/address.js'
 import { endpointOf, isSameAddress } from '../core/member.js'

@@ -7,7 +7,7 @@
  * no ack or nack at all, this node counts as isolated. Its verdicts then stay local, and its suspicions are extended.
  * The rule counts probes and not time, because an unhealthy node probes slowly.
  *
- * `test/sim/isolation.test.ts` compares the number of false deaths with and without this rule.
+ * `test/sim/failure-detection/isolation.test.ts` compares the number of false deaths with and without this rule.
  */
 import type { HostPort } from '../../base/address.js'
 import type { MemberTable } from '../state/member-table.js'

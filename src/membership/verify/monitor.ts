@@ -9,7 +9,7 @@
  * never decides anything.
  *
  * The connection is a TCP ping that both sides leave open. A peer without this feature closes it after the ack.
- * `test/sim/verification.test.ts` measures the detection time.
+ * `test/sim/failure-detection/verification.test.ts` measures the detection time.
  */
 import type { HostPort } from '../../base/address.js'
 import { type MemberEntry, observeAck, validateAddress } from '../core/member.js'

@@ -3,7 +3,7 @@ import { randomInt, seededRandom } from '../../../src/base/random.js'
 import type { ContractStub, RpcError, ShoalNode } from '../../../src/index.js'
 import type { TestNetwork } from '../../../src/testing/index.js'
 import type { Shoal } from '../releases/builds.js'
-import { Pool } from '../workload-run.js'
+import { Pool } from '../workloads/workload-run.js'
 import {
   type Call,
   type Dependency,

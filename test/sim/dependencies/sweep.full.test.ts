@@ -1,6 +1,6 @@
 /** Runs a few seeds of the dependency simulation. `npm run sim:app -- --dependencies 1 300` runs many more. */
 import { describe, expect, it } from 'vitest'
-import { isInHistory } from '../../support/released-versions.js'
+import { isInHistory } from '../../support/package/released-versions.js'
 import { importBuild, VERSION_1_1_0 } from '../releases/builds.js'
 import { compare, invalidComparisons, missedTargets } from './checker.js'
 import { RECOMMENDED, runSeed } from './sweep.js'

@@ -1,6 +1,6 @@
 /** Generates an ordinary program from a seed: it has no injected faults, and stays within the capacity of its services. */
 import { type Random, randomInt, seededRandom, shuffle } from '../../../src/base/random.js'
-import { between, pick } from '../workload-plan.js'
+import { between, pick } from '../workloads/workload-plan.js'
 import { type Activity, type Operation, type Pace, type Program, SCHEMA_NAMES, type Subscriber } from './program.js'
 
 type Layout = Pick<Program, 'providers' | 'otherMembers' | 'clients' | 'maxInFlight' | 'subscribers'>

@@ -3,7 +3,7 @@
 import { unreachable } from '../../../src/base/errors.js'
 import { seededRandom } from '../../../src/base/random.js'
 import type { ShoalNode } from '../../../src/index.js'
-import { DISTRIBUTIONS } from '../workload-run.js'
+import { DISTRIBUTIONS } from '../workloads/workload-run.js'
 import type { Shoal } from './builds.js'
 import { installHandlers, middlewareOf, type Run, tenants } from './handlers.js'
 import { simulateHeapLimit } from './heap-limit.js'

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { decodeMeta, encodeMeta } from '../../../src/registry/records/codec.js'
 import { MsgpackCodec, PlainCodec } from '../../../src/rpc/codec/codec.js'
 import { ValuePreparation } from '../../../src/rpc/codec/values.js'
-import { BYTES_PER_RECORD_MAX, bytesPerRecord, listOf, RECORDS } from '../../support/retained-heap.js'
+import { BYTES_PER_RECORD_MAX, bytesPerRecord, listOf, RECORDS } from '../../support/observability/retained-heap.js'
 
 describe.each([
   ['plain', new PlainCodec()],

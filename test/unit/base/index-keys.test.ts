@@ -3,7 +3,7 @@ import { decodeMeta, encodeMeta } from '../../../src/registry/records/codec.js'
 import { copyPlainData, type PlainData } from '../../../src/registry/records/plain-data.js'
 import type { ServiceMeta } from '../../../src/registry/records/record.js'
 import { MsgpackCodec, PlainCodec } from '../../../src/rpc/codec/codec.js'
-import { BYTES_PER_RECORD_MAX, bytesPerRecord, listOf, RECORDS } from '../../support/retained-heap.js'
+import { BYTES_PER_RECORD_MAX, bytesPerRecord, listOf, RECORDS } from '../../support/observability/retained-heap.js'
 import { itInFullSuite } from '../../support/suite-size.js'
 
 describe.each([

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { runCommand } from '../../../src/cli/command-line.js'
 import { withEnvFiles } from '../../../src/cli/env-file.js'
 import type { Environment } from '../../../src/node/options/environment.js'
-import { recordingScreen } from '../../support/recording-screen.js'
+import { recordingScreen } from '../../support/cli/recording-screen.js'
 import { temporaryFile } from '../../support/temporary-file.js'
 
 const KEY = Buffer.alloc(32, 7).toString('base64')

@@ -6,7 +6,7 @@ import { createReport, exceededLimits, printReport } from '../../../src/cli/load
 import { type Failure, LoadResults } from '../../../src/cli/load/load-results.js'
 import { defineService, method } from '../../../src/index.js'
 import { createTestNetwork } from '../../../src/testing/index.js'
-import { recordingScreen } from '../../support/recording-screen.js'
+import { recordingScreen } from '../../support/cli/recording-screen.js'
 
 interface Outcome {
   readonly node: string | undefined

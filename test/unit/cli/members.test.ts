@@ -2,8 +2,8 @@
 import { expect, it } from 'vitest'
 import { type MemberFilter, showMembers } from '../../../src/cli/commands/members.js'
 import type { ClusterClient } from '../../../src/client/cluster-client.js'
-import { goneMembers, memberNamed } from '../../support/cli-fixtures.js'
-import { recordingScreen } from '../../support/recording-screen.js'
+import { goneMembers, memberNamed } from '../../support/cli/cli-fixtures.js'
+import { recordingScreen } from '../../support/cli/recording-screen.js'
 
 const members = [
   ...goneMembers(300),

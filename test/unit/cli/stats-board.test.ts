@@ -3,7 +3,7 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import { RpcError } from '../../../src/base/errors.js'
 import { StatsBoard } from '../../../src/cli/stats-board.js'
 import type { ClusterClient } from '../../../src/client/cluster-client.js'
-import { memberNamed } from '../../support/cli-fixtures.js'
+import { memberNamed } from '../../support/cli/cli-fixtures.js'
 
 const never = (): Promise<never> => new Promise(() => {})
 

@@ -2,8 +2,8 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { top } from '../../../src/cli/commands/top.js'
 import type { ClusterClient } from '../../../src/client/cluster-client.js'
-import { memberNamed } from '../../support/cli-fixtures.js'
-import { recordingScreen } from '../../support/recording-screen.js'
+import { memberNamed } from '../../support/cli/cli-fixtures.js'
+import { recordingScreen } from '../../support/cli/recording-screen.js'
 
 it('top keeps drawing its filtered rows with a warning while a poll hangs, and restores the screen on Ctrl-C', async () => {
   vi.useFakeTimers()

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { renderTable } from '../../../src/cli/commands/top.js'
 import type { NodeRow } from '../../../src/cli/stats-board.js'
 import { widthOf } from '../../../src/cli/text.js'
-import { OLD_STATS, rowNamed, STATS } from '../../support/cli-fixtures.js'
+import { OLD_STATS, rowNamed, STATS } from '../../support/cli/cli-fixtures.js'
 
 const ALL = Number.POSITIVE_INFINITY
 const textsOf = (rows: readonly NodeRow[], columns = 80, height = ALL): string[] =>

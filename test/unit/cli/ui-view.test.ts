@@ -7,7 +7,15 @@ import type { ClusterClient } from '../../../src/client/cluster-client.js'
 import { TAG_BOOT_ID } from '../../../src/membership/index.js'
 import type { NodeReport } from '../../../src/node/diagnostics/report.js'
 import { RECENT_MS } from '../../../src/node/diagnostics/retention.js'
-import { goneMembers, instanceAt, memberNamed, OLD_STATS, pageOf, rowNamed, STATS } from '../../support/cli-fixtures.js'
+import {
+  goneMembers,
+  instanceAt,
+  memberNamed,
+  OLD_STATS,
+  pageOf,
+  rowNamed,
+  STATS,
+} from '../../support/cli/cli-fixtures.js'
 import { until } from '../../support/until.js'
 
 /** `mail-1` dies at time 0, with the only instance of `mail` and one of the two instances of `users`. */

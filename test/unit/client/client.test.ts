@@ -7,7 +7,7 @@ import { ClientCalls } from '../../../src/client/client-calls.js'
 import { readWelcome } from '../../../src/rpc/channel/requests.js'
 import { FrameKind } from '../../../src/rpc/wire/frame.js'
 import { encodeWelcome, PROTOCOL_MAX } from '../../../src/rpc/wire/hello.js'
-import { bodyOf } from '../../support/scripted-callee.js'
+import { bodyOf } from '../../support/rpc/scripted-callee.js'
 
 it('rejects an empty --via instead of using the seeds', async () => {
   // The argument parser converts an empty value to 0.

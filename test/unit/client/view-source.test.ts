@@ -12,7 +12,7 @@ import { MemoryHost } from '../../../src/testing/memory-host.js'
 import { MemoryNetwork } from '../../../src/testing/memory-network.js'
 import { SimulatedLinks } from '../../../src/testing/simulated-links.js'
 import { VirtualTime } from '../../../src/testing/virtual-time.js'
-import { newRegistry } from '../../support/registry-cluster.js'
+import { newRegistry } from '../../support/registry/registry-cluster.js'
 
 const SEED = '127.7.0.1:7946'
 let time: VirtualTime

@@ -5,7 +5,7 @@ import { runInNewContext } from 'node:vm'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import type { PublishOptions, ShoalNode, SubscribeOptions } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { simulateContainer } from '../../support/container.js'
+import { simulateContainer } from '../../support/observability/container.js'
 
 setFlagsFromString('--expose-gc')
 const gc = runInNewContext('gc') as () => void

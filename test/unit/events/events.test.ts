@@ -6,7 +6,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { currentCall, defineService, event, type ShoalNode } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { rejection } from '../../support/test-nodes.js'
+import { rejection } from '../../support/nodes/test-nodes.js'
 
 let net: TestNetwork
 let a: ShoalNode

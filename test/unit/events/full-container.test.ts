@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import type { ShoalNode, SubscribeOptions } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { type Container, simulateContainer } from '../../support/container.js'
+import { type Container, simulateContainer } from '../../support/observability/container.js'
 
 const FULL = { usedMib: 250, reportedMib: 256 }
 const ROOMY = { usedMib: 100, reportedMib: 256 }

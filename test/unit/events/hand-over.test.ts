@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { currentCall, type DeadLetter, type EventDelivery, type ShoalNode } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.js'
-import { rejection } from '../../support/test-nodes.js'
+import { rejection } from '../../support/nodes/test-nodes.js'
 
 let net: TestNetwork
 let shop: ShoalNode

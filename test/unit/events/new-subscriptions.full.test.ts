@@ -1,6 +1,6 @@
 /** The simulation of `new-subscriptions.test.ts`, with more seeds. */
 import { expect, it } from 'vitest'
-import { checkLogins, simulateLogins } from '../../sim/new-subscriptions.js'
+import { checkLogins, simulateLogins } from '../../sim/events/new-subscriptions.js'
 
 it.each(Array.from({ length: 6 }, (_, n) => n + 2))('no new subscription misses silently (seed %d)', async (seed) => {
   expect(checkLogins(await simulateLogins(seed))).toEqual([])

@@ -2,7 +2,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { currentCall, isShoalError, type ShoalNode } from '../../../src/index.js'
 import { createTestNetwork } from '../../../src/testing/index.js'
-import { checkLogins, simulateLogins } from '../../sim/new-subscriptions.js'
+import { checkLogins, simulateLogins } from '../../sim/events/new-subscriptions.js'
 import { itInFullSuite } from '../../support/suite-size.js'
 
 itInFullSuite('no new subscription misses an event silently or receives it twice', async () => {

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import type { OutgoingMiddleware, ShoalNode, SubscribeOptions } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { rejection } from '../../support/test-nodes.js'
+import { rejection } from '../../support/nodes/test-nodes.js'
 
 const MESSAGE_BYTES_MAX = 16 * 1024 * 1024 + 64 * 1024
 

@@ -2,8 +2,8 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { EventDelivery, ShoalNode, SubscribeOptions } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { rejection } from '../../support/nodes/test-nodes.js'
 import { cases, itInFullSuite } from '../../support/suite-size.js'
-import { rejection } from '../../support/test-nodes.js'
 
 const MAILER: SubscribeOptions = { group: 'mailer', retries: 3 }
 

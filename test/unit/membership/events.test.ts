@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { utf8Encode } from '../../../src/base/bytes.js'
 import { WIRE_STATE } from '../../../src/membership/wire/messages.js'
 import { encodeTags } from '../../../src/membership/wire/tags.js'
-import { SwimHarness } from '../../support/swim-harness.js'
+import { SwimHarness } from '../../support/membership/swim-harness.js'
 
 const ELSEWHERE = { addr: Uint8Array.of(10, 9, 9, 9) }
 const meta = (boot: string) => ({ meta: encodeTags({ _b: boot }) })

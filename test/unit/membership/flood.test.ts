@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import type { SwimConfig } from '../../../src/membership/core/config.js'
 import { encodeCompound } from '../../../src/membership/wire/compound.js'
 import { encodeMessage } from '../../../src/membership/wire/encode.js'
-import { SwimHarness } from '../../support/swim-harness.js'
+import { SwimHarness } from '../../support/membership/swim-harness.js'
 
 const REAL = ['a', 'b', 'c', 'd']
 

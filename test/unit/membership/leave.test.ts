@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { utf8Encode } from '../../../src/base/bytes.js'
-import { SwimHarness } from '../../support/swim-harness.js'
+import { SwimHarness } from '../../support/membership/swim-harness.js'
 
 function leave(h: SwimHarness): void {
   h.swim.leave(h.now)

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { suspicionLimits } from '../../../src/membership/state/suspicion.js'
 import type { PacketMessage } from '../../../src/membership/wire/messages.js'
 import { encodeTags } from '../../../src/membership/wire/tags.js'
-import { SwimHarness } from '../../support/swim-harness.js'
+import { SwimHarness } from '../../support/membership/swim-harness.js'
 
 const QUIET = { pushPullIntervalMs: 1e9, burstPacketsPerSecond: 0, probeIntervalMs: 1_000 }
 

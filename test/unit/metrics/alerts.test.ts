@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { ShoalNode } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { parseMetrics, type Sample } from '../../support/prometheus.js'
+import { parseMetrics, type Sample } from '../../support/observability/prometheus.js'
 
 let net: TestNetwork
 let web: ShoalNode

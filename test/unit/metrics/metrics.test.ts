@@ -5,7 +5,7 @@ import { afterEach, describe, expect, it, vi } from 'vitest'
 import type { ShoalNode } from '../../../src/index.js'
 import { INSTRUMENTS, prometheusName } from '../../../src/metrics/instruments.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { type Families, parseMetrics, sampleValue } from '../../support/prometheus.js'
+import { type Families, parseMetrics, sampleValue } from '../../support/observability/prometheus.js'
 
 class ManualReader extends MetricReader {
   protected override async onShutdown(): Promise<void> {}

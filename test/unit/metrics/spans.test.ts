@@ -6,7 +6,7 @@ import { z } from 'zod'
 import { defineService, method, type ShoalNode } from '../../../src/index.js'
 import { keepOne } from '../../../src/once/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { RecordedSpans } from '../../support/recorded-spans.js'
+import { RecordedSpans } from '../../support/observability/recorded-spans.js'
 
 const recorded = new RecordedSpans()
 const { tracer } = recorded

@@ -21,7 +21,7 @@ import { AlwaysOffSampler, BasicTracerProvider, SamplingDecision } from '@opente
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { currentCall, type ShoalNode } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { RecordedSpans } from '../../support/recorded-spans.js'
+import { RecordedSpans } from '../../support/observability/recorded-spans.js'
 
 const recorded = new RecordedSpans()
 const { tracer } = recorded

@@ -5,7 +5,7 @@ import { runOnce } from '../../../src/once/index.js'
 import { JobLog, WORKER_HEALTHY_MS } from '../../../src/once/job-log.js'
 import type { Lease } from '../../../src/once/lease.js'
 import { createTestNetwork } from '../../../src/testing/index.js'
-import { parseMetrics, sampleValue } from '../../support/prometheus.js'
+import { parseMetrics, sampleValue } from '../../support/observability/prometheus.js'
 
 const NOW = 1_800_000_000_000
 const YEAR_MS = 365 * 86_400_000

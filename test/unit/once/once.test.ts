@@ -9,7 +9,7 @@ import { JOBS_MAX, JobLog } from '../../../src/once/job-log.js'
 import { ID_LENGTH_MAX, type Lease } from '../../../src/once/lease.js'
 import { LEASES_MAX, LeaseTable } from '../../../src/once/lease-table.js'
 import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.js'
-import { parseMetrics, sampleValue } from '../../support/prometheus.js'
+import { parseMetrics, sampleValue } from '../../support/observability/prometheus.js'
 import { WorkerLog } from './worker-log.js'
 
 let net: TestNetwork

@@ -3,7 +3,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { randomInt, seededRandom } from '../../../src/base/random.js'
 import { defineService, stream } from '../../../src/index.js'
 import { createTestNetwork } from '../../../src/testing/index.js'
-import { listOf, liveMegabytes } from '../../support/retained-heap.js'
+import { listOf, liveMegabytes } from '../../support/observability/retained-heap.js'
 import { longerForRelease, TEST_SEED } from '../../support/suite-size.js'
 
 const ROUNDS = longerForRelease(15, 150)

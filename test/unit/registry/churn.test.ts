@@ -2,7 +2,7 @@
 import { expect, it, onTestFinished } from 'vitest'
 import type { Subscription } from '../../../src/index.js'
 import { createTestNetwork } from '../../../src/testing/index.js'
-import { newRegistry, provideRunning } from '../../support/registry-cluster.js'
+import { newRegistry, provideRunning } from '../../support/registry/registry-cluster.js'
 import { itInFullSuite } from '../../support/suite-size.js'
 
 itInFullSuite('all nodes know a new subscription within 1 s while others change 50 times a second', async () => {

@@ -15,7 +15,7 @@ import {
   recordSetsOf,
   takeBroadcast,
   takeEvents,
-} from '../../support/registry-cluster.js'
+} from '../../support/registry/registry-cluster.js'
 
 const FRESH_A = { fresh: true, key: 'registry/a' }
 const NOT_FRESH = { fresh: false }

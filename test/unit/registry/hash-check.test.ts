@@ -18,7 +18,7 @@ import {
   recordSetsOf,
   settle,
   takeBroadcast,
-} from '../../support/registry-cluster.js'
+} from '../../support/registry/registry-cluster.js'
 
 function sentBy(registry: Registry): { node: string; bytes: Uint8Array }[] {
   return registry.drain().flatMap((effect) => (effect.type === 'send' ? [effect] : []))

@@ -14,7 +14,7 @@ import {
   recordSetsOf,
   takeBroadcast,
   takeEvents,
-} from '../../support/registry-cluster.js'
+} from '../../support/registry/registry-cluster.js'
 
 function provideLarge(registry: Registry, service: string): void {
   registry.provide({ service, status: 'running', methods: methodsOf(2_000) }, 1_000)

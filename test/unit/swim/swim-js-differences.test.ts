@@ -1,7 +1,7 @@
 /** Shows each difference that the migration guide lists, by running one program on swim-js and on `shoal/swim`. */
 import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
-import { hostOf, SwimWorld } from '../../support/swim-world.js'
+import { hostOf, SwimWorld } from '../../support/add-ons/swim-world.js'
 
 const GUIDE = readFileSync(new URL('../../../docs/guide/from-swim-js.md', import.meta.url), 'utf8')
 

@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import type { ShoalNode } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork, type TestNetworkOptions } from '../../../src/testing/index.js'
-import { rejection, stateOf } from '../../support/test-nodes.js'
+import { rejection, stateOf } from '../../support/nodes/test-nodes.js'
 
 const networks: TestNetwork[] = []
 

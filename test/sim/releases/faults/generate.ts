@@ -2,7 +2,7 @@
 import { type Random, seededRandom } from '../../../../src/base/random.js'
 import { generateProgram as generateApplication } from '../../dependencies/generate.js'
 import type { Program as Application, Method, Service, Traffic } from '../../dependencies/program.js'
-import { between, pick } from '../../workload-plan.js'
+import { between, pick } from '../../workloads/workload-plan.js'
 import { endOf, type FaultProgram, type Flow, type HealthCheck, type Incident } from './program.js'
 
 interface Scenario {

@@ -5,7 +5,7 @@ import type { ContractStub, HealthCheckOptions, RpcError, ShoalNode } from '../.
 import type { TestNetwork } from '../../../../src/testing/index.js'
 import { type Call, drawsFor, type Method, type Service } from '../../dependencies/program.js'
 import { optionalTimeoutMs, serviceLimit } from '../../dependencies/sizing.js'
-import { Pool } from '../../workload-run.js'
+import { Pool } from '../../workloads/workload-run.js'
 import type { Shoal } from '../builds.js'
 import { type DatabaseFault, type FaultProgram, type Flow, RECONNECTED_MS, type RunResult } from './program.js'
 

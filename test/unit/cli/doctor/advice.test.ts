@@ -5,8 +5,8 @@ import { reportOf } from '../../../../src/cli/doctor/snapshot.js'
 import { defineService, method } from '../../../../src/index.js'
 import type { NodeReport } from '../../../../src/node/diagnostics/report.js'
 import { createTestNetwork } from '../../../../src/testing/index.js'
-import { probe } from '../../../sim/incident-tools.js'
-import { provider, runChecks } from '../../../support/doctor-simulation.js'
+import { probe } from '../../../sim/diagnostics/incident-tools.js'
+import { provider, runChecks } from '../../../support/cli/doctor-simulation.js'
 
 const ignore = (): void => {}
 const Users = defineService('users', { version: '1.0.0' }, { get: method({ maxInFlight: 1 }), archive: method() })

@@ -5,7 +5,7 @@ import { defineService, method, ShoalError, type ShoalNode } from '../../../../s
 import { NODE_MODULE } from '../../../../src/node/diagnostics/stats-service.js'
 import { CallerShares } from '../../../../src/rpc/api/caller-shares.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { lines, runAllChecks } from '../../../support/doctor-simulation.js'
+import { lines, runAllChecks } from '../../../support/cli/doctor-simulation.js'
 
 const ignore = (): void => {}
 

@@ -4,8 +4,8 @@ import { z } from 'zod'
 import { tryParseAddresses, tryParseReport, tryParseStats } from '../../../../src/cli/doctor/responses.js'
 import { defineService, method } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { lines, provider, runChecks, USERS } from '../../../support/doctor-simulation.js'
-import { pool, sendLoad } from '../../../support/overload-scene.js'
+import { lines, provider, runChecks, USERS } from '../../../support/cli/doctor-simulation.js'
+import { pool, sendLoad } from '../../../support/rpc/overload-scene.js'
 import { cases, itInFullSuite } from '../../../support/suite-size.js'
 
 describe('the deaths check', () => {

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { defineService, method } from '../../../../src/index.js'
 import { createTestNetwork } from '../../../../src/testing/index.js'
-import { askMap } from '../../../sim/incident-tools.js'
+import { askMap } from '../../../sim/diagnostics/incident-tools.js'
 
 const ignore = (): void => {}
 const Cart = defineService('cart', { version: '1.0.0' }, { add: method({ maxInFlight: 5 }), poll: method() })

@@ -1,4 +1,4 @@
-/** Tests the service map with handwritten traffic. `test/sim/service-map.test.ts` tests the verdicts on real nodes. */
+/** Tests the service map with handwritten traffic. `test/sim/diagnostics/service-map.test.ts` tests the verdicts on real nodes. */
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { processNames } from '../../../../src/cli/service-map/process-names.js'
@@ -15,7 +15,7 @@ import type { NodeRow } from '../../../../src/cli/stats-board.js'
 import { Percentiles } from '../../../../src/node/diagnostics/percentiles.js'
 import type { Durations, Party } from '../../../../src/node/diagnostics/traffic.js'
 import { TrafficTable } from '../../../../src/node/diagnostics/traffic-table.js'
-import { instanceAt, rowNamed, STATS } from '../../../support/cli-fixtures.js'
+import { instanceAt, rowNamed, STATS } from '../../../support/cli/cli-fixtures.js'
 
 const PROCESS: Party = { kind: 'process', name: '' }
 const service = (name: string): Party => ({ kind: 'service', name })

@@ -5,7 +5,7 @@ import { z } from 'zod'
 import { createGateway } from '../../../../src/http/index.js'
 import { readBody } from '../../../../src/http/input/body.js'
 import { type Contract, defineService, method } from '../../../../src/index.js'
-import { bodyGateway, MULTIPART, multipart, part, streamed, URL_ENCODED } from '../../../support/http-bodies.js'
+import { bodyGateway, MULTIPART, multipart, part, streamed, URL_ENCODED } from '../../../support/http/http-bodies.js'
 
 const Bytes = z.instanceof(Uint8Array)
 const FileHead = z.object({ name: z.string(), type: z.string() })

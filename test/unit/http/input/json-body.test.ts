@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { method } from '../../../../src/index.js'
-import { bodyGateway, JSON_BODY } from '../../../support/http-bodies.js'
+import { bodyGateway, JSON_BODY } from '../../../support/http/http-bodies.js'
 
 const ANY = method({ http: 'POST /', input: z.looseObject({}) })
 

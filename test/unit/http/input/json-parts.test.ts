@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { method } from '../../../../src/index.js'
-import { bodyGateway, MULTIPART, multipart, part } from '../../../support/http-bodies.js'
+import { bodyGateway, MULTIPART, multipart, part } from '../../../support/http/http-bodies.js'
 
 const FileHead = z.object({ name: z.string(), type: z.string() })
 const UploadedFile = FileHead.extend({ bytes: z.instanceof(Uint8Array) })

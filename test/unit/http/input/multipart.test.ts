@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { partsOf } from '../../../../src/http/input/multipart.js'
 import { Problem } from '../../../../src/http/responses/problem.js'
-import { multipart, part } from '../../../support/http-bodies.js'
+import { multipart, part } from '../../../support/http/http-bodies.js'
 
 const LIKE_A_BOUNDARY = '\r\r\n-\r\n--Xy\r\n--X\xff--XyZ\r\n'
 const BODY = multipart(

@@ -5,8 +5,8 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import type { StandardSchemaV1 } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { startEcho } from '../../../support/http-echo.js'
-import { json } from '../../../support/http-shop.js'
+import { startEcho } from '../../../support/http/http-echo.js'
+import { json } from '../../../support/http/http-shop.js'
 
 let net: TestNetwork
 beforeEach(() => {

@@ -2,7 +2,12 @@
 import { expect, it } from 'vitest'
 import { EMPTY_BYTES, utf8Encode } from '../../../../src/base/bytes.js'
 import { VERDICTS_MAX } from '../../../../src/membership/admission/pending.js'
-import { decodePushPull, decodeStream, type HarnessOptions, SwimHarness } from '../../../support/swim-harness.js'
+import {
+  decodePushPull,
+  decodeStream,
+  type HarnessOptions,
+  SwimHarness,
+} from '../../../support/membership/swim-harness.js'
 
 const CONFIG = { pushPullIntervalMs: 1e9 }
 

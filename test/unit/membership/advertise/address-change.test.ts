@@ -4,7 +4,7 @@ import { AddressMonitor } from '../../../../src/membership/advertise/follow.js'
 import type { Notice } from '../../../../src/membership/core/effects.js'
 import type { Alive, Dead, PacketMessage } from '../../../../src/membership/wire/messages.js'
 import { VirtualTime } from '../../../../src/testing/virtual-time.js'
-import { SwimHarness } from '../../../support/swim-harness.js'
+import { SwimHarness } from '../../../support/membership/swim-harness.js'
 
 const UNCHANGING_HOST = {
   localAddresses: () => ['127.0.0.1', '172.17.0.1', '10.0.0.9', '10.1.0.9'],

@@ -5,7 +5,7 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import { followAddress } from '../../../../src/membership/advertise/follow.js'
 import { resolveAdvertise } from '../../../../src/membership/advertise/resolve.js'
 import { VirtualTime } from '../../../../src/testing/virtual-time.js'
-import { fakeLookup } from '../../../support/fake-lookup.js'
+import { fakeLookup } from '../../../support/network/fake-lookup.js'
 
 const [OWN, OLD, NEW] = ['127.0.0.1', '127.0.0.2', '127.0.0.3']
 const bind = { host: OWN, port: 1 }

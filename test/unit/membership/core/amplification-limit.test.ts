@@ -7,8 +7,8 @@ import { EMPTY_BYTES } from '../../../../src/base/bytes.js'
 import { encodeCompound } from '../../../../src/membership/wire/compound.js'
 import { encodeMessage } from '../../../../src/membership/wire/encode.js'
 import type { Ping } from '../../../../src/membership/wire/messages.js'
-import { SwimHarness } from '../../../support/swim-harness.js'
-import { compressed, hex } from '../../../support/wire.js'
+import { SwimHarness } from '../../../support/membership/swim-harness.js'
+import { compressed, hex } from '../../../support/membership/wire.js'
 
 const VICTIM = { addr: Uint8Array.of(203, 0, 113, 7), port: 53 }
 const AT_VICTIM = '203.0.113.7:53'

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { utf8Encode } from '../../../../src/base/bytes.js'
 import type { Alive, Dead, User } from '../../../../src/membership/wire/messages.js'
 import { encodeTags } from '../../../../src/membership/wire/tags.js'
-import { SwimHarness, shoalBytes, TextPayload } from '../../../support/swim-harness.js'
+import { SwimHarness, shoalBytes, TextPayload } from '../../../support/membership/swim-harness.js'
 
 const SHOAL = { meta: encodeTags({ _b: 'x' }) }
 const QUIET = { pushPullIntervalMs: 1e9 }

@@ -3,7 +3,7 @@ import { EMPTY_BYTES } from '../../../../src/base/bytes.js'
 import type { PayloadHandler } from '../../../../src/base/gossip-payload.js'
 import { WIRE_STATE } from '../../../../src/membership/wire/messages.js'
 import { encodeTags } from '../../../../src/membership/wire/tags.js'
-import { decodeStream, SwimHarness, TextPayload } from '../../../support/swim-harness.js'
+import { decodeStream, SwimHarness, TextPayload } from '../../../support/membership/swim-harness.js'
 
 const SHOAL = { meta: encodeTags({ _b: 'boot-1' }) }
 

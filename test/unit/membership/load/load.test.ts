@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { EMPTY_BYTES } from '../../../../src/base/bytes.js'
 import { WIRE_STATE } from '../../../../src/membership/wire/messages.js'
 import { encodeTags } from '../../../../src/membership/wire/tags.js'
-import { SwimHarness } from '../../../support/swim-harness.js'
+import { SwimHarness } from '../../../support/membership/swim-harness.js'
 
 const TAGS = { _b: '0'.repeat(20) }
 

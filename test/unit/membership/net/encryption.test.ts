@@ -16,8 +16,8 @@ import {
   KEY_B,
   KEY_C,
   envelopeOf as seal,
-} from '../../../support/gossip-encryption.js'
-import { compressed, hex, pushPullSample, toHex, typed, vectors } from '../../../support/wire.js'
+} from '../../../support/membership/gossip-encryption.js'
+import { compressed, hex, pushPullSample, toHex, typed, vectors } from '../../../support/membership/wire.js'
 
 const ping = typed(0, 'ping1')
 const user = encodeStreamUser(utf8Encode('over a stream'))

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { suspicionLimits } from '../../../../src/membership/state/suspicion.js'
 import { WIRE_STATE } from '../../../../src/membership/wire/messages.js'
-import { decodePushPull, decodeStream, SwimHarness } from '../../../support/swim-harness.js'
+import { decodePushPull, decodeStream, SwimHarness } from '../../../support/membership/swim-harness.js'
 
 const EMPTY = new Uint8Array(0)
 

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { EMPTY_BYTES } from '../../../../src/base/bytes.js'
 import { PROFILES } from '../../../../src/membership/core/config.js'
 import type { IndirectPing, Ping } from '../../../../src/membership/wire/messages.js'
-import { decodeStream, PORT, SwimHarness } from '../../../support/swim-harness.js'
+import { decodeStream, PORT, SwimHarness } from '../../../support/membership/swim-harness.js'
 
 const ping = (node: string, seqNo: number, source?: Ping['source']): Ping => ({ type: 'ping', seqNo, node, source })
 

@@ -7,7 +7,7 @@ import { checkSeeds } from '../../../../src/membership/seeds/seed.js'
 import { SeedJoiner, SnapshotMembers } from '../../../../src/membership/seeds/seed-joiner.js'
 import { SeedLookup } from '../../../../src/membership/seeds/seed-lookup.js'
 import { VirtualTime } from '../../../../src/testing/virtual-time.js'
-import { TestResolver } from '../../../support/test-resolver.js'
+import { TestResolver } from '../../../support/network/test-resolver.js'
 
 interface Given {
   readonly seeds: Seeds

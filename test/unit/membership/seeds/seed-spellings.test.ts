@@ -7,7 +7,7 @@ import { checkSeeds, parseSeed } from '../../../../src/membership/seeds/seed.js'
 import { hostsOfSeeds, SeedLookup } from '../../../../src/membership/seeds/seed-lookup.js'
 import type { NodeOptions } from '../../../../src/node/options/options.js'
 import { type ResolvedOptions, resolveOptions } from '../../../../src/node/options/resolve-options.js'
-import { TestResolver } from '../../../support/test-resolver.js'
+import { TestResolver } from '../../../support/network/test-resolver.js'
 
 const PORT = 7_946
 const UNEXPANDED = [

@@ -6,7 +6,7 @@ import { seededRandom } from '../../../../src/base/random.js'
 import { isOwnAddress } from '../../../../src/membership/advertise/resolve.js'
 import { checkSeeds, parseSeed, type Seeds } from '../../../../src/membership/seeds/seed.js'
 import { SeedLookup } from '../../../../src/membership/seeds/seed-lookup.js'
-import { ownV6Address, TestResolver } from '../../../support/test-resolver.js'
+import { ownV6Address, TestResolver } from '../../../support/network/test-resolver.js'
 
 const PORT = 7_946
 

@@ -13,7 +13,7 @@ import { encodeMessage } from '../../../../src/membership/wire/encode.js'
 import type { PushNodeState } from '../../../../src/membership/wire/messages.js'
 import { MsgpackWriter } from '../../../../src/membership/wire/msgpack-writer.js'
 import { encodeTags, TAG_BOOT_ID } from '../../../../src/membership/wire/tags.js'
-import { SwimHarness, shoalBytes, TextPayload } from '../../../support/swim-harness.js'
+import { SwimHarness, shoalBytes, TextPayload } from '../../../support/membership/swim-harness.js'
 
 const SHOAL = encodeTags({ [TAG_BOOT_ID]: '1' })
 const LAN_LEAD_MS = 400

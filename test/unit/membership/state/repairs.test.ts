@@ -3,8 +3,8 @@ import { describe, expect, it } from 'vitest'
 import { EMPTY_BYTES } from '../../../../src/base/bytes.js'
 import type { PushPull, WireState } from '../../../../src/membership/wire/messages.js'
 import { encodeTags } from '../../../../src/membership/wire/tags.js'
-import { broadcastOf, newCluster } from '../../../support/registry-cluster.js'
-import { SwimHarness, TextPayload } from '../../../support/swim-harness.js'
+import { SwimHarness, TextPayload } from '../../../support/membership/swim-harness.js'
+import { broadcastOf, newCluster } from '../../../support/registry/registry-cluster.js'
 
 const QUIET = { pushPullIntervalMs: 1e9, burstPacketsPerSecond: 0 }
 

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { utf8Encode } from '../../../../src/base/bytes.js'
 import { INCARNATION_MAX } from '../../../../src/membership/state/precedence.js'
-import { SwimHarness } from '../../../support/swim-harness.js'
+import { SwimHarness } from '../../../support/membership/swim-harness.js'
 
 // memberlist-parity 24: TestMemberList_AliveNode_NewNode, _SuspectNode, _Idempotent, _ChangeMeta
 it('the first alive message for a member causes one join event and is gossiped', () => {

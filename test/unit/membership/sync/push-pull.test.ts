@@ -2,7 +2,13 @@ import { expect, it } from 'vitest'
 import { EMPTY_BYTES, utf8Encode } from '../../../../src/base/bytes.js'
 import { MESSAGE_TYPE, type PushPull, WIRE_STATE } from '../../../../src/membership/wire/messages.js'
 import { encodeTags } from '../../../../src/membership/wire/tags.js'
-import { decodePushPull, decodeStream, SwimHarness, shoalBytes, TextPayload } from '../../../support/swim-harness.js'
+import {
+  decodePushPull,
+  decodeStream,
+  SwimHarness,
+  shoalBytes,
+  TextPayload,
+} from '../../../support/membership/swim-harness.js'
 
 const { alive, suspect, dead, left } = WIRE_STATE
 const SHOAL_META = encodeTags({ _b: 'boot-1' })

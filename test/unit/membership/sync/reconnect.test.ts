@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { EMPTY_BYTES } from '../../../../src/base/bytes.js'
 import type { WireState } from '../../../../src/membership/wire/messages.js'
 import { encodeTags } from '../../../../src/membership/wire/tags.js'
-import { decodePushPull, type ExchangeEffect, SwimHarness } from '../../../support/swim-harness.js'
+import { decodePushPull, type ExchangeEffect, SwimHarness } from '../../../support/membership/swim-harness.js'
 
 const toB = (h: SwimHarness): ExchangeEffect[] => h.exchanges.filter(({ to }) => to.host === h.address('b').host)
 

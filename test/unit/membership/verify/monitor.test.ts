@@ -7,7 +7,7 @@ import { formatHostPort } from '../../../../src/base/address.js'
 import { createEntry, type MemberEntry } from '../../../../src/membership/core/member.js'
 import { MONITORED_COUNT, predecessorsOf } from '../../../../src/membership/verify/ring.js'
 import { encodeTags } from '../../../../src/membership/wire/tags.js'
-import { decodeStream, SwimHarness, VSN } from '../../../support/swim-harness.js'
+import { decodeStream, SwimHarness, VSN } from '../../../support/membership/swim-harness.js'
 
 const SHOAL = { meta: encodeTags({ _b: '0'.repeat(20) }) }
 const SETTLED_MS = 8_000

@@ -7,7 +7,7 @@ import { MemoryHost } from '../../../../src/testing/memory-host.js'
 import { MemoryNetwork } from '../../../../src/testing/memory-network.js'
 import { SimulatedLinks } from '../../../../src/testing/simulated-links.js'
 import { VirtualTime } from '../../../../src/testing/virtual-time.js'
-import { KEY_A, KEY_B } from '../../../support/gossip-encryption.js'
+import { KEY_A, KEY_B } from '../../../support/membership/gossip-encryption.js'
 
 it.for([
   ['other keys', { keys: [KEY_B] }],

@@ -5,7 +5,7 @@
 import { expect, it } from 'vitest'
 import type { ConnectOutcome } from '../../../../src/membership/core/swim-contract.js'
 import { encodeTags } from '../../../../src/membership/wire/tags.js'
-import { decodeStream, type ExchangeEffect, SwimHarness } from '../../../support/swim-harness.js'
+import { decodeStream, type ExchangeEffect, SwimHarness } from '../../../support/membership/swim-harness.js'
 
 const SHOAL = { meta: encodeTags({ _b: '0'.repeat(20) }) }
 const PEERS = ['a', 'b', 'c', 'd', 'e']

@@ -5,7 +5,7 @@ import { encodeCompressed } from '../../../../src/membership/wire/compress.js'
 import { decodePacket } from '../../../../src/membership/wire/decode.js'
 import { encodeMessage, encodePushPull } from '../../../../src/membership/wire/encode.js'
 import { lzwDecode, lzwEncode } from '../../../../src/membership/wire/lzw.js'
-import { aliveSample, hex, nodeSample, toHex, vectors } from '../../../support/wire.js'
+import { aliveSample, hex, nodeSample, toHex, vectors } from '../../../support/membership/wire.js'
 
 const plain = new Envelope('shop')
 const packed = new Envelope('shop', undefined, true)

@@ -3,7 +3,7 @@ import { concatBytes } from '../../../../src/base/bytes.js'
 import { isShoalError } from '../../../../src/base/errors.js'
 import { Envelope } from '../../../../src/membership/net/envelope.js'
 import { assertLabel, LabelStripper, labelHeader, stripLabel } from '../../../../src/membership/wire/label.js'
-import { hex, toHex } from '../../../support/wire.js'
+import { hex, toHex } from '../../../support/membership/wire.js'
 
 const labels = ['shop', 'é', '\u{feff}x', 'x'.repeat(255)]
 

@@ -8,8 +8,8 @@ import {
   encodeStreamUser,
 } from '../../../../src/membership/wire/encode.js'
 import type { PacketMessage } from '../../../../src/membership/wire/messages.js'
-import { aliveSample, hex, onlyMessage, toHex, typed, vectors } from '../../../support/wire.js'
-import { packetMessage } from '../../../support/wire-arbitraries.js'
+import { aliveSample, hex, onlyMessage, toHex, typed, vectors } from '../../../support/membership/wire.js'
+import { packetMessage } from '../../../support/membership/wire-arbitraries.js'
 
 const V4 = Uint8Array.of(127, 0, 0, 1)
 const V6 = new Uint8Array(16).fill(0xfd)

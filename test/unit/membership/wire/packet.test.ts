@@ -5,7 +5,16 @@ import { decodePacket, INFLATED_BYTES_MAX, NESTING_MAX, PARTS_MAX } from '../../
 import { encodeMessage } from '../../../../src/membership/wire/encode.js'
 import { stripLabel } from '../../../../src/membership/wire/label.js'
 import type { Alive } from '../../../../src/membership/wire/messages.js'
-import { aliveSample, compressed, hex, onlyMessage, toHex, typed, vectors, withCrc } from '../../../support/wire.js'
+import {
+  aliveSample,
+  compressed,
+  hex,
+  onlyMessage,
+  toHex,
+  typed,
+  vectors,
+  withCrc,
+} from '../../../support/membership/wire.js'
 
 const ping = typed(0, 'ping1')
 const nack = typed(11, 'nack1')

@@ -10,7 +10,7 @@ import { LabelStripper } from '../../../../src/membership/wire/label.js'
 import type { StreamMessage } from '../../../../src/membership/wire/messages.js'
 import { MsgpackReader } from '../../../../src/membership/wire/msgpack-reader.js'
 import { StreamDecoder, type StreamResult } from '../../../../src/membership/wire/stream.js'
-import { compressed, hex, nodeSample, pushPullSample, toHex, typed, vectors } from '../../../support/wire.js'
+import { compressed, hex, nodeSample, pushPullSample, toHex, typed, vectors } from '../../../support/membership/wire.js'
 
 const MiB = 1_048_576
 const LIMITS = { maxBytes: 20 * MiB, maxNodes: 1_000 }

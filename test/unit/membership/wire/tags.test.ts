@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest'
 import { utf8Encode } from '../../../../src/base/bytes.js'
 import { isShoalError } from '../../../../src/base/errors.js'
 import { decodeTags, encodeTags, META_BYTES_MAX } from '../../../../src/membership/wire/tags.js'
-import { hex, toHex } from '../../../support/wire.js'
+import { hex, toHex } from '../../../support/membership/wire.js'
 
 describe('tags', () => {
   test('are encoded as ff and a map in the old raw format, with ascending keys', () => {

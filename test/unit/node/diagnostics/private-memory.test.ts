@@ -1,8 +1,8 @@
 /** `doctor` and the memory utilization compare private memory with the limit of the container. */
 import { afterEach, expect, it, vi } from 'vitest'
 import { createTestNetwork } from '../../../../src/testing/index.js'
-import { simulateContainer } from '../../../support/container.js'
-import { lines, runAllChecks } from '../../../support/doctor-simulation.js'
+import { lines, runAllChecks } from '../../../support/cli/doctor-simulation.js'
+import { simulateContainer } from '../../../support/observability/container.js'
 
 afterEach(() => void vi.restoreAllMocks())
 

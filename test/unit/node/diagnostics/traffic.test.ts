@@ -7,7 +7,7 @@ import type { NodeReport } from '../../../../src/node/diagnostics/report.js'
 import { NODE_MODULE, type NodeStats } from '../../../../src/node/diagnostics/stats-service.js'
 import { type Party, TRAFFIC_ROWS_MAX, type Traffic } from '../../../../src/node/diagnostics/traffic.js'
 import { createTestNetwork } from '../../../../src/testing/index.js'
-import { parseMetrics } from '../../../support/prometheus.js'
+import { parseMetrics } from '../../../support/observability/prometheus.js'
 
 const ignore = (): void => {}
 let net: ReturnType<typeof createTestNetwork>

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { currentCall, defineService, method, type ShoalNode, stream } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { rejection } from '../../../support/test-nodes.js'
+import { rejection } from '../../../support/nodes/test-nodes.js'
 
 const many = Object.fromEntries(Array.from({ length: 200 }, (_, n) => [`methodNumber${n}`, method({ timeout: 9_000 })]))
 const Posts = defineService(

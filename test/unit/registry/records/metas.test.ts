@@ -16,7 +16,7 @@ import {
   sha256,
   takeBroadcast,
   takeEvents,
-} from '../../../support/registry-cluster.js'
+} from '../../../support/registry/registry-cluster.js'
 import { itInFullSuite } from '../../../support/suite-size.js'
 
 const large = (mark: string, bytes = 5_000): ServiceMeta => ({ mark, text: 'x'.repeat(bytes) })

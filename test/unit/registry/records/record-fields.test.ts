@@ -9,8 +9,8 @@ import { contentHash } from '../../../../src/registry/records/content-hash.js'
 import { checkDeclaration, type ServiceDeclaration } from '../../../../src/registry/records/declaration.js'
 import type { RegistryMessage } from '../../../../src/registry/records/messages.js'
 import type { RegistryRecord } from '../../../../src/registry/records/record.js'
-import { member, newRegistry } from '../../../support/registry-cluster.js'
-import { replicaRecord, replicaSet } from '../../../support/replica-records.js'
+import { member, newRegistry } from '../../../support/registry/registry-cluster.js'
+import { replicaRecord, replicaSet } from '../../../support/registry/replica-records.js'
 
 /** The owner is sent once for all of its records, and each node computes the size (`weight`) itself. */
 type Field = Exclude<keyof RegistryRecord, 'node' | 'bootId' | 'weight'>

@@ -4,7 +4,7 @@ import { seededRandom } from '../../../../src/base/random.js'
 import { isBootId, makeBootId, raisedBootId } from '../../../../src/registry/records/boot-id.js'
 import { copyPlainData } from '../../../../src/registry/records/plain-data.js'
 import { RECORD_LIMITS } from '../../../../src/registry/records/record.js'
-import { newRegistry } from '../../../support/registry-cluster.js'
+import { newRegistry } from '../../../support/registry/registry-cluster.js'
 
 function codeOf(action: () => void): string {
   try {

@@ -5,8 +5,8 @@ import { concatBytes, EMPTY_BYTES } from '../../../../src/base/bytes.js'
 import { decodeMessage, encodeMessage } from '../../../../src/registry/records/codec.js'
 import type { RecordSet } from '../../../../src/registry/records/messages.js'
 import { REFERENCED_WEIGHT_MAX } from '../../../../src/registry/records/shared-descriptions.js'
-import { BOOT_1, newCluster, newRegistry } from '../../../support/registry-cluster.js'
-import { replicaSet } from '../../../support/replica-records.js'
+import { BOOT_1, newCluster, newRegistry } from '../../../support/registry/registry-cluster.js'
+import { replicaSet } from '../../../support/registry/replica-records.js'
 
 function encodeShared(sets: readonly RecordSet[]): Uint8Array {
   return encodeMessage({ kind: 'records', sets, isShared: true })

@@ -14,7 +14,7 @@ import {
   provideRunning,
   takeBroadcast,
   takeEvents,
-} from '../../../support/registry-cluster.js'
+} from '../../../support/registry/registry-cluster.js'
 
 function pair(): [Registry, Registry] {
   const [a, b] = newCluster('a', 'b') as [Registry, Registry]

@@ -8,7 +8,7 @@ import {
   provideRunning,
   takeBroadcast,
   takeEvents,
-} from '../../../support/registry-cluster.js'
+} from '../../../support/registry/registry-cluster.js'
 
 function join(registry: Registry, name: string): void {
   const owner = newRegistry(name)

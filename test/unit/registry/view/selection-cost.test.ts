@@ -7,7 +7,13 @@ import type { Instance } from '../../../../src/registry/records/record.js'
 import type { Registry } from '../../../../src/registry/registry.js'
 import { ClusterView } from '../../../../src/registry/view/cluster-view.js'
 import type { SelectionWish } from '../../../../src/registry/view/selection.js'
-import { BOOT_2, member, newRegistry, provideRunning, takeBroadcast } from '../../../support/registry-cluster.js'
+import {
+  BOOT_2,
+  member,
+  newRegistry,
+  provideRunning,
+  takeBroadcast,
+} from '../../../support/registry/registry-cluster.js'
 
 /** The hash of the released versions. It must never change, or callers of two versions would disagree about a key. */
 function releasedWeight(key: string, node: string): number {

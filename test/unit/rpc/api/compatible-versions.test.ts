@@ -4,7 +4,7 @@ import { isCompatible } from '../../../../src/base/versions.js'
 import { createGateway } from '../../../../src/http/index.js'
 import { defineService, method, type NodeOptions, stream } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { rejection } from '../../../support/test-nodes.js'
+import { rejection } from '../../../support/nodes/test-nodes.js'
 
 const contract = (version: string, versions?: 'compatible') =>
   defineService(

@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { defineService, method, type ShoalNode, stream } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { rejection } from '../../../support/test-nodes.js'
+import { rejection } from '../../../support/nodes/test-nodes.js'
 
 const contract = (version: string) =>
   defineService('users', { version }, { get: method<[], string>(), all: stream<[], string>() })

@@ -11,7 +11,7 @@ import {
   remoteFailureFromPayload,
 } from '../../../../src/rpc/codec/remote-payload.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { rejection } from '../../../support/rpc-fakes.js'
+import { rejection } from '../../../support/rpc/rpc-fakes.js'
 
 describe.each(['local', 'remote'])('a %s call that authorize refuses', (where) => {
   let net: TestNetwork

@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { contractSchemas, defineService, type Method, method } from '../../../../src/rpc/api/contract.js'
 import type { SchemaIssue, SchemaResult, StandardSchemaV1 } from '../../../../src/rpc/api/schemas.js'
-import { rejection } from '../../../support/rpc-fakes.js'
-import { type ServingOptions, serving } from '../../../support/serving.js'
+import { rejection } from '../../../support/rpc/rpc-fakes.js'
+import { type ServingOptions, serving } from '../../../support/rpc/serving.js'
 
 /** Creates a Standard Schema without a validation library. */
 function schema<In, Out = In>(

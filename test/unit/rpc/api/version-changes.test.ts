@@ -3,8 +3,8 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
 import { defineService, method, type ShoalNode } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { stopWatchingAttempts, watchAttempts } from '../../../sim/app-rollout-attempts.js'
-import { lines, runChecks } from '../../../support/doctor-simulation.js'
+import { stopWatchingAttempts, watchAttempts } from '../../../sim/app/app-rollout-attempts.js'
+import { lines, runChecks } from '../../../support/cli/doctor-simulation.js'
 
 const contract = (version: string, versions?: 'compatible') =>
   defineService('users', { version, versions }, { get: method<[id: string], string>({ idempotent: true }) })

@@ -3,9 +3,9 @@ import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../../src/base/random.js'
 import type { Directory } from '../../../../src/rpc/api/directory.js'
 import { Balancer } from '../../../../src/rpc/balancing/balancer.js'
-import { BalancedCalls as Calls } from '../../../support/balanced-calls.js'
-import { member, newRegistry, takeBroadcast } from '../../../support/registry-cluster.js'
-import { candidate, failure, newLoad } from '../../../support/rpc-fakes.js'
+import { member, newRegistry, takeBroadcast } from '../../../support/registry/registry-cluster.js'
+import { BalancedCalls as Calls } from '../../../support/rpc/balanced-calls.js'
+import { candidate, failure, newLoad } from '../../../support/rpc/rpc-fakes.js'
 
 const FAILED = failure('REMOTE', 'yes')
 const OVERLOADED = failure('OVERLOADED', 'no')

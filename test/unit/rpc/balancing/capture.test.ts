@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../../src/base/random.js'
 import { RpcError } from '../../../../src/index.js'
-import { cluster, FAILED, fail, share } from '../../../support/shop-cluster.js'
+import { cluster, FAILED, fail, share } from '../../../support/rpc/shop-cluster.js'
 
 describe('a broken instance that answers at once', () => {
   it.each([40, 4])('gets about its third of the calls, with one call every %i ms', async (everyMs) => {

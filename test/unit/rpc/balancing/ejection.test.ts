@@ -2,8 +2,8 @@
 import { describe, expect, it } from 'vitest'
 import { type Executed, RpcError } from '../../../../src/base/errors.js'
 import { ITEM_TIMED_OUT } from '../../../../src/rpc/api/call-failure.js'
-import { BalancedCalls } from '../../../support/balanced-calls.js'
-import { candidate, failure } from '../../../support/rpc-fakes.js'
+import { BalancedCalls } from '../../../support/rpc/balanced-calls.js'
+import { candidate, failure } from '../../../support/rpc/rpc-fakes.js'
 
 const dead = failure('UNREACHABLE', 'no')
 

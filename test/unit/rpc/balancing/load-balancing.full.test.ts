@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { defineService, method } from '../../../../src/index.js'
-import { cluster, FAILED, fail, share } from '../../../support/shop-cluster.js'
+import { cluster, FAILED, fail, share } from '../../../support/rpc/shop-cluster.js'
 
 describe.each([
   { preferred: 'zone', instances: ['a1', 'a2', 'b1', 'b2'], prefix: 'a' },

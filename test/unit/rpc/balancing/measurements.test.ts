@@ -3,8 +3,8 @@ import { describe, expect, it } from 'vitest'
 import { HealthTable } from '../../../../src/rpc/balancing/health-table.js'
 import { Probes } from '../../../../src/rpc/balancing/probes.js'
 import { Trials } from '../../../../src/rpc/balancing/trials.js'
-import { BalancedCalls as Calls } from '../../../support/balanced-calls.js'
-import { candidate, failure } from '../../../support/rpc-fakes.js'
+import { BalancedCalls as Calls } from '../../../support/rpc/balanced-calls.js'
+import { candidate, failure } from '../../../support/rpc/rpc-fakes.js'
 
 const FAILED = failure('REMOTE', 'yes')
 

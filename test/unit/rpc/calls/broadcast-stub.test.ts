@@ -12,7 +12,7 @@ import {
   type ShoalNode,
 } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { rejection } from '../../../support/rpc-fakes.js'
+import { rejection } from '../../../support/rpc/rpc-fakes.js'
 
 const Cache = defineService(
   'cache',

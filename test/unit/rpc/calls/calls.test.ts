@@ -10,7 +10,7 @@ import {
   newCaller,
   rejection,
   ScriptedAttempt,
-} from '../../../support/rpc-fakes.js'
+} from '../../../support/rpc/rpc-fakes.js'
 
 const [a, b, c] = [candidate('a', true), candidate('b'), candidate('c')]
 

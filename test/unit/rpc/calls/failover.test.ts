@@ -14,7 +14,7 @@ import {
   serving,
   turns,
   unresponsive,
-} from '../../../support/rpc-fakes.js'
+} from '../../../support/rpc/rpc-fakes.js'
 
 const CODES: readonly CallErrorCode[] = [
   'NO_INSTANCES',

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { type CallOptions, defineService, method, type ShoalNode, stream } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { rejection } from '../../../support/rpc-fakes.js'
+import { rejection } from '../../../support/rpc/rpc-fakes.js'
 
 const Audit = defineService(
   'audit',

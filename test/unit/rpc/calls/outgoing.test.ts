@@ -1,7 +1,7 @@
 import { getEventListeners } from 'node:events'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import type { OutgoingMiddleware } from '../../../../src/rpc/index.js'
-import { callingUsers, failure, rejection } from '../../../support/rpc-fakes.js'
+import { callingUsers, failure, rejection } from '../../../support/rpc/rpc-fakes.js'
 
 const never = (): Promise<never> => new Promise(() => {})
 

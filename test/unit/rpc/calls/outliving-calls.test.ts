@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { currentCall, detached, type ShoalNode } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { rejection } from '../../../support/test-nodes.js'
+import { rejection } from '../../../support/nodes/test-nodes.js'
 
 let net: TestNetwork
 

@@ -3,7 +3,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
 import { defineService, type Middleware, method, RpcError, type StubOptions } from '../../../../src/index.js'
 import { createTestNetwork } from '../../../../src/testing/index.js'
-import { rejection } from '../../../support/rpc-fakes.js'
+import { rejection } from '../../../support/rpc/rpc-fakes.js'
 
 const Search = defineService(
   'search',

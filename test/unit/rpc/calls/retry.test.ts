@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import type { CallErrorCode, Executed } from '../../../../src/base/errors.js'
 import type { RemoteOptions } from '../../../../src/rpc/api/call-options.js'
-import { callingUsers, failure, rejection, turns } from '../../../support/rpc-fakes.js'
+import { callingUsers, failure, rejection, turns } from '../../../support/rpc/rpc-fakes.js'
 import { itInFullSuite } from '../../../support/suite-size.js'
 
 beforeEach(() => {

@@ -10,7 +10,14 @@ import {
   method,
   type StubOptions,
 } from '../../../../src/rpc/index.js'
-import { candidate, directoryOf, failure, newCaller, rejection, ScriptedAttempt } from '../../../support/rpc-fakes.js'
+import {
+  candidate,
+  directoryOf,
+  failure,
+  newCaller,
+  rejection,
+  ScriptedAttempt,
+} from '../../../support/rpc/rpc-fakes.js'
 
 const Users = defineService(
   'users',

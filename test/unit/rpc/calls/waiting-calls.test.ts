@@ -3,7 +3,7 @@ import { getEventListeners } from 'node:events'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import type { CallOptions } from '../../../../src/rpc/api/call-options.js'
 import type { Calls } from '../../../../src/rpc/calls/calls.js'
-import { callingUsers, failure, rejection, serving } from '../../../support/rpc-fakes.js'
+import { callingUsers, failure, rejection, serving } from '../../../support/rpc/rpc-fakes.js'
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] })

@@ -3,9 +3,9 @@ import { describe, expect, it, vi } from 'vitest'
 import { concatBytes } from '../../../../src/base/bytes.js'
 import { FrameKind, MORE_FLAG } from '../../../../src/rpc/wire/frame.js'
 import { ByteBudget } from '../../../../src/rpc/wire/memory.js'
-import { ManualEventLoop } from '../../../support/manual-event-loop.js'
-import { ScriptedServices } from '../../../support/scripted-services.js'
-import { rawFrame, SessionPair } from '../../../support/session-pair.js'
+import { ManualEventLoop } from '../../../support/rpc/manual-event-loop.js'
+import { ScriptedServices } from '../../../support/rpc/scripted-services.js'
+import { rawFrame, SessionPair } from '../../../support/rpc/session-pair.js'
 
 describe('an incoming connection with deferred input', () => {
   /** Creates a server side and the bytes of four requests for it. Each handler takes 5 ms. */

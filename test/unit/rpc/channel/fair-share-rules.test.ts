@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { DeferredInput, UNLIMITED_SHARE } from '../../../../src/rpc/channel/fair-share.js'
 import { ByteBudget, ReceiveSlabs } from '../../../../src/rpc/wire/memory.js'
-import { ManualEventLoop } from '../../../support/manual-event-loop.js'
+import { ManualEventLoop } from '../../../support/rpc/manual-event-loop.js'
 
 function openConnection() {
   const loop = new ManualEventLoop()

@@ -2,9 +2,9 @@ import { describe, expect, it } from 'vitest'
 import type { CallRequest } from '../../../../src/rpc/api/call-request.js'
 import { type FairShare, UNLIMITED_SHARE } from '../../../../src/rpc/channel/fair-share.js'
 import { ItemPump } from '../../../../src/rpc/streams/item-pump.js'
-import { ManualEventLoop } from '../../../support/manual-event-loop.js'
-import { ScriptedServices } from '../../../support/scripted-services.js'
-import { SessionPair } from '../../../support/session-pair.js'
+import { ManualEventLoop } from '../../../support/rpc/manual-event-loop.js'
+import { ScriptedServices } from '../../../support/rpc/scripted-services.js'
+import { SessionPair } from '../../../support/rpc/session-pair.js'
 
 describe('the fair-share scheduler', () => {
   it('gives a connection one millisecond, and less while other connections wait', async () => {

@@ -6,9 +6,9 @@ import { encodeRequestHead, type RequestHead } from '../../../../src/rpc/wire/en
 import { FrameKind } from '../../../../src/rpc/wire/frame.js'
 import { encodeHello, type Hello, PROTOCOL_MAX, PROTOCOL_MIN } from '../../../../src/rpc/wire/hello.js'
 import { FRAME_BYTES_MAX } from '../../../../src/rpc/wire/limits.js'
-import { bodyOf } from '../../../support/scripted-callee.js'
-import { serving } from '../../../support/serving.js'
-import { ManualLink, rawFrame, SessionPair } from '../../../support/session-pair.js'
+import { bodyOf } from '../../../support/rpc/scripted-callee.js'
+import { serving } from '../../../support/rpc/serving.js'
+import { ManualLink, rawFrame, SessionPair } from '../../../support/rpc/session-pair.js'
 
 const HELLO: Hello = {
   protocolMin: PROTOCOL_MIN,

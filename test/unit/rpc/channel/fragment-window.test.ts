@@ -14,7 +14,7 @@ import {
   rawFrame,
   SessionPair,
   type StartedCall,
-} from '../../../support/session-pair.js'
+} from '../../../support/rpc/session-pair.js'
 import { cases, itInFullSuite, TEST_SEED } from '../../../support/suite-size.js'
 
 const seed = TEST_SEED

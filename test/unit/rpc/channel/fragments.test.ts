@@ -8,7 +8,7 @@ import { Reassembly } from '../../../../src/rpc/channel/reassembly.js'
 import { PlainCodec } from '../../../../src/rpc/codec/codec.js'
 import { FrameKind, FrameReader, MORE_FLAG } from '../../../../src/rpc/wire/frame.js'
 import { ByteBudget } from '../../../../src/rpc/wire/memory.js'
-import { ManualLink, writerTo } from '../../../support/session-pair.js'
+import { ManualLink, writerTo } from '../../../support/rpc/session-pair.js'
 
 const span = (bytes: Uint8Array) => ({ bytes, start: 0, end: bytes.length })
 const filled = (length: number, value = 1): Uint8Array => new Uint8Array(length).fill(value)

@@ -3,7 +3,7 @@ import { type Flushable, Flusher } from '../../../../src/rpc/channel/flusher.js'
 import type { Link } from '../../../../src/rpc/channel/socket.js'
 import { FrameKind } from '../../../../src/rpc/wire/frame.js'
 import { Slabs } from '../../../../src/rpc/wire/memory.js'
-import { writerTo } from '../../../support/session-pair.js'
+import { writerTo } from '../../../support/rpc/session-pair.js'
 
 class CountingFlusher extends Flusher {
   scheduled = 0

@@ -4,7 +4,7 @@ import { unresponsiveAttemptOf } from '../../../../src/rpc/api/call-failure.js'
 import type { ConnectionEnd } from '../../../../src/rpc/channel/client-side.js'
 import { readU32 } from '../../../../src/rpc/wire/bytes.js'
 import { FrameKind, LENGTH_BYTES } from '../../../../src/rpc/wire/frame.js'
-import { SessionPair } from '../../../support/session-pair.js'
+import { SessionPair } from '../../../support/rpc/session-pair.js'
 
 const SWEEP_MS = 25
 

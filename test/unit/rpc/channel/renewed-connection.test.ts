@@ -10,7 +10,7 @@ import { MemoryNetwork } from '../../../../src/testing/memory-network.js'
 import type { MemorySocket } from '../../../../src/testing/memory-socket.js'
 import { SimulatedLinks } from '../../../../src/testing/simulated-links.js'
 import { VirtualTime } from '../../../../src/testing/virtual-time.js'
-import { directoryOf } from '../../../support/rpc-fakes.js'
+import { directoryOf } from '../../../support/rpc/rpc-fakes.js'
 
 const CALLER = '10.0.0.1'
 const SEED = 17

@@ -7,7 +7,7 @@ import { FrameKind, FrameReader, MORE_FLAG } from '../../../../src/rpc/wire/fram
 import { FRAME_BYTES_MAX } from '../../../../src/rpc/wire/limits.js'
 import { ByteBudget, FREE_BYTES_MAX, ReceiveSlabs } from '../../../../src/rpc/wire/memory.js'
 import { heldBytes } from '../../../fuzz/allocation-gauge.js'
-import { rawFrame, SessionPair } from '../../../support/session-pair.js'
+import { rawFrame, SessionPair } from '../../../support/rpc/session-pair.js'
 import { until } from '../../../support/until.js'
 
 const CONNECTIONS = 40

@@ -6,8 +6,8 @@ import type { CallServer } from '../../../../src/rpc/serving/incoming-call.js'
 import { encodeGoingAway } from '../../../../src/rpc/wire/envelope.js'
 import { FrameKind } from '../../../../src/rpc/wire/frame.js'
 import { FRAME_BYTES_MAX } from '../../../../src/rpc/wire/limits.js'
-import { bodyOf } from '../../../support/scripted-callee.js'
-import { outcomeOf, rawFrame, SessionPair } from '../../../support/session-pair.js'
+import { bodyOf } from '../../../support/rpc/scripted-callee.js'
+import { outcomeOf, rawFrame, SessionPair } from '../../../support/rpc/session-pair.js'
 
 function pair({
   callerFrameBytesMax = FRAME_BYTES_MAX,

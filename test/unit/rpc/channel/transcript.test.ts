@@ -7,8 +7,8 @@ import { findInput } from '../../../../src/rpc/api/user-streams.js'
 import type { RemoteAttempt } from '../../../../src/rpc/channel/attempt.js'
 import type { ReceivedItems } from '../../../../src/rpc/streams/received-items.js'
 import { FrameKind, isKnownKind, MORE_FLAG } from '../../../../src/rpc/wire/frame.js'
-import { readTranscript, Transcript, unpacked } from '../../../support/rpc-transcript.js'
-import { outcomeOf, rawFrame, SessionPair } from '../../../support/session-pair.js'
+import { readTranscript, Transcript, unpacked } from '../../../support/rpc/rpc-transcript.js'
+import { outcomeOf, rawFrame, SessionPair } from '../../../support/rpc/session-pair.js'
 
 /** One value of each serializable type. */
 const VALUES = [

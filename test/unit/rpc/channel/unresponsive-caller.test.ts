@@ -1,7 +1,7 @@
 /** Tests incoming connections whose callers have become unresponsive, in virtual time. */
 import { expect, it } from 'vitest'
 import { FrameKind, LENGTH_BYTES, MORE_FLAG } from '../../../../src/rpc/wire/frame.js'
-import { oldWelcome, rawFrame, SessionPair } from '../../../support/session-pair.js'
+import { oldWelcome, rawFrame, SessionPair } from '../../../support/rpc/session-pair.js'
 
 const SWEEP_MS = 250
 

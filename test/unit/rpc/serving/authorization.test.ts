@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { type Admission, type Authorize, currentCall } from '../../../../src/rpc/index.js'
-import { rejection } from '../../../support/rpc-fakes.js'
-import { endOf, fakedClock, serving } from '../../../support/serving.js'
+import { rejection } from '../../../support/rpc/rpc-fakes.js'
+import { endOf, fakedClock, serving } from '../../../support/rpc/serving.js'
 
 interface Deferred<T> {
   readonly promise: Promise<T>

@@ -2,7 +2,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { expect, it } from 'vitest'
 import { activeCall, runInCall } from '../../../../src/rpc/serving/current-call.js'
-import { servedCall } from '../../../support/rpc-fakes.js'
+import { servedCall } from '../../../support/rpc/rpc-fakes.js'
 
 const tenant = new AsyncLocalStorage<string>()
 const context = (): string => `${tenant.getStore()} in ${activeCall()?.method}`

@@ -6,7 +6,7 @@ import { z } from 'zod'
 import { defineService, isRpcError, method, type ShoalNode, stream } from '../../../../src/index.js'
 import type { LogFields } from '../../../../src/node/logging/logger.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { RecordedSpans } from '../../../support/recorded-spans.js'
+import { RecordedSpans } from '../../../support/observability/recorded-spans.js'
 
 class Decimal {
   toFixed = (): string => '12.5'

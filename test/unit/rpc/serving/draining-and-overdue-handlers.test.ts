@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { currentCall, defineService, type ShoalNode, stream } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { rejection } from '../../../support/test-nodes.js'
+import { rejection } from '../../../support/nodes/test-nodes.js'
 
 let net: TestNetwork
 let web: ShoalNode

@@ -8,8 +8,8 @@ import { CheapCalls } from '../../../../src/rpc/serving/cheap-calls.js'
 import type { IncomingCall } from '../../../../src/rpc/serving/incoming-call.js'
 import type { CallableService } from '../../../../src/rpc/serving/provided.js'
 import { Services } from '../../../../src/rpc/serving/services.js'
-import { ManualEventLoop } from '../../../support/manual-event-loop.js'
-import { outcomeOf, SessionPair, type StartedCall } from '../../../support/session-pair.js'
+import { ManualEventLoop } from '../../../support/rpc/manual-event-loop.js'
+import { outcomeOf, SessionPair, type StartedCall } from '../../../support/rpc/session-pair.js'
 import { cases } from '../../../support/suite-size.js'
 
 interface Sent {

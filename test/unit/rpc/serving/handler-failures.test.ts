@@ -1,8 +1,8 @@
 /** How values that handlers throw are reported to the caller and to the provider. */
 import { describe, expect, it } from 'vitest'
 import { RpcError } from '../../../../src/base/errors.js'
-import { rejection } from '../../../support/rpc-fakes.js'
-import { serving } from '../../../support/serving.js'
+import { rejection } from '../../../support/rpc/rpc-fakes.js'
+import { serving } from '../../../support/rpc/serving.js'
 
 const failure = (thrown: unknown): Promise<RpcError> => rejection(serving({ get: () => Promise.reject(thrown) }).call())
 

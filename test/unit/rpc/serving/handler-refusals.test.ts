@@ -5,7 +5,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { currentCall, RpcError, type ShoalNode } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { rejection } from '../../../support/rpc-fakes.js'
+import { rejection } from '../../../support/rpc/rpc-fakes.js'
 
 const away = (code: 'UNAVAILABLE' | 'OVERLOADED' | 'UNAUTHORIZED' = 'UNAVAILABLE'): RpcError =>
   new RpcError(code, 'the database is away', { executed: 'no' })

@@ -7,8 +7,8 @@ import type { StandardSchemaV1 } from '../../../../src/rpc/api/schemas.js'
 import type { Admission, Provided } from '../../../../src/rpc/index.js'
 import { CallerSlots } from '../../../../src/rpc/serving/capacity.js'
 import type { IncomingCall } from '../../../../src/rpc/serving/incoming-call.js'
-import { rejection } from '../../../support/rpc-fakes.js'
-import { endOf, type Serving, serving } from '../../../support/serving.js'
+import { rejection } from '../../../support/rpc/rpc-fakes.js'
+import { endOf, type Serving, serving } from '../../../support/rpc/serving.js'
 
 const never = (): Promise<never> => new Promise(() => {})
 

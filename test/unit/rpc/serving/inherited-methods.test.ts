@@ -5,7 +5,7 @@ import { Readable } from 'node:stream'
 import semver from 'semver'
 import { expect, it } from 'vitest'
 import { methodNames } from '../../../../src/rpc/index.js'
-import { endOf, serving } from '../../../support/serving.js'
+import { endOf, serving } from '../../../support/rpc/serving.js'
 
 /** Returns the subset of `names` that can be called. */
 function callable(methods: object, names: readonly string[], only?: readonly string[]): string[] {

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { defineService, method, type ProvideOptions } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { pool, sendLoad, shareOf } from '../../../support/overload-scene.js'
+import { pool, sendLoad, shareOf } from '../../../support/rpc/overload-scene.js'
 
 let net: TestNetwork
 beforeEach(() => {

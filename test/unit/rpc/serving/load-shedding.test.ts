@@ -2,8 +2,8 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { defineService, method, type NodeOptions, type ShoalNode } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { goodput, type OpenLoad, pool, sendLoad, shareOf } from '../../../support/overload-scene.js'
-import { rejection } from '../../../support/test-nodes.js'
+import { rejection } from '../../../support/nodes/test-nodes.js'
+import { goodput, type OpenLoad, pool, sendLoad, shareOf } from '../../../support/rpc/overload-scene.js'
 
 let net: TestNetwork
 let shop: ShoalNode

@@ -3,8 +3,8 @@ import { getEventListeners } from 'node:events'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import type { CallRequest } from '../../../../src/rpc/api/call-request.js'
 import { currentCall } from '../../../../src/rpc/index.js'
-import { rejection } from '../../../support/rpc-fakes.js'
-import { fakedClock, type Serving, serving } from '../../../support/serving.js'
+import { rejection } from '../../../support/rpc/rpc-fakes.js'
+import { fakedClock, type Serving, serving } from '../../../support/rpc/serving.js'
 import { itInFullSuite } from '../../../support/suite-size.js'
 
 const never = (): Promise<never> => new Promise(() => {})

@@ -3,7 +3,14 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../../src/base/random.js'
 import type { CallCbOptions, ShoalNode } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { type CallResult, goodput, type OpenLoad, pool, sendLoad, shareOf } from '../../../support/overload-scene.js'
+import {
+  type CallResult,
+  goodput,
+  type OpenLoad,
+  pool,
+  sendLoad,
+  shareOf,
+} from '../../../support/rpc/overload-scene.js'
 
 const LOW = { priority: 'low' } as const
 let net: TestNetwork

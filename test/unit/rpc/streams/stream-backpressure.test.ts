@@ -6,7 +6,7 @@ import type { Link } from '../../../../src/rpc/channel/socket.js'
 import { MsgpackCodec } from '../../../../src/rpc/codec/codec.js'
 import { ItemPump } from '../../../../src/rpc/streams/item-pump.js'
 import { ItemSender } from '../../../../src/rpc/streams/item-sender.js'
-import { writerTo } from '../../../support/session-pair.js'
+import { writerTo } from '../../../support/rpc/session-pair.js'
 
 /** The queue size at which streams stop producing items. */
 const ROOM_BYTES = 4 * FRAGMENT_BYTES

@@ -14,7 +14,7 @@ import {
   outcomeOf,
   SessionPair,
   type StartedCall,
-} from '../../../support/session-pair.js'
+} from '../../../support/rpc/session-pair.js'
 
 /** Encodes the head of a request for a stream, with ample credit. */
 function requestHeadOf(method: string): Uint8Array {

@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest'
 import { findInput } from '../../../../src/rpc/api/user-streams.js'
 import type { ReceivedItems } from '../../../../src/rpc/streams/received-items.js'
 import { FrameKind } from '../../../../src/rpc/wire/frame.js'
-import { outcomeOf, SessionPair, type StartedCall } from '../../../support/session-pair.js'
+import { outcomeOf, SessionPair, type StartedCall } from '../../../support/rpc/session-pair.js'
 
 const BUDGET_BYTES = 4_000_000
 const LONG_BYTES = 400_000

@@ -4,7 +4,7 @@ import { RpcError } from '../../../../src/base/errors.js'
 import { MsgpackCodec, PayloadError, PlainCodec } from '../../../../src/rpc/codec/codec.js'
 import type { ReceivedItems } from '../../../../src/rpc/streams/received-items.js'
 import { Feature, OWN_FEATURES } from '../../../../src/rpc/wire/frame.js'
-import { oldHello, oldWelcome, outcomeOf, SessionPair } from '../../../support/session-pair.js'
+import { oldHello, oldWelcome, outcomeOf, SessionPair } from '../../../support/rpc/session-pair.js'
 
 const LENGTHS = [3, 16, 300, 200_000]
 

@@ -4,7 +4,7 @@ import { isBundled } from '../../../../src/rpc/codec/bundle.js'
 import { type CodecChoice, PlainCodec } from '../../../../src/rpc/codec/codec.js'
 import { Feature, OWN_FEATURES, PREAMBLE_BYTES } from '../../../../src/rpc/wire/frame.js'
 import { createTestNetwork } from '../../../../src/testing/index.js'
-import { oldHello, oldWelcome, SessionPair } from '../../../support/session-pair.js'
+import { oldHello, oldWelcome, SessionPair } from '../../../support/rpc/session-pair.js'
 
 const TEXT = 'Съешь же ещё этих мягких французских булок. '.repeat(5)
 

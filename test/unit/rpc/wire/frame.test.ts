@@ -3,7 +3,7 @@ import { concatBytes } from '../../../../src/base/bytes.js'
 import { FrameKind, FrameReader } from '../../../../src/rpc/wire/frame.js'
 import { FRAME_BYTES_MAX, HELLO_BYTES_MAX } from '../../../../src/rpc/wire/limits.js'
 import { ByteBudget } from '../../../../src/rpc/wire/memory.js'
-import { rawFrame } from '../../../support/session-pair.js'
+import { rawFrame } from '../../../support/rpc/session-pair.js'
 
 interface Seen {
   readonly kind: number

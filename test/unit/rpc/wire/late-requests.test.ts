@@ -6,7 +6,7 @@ import { type Clock, systemClock } from '../../../../src/base/clock.js'
 import { type LinkHandler, readTlsRecords } from '../../../../src/rpc/channel/socket.js'
 import { FrameKind, MORE_FLAG } from '../../../../src/rpc/wire/frame.js'
 import { voidCancelled } from '../../../../src/rpc/wire/late-requests.js'
-import { rawFrame, SessionPair } from '../../../support/session-pair.js'
+import { rawFrame, SessionPair } from '../../../support/rpc/session-pair.js'
 
 /** Returns the bytes of three requests and a cancel for the second one, and the length of the first request. */
 function asked(pair: SessionPair): { readonly bytes: Uint8Array; readonly firstBytes: number } {

@@ -1,0 +1,96 @@
+/** Reads the first cause from the service map and from the checks of `doctor`, on a simulated network. */
+import { systemClock } from '../../../src/base/clock.js'
+import { diagnose } from '../../../src/cli/doctor/diagnosis.js'
+import { confirmFindings, type Finding, limitFindings } from '../../../src/cli/doctor/finding.js'
+import { mayBeSlow } from '../../../src/cli/doctor/latency.js'
+import { tryParseReport, tryParseStats } from '../../../src/cli/doctor/responses.js'
+import type { Probe } from '../../../src/cli/doctor/snapshot.js'
+import { serviceMapOf } from '../../../src/cli/service-map/service-map.js'
+import { mapJson } from '../../../src/cli/service-map/service-map-table.js'
+import type { MapVertex } from '../../../src/cli/service-map/service-map-view.js'
+import { TRAFFIC_BYTES_MAX, tryParseTraffic } from '../../../src/cli/service-map/traffic-samples.js'
+import { StatsBoard } from '../../../src/cli/stats-board.js'
+import type { ClusterClient } from '../../../src/client/cluster-client.js'
+import type { ShoalNode } from '../../../src/index.js'
+import { NODE_MODULE } from '../../../src/node/diagnostics/stats-service.js'
+import type { TestNetwork } from '../../../src/testing/index.js'
+
+export interface FirstCause {
+  readonly name: string | undefined
+  /** Whether the tool shows it as a failure, and not in a milder form. */
+  readonly isFailing: boolean
+  readonly text: string
+}
+
+/** These checks read the real process, which all simulated nodes share. */
+const UNSIMULATED = ['access', 'clocks', 'memory', 'loops', 'descriptors']
+
+const instancesOf = (node: ShoalNode) => node.getServices().seen.flatMap((service) => node.getInstances(service))
+
+/** Watches for three seconds, as `shoal top --by service` does, and reads the first row. */
+export async function askMap(net: TestNetwork, observer: ShoalNode): Promise<FirstCause | undefined> {
+  const client = {
+    get members() {
+      return observer.members()
+    },
+    get live() {
+      return observer.members().filter(({ state }) => state === 'alive' || state === 'suspect')
+    },
+    rpc: async () => observer,
+  }
+  const stop = new AbortController()
+  const { monotonicMs } = systemClock
+  Object.assign(systemClock, { monotonicMs: () => net.now() })
+  try {
+    const board = await StatsBoard.open(client as unknown as ClusterClient, stop.signal)
+    for (let step = 0; step < 16; step++) await net.advance(200).then(() => board.rows())
+    const map = serviceMapOf({ members: client.members, instances: instancesOf(observer), rows: board.rows() })
+    const [first] = (mapJson(map, 'service') as { services: MapVertex[] }).services
+    if (first?.verdict !== 'cause' && first?.verdict !== 'absent') return undefined
+    return { name: first.name, isFailing: !first.isOnlySlow, text: `${first.name}: ${first.reason}` }
+  } finally {
+    stop.abort()
+    Object.assign(systemClock, { monotonicMs })
+  }
+}
+
+/** Reads the first of `names` in the first failure, or else in the first note on groups or latency. UDP is not probed. */
+export async function askDoctor(
+  net: TestNetwork,
+  observer: ShoalNode,
+  nodes: () => ShoalNode[],
+  names: readonly string[],
+): Promise<FirstCause | undefined> {
+  const check = async (): Promise<Finding[]> => {
+    const instances = instancesOf(observer)
+    const probes = await net.run(Promise.all(nodes().map((node) => probe(net, observer, node).catch(() => []))))
+    return diagnose(probes.flat(), 'test', instances).filter(({ check }) => !UNSIMULATED.includes(check))
+  }
+  let findings = await check()
+  if (findings.some(({ ok, recheckKey }) => !ok && recheckKey !== undefined))
+    findings = confirmFindings(findings, await net.advance(1_000).then(check))
+  const first =
+    limitFindings(findings).find(({ ok }) => !ok) ??
+    findings.find(({ check, remark }) => remark && (check === 'latency' || check === 'groups'))
+  if (first === undefined) return undefined
+  const name = new RegExp(`'(${names.join('|')})\\b`).exec(first.text.replace(/^.* cannot reach /, ''))?.[1]
+  return { name, isFailing: !first.ok, text: `${first.check}: ${first.text}` }
+}
+
+export async function probe(net: TestNetwork, observer: ShoalNode, node: ShoalNode): Promise<Probe> {
+  const options = { nodes: [node.name], timeout: 4_000 }
+  const read = async (...args: unknown[]): Promise<unknown> => {
+    for await (const item of observer.streamCb(NODE_MODULE, 'figures', args, options)) return item
+    return undefined
+  }
+  const members = node.members()
+  const own = members.find(({ name }) => name === node.name)
+  // All simulated nodes share the real event loop, which a simulation keeps busy.
+  const report = tryParseReport({ ...Object(await observer.call(NODE_MODULE, 'report', [], options)), loopBusy: 0 })
+  const stats = tryParseStats(await read(500))
+  const statsAt = net.now()
+  const details = mayBeSlow(stats) ? await read(2_000, { traffic: true }).catch(() => undefined) : undefined
+  const traffic = tryParseTraffic(Object(details).traffic, TRAFFIC_BYTES_MAX)
+  const reached = { seed: undefined, error: undefined, udp: true, udpSources: undefined, withoutUdp: [] }
+  return { ...reached, address: node.address, listed: own, own, members, stats, statsAt, report, traffic }
+}

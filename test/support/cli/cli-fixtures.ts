@@ -1,0 +1,82 @@
+/** Fixtures of members, stats and instances, for testing the output of `members`, `top` and `ui`. */
+
+import { type ClusterState, viewOf } from '../../../src/cli/commands/ui.js'
+import { LostInstances } from '../../../src/cli/lost-instances.js'
+import type { NodeRow } from '../../../src/cli/stats-board.js'
+import type { PageView } from '../../../src/cli/ui/page-view.js'
+import { RecentProblems } from '../../../src/cli/ui/recent-problems.js'
+import type { Member } from '../../../src/index.js'
+import type { NodeStats } from '../../../src/node/diagnostics/stats-service.js'
+import type { Instance } from '../../../src/registry/index.js'
+
+/** Stats from an earlier version, which sends only the required fields. */
+export const OLD_STATS: NodeStats = {
+  version: '0.1.0',
+  at: 0,
+  callsPerSecond: 100,
+  p50Ms: 0.5,
+  p99Ms: 12.34,
+  refusedPerSecond: 0,
+  inFlight: 3,
+  loopLagMs: 2,
+}
+
+export const STATS: NodeStats = {
+  ...OLD_STATS,
+  failedPerSecond: 0,
+  madePerSecond: 0,
+  madeFailedPerSecond: 0,
+  madeP99Ms: null,
+  loopBusy: 0.2,
+  memoryBytes: 200 * 2 ** 20,
+  memoryUsed: 0.3,
+}
+
+export function memberNamed(name: string, state: Member['state'] = 'alive', tags: Member['tags'] = {}): Member {
+  return {
+    name,
+    state,
+    tags,
+    address: '10.0.0.1:7946',
+    rpcAddress: undefined,
+    incarnation: 1,
+    meta: new Uint8Array(),
+    rtt: undefined,
+    udpReachable: undefined,
+    since: 0,
+  }
+}
+
+/** Returns dead and departed members whose names sort before all other names. */
+export function goneMembers(count: number): Member[] {
+  return Array.from({ length: count }, (_, index) => memberNamed(`a-job-${index}`, index % 3 === 0 ? 'left' : 'dead'))
+}
+
+export function rowNamed(name: string, stats: Partial<NodeStats> = {}, state = 'alive'): NodeRow {
+  return { name, state, missing: undefined, stats: state === 'dead' ? undefined : { ...STATS, ...stats } }
+}
+
+export function instanceAt(node: string, service: string, status: Instance['status'] = 'running'): Instance {
+  return { node, service, status, version: '1.0.0' } as Instance
+}
+
+/** Builds the view of the page. Each row gets a matching member, in addition to `members`. */
+export function pageOf({ rows = [], members = [], ...state }: Partial<ClusterState>): PageView {
+  const all = [...members, ...rows.map(({ name, state }) => memberNamed(name, state as Member['state']))]
+  return {
+    cluster: 'shop',
+    seenBy: 'api-1',
+    lost: null,
+    events: [],
+    ...viewOf({
+      rows,
+      members: all,
+      instances: [],
+      losses: new LostInstances(),
+      problems: new RecentProblems(),
+      now: 0,
+      wallMs: 0,
+      ...state,
+    }),
+  }
+}

@@ -1,0 +1,54 @@
+/** Runs the checks of `shoal doctor` on nodes of a simulated network. */
+import { expect } from 'vitest'
+import { diagnose } from '../../../src/cli/doctor/diagnosis.js'
+import { tryParseReport } from '../../../src/cli/doctor/responses.js'
+import type { Probe } from '../../../src/cli/doctor/snapshot.js'
+import type { ShoalNode } from '../../../src/index.js'
+import { NODE_MODULE } from '../../../src/node/diagnostics/stats-service.js'
+import type { TestNetwork } from '../../../src/testing/index.js'
+
+export const USERS: { get: () => number } = { get: () => 1 }
+
+/** Like `runAllChecks`, but without the notes that only repeat the faults of the nodes. */
+export async function runChecks(net: TestNetwork, ...nodes: ShoalNode[]): Promise<string[]> {
+  return (await runAllChecks(net, ...nodes)).filter((line) => !line.startsWith('note faults:'))
+}
+
+/** Runs the checks on the reports of these nodes, and returns the failures and notes, except those on `access`. */
+export async function runAllChecks(net: TestNetwork, ...nodes: ShoalNode[]): Promise<string[]> {
+  const probes: Probe[] = []
+  for (const node of nodes) {
+    const { name, address } = node
+    const response = await net.run(node.call(NODE_MODULE, 'report', [], { nodes: [name] }))
+    // All simulated nodes share the real event loop, which a simulation keeps busy.
+    const report = tryParseReport({ ...Object(response), loopBusy: 0 })
+    expect(report).toBeDefined()
+    const members = node.members()
+    const own = members.find((member) => member.name === name)
+    const nothing = { seed: undefined, error: undefined, udpSources: undefined, stats: undefined, statsAt: 0 }
+    probes.push({ ...nothing, address, listed: own, own, members, udp: true, withoutUdp: [], report })
+  }
+  const instances = nodes.flatMap((node) =>
+    Object.entries(node.health().services).map(([service, { status, reason }]) => ({
+      node: node.name,
+      service,
+      status,
+      reason,
+      version: node.getInstances(service).find(({ local }) => local)?.version ?? '',
+      statusAt: 0,
+    })),
+  )
+  return diagnose(probes, 'test', instances as unknown as Parameters<typeof diagnose>[2]).flatMap(
+    ({ check, ok, remark, text }) =>
+      (ok && !remark) || check === 'access' ? [] : [`${ok ? 'note' : 'FAIL'} ${check}: ${text}`],
+  )
+}
+
+export async function provider(net: TestNetwork, name: string, methods: object = USERS): Promise<ShoalNode> {
+  const node = await net.node({ name })
+  await net.run(node.provide('users', methods))
+  await net.settled()
+  return node
+}
+
+export const lines = (...patterns: string[]): unknown[] => patterns.map((pattern) => expect.stringMatching(pattern))

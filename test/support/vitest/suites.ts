@@ -1,0 +1,68 @@
+/** Which test files belong to `npm test`, and which to `npm run test:full`. The Vitest configurations read these lists. */
+import { readFileSync } from 'node:fs'
+import { projectFiles } from '../project-files.js'
+
+/** Files with this suffix run only in the full suite. */
+export const FULL_ONLY = '{test,bench/test}/**/*.full.test.ts'
+
+/** The few files with real sockets and processes that run in the fast suite. */
+export const SMOKE: string[] = [
+  'test/integration/{membership,node,node-calls,rpc-executed,rpc-peer-certificates,http-gateway}.test.ts',
+  'test/process/installed-package.test.ts',
+]
+
+export const FAST: string[] = [
+  'test/{unit,property,paper,sim,fuzz,conformance,tidy,docs}/**/*.test.ts',
+  'bench/test/**/*.test.ts',
+  ...SMOKE,
+]
+
+export const REAL_TIME: string[] = ['test/{integration,process}/**/*.test.ts']
+
+/**
+ * These files need a fresh process, because they depend on warnings that a process emits only once, or on the stack usage
+ * of code that is not yet optimized.
+ */
+export const ISOLATED: string[] = [
+  'test/integration/{node-isolated,node-security,node-warnings,rpc-exhausted-stack}.test.ts',
+]
+
+const sourceOf = (path: string): string => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8')
+
+const IMPORTS_SUITE_SIZE = /\b(IS_FULL_SUITE|cases|itInFullSuite|seeds)\b[\w\s,]*\} from '[./]*support\/suite-size\.js'/
+
+/** These files run in both suites, because they have further cases in the full suite. */
+const LARGER_IN_FULL_SUITE: string[] = ['unit', 'property', 'paper', 'fuzz']
+  .flatMap((folder) => projectFiles(`test/${folder}`, '.test.ts'))
+  .filter((path) => IMPORTS_SUITE_SIZE.test(sourceOf(path)))
+
+/** CPU-bound files whose results do not depend on the machine's load. See `suite-size.ts` for those in both suites. */
+export const LONG_VIRTUAL_TIME: string[] = [
+  'test/sim/**/*.test.ts',
+  'test/{unit,property,fuzz,docs}/**/*.full.test.ts',
+  ...LARGER_IN_FULL_SUITE,
+]
+
+/** `npm run test:full` leaves these simulations out, because `npm test` already runs all of their cases. */
+export const FIXED_SIZE: string[] = projectFiles('test/sim', '.test.ts')
+  .filter((path) => !path.endsWith('.full.test.ts'))
+  .filter((path) => !sourceOf(path).includes('/suite-size.js'))
+
+/**
+ * Files with small clusters that spend nearly all of their time waiting for protocol timeouts. They need little
+ * processor time, so they can share the machine with each other.
+ */
+export const MOSTLY_WAITING: string[] = [
+  'test/interop/serf*.full.test.ts',
+  'test/integration/{cli-keys,doctor-responses,http-stalled-client}.full.test.ts',
+  'test/namespaces/{black-hole,delay,doctor,host-faults,laptop,one-way,partition}.full.test.ts',
+  'test/process/{blocking-reader,once,pm2,slow-seed}.full.test.ts',
+]
+
+/** These files have real deadlines under a heavy load of their own, so each gets the machine to itself. */
+export const ALONE: string[] = [
+  'test/process/{example-shop,gateway-restart,shop-map,shop-postgres,stopped-under-load}.full.test.ts',
+]
+
+/** These files run only in `npm run test:release`. The full suite has the same scenarios with smaller clusters. */
+export const RELEASE_ONLY: string[] = ['test/sim/membership/thousand.full.test.ts']
