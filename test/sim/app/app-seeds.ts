@@ -1,6 +1,6 @@
 /**
  * Runs a range of seeds of the application simulation, and prints the problems and the counters:
- * `npm run sim:app -- 1 1000`. With a single seed, it prints the application and every step.
+ * `npm run sim -- app 1 1000`. With a single seed, it prints the application and every step.
  * `--bursts` adds limited bandwidth, bursts of events and a recovery check.
  * `--dependencies` runs services that depend on a sick service instead, and takes `--defaults` and `--candidate COMMIT`.
  */

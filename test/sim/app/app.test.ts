@@ -1,4 +1,4 @@
-/** Runs the first seeds of the application simulation. `npm run sim:app -- 1 1000` runs a range of seeds. */
+/** Runs the first seeds of the application simulation. `npm run sim -- app 1 1000` runs a range of seeds. */
 import { afterAll, expect, it } from 'vitest'
 import { cases, IS_FULL_SUITE, seeds } from '../../support/suite-size.js'
 import { addCounts, COUNTERS, emptyCounts } from './app-counters.js'
@@ -16,7 +16,7 @@ it.each([...seeds(60), ...HAND_OVER_SEEDS])(
   { timeout: 120_000 },
   async (seed) => {
     const { problems, counts } = await simulateApp(seed, { hasRollout: ROLLOUT_SEEDS.includes(seed) })
-    expect(problems, `reproduce with: npm run sim:app -- ${seed}`).toEqual([])
+    expect(problems, `reproduce with: npm run sim -- app ${seed}`).toEqual([])
     addCounts(totals, counts)
   },
 )
@@ -26,7 +26,7 @@ it.each(seeds(2, 0))(
   { timeout: 120_000 },
   async (seed) => {
     const { problems } = await simulateApp(seed, { hasBursts: true })
-    expect(problems, `reproduce with: npm run sim:app -- --bursts ${seed}`).toEqual([])
+    expect(problems, `reproduce with: npm run sim -- app --bursts ${seed}`).toEqual([])
   },
 )
 

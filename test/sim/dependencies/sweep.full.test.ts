@@ -1,4 +1,4 @@
-/** Runs a few seeds of the dependency simulation. `npm run sim:app -- --dependencies 1 300` runs many more. */
+/** Runs a few seeds of the dependency simulation. `npm run sim -- app --dependencies 1 300` runs many more. */
 import { describe, expect, it } from 'vitest'
 import { isInHistory } from '../../support/package/released-versions.js'
 import { importBuild, VERSION_1_1_0 } from '../releases/builds.js'
@@ -14,7 +14,7 @@ describe('generated services with a sick dependency', () => {
     const result = await runSeed(RECOMMENDED, seed)
 
     expect(invalidComparisons(result)).toEqual([])
-    expect(missedTargets([result]), `reproduce with: npm run sim:app -- --dependencies ${seed}`).toEqual([])
+    expect(missedTargets([result]), `reproduce with: npm run sim -- app --dependencies ${seed}`).toEqual([])
     expect(compare(result, 'idempotent in a deploy').failed).toBe(0)
   })
 

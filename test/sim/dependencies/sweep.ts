@@ -53,7 +53,7 @@ export async function sweepDependencies(from: number, to: number, options: Sweep
   return problems.length === 0
 }
 
-/** `builds.ts` finds the repository by its own path, so it cannot be part of the bundle that `sim:app` runs. */
+/** `builds.ts` finds the repository by its own path, so it cannot be part of the bundle that `npm run sim -- app` runs. */
 async function importCommit(commit: string): Promise<builds.Shoal> {
   const { tsImport } = await import('tsx/esm/api')
   const url = pathToFileURL(resolve('test/sim/releases/builds.ts')).href

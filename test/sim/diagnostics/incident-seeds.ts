@@ -1,5 +1,5 @@
 /**
- * Prints how often the service map and `doctor` name the injected fault first: `npm run sim:incidents -- 1 300`.
+ * Prints how often the service map and `doctor` name the injected fault first: `npm run sim -- incidents 1 300`.
  *
  * The simulation leaves out the event loop utilization, the UDP probes and five other checks of `doctor`. In rare
  * healthy runs, the map takes a few invalid calls in a row for a changed schema.

@@ -1,4 +1,4 @@
-/** A few generated incidents. `npm run sim:incidents` runs any range of seeds. */
+/** A few generated incidents. `npm run sim -- incidents` runs any range of seeds. */
 import { expect, it } from 'vitest'
 import { combined, FAULTS, isRight, simulateIncident } from './incident-scenario.js'
 

@@ -1,4 +1,4 @@
-/** Runs the first seeds of the deploy simulation of events. `npm run sim:events -- 1 2000` runs a range of seeds. */
+/** Runs the first seeds of the deploy simulation of events. `npm run sim -- events 1 2000` runs a range of seeds. */
 import { afterAll, expect, it } from 'vitest'
 import { IS_FULL_SUITE, seeds } from '../../support/suite-size.js'
 import { type DeployCounts, noCounts, simulateDeploys } from './events-deploy-scenario.js'
@@ -17,7 +17,7 @@ it.each(seeds(60, 2))(
 
 it.each(seeds(4, 0))('recovers from bursts of events on slow links (seed %d)', { timeout: 120_000 }, async (seed) => {
   const { problems } = await simulateDeploys(seed, true)
-  expect(problems, `reproduce with: npm run sim:events -- --bursts ${seed}`).toEqual([])
+  expect(problems, `reproduce with: npm run sim -- events --bursts ${seed}`).toEqual([])
 })
 
 afterAll(() => {

@@ -1,5 +1,5 @@
 /**
- * Runs a range of seeds of the deploy simulation of events, and prints the failures and totals. `npm run sim:events --
+ * Runs a range of seeds of the deploy simulation of events, and prints the failures and totals. `npm run sim -- events
  * 1 2000` bundles this file and runs it. The exit code is 1 if a seed failed. `--bursts` adds limited bandwidth, bursts
  * of events and a recovery check.
  */

@@ -1,6 +1,6 @@
 /**
  * Runs a range of seeds of the simulation of lost events and one-way calls, and prints the failures and how often each
- * outcome occurred. `npm run sim:losses -- 1 500` bundles this file and runs it. A single seed prints every step. The exit
+ * outcome occurred. `npm run sim -- losses 1 500` bundles this file and runs it. A single seed prints every step. The exit
  * code is 1 if a seed failed.
  */
 import { checkHistory, type Verdict } from './losses-ledger.js'

@@ -1,5 +1,5 @@
 /**
- * Runs a range of seeds of the zone loss simulation, and prints the failures and totals. `npm run sim:zones -- 1 300`
+ * Runs a range of seeds of the zone loss simulation, and prints the failures and totals. `npm run sim -- zones 1 300`
  * bundles this file and runs it. The exit code is 1 if a seed failed.
  *
  * With packet loss and stalls, a live node can be declared dead if it is already suspected when a verdict arrives just

@@ -1,6 +1,6 @@
 /**
  * Simulates a rolling deploy of small pods with calls running, and prints one line for each seed.
- * `npm run sim:pods -- 1 3 --surge 40` bundles this file and runs it.
+ * `npm run sim -- pods 1 3 --surge 40` bundles this file and runs it.
  *
  * The calls are modelled without the RPC layer. They use half of the CPU limit, and wait until the caller's real
  * registry lists a pod that still serves.

@@ -3,8 +3,8 @@
  * command that replays it, the distribution of the scenario's durations, and counts of what occurred. It exits with 1
  * if an invariant was violated or a required fault or transition never occurred.
  *
- *   npm run sim -- --seeds 20000
- *   npm run sim -- --scenario chaos --nodes 100 --seeds 200 --first-seed 1 --loss 0.2 --jobs 2
+ *   npm run sim -- membership --seeds 20000
+ *   npm run sim -- membership --scenario chaos --nodes 100 --seeds 200 --first-seed 1 --loss 0.2 --jobs 2
  */
 import { fork } from 'node:child_process'
 import { availableParallelism } from 'node:os'

@@ -65,7 +65,7 @@ export function simulate(options: SimulationOptions): SimulationResult {
 
 /** Returns the command that reproduces a run. */
 export function replayCommand({ scenario, nodes, seed, loss }: SimulationOptions): string {
-  return `npm run sim -- --scenario ${scenario} --nodes ${nodes} --loss ${loss} --seeds 1 --first-seed ${seed}`
+  return `npm run sim -- membership --scenario ${scenario} --nodes ${nodes} --loss ${loss} --seeds 1 --first-seed ${seed}`
 }
 
 const MOVING_DROPS = ['address-conflict'] as const

@@ -1,5 +1,5 @@
 /**
- * Runs a range of seeds of the `shoal/once` simulation, and prints the problems and totals: `npm run sim:once -- 1 2000`.
+ * Runs a range of seeds of the `shoal/once` simulation, and prints the problems and totals: `npm run sim -- once 1 2000`.
  * With a single seed, it prints every step.
  */
 import { COUNTED, emptyCounts, simulateOnce } from './once-scenario.js'

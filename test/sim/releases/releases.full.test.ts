@@ -1,4 +1,4 @@
-/** Runs a few generated programs on the releases and on the working tree. `npm run sim:releases` runs many more. */
+/** Runs a few generated programs on the releases and on the working tree. `npm run sim -- releases` runs many more. */
 import { beforeAll, describe, expect, it } from 'vitest'
 import { isInHistory } from '../../support/package/released-versions.js'
 import { type Build, DEFAULT_RELEASES, importBuild, VERSION_1_0_0, VERSION_1_1_0 } from './builds.js'

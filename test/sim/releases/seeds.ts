@@ -1,6 +1,6 @@
 /**
  * Runs generated programs on released builds and on a candidate, and prints whatever a release did better.
- * `npm run sim:releases -- 1 300` compares the working tree with 1.0.0 and every later release. `--release COMMIT`,
+ * `npm run sim -- releases 1 300` compares the working tree with 1.0.0 and every later release. `--release COMMIT`,
  * which can be repeated, and `--candidate COMMIT` choose other builds. A single seed prints its program and the details.
  * Each seed has a program without faults and a program with a fault. `--only healthy` and `--only faults` choose one.
  * The exit code is 1 if a regression is not excluded.

@@ -1,6 +1,6 @@
 /**
  * Runs a range of generated workloads with the default policy and with `least-pending`, and prints the workloads that
- * are worse and the totals: `npm run sim:balancing -- 1 100`. With a single seed, it prints a timeline of both runs.
+ * are worse and the totals: `npm run sim -- balancing 1 100`. With a single seed, it prints a timeline of both runs.
  * The totals are counts, so the totals of two ranges can be added.
  *
  * `--all` prints every workload. `--control` replaces the default policy by `least-pending` with other random numbers

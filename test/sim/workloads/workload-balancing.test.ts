@@ -1,4 +1,4 @@
-/** A few generated fleets, and checks of the comparison itself. `npm run sim:balancing` runs any range of seeds. */
+/** A few generated fleets, and checks of the comparison itself. `npm run sim -- balancing` runs any range of seeds. */
 import { describe, expect, it } from 'vitest'
 import { type Failure, type Fleet, type FleetWorkload, generateFleetWorkload } from './workload-fleet-plan.js'
 import { describeWorkload } from './workload-report.js'

@@ -1,6 +1,6 @@
 /**
  * Runs a range of generated workloads with the defaults and with `loadShedding: false`, and prints the harmed workloads
- * and the totals: `npm run sim:shedding -- 1 100`. With a single seed, it prints a timeline of both runs.
+ * and the totals: `npm run sim -- shedding 1 100`. With a single seed, it prints a timeline of both runs.
  * It exits with code 1 if load shedding still refuses calls long after an overload has ended.
  *
  * `--all` prints every workload. `--cache FILE` keeps the results of the runs without load shedding in a file. Delete

@@ -1,4 +1,4 @@
-/** A few generated workloads. `npm run sim:shedding` runs any range of seeds, and prints a timeline for one seed. */
+/** A few generated workloads. `npm run sim -- shedding` runs any range of seeds, and prints a timeline for one seed. */
 import { expect, it } from 'vitest'
 import { cases, itInFullSuite } from '../../support/suite-size.js'
 import { generateWorkload } from './workload-plan.js'

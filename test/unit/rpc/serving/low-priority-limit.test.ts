@@ -1,4 +1,4 @@
-/** Low-priority batches that start at once, in virtual time. `npm run sim:shedding -- --batches` runs many more. */
+/** Low-priority batches that start at once, in virtual time. `npm run sim -- shedding --batches` runs many more. */
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { createTestNetwork, type TestNetworkOptions } from '../../../../src/testing/index.js'
 import type { Batch, BatchWorkload } from '../../../sim/workloads/workload-batch-plan.js'
