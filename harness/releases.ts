@@ -1,4 +1,4 @@
-/** Lists the released commits, and bundles a commit or the working tree with the dependencies that are installed today. */
+/** Lists the releases, and bundles a release, a commit or the working tree with today's dependencies. */
 import { execFile, spawnSync } from 'node:child_process'
 import { cp, symlink, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
@@ -6,6 +6,8 @@ import { promisify } from 'node:util'
 import { build } from 'tsup'
 
 export interface Release {
+  /** The version. A build before 1.0.0 is named after its commit. */
+  readonly name: string
   readonly commit: string
   readonly hasEvents: boolean
   /** Whether `shoal.node` has the method `inspect`, through which a client reads large metadata. */
@@ -18,11 +20,12 @@ export interface Release {
 
 /** The latest release comes last. */
 export const RELEASES: readonly Release[] = [
-  { commit: '854cc6f', hasEvents: false },
-  { commit: '86b4625', hasEvents: true },
-  { commit: '229a40d', hasEvents: true, servesInspect: true },
-  { commit: '633f2f7', hasEvents: true, servesInspect: true, knowsLimits: true },
+  { name: '854cc6f', commit: '854cc6f', hasEvents: false },
+  { name: '86b4625', commit: '86b4625', hasEvents: true },
+  { name: '229a40d', commit: '229a40d', hasEvents: true, servesInspect: true },
+  { name: '633f2f7', commit: '633f2f7', hasEvents: true, servesInspect: true, knowsLimits: true },
   {
+    name: '40c64d2',
     commit: '40c64d2',
     hasEvents: true,
     servesInspect: true,
@@ -31,6 +34,7 @@ export const RELEASES: readonly Release[] = [
     reportsTraffic: true,
   },
   {
+    name: '1.0.0',
     commit: '407c30c4',
     hasEvents: true,
     servesInspect: true,
@@ -39,6 +43,7 @@ export const RELEASES: readonly Release[] = [
     reportsTraffic: true,
   },
   {
+    name: '1.1.0',
     commit: '4a6340b4',
     hasEvents: true,
     servesInspect: true,
@@ -47,6 +52,7 @@ export const RELEASES: readonly Release[] = [
     reportsTraffic: true,
   },
   {
+    name: '1.2.0',
     commit: 'd7e65e9c',
     hasEvents: true,
     servesInspect: true,
@@ -59,22 +65,33 @@ export const RELEASES: readonly Release[] = [
 const ROOT = resolve(import.meta.dirname, '..')
 const run = promisify(execFile)
 
+/** Returns the commit of a released version. Any other git revision is returned unchanged. */
+export function commitOf(revision: string): string {
+  return RELEASES.find(({ name }) => name === revision)?.commit ?? revision
+}
+
+/** Returns the name of the release with this commit. Any other git revision is returned unchanged. */
+export function nameOf(revision: string): string {
+  if (!/^[0-9a-f]{7,40}$/.test(revision)) return revision
+  return RELEASES.find(({ commit }) => revision.startsWith(commit) || commit.startsWith(revision))?.name ?? revision
+}
+
 /** False in a shallow clone, in a source archive, and on a machine without git. */
-export function isInHistory(commit: string): boolean {
-  return spawnSync('git', ['cat-file', '-e', `${commit}:src/index.ts`], { cwd: ROOT }).status === 0
+export function isInHistory(revision: string): boolean {
+  return spawnSync('git', ['cat-file', '-e', `${commitOf(revision)}:src/index.ts`], { cwd: ROOT }).status === 0
 }
 
 /**
- * Bundles entry points of a commit, such as `src/http`, in an empty folder, and returns the path of the bundle.
+ * Bundles entry points of a version or commit, such as `src/http`, in an empty folder, and returns the path of the bundle.
  * `editSource` can change the extracted files before they are bundled.
  */
 export async function bundleRelease(
-  commit: string,
+  revision: string,
   entryPoints: readonly string[],
   folder: string,
   editSource?: (sourceFolder: string) => Promise<void>,
 ): Promise<string> {
-  await run('git', ['archive', '--output', join(folder, 'src.tar'), commit, 'src'], { cwd: ROOT })
+  await run('git', ['archive', '--output', join(folder, 'src.tar'), commitOf(revision), 'src'], { cwd: ROOT })
   await run('tar', ['-xf', 'src.tar'], { cwd: folder })
   await editSource?.(join(folder, 'src'))
   return bundleSource(entryPoints, folder)

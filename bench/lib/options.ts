@@ -107,7 +107,7 @@ Options of one suite:
 ${MASS_START_HELP}
 ${PEER_HELP}
 
-npm run bench -- regressions [--against COMMIT] [--only A,B]
+npm run bench -- regressions [--against VERSION] [--only A,B]
                      compare the CPU time of the working tree with a release; add --help for its options
 npm run bench -- --compare a.json b.json [--margin 10]
                      compare two results, with confidence intervals; exits with 1 if a metric regressed

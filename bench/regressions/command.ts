@@ -5,7 +5,7 @@
 import { randomBytes } from 'node:crypto'
 import { pathToFileURL } from 'node:url'
 import type { ProcessOwner } from '../../harness/process.js'
-import { isInHistory } from '../../harness/releases.js'
+import { commitOf, isInHistory } from '../../harness/releases.js'
 import { nodeProgram } from '../lib/call-peers.js'
 import { PeerProcesses } from '../lib/line-process.js'
 import { writeCertificates } from '../lib/peer-certificates.js'
@@ -37,11 +37,11 @@ export async function runRegressions(
 ): Promise<{ text: string; code: number }> {
   const options = parseRegressionOptions(args)
   if (options.help) return { text: REGRESSIONS_HELP, code: 0 }
-  const { commit, rounds, quick } = options
-  if (!isInHistory(commit)) {
+  const { against, rounds, quick } = options
+  if (!isInHistory(against)) {
     throw new Error(
-      `the git history has no commit '${commit}' with the source of shoal; check the name, and run this command ` +
-        "in a git clone with the full history ('git fetch --unshallow' completes a shallow clone)",
+      `the git history has no version or commit '${against}' with the source of shoal; check the name, ` +
+        "and run this command in a git clone with the full history ('git fetch --unshallow' completes a shallow clone)",
     )
   }
   const processes = new PeerProcesses(owner)
@@ -59,14 +59,18 @@ export async function runRegressions(
   }
   const code = failures.length > 0 ? 1 : 0
   const { node } = process.versions
-  if (options.json) return { text: JSON.stringify({ commit, node, rounds, quick, results, failures }), code }
-  const title = `CPU time of the working tree against ${commit}, median of ${rounds} rounds, on Node.js ${node}`
+  if (options.json)
+    return {
+      text: JSON.stringify({ against, commit: commitOf(against), node, rounds, quick, results, failures }),
+      code,
+    }
+  const title = `CPU time of the working tree against ${against}, median of ${rounds} rounds, on Node.js ${node}`
   const notes = quick ? ['With --quick, the ratios are unreliable.'] : []
   return { text: [title, renderRatios(results), ...notes, ...failures].join('\n\n'), code }
 }
 
 async function buildSides(
-  { commit, quick, isPinned }: RegressionOptions,
+  { against, quick, isPinned }: RegressionOptions,
   owner: ProcessOwner,
   processes: PeerProcesses,
 ): Promise<Record<keyof Build, Sides>> {
@@ -83,7 +87,7 @@ async function buildSides(
     }
   }
   const tree = await buildWorkingTree(owner.createFolder())
-  const release = await buildCommit(commit, owner.createFolder())
+  const release = await buildCommit(commitOf(against), owner.createFolder())
   const sidesOf = (loader: keyof Build): Sides => ({
     tree: sideOf(tree[loader]),
     release: sideOf(release[loader]),

@@ -1,10 +1,11 @@
 /** Parses and validates the command line of `npm run bench -- regressions`. */
 import { parseArgs } from 'node:util'
-import { RELEASES } from '../../harness/releases.js'
+import { nameOf, RELEASES } from '../../harness/releases.js'
 import { DOCUMENTS, MEASUREMENTS, type Measurement } from './measurements.js'
 
 export interface RegressionOptions {
-  readonly commit: string
+  /** A released version or a commit. */
+  readonly against: string
   readonly measurements: readonly Measurement[]
   readonly rounds: number
   readonly isPinned: boolean
@@ -13,15 +14,15 @@ export interface RegressionOptions {
   readonly help: boolean
 }
 
-const LATEST_RELEASE = RELEASES.at(-1)?.commit ?? ''
+const LATEST_RELEASE = RELEASES.at(-1)?.name ?? ''
 const ROUNDS = { least: 20, usual: 24, quick: 2 } as const
 
 export const REGRESSIONS_HELP: string = `npm run bench -- regressions [options]
 
-Compares the CPU time of the working tree with a commit, beside a control of that commit against itself.
+Compares the CPU time of the working tree with a release, beside a control of that release against itself.
 
 Options:
-  --against COMMIT   the commit to compare with (default ${LATEST_RELEASE}, the latest release)
+  --against VERSION  the version or commit to compare with (default ${LATEST_RELEASE}, the latest release)
   --only A,B         the measurements to run (default all); 'documents' selects every kind of document
   --rounds N         the number of rounds (default ${ROUNDS.usual}; at least ${ROUNDS.least})
   --unpinned         use all cores; by default, all processes share one core
@@ -51,7 +52,7 @@ export function parseRegressionOptions(args: readonly string[]): RegressionOptio
   if (!Number.isInteger(rounds) || rounds < least)
     throw new Error(`--rounds ${values.rounds} must be an integer of at least ${least}`)
   const measurements = only === undefined ? MEASUREMENTS : [...new Set(only.split(',').flatMap(measurementsNamed))]
-  return { commit: against, measurements, rounds, isPinned: !unpinned, quick, json, help }
+  return { against: nameOf(against), measurements, rounds, isPinned: !unpinned, quick, json, help }
 }
 
 function measurementsNamed(text: string): readonly Measurement[] {

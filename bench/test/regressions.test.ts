@@ -27,7 +27,7 @@ it.each([
 })
 
 it.each([
-  ['--against no-such-commit', /no commit 'no-such-commit'.*git fetch --unshallow/],
+  ['--against no-such-commit', /no version or commit 'no-such-commit'.*git fetch --unshallow/],
   ['--only minimal,rows', /--only 'rows' must be one of production, production-commonjs, minimal/],
   ['--rounds 19', /--rounds 19 must be an integer of at least 20/],
 ])('%s is a usage error', async (args, message) => {

@@ -39,11 +39,14 @@ async function provideAndCall(versions: readonly Shoal[], options: NodeOptions):
 }
 
 describe('large records', () => {
-  for (const { commit } of RELEASES) {
-    it.skipIf(!isInHistory(commit))(`pass in both directions between this version and release ${commit}`, async () => {
-      const released = await importRelease(commit)
-      await provideAndCall([current, released, current, released], { cluster: 'mixed' })
-    })
+  for (const { name: release } of RELEASES) {
+    it.skipIf(!isInHistory(release))(
+      `pass in both directions between this version and release ${release}`,
+      async () => {
+        const released = await importRelease(release)
+        await provideAndCall([current, released, current, released], { cluster: 'mixed' })
+      },
+    )
   }
 
   it.skipIf(serfMissing() !== undefined)('pass between nodes, and do not reach Serf agents', async () => {

@@ -9,9 +9,9 @@ function contractOf({ defineService, method, stream }: typeof current) {
   return defineService('billing', { version: '1.0.0' }, methods)
 }
 
-describe.each(RELEASES.filter(({ hasEvents }) => hasEvents))('release $commit', ({ commit }) => {
-  it.skipIf(!isInHistory(commit))('receives the toJSON values of application types', async () => {
-    const released = (await importRelease(commit)) as typeof current
+describe.each(RELEASES.filter(({ hasEvents }) => hasEvents))('release $name', ({ name: release }) => {
+  it.skipIf(!isInHistory(release))('receives the toJSON values of application types', async () => {
+    const released = (await importRelease(release)) as typeof current
     const options = { cluster: 'mixed-types', bind: '127.0.0.1:0' }
     const typed = await current.createNode({ ...options, name: 'typed', rpc: { codec: { types } } })
     onTestFinished(() => typed.close())

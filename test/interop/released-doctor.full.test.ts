@@ -4,12 +4,12 @@ import { createNode } from '../../src/index.js'
 import { doctorFindings } from '../support/cli/run-doctor.js'
 import { importRelease, isInHistory, RELEASES } from '../support/package/released-versions.js'
 
-for (const { commit } of RELEASES) {
-  it.skipIf(!isInHistory(commit))(`finds the failing service of release ${commit}`, { timeout: 90_000 }, async () => {
+for (const { name: release } of RELEASES) {
+  it.skipIf(!isInHistory(release))(`finds the failing service of release ${release}`, { timeout: 90_000 }, async () => {
     const options = { cluster: 'shop', bind: '127.0.0.1:0' }
     const web = await createNode({ ...options, name: 'web', seeds: [] })
     onTestFinished(() => web.close())
-    const released = await (await importRelease(commit)).createNode({ ...options, name: 'old', seeds: [web.address] })
+    const released = await (await importRelease(release)).createNode({ ...options, name: 'old', seeds: [web.address] })
     onTestFinished(() => released.close())
     await released.provide('users', { get: () => Promise.reject(Object.assign(new Error('down'), { code: 'DOWN' })) })
     await web.waitForServices(['users'])

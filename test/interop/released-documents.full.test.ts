@@ -34,13 +34,13 @@ function orderWith(total: unknown): unknown {
 const sent = orderWith(new Decimal())
 const received = orderWith('394.69')
 
-describe.each(RELEASES)('documents between release $commit and this version', ({ commit, hasEvents }) => {
-  const test = it.skipIf(!isInHistory(commit))
+describe.each(RELEASES)('documents between release $name and this version', ({ name: release, hasEvents }) => {
+  const test = it.skipIf(!isInHistory(release))
   const nodes: current.ShoalNode[] = []
   let released: Version
 
   beforeAll(async () => {
-    if (isInHistory(commit)) released = (await importRelease(commit)) as Version
+    if (isInHistory(release)) released = (await importRelease(release)) as Version
   })
   afterEach(() => Promise.all(nodes.splice(0).map((node) => node.close())))
 
@@ -98,7 +98,7 @@ describe.each(RELEASES)('documents between release $commit and this version', ({
     }
   })
 
-  it.skipIf(!hasEvents || !isInHistory(commit))('an event arrives at subscribers of both versions', async () => {
+  it.skipIf(!hasEvents || !isInHistory(release))('an event arrives at subscribers of both versions', async () => {
     const publisher = await start(current, 'publisher')
     const arrived: unknown[] = []
     for (const [name, version] of Object.entries({ current, released }))

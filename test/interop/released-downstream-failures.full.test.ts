@@ -13,9 +13,9 @@ const Shop = defineService('shop', VERSION, {
   imitation: method({ http: 'POST /imitation' }),
 })
 
-for (const { commit } of RELEASES)
-  it.skipIf(!isInHistory(commit))(`maps the failed calls of a handler on ${commit} to 502 and 504`, async () => {
-    const released = await importRelease(commit)
+for (const { name: release } of RELEASES)
+  it.skipIf(!isInHistory(release))(`maps the failed calls of a handler on ${release} to 502 and 504`, async () => {
+    const released = await importRelease(release)
     const nodes = new TestNodes()
     onTestFinished(() => nodes.close())
     const [node] = await nodes.startAll('gateway')

@@ -29,9 +29,9 @@ async function start(shoal: typeof current) {
 }
 
 describe('an event with a transforming schema', () => {
-  for (const { commit } of RELEASES.filter(({ hasEvents }) => hasEvents)) {
-    it.skipIf(!isInHistory(commit))(`travels to and from release ${commit} without a warning`, async () => {
-      const released = await start((await importRelease(commit)) as typeof current)
+  for (const { name: release } of RELEASES.filter(({ hasEvents }) => hasEvents)) {
+    it.skipIf(!isInHistory(release))(`travels to and from release ${release} without a warning`, async () => {
+      const released = await start((await importRelease(release)) as typeof current)
       const today = await start(current)
       await until('both sides have received an event from the other', async () => {
         await released.node.publish(released.paid, '1')

@@ -11,15 +11,15 @@ import { until } from '../support/until.js'
 const current = { createNode, ...nestjs }
 const ERROR = { status: 'error', message: 'sold out' }
 
-for (const { commit } of RELEASES.slice(1)) {
-  describe.skipIf(!isInHistory(commit)).each(['client', 'server'])(`with a Nest %s of release ${commit}`, (side) => {
+for (const { name: release } of RELEASES.slice(1)) {
+  describe.skipIf(!isInHistory(release)).each(['client', 'server'])(`with a Nest %s of release ${release}`, (side) => {
     const apps = new NestApps()
     const updates = new Subject<number>()
     const failure = throwError(() => new RpcException(ERROR))
     let client: nestjs.ShoalClient
 
     beforeAll(async () => {
-      const released = await importReleaseWithNest(commit)
+      const released = await importReleaseWithNest(release)
       const [serving, calling] = side === 'server' ? [released, current] : [current, released]
       const options = { cluster: 'mixed-nestjs', bind: '127.0.0.1:0' }
       const server = apps.add(await serving.createNode({ ...options, name: 'server' }))

@@ -4,9 +4,9 @@ import * as current from '../../src/index.js'
 import { importRelease, isInHistory } from '../support/package/released-versions.js'
 import { until } from '../support/until.js'
 
-const COMMIT = '407c30c4'
+const RELEASE = '1.0.0'
 
-it.skipIf(!isInHistory(COMMIT)).each([
+it.skipIf(!isInHistory(RELEASE)).each([
   { released: 'web', method: 'start' },
   { released: 'relay', method: 'start' },
   { released: 'jobs', method: 'run' },
@@ -14,7 +14,7 @@ it.skipIf(!isInHistory(COMMIT)).each([
   const nodes: current.ShoalNode[] = []
   onTestFinished(async () => void (await Promise.all(nodes.map((node) => node.close()))))
   async function start(name: string): Promise<current.ShoalNode> {
-    const shoal = name === released ? await importRelease(COMMIT) : current
+    const shoal = name === released ? await importRelease(RELEASE) : current
     const node = await shoal.createNode({
       cluster: 'mixed',
       bind: '127.0.0.1:0',

@@ -9,10 +9,10 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type CodeBlock, codeBlocks } from '../support/docs/code-blocks.js'
 import { ApiComparison } from '../support/package/api-comparison.js'
 import { BuiltPackage } from '../support/package/built-package.js'
-import { isInHistory, RELEASES } from '../support/package/released-versions.js'
+import { commitOf, isInHistory, RELEASES } from '../support/package/released-versions.js'
 
 const ROOT = resolve(import.meta.dirname, '../..')
-const COMMITS = RELEASES.map(({ commit }) => commit)
+const RELEASE_NAMES = RELEASES.map(({ name }) => name)
 const COMPILER_OPTIONS = {
   target: 'ES2023',
   lib: ['ES2023', 'ES2024.String', 'ESNext.Disposable'],
@@ -50,7 +50,7 @@ const KNOWN_DIFFERENCES: Readonly<Record<string, readonly string[]>> = {
 }
 /** This example is a project with its own dependencies and compiler options. */
 const SHOP = 'examples/shop'
-const WITH_SHOP = ['40c64d2', '407c30c4', '4a6340b4', 'd7e65e9c']
+const WITH_SHOP = ['40c64d2', '1.0.0', '1.1.0', '1.2.0']
 const run = promisify(execFile)
 
 /** The entry points of a release, each with its path below `src` or `dist`, without an extension. */
@@ -84,10 +84,10 @@ function fileOf({ at }: CodeBlock): string {
  * Extracts a release into a project that has the built package installed. Its source moves to `released-src`, and `src`
  * forwards to the built package, because the examples import the entry points by relative paths.
  */
-async function extract(commit: string, folder: string): Promise<void> {
+async function extract(release: string, folder: string): Promise<void> {
   const paths = ['src', 'docs', 'examples', 'README.md', 'package.json', 'test/support/guide-globals.ts']
   await mkdir(folder)
-  await run('git', ['archive', '--output', join(folder, 'release.tar'), commit, ...paths], { cwd: ROOT })
+  await run('git', ['archive', '--output', join(folder, 'release.tar'), commitOf(release), ...paths], { cwd: ROOT })
   await run('tar', ['-xf', 'release.tar'], { cwd: folder })
   await rename(join(folder, 'src'), join(folder, 'released-src'))
   await rename(join(folder, 'package.json'), join(folder, 'released-package.json'))
@@ -110,44 +110,44 @@ function programOf(files: readonly string[]): ts.Program {
   return ts.createProgram(files, options)
 }
 
-describe.skipIf(!COMMITS.every(isInHistory))('programs for released versions', () => {
+describe.skipIf(!RELEASE_NAMES.every(isInHistory))('programs for released versions', () => {
   let built: BuiltPackage
   let program: ts.Program
-  const folderOf = (commit: string): string => join(built.folder, commit)
-  const modulesOf = (commit: string): { name: string; earlier: string; current: string }[] =>
-    entryPointsOf(folderOf(commit)).map(({ name, path }) => ({
+  const folderOf = (release: string): string => join(built.folder, release)
+  const modulesOf = (release: string): { name: string; earlier: string; current: string }[] =>
+    entryPointsOf(folderOf(release)).map(({ name, path }) => ({
       name,
-      earlier: sourceOf(join(folderOf(commit), 'released-src', `${path}.ts`)),
+      earlier: sourceOf(join(folderOf(release), 'released-src', `${path}.ts`)),
       current: join(ROOT, 'dist', `${path}.d.ts`),
     }))
 
   beforeAll(async () => {
     built = await BuiltPackage.make()
-    await Promise.all(COMMITS.map((commit) => extract(commit, folderOf(commit))))
-    program = programOf(COMMITS.flatMap(modulesOf).flatMap(({ earlier, current }) => [earlier, current]))
+    await Promise.all(RELEASE_NAMES.map((release) => extract(release, folderOf(release))))
+    program = programOf(RELEASE_NAMES.flatMap(modulesOf).flatMap(({ earlier, current }) => [earlier, current]))
   })
   afterAll(() => built.remove())
 
   it.skipIf(!existsSync(join(ROOT, SHOP, 'node_modules'))).each(WITH_SHOP)(
     'the shop of %s compiles',
-    async (commit) => {
-      const cwd = join(folderOf(commit), SHOP)
+    async (release) => {
+      const cwd = join(folderOf(release), SHOP)
       await symlink(join(ROOT, SHOP, 'node_modules'), join(cwd, 'node_modules'), 'junction')
       const compiling = run(process.execPath, [join(ROOT, 'node_modules/tsc/bin/tsc'), '--noEmit'], { cwd })
       expect(await compiling).toMatchObject({ stdout: '' })
     },
   )
 
-  describe.each(COMMITS)('%s', (commit) => {
+  describe.each(RELEASE_NAMES)('%s', (release) => {
     it('finds every export and member in the current declarations', () => {
       const comparison = new ApiComparison(program)
-      for (const { name, earlier, current } of modulesOf(commit)) comparison.add(name, earlier, current)
-      expect(comparison.problems()).toEqual(KNOWN_DIFFERENCES[commit] ?? [])
+      for (const { name, earlier, current } of modulesOf(release)) comparison.add(name, earlier, current)
+      expect(comparison.problems()).toEqual(KNOWN_DIFFERENCES[release] ?? [])
       expect(comparison.compared).toBeGreaterThan(1_000)
     })
 
     it('compiles the code of its manual and its examples', async () => {
-      const cwd = folderOf(commit)
+      const cwd = folderOf(release)
       await writeFile(join(cwd, 'wrong.mts'), "import { createNode } from 'shoal'\ncreateNode({ clutter: 'shop' })")
       const compiler = join(ROOT, 'node_modules/tsc/bin/tsc')
       const { stdout } = await run(process.execPath, [compiler, '--pretty', 'false'], { cwd }).catch((error) => error)
@@ -156,7 +156,7 @@ describe.skipIf(!COMMITS.every(isInHistory))('programs for released versions', (
     })
 
     it('runs the programs of its manual', async () => {
-      const cwd = folderOf(commit)
+      const cwd = folderOf(release)
       const programs = blocksOf(cwd).filter(({ runs }) => runs)
       expect(programs.length).toBeGreaterThan(3)
       const steps = programs.map((block) => `console.log('${block.at}')\nawait import('./${fileOf(block)}')\n`)
@@ -173,7 +173,7 @@ describe.skipIf(!COMMITS.every(isInHistory))('programs for released versions', (
     ['rpc', ['ApplicationType']],
   ])('shoal/%s adds only the intended exports to those of the releases', (name, intended) => {
     const comparison = new ApiComparison(program)
-    const modules = COMMITS.flatMap(modulesOf).filter((module) => module.name === `shoal/${name}`)
+    const modules = RELEASE_NAMES.flatMap(modulesOf).filter((module) => module.name === `shoal/${name}`)
     const namesIn = (files: string[]) => new Set(files.flatMap((file) => [...comparison.exportsOf(file).keys()]))
     expect(namesIn(modules.map(({ current }) => current))).toEqual(
       new Set([...namesIn(modules.map(({ earlier }) => earlier)), ...intended]),
@@ -185,7 +185,7 @@ describe.skipIf(!COMMITS.every(isInHistory))('programs for released versions', (
     'shoal/%s exports the values of the releases at run time',
     async (name) => {
       const checker = program.getTypeChecker()
-      const released = COMMITS.flatMap(modulesOf)
+      const released = RELEASE_NAMES.flatMap(modulesOf)
         .filter((module) => module.name === `shoal/${name}`)
         .map(({ earlier }) => checker.getSymbolAtLocation(program.getSourceFile(earlier)!)!)
         .flatMap((module) => checker.getPropertiesOfType(checker.getTypeOfSymbol(module)))

@@ -6,11 +6,11 @@ import { heard, SocketIoServers } from '../support/add-ons/socket-io-servers.js'
 import { importReleaseWithAddOns, isInHistory } from '../support/package/released-versions.js'
 import { until } from '../support/until.js'
 
-describe.each(['229a40d', '633f2f7', '40c64d2', '407c30c4', '4a6340b4', 'd7e65e9c'])(
+describe.each(['229a40d', '633f2f7', '40c64d2', '1.0.0', '1.1.0', '1.2.0'])(
   'a cluster of release %s and this version',
-  (commit) => {
-    it.skipIf(!isInHistory(commit))('replays events from the released server after a volatile event', async () => {
-      const released = await importReleaseWithAddOns(commit)
+  (release) => {
+    it.skipIf(!isInHistory(release))('replays events from the released server after a volatile event', async () => {
+      const released = await importReleaseWithAddOns(release)
       const options = { cluster: 'mixed', bind: '127.0.0.1:0' }
       const oldNode = await released.createNode(options)
       const newNode = await createNode({ ...options, seeds: [oldNode.address] })

@@ -34,16 +34,16 @@ async function firstOf(
 }
 
 describe('the traffic of a node', () => {
-  for (const { commit, reportsTraffic = false } of RELEASES) {
-    it.skipIf(!isInHistory(commit))(`includes calls from and to release ${commit}`, async () => {
+  for (const { name: release, reportsTraffic = false } of RELEASES) {
+    it.skipIf(!isInHistory(release))(`includes calls from and to release ${release}`, async () => {
       const node = await start(current, 'current')
       await node.provide('front', { get: () => node.callCb('old', 'get', []) })
-      const released = await start(await importRelease(commit), 'released', node)
+      const released = await start(await importRelease(release), 'released', node)
       await released.provide('old', { get: () => Promise.reject(Object.assign(new Error('down'), { code: 'DOWN' })) })
       await Promise.all([node.waitForServices(['old']), released.waitForServices(['front'])])
 
       const streams = [openStats(released, node, [100])]
-      if (commit !== WITHOUT_STATS) streams.push(openStats(node, released, [100, { traffic: true }]))
+      if (release !== WITHOUT_STATS) streams.push(openStats(node, released, [100, { traffic: true }]))
       for (const [index, stats] of (await Promise.all(streams.map((stream) => firstOf(stream)))).entries()) {
         expect(stats).toHaveProperty('callsPerSecond')
         // Only the second stream asks for traffic.

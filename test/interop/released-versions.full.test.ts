@@ -61,14 +61,14 @@ function blockingHandler(): { started: string[]; handler: (id: string) => Promis
   return { started, handler, release: open }
 }
 
-describe.each(RELEASES)('release $commit', ({ commit, servesInspect, hasEvents, knowsLimits }) => {
-  const isAvailable = isInHistory(commit)
+describe.each(RELEASES)('release $name', ({ name: releaseName, servesInspect, hasEvents, knowsLimits }) => {
+  const isAvailable = isInHistory(releaseName)
   let released: Shoal
 
   beforeAll(async () => {
-    if (isAvailable) released = await importRelease(commit)
+    if (isAvailable) released = await importRelease(releaseName)
   })
-  beforeEach(({ skip }) => skip(!isAvailable, `commit ${commit} is not in the git history of this checkout`))
+  beforeEach(({ skip }) => skip(!isAvailable, `release ${releaseName} is not in the git history of this checkout`))
 
   it('answers a client, both through a seed and through its RPC address', async () => {
     const { shop } = await startPair(released, current)
@@ -180,7 +180,7 @@ describe.each(RELEASES)('release $commit', ({ commit, servesInspect, hasEvents, 
       expect(await first).toBe('first')
 
       // Callers of the first release do not queue refused calls.
-      const isQueued = role === 'provider' || commit !== '854cc6f'
+      const isQueued = role === 'provider' || releaseName !== '854cc6f'
       expect(await second).toEqual(isQueued ? 'second' : expect.objectContaining(REFUSED))
       expect(started.includes('second')).toBe(isQueued)
       expect(started).not.toContain(refused.id)

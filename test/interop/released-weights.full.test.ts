@@ -23,15 +23,15 @@ async function start(shoal: Shoal, name: string, seed?: ShoalNode): Promise<Shoa
 }
 
 describe('a weight', () => {
-  for (const { commit, hasWeights } of RELEASES) {
-    it.skipIf(!isInHistory(commit))(
-      `is ${hasWeights ? 'used' : 'ignored'} by release ${commit}, which passes it on unchanged`,
+  for (const { name: release, hasWeights } of RELEASES) {
+    it.skipIf(!isInHistory(release))(
+      `is ${hasWeights ? 'used' : 'ignored'} by release ${release}, which passes it on unchanged`,
       async () => {
         const provider = await start(current, 'provider')
         const small = await provider.provide('small', { get: () => 'ok' }, { weight: 0, meta: { a: 1 } })
         const largeMeta = { text: 'x'.repeat(5_000) }
         await provider.provide('large', { get: () => 'ok' }, { weight: 0.25, meta: largeMeta })
-        const released = await start(await importRelease(commit), 'released', provider)
+        const released = await start(await importRelease(release), 'released', provider)
         await released.provide('old', { get: () => 'ok' })
         await until('the release has the metadata', () => released.getInstances('large')[0]?.metaPending === false)
         expect(released.getInstances('large')[0]?.meta).toEqual(largeMeta)

@@ -17,7 +17,7 @@ import { readJournal } from './journal.js'
 import { LINK, SoakNetwork } from './network.js'
 import { report } from './report.js'
 
-const PREVIOUS_RELEASE = 'd7e65e9c'
+const PREVIOUS_RELEASE = '1.2.0'
 const USAGE = 'Usage: npm run soak -- [--minutes 30] [--seed N] [--keys] [--memory MIB]'
 /** The time between faults. It is longer than the timeout of the calls that a fault has delayed. */
 const CALM_MS = 6_000
@@ -32,7 +32,7 @@ if (networkMissing('setsid', 'setpriv', 'nsenter', 'socat') !== undefined) {
   )
 }
 if (!isInHistory(PREVIOUS_RELEASE)) {
-  refuse(`The soak builds commit ${PREVIOUS_RELEASE}, which is not in the git history. Run it in a full clone.`)
+  refuse(`The soak builds version ${PREVIOUS_RELEASE}, which is not in the git history. Run it in a full clone.`)
 }
 
 const owner = new ProcessOwner()

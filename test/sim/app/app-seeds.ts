@@ -2,7 +2,7 @@
  * Runs a range of seeds of the application simulation, and prints the problems and the counters:
  * `npm run sim -- app 1 1000`. With a single seed, it prints the application and every step.
  * `--bursts` adds limited bandwidth, bursts of events and a recovery check.
- * `--dependencies` runs services that depend on a sick service instead, and takes `--defaults` and `--candidate COMMIT`.
+ * `--dependencies` runs services that depend on a sick service instead, and takes `--defaults` and `--candidate VERSION`.
  */
 import { parseArgs } from 'node:util'
 import { sweepDependencies } from '../dependencies/sweep.js'

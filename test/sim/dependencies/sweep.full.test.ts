@@ -1,7 +1,7 @@
 /** Runs a few seeds of the dependency simulation. `npm run sim -- app --dependencies 1 300` runs many more. */
 import { describe, expect, it } from 'vitest'
 import { isInHistory } from '../../support/package/released-versions.js'
-import { importBuild, VERSION_1_1_0 } from '../releases/builds.js'
+import { importBuild } from '../releases/builds.js'
 import { compare, invalidComparisons, missedTargets } from './checker.js'
 import { RECOMMENDED, runSeed } from './sweep.js'
 
@@ -18,8 +18,8 @@ describe('generated services with a sick dependency', () => {
     expect(compare(result, 'idempotent in a deploy').failed).toBe(0)
   })
 
-  it.skipIf(!isInHistory(VERSION_1_1_0))('miss both targets on version 1.1.0', async () => {
-    const { shoal } = await importBuild(VERSION_1_1_0)
+  it.skipIf(!isInHistory('1.1.0'))('miss both targets on version 1.1.0', async () => {
+    const { shoal } = await importBuild('1.1.0')
     const result = await runSeed({ shoal, usesRemedies: true, failFastAfter: undefined }, HEDGING_SEED)
 
     expect(invalidComparisons(result)).toEqual([])

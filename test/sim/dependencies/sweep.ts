@@ -1,4 +1,4 @@
-/** Runs seeds with and without their fault, on the working tree or on the build of a commit. */
+/** Runs seeds with and without their fault, on the working tree or on the build of a version or commit. */
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import * as main from '../../../src/index.js'
@@ -21,7 +21,7 @@ export const RECOMMENDED: Setup = {
 export interface SweepOptions {
   /** Leaves out the remedies of the manual. The targets do not apply then. */
   readonly defaults?: boolean
-  /** The commit to run instead of the working tree. */
+  /** The version or commit to run instead of the working tree. */
   readonly candidate?: string
 }
 
@@ -35,7 +35,7 @@ export async function runSeed(setup: Setup, seed: number): Promise<SeedResult> {
 /** Runs a range of seeds, prints the results, and returns whether the seeds have passed. */
 export async function sweepDependencies(from: number, to: number, options: SweepOptions): Promise<boolean> {
   const { defaults = false, candidate } = options
-  const shoal = candidate === undefined ? RECOMMENDED.shoal : await importCommit(candidate)
+  const shoal = candidate === undefined ? RECOMMENDED.shoal : await importRevision(candidate)
   const failsFast = !defaults && (candidate === undefined || (await acceptsFailFastAfter(shoal)))
   const setup = { shoal, usesRemedies: !defaults, failFastAfter: failsFast ? FAIL_FAST_AFTER_MS : undefined }
   console.log(
@@ -54,11 +54,11 @@ export async function sweepDependencies(from: number, to: number, options: Sweep
 }
 
 /** `builds.ts` finds the repository by its own path, so it cannot be part of the bundle that `npm run sim -- app` runs. */
-async function importCommit(commit: string): Promise<builds.Shoal> {
+async function importRevision(revision: string): Promise<builds.Shoal> {
   const { tsImport } = await import('tsx/esm/api')
   const url = pathToFileURL(resolve('test/sim/releases/builds.ts')).href
   const { importBuild }: typeof builds = await tsImport(url, import.meta.url)
-  return (await importBuild(commit)).shoal
+  return (await importBuild(revision)).shoal
 }
 
 /** Version 1.1.0 and earlier versions reject the option. */

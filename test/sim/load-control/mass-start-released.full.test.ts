@@ -9,7 +9,7 @@ import { beforeAll, describe, expect, it } from 'vitest'
 import { bundleRelease } from '../../../harness/releases.js'
 import type { ShoalNode } from '../../../src/index.js'
 import { isInHistory } from '../../support/package/released-versions.js'
-import { importBundle, type Shoal, VERSION_1_1_0 } from '../releases/builds.js'
+import { importBundle, type Shoal } from '../releases/builds.js'
 
 const NODES = 60
 /** The record of a service with this many methods does not fit in a gossip packet. */
@@ -30,14 +30,14 @@ function forEachMethod<T>(value: T): Record<string, T> {
   return Object.fromEntries(METHOD_NAMES.map((name) => [name, value]))
 }
 
-describe.skipIf(!isInHistory(VERSION_1_1_0))('a mass start with half of the nodes on 1.1.0', () => {
+describe.skipIf(!isInHistory('1.1.0'))('a mass start with half of the nodes on 1.1.0', () => {
   let shoal: Shoal
 
   beforeAll(async () => {
     const folder = await mkdtemp(join(tmpdir(), 'shoal-mixed-'))
     try {
       const entryPoints = ['current', 'current/testing']
-      shoal = await importBundle(await bundleRelease(VERSION_1_1_0, entryPoints, folder, addWorkingTree))
+      shoal = await importBundle(await bundleRelease('1.1.0', entryPoints, folder, addWorkingTree))
     } finally {
       await rm(folder, { recursive: true, force: true })
     }

@@ -4,7 +4,7 @@ import { cp, mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { bundleRelease, bundleWorkingTree, RELEASES } from '../../../harness/releases.js'
+import { bundleRelease, bundleWorkingTree, nameOf, RELEASES } from '../../../harness/releases.js'
 import type * as main from '../../../src/index.js'
 import type * as testing from '../../../src/testing/index.js'
 import { addTestClients } from './test-clients.js'
@@ -17,28 +17,25 @@ export interface Build {
   readonly shoal: Shoal
 }
 
-export const VERSION_1_0_0 = '407c30c4'
-export const VERSION_1_1_0 = '4a6340b4'
-export const VERSION_1_2_0 = 'd7e65e9c'
-
-const commits = RELEASES.map(({ commit }) => commit)
+const names = RELEASES.map(({ name }) => name)
 
 /** Version 1.0.0 and every later release. */
-export const DEFAULT_RELEASES: readonly string[] = commits.slice(commits.indexOf(VERSION_1_0_0))
+export const DEFAULT_RELEASES: readonly string[] = names.slice(names.indexOf('1.0.0'))
 
 const ENTRY_POINTS = ['src', 'src/testing']
 /** Vitest imports files below `node_modules` without transforming them. */
 const IMPORT_FOLDER = resolve(import.meta.dirname, '../../../node_modules/.cache/releases')
 
-/** Imports the build of a commit. Without a commit, imports the working tree. */
-export async function importBuild(commit?: string): Promise<Build> {
+/** Imports the build of a version or commit. Without an argument, imports the working tree. */
+export async function importBuild(revision?: string): Promise<Build> {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-build-'))
   try {
     const bundling =
-      commit === undefined
+      revision === undefined
         ? bundleWorkingTree(ENTRY_POINTS, folder)
-        : bundleRelease(commit, ENTRY_POINTS, folder, addTestClients)
-    return { name: commit ?? 'the working tree', shoal: await importBundle(await bundling) }
+        : bundleRelease(revision, ENTRY_POINTS, folder, addTestClients)
+    const name = revision === undefined ? 'the working tree' : nameOf(revision)
+    return { name, shoal: await importBundle(await bundling) }
   } finally {
     await rm(folder, { recursive: true, force: true })
   }

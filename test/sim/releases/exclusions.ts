@@ -4,7 +4,6 @@
  * needs an entry only if a generated program shows it as a difference.
  */
 import { HINT_HEADERS } from '../../../src/rpc/serving/current-call.js'
-import { VERSION_1_0_0, VERSION_1_1_0 } from './builds.js'
 import type { Finding } from './compare.js'
 import type { Activity, Program } from './program.js'
 
@@ -16,11 +15,10 @@ interface Exclusion {
 }
 
 const isBatch = (activity: Activity | undefined): boolean => activity?.operation.kind === 'batch call'
-const isOlderRelease = (release: string): boolean =>
-  release.startsWith(VERSION_1_0_0) || release.startsWith(VERSION_1_1_0)
+const isOlderRelease = (release: string): boolean => release === '1.0.0' || release === '1.1.0'
 
 /** How much later than on each release the calls of a batch may run. Version 1.0.0 did not limit a new batch. */
-const batchDelayMsMax = (release: string): number => (release.startsWith(VERSION_1_0_0) ? 12_000 : 7_000)
+const batchDelayMsMax = (release: string): number => (release === '1.0.0' ? 12_000 : 7_000)
 
 export const EXCLUSIONS: readonly Exclusion[] = [
   {
@@ -38,14 +36,14 @@ export const EXCLUSIONS: readonly Exclusion[] = [
     // The comparison with 1.0.0 still checks that the tenant is the right one.
     name: 'corrected result: held and queued events keep the async context that 1.1.0 lost',
     matches: ({ kind, subject, isAdded }, _activity, _program, release) =>
-      release.startsWith(VERSION_1_1_0) && isAdded === true && (kind === 'context' || subject === 'tenant'),
+      release === '1.1.0' && isAdded === true && (kind === 'context' || subject === 'tenant'),
   },
   {
     name: 'corrected result: publish waits where 1.1.0 dropped events because the queues were full',
     matches: ({ kind, subject, hasReleaseLost }, activity, { heapLimitMib, subscribers }, release) => {
       if (kind !== 'slower' || subject !== 'caller' || activity?.operation.kind !== 'event') return false
       const queuedMib = (subscribers.length * activity.count * activity.payloadBytes) / 2 ** 20
-      return release.startsWith(VERSION_1_1_0) && queuedMib > heapLimitMib / 8 && hasReleaseLost === true
+      return release === '1.1.0' && queuedMib > heapLimitMib / 8 && hasReleaseLost === true
     },
   },
   {

@@ -1,7 +1,10 @@
-/** Runs a few generated programs with faults on the releases and on the working tree. `npm run sim -- releases` runs many more. */
+/**
+ * Runs a few generated programs with faults on the releases and on the working tree.
+ * `npm run sim -- releases` runs many more.
+ */
 import { beforeAll, describe, expect, it } from 'vitest'
 import { isInHistory } from '../../support/package/released-versions.js'
-import { type Build, importBuild, VERSION_1_1_0, VERSION_1_2_0 } from './builds.js'
+import { type Build, importBuild } from './builds.js'
 import { FaultSweep } from './faults/sweep.js'
 import { describeRegression } from './sweep.js'
 
@@ -21,13 +24,13 @@ const REGRESSIONS = [
 /** These programs cover every scenario. */
 const SEEDS = [...REGRESSIONS.map(({ seed }) => seed), 1, 3, 6, 11, 30]
 
-describe.skipIf(![VERSION_1_1_0, VERSION_1_2_0].every(isInHistory))('generated programs with faults', () => {
+describe.skipIf(!['1.1.0', '1.2.0'].every(isInHistory))('generated programs with faults', () => {
   let older: Build
   let newer: Build
 
   beforeAll(async () => {
-    older = await importBuild(VERSION_1_1_0)
-    newer = await importBuild(VERSION_1_2_0)
+    older = await importBuild('1.1.0')
+    newer = await importBuild('1.2.0')
   }, 600_000)
 
   it.each(REGRESSIONS)('reveal $cause in 1.2.0', async ({ seed, title, exclusion }) => {

@@ -1,7 +1,7 @@
 /** Runs a few generated programs on the releases and on the working tree. `npm run sim -- releases` runs many more. */
 import { beforeAll, describe, expect, it } from 'vitest'
 import { isInHistory } from '../../support/package/released-versions.js'
-import { type Build, DEFAULT_RELEASES, importBuild, VERSION_1_0_0, VERSION_1_1_0 } from './builds.js'
+import { type Build, DEFAULT_RELEASES, importBuild } from './builds.js'
 import { describeRegression, Sweep } from './sweep.js'
 
 /** Between them, these programs show five regressions of 1.1.0. Choose new seeds if the generator changes. */
@@ -11,7 +11,7 @@ describe.skipIf(!DEFAULT_RELEASES.every(isInHistory))('generated programs on the
   const releases = new Map<string, Build>()
 
   beforeAll(async () => {
-    for (const commit of DEFAULT_RELEASES) releases.set(commit, await importBuild(commit))
+    for (const version of DEFAULT_RELEASES) releases.set(version, await importBuild(version))
   }, 600_000)
 
   it('work at least as well on the working tree', async () => {
@@ -25,7 +25,7 @@ describe.skipIf(!DEFAULT_RELEASES.every(isInHistory))('generated programs on the
   })
 
   it('reveal what 1.0.0 did better than 1.1.0', async () => {
-    const sweep = new Sweep([releases.get(VERSION_1_0_0) as Build], releases.get(VERSION_1_1_0) as Build)
+    const sweep = new Sweep([releases.get('1.0.0') as Build], releases.get('1.1.0') as Build)
     for (const seed of SEEDS) await sweep.runSeed(seed)
 
     expect(sweep.rejected().map(({ title }) => title)).toEqual(

@@ -1,9 +1,9 @@
 /**
  * Runs generated programs on released builds and on a candidate, and prints whatever a release did better.
- * `npm run sim -- releases 1 300` compares the working tree with 1.0.0 and every later release. `--release COMMIT`,
- * which can be repeated, and `--candidate COMMIT` choose other builds. A single seed prints its program and the details.
+ * `npm run sim -- releases 1 300` compares the working tree with 1.0.0 and every later release. `--release VERSION`,
+ * which can be repeated, and `--candidate VERSION` choose other builds, and also accept a commit.
  * Each seed has a program without faults and a program with a fault. `--only healthy` and `--only faults` choose one.
- * The exit code is 1 if a regression is not excluded.
+ * A single seed prints its program and the details. The exit code is 1 if a regression is not excluded.
  */
 import { inspect, parseArgs } from 'node:util'
 import { DEFAULT_RELEASES, importBuild } from './builds.js'
@@ -27,7 +27,7 @@ if (values.only !== undefined && values.only !== 'healthy' && values.only !== 'f
   throw new Error(`'${values.only}' is not a kind of program: pass --only healthy or --only faults`)
 
 const releases = []
-for (const commit of values.release ?? DEFAULT_RELEASES) releases.push(await importBuild(commit))
+for (const revision of values.release ?? DEFAULT_RELEASES) releases.push(await importBuild(revision))
 const candidate = await importBuild(values.candidate)
 
 Error.stackTraceLimit = 0 // Stack traces of provoked errors would only slow the simulation down.

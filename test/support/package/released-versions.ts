@@ -4,14 +4,14 @@ import { cp, mkdtemp, rename, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { basename, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { bundleRelease } from '../../../harness/releases.js'
+import { bundleRelease, commitOf } from '../../../harness/releases.js'
 import type * as http from '../../../src/http/index.js'
 import type * as current from '../../../src/index.js'
 import type * as nestjs from '../../../src/nestjs/index.js'
 import type * as once from '../../../src/once/index.js'
 import type * as socketIo from '../../../src/socket-io/index.js'
 
-export { bundleRelease, isInHistory, RELEASES, type Release } from '../../../harness/releases.js'
+export { bundleRelease, commitOf, isInHistory, RELEASES, type Release } from '../../../harness/releases.js'
 
 /** The exports of one version. They have today's types, so a test must use only what that version offers. */
 export type Shoal = Pick<typeof current, 'createNode' | 'defineService' | 'method'>
@@ -22,38 +22,38 @@ const ROOT = resolve(import.meta.dirname, '../../..')
 /** Vitest imports files below `node_modules` without transforming them. `npm ci` empties this cache. */
 const CACHE = join(ROOT, 'node_modules/.cache/releases')
 
-/** Bundles the main entry point of a commit and imports it. The bundle uses the dependencies that are installed today. */
-export function importRelease(commit: string): Promise<Shoal> {
-  return importEntryPoints(commit, ['src'])
+/** Bundles the main entry point of a release and imports it. The bundle uses the dependencies that are installed today. */
+export function importRelease(release: string): Promise<Shoal> {
+  return importEntryPoints(release, ['src'])
 }
 
 /** Like `importRelease`, with `shoal/once` and `shoal/socket.io` in the same bundle. */
-export function importReleaseWithAddOns(commit: string): Promise<ShoalWithAddOns> {
-  return importEntryPoints(commit, ['src', 'src/once', 'src/socket-io'])
+export function importReleaseWithAddOns(release: string): Promise<ShoalWithAddOns> {
+  return importEntryPoints(release, ['src', 'src/once', 'src/socket-io'])
 }
 
 /** Like `importRelease`, with `shoal/http` in the same bundle. */
-export function importReleaseWithGateway(commit: string): Promise<Shoal & Pick<typeof http, 'createEdge'>> {
-  return importEntryPoints(commit, ['src', 'src/http'])
+export function importReleaseWithGateway(release: string): Promise<Shoal & Pick<typeof http, 'createEdge'>> {
+  return importEntryPoints(release, ['src', 'src/http'])
 }
 
 /** Like `importRelease`, with `shoal/nestjs` in the same bundle. The first release does not have that add-on. */
-export function importReleaseWithNest(commit: string): Promise<Shoal & typeof nestjs> {
-  return importEntryPoints(commit, ['src', 'src/nestjs'])
+export function importReleaseWithNest(release: string): Promise<Shoal & typeof nestjs> {
+  return importEntryPoints(release, ['src', 'src/nestjs'])
 }
 
-async function importEntryPoints<Exports>(commit: string, entryPoints: readonly string[]): Promise<Exports> {
-  const file = join(CACHE, `${[commit, ...entryPoints].join('-').replaceAll('/', '-')}.mjs`)
-  if (!existsSync(file)) await cacheRelease(commit, entryPoints, file)
+async function importEntryPoints<Exports>(release: string, entryPoints: readonly string[]): Promise<Exports> {
+  const file = join(CACHE, `${[commitOf(release), ...entryPoints].join('-').replaceAll('/', '-')}.mjs`)
+  if (!existsSync(file)) await cacheRelease(release, entryPoints, file)
   return import(pathToFileURL(file).href)
 }
 
-async function cacheRelease(commit: string, entryPoints: readonly string[], file: string): Promise<void> {
+async function cacheRelease(release: string, entryPoints: readonly string[], file: string): Promise<void> {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-release-'))
   try {
     // The rename is atomic, so another worker never imports a partly written file.
     const partial = join(CACHE, basename(folder))
-    await cp(await bundleRelease(commit, entryPoints, folder), partial)
+    await cp(await bundleRelease(release, entryPoints, folder), partial)
     await rename(partial, file)
   } finally {
     await rm(folder, { recursive: true, force: true })

@@ -3,7 +3,6 @@
  * `docs/stability.md` names. An exclusion excuses only certain calls, and all other calls are still compared.
  */
 import type { Method } from '../../dependencies/program.js'
-import { VERSION_1_0_0, VERSION_1_1_0 } from '../builds.js'
 import type { CallOutcome, FaultProgram } from './program.js'
 
 export interface FaultExclusion {
@@ -14,7 +13,7 @@ export interface FaultExclusion {
   readonly excuses: (call: CallOutcome, program: FaultProgram) => boolean
 }
 
-const BEFORE_1_2 = [VERSION_1_0_0, VERSION_1_1_0]
+const BEFORE_1_2 = ['1.0.0', '1.1.0']
 /** The time until the first health check, and between the checks of an instance that has not been healthy yet. */
 const CHECK_MS = 1_000
 /** If the first check hangs, the second check starts at most this much later. */

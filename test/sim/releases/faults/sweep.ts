@@ -74,7 +74,7 @@ async function compareBuilds(program: FaultProgram, release: string, runs: Compa
   /** Returns the first exclusion without whose calls the candidate is not worse. */
   async function findExclusion({ counts }: Metric): Promise<string | undefined> {
     for (const { name, releases, excuses } of FAULT_EXCLUSIONS) {
-      if (!releases.some((commit) => release.startsWith(commit))) continue
+      if (!releases.includes(release)) continue
       const stillCounts = (call: CallOutcome): boolean => counts(call) && !excuses(call, program)
       if ((await findDifference(runs, stillCounts)) === undefined) return name
     }

@@ -1,4 +1,7 @@
-/** Tests the service map with handwritten traffic. `test/sim/diagnostics/service-map.test.ts` tests the verdicts on real nodes. */
+/**
+ * Tests the service map with handwritten traffic.
+ * `test/sim/diagnostics/service-map.test.ts` tests the verdicts on real nodes.
+ */
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { processNames } from '../../../../src/cli/service-map/process-names.js'
