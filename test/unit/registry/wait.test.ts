@@ -140,6 +140,20 @@ describe('watching a service', () => {
     await watch.return?.()
   })
 
+  test('resolves concurrent reads in order, each with its own change', async () => {
+    const source = new FakeSource()
+    const watch = watchService(source, 'users')
+    const reads = Promise.all([watch.next(), watch.next(), watch.next()])
+    source.up('users', 'a')
+    source.up('users', 'b')
+    await watch.return?.()
+    expect(await reads).toMatchObject([
+      { done: false, value: { type: 'up', instance: { node: 'a' } } },
+      { done: false, value: { type: 'up', instance: { node: 'b' } } },
+      { done: true },
+    ])
+  })
+
   test('subscribes on the first read, and unsubscribes on return, throw, abort and close', async () => {
     const endings: [
       string,

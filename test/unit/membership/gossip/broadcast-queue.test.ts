@@ -96,3 +96,17 @@ it('the completion callback runs once when a broadcast is finished or evicted, b
   for (let i = 0; i < 5; i++) queue.take(100, 2, 2)
   expect(finished.sort()).toEqual(['b', 'c', 'replaced, second'])
 })
+
+it.each<[string, (queue: BroadcastQueue) => unknown]>([
+  ['sent for the last time', (queue) => queue.take(12, 2, 1)],
+  ['replaced by a broadcast that can wait', (queue) => queue.add({ ...relayed('a', bytes(10)), canDelay: true })],
+  ['cleared', (queue) => queue.clear()],
+])('the queue reports an urgent broadcast until that broadcast is %s', (_how, remove) => {
+  const queue = new BroadcastQueue(10)
+  queue.add({ ...relayed('b', bytes(50)), canDelay: true })
+  expect(queue.hasUrgent).toBe(false)
+  queue.add(relayed('a', bytes(10)))
+  expect(queue.hasUrgent).toBe(true)
+  remove(queue)
+  expect(queue.hasUrgent).toBe(false)
+})

@@ -270,3 +270,28 @@ it('a full table evicts left and unverified dead members before a live member th
     expect(reaped.sort(), `seed ${seed}`).toEqual(['gone', 'lost'])
   }
 })
+
+it('forget removes dead and left members, but keeps live members and this node', () => {
+  const h = SwimHarness.among('a', 'dead', 'left')
+  h.receive('a', h.dead('dead', 1, 'a'), h.dead('left', 1, 'left'))
+  h.advanceUntil(() => h.state('dead') === 'dead', 60_000)
+  h.clear()
+  for (const name of ['me', 'a', 'dead', 'left', 'unknown']) h.swim.forget(name, h.now)
+  h.collect()
+  expect(h.eventNames()).toEqual(['reap dead', 'reap left'])
+  expect(
+    h.swim
+      .members()
+      .map(({ name }) => name)
+      .sort(),
+  ).toEqual(['a', 'me'])
+})
+
+it('forget sends overdue gossip without waiting for the timer, as other inputs do', () => {
+  const h = SwimHarness.among('a', 'b')
+  h.receive('b', h.dead('b', 1, 'b'))
+  h.clear()
+  h.swim.forget('b', h.now + h.config.gossipIntervalMs)
+  h.collect()
+  expect(h.sent('dead')).toMatchObject([{ to: h.at('a'), message: { node: 'b' } }])
+})

@@ -54,6 +54,16 @@ it('the members in a join reply are merged, and the join is reported as successf
   expect(h.swim.member('a')?.incarnation).toBe(3)
 })
 
+it('after a further join, a node gossips only itself and the alive members that the seed does not list', () => {
+  const h = SwimHarness.among('seed', 'listed', 'unlisted', 'gone')
+  h.receive('gone', h.dead('gone', 1, 'gone'))
+  h.settle()
+  joinTo(h, 'seed')
+  h.answer(h.exchanges[0]!, pushPull([h.pushNode('seed', alive), h.pushNode('listed', alive)]))
+  h.advance(1_000)
+  expect(new Set(h.sent('alive').map(({ message }) => message.node))).toEqual(new Set(['me', 'unlisted']))
+})
+
 it.each([
   ['no connection', undefined, 'refused'],
   ['an error of the peer', { type: 'err', error: 'no key' } as const, 'the peer replied with an error: no key'],

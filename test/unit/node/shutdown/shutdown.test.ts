@@ -86,3 +86,10 @@ it('waits for the one-way calls of parallel stop hooks', async () => {
 it('rejects an unknown value of stopHooks', async () => {
   await expect(net.node({ stopHooks: 'together' as never })).rejects.toThrow(/stopHooks must be .*'parallel'/)
 })
+
+it('a join that waits for a leave rejects with CLOSED if the node closes in the meantime', async () => {
+  const shutdown = server.shutdown()
+  const join = server.join([client.address]).catch((error: unknown) => error)
+  await net.run(Promise.all([shutdown, server.close()]))
+  expect(await net.run(join)).toMatchObject({ code: 'CLOSED' })
+})

@@ -2,6 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import type { CallErrorCode, Executed } from '../../../../src/base/errors.js'
 import type { RemoteOptions } from '../../../../src/rpc/api/call-options.js'
+import type { CallRequest } from '../../../../src/rpc/api/call-request.js'
 import { callingUsers, failure, rejection, turns } from '../../../support/rpc/rpc-fakes.js'
 import { itInFullSuite } from '../../../support/suite-size.js'
 
@@ -237,4 +238,34 @@ it('a call still reports that it may have run after that attempt has left the bo
   const error = await failed(5_000, { idempotent: true, retryDelay: 1, retries: { unavailable: 200, error: 1 } })
   expect(error).toMatchObject({ code: 'NO_INSTANCES', executed: 'maybe' })
   expect(new Set(error.attempts.map(({ executed }) => executed))).toEqual(new Set(['no']))
+})
+
+it.each<[CallErrorCode, number]>([
+  ['UNREACHABLE', 2],
+  ['UNAUTHORIZED', 1],
+  ['NO_METHOD', 1],
+])('a round counts as unavailable only if every instance was unavailable: %s, then DRAINING', async (code, rounds) => {
+  const { remote } = callingUsers({ a: failure(code, 'no'), b: failure('DRAINING', 'no') })
+  const failed = rejection(remote({ retryDelay: 1, retries: { unavailable: 1, error: 0 } }))
+  await vi.advanceTimersByTimeAsync(10)
+  const { attempts } = await failed
+  expect(attempts.slice(0, 2)).toMatchObject([{ code }, { code: 'DRAINING' }])
+  expect(attempts).toHaveLength(2 * rounds)
+})
+
+it.each([
+  ['is retried while the stream is unread', false, 2],
+  ['is not retried once an attempt has opened the stream', true, 1],
+])('a refused call with a stream argument %s', async (_what, opens, rounds) => {
+  async function* upload() {
+    yield 'chunk'
+  }
+  const a = ({ input }: CallRequest): unknown => {
+    if (opens) input?.open()
+    return failure('DRAINING', 'no')
+  }
+  const { caller } = callingUsers({ a })
+  const failed = rejection(caller.remote('users', 'get', [upload()], { retryDelay: 1, retries: 1 }))
+  await vi.advanceTimersByTimeAsync(10)
+  expect((await failed).attempts.map(({ code }) => code)).toEqual(Array(rounds).fill('DRAINING'))
 })

@@ -1,9 +1,10 @@
-/** Tests which realistic inputs `rpc.tls` accepts, and that it explains each input that it refuses. */
+/** Tests which realistic inputs `rpc.tls` accepts, how it explains a refusal, and which peers it trusts. */
+import { X509Certificate } from 'node:crypto'
 import { expect, it } from 'vitest'
 import { CertificateAuthority } from '../../../../harness/certificates.js'
 import { isShoalError } from '../../../../src/base/errors.js'
 import { CertificateSecurity } from '../../../../src/rpc/tls/certificate-security.js'
-import type { RpcTlsOptions } from '../../../../src/rpc/tls/certificates.js'
+import { Certificates, type RpcTlsOptions } from '../../../../src/rpc/tls/certificates.js'
 
 const HOUR_MS = 3_600_000
 const root = new CertificateAuthority('root')
@@ -162,4 +163,34 @@ it('ignores a CA certificate whose public key cannot be read', () => {
   const strange = `-----BEGIN CERTIFICATE-----\n${der.toString('base64')}\n-----END CERTIFICATE-----\n`
   expect(refusal({ ca: strange })).toMatch(/not among the CAs in ca/)
   expect(refusal({ ca: strange + root.ca })).toBe('accepted')
+})
+
+it.each<[string, boolean, Partial<RpcTlsOptions>]>([
+  ['there is no revocation list', true, {}],
+  ['only another certificate is revoked', true, { crl: intermediate.crl([other]) }],
+  ['a CA that did not issue it lists its serial number', true, { crl: root.crl([below]) }],
+  ['it is revoked', false, { crl: intermediate.crl([below]) }],
+  ['an expired list revokes it', false, { crl: intermediate.crl([below], [-HOUR_MS, -1_000]) }],
+  ['its intermediate CA is revoked', false, { crl: root.crl([{ cert: intermediate.ca, key: '' }]) }],
+  ['its CA has been replaced', false, { ca: successor.ca }],
+])('still trusts the certificate of a peer if %s: %s', (_what, isTrusted, change) => {
+  const certificates = new Certificates({ ...own, ca: [root.ca, intermediate.ca], ...change })
+  expect(certificates.trusts(new X509Certificate(below.cert), Date.now())).toBe(isTrusted)
+})
+
+it('trusts the certificate of a peer only during its validity period', () => {
+  const peer = new X509Certificate(root.issue({ validMs: [-60_000, 60_000] }).cert)
+  const [from, to] = [Date.parse(peer.validFrom), Date.parse(peer.validTo)]
+  const certificates = new Certificates(own)
+  expect([from - 1, from, to, to + 1].map((now) => certificates.trusts(peer, now))).toEqual([false, true, true, false])
+})
+
+it('treats a certificate whose serial number cannot be read as revoked, unless there is no revocation list', () => {
+  // OpenSSL also accepts BER, in which the signed part may end with two zero bytes instead of stating its length.
+  const der = derOf(root.issue({ names: ['a-name-that-makes-the-length-take-two-bytes'] }).cert)
+  const end = 8 + der.readUInt16BE(6)
+  const signed = Buffer.of(0x30, 0x80, ...der.subarray(8, end), 0, 0)
+  const peer = new X509Certificate(Buffer.concat([der.subarray(0, 4), signed, der.subarray(end)]))
+  expect(new Certificates({ ...own, crl: root.crl() }).isRevoked(peer)).toBe(true)
+  expect(new Certificates(own).isRevoked(peer)).toBe(false)
 })

@@ -1,0 +1,93 @@
+/** What the shutdown of an HTTP server does to each kind of connection, with in-memory connections in virtual time. */
+import { once } from 'node:events'
+import { createServer, type Server, type ServerResponse } from 'node:http'
+import { Duplex } from 'node:stream'
+import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { WebServer } from '../../../../src/node/shutdown/web-server.js'
+
+const DRAIN_MS = 10_000
+
+let server: Server
+let webServer: WebServer
+let connection: Duplex
+let received: string
+let hasStopped: boolean
+
+beforeEach(() => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setImmediate', 'performance'] })
+  received = ''
+  hasStopped = false
+  server = createServer()
+  webServer = new WebServer(server)
+  connection = new Duplex({
+    read: () => {},
+    write: (chunk, _encoding, done) => {
+      received += String(chunk)
+      done()
+    },
+  })
+  server.emit('connection', connection)
+})
+afterEach(() => {
+  connection.destroy()
+  webServer.release()
+  vi.useRealTimers()
+})
+
+async function sendRequest(): Promise<ServerResponse> {
+  const arrived = once(server, 'request')
+  connection.push('GET / HTTP/1.1\r\nhost: shop\r\n\r\n')
+  const [, response] = await arrived
+  return response
+}
+
+async function stopAndAdvance(ms: number): Promise<void> {
+  void webServer.stop({ delayMs: 0, drainMs: DRAIN_MS }).then(() => {
+    hasStopped = true
+  })
+  await vi.advanceTimersByTimeAsync(ms)
+}
+
+it('a shutdown closes a connection that has never sent a request, without waiting for the drain timeout', async () => {
+  await stopAndAdvance(1_000)
+  expect([hasStopped, connection.destroyed]).toEqual([true, true])
+})
+
+it('a shutdown closes an upgraded connection without waiting for the drain timeout', async () => {
+  const upgraded = once(server, 'upgrade')
+  connection.push('GET / HTTP/1.1\r\nhost: shop\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n')
+  await upgraded
+  await stopAndAdvance(1_000)
+  expect([hasStopped, connection.destroyed]).toEqual([true, true])
+})
+
+it.each(['before', 'just after'])(
+  'a request that arrives %s the start of a shutdown is answered with "connection: close"',
+  async (when) => {
+    const early = when === 'before' ? await sendRequest() : undefined
+    await stopAndAdvance(50)
+    const response = early ?? (await sendRequest())
+    await vi.advanceTimersByTimeAsync(DRAIN_MS / 2)
+    expect([hasStopped, connection.destroyed]).toEqual([false, false])
+    response.end('answer')
+    await vi.advanceTimersByTimeAsync(1_000)
+    expect(received).toMatch(/connection: close\r\n.*answer$/s)
+    expect([hasStopped, connection.destroyed]).toEqual([true, true])
+  },
+)
+
+it('a shutdown closes the connection of an unanswered request after the drain timeout', async () => {
+  await sendRequest()
+  await stopAndAdvance(DRAIN_MS - 1)
+  expect([hasStopped, connection.destroyed]).toEqual([false, false])
+  await vi.advanceTimersByTimeAsync(1_000)
+  expect([hasStopped, connection.destroyed]).toEqual([true, true])
+})
+
+it('a shutdown ends an event stream with its final chunk, without waiting for the drain timeout', async () => {
+  const response = await sendRequest()
+  response.writeHead(200, { 'content-type': 'text/event-stream' }).write('data: 1\n\n')
+  await stopAndAdvance(1_000)
+  expect(received).toContain('data: 1\n\n\r\n0\r\n\r\n')
+  expect([hasStopped, connection.destroyed]).toEqual([true, true])
+})
