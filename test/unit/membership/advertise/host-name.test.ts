@@ -10,7 +10,7 @@ import { fakeLookup } from '../../../support/network/fake-lookup.js'
 const [OWN, OLD, NEW] = ['127.0.0.1', '127.0.0.2', '127.0.0.3']
 const bind = { host: OWN, port: 1 }
 
-function follow(host: string, isReached = false, bind = { host: OWN, port: 1 }) {
+function follow(host: string, isReached = false, bind = { host: OWN, port: 1 }, isUp = () => true) {
   const time = new VirtualTime()
   const setTimeout = vi.fn(time.clock.setTimeout)
   const state = { host }
@@ -19,7 +19,7 @@ function follow(host: string, isReached = false, bind = { host: OWN, port: 1 }) 
     clock: { ...time.clock, setTimeout },
     advertised: { host },
     isHostName: true,
-    isUp: () => true,
+    isUp,
     find: (current) => resolveAdvertise('node.test', { ...bind, current }),
     isReached: () => isReached,
     onFound: (found) => {
@@ -95,4 +95,17 @@ it('different names are looked up again one at a time', async () => {
   expect(lookup).toHaveBeenCalledTimes(1)
   await Promise.all(results)
   expect(lookup).toHaveBeenCalledTimes(2)
+})
+
+it('a node keeps following its name after the interfaces could not be read for lack of a file descriptor', async () => {
+  const lookup = fakeLookup(() => [OWN])
+  const isUp = vi.fn(() => true)
+  isUp.mockImplementationOnce(() => {
+    throw new Error('uv_interface_addresses returned Unknown system error 24')
+  })
+  const { time, state } = follow(OLD, false, bind, isUp)
+  await time.advance(1_000)
+  expect([isUp.mock.calls.length, lookup.mock.calls.length]).toEqual([1, 0])
+  await time.advance(5_000)
+  expect(state.host).toBe(OWN)
 })
