@@ -30,6 +30,15 @@ describe.each(['caller', 'callee'] as const)('the certificate of a %s', (side) =
     expect(await callWith(root.issue({ names }))).toMatchObject({ outcome: ['hello'], callers: [{ verified: true }] })
   })
 
+  it('is refused if the intermediate CA that it presents is revoked', async () => {
+    const intermediate = new CertificateAuthority('intermediate', root)
+    const { cert, key } = intermediate.issue({ names })
+    const identity = { cert: cert + intermediate.ca, key }
+    expect(await callWith(identity)).toMatchObject({ outcome: ['hello'] })
+    const { outcome, callers } = await callWith(identity, { crl: root.crl([{ cert: intermediate.ca, key: '' }]) })
+    expect([outcome, callers]).toMatchObject([{ code: 'UNREACHABLE', message: expect.stringMatching(/revoked/) }, []])
+  })
+
   it('may name another node if verifyName is false, but then proves no name', async () => {
     const callers = [{ verified: side !== 'caller' }]
     expect(await callWith(misnamed, { verifyName: false })).toMatchObject({ outcome: ['hello'], callers })

@@ -197,6 +197,17 @@ describe('a boot ID', () => {
     expect([b.getNodes('users'), b.getNodes('billing')]).toEqual([['a'], []])
   })
 
+  test('of a rival is forgotten only when the node adopts one that is at least as high', () => {
+    const [a] = newCluster('a', 'b') as [Registry]
+    const twin = newRegistry('a', { bootId: BOOT_3 })
+    provideRunning(twin, 'users')
+    a.handleMessage(takeBroadcast(twin))
+    a.adoptBootId(BOOT_2)
+    expect(a.rivalBootId()).toBe(BOOT_3)
+    a.adoptBootId(BOOT_3)
+    expect(a.rivalBootId()).toBeUndefined()
+  })
+
   test('that a running node adopts carries over all of its services', () => {
     const [a, b] = newCluster('a', 'b') as [Registry, Registry]
     provideRunning(a, 'users')

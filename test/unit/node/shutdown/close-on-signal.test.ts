@@ -83,6 +83,14 @@ describe('a signal', () => {
     expect(await finish()).toEqual(GRACEFUL)
   })
 
+  it('does not reach a node that has closed while the process keeps running', async () => {
+    register({ exit: false })
+    send('SIGTERM')
+    await finish()
+    send('SIGTERM')
+    expect(await finish()).toEqual(GRACEFUL)
+  })
+
   it('is ignored as a duplicate at first, and later ends the process during the drain', async () => {
     register()
     send('SIGINT')

@@ -1,7 +1,7 @@
 /** What the shutdown of an HTTP server does to each kind of connection, with in-memory connections in virtual time. */
 import { once } from 'node:events'
 import { createServer, type Server, type ServerResponse } from 'node:http'
-import { Duplex } from 'node:stream'
+import { Duplex, PassThrough } from 'node:stream'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { WebServer } from '../../../../src/node/shutdown/web-server.js'
 
@@ -90,4 +90,19 @@ it('a shutdown ends an event stream with its final chunk, without waiting for th
   await stopAndAdvance(1_000)
   expect(received).toContain('data: 1\n\n\r\n0\r\n\r\n')
   expect([hasStopped, connection.destroyed]).toEqual([true, true])
+})
+
+it('a shutdown accepts the connections in the listen backlog before it closes the server', async () => {
+  let backlog = 5
+  const close = vi.spyOn(server, 'close').mockImplementation(() => server)
+  // Node.js accepts one connection in each turn of the event loop.
+  const acceptNext = (): void => {
+    if (backlog === 0 || close.mock.calls.length > 0) return
+    backlog--
+    server.emit('connection', new PassThrough())
+    setTimeout(() => setImmediate(acceptNext), 0)
+  }
+  setImmediate(acceptNext)
+  await stopAndAdvance(1_000)
+  expect([hasStopped, close.mock.calls.length, backlog]).toEqual([true, 1, 0])
 })

@@ -4,6 +4,7 @@ import { getEventListeners } from 'node:events'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { type CallErrorCode, type Executed, RpcError } from '../../../../src/base/errors.js'
 import type { CallRequest } from '../../../../src/rpc/api/call-request.js'
+import { runInCall } from '../../../../src/rpc/serving/current-call.js'
 import { createTestNetwork } from '../../../../src/testing/index.js'
 import {
   callingUsers,
@@ -11,6 +12,7 @@ import {
   directoryOf,
   failure,
   rejection,
+  servedCall,
   serving,
   turns,
   unresponsive,
@@ -185,7 +187,7 @@ describe('an idempotent call whose callee is unresponsive', () => {
     expect([scripted.tried, scripted.requests[1]?.signal?.aborted]).toEqual([['a', 'b'], true])
   })
 
-  it('keeps the stream of the second instance open until the reader cancels it', async () => {
+  it('keeps the stream of the second instance open until the reader cancels it, even if the first answers late', async () => {
     const { signal, abort } = new Abortable()
     const first = unresponsive('a')
     const items = async function* (): AsyncGenerator<number> {
@@ -196,6 +198,8 @@ describe('an idempotent call whose callee is unresponsive', () => {
     const reader = caller.streamCb('users', 'get', [], options)
     expect(await reader.next()).toMatchObject({ value: 1 })
     expect([scripted.tried, first.isCancelled()]).toEqual([['a', 'b'], true])
+    first.answer(items())
+    await turns()
     expect(scripted.requests[1]?.signal?.aborted).toBe(false)
     abort('enough')
     expect(scripted.requests[1]?.signal?.aborted).toBe(true)
@@ -330,6 +334,16 @@ describe('a hedged call', () => {
     await answer(1, 'from b')
     expect(await result).toBe('from b')
     expect([tried, tries[0]?.signal?.aborted]).toEqual([['a', 'b'], true])
+  })
+
+  it.each([
+    [false, ['a', 'b']],
+    [true, ['a']],
+  ])('of a handler hedges only if its method is not shedding calls (shedding: %s)', async (isMethodShedding, nodes) => {
+    const parent = Object.assign(servedCall({ deadlineAt: 1e9 }), { isMethodShedding })
+    const { elapse, tried } = runInCall(parent, () => hedged())
+    await elapse()
+    expect(tried).toEqual(nodes)
   })
 
   it('ejects an instance that lost five races, but not the instance that was tried second', async () => {

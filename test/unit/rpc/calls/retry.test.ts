@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import type { CallErrorCode, Executed } from '../../../../src/base/errors.js'
 import type { RemoteOptions } from '../../../../src/rpc/api/call-options.js'
 import type { CallRequest } from '../../../../src/rpc/api/call-request.js'
-import { callingUsers, failure, rejection, turns } from '../../../support/rpc/rpc-fakes.js'
+import { callingUsers, candidate, failure, rejection, turns } from '../../../support/rpc/rpc-fakes.js'
 import { itInFullSuite } from '../../../support/suite-size.js'
 
 beforeEach(() => {
@@ -268,4 +268,23 @@ it.each([
   const failed = rejection(caller.remote('users', 'get', [upload()], { retryDelay: 1, retries: 1 }))
   await vi.advanceTimersByTimeAsync(10)
   expect((await failed).attempts.map(({ code }) => code)).toEqual(Array(rounds).fill('DRAINING'))
+})
+
+it('a call that is refused just before its deadline fails with that refusal, without a backoff', async () => {
+  const refusedLate = () => new Promise((resolve) => setTimeout(resolve, 99, failure('DRAINING', 'no')))
+  const { failed } = setup([refusedLate])
+  expect(await failed(200, { timeout: 100, retries: 3 })).toMatchObject({ code: 'DRAINING', executed: 'no' })
+})
+
+it('an error that the directory throws in a later round reaches the caller unchanged', async () => {
+  const bug = new Error('the filter failed')
+  const candidates = vi.fn(() => [candidate('a')])
+  const { remote } = callingUsers({ a: failure('DRAINING', 'no') }, { directory: { candidates } })
+  const outcome = remote({ retryDelay: 10, retries: 3 }).catch((error: unknown) => error)
+  await turns()
+  candidates.mockImplementation(() => {
+    throw bug
+  })
+  await vi.advanceTimersByTimeAsync(10)
+  expect(await outcome).toBe(bug)
 })
