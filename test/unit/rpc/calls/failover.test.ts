@@ -346,6 +346,15 @@ describe('a hedged call', () => {
     expect(tried).toEqual(nodes)
   })
 
+  it('starts no further attempt if the losing instance fails after the answer', async () => {
+    const tooLarge = () => new Promise((resolve) => setTimeout(resolve, 100, failure('TOO_LARGE', 'no', 'a')))
+    const instances = [candidate('a'), candidate('b'), candidate('local', true)]
+    const { call, scripted } = callingUsers({ a: tooLarge, b: 'from b', local: 'from local' }, { instances })
+    const result = call({ hedge: 50, idempotent: true })
+    await vi.advanceTimersByTimeAsync(100)
+    expect([await result, scripted.tried]).toEqual(['from b', ['a', 'b']])
+  })
+
   it('ejects an instance that lost five races, but not the instance that was tried second', async () => {
     const slow = { a: never, b: 'from b', c: 'from c' }
     const { call, scripted } = callingUsers(slow)
