@@ -60,6 +60,15 @@ export const RELEASES: readonly Release[] = [
     hasWeights: true,
     reportsTraffic: true,
   },
+  {
+    name: '1.3.0',
+    commit: 'eac830d0',
+    hasEvents: true,
+    servesInspect: true,
+    knowsLimits: true,
+    hasWeights: true,
+    reportsTraffic: true,
+  },
 ]
 
 const ROOT = resolve(import.meta.dirname, '..')
