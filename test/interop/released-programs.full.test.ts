@@ -50,7 +50,7 @@ const KNOWN_DIFFERENCES: Readonly<Record<string, readonly string[]>> = {
 }
 /** This example is a project with its own dependencies and compiler options. */
 const SHOP = 'examples/shop'
-const WITH_SHOP = ['40c64d2', '1.0.0', '1.1.0', '1.2.0']
+const WITH_SHOP = ['40c64d2', '1.0.0', '1.1.0', '1.2.0', '1.3.0']
 const run = promisify(execFile)
 
 /** The entry points of a release, each with its path below `src` or `dist`, without an extension. */

@@ -6,7 +6,7 @@ import { heard, SocketIoServers } from '../support/add-ons/socket-io-servers.js'
 import { importReleaseWithAddOns, isInHistory } from '../support/package/released-versions.js'
 import { until } from '../support/until.js'
 
-describe.each(['229a40d', '633f2f7', '40c64d2', '1.0.0', '1.1.0', '1.2.0'])(
+describe.each(['229a40d', '633f2f7', '40c64d2', '1.0.0', '1.1.0', '1.2.0', '1.3.0'])(
   'a cluster of release %s and this version',
   (release) => {
     it.skipIf(!isInHistory(release))('replays events from the released server after a volatile event', async () => {

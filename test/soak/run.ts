@@ -17,7 +17,7 @@ import { readJournal } from './journal.js'
 import { LINK, SoakNetwork } from './network.js'
 import { report } from './report.js'
 
-const PREVIOUS_RELEASE = '1.2.0'
+const PREVIOUS_RELEASE = '1.3.0'
 const USAGE = 'Usage: npm run soak -- [--minutes 30] [--seed N] [--keys] [--memory MIB]'
 /** The time between faults. It is longer than the timeout of the calls that a fault has delayed. */
 const CALM_MS = 6_000

@@ -24,7 +24,7 @@ const REGRESSIONS = [
 /** These programs cover every scenario. */
 const SEEDS = [...REGRESSIONS.map(({ seed }) => seed), 1, 3, 6, 11, 30]
 
-describe.skipIf(!['1.1.0', '1.2.0'].every(isInHistory))('generated programs with faults', () => {
+describe.skipIf(!['1.1.0', '1.2.0', '1.3.0'].every(isInHistory))('generated programs with faults', () => {
   let older: Build
   let newer: Build
 
@@ -40,7 +40,7 @@ describe.skipIf(!['1.1.0', '1.2.0'].every(isInHistory))('generated programs with
   })
 
   it('work at least as well on the working tree', async () => {
-    const sweep = new FaultSweep([older, newer], await importBuild())
+    const sweep = new FaultSweep([older, newer, await importBuild('1.3.0')], await importBuild())
     for (const seed of SEEDS) await sweep.runSeed(seed)
 
     expect(sweep.rejected().map(describeRegression)).toEqual([])
