@@ -16,12 +16,38 @@ export function plainData(value: unknown): unknown {
   return plain(value, new Map(), 0)
 }
 
+/**
+ * Converts the instances inside each `Set` and `Map`, which `plainData` skips. A value with a `toJSON` is left to the
+ * codec, so that a registered type keeps its class.
+ */
+export function plainCollections(value: unknown, copies: Map<unknown, unknown> = new Map(), depth = 0): unknown {
+  if (typeof value !== 'object') return value
+  if (copies.has(value)) return copies.get(value)
+  assertDepth(depth)
+  const convert = (item: unknown): unknown => plainCollections(item, copies, depth + 1)
+  // A circular reference leads back to the original, which the codec rejects.
+  copies.set(value, value)
+  if (isSet(value)) copies.set(value, new Set([...value].map(convert)))
+  else if (isMap(value)) copies.set(value, new Map([...value].map(([key, item]) => [convert(key), convert(item)])))
+  else if (Array.isArray(value)) copies.set(value, value.map(convert))
+  else if (needsConversion(value) && !('toJSON' in value)) {
+    const copy = withoutMethods(value)
+    for (const key of Object.keys(copy)) copy[key] = convert(copy[key])
+    copies.set(value, copy)
+  }
+  return copies.get(value)
+}
+
+function assertDepth(depth: number): void {
+  if (depth > DEPTH_MAX)
+    throw new RangeError(`the data is nested more than ${DEPTH_MAX} levels deep and cannot be sent`)
+}
+
 function plain(value: unknown, copies: Map<object, unknown>, depth: number): unknown {
   if (!needsConversion(value)) return value
   const known = copies.get(value)
   if (known !== undefined) return known
-  if (depth > DEPTH_MAX)
-    throw new RangeError(`the data is nested more than ${DEPTH_MAX} levels deep and cannot be sent`)
+  assertDepth(depth)
   const data = jsonOf(value)
   if (!needsConversion(data)) return data
   if (Array.isArray(data)) {

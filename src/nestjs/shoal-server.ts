@@ -55,11 +55,19 @@ const OPTIONS: Rules<ShoalServerOptions> = {
   gracePeriod: waitLimit,
 }
 const GRACE_MS = 25_000
+/** The default `timeout` of a subscription. */
+const EVENT_TIMEOUT_MS = 30_000
 
 interface Handler {
   /** The pattern as a string, normalized by Nest. */
   readonly route: string
   readonly run: MessageHandler
+}
+
+interface Subscriber {
+  readonly route: string
+  readonly runs: MessageHandler[]
+  options: SubscribeOptions
 }
 
 type HandlerArguments = [run: MessageHandler, data: unknown, pattern: string, delivery?: EventDelivery]
@@ -85,10 +93,7 @@ export class ShoalServer extends Server<ShoalEvents> implements CustomTransportS
   override transportId: symbol = Symbol.for('shoal')
   readonly #options: ShoalServerOptions
   readonly #handle: NodeHandle
-  /**
-   * The event handlers. Nest chains all handlers of one event, but here each handler gets its own subscription and
-   * options.
-   */
+  /** The event handlers. Nest would chain all handlers of one event, but here they can belong to different groups. */
   readonly #events: Handler[] = []
   readonly #services: Registration[] = []
   readonly #subscriptions: Subscription[] = []
@@ -151,12 +156,14 @@ export class ShoalServer extends Server<ShoalEvents> implements CustomTransportS
         if (name === eventServiceOf(service) && name in node.health().services) continue
         this.#services.push(await node.provide(defineService(name, { version: '' }, methods), handlers, provide))
       }
-      for (const { route, run } of this.#events) {
-        const handleEvent: DeliveryHandler = (data, name, delivery) => this.#collectResponses(run, data, name, delivery)
-        // `queue` is the NATS name for a consumer group.
-        const { queue, group = queue, ...extras }: SubscribeOptions & { queue?: string } = run.extras ?? {}
-        const { retries, timeout, maxInFlight } = extras
-        this.#subscriptions.push(await node.subscribe(route, handleEvent, { group, retries, timeout, maxInFlight }))
+      for (const { route, runs, options } of subscribersOf(this.#events)) {
+        const handleEvent: DeliveryHandler = async (data, name, delivery) => {
+          const running = runs.map((run) => this.#collectResponses(run, data, name, delivery))
+          // A failure must not end the delivery while another handler is running.
+          await Promise.allSettled(running)
+          return (await Promise.all(running)).flat()
+        }
+        this.#subscriptions.push(await node.subscribe(route, handleEvent, options))
       }
     } catch (error) {
       await this.#stop()
@@ -227,5 +234,33 @@ export class ShoalServer extends Server<ShoalEvents> implements CustomTransportS
       }
       Promise.resolve(begin(this.transportId, context, work)).catch(reject)
     })
+  }
+}
+
+/** Handlers with the same pattern and group share a subscription, because separate members would divide the events. */
+function subscribersOf(handlers: readonly Handler[]): Subscriber[] {
+  const subscribers: Subscriber[] = []
+  for (const { route, run } of handlers) {
+    // `queue` is the NATS name for a consumer group.
+    const { queue, group = queue, ...extras }: SubscribeOptions & { queue?: string } = run.extras ?? {}
+    const options = { group, retries: extras.retries, timeout: extras.timeout, maxInFlight: extras.maxInFlight }
+    const shared = subscribers.find((other) => other.route === route && other.options.group === group)
+    if (group === undefined || shared === undefined) subscribers.push({ route, runs: [run], options })
+    else {
+      shared.runs.push(run)
+      shared.options = mergeOptions(shared.options, options)
+    }
+  }
+  return subscribers
+}
+
+/** Neither handler gets fewer retries, less time or more concurrent events than it has asked for. */
+function mergeOptions(first: SubscribeOptions, second: SubscribeOptions): SubscribeOptions {
+  const limits = [first.maxInFlight, second.maxInFlight].filter((limit) => limit !== undefined)
+  return {
+    group: first.group,
+    retries: Math.max(first.retries ?? 0, second.retries ?? 0),
+    timeout: Math.max(first.timeout ?? EVENT_TIMEOUT_MS, second.timeout ?? EVENT_TIMEOUT_MS),
+    maxInFlight: limits.length === 0 ? undefined : Math.min(...limits),
   }
 }

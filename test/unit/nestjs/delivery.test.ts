@@ -1,0 +1,133 @@
+/** Events and follow-up calls of Nest applications reach their handlers, in virtual time. */
+import { concat, firstValueFrom, NEVER, of } from 'rxjs'
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import type { ShoalNode } from '../../../src/index.js'
+import { ShoalClient, type ShoalContext, ShoalServer } from '../../../src/nestjs/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { invoice, types } from '../../support/rpc/application-types.js'
+
+interface Entry {
+  pattern?: string
+  handle: (data: never, context: ShoalContext) => unknown
+  isEvent?: boolean
+  extras?: Record<string, unknown>
+}
+
+let net: TestNetwork
+let node: ShoalNode
+let local: ShoalClient
+let remote: ShoalClient
+
+beforeEach(async () => {
+  net = createTestNetwork({ latencyMs: 1, seed: 1 })
+  const options = { rpc: { codec: { types } } }
+  node = await net.node(options)
+  node.on('fault', () => {})
+  local = new ShoalClient({ node })
+  remote = new ShoalClient({ node: await net.node(options) })
+})
+afterEach(() => net.close())
+
+async function serve(...entries: Entry[]): Promise<void> {
+  const server = new ShoalServer({ node })
+  for (const { pattern = 'orders.placed', handle, isEvent = true, extras } of entries)
+    server.addHandler(pattern, async (data, context) => handle(data as never, context), isEvent, extras)
+  await net.run(new Promise((resolve) => server.listen(resolve)))
+  await net.settled()
+  await net.advance(1_000)
+}
+
+async function emit(client: ShoalClient, ...payloads: unknown[]): Promise<void> {
+  await net.run(Promise.all(payloads.map((data) => firstValueFrom(client.emit('orders.placed', data)))))
+  await net.advance(10_000)
+}
+
+describe('class instances in a Set or a Map', () => {
+  class Item {
+    readonly sku = 'mug'
+  }
+
+  it.each([
+    ['an event handler', {}],
+    ['a group with retries', { extras: { group: 'shop', retries: 1 } }],
+    ['a message handler', { isEvent: false }],
+  ])('reach %s once as plain objects, beside registered types', async (_name, entry) => {
+    const seen: unknown[] = []
+    await serve({ ...entry, handle: (data) => seen.push(data) })
+    const orderOf = (item: object) => ({ set: new Set([item, invoice]), map: new Map([[item, [new Set([item])]]]) })
+    await emit(remote, orderOf(new Item()))
+    expect(seen).toStrictEqual([orderOf({ sku: 'mug' })])
+  })
+
+  it('keep their class for a handler on the same node', async () => {
+    const seen: unknown[] = []
+    await serve({ handle: (items: Set<Item>) => seen.push(...items) })
+    await emit(local, new Set([new Item()]))
+    expect(seen).toEqual([expect.any(Item)])
+  })
+
+  it('are rejected if they contain themselves', async () => {
+    await serve({ handle: () => {} })
+    const items = new Set<object>()
+    items.add(Object.assign(new Item(), { items }))
+    await expect(emit(remote, items)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+  })
+})
+
+describe('handlers with the same pattern and group', () => {
+  it('each receive every event, even if one of them fails', async () => {
+    const seen: string[] = []
+    await serve(
+      { extras: { queue: 'shop' }, handle: () => Promise.reject(new Error('down')) },
+      { extras: { queue: 'shop' }, handle: (id) => seen.push(`mail ${id}`) },
+      { extras: { group: 'shop' }, handle: (id) => seen.push(`stock ${id}`) },
+      { extras: { group: 'audit' }, handle: (id) => seen.push(`audit ${id}`) },
+    )
+    await emit(remote, 1, 2)
+    expect(seen.sort()).toEqual(['audit 1', 'audit 2', 'mail 1', 'mail 2', 'stock 1', 'stock 2'])
+  })
+
+  it('keep the lowest concurrency limit, the longest timeout and the most retries', async () => {
+    const steps: string[] = []
+    const handle = async (_id: number, { signal }: ShoalContext) => {
+      steps.push('start')
+      await net.sleep(100)
+      steps.push(signal.aborted ? 'aborted' : 'end')
+    }
+    await serve(
+      { extras: { group: 'shop', timeout: 10 }, handle: () => {} },
+      { extras: { group: 'shop', retries: 3, maxInFlight: 1 }, handle },
+    )
+    await emit(remote, 1, 2, 3)
+    expect(steps).toEqual(['start', 'end', 'start', 'end', 'start', 'end'])
+  })
+})
+
+describe('firstValueFrom on a local handler', () => {
+  it('does not cancel a call that the finished handler has started', async () => {
+    let mail: Promise<unknown> | undefined
+    const create = (id: number) => {
+      mail = firstValueFrom(local.send('mails.send', id)).catch(({ code }) => code)
+      return id
+    }
+    await serve(
+      { pattern: 'orders.create', isEvent: false, handle: create },
+      { pattern: 'mails.send', isEvent: false, handle: () => net.sleep(50).then(() => 'sent') },
+    )
+    await net.run(firstValueFrom(local.send('orders.create', 1)))
+    await net.advance(100)
+    expect(await mail).toBe('sent')
+  })
+
+  it('cancels a handler that has not finished', async () => {
+    let signal: AbortSignal | undefined
+    const follow = (_id: number, context: ShoalContext) => {
+      signal = context.signal
+      return concat(of(1), NEVER)
+    }
+    await serve({ pattern: 'orders.follow', isEvent: false, handle: follow })
+    await net.run(firstValueFrom(local.send('orders.follow', 1)))
+    await net.advance(5)
+    expect(signal?.aborted).toBe(true)
+  })
+})
