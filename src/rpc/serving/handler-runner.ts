@@ -74,15 +74,38 @@ export class HandlerRunner {
     const inner = schemas === undefined ? () => answer(call.args) : () => this.#runChecked(schemas, call, answer)
     if (service.use.length === 0) return inner()
     if (output === undefined) return this.#middleware.run(service.use, call, inner)
-    let isAnswered = false
-    const answered = (): unknown => {
-      isAnswered = true
-      return inner()
+    return this.#streamInMiddleware(call, inner, (given) => this.#stream(call, output, given, schemas))
+  }
+
+  /** Middleware may return its own stream if it has not called the handler, or the handler failed before any item. */
+  async #streamInMiddleware(
+    call: IncomingCall,
+    inner: () => unknown,
+    send: (given: unknown) => unknown,
+  ): Promise<unknown> {
+    let state = 'not-called' as 'not-called' | 'running' | 'ended' | 'failed'
+    const runHandler = async (): Promise<void> => {
+      state = 'running'
+      try {
+        await inner()
+        state = 'ended'
+      } catch (error) {
+        state = 'failed'
+        throw error
+      }
     }
-    // Middleware may return a stream of its own instead of calling the handler.
-    return this.#middleware
-      .run(service.use, call, answered)
-      .then((given) => (isAnswered ? closeStreams(given) : this.#stream(call, output, given, schemas)))
+    const isStreaming = (): boolean => state === 'running' && !call.isCancelled()
+    const given = await this.#middleware.run((call.provided as CallableService).use, call, runHandler, isStreaming)
+    const isReplaced = state === 'failed' && isReplacement(given)
+    const isFallback = isReplaced && !call.hasSentItem && isAsyncIterable(given)
+    if (state === 'not-called' || isFallback) return send(given)
+    closeStreams(given)
+    if (!isReplaced) return undefined
+    // The original error is not sent, because the middleware may be there to hide it.
+    throw new Error(
+      'middleware replaced an error with a result that this stream cannot deliver; ' +
+        'throw an error, or return a fallback stream before the first item',
+    )
   }
 
   /** If the data of a typed error cannot be sent, returns a promise of its listed fields. The promise never rejects. */
@@ -239,6 +262,16 @@ export class HandlerRunner {
     call.verdict = error
     return error
   }
+}
+
+/**
+ * Whether a value that middleware has returned instead of an error is meant for the caller. `null` and `[]` mean that
+ * there are no items. A primitive or a writable stream is usually what a logger has returned.
+ */
+function isReplacement(given: unknown): boolean {
+  if (typeof given !== 'object' || given === null) return false
+  if (Array.isArray(given)) return given.length > 0
+  return !['write', 'getWriter'].some((name) => typeof Reflect.get(given, name) === 'function')
 }
 
 function errorDataProblem(call: IncomingCall, data: unknown): string | undefined {

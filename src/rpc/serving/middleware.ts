@@ -45,8 +45,20 @@ export class MiddlewareRunner {
     this.#onFault = onFault
   }
 
-  run<Call extends WrappedCall>(layers: readonly Layer<Call>[], call: Call, inner: () => unknown): Promise<unknown> {
+  /** `isStreaming` returns whether `inner` is still sending items, which are lost once the middleware has returned. */
+  run<Call extends WrappedCall>(
+    layers: readonly Layer<Call>[],
+    call: Call,
+    inner: () => unknown,
+    isStreaming?: () => boolean,
+  ): Promise<unknown> {
     const results: unknown[] = []
+    const check = (index: number): void => {
+      const layer = layers[index]
+      if (layer === undefined || !(index in results) || results[index] !== undefined) return
+      const isDropped = index + 1 in results ? results[index + 1] !== undefined : isStreaming?.()
+      if (isDropped) this.#reportDropped(layer, index, call)
+    }
     const enter = async (index: number): Promise<unknown> => {
       const layer = layers[index]
       let entered = false
@@ -57,9 +69,10 @@ export class MiddlewareRunner {
         return enter(index + 1)
       }
       const result = await (layer === undefined ? inner() : layer(call, next))
-      if (layer !== undefined && result === undefined && results[index + 1] !== undefined)
-        this.#reportDropped(layer, index, call)
       results[index] = result
+      check(index)
+      // The previous middleware has already returned if it did not await `next()`.
+      if (index > 0) check(index - 1)
       return result
     }
     // The chain gets its own async context, so that `enterWith` in a middleware does not affect later calls.
