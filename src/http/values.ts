@@ -8,6 +8,8 @@ const BIGINT = /^-?\d{1,1000}$/
 /** A time must include its zone, because `Date` would otherwise use the time zone of this machine. */
 const DATE = /^\d{4}-\d\d-\d\d(T\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d))?$/i
 const BASE64 = /^[\w+/-]*={0,2}$/
+/** A chain of `toJSON()` results that is longer than this counts as endless. */
+const TO_JSON_CALLS_MAX = 8
 
 /** Parses text from a URL or a form as the given type. Returns `undefined` if the text is not a value of that type. */
 export function parseText(type: string, text: string): unknown {
@@ -76,7 +78,28 @@ function isPlain(value: unknown): boolean {
 
 function replace(this: Record<string, unknown>, key: string, value: unknown): unknown {
   const given = this[key] // before its `toJSON`
-  if (isUint8Array(given)) return Buffer.from(given).toString('base64')
-  if (isMap(value)) return Object.fromEntries(value)
-  return isSet(value) ? [...value] : typeof value === 'bigint' ? String(value) : value
+  const data = isUint8Array(given) ? given : dataOf(value)
+  if (typeof data !== 'object') return typeof data === 'bigint' ? String(data) : data
+  if (isUint8Array(data)) return Buffer.from(data).toString('base64')
+  if (isDate(data) || data instanceof URL) return data.toJSON()
+  if (isMap(data)) return Object.fromEntries(Array.from(data, ([name, item]) => [keyOf(name), item]))
+  return isSet(data) ? [...data] : data
+}
+
+/** Without a `toString` method of their class, all keys would collapse into `[object Object]`. */
+function keyOf(key: unknown): unknown {
+  if (Array.isArray(key) && key.toString === Array.prototype.toString) return key.map(keyOf)
+  return key?.toString === Object.prototype.toString ? dataOf(key) : key
+}
+
+/** Returns what a node that has not registered the class of a value receives: the final result of `toJSON()`. */
+export function dataOf(value: unknown): unknown {
+  let data = value
+  for (let calls = 0; calls < TO_JSON_CALLS_MAX; calls++) {
+    if (typeof data !== 'object' || data === null || !('toJSON' in data) || typeof data.toJSON !== 'function')
+      return data
+    if (ArrayBuffer.isView(data) || isDate(data) || data instanceof URL) return data
+    data = data.toJSON()
+  }
+  return value
 }

@@ -12,7 +12,7 @@
 import { isRpcError } from '../../base/errors.js'
 import type { Inbound } from '../adapters/inbound.js'
 import type { Route } from '../routes.js'
-import { toJson } from '../values.js'
+import { dataOf, toJson } from '../values.js'
 import type { Problem } from './problem.js'
 import type { StreamFormat } from './stream-format.js'
 
@@ -48,11 +48,15 @@ export function eventFormat(route: Route, isEventSource: boolean): StreamFormat 
   const finalId = isEventSource || (verb === 'GET' && !definition.idempotent) ? FINAL_ID_FIELD : ''
   // Without IDs of its own, such a stream could only start from the beginning, however its response ends.
   let fallbackId = runsOnce(route) ? finalId : ''
+  const idOf = (item: unknown): unknown => (item as Readonly<Record<string, unknown>> | null | undefined)?.[eventId]
+  // An ID lets the client run the stream again, so `toJSON()` supplies an ID only if the route expects that.
+  const mayResume = !runsOnce(route) || route.eventId !== undefined
   return {
     item: (item) => {
-      const id = encodeEventId((item as Readonly<Record<string, unknown>> | null | undefined)?.[eventId])
+      const data = dataOf(item)
+      const id = encodeEventId(mayResume ? dataOf(idOf(item) ?? idOf(data)) : idOf(item))
       if (id !== undefined) fallbackId = ''
-      return `${id === undefined ? fallbackId : `id: ${id}\n`}data: ${toJson(item)}\n\n`
+      return `${id === undefined ? fallbackId : `id: ${id}\n`}data: ${toJson(data)}\n\n`
     },
     // An endless feed that may have been ended by a drain must stay open to reconnects.
     end: (reason) => `event: end\n${reason === 'unknown' && isFeed(route) ? '' : finalId}data:\n\n`,

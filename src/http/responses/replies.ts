@@ -1,7 +1,7 @@
 /** Encodes the result of a call as an HTTP reply, independently of the server that sends it. */
-import { isUint8Array } from 'node:util/types'
+import { isAnyArrayBuffer, isUint8Array } from 'node:util/types'
 import type { Route } from '../routes.js'
-import { toJson } from '../values.js'
+import { dataOf, toJson } from '../values.js'
 import type { Problem } from './problem.js'
 
 export interface Reply {
@@ -38,14 +38,29 @@ export function replyOf(route: Route, result: unknown, handlerType?: string): Re
   if (result === undefined) return { status: route.status ?? 204, headers: {} }
   const { status = 200 } = route
   const type = handlerType ?? route.type
-  if (isUint8Array(result) || (type !== undefined && typeof result === 'string')) {
-    const headers = rawHeaders(type ?? BYTES, typeof result === 'string')
-    return { status, headers, body: result, isRaw: true }
+  const body = contentOf(result, type)
+  if (isUint8Array(body) || (type !== undefined && typeof body === 'string')) {
+    const headers = rawHeaders(type ?? BYTES, typeof body === 'string')
+    return { status, headers, body, isRaw: true }
   }
   // Such a result could not come from another node, and its JSON form would be `{}`.
   if (isResponse(result) && 'status' in result)
     throw new TypeError(`${route.name} returned a Response; call setResponse, and return only the body`)
-  return { status, headers: { 'content-type': handlerType ?? 'application/json' }, body: toJson(result) }
+  return { status, headers: { 'content-type': handlerType ?? 'application/json' }, body: toJson(body) }
+}
+
+/**
+ * Prepares a result or a stream item for a body of the given media type. Binary data becomes a `Uint8Array`. Other typed
+ * arrays are also lists of numbers, so they count as binary only for a type that is neither text nor JSON.
+ */
+export function contentOf(value: unknown, type: string | undefined): unknown {
+  if (isUint8Array(value) || typeof value !== 'object') return value
+  const isJson = /json/i.test(type ?? '')
+  // A string from `toJSON()` needs its quotes to be valid JSON.
+  const data = isJson ? value : dataOf(value)
+  if (isAnyArrayBuffer(data)) return new Uint8Array(data)
+  if (!ArrayBuffer.isView(data) || type === undefined || isJson || TEXT_TYPE.test(type)) return data
+  return new Uint8Array(data.buffer, data.byteOffset, data.byteLength)
 }
 
 export function failure({ status, headers, json }: Problem, more?: Record<string, string>): Reply {

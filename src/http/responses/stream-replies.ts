@@ -22,8 +22,8 @@ import {
   LAST_EVENT_ID,
 } from './event-source.js'
 import { Problem } from './problem.js'
-import { BYTES, type Reply, rawHeaders } from './replies.js'
-import { type Chunk, JSON_LINES, RAW, type StreamFormat } from './stream-format.js'
+import { BYTES, contentOf, type Reply, rawHeaders } from './replies.js'
+import { type Chunk, JSON_LINES, rawFormat, type StreamFormat } from './stream-format.js'
 
 export { EVENTS }
 export const LINES = 'application/x-ndjson'
@@ -79,7 +79,9 @@ export class StreamReplies {
       throw first.error ?? first.problem
     }
 
-    const isRaw = preferred === undefined && (route.isRaw ?? (first?.kind === 'item' && isUint8Array(first.item)))
+    const isRaw =
+      preferred === undefined &&
+      (route.isRaw ?? (first?.kind === 'item' && isUint8Array(contentOf(first.item, route.type))))
     const isText = isRaw && hasStringItems(route, first)
     const onFailed = ({ status }: Problem): void => {
       const hasLostInstance = (status === 502 || status === 503) && !request.signal.aborted
@@ -87,7 +89,7 @@ export class StreamReplies {
     }
     const chunks = isEvents
       ? withKeepAlives(stream.chunks(next, eventFormat(route, isFromEventSource), onFailed), first === undefined)
-      : stream.chunks(next, isRaw ? RAW : JSON_LINES, abortAfterFlush)
+      : stream.chunks(next, isRaw ? rawFormat(route.type) : JSON_LINES, abortAfterFlush)
     const headers = {
       ...rawHeaders(preferred ?? (isRaw ? (route.type ?? BYTES) : LINES), isText && route.type !== undefined),
       ...UNBUFFERED,
@@ -214,8 +216,8 @@ function waitsForFirstItem({ isRaw, definition }: Route, preferred: string | und
 }
 
 /** Decides by the first item, or by the schema if the response starts without an item. */
-function hasStringItems({ output }: Route, first: Step | undefined): boolean {
-  if (first?.kind === 'item') return typeof first.item === 'string'
+function hasStringItems({ output, type }: Route, first: Step | undefined): boolean {
+  if (first?.kind === 'item') return typeof contentOf(first.item, type) === 'string'
   return branchesOf(output).some((branch) => branch[NATIVE] === undefined && typesOf(branch).includes('string'))
 }
 
