@@ -3,7 +3,7 @@
  * and V8 allows a heap that is larger than a small container.
  */
 import { hardLimitBytes } from './cgroup-limit.js'
-import { privateBytes, readSystemFile, reportedLimitBytes } from './process-usage.js'
+import { containerLimitBytes, privateBytes, readSystemFile } from './process-usage.js'
 
 const MIB = 2 ** 20
 /** The memory that must stay free for socket buffers and garbage, as a fraction of the container and in bytes. */
@@ -37,7 +37,7 @@ export class ContainerMemory {
 function measureFreeBytes(): number | undefined {
   const usedBytes = privateBytes()
   if (usedBytes === 0) return undefined
-  const reportedBytes = reportedLimitBytes() ?? Number.POSITIVE_INFINITY
+  const reportedBytes = containerLimitBytes() ?? Number.POSITIVE_INFINITY
   // Node.js reports the lower of the soft and the hard limit, and a process can exceed only the soft limit.
   const limitBytes = usedBytes > reportedBytes ? hardLimitBytes(readSystemFile) : reportedBytes
   return limitBytes - Math.min(MARGIN.share * limitBytes, MARGIN.bytesMax) - usedBytes

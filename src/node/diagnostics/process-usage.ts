@@ -5,6 +5,7 @@
 import { totalmem } from 'node:os'
 import { tryOrUndefined } from '../../base/errors.js'
 import { builtinModule, runtimeName } from '../../base/platform.js'
+import { version1Limits } from './cgroup-limit.js'
 import { oldGenerationLimit } from './heap-limit.js'
 
 export interface MemoryUsage {
@@ -42,9 +43,10 @@ export function memoryUsage(): MemoryUsage {
   // Reading the current RSS needs a file descriptor. If none is available, the peak RSS is used.
   const residentBytes =
     tryOrUndefined(() => process.memoryUsage.rss()) ?? tryOrUndefined(() => 1_024 * process.resourceUsage().maxRSS) ?? 0
-  const limitBytes = reportedLimitBytes()
-  const memoryBytes = limitBytes ?? machineBytes()
-  const { heapBytes, heapLimitBytes } = tryOrUndefined(() => v8HeapUsage(memoryBytes)) ?? {
+  const memoryBytes = containerLimitBytes() ?? machineBytes()
+  // Node.js does not see the limit of a parent cgroup, such as an ECS task.
+  const limitBytes = asLimit(Math.min(memoryBytes, version1Limits(readSystemFile)?.hardBytes ?? memoryBytes))
+  const { heapBytes, heapLimitBytes } = tryOrUndefined(v8HeapUsage) ?? {
     heapBytes: tryOrUndefined(() => process.memoryUsage().heapUsed) ?? 0,
     heapLimitBytes: memoryBytes,
   }
@@ -53,11 +55,22 @@ export function memoryUsage(): MemoryUsage {
   return { residentBytes, limitBytes, heapBytes, heapLimitBytes, used: Math.min(1, used) }
 }
 
+/** Node.js reports a reservation of cgroups version 1 as the limit, but only the hard limit is enforced. */
+export function containerLimitBytes(): number | undefined {
+  const reportedBytes = reportedLimitBytes()
+  if (reportedBytes === undefined) return undefined
+  const version1 = version1Limits(readSystemFile)
+  return version1?.reservedBytes === reportedBytes ? asLimit(version1.hardBytes) : reportedBytes
+}
+
 /** Returns the memory limit of the container according to Node.js, or undefined if there is none. */
-export function reportedLimitBytes(): number | undefined {
+function reportedLimitBytes(): number | undefined {
   // Without a limit, Node.js returns undefined, 0 or a huge number, depending on its version.
-  const constrained = tryOrUndefined(() => process.constrainedMemory()) ?? 0
-  return constrained > 0 && constrained < machineBytes() ? constrained : undefined
+  return asLimit(tryOrUndefined(() => process.constrainedMemory()) ?? 0)
+}
+
+function asLimit(bytes: number): number | undefined {
+  return bytes > 0 && bytes < machineBytes() ? bytes : undefined
 }
 
 function machineBytes(): number {
@@ -84,12 +97,12 @@ export function oldGenerationBytes(measure: 'space_size' | 'space_used_size'): n
   return old.reduce((sum, space) => sum + space[measure], 0)
 }
 
-function v8HeapUsage(memoryBytes: number): HeapUsage | undefined {
+function v8HeapUsage(): HeapUsage | undefined {
   // Bun does not run on V8. The heap limit that it reports is made up from the memory in use.
   if (runtimeName() === 'Bun') return undefined
   const heapLimitBytes = oldGenerationLimit({
     heapLimitBytes: builtinModule('node:v8').getHeapStatistics().heap_size_limit,
-    memoryBytes,
+    memoryBytes: reportedLimitBytes() ?? machineBytes(),
     options: [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv].join(' '),
     workerYoungMib: builtinModule('node:worker_threads').resourceLimits?.maxYoungGenerationSizeMb,
     v8Major: Number.parseInt(process.versions.v8, 10),

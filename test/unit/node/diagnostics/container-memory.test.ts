@@ -60,3 +60,12 @@ it.each([
 ])('is never low above the soft limit if the hard limit is %s', (_, container) => {
   expect(isLowAfter({ ...container, usedMib: 5_000 })).toEqual([false])
 })
+
+it.each(['memory', 'memory/task/app'])('is not low just below a reservation of version 1 in %s', (folder) => {
+  const files = {
+    [`${folder}/memory.soft_limit_in_bytes`]: `${256 * 2 ** 20}\n`,
+    [`${folder}/memory.stat`]: stats(HARD),
+  }
+  const changes = [250, 260, 460].map((usedMib) => ({ cgroups: VERSION_1, files, usedMib }))
+  expect(isLowAfter(...changes)).toEqual([false, false, true])
+})
