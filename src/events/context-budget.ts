@@ -8,6 +8,11 @@ import { FaultLimiter } from '../base/faults.js'
 
 /** A healthy subscriber can have this many events waiting, so a shorter backlog always keeps its contexts. */
 const BACKLOG_MIN = 32
+/**
+ * In a backlog that does not grow, each context only replaces an earlier context, so the heap usually grows for other
+ * reasons. Large contexts can replace small ones, however, so this exemption has a maximum length and heap usage.
+ */
+const STEADY_BACKLOG = { eventsMax: 128, heapShareMax: 0.85 }
 const EVENTS_PER_MEASUREMENT = 8
 /**
  * The budget is spent when both sizes have grown by these fractions of what was free when the backlog began. Large
@@ -30,6 +35,8 @@ export class ContextBudget {
   /** The smallest heap since the backlog began, because any single measurement includes garbage. */
   readonly #baseBytes = new Map<HeapMeasure, number>()
   #isSpent = false
+  /** The greatest length of all backlogs while the budget was not spent. */
+  #steadyTotal = 0
 
   constructor(parts: ContextBudgetParts, now: () => number) {
     this.#parts = parts
@@ -40,13 +47,23 @@ export class ContextBudget {
   admits(event: string, ahead: number, total: number): boolean {
     if (total < BACKLOG_MIN) this.#eventsSinceStart = 0
     if (ahead < BACKLOG_MIN) return true
-    if (this.#eventsSinceStart === 0) this.#baseBytes.clear()
+    if (this.#eventsSinceStart === 0) {
+      this.#baseBytes.clear()
+      this.#steadyTotal = 0
+    }
     if (this.#eventsSinceStart++ % EVENTS_PER_MEASUREMENT === 0) this.#measure()
-    if (this.#isSpent && this.#faults.add('contexts') !== undefined) {
+    if (!this.#isSpent) this.#steadyTotal = Math.max(this.#steadyTotal, total)
+    if (!this.#isSpent || this.#isExempt(total)) return true
+    if (this.#faults.add('contexts') !== undefined) {
       const message = `the heap is nearly full while ${total} events wait for subscribers, so further events such as '${event}' do not keep the async context of publish; client middleware and local handlers cannot read that context, so pass essential headers to publish`
       this.#parts.onFault(new ShoalError('GROUP_BEHIND', message))
     }
-    return !this.#isSpent
+    return false
+  }
+
+  #isExempt(total: number): boolean {
+    if (total > Math.min(this.#steadyTotal, STEADY_BACKLOG.eventsMax)) return false
+    return this.#parts.heapBytes('space_used_size') < STEADY_BACKLOG.heapShareMax * this.#parts.heapLimitBytes()
   }
 
   #measure(): void {

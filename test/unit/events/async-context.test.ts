@@ -137,11 +137,15 @@ it('an adopted event keeps the headers of publish, but not its context', async (
   expect(seen).toMatchObject([{ own: 'yes', tenant: 'none' }])
 })
 
-/** Publishes 50 events while this fraction of the heap seems to be in use. */
-async function publishWithHeap(publisher: ShoalNode, tenant: string, used: number, pages = used): Promise<void> {
+function simulateHeap(publisher: ShoalNode, used: number, pages = used): void {
   const { heapLimitBytes } = publisher.inspect().memory
   const space = { space_name: 'old_space', space_size: pages * heapLimitBytes, space_used_size: used * heapLimitBytes }
   vi.spyOn(v8, 'getHeapSpaceStatistics').mockReturnValue([space as v8.HeapSpaceInfo])
+}
+
+/** Publishes 50 events while this fraction of the heap seems to be in use. */
+async function publishWithHeap(publisher: ShoalNode, tenant: string, used: number, pages = used): Promise<void> {
+  simulateHeap(publisher, used, pages)
   for (let n = 0; n < 50; n++) await publishAs(publisher, tenant)
 }
 
@@ -218,4 +222,33 @@ it.each([
   resume()
   await net.until(() => seen.length === 100)
   expect(seen[99]).toMatchObject({ tenant })
+})
+
+it.each([
+  ['a short, steady backlog keeps its contexts while a cache grows', 60, 0.8, 'b'],
+  ['a short, steady backlog loses its contexts before the heap is exhausted', 60, 0.95, 'none'],
+  ['a long, steady backlog loses its contexts while the heap grows', 160, 0.8, 'none'],
+])('%s', async (_name, length, used, tenant) => {
+  const [publisher, subscriber] = [await start({ useOutgoing: [addTenant] }), await start()]
+  const running: (() => void)[] = []
+  const handle = (): Promise<void> => {
+    seen.push(currentCall()?.headers['tenant'])
+    return new Promise((resolve) => running.push(resolve))
+  }
+  await subscriber.subscribe('job', handle, RETRYING)
+  await net.settled()
+  const finishOne = async (): Promise<void> => {
+    running.shift()?.()
+    await net.advance(10)
+  }
+  simulateHeap(publisher, 0.1)
+  for (let n = 0; n < length; n++) await publishAs(publisher, 'a')
+  await net.advance(100)
+  simulateHeap(publisher, used)
+  for (let n = 0; n < 20; n++) {
+    await finishOne()
+    await publishAs(publisher, 'b')
+  }
+  while (running.length > 0) await finishOne()
+  expect(seen[length + 19]).toBe(tenant)
 })
