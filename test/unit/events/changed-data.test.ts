@@ -1,0 +1,89 @@
+/** Which data a subscriber receives if the publisher changes its value after `publish`. */
+import { afterEach, beforeEach, expect, it } from 'vitest'
+import { defineService, event, type ShoalNode } from '../../../src/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+
+class Order {
+  state = 'published'
+  attachment: Uint8Array | undefined
+
+  toJSON(): object {
+    return { ...this }
+  }
+}
+
+let net: TestNetwork
+let publisher: ShoalNode
+let received: Order[]
+
+beforeEach(async () => {
+  net = createTestNetwork({ seed: 1, latencyMs: 1 })
+  publisher = await net.node()
+  publisher.on('fault', () => {})
+  received = []
+})
+afterEach(() => net.close())
+
+async function subscribe(node: ShoalNode, options: object = { group: 'audit' }): Promise<ShoalNode> {
+  await net.run(node.subscribe('orders.changed', (order) => void received.push(order as Order), options))
+  await net.settled()
+  return node
+}
+
+async function publishAndChange(attachment?: Uint8Array): Promise<void> {
+  const order = Object.assign(new Order(), { attachment })
+  await publisher.publish('orders.changed', order, { localFirst: false })
+  order.state = 'changed'
+}
+
+/** Adds a member to the group, loses its host, and publishes a burst. Returns the states that arrived by failover. */
+async function failOver(count: number, attachment?: Uint8Array): Promise<string[]> {
+  const lost = await subscribe(await net.node())
+  net.partition([lost])
+  net.crash(lost)
+  await net.run(Promise.all(Array.from({ length: count }, () => publishAndChange(attachment))))
+  const remaining = count - received.splice(0).length
+  expect(remaining).toBeGreaterThan(0)
+  await net.until(() => received.length === remaining)
+  return received.map(({ state }) => state)
+}
+
+it('a contract without a schema reads the data during the call of publish', async () => {
+  const Orders = defineService('orders', { version: '1.0.0' }, { changed: event<Order>() })
+  await subscribe(await net.node())
+  const order = new Order()
+  const publishing = publisher.publish(Orders.events.changed, order)
+  order.state = 'changed'
+  await net.run(publishing)
+  expect(received).toMatchObject([{ state: 'published' }])
+})
+
+it('an event that fails over after publish has resolved carries the published data', async () => {
+  await subscribe(await net.node())
+  expect(new Set(await failOver(10))).toEqual(new Set(['published']))
+})
+
+it('an event that is sent to its node again after publish has resolved carries the published data', async () => {
+  const subscriber = await subscribe(await net.node(), {})
+  net.partition([subscriber])
+  await net.run(publishAndChange())
+  await net.advance(2_500)
+  net.heal()
+  await net.until(() => received.length === 1)
+  expect(received).toMatchObject([{ state: 'published' }])
+})
+
+it('an event that fails over to a local handler keeps its class', async () => {
+  await subscribe(publisher)
+  await failOver(10)
+  for (const order of received) expect(order).toBeInstanceOf(Order)
+})
+
+it('a publisher copies only 8 MiB of unanswered events, and frees that budget after their failover', async () => {
+  await subscribe(await net.node())
+  const states = await failOver(30, new Uint8Array(2 ** 20))
+  expect(states.filter((state) => state === 'published')).toHaveLength(8)
+  expect(states).toContain('changed')
+  received = []
+  expect(new Set(await failOver(10))).toEqual(new Set(['published']))
+})
