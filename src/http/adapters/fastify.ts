@@ -10,6 +10,7 @@ import type { RoutePath } from '../routes.js'
 import { type Inbound, ORIGIN, type RequestHandler, type RouterCheck } from './inbound.js'
 import { discardBodyAfter, inboundOf } from './node-request.js'
 import { abortResponse, mergedHeaders, replyOfResponse } from './node-response.js'
+import { SharedBody } from './shared-body.js'
 
 /** A plugin for Fastify's `app.register`. */
 export type FastifyPlugin = (app: object, options: { readonly prefix?: string }) => Promise<void>
@@ -75,12 +76,15 @@ export function fastifyPluginOf(handle: RequestHandler, routes: readonly RoutePa
       (request: FastifyRequest, reply: FastifyReply): void => {
         const url = urlOf(request).replace(ORIGIN, '')
         const [base = ''] = mountPath.exec(url) ?? []
-        const plain = inboundOf(request.raw, request, base, url.slice(base.length))
         const payload = payloads.get(request) ?? request.raw
-        const inbound = payload === request.raw ? plain : withPayload(plain, payload)
+        const replaced = payload === request.raw ? undefined : new SharedBody(payload)
+        const plain = inboundOf(request.raw, request, { base, url: url.slice(base.length) }, replaced)
+        const inbound = replaced === undefined ? plain : withPayload(plain, payload)
         const replied = handle(inbound, true, (route) => route === own)
-        if (replied === undefined) reply.callNotFound()
-        else replyThroughFastify(reply, replied, inbound)
+        if (replied === undefined) {
+          inbound.shared?.release()
+          reply.callNotFound()
+        } else replyThroughFastify(reply, replied, inbound)
       }
     for (const route of routes) {
       // Fastify's own HEAD route would read a streamed reply to its end.
@@ -113,13 +117,13 @@ export function fastifyCheckOf(request: FastifyRequest): RouterCheck | undefined
   return (_route, path) => patternOf(request.routeOptions?.url ?? path) === patternOf(path) || !isRegistered(path)
 }
 
-/** Reads the body from the stream that a `preParsing` hook has returned. */
+/** Adapts the request to the body stream that a `preParsing` hook has returned. */
 function withPayload(inbound: Inbound, payload: Payload): Inbound {
   payload.on('error', () => {}) // An error must not end the process if it comes while the body is not being read.
   const isDecoded = payload.receivedEncodedLength !== undefined
   const header: Inbound['header'] = (name) =>
     isDecoded && name === 'content-encoding' ? undefined : inbound.header(name)
-  return { ...inbound, header, body: () => payload }
+  return { ...inbound, header }
 }
 
 /**
@@ -143,7 +147,9 @@ export function replyThroughFastify(target: FastifyReply, replied: Promise<Reply
   replied
     .then(async (given) => {
       const reply = 'arrayBuffer' in given ? await replyOfResponse(given) : given
-      discardBodyAfter(target.raw, incoming)
+      // An `onSend` hook may wait for the end of the body, which only a streamed reply can still need.
+      if (reply.chunks === undefined && inbound.shared?.isObserved) inbound.shared.release()
+      discardBodyAfter(target.raw, incoming, inbound)
       reply.expired?.addEventListener('abort', () => abort(reply.expired?.reason))
       target.code(reply.status)
       for (const [name, value] of Object.entries(mergedHeaders(reply, target))) {

@@ -4,7 +4,7 @@
  */
 import { Readable } from 'node:stream'
 import { matches, type RoutePath } from '../routes.js'
-import { inboundOfRequest, responseOf } from './fetch.js'
+import { inboundOfRequest, type NodeBindings, responseOf } from './fetch.js'
 import type { Inbound, RequestHandler, RouterCheck } from './inbound.js'
 import { withKeptBody } from './kept-body.js'
 
@@ -15,6 +15,7 @@ export type HonoHandler = (
 ) => Promise<Response | undefined>
 
 interface HonoContext {
+  readonly env?: NodeBindings
   readonly req: {
     readonly raw: Request
     /** The path that has selected the middleware. It is decoded, and has no trailing slash with `strict: false`. */
@@ -39,13 +40,13 @@ export function honoHandlerOf(handle: RequestHandler, routes: readonly RoutePath
   return async (given, next) => {
     const context = given as HonoContext
     const request = context.req.raw
-    const plain = inboundOfRequest(request, context)
+    const plain = inboundOfRequest(request, context, context.env)
     // If the middleware's read has failed, the gateway reports that the body is gone.
     const inbound = request.bodyUsed ? await withCachedBody(plain, context).catch(() => plain) : plain
     const reply = await handle(inbound, next !== undefined, honoCheckOf(context, routes))
     if (reply === undefined) return void (await next?.())
     // Hono drops the headers that middleware has set, or the cookies of the reply, unless both are set on the context.
-    const { status, headers, body } = responseOf(reply, request)
+    const { status, headers, body } = responseOf(reply, request, context.env)
     for (const [name, value] of headers)
       context.header(name, value, { append: name === 'set-cookie' || name === 'vary' })
     return context.newResponse(body, status)

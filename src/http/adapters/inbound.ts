@@ -3,6 +3,7 @@ import type { IncomingMessage } from 'node:http'
 import type { Readable } from 'node:stream'
 import type { Reply } from '../responses/replies.js'
 import type { RoutePath } from '../routes.js'
+import type { SharedBody } from './shared-body.js'
 
 /**
  * The unread body stream, or what a framework has already read: the decompressed bytes as a `Uint8Array`, or else
@@ -21,6 +22,8 @@ export interface Inbound {
   readonly incoming: IncomingMessage | undefined
   /** The framework's own object for this request. */
   readonly context: unknown
+  /** The unread body of a Node.js request. The adapter releases it when the call no longer needs it. */
+  readonly shared?: SharedBody | undefined
   header(name: string): string | undefined
   request(): Request
   /**

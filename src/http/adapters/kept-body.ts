@@ -17,7 +17,7 @@ export interface Kept {
 }
 
 const URL_ENCODED_TYPE = /^application\/x-www-form-urlencoded *(;|$)/i
-const MULTIPART_TYPE = /^multipart\//i
+export const MULTIPART_TYPE: RegExp = /^multipart\//i
 const OTHER_CHARSET = /; *charset *= *(?!"?utf-?8\b)[^;]*/i
 
 /** Returns `inbound` with the kept body in place of the stream. `fix` tells the user how to keep a body that is lost. */

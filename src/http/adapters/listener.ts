@@ -24,17 +24,15 @@ export function listenerOf(handle: RequestHandler): Listener {
   return (request, given, next) => {
     const incoming = 'raw' in request ? request.raw : request
     const { baseUrl = '' } = request as { baseUrl?: string }
-    const inbound = inboundOf(incoming, request, baseUrl, 'raw' in request ? urlOf(request) : (incoming.url ?? '/'))
-    // Middleware with a `data` listener has started the body stream. Its chunks would be lost while `headers` runs.
-    const isFlowing = incoming.readableFlowing === true && !incoming.readableDidRead
-    if (isFlowing) incoming.pause()
+    const url = 'raw' in request ? urlOf(request) : (incoming.url ?? '/')
+    const inbound = inboundOf(incoming, request, { base: baseUrl, url })
     const replied = handle(
       inbound,
       next !== undefined,
       'raw' in request ? fastifyCheckOf(request) : expressCheckOf(request),
     )
     if (replied === undefined) {
-      if (isFlowing) incoming.resume()
+      inbound.shared?.release()
       return next?.()
     }
     const fastifyReply = 'hijack' in given ? (given as unknown as FastifyReply) : undefined
@@ -45,7 +43,7 @@ export function listenerOf(handle: RequestHandler): Listener {
     const write = (reply: Reply | Response): void => {
       try {
         if ('arrayBuffer' in reply) return void replyOfResponse(reply).then(write, abort)
-        discardBodyAfter(response, incoming)
+        discardBodyAfter(response, incoming, inbound)
         send(response, reply, inbound)?.catch(abort)
       } catch (error) {
         abort(error)

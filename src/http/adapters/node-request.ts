@@ -2,8 +2,9 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { type Inbound, ORIGIN } from './inbound.js'
-import { type Kept, withKeptBody } from './kept-body.js'
+import { type Kept, MULTIPART_TYPE, withKeptBody } from './kept-body.js'
 import { requestOf } from './lazy-request.js'
+import { SharedBody } from './shared-body.js'
 
 /**
  * Closing a connection with unread bytes resets it, and the client may lose the response. The client gets this long to
@@ -15,8 +16,16 @@ const FASTIFY_FIX = 'use app.register(gateway.fastify), and do not read the body
 
 const SIGNALS = new WeakMap<Socket, AbortSignal>()
 
-/** `context` is the framework's request, and `base` is the mount path that precedes `url`. */
-export function inboundOf(incoming: IncomingMessage, context: object, base: string, url: string): Inbound {
+/**
+ * `context` is the framework's request, and `base` is the mount path that precedes `url`. Pass `shared` if a hook has
+ * replaced the body stream.
+ */
+export function inboundOf(
+  incoming: IncomingMessage,
+  context: object,
+  { base, url }: Pick<Inbound, 'base' | 'url'>,
+  shared: SharedBody | undefined = unreadBodyOf(incoming),
+): Inbound {
   const { method = 'GET', headers, socket } = incoming
   const inbound: Inbound = {
     method,
@@ -25,14 +34,18 @@ export function inboundOf(incoming: IncomingMessage, context: object, base: stri
     signal: SIGNALS.get(socket) ?? newSignal(socket),
     incoming,
     context,
+    shared,
     header: (name) => (headers[name] ?? (name === 'host' ? headers[':authority'] : undefined)) as string | undefined,
     request: () => requestOf(incoming, base + (url[0] === '/' ? url : url.replace(ORIGIN, ''))),
-    body: () => (hasBody(incoming) ? incoming : undefined),
+    body: (isUpload) => shared?.open(isUpload || MULTIPART_TYPE.test(headers['content-type'] ?? '')),
   }
-  if (!hasBody(incoming)) return inbound
-  const isRead = incoming.readableEnded || (incoming.readableFlowing === true && incoming.readableDidRead)
-  if (!isRead) return inbound
+  if (shared !== undefined || !hasBody(incoming)) return inbound
   return withKeptBody(inbound, keptBy(context, incoming), context === incoming ? EXPRESS_FIX : FASTIFY_FIX)
+}
+
+function unreadBodyOf(incoming: IncomingMessage): SharedBody | undefined {
+  const isRead = incoming.readableEnded || (incoming.readableFlowing === true && incoming.readableDidRead)
+  return isRead || !hasBody(incoming) ? undefined : new SharedBody(incoming, incoming.headers['content-length'])
 }
 
 function hasBody({ headers, httpVersionMajor }: IncomingMessage): boolean {
@@ -69,7 +82,8 @@ function newSignal(socket: Socket): AbortSignal {
 /**
  * Discards the unread part of a request body after the response, and closes the connection if the client keeps sending.
  */
-export function discardBodyAfter(response: ServerResponse, incoming: IncomingMessage): void {
+export function discardBodyAfter(response: ServerResponse, incoming: IncomingMessage, { shared }: Inbound): void {
+  if (shared !== undefined) response.once('finish', () => shared.release())
   if (incoming.readableEnded || !hasBody(incoming)) return
   response.once('finish', () => {
     // `complete` is undefined for a request of Fastify's `inject`, which has no connection.

@@ -7,8 +7,11 @@ export interface BodyLimits {
   readonly timeoutMs: number
 }
 
+/** An unread body. */
+export type BodyStream = Readable
+
 /** An unread body, or the bytes that a framework has already read. */
-export type BodySource = Readable | Uint8Array
+export type BodySource = BodyStream | Uint8Array
 
 export const NO_BYTES: Buffer = Buffer.alloc(0)
 const CHANGES = ['readable', 'end', 'close']
@@ -21,12 +24,22 @@ function tooSlow({ timeoutMs }: BodyLimits): Problem {
   return new Problem(408, 'REQUEST_TIMEOUT', { detail: `the body did not arrive within ${timeoutMs} ms` })
 }
 
-function incomplete(): Problem {
-  return badRequest('the body is incomplete')
+/** The server's own middleware has taken or changed bytes. The explanation goes into the fault, and not to the client. */
+export function bodyLost(explanation: string): Problem {
+  return Object.assign(new Problem(500, 'INTERNAL'), { detail: explanation })
+}
+
+function incomplete({ errored }: Readable): Problem {
+  return errored instanceof Problem ? errored : badRequest('the body is incomplete')
 }
 
 export function isSource(body: unknown): body is BodySource {
   return body instanceof Readable || body instanceof Uint8Array
+}
+
+/** Creates a body that calls `read` for each chunk. An error also destroys the stream, which its reader reports. */
+export function streamOnDemand(read: () => void): Readable {
+  return new Readable({ objectMode: true, highWaterMark: 0, read }).on('error', () => {})
 }
 
 /**
@@ -65,12 +78,14 @@ export function readAll(body: BodySource, limits: BodyLimits): Promise<Buffer> {
         reject(problem)
       }
     }
-    const add = (chunk: Buffer): void => {
+    const add = (given: Buffer | string): void => {
+      // Another listener of the server can call `setEncoding` after this read has started.
+      const chunk = typeof given === 'string' ? Buffer.from(given, body.readableEncoding ?? 'utf8') : given
       size += chunk.length
       if (size > limits.bytesMax) end(tooLarge(limits))
       else all.add(chunk)
     }
-    const handleClose = (): unknown => body.readableEnded || end(incomplete())
+    const handleClose = (): unknown => body.readableEnded || end(incomplete(body))
     const timer = setTimeout(() => end(tooSlow(limits)), limits.timeoutMs).unref()
     body.on('data', add).on('end', end).on('close', handleClose).resume()
     if (body.destroyed) handleClose()
@@ -88,7 +103,7 @@ export async function* chunksOf(body: BodySource, limits: BodyLimits): AsyncGene
   }
   body.on('error', () => {}) // an error also destroys the stream, which the loop reports
   for (let size = 0; !body.readableEnded; ) {
-    if (body.destroyed) throw incomplete()
+    if (body.destroyed) throw incomplete(body)
     const chunk: Buffer | null = body.read()
     size += chunk?.length ?? 0
     if (size > limits.bytesMax) throw tooLarge(limits)
