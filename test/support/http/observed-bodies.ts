@@ -1,0 +1,199 @@
+/** The table of request bodies that middleware observes on their way to the gateway, and the servers that run it. */
+import { createHash, type Hash, randomBytes } from 'node:crypto'
+import type { RequestListener, Server } from 'node:http'
+import { createRequire } from 'node:module'
+import { PassThrough, type Readable, Writable } from 'node:stream'
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { getRequestListener, type HttpBindings } from '@hono/node-server'
+import Fastify from 'fastify'
+import { Hono } from 'hono'
+import { afterAll, afterEach, beforeAll, expect } from 'vitest'
+import { z } from 'zod'
+import { createGateway, type Gateway, type GatewayOptions } from '../../../src/http/index.js'
+import { defineService, method, type ShoalNode, stream } from '../../../src/index.js'
+import { onFault, TestNodes } from '../nodes/test-nodes.js'
+import { json, WebServers } from './http-shop.js'
+
+const express = createRequire(import.meta.url)('express') // Express ships without types.
+const Files = defineService(
+  'files',
+  { version: '1.0.0' },
+  {
+    add: method({ http: 'POST /files', upload: true, input: z.object({}), output: z.string() }),
+    note: method({ http: 'POST /notes', input: z.object({ text: z.string() }), output: z.string() }),
+    ignore: method({ http: 'POST /ignored', upload: true, input: z.object({}), output: z.string() }),
+    progress: stream({ http: 'POST /progress', upload: true, input: z.object({ isRead: z.boolean() }) }),
+    export: stream({ http: { route: 'GET /export', type: 'text/csv' } }),
+  },
+)
+
+export const checksumOf = (content: string | Uint8Array): string => createHash('sha1').update(content).digest('hex')
+
+export function listenerOfHono({ fetch }: { fetch: Parameters<typeof getRequestListener>[0] }): RequestListener {
+  return getRequestListener(fetch, { overrideGlobalObjects: false })
+}
+
+/** The server waits for the middleware only if it returns a promise. */
+type Middleware = (body: Readable) => unknown
+type Mount = (gateway: Gateway, middleware: Middleware) => RequestListener | Promise<Server>
+type ServerName = 'node:http' | 'Express' | 'Fastify' | 'Fastify with a replaced payload' | 'Hono'
+
+const after = (result: unknown, next: () => void): unknown =>
+  result instanceof Promise ? result.then(() => next()) : next()
+
+const fastifyWith =
+  (payloadOf: (raw: Readable) => Readable): Mount =>
+  async (gateway, middleware) => {
+    const app = Fastify().addHook('preParsing', (_request, _reply, raw, done) => {
+      const payload = payloadOf(raw)
+      after(middleware(payload), () => done(null, payload))
+    })
+    await app.register(gateway.fastify).ready()
+    return app.server
+  }
+
+export const SERVERS: Record<ServerName, Mount> = {
+  'node:http': (gateway, middleware) => (request, response) =>
+    after(middleware(request), () => gateway.listener(request, response)),
+  Express: (gateway, middleware) =>
+    express().use(
+      (request: Readable, _response: unknown, next: () => void) => after(middleware(request), next),
+      gateway.listener,
+    ),
+  Fastify: fastifyWith((raw) => raw),
+  'Fastify with a replaced payload': fastifyWith((raw) => raw.pipe(new PassThrough())),
+  Hono: (gateway, middleware) => {
+    const app = new Hono<{ Bindings: HttpBindings }>().use(async (context, next) => {
+      await middleware(context.env.incoming)
+      await next()
+    })
+    return listenerOfHono(app.all('*', gateway.hono))
+  },
+}
+
+const OBSERVERS: Record<string, (body: Readable, hash: Hash) => unknown> = {
+  'a data listener': (body, hash) => body.on('data', (chunk) => hash.update(chunk)),
+  'a slow pipe': (body, hash) =>
+    body
+      .on('data', (chunk) => hash.update(chunk))
+      .pipe(new Writable({ write: (_chunk, _encoding, done) => void setImmediate(done) })),
+  setEncoding: (body, hash) => body.setEncoding('utf8').on('data', (text) => hash.update(text)),
+}
+
+interface Row {
+  readonly server: ServerName
+  readonly observer: string
+  readonly format: string
+  readonly size: number
+  readonly handler: string
+  readonly timing: string
+}
+
+const COLUMNS: { [Name in keyof Row]: readonly unknown[] } = {
+  server: Object.keys(SERVERS),
+  observer: Object.keys(OBSERVERS),
+  format: ['raw', 'chunked', 'multipart', 'JSON'],
+  size: [100, 200_000, 1_500_000],
+  handler: ['local', 'remote'],
+  timing: ['at once', 'late'],
+}
+
+function allRows(): Row[] {
+  let rows: object[] = [{}]
+  for (const [name, values] of Object.entries(COLUMNS))
+    rows = rows.flatMap((row) => values.map((value) => ({ ...row, [name]: value })))
+  // Under Hono, the gateway needs a declared length to notice a loss, and Hono's own body stream
+  // does not support `setEncoding`. The guide states both limits.
+  return (rows as Row[]).filter(
+    ({ server, format, observer }) => server !== 'Hono' || (format !== 'chunked' && observer !== 'setEncoding'),
+  )
+}
+
+export const ROWS: Row[] = allRows()
+export const ROW_TITLE = '$server with $observer loses no byte silently: $format, $size bytes, $handler, read $timing'
+
+function requestOf(format: string, text: string): RequestInit {
+  if (format === 'JSON') return json({ text })
+  if (format === 'raw') return { method: 'POST', body: text }
+  if (format === 'chunked') return { method: 'POST', body: new Blob([text]).stream(), duplex: 'half' }
+  const body = new FormData()
+  body.append('file', new Blob([text]), 'file.txt')
+  return { method: 'POST', body }
+}
+
+async function readSlowly(bytes: AsyncIterable<Uint8Array>): Promise<string> {
+  const chunks: Uint8Array[] = []
+  await nextTurn()
+  for await (const chunk of bytes) chunks.push(await nextTurn(chunk))
+  return checksumOf(Buffer.concat(chunks))
+}
+
+/** Two nodes, one of which provides the service. The constructor registers the hooks that start and close them. */
+export class FileCluster {
+  readonly servers: WebServers = new WebServers()
+  readonly faults: string[] = []
+  /** The download fails after its first row, when this promise resolves. */
+  exportFailure: Promise<unknown> = Promise.resolve()
+  #web!: ShoalNode
+  #store!: ShoalNode
+
+  constructor() {
+    const nodes = new TestNodes()
+    beforeAll(() => this.#start(nodes))
+    afterEach(() => {
+      this.faults.length = 0
+      return this.servers.close()
+    })
+    afterAll(() => nodes.close())
+  }
+
+  async #start(nodes: TestNodes): Promise<void> {
+    this.#web = await nodes.start('web')
+    this.#store = await nodes.start('store')
+    for (const node of [this.#web, this.#store]) onFault(node, ({ message }) => this.faults.push(message))
+    const exportFailure = () => this.exportFailure
+    await this.#store.provide(Files, {
+      add: (_input, bytes) => readSlowly(bytes),
+      note: ({ text }) => checksumOf(text),
+      ignore: () => 'ignored',
+      async *progress({ isRead }, bytes) {
+        yield 'started'
+        yield isRead ? await readSlowly(bytes) : 'ignored'
+      },
+      async *export() {
+        yield 'january,100\n'
+        await exportFailure()
+        throw new Error('the database is gone')
+      },
+    })
+    await this.#web.waitForServices([Files])
+  }
+
+  gateway(options: GatewayOptions = {}, handler = 'remote'): Gateway {
+    return createGateway(handler === 'local' ? this.#store : this.#web, [Files], {
+      maxBodyBytes: 2 ** 30,
+      forms: true,
+      ...options,
+    })
+  }
+
+  async check({ server, observer, format, size, handler, timing }: Row): Promise<void> {
+    const text = randomBytes(size / 2)
+      .toString('hex')
+      .replaceAll('00', 'é')
+    const observed = createHash('sha1')
+    const gateway = this.gateway(timing === 'late' ? { headers: () => nextTurn({}) } : {}, handler)
+    const url = await this.servers.listen(
+      await SERVERS[server](gateway, (body) => OBSERVERS[observer]?.(body, observed)),
+    )
+    const response = await fetch(url + (format === 'JSON' ? '/notes' : '/files'), requestOf(format, text))
+    const result = await response.json()
+    // The gateway does not pause a request of Hono, so it can only report a loss.
+    if (server === 'Hono' && !response.ok) {
+      expect(this.faults.join()).toContain('instead of c.env.incoming')
+      return
+    }
+    expect(result).toBe(checksumOf(text))
+    if (format === 'raw' || format === 'chunked') expect(observed.digest('hex')).toBe(result)
+  }
+}
