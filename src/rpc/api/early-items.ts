@@ -1,0 +1,103 @@
+/**
+ * Buffers the items that a stream emits before shoal reads it. A readline interface flows by itself, and so does a
+ * Node.js stream that has a `data` listener or a pipe, or whose child process has exited. The buffer never starts that
+ * flow. `user-streams.ts` decides how long a buffer lives.
+ */
+import { isLines, type Lines, type NodeStream } from './stream-kinds.js'
+
+const BUFFER_BYTES_MAX = 2 ** 20
+const ITEM_BYTES_MIN = 16
+/** The assumed size of an item that is neither text nor binary data. */
+const OBJECT_BYTES = 1_024
+
+export class EarlyItems {
+  readonly #stream: NodeStream | Lines
+  readonly #source: NodeStream
+  readonly #onFull: () => void
+  readonly #items: unknown[] = []
+  #taken = 0
+  #bytes = 0
+  #isPaused = false
+
+  /** `onFull` must pause or close the buffer. It is called again if the stream ignores the pause. */
+  constructor(stream: NodeStream | Lines, onFull: () => void) {
+    this.#stream = stream
+    this.#source = isLines(stream) ? stream.input : stream
+    this.#onFull = onFull
+    if (isLines(stream)) stream.on('line', this.#handleLine)
+    else if (stream.readableFlowing === true || stream.listeners('data').length > 0) this.#listen()
+    else stream.on('resume', this.#listen).on('newListener', this.#handleNewListener)
+  }
+
+  get isPaused(): boolean {
+    return this.#isPaused
+  }
+
+  get isEmpty(): boolean {
+    return this.#taken === this.#items.length
+  }
+
+  take(): unknown {
+    const item = this.#items[this.#taken]
+    this.#items[this.#taken++] = undefined
+    return item
+  }
+
+  /** Pauses the stream with a `readable` listener, as `for await` does. A pipe would undo the stream's `pause()`. */
+  pause(): void {
+    this.#isPaused = true
+    this.#source.on('readable', ignore)
+  }
+
+  /** Stops buffering, because the stream's own iterator takes over. */
+  handOver(): void {
+    if (isLines(this.#stream)) this.close()
+    // Removing a `readable` listener can make a stream flow past its iterator, so the listener stays until `close`.
+    else this.#stopListening()
+  }
+
+  /** Stops buffering, and lets a paused stream flow again. */
+  close(): void {
+    this.#stopListening()
+    if (!this.#isPaused) return
+    this.#isPaused = false
+    this.#source.off('readable', ignore)
+    if (this.#stream.closed !== true) this.#source.resume()
+  }
+
+  #stopListening(): void {
+    this.#stream.off('resume', this.#listen).off('newListener', this.#handleNewListener)
+    this.#stream.off('data', this.#handleData).off('line', this.#handleLine)
+  }
+
+  readonly #listen = (): void => {
+    this.#stopListening()
+    this.#stream.prependListener('data', this.#handleData) // Unlike `on`, this does not resume the stream.
+  }
+
+  /** A new `data` listener can receive items before the `resume` event. */
+  readonly #handleNewListener = (event: unknown): void => {
+    if (event === 'data') this.#listen()
+  }
+
+  readonly #handleData = (item: unknown): void => {
+    // An item that another iterator has pulled from a shared stream belongs to that iterator.
+    if (this.#source.listeners('readable').some((listener) => listener !== ignore)) return
+    this.#add(item)
+    if (this.#bytes > BUFFER_BYTES_MAX) this.#onFull()
+  }
+
+  readonly #handleLine = (line: unknown): void => {
+    this.#add(line)
+    // The remaining lines of the current chunk still arrive after a pause.
+    if (this.#bytes > BUFFER_BYTES_MAX && !this.#isPaused) this.#onFull()
+  }
+
+  #add(item: unknown): void {
+    this.#items.push(item)
+    if (typeof item === 'string') this.#bytes += Math.max(item.length, ITEM_BYTES_MIN)
+    else this.#bytes += ArrayBuffer.isView(item) ? Math.max(item.byteLength, ITEM_BYTES_MIN) : OBJECT_BYTES
+  }
+}
+
+function ignore(): void {}

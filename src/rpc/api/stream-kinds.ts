@@ -1,0 +1,80 @@
+/** Recognizes the kinds of stream that users pass to shoal. It checks shapes, so streams of other libraries work too. */
+import { isGeneratorObject } from 'node:util/types'
+
+interface EmittingStream extends AsyncIterable<unknown> {
+  readonly closed?: boolean
+  on(event: string, listener: (value: never) => void): this
+  off(event: string, listener: (value: never) => void): this
+  prependListener(event: string, listener: (value: never) => void): this
+  listeners(event: string): readonly unknown[]
+}
+
+export interface NodeStream extends EmittingStream {
+  readonly errored?: unknown
+  readonly destroyed?: boolean
+  readonly readableDidRead?: boolean
+  readonly readableEnded?: boolean
+  readonly readableFlowing?: boolean | null
+  readonly readableObjectMode?: boolean
+  prependOnceListener(event: 'close', listener: () => void): this
+  destroy(): unknown
+  resume(): unknown
+}
+
+/** A readline interface. */
+export interface Lines extends EmittingStream {
+  readonly input: NodeStream
+}
+
+export interface WebReader {
+  read(): Promise<IteratorResult<unknown>>
+  cancel(): Promise<void>
+}
+
+export interface WebStream extends AsyncIterable<unknown> {
+  getReader(): WebReader
+  cancel(): Promise<void>
+}
+
+export function isLines(value: object): value is Lines {
+  return has(value, 'getCursorPos') && 'input' in value
+}
+
+/** Whether the stream can emit items that its iterator would never return. */
+export function canFlow(stream: object): stream is NodeStream | Lines {
+  if (isNodeStream(stream)) return stream.readableFlowing !== undefined
+  // A readline interface stores its only iterator under a symbol. Once that iterator exists, it buffers the lines.
+  return isLines(stream) && !Object.getOwnPropertySymbols(stream).some((key) => has(Reflect.get(stream, key), 'next'))
+}
+
+/** False for other iterables, which may start again for each reader, or be queues that outlive their readers. */
+export function isReadOnce(stream: object): boolean {
+  if ('isReadOnce' in stream) return true // shoal's own streams have this property.
+  return isNodeStream(stream) || isWebStream(stream) || isLines(stream) || isGeneratorObject(stream)
+}
+
+/** True for a read-only byte stream. A stream of objects or a `PassThrough` may be shared to divide work. */
+export function isIndivisible(stream: object): boolean {
+  return isNodeStream(stream) && stream.readableObjectMode === false && !has(stream, 'write')
+}
+
+export function isNodeStream(value: object): value is NodeStream {
+  return has(value, 'pipe') && has(value, 'on') && has(value, 'destroy')
+}
+
+export function isWebStream(value: object): value is WebStream {
+  return has(value, 'getReader') && has(value, 'cancel')
+}
+
+/**
+ * True for a Node.js stream that can only be read. Sockets, and requests of an HTTP server, must not be destroyed:
+ * their owner may still send an answer over them, such as that the call failed.
+ */
+export function isSource(stream: NodeStream): boolean {
+  return !has(stream, 'write') && (!('socket' in stream) || 'req' in stream) // A client's HTTP response has `req`.
+}
+
+export function has(value: unknown, method: string | symbol): boolean {
+  if (typeof value !== 'object' || value === null) return false
+  return typeof (value as Readonly<Record<string | symbol, unknown>>)[method] === 'function'
+}
