@@ -49,6 +49,11 @@ export class EarlyItems {
     this.#source.on('readable', ignore)
   }
 
+  /** Must be called when shoal may have resumed the stream, which can emit its last items before the `resume` event. */
+  checkFlow(): void {
+    if (!isLines(this.#stream) && this.#stream.readableFlowing === true) this.#listen()
+  }
+
   /** Stops buffering, because the stream's own iterator takes over. */
   handOver(): void {
     if (isLines(this.#stream)) this.close()
