@@ -94,8 +94,13 @@ export class HandlerRunner {
         throw error
       }
     }
-    const isStreaming = (): boolean => state === 'running' && !call.isCancelled()
-    const given = await this.#middleware.run((call.provided as CallableService).use, call, runHandler, isStreaming)
+    const given = await this.#middleware.run((call.provided as CallableService).use, call, runHandler, {
+      isSending: () => state === 'running' && !call.isCancelled(),
+      // Once middleware has ended the stream normally, outer middleware only wraps a success.
+      onResult: (result) => {
+        if (state === 'failed' && !isReplacement(result)) state = 'ended'
+      },
+    })
     const isReplaced = state === 'failed' && isReplacement(given)
     const isFallback = isReplaced && !call.hasSentItem && isAsyncIterable(given)
     if (state === 'not-called' || isFallback) return send(given)

@@ -45,18 +45,21 @@ export class MiddlewareRunner {
     this.#onFault = onFault
   }
 
-  /** `isStreaming` returns whether `inner` is still sending items, which are lost once the middleware has returned. */
+  /**
+   * `stream.isSending` returns whether `inner` is still sending items, which are lost once the middleware has returned.
+   * `stream.onResult` receives each result, from the innermost to the outermost.
+   */
   run<Call extends WrappedCall>(
     layers: readonly Layer<Call>[],
     call: Call,
     inner: () => unknown,
-    isStreaming?: () => boolean,
+    stream?: { isSending(): boolean; onResult(result: unknown): void },
   ): Promise<unknown> {
     const results: unknown[] = []
     const check = (index: number): void => {
       const layer = layers[index]
       if (layer === undefined || !(index in results) || results[index] !== undefined) return
-      const isDropped = index + 1 in results ? results[index + 1] !== undefined : isStreaming?.()
+      const isDropped = index + 1 in results ? results[index + 1] !== undefined : stream?.isSending()
       if (isDropped) this.#reportDropped(layer, index, call)
     }
     const enter = async (index: number): Promise<unknown> => {
@@ -70,6 +73,7 @@ export class MiddlewareRunner {
       }
       const result = await (layer === undefined ? inner() : layer(call, next))
       results[index] = result
+      stream?.onResult(result)
       check(index)
       // The previous middleware has already returned if it did not await `next()`.
       if (index > 0) check(index - 1)

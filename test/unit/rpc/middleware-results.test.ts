@@ -59,6 +59,12 @@ describe('middleware that catches the failure of a stream', () => {
     },
   )
 
+  it('ends the stream normally even if outer middleware wraps the empty result', async () => {
+    const envelope: Middleware = async (_call, next) => ({ data: await next() })
+    const { read } = await start(envelope, (_call, next) => next().catch(() => null))
+    expect(await read([])).toEqual([])
+  })
+
   it('ends the stream normally with an empty value, a primitive or a writable stream', async () => {
     const logger = new PassThrough()
     const values = [undefined, null, [], 'logged', logger, new WritableStream()]
