@@ -78,7 +78,7 @@ function isPlain(value: unknown): boolean {
 
 function replace(this: Record<string, unknown>, key: string, value: unknown): unknown {
   const given = this[key] // before its `toJSON`
-  const data = isUint8Array(given) ? given : dataOf(value)
+  const data = isUint8Array(given) ? given : dataOf(value, toJsonMethodOf(given))
   if (typeof data !== 'object') return typeof data === 'bigint' ? String(data) : data
   if (isUint8Array(data)) return Buffer.from(data).toString('base64')
   if (isDate(data) || data instanceof URL) return data.toJSON()
@@ -92,14 +92,17 @@ function keyOf(key: unknown): unknown {
   return key?.toString === Object.prototype.toString ? dataOf(key) : key
 }
 
-/** Returns what a node that has not registered the class of a value receives: the final result of `toJSON()`. */
-export function dataOf(value: unknown): unknown {
-  let data = value
-  for (let calls = 0; calls < TO_JSON_CALLS_MAX; calls++) {
-    if (typeof data !== 'object' || data === null || !('toJSON' in data) || typeof data.toJSON !== 'function')
-      return data
-    if (ArrayBuffer.isView(data) || isDate(data) || data instanceof URL) return data
-    data = data.toJSON()
-  }
-  return value
+/**
+ * Returns the final result of `toJSON()`. A result that still has the method `applied`, such as `this` or a spread copy,
+ * is already converted.
+ */
+export function dataOf(value: unknown, applied?: unknown, calls = 0): unknown {
+  const toJSON = toJsonMethodOf(value)
+  if (typeof toJSON !== 'function' || toJSON === applied || calls === TO_JSON_CALLS_MAX) return value
+  if (ArrayBuffer.isView(value) || isDate(value) || value instanceof URL) return value
+  return dataOf(toJSON.call(value, ''), toJSON, calls + 1)
+}
+
+function toJsonMethodOf(value: unknown): unknown {
+  return typeof value === 'object' && value !== null && 'toJSON' in value ? value.toJSON : undefined
 }

@@ -53,10 +53,10 @@ export function eventFormat(route: Route, isEventSource: boolean): StreamFormat 
   const mayResume = !runsOnce(route) || route.eventId !== undefined
   return {
     item: (item) => {
-      const data = dataOf(item)
-      const id = encodeEventId(mayResume ? dataOf(idOf(item) ?? idOf(data)) : idOf(item))
+      const json = toJson(item)
+      const id = encodeEventId(mayResume ? dataOf(idOf(item) ?? idOf(dataOf(item))) : idOf(item))
       if (id !== undefined) fallbackId = ''
-      return `${id === undefined ? fallbackId : `id: ${id}\n`}data: ${toJson(data)}\n\n`
+      return `${id === undefined ? fallbackId : `id: ${id}\n`}data: ${json}\n\n`
     },
     // An endless feed that may have been ended by a drain must stay open to reconnects.
     end: (reason) => `event: end\n${reason === 'unknown' && isFeed(route) ? '' : finalId}data:\n\n`,

@@ -1,7 +1,7 @@
 /** Encodes the result of a call as an HTTP reply, independently of the server that sends it. */
 import { isAnyArrayBuffer, isUint8Array } from 'node:util/types'
 import type { Route } from '../routes.js'
-import { dataOf, toJson } from '../values.js'
+import { toJson } from '../values.js'
 import type { Problem } from './problem.js'
 
 export interface Reply {
@@ -55,12 +55,9 @@ export function replyOf(route: Route, result: unknown, handlerType?: string): Re
  */
 export function contentOf(value: unknown, type: string | undefined): unknown {
   if (isUint8Array(value) || typeof value !== 'object') return value
-  const isJson = /json/i.test(type ?? '')
-  // A string from `toJSON()` needs its quotes to be valid JSON.
-  const data = isJson ? value : dataOf(value)
-  if (isAnyArrayBuffer(data)) return new Uint8Array(data)
-  if (!ArrayBuffer.isView(data) || type === undefined || isJson || TEXT_TYPE.test(type)) return data
-  return new Uint8Array(data.buffer, data.byteOffset, data.byteLength)
+  if (isAnyArrayBuffer(value)) return new Uint8Array(value)
+  if (!ArrayBuffer.isView(value) || type === undefined || /json/i.test(type) || TEXT_TYPE.test(type)) return value
+  return new Uint8Array(value.buffer, value.byteOffset, value.byteLength)
 }
 
 export function failure({ status, headers, json }: Problem, more?: Record<string, string>): Reply {

@@ -216,8 +216,8 @@ function waitsForFirstItem({ isRaw, definition }: Route, preferred: string | und
 }
 
 /** Decides by the first item, or by the schema if the response starts without an item. */
-function hasStringItems({ output, type }: Route, first: Step | undefined): boolean {
-  if (first?.kind === 'item') return typeof contentOf(first.item, type) === 'string'
+function hasStringItems({ output }: Route, first: Step | undefined): boolean {
+  if (first?.kind === 'item') return typeof first.item === 'string'
   return branchesOf(output).some((branch) => branch[NATIVE] === undefined && typesOf(branch).includes('string'))
 }
 

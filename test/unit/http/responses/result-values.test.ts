@@ -17,7 +17,11 @@ class Box {
 }
 
 /** Returns a function that fetches a value as a result, as a stream item and as a server-sent event. */
-async function start(type: string | undefined, isRegistered = false): Promise<(value: unknown) => Promise<string[]>> {
+async function start(
+  type: string | undefined,
+  isRegistered = false,
+  isLocal = false,
+): Promise<(value: unknown) => Promise<string[]>> {
   const net = createTestNetwork()
   onTestFinished(() => net.close())
   const typed = type === undefined ? {} : { type }
@@ -35,7 +39,7 @@ async function start(type: string | undefined, isRegistered = false): Promise<(v
   let current: unknown
   await provider.provide(Files, { get: () => current, list: () => Readable.from([current]) })
   await net.settled()
-  const gateway = createGateway(web, [Files])
+  const gateway = createGateway(isLocal ? provider : web, [Files])
   const read = async (path: string, accept = '*/*'): Promise<string> => {
     const response = await gateway.fetch(new Request(`http://localhost/${path}`, { headers: { accept } }))
     expect(response.status).toBe(200)
@@ -59,11 +63,19 @@ it.each([undefined, 'application/jsonl', 'text/plain'])('a route of type %s send
   for (const body of await respond(Float32Array.of(0.5))) expect(body).toContain('{"0":0.5}')
 })
 
-it.each([undefined, 'application/xml'])('registering a class changes no response of type %s', async (type) => {
+it.each([undefined, 'application/xml'])('registering a class changes no JSON on a route of type %s', async (type) => {
   const [plain, registered] = [await start(type), await start(type, true)]
-  for (const data of ['a', 1n, new Date(0), new URL('http://localhost'), Buffer.from('a'), new Box('a'), { id: 7 }]) {
+  for (const data of [
+    'a',
+    1n,
+    new Date(0),
+    new URL('http://localhost'),
+    Buffer.from('a'),
+    { toJSON: () => 'a' },
+    { id: 7 },
+  ]) {
     const box = new Box(data)
-    for (const value of [box, { id: box }, new Map([[box, new Set([box])]])])
+    for (const value of [new Box({ id: 7, data }), { id: box }, new Map([[box, new Set([box])]])])
       expect(await registered(value)).toEqual(await plain(value))
   }
 })
@@ -76,4 +88,20 @@ it('a Map key with its own toString() is written with that method', () => {
 it('an object whose toJSON() returns a copy with the same method is written as that copy', () => {
   const entity = { id: 1n, toJSON: (): unknown => ({ ...entity }) }
   expect(toJson(entity)).toBe('{"id":"1"}')
+})
+
+it.each(['text/plain; charset=utf-8', 'application/xml'])('a %s route sends a local decimal as JSON', async (type) => {
+  const respond = await start(type, false, true)
+  expect((await respond(new Box('1.50'))).slice(0, 2)).toEqual(['application/json "1.50"', `${type} "1.50"\n`])
+})
+
+it('toJSON() is not applied to its own result', () => {
+  const entity = {
+    id: 1n,
+    at: new Date(0),
+    toJSON(): unknown {
+      return { ...this, at: this.at.getTime() }
+    },
+  }
+  expect(toJson(entity)).toBe('{"id":"1","at":0}')
 })
