@@ -3,6 +3,7 @@ import { isDate, isMap, isSet, isUint8Array } from 'node:util/types'
 
 /** The media types of JSON, with or without parameters. */
 export const JSON_TYPE: RegExp = /^application\/([\w.-]+\+)?json *(;|$)/i
+export const MULTIPART_TYPE: RegExp = /^multipart\//i
 const NUMBER = /^-?(\d+(\.\d+)?|\.\d+)(e[+-]?\d+)?$/i
 const BIGINT = /^-?\d{1,1000}$/
 /** A time must include its zone, because `Date` would otherwise use the time zone of this machine. */

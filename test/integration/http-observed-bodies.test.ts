@@ -57,6 +57,26 @@ describe('under Express', () => {
   })
 })
 
+it('a connection serves its next request after a handler has left an upload unread', async () => {
+  const url = await servers.listen(cluster.gateway({}, 'local').listener)
+  const head = 'POST /ignored HTTP/1.1\r\nHost: localhost\r\n'
+  const first = `${head}Content-Length: 300000\r\n\r\n${'a'.repeat(300_000)}`
+  const responses = await exchange(url, `${first}${head}Connection: close\r\n\r\n`)
+  expect(responses.match(/200 OK/g)).toHaveLength(2)
+})
+
+it('an upload that middleware has decoded for the handler arrives as strings', async () => {
+  const source = new PassThrough({ encoding: 'utf8' }).end('caf\uFFFD')
+  expect(await new SharedBody(source).open(true).toArray()).toEqual(['caf\uFFFD'])
+})
+
+it('observed JSON without a declared length arrives if middleware has put its first chunk back', async () => {
+  const source = new PassThrough().end('{}').pause().on('data', ignore)
+  source.unshift(source.read(1))
+  const chunks = await new SharedBody(source).open(false, 'application/json; charset=utf-8').toArray()
+  expect(chunks.join('')).toBe('{}')
+})
+
 describe('while the handler does not read', () => {
   const largeBody = () => Readable.from(Array(100).fill(FILE))
 

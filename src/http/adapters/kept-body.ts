@@ -5,7 +5,7 @@
 
 import { branchesOf, typesOf } from '../json-schema.js'
 import type { Route } from '../routes.js'
-import { JSON_TYPE } from '../values.js'
+import { JSON_TYPE, MULTIPART_TYPE } from '../values.js'
 import type { Inbound, InboundBody } from './inbound.js'
 
 /** What a framework has kept of a body. */
@@ -17,7 +17,6 @@ export interface Kept {
 }
 
 const URL_ENCODED_TYPE = /^application\/x-www-form-urlencoded *(;|$)/i
-export const MULTIPART_TYPE: RegExp = /^multipart\//i
 const OTHER_CHARSET = /; *charset *= *(?!"?utf-?8\b)[^;]*/i
 
 /** Returns `inbound` with the kept body in place of the stream. `fix` tells the user how to keep a body that is lost. */

@@ -2,7 +2,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { type Inbound, ORIGIN } from './inbound.js'
-import { type Kept, MULTIPART_TYPE, withKeptBody } from './kept-body.js'
+import { type Kept, withKeptBody } from './kept-body.js'
 import { requestOf } from './lazy-request.js'
 import { SharedBody } from './shared-body.js'
 
@@ -37,7 +37,7 @@ export function inboundOf(
     shared,
     header: (name) => (headers[name] ?? (name === 'host' ? headers[':authority'] : undefined)) as string | undefined,
     request: () => requestOf(incoming, base + (url[0] === '/' ? url : url.replace(ORIGIN, ''))),
-    body: (isUpload) => shared?.open(isUpload || MULTIPART_TYPE.test(headers['content-type'] ?? '')),
+    body: (isUpload) => shared?.open(isUpload, headers['content-type']),
   }
   if (shared !== undefined || !hasBody(incoming)) return inbound
   return withKeptBody(inbound, keptBy(context, incoming), context === incoming ? EXPRESS_FIX : FASTIFY_FIX)
@@ -86,8 +86,10 @@ export function discardBodyAfter(response: ServerResponse, incoming: IncomingMes
   if (shared !== undefined) response.once('finish', () => shared.release())
   if (incoming.readableEnded || !hasBody(incoming)) return
   response.once('finish', () => {
+    // `resume` has no effect until the tick after the shared body has removed its `readable` listener.
+    process.nextTick(() => incoming.resume())
     // `complete` is undefined for a request of Fastify's `inject`, which has no connection.
-    if (incoming.unpipe().resume().complete !== false) return
+    if (incoming.unpipe().complete !== false) return
     const timer = setTimeout(() => incoming.complete || incoming.socket.destroy(), LINGER_MS).unref()
     incoming.once('close', () => clearTimeout(timer))
   })

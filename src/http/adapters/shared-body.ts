@@ -6,6 +6,7 @@
  * `AHEAD_BYTES_MAX`, so a hook that waits for the end of a small body does not depend on the handler.
  */
 import { type BodyStream, bodyLost, streamOnDemand } from '../input/body-bytes.js'
+import { JSON_TYPE, MULTIPART_TYPE } from '../values.js'
 
 const AHEAD_BYTES_MAX = 1_048_576
 const AHEAD_CHUNKS_MAX = 4_096
@@ -22,10 +23,12 @@ export class SharedBody {
   readonly #source: BodyStream
   readonly #contentLength: string | undefined
   readonly #wasFlowing: boolean
-  readonly #queue: Buffer[] = []
+  readonly #queue: (Buffer | string)[] = []
   #queuedBytes = 0
   #copy: BodyStream | undefined
   #isChunkWanted = false
+  /** Without an observer, middleware can only have decoded an upload for the handler, which then expects strings. */
+  #keepsText = false
   #receivedBytes = 0
   /** Why bytes may be lost. The read then fails at its end, unless the body has its declared length. */
   #possibleLoss: string | undefined
@@ -45,11 +48,16 @@ export class SharedBody {
   }
 
   /** Returns the stream for the gateway to read. A reader that takes chunks on demand is also safe from later observers. */
-  open(isReadOnDemand: boolean): BodyStream {
+  open(isUpload: boolean, contentType = ''): BodyStream {
+    const isMultipart = MULTIPART_TYPE.test(contentType)
+    const isReadOnDemand = isUpload || isMultipart
     const source = this.#source
     const hasOtherReader = this.isObserved || source.readableEnded
     if (!isReadOnDemand && !hasOtherReader && !source.readableEncoding) return source
-    if (hasOtherReader && source.readableDidRead) this.#possibleLoss = READ_EARLY
+    // Middleware that pauses a body may have put back what it read. If it has not, the JSON parser rejects the rest.
+    const isPausedJson = !isUpload && !this.#wasFlowing && source.readableLength > 0 && JSON_TYPE.test(contentType)
+    if (hasOtherReader && source.readableDidRead && !isPausedJson) this.#possibleLoss = READ_EARLY
+    this.#keepsText = isUpload && !isMultipart && !hasOtherReader
     this.#copy = streamOnDemand(() => {
       this.#isChunkWanted = true
       this.#advance()
@@ -72,12 +80,15 @@ export class SharedBody {
   readonly #handleData = (given: Buffer | string): void => {
     const isText = typeof given === 'string'
     const encoding = this.#source.readableEncoding
-    if (isText && encoding && given.includes('\uFFFD')) this.#possibleLoss ??= DECODED
-    const chunk = isText ? Buffer.from(given, encoding ?? 'utf8') : given
+    // Text can contain the replacement character itself, so only a declared length proves that it has changed.
+    const isChecked = !this.#keepsText || this.#contentLength !== undefined
+    if (isText && encoding && isChecked && given.includes('\uFFFD')) this.#possibleLoss ??= DECODED
+    const bytes = isText ? Buffer.from(given, encoding ?? 'utf8') : given
+    const chunk = this.#keepsText ? given : bytes
     this.#queue.push(chunk)
     if (this.#queuedBytes > QUEUED_BYTES_MAX) this.release(bodyLost(READ_AHEAD))
     this.#queuedBytes += chunk.length
-    this.#receivedBytes += chunk.length
+    this.#receivedBytes += bytes.length
   }
 
   #shouldRead(): boolean {
