@@ -38,8 +38,8 @@ export class ReceiptBuilder {
   isAfterClose = false
   /** Whether the event was queued for so long that it is lost even if its subscriber has unsubscribed since. */
   isOverdue = false
-  /** Whether `publish` has stopped waiting for a delivery, so that its caller may have changed the data since. */
-  hasUnanswered = false
+  /** Whether a failover may send the stored copy, because the caller of `publish` may have changed the data. */
+  mayUseCopy = false
   /** The size of the event's encoded data, or 0 if the publisher has not encoded it. */
   dataBytes = 0
   /** The waits for slow nodes. Each has recorded its outcome when it resolves, and none rejects. */

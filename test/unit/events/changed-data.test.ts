@@ -15,12 +15,14 @@ class Order {
 let net: TestNetwork
 let publisher: ShoalNode
 let received: Order[]
+let createOrder: () => Pick<Order, 'state'>
 
 beforeEach(async () => {
   net = createTestNetwork({ seed: 1, latencyMs: 1 })
   publisher = await net.node()
   publisher.on('fault', () => {})
   received = []
+  createOrder = () => new Order()
 })
 afterEach(() => net.close())
 
@@ -31,7 +33,7 @@ async function subscribe(node: ShoalNode, options: object = { group: 'audit' }):
 }
 
 async function publishAndChange(attachment?: Uint8Array): Promise<void> {
-  const order = Object.assign(new Order(), { attachment })
+  const order = Object.assign(createOrder(), attachment && { attachment })
   await publisher.publish('orders.changed', order, { localFirst: false })
   order.state = 'changed'
 }
@@ -77,6 +79,38 @@ it('an event that fails over to a local handler keeps its class', async () => {
   await subscribe(publisher)
   await failOver(10)
   for (const order of received) expect(order).toBeInstanceOf(Order)
+})
+
+/** Replaces the publisher with a node whose client middleware redacts the matching event data. */
+async function redactIf(isSecret: (data: unknown) => boolean): Promise<void> {
+  publisher = await net.node({
+    useOutgoing: [
+      (call, next) => {
+        if (isSecret(call.args[1])) Object.assign(call.args, { 1: { state: 'redacted' } })
+        return next()
+      },
+    ],
+  })
+  publisher.on('fault', () => {})
+  await subscribe(await net.node())
+}
+
+it('client middleware sees the class of an event that fails over', async () => {
+  await redactIf((data) => data instanceof Order)
+  expect(new Set(await failOver(10))).toEqual(new Set(['redacted']))
+})
+
+it('client middleware sees the original value of an unchanged event that fails over', async () => {
+  const order = { state: 'changed' }
+  createOrder = () => order
+  await redactIf((data) => data === order)
+  expect(new Set(await failOver(10))).toEqual(new Set(['redacted']))
+})
+
+it('plain data that fails over through client middleware arrives as it was published', async () => {
+  createOrder = () => ({ state: 'published' })
+  await redactIf(() => false)
+  expect(new Set(await failOver(10))).toEqual(new Set(['published']))
 })
 
 it('a publisher copies only 8 MiB of unanswered events, and frees that budget after their failover', async () => {
