@@ -37,7 +37,7 @@ export function inboundOf(
     shared,
     header: (name) => (headers[name] ?? (name === 'host' ? headers[':authority'] : undefined)) as string | undefined,
     request: () => requestOf(incoming, base + (url[0] === '/' ? url : url.replace(ORIGIN, ''))),
-    body: (isUpload) => shared?.open(isUpload, headers['content-type']),
+    body: (isUpload = false) => shared?.open(isUpload, headers['content-type']),
   }
   if (shared !== undefined || !hasBody(incoming)) return inbound
   return withKeptBody(inbound, keptBy(context, incoming), context === incoming ? EXPRESS_FIX : FASTIFY_FIX)
