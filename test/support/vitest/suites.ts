@@ -9,6 +9,7 @@ export const FULL_ONLY = '{test,bench/test}/**/*.full.test.ts'
 export const SMOKE: string[] = [
   'test/integration/{membership,node,node-calls,rpc-executed,rpc-peer-certificates,http-gateway,http-observed-bodies}.test.ts',
   'test/process/installed-package.test.ts',
+  'test/integration/stream-integrity.test.ts',
 ]
 
 export const FAST: string[] = [
