@@ -18,6 +18,8 @@ export class EarlyItems {
   #taken = 0
   #bytes = 0
   #isPaused = false
+  #hasLatestItem = false
+  #restoreUnshift: (() => void) | undefined
 
   /** `onFull` must pause or close the buffer. It is called again if the stream ignores the pause. */
   constructor(stream: NodeStream | Lines, onFull: () => void) {
@@ -66,11 +68,13 @@ export class EarlyItems {
     this.#stopListening()
     if (!this.#isPaused) return
     this.#isPaused = false
-    this.#source.off('readable', ignore)
+    this.#source.removeListener('readable', ignore) // In readable-stream 3, `off` would leave the stream paused.
     if (this.#stream.closed !== true) this.#source.resume()
   }
 
   #stopListening(): void {
+    this.#restoreUnshift?.()
+    this.#restoreUnshift = undefined
     this.#stream.off('resume', this.#listen).off('newListener', this.#handleNewListener)
     this.#stream.off('data', this.#handleData).off('line', this.#handleLine)
   }
@@ -78,6 +82,30 @@ export class EarlyItems {
   readonly #listen = (): void => {
     this.#stopListening()
     this.#stream.prependListener('data', this.#handleData) // Unlike `on`, this does not resume the stream.
+    this.#watchUnshift()
+  }
+
+  /** A stream emits data again after a reader has put it back. No event reports that, so `unshift` is wrapped. */
+  #watchUnshift(): void {
+    const source = this.#source
+    const { unshift } = source
+    source.unshift = (item, encoding) => {
+      let length = this.#hasLatestItem ? this.#lengthOf(item) : 0
+      while (length > 0 && !this.isEmpty) {
+        const latest = this.#items.pop()
+        length -= this.#lengthOf(latest)
+        this.#bytes -= bytesOf(latest)
+      }
+      return unshift.call(source, item, encoding)
+    }
+    this.#restoreUnshift = () => {
+      source.unshift = unshift
+    }
+  }
+
+  #lengthOf(item: unknown): number {
+    if (item == null) return 0
+    return this.#source.readableObjectMode === true ? 1 : (item as string | Uint8Array).length
   }
 
   /** A new `data` listener can receive items before the `resume` event. */
@@ -87,7 +115,8 @@ export class EarlyItems {
 
   readonly #handleData = (item: unknown): void => {
     // An item that another iterator has pulled from a shared stream belongs to that iterator.
-    if (this.#source.listeners('readable').some((listener) => listener !== ignore)) return
+    this.#hasLatestItem = this.#source.listeners('readable').every((listener) => listener === ignore)
+    if (!this.#hasLatestItem) return
     this.#add(item)
     if (this.#bytes > BUFFER_BYTES_MAX) this.#onFull()
   }
@@ -100,9 +129,13 @@ export class EarlyItems {
 
   #add(item: unknown): void {
     this.#items.push(item)
-    if (typeof item === 'string') this.#bytes += Math.max(item.length, ITEM_BYTES_MIN)
-    else this.#bytes += ArrayBuffer.isView(item) ? Math.max(item.byteLength, ITEM_BYTES_MIN) : OBJECT_BYTES
+    this.#bytes += bytesOf(item)
   }
+}
+
+function bytesOf(item: unknown): number {
+  if (typeof item === 'string') return Math.max(item.length, ITEM_BYTES_MIN)
+  return ArrayBuffer.isView(item) ? Math.max(item.byteLength, ITEM_BYTES_MIN) : OBJECT_BYTES
 }
 
 function ignore(): void {}

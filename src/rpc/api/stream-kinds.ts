@@ -17,6 +17,8 @@ export interface NodeStream extends EmittingStream {
   readonly readableFlowing?: boolean | null
   readonly readableObjectMode?: boolean
   prependOnceListener(event: 'close', listener: () => void): this
+  removeListener(event: 'readable', listener: () => void): this
+  unshift(item: unknown, encoding?: string): unknown
   destroy(): unknown
   resume(): unknown
 }

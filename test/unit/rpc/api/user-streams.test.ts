@@ -1,4 +1,5 @@
 /** A user's stream arrives whole, or its call fails. */
+import { EventEmitter } from 'node:events'
 import { createInterface } from 'node:readline'
 import { PassThrough, Readable } from 'node:stream'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
@@ -226,4 +227,22 @@ it('a stream that an event handler returns is destroyed only if nothing uses it'
   await net.advance(10)
   expect(feeds.map(({ destroyed }) => destroyed)).toEqual([false, false, false, true])
   await net.run(waiting)
+})
+
+it('a paused stream flows again if only its `removeListener` tracks readers, as in readable-stream 3', async () => {
+  const node = await net.node()
+  await node.provide('files', { skip: () => net.sleep(100) })
+  const body = Object.assign(largeFile().on('data', ignore), { off: EventEmitter.prototype.off })
+  await net.run(node.callCb('files', 'skip', [body]))
+  await net.advance(50)
+  expect(body.readableEnded).toBe(true)
+})
+
+it('a chunk that the caller inspects and puts back before a retry arrives once', async () => {
+  const node = await net.node({ logger })
+  const body = file()
+  await net.run(node.callCb('files', 'put', [body], { timeout: 10 }).catch(ignore))
+  await node.provide('files', { put: textOf })
+  await new Promise((resolve) => body.once('data', (chunk) => resolve(body.pause().unshift(chunk))))
+  expect(await net.run(node.callCb('files', 'put', [body]))).toBe('abc')
 })
