@@ -114,7 +114,9 @@ async function problemOfSuccess(transfer: Transfer, { size, checksum }: Receipt)
 
 function problemOfFailure(transfer: Transfer, error: unknown): string | undefined {
   const isExpected = mayFail(transfer) && isRpcError(error) && error.code !== 'DEADLINE_EXCEEDED'
-  return isExpected ? undefined : `failed with ${error}`
+  const isRetriedByCaller = transfer.scenario.retriedBy === 'application' && transfer.route !== 'relayed'
+  const lacksRemedy = isRetriedByCaller && !String(error).includes('create a new stream for each call')
+  return isExpected && !lacksRemedy ? undefined : `failed with ${error}`
 }
 
 /** Starts four nodes that all provide the service, and returns the node that makes the calls. */
