@@ -1,5 +1,6 @@
 /** Helpers for values that may or may not be promises, and for waiting with a timeout. */
 import type { Clock } from './clock.js'
+import { TIMER_MS_MAX } from './options.js'
 
 /** Whether `await` would wait for this value. */
 export function isThenable(value: unknown): value is PromiseLike<unknown> {
@@ -43,7 +44,7 @@ export function whenSettled<In, Out>(
  */
 export function within<T>(work: Promise<T>, ms: number, clock: Clock): Promise<T | undefined> {
   return new Promise((resolve, reject) => {
-    const timer = clock.setTimeout(() => resolve(undefined), ms)
+    const timer = clock.setTimeout(() => resolve(undefined), Math.min(ms, TIMER_MS_MAX))
     const clear = (): void => clock.clearTimer(timer)
     work.then(clear, clear)
     work.then(resolve, reject)
