@@ -35,11 +35,15 @@ export class LoopDetector {
 
   /**
    * Returns the headers for an event that is being published: the user's headers, plus the chain header if the event
-   * was caused by another event. Reports a fault if the chain has become a loop.
+   * was caused by another event. Reports a fault if the chain has become a loop. `startsChain` adds the header to
+   * the event of an ordinary call too.
    */
-  headersFor(event: string, userHeaders: Headers | undefined): Headers | undefined {
+  headersFor(event: string, userHeaders: Headers | undefined, startsChain = false): Headers | undefined {
     const incoming = currentCall()
-    if (incoming === undefined || (incoming.service !== EVENTS_SERVICE && !isCausedByEvent(incoming.headers)))
+    if (
+      incoming === undefined ||
+      (!startsChain && incoming.service !== EVENTS_SERVICE && !isCausedByEvent(incoming.headers))
+    )
       return userHeaders
     const now = this.#parts.clock.wallMs()
     const [count, since] = (incoming.headers[HEADER] ?? `0 ${now}`).split(' ').map(Number) as [number, number]
