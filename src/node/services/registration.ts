@@ -2,6 +2,7 @@
  * The public handle of a provided service, with which the provider pauses, resumes, drains and stops it. Each method
  * sends a command to the `ServiceRunner` and waits until the command has taken effect.
  */
+import type { Timer } from '../../base/clock.js'
 import { ShoalError } from '../../base/errors.js'
 import { checkOptions } from '../../base/options.js'
 import {
@@ -11,7 +12,7 @@ import {
   type ServiceMeta,
   type ServiceStatus,
 } from '../../registry/index.js'
-import type { Admission } from '../../rpc/index.js'
+import { type Admission, currentCall } from '../../rpc/index.js'
 import { TIMEOUT_RULES, type TimeoutOptions } from './operation-options.js'
 import { type CommandDetails, ServiceRunner, type ServiceRunnerParts } from './service-runner.js'
 
@@ -36,6 +37,10 @@ export class Registration implements AsyncDisposable {
   readonly #runner: ServiceRunner
   /** Whether the node is leaving or closing. */
   #isLeaving = false
+  /** Pending from a `setMeta` until the event loop next runs timers. */
+  #metaTimer: Timer | undefined
+  /** Set before `stop` runs listeners, which must not start the service again. */
+  #isStopping = false
   /** Set by `stop`. */
   #stopped: Promise<void> | undefined
 
@@ -53,6 +58,11 @@ export class Registration implements AsyncDisposable {
   /** The state that the provider last requested: `active`, `pause` or `inactive`. */
   get adminStatus(): AdminStatus {
     return this.#runner.state.admin
+  }
+
+  /** @internal Whether the service may be using what its stop hook closes. */
+  get holdsResources(): boolean {
+    return !this.#runner.isTerminated && (this.#runner.state.isStarted || this.status === 'starting')
   }
 
   /**
@@ -101,7 +111,7 @@ export class Registration implements AsyncDisposable {
 
   /**
    * Removes the service from discovery and rejects new calls. Resolves once the in-flight calls have finished. Rejects
-   * with CLOSED after `stop`.
+   * with CLOSED after `stop`. A handler of this service must not await `pause`, because it would wait for itself.
    */
   async pause(reason?: string): Promise<void> {
     this.#command('pause', { reason })
@@ -132,12 +142,19 @@ export class Registration implements AsyncDisposable {
 
   /**
    * Replaces the `meta` that other nodes see for this instance. Throws INVALID_ARGUMENT or TOO_LARGE, and the previous
-   * value then stays in effect.
+   * value then stays in effect. An unchanged value emits no event if it is set in a `service` listener, or directly
+   * after another `setMeta`.
    */
   setMeta(meta: ServiceMeta): void {
     this.#assertProvided()
-    this.#parts.registry.setMeta(this.service, meta, this.#parts.clock.wallMs())
-    this.#parts.flush()
+    const { registry, clock, flush, isFlushing } = this.#parts
+    // A listener or a `watch` loop would otherwise react to its own update forever.
+    if ((isFlushing() || this.#metaTimer !== undefined) && registry.hasOwnMeta(this.service, meta)) return
+    registry.setMeta(this.service, meta, clock.wallMs())
+    this.#metaTimer ??= clock.setTimeout(() => {
+      this.#metaTimer = undefined
+    }, 0)
+    flush()
   }
 
   /**
@@ -188,6 +205,7 @@ export class Registration implements AsyncDisposable {
     checkOptions('stop', options, TIMEOUT_RULES)
     if (this.#runner.isTerminated) return this.#runner.whenShutDown()
     if (this.#stopped === undefined) {
+      this.#isStopping = true
       this.#commandStop('stop', options)
       this.#stopped = this.#untilStopped().then(() => this.remove())
     }
@@ -210,6 +228,7 @@ export class Registration implements AsyncDisposable {
    */
   shutDown(): Promise<void> {
     this.#isLeaving = true
+    this.#parts.clock.clearTimer(this.#metaTimer)
     return this.#runner.shutDown()
   }
 
@@ -220,13 +239,16 @@ export class Registration implements AsyncDisposable {
 
   #command(input: LifecycleInput, details?: CommandDetails): void {
     this.#assertProvided()
+    if (this.#isStopping && (input === 'activate' || input === 'pause')) return
     if (input === 'activate' && this.#isLeaving)
       throw this.#closedError('belongs to a node that is leaving or has left')
     this.#runner.command(input, details)
   }
 
   #commandStop(method: 'deactivate' | 'stop', options: TimeoutOptions): void {
-    const { timeout = FINISH_MS } = checkOptions(method, options, TIMEOUT_RULES)
+    // A handler that awaits the stop waits for itself, so it would use up the whole drain of a leaving node.
+    const defaultMs = Math.max(FINISH_MS, currentCall() === undefined ? this.#parts.nodeDrainMs() : 0)
+    const { timeout = defaultMs } = checkOptions(method, options, TIMEOUT_RULES)
     this.#command('deactivate', { finishMs: timeout })
   }
 

@@ -21,7 +21,7 @@ import {
 } from '../../registry/index.js'
 import { outsideRequest, type Rpc } from '../../rpc/index.js'
 import { HealthProbe } from './health-probe.js'
-import { type ServiceHook, ServiceHooks } from './service-hooks.js'
+import { type ServiceHook, ServiceHooks, type StartUndo } from './service-hooks.js'
 
 export interface ServiceRunnerParts {
   readonly service: string
@@ -36,6 +36,11 @@ export interface ServiceRunnerParts {
   /** Limit for one run of the start hook. */
   readonly startTimeoutMs: number
   readonly paused: boolean
+  readonly undo: StartUndo
+  /** The rest of the node's drain time, which is positive only while the node leaves. */
+  readonly nodeDrainMs: () => number
+  /** Whether `flush` is running, so that the caller is a `service` listener. */
+  readonly isFlushing: () => boolean
   /** Whether an operator has drained the service, or its node. */
   readonly isDrained: () => boolean
   /** Carries out the registry's pending effects, such as broadcasts and events. */
@@ -136,7 +141,7 @@ export class ServiceRunner {
    */
   command(input: LifecycleInput, { reason, finishMs = this.#finishMs }: CommandDetails = {}): void {
     if (this.#shutdown !== undefined) return
-    this.#finishMs = finishMs
+    this.#finishMs = this.#state.status === 'stopping' ? Math.max(this.#finishMs, finishMs) : finishMs
     const wasStarting = this.#state.status === 'starting'
     outsideRequest(() => {
       this.#apply(input, input === 'activate' && !this.#state.isHealthy ? this.#unhealthyReason : reason)
@@ -247,7 +252,7 @@ export class ServiceRunner {
     this.#state = next
     this.#reason = reason
     flush()
-    rpc.services.setDraining(DRAINING_STATUSES.has(listed.status), service)
+    rpc.services.setDraining(DRAINING_STATUSES.has(this.status), service) // A listener may have changed the status.
   }
 
   #isOperatorDrained({ status }: LifecycleState): boolean {
@@ -280,7 +285,7 @@ export class ServiceRunner {
     try {
       const isStarted = await this.#hooks.start()
       this.#startError = undefined
-      if (this.#isWithdrawn && isStarted) await this.#hooks.stop()
+      if (this.#isWithdrawn && isStarted) await this.#parts.undo.run(() => this.#hooks.stop())
       this.#report(isStarted ? 'started' : 'start-failed', this.#state.admin === 'pause' ? this.#reason : undefined)
       if (!isStarted) this.#report('retry', undefined) // Starts again if the service was resumed after the cancellation.
     } catch (thrown) {

@@ -1,0 +1,184 @@
+/** Lifecycle methods that are called twice, or from listeners and hooks. */
+import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
+import { randomInt, seededRandom } from '../../../../src/base/random.js'
+import { closeOnSignal, currentCall, type Registration, type ShoalNode } from '../../../../src/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { MemoryHost } from '../../../../src/testing/memory-host.js'
+
+let net: TestNetwork
+let node: ShoalNode
+let caller: ShoalNode
+let registration: Registration
+const methods = { isDraining: () => currentCall()?.drainSignal.aborted }
+const ignore = (): void => {}
+const probe = () => net.run(caller.callCb('work', 'isDraining', [], { timeout: 500 }).catch(() => 'refused'))
+const listedState = () => caller.members().find(({ name }) => name === node.name)?.state
+
+beforeEach(async () => {
+  net = createTestNetwork({ seed: 1, latencyMs: 2 })
+  node = (await net.node()).on('fault', ignore)
+  caller = (await net.node()).on('fault', ignore)
+})
+afterEach(() => net.close())
+
+const longDrains = {
+  shutdown: () => node.shutdown({ drain: 30_000 }),
+  stop: () => registration.stop({ timeout: 30_000 }),
+  signal: () => {
+    closeOnSignal(node, ['SIGUSR2'], { drain: 30_000, exit: false })
+    process.listeners('SIGUSR2').at(-1)?.('SIGUSR2')
+    return net.sleep(20_000)
+  },
+}
+
+it.each([
+  ['shutdown', 'service', 'shutdown'],
+  ['shutdown', 'shutdown', 'shutdown'],
+  ['shutdown', 'shutdown', 'signal'],
+  ['leave', 'shutdown', 'shutdown'],
+  ['stop', 'service', 'shutdown'],
+  ['stop', 'service', 'stop'],
+] as const)('%s() in a %s listener does not shorten the drain of a %s', async (inner, event, outer) => {
+  let pool = 'open'
+  const slow = () => net.sleep(10_000).then(() => pool)
+  registration = await node.provide('work', { slow }, { stop: () => (pool = 'closed') })
+  await net.settled()
+  node.on(event, () => void (inner === 'stop' ? registration.stop() : node[inner]()))
+  const result = caller.callCb('work', 'slow', []).catch(String)
+  await net.advance(100)
+  await net.run(longDrains[outer]())
+  expect(await net.run(result)).toBe('open')
+})
+
+it('close() ends a drain at once', async () => {
+  await node.provide('work', { slow: () => net.sleep(10_000) })
+  node.callCb('work', 'slow', []).catch(ignore)
+  const startedAt = net.now()
+  await net.run(Promise.all([longDrains.shutdown(), net.sleep(100).then(() => node.close())]))
+  expect(net.now() - startedAt).toBeLessThan(1_000)
+})
+
+it('resume() in a listener undoes a pause with its drainSignal, but does not undo a stop', async () => {
+  let starts = 0
+  registration = await node.provide('work', methods, { start: () => starts++ })
+  node.on('service', ({ type }) => type === 'down' && void registration.resume())
+  await registration.pause()
+  await net.settled()
+  expect(await probe()).toBe(false)
+  await net.run(registration.stop())
+  expect(starts).toBe(1)
+})
+
+it('a join that waits for a leave does not make a shutdown look like a crash', async () => {
+  await net.settled()
+  void node.leave()
+  const joined = node.join([caller.address]).catch((error) => error.code)
+  await net.run(node.shutdown())
+  await net.advance(30_000)
+  expect([await joined, listedState()]).toEqual(['CLOSED', 'left'])
+})
+
+it.each([1, 5_000])('listeners on two nodes that set the same %i characters of meta come to rest', async (length) => {
+  let events = 0
+  for (const each of [node, caller]) {
+    const own = await each.provide('work', {})
+    each.on('service', () => ++events < 50 && own.setMeta({ text: 'x'.repeat(length) }))
+  }
+  await net.advance(20_000)
+  expect(events).toBeLessThan(10)
+})
+
+it('an identical setMeta arrives periodically, but not from an asynchronous listener', async () => {
+  let events = 0
+  registration = await node.provide('work', {})
+  node.on('service', () => ++events < 50 && queueMicrotask(() => registration.setMeta({ queued: 0 })))
+  for (let report = 0; report < 5; report++) {
+    registration.setMeta({ queued: 0 })
+    await net.advance(20)
+  }
+  expect(events).toBe(5)
+})
+
+it.each([
+  ['is not undone while a later start uses the same stop hook', 0, 'same', 'start start'],
+  ['is undone before a later start begins', 10_500, 'same', 'start stop start'],
+  ['is undone if the later start has another stop hook', 0, 'other', 'start start stop'],
+  ['is undone if the later registration has not started', 0, 'paused', 'start stop'],
+])('an abandoned start %s', async (_, retryMs, later, expected) => {
+  const steps: string[] = []
+  const connected = net.sleep(40_000)
+  const start = () => connected.then(() => steps.push('start'))
+  const stop = () => net.sleep(1_000).then(() => steps.push('stop'))
+  await net.run(node.provide('work', {}, { start, stop }).catch(() => net.sleep(retryMs)))
+  await net.run(
+    node.provide('work', {}, { start, stop: later === 'other' ? ignore : stop, paused: later === 'paused' }),
+  )
+  await net.advance(15_000)
+  expect(steps.join(' ')).toBe(expected)
+})
+
+const SEEDS = Array.from({ length: 20 }, (_, seed) => seed)
+
+it.each(SEEDS)('random calls from listeners and hooks settle and leave nothing open (seed %i)', async (seed) => {
+  const random = seededRandom(seed)
+  const accepted = vi.spyOn(MemoryHost.prototype, 'admit')
+  onTestFinished(() => accepted.mockRestore())
+  const errors: unknown[] = []
+  let unsettled = 0
+  let callsLeft = 0
+  const hook = (): Promise<void> => {
+    callRandomMethod()
+    return net.sleep(randomInt(random, 100))
+  }
+  const provide = async (): Promise<void> => {
+    if (!('work' in node.health().services))
+      registration = await node.provide('work', methods, { start: hook, stop: hook })
+  }
+  const actions: (() => unknown)[] = [
+    ...(['pause', 'resume', 'resume', 'drain', 'deactivate', 'stop'] as const).map(
+      (name) => () => registration[name](),
+    ),
+    () => registration.setMeta({ seed }),
+    provide,
+  ]
+  async function track(action: (() => unknown) | undefined): Promise<void> {
+    unsettled++
+    try {
+      await action?.()
+    } catch (error) {
+      if ((error as { code?: string }).code !== 'CLOSED') errors.push(error)
+    }
+    unsettled--
+  }
+  function callRandomMethod(): void {
+    if (callsLeft-- > 0) void track(actions[randomInt(random, actions.length)])
+  }
+  await net.run(provide)
+  node.on('service', callRandomMethod).on('member', callRandomMethod).on('shutdown', callRandomMethod)
+  if (seed % 2 === 0) node.onLeave(hook)
+
+  for (let round = 0; round < 12; round++) {
+    if (round === 5)
+      actions.push(
+        () => node.leave(),
+        () => node.join([caller.address]),
+      )
+    if (round === 8) actions.push(() => node.shutdown())
+    callsLeft = 5
+    callRandomMethod()
+    await net.advance(1_000)
+    callsLeft = 0
+    await net.until(() => unsettled === 0)
+    await net.advance(1_000)
+    expect(await probe()).toBe(registration.status === 'running' ? false : 'refused')
+  }
+  callsLeft = 5
+  await net.run(node.shutdown())
+  await net.advance(5_000)
+  expect(listedState()).toBe('left')
+  await net.run(caller.close())
+  await net.advance(100)
+  expect({ unsettled, errors }).toEqual({ unsettled: 0, errors: [] })
+  expect(net.stats()).toMatchObject({ nodes: 0, pending: 0 })
+  expect(accepted.mock.results.filter(({ value: socket }) => socket?.destroyed === false)).toHaveLength(0)
+})
