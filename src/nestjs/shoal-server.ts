@@ -97,7 +97,8 @@ export class ShoalServer extends Server<ShoalEvents> implements CustomTransportS
   readonly #events: Handler[] = []
   readonly #services: Registration[] = []
   readonly #subscriptions: Subscription[] = []
-  #starting: Promise<void> = Promise.resolve()
+  /** The latest start or stop, which `close` waits for. */
+  #transition: Promise<void> = Promise.resolve()
 
   constructor(options: ShoalServerOptions) {
     super()
@@ -118,14 +119,15 @@ export class ShoalServer extends Server<ShoalEvents> implements CustomTransportS
   }
 
   override listen(callback: (error?: unknown) => void): void {
-    this.#starting = this.#start()
-    void this.#starting.then(() => callback(), callback)
+    this.#transition = this.#start()
+    void this.#transition.then(() => callback(), callback)
   }
 
   /** Deregisters the services, waits for running handlers, and leaves the cluster unless the node is still in use. */
   override async close(): Promise<void> {
-    await this.#starting.catch(() => {}) // `listen` has reported it
-    await this.#stop()
+    // An earlier failure has already been reported to the caller of `listen` or `close`.
+    this.#transition = this.#transition.catch(() => {}).then(() => this.#stop())
+    await this.#transition
   }
 
   async #stop(): Promise<void> {

@@ -399,6 +399,24 @@ it('a closing server waits for running handlers only until gracePeriod', async (
   expect(await running).not.toBe('DEADLINE_EXCEEDED')
 })
 
+it('a second close of a server waits for the running handlers, as the first does', async () => {
+  const node = await nodes.start('server')
+  const [begun, finish] = [gate(), gate()]
+  const run = (): Promise<string> => {
+    begun.open()
+    return finish.opened.then(() => 'paid')
+  }
+  const strategy = new ShoalServer({ node, gracePeriod: 60_000 })
+  await apps.serve(moduleOf(['orders.pay', run]), { strategy })
+  const running = firstValueFrom(apps.client({ node }).send('orders.pay', ''))
+  await begun.opened
+  const closes = [strategy.close(), strategy.close()]
+  const state = await Promise.race([...closes, new Promise((resolve) => setImmediate(resolve, 'waiting'))])
+  finish.open()
+  await Promise.all(closes)
+  expect([state, await running]).toEqual(['waiting', 'paid'])
+})
+
 it('runs the Nest hooks that tracers use', async () => {
   const storage = new AsyncLocalStorage<string>()
   const seen: unknown[] = []
