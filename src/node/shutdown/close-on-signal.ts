@@ -10,7 +10,7 @@ import { systemClock } from '../../base/clock.js'
 import { asError, invalidInput } from '../../base/errors.js'
 import { createFault } from '../../base/faults.js'
 import { messageOf } from '../../base/names.js'
-import { callable, checkOptions, type Rules, unchecked, waitLimit } from '../../base/options.js'
+import { callable, checkOptions, mustBe, type Rules, unchecked, waitLimit } from '../../base/options.js'
 import { builtinModule } from '../../base/platform.js'
 import { within } from '../../base/promises.js'
 import { DEFAULT_DRAIN_MS, type LeaveOptions } from '../services/operation-options.js'
@@ -18,7 +18,7 @@ import type { ShoalNode } from '../shoal-node.js'
 import { runsUnderFileWatcher } from './file-watcher.js'
 import { deferNestShutdownHooks } from './nest-shutdown-hooks.js'
 import { ignoreDuplicateSignals, processShutdown, runStep } from './process-shutdown.js'
-import { type StopTimes, WebServer } from './web-server.js'
+import { type StopTimes, type StreamFilter, WebServer } from './web-server.js'
 
 /** A node, or a client from `createClient`. */
 export interface NodeOrClient extends Pick<ShoalNode, 'stub' | 'close'> {
@@ -49,6 +49,13 @@ export interface CloseOnSignalOptions extends LeaveOptions {
    */
   readonly delay?: number
   /**
+   * Gives streams of server-sent events on `server` the `drain` time to finish. Pass `true` for all streams, or a
+   * function that chooses by the method and URL (path and query) with which the request arrived. Choose only finite
+   * streams, such as chat answers, because an endless stream uses the whole drain. Default false, which ends the streams
+   * as soon as the other requests have finished.
+   */
+  readonly drainEventStreams?: boolean | ((request: { readonly method: string; readonly url: string }) => boolean)
+  /**
    * Replaces `drain` when `tsx watch` or `node --watch` restarts the process with SIGTERM, so that a saved file is
    * served soon. `delay` does not apply to such a restart. Default 250, or `drain` if that is shorter. It has no
    * effect with `NODE_ENV=production`. A SIGTERM that the watcher only forwards, as from `docker stop`, also counts as a
@@ -68,6 +75,7 @@ const OPTIONS: Rules<CloseOnSignalOptions> = {
   exit: unchecked,
   server: unchecked,
   delay: waitLimit,
+  drainEventStreams: mustBe('true, false or a function', (value) => ['boolean', 'function'].includes(typeof value)),
   watchDrain: waitLimit,
   afterClose: callable,
 }
@@ -121,7 +129,7 @@ export function closeOnSignal(
   const [signals, options] = isOptions(given) ? [DEFAULT_SIGNALS, given] : [given, others]
   checkSignals(signals)
   const { exit = true, server, afterClose, ...limits } = checkOptions('closeOnSignal', options, OPTIONS)
-  const webServer = server === undefined ? undefined : new WebServer(server)
+  const webServer = server === undefined ? undefined : new WebServer(server, streamFilter(node, options))
   const stopWebServer = async (times: StopTimes): Promise<void> => {
     const onDelayEnd = (): void => node.emitShutdown?.()
     if (webServer === undefined) onDelayEnd()
@@ -183,6 +191,19 @@ export function closeOnSignal(
   if (processShutdown.signal !== undefined && processShutdown.mustExit) onSignal(processShutdown.signal)
   else if (exit && worker?.isConnected() === false) onDisconnect()
   return off
+}
+
+/** The filter never throws: a failure is reported as a fault, and the stream gets the drain time. */
+function streamFilter(node: NodeOrClient, { drainEventStreams = false }: CloseOnSignalOptions): StreamFilter {
+  return (request) => {
+    try {
+      return typeof drainEventStreams === 'function' ? drainEventStreams(request) : drainEventStreams
+    } catch (cause) {
+      const message = `the drainEventStreams function of closeOnSignal failed: ${messageOf(asError(cause))}`
+      node.report(createFault('SERVICE_FAILED', 'stream-filter-failed', message, cause))
+      return true
+    }
+  }
 }
 
 /** Never rejects: a failure is reported as a fault. */

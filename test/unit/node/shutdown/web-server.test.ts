@@ -106,3 +106,38 @@ it('a shutdown accepts the connections in the listen backlog before it closes th
   await stopAndAdvance(1_000)
   expect([hasStopped, close.mock.calls.length, backlog]).toEqual([true, 1, 0])
 })
+
+it('closes an idle connection at once while an ended response is still being sent on another', async () => {
+  server.emit('listening') // makes Node.js track idle connections
+  const [idle, slow] = [true, false].map(
+    (reads) => new Duplex({ read: () => {}, write: (_chunk, _encoding, done) => reads && done() }),
+  ) as [Duplex, Duplex]
+  for (const each of [idle, slow]) {
+    connection = each
+    server.emit('connection', connection)
+    const response = await sendRequest()
+    response.end('answer')
+  }
+  await stopAndAdvance(1_000)
+  expect([idle.destroyed, slow.destroyed]).toEqual([true, false])
+  await vi.advanceTimersByTimeAsync(DRAIN_MS)
+  expect([slow.destroyed, hasStopped]).toEqual([true, true])
+})
+
+it('does not wait for an endless event stream whose client has stopped reading', async () => {
+  connection._write = () => {}
+  const response = await sendRequest()
+  response.writeHead(200, { 'content-type': 'text/event-stream' }).write('data: 1\n\n')
+  await stopAndAdvance(1_000)
+  expect(hasStopped).toBe(true)
+})
+
+it('cuts off a chosen event stream that outlasts the drain, so that it does not look complete', async () => {
+  webServer.release()
+  webServer = new WebServer(server, () => true)
+  const response = await sendRequest()
+  response.writeHead(200, { 'content-type': 'text/event-stream' }).write('data: 1\n\n')
+  await stopAndAdvance(DRAIN_MS + 1_000)
+  expect([connection.destroyed, hasStopped]).toEqual([true, true])
+  expect(received).not.toContain('\r\n0\r\n\r\n')
+})
