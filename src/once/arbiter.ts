@@ -13,6 +13,7 @@ import { hasSameOwner, isLease, isWorkerId, type Lease, ONCE_SERVICE } from './l
 import { type OnceParts, REPLY_TIMEOUT_MS } from './lease-client.js'
 import { LEASES_MAX, LeaseTable } from './lease-table.js'
 import { inheritLeases } from './lease-transfer.js'
+import { reportReplacedReply } from './replaced-replies.js'
 import { ActiveStandbys } from './standbys.js'
 
 /** Short, because requests for leases wait while the arbiter is syncing. */
@@ -128,7 +129,12 @@ export class Arbiter {
     if (nodes.length === 0) return true
     const options = { nodes, timeout: SYNC_TIMEOUT_MS, idempotent: true }
     const results = await detached(() => this.#parts.node.callCbAll(ONCE_SERVICE, 'notes', [], options)).catch(() => [])
+    if (!Array.isArray(results) || !results.every((result) => typeof result === 'object' && result !== null)) {
+      reportReplacedReply(this.#parts.node)
+      return false
+    }
     const tables = results.flatMap((result) => ('value' in result ? [result.value] : []))
+    if (!tables.every(Array.isArray)) reportReplacedReply(this.#parts.node)
     for (const leases of tables) this.merge(leases)
     return tables.length > 0
   }

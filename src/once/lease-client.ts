@@ -5,6 +5,7 @@ import type { ShoalNode } from '../index.js'
 import type { JobLog } from './job-log.js'
 import { hasSameOwner, isLease, type Lease, type LeaseOwner, ONCE_SERVICE, type Outcome } from './lease.js'
 import { type LeaseClock, TICK_MS } from './lease-clock.js'
+import { reportReplacedReply } from './replaced-replies.js'
 import type { Roster } from './roster.js'
 
 export const REPLY_TIMEOUT_MS = 1_000
@@ -79,11 +80,13 @@ export class LeaseClient {
 
   /** Never rejects. `onReplaced` receives the lease of an earlier run with `retry` that a claim has replaced. */
   async send(arbiter: string, lease: Lease, timeoutMs?: number, onReplaced?: (lease: Lease) => void): Promise<Reply> {
-    const { log } = this.#parts
+    const { log, node } = this.#parts
     try {
       const conflict = await this.#call(arbiter, 'ask', lease, timeoutMs)
       const replaced = (conflict as { readonly replaced?: unknown } | null)?.replaced
       if (isLease(replaced)) onReplaced?.(replaced)
+      // An unknown reply still counts as a grant, because jobs work behind middleware that replaces only null.
+      else if (conflict !== null && !isLease(conflict)) reportReplacedReply(node)
       if (isLease(conflict)) log.recordCopy(conflict)
       else log.record(lease)
       return isLease(conflict) ? conflict : 'granted'
