@@ -3,11 +3,12 @@
 import { asError } from '../base/errors.js'
 import { createFault } from '../base/faults.js'
 import { messageOf } from '../base/names.js'
-import { checkOptions, checkValue, ms, type Rules } from '../base/options.js'
+import { checkOptions, checkValue, flag, ms, type Rules } from '../base/options.js'
 import type { ShoalNode } from '../index.js'
 import { WORKER_HEALTHY_MS } from './job-log.js'
 import { type Outcome, WORKER_ID_PREFIX } from './lease.js'
 import { RUNNING_TTL_MS } from './lease-client.js'
+import { abortOnRead } from './lease-deadline.js'
 import { type LeaseRequest, participantOf } from './participant.js'
 import type { Run } from './run.js'
 import { idRule, QUORUM_RULES, type QuorumOptions, quorumOf, type WorkContext } from './run-once.js'
@@ -20,6 +21,11 @@ export interface KeepOptions extends QuorumOptions {
    * interrupts the worker. By default, the worker moves when its node is declared dead, which takes about 34 s.
    */
   readonly lease?: number
+  /**
+   * Gives each attempt its own signal, which is also aborted when the work throws or returns. That stops whatever the
+   * attempt has left running. Defaults to false, so that a failure does not abort the signal.
+   */
+  readonly abortOnFailure?: boolean
 }
 
 /** This node's candidacy for a worker, returned by {@link keepOne}. */
@@ -30,13 +36,14 @@ export interface Worker extends AsyncDisposable {
 
 /** A shorter lease could expire at the arbiters before its owner has noticed that two renewals have failed. */
 const LEASE_MS_MIN = 2_000
-const OPTIONS: Rules<KeepOptions> = { lease: ms(LEASE_MS_MIN, RUNNING_TTL_MS), ...QUORUM_RULES }
+const OPTIONS: Rules<KeepOptions> = { lease: ms(LEASE_MS_MIN, RUNNING_TTL_MS), abortOnFailure: flag, ...QUORUM_RULES }
 const BACKOFF_MS = 1_000
 const BACKOFF_MS_MAX = 30_000
 /** After this many failures in a row, the node releases the lease during each backoff. */
 const FAILURES_BEFORE_RELEASE = 3
 /** The shortest backoff after such a release. It gives every standby node time to poll the lease. */
 const TAKEOVER_MS = 3_000
+const ABORT_ADVICE = ". To stop what a failed attempt leaves running, set the option 'abortOnFailure'"
 
 /**
  * Keeps a long-running worker active on one of the nodes that call `keepOne` with this name (best-effort leader
@@ -59,7 +66,7 @@ const TAKEOVER_MS = 3_000
  *     await deleteExpiredSessions()
  *     await sleep(1_000)
  *   }
- * })
+ * }, { abortOnFailure: true })
  * await worker.stop()
  * ```
  */
@@ -74,6 +81,7 @@ export async function keepOne(
   const participant = participantOf(node)
   const report = (reason: 'worker-failed' | 'election-failed', message: string, cause: unknown): void =>
     node.report(createFault('SERVICE_FAILED', reason, message, cause))
+  const advice = options.abortOnFailure ? '' : ABORT_ADVICE
   let run: Run | undefined
   const stopping = new AbortController()
   const isStopped = (): boolean => stopping.signal.aborted
@@ -103,7 +111,7 @@ export async function keepOne(
     const unless = isReleasing ? ' unless another node takes over' : ''
     report(
       'worker-failed',
-      `the work of keepOne '${name}' ${what}; restarting it in ${backoffMs} ms${unless}`,
+      `the work of keepOne '${name}' ${what}; restarting it in ${backoffMs} ms${unless}${advice}`,
       thrown?.error,
     )
     return 'failed'
@@ -113,7 +121,7 @@ export async function keepOne(
   async function supervise({ signal }: Run): Promise<Outcome> {
     if (signal.aborted) return 'aborted'
     for (;;) {
-      const outcome = await attempt(signal)
+      const outcome = await (options.abortOnFailure ? withOwnSignal(signal, attempt) : attempt(signal))
       if (outcome !== 'failed' || failures >= FAILURES_BEFORE_RELEASE) return outcome
       if (!(await clock.sleep(backoffMs, signal)) || signal.aborted) return outcome
     }
@@ -145,4 +153,16 @@ export async function keepOne(
     return finished
   }
   return { stop, [Symbol.asyncDispose]: stop }
+}
+
+/** Runs an attempt with a signal that is aborted together with the run's signal, or else when the attempt is over. */
+function withOwnSignal(ofRun: AbortSignal, attempt: (signal: AbortSignal) => Promise<Outcome>): Promise<Outcome> {
+  const controller = new AbortController()
+  const abort = (): void => {
+    ofRun.removeEventListener('abort', abort)
+    controller.abort(ofRun.reason)
+  }
+  ofRun.addEventListener('abort', abort)
+  abortOnRead(controller.signal, () => ofRun.aborted, abort) // Reading the run's signal checks its lease.
+  return attempt(controller.signal).finally(abort)
 }

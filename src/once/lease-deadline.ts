@@ -36,17 +36,22 @@ export class LeaseDeadline {
    * the work does not start another step with an expired lease.
    */
   async enforce(signal: AbortSignal, abort: () => void): Promise<void> {
-    const isAborted = (): boolean => {
-      if (this.hasPassed()) abort()
-      return Reflect.get(AbortSignal.prototype, 'aborted', signal)
-    }
-    const throwIfAborted = (): void => {
-      if (isAborted()) throw signal.reason
-    }
-    Object.defineProperties(signal, { aborted: { get: isAborted }, throwIfAborted: { value: throwIfAborted } })
-    while (!isAborted()) {
+    abortOnRead(signal, () => this.hasPassed(), abort)
+    while (!signal.aborted) {
       const remainingMs = Math.max(1, this.#expiresAt - this.#clock.now())
       if (!(await this.#clock.sleep(remainingMs, { signal: this.#cancelled.signal }))) return
     }
   }
+}
+
+/** Makes `signal.aborted` and `signal.throwIfAborted()` call `abort` first if `isDue` returns true. */
+export function abortOnRead(signal: AbortSignal, isDue: () => boolean, abort: () => void): void {
+  const isAborted = (): boolean => {
+    if (isDue()) abort()
+    return Reflect.get(AbortSignal.prototype, 'aborted', signal)
+  }
+  const throwIfAborted = (): void => {
+    if (isAborted()) throw signal.reason
+  }
+  Object.defineProperties(signal, { aborted: { get: isAborted }, throwIfAborted: { value: throwIfAborted } })
 }

@@ -244,8 +244,8 @@ describe('keepOne', () => {
     await net.until(() => at.length === 5)
     expect(at.slice(1).map((time, index) => time - (at[index] ?? 0))).toEqual([1, 2, 4, 8])
     expect(faults.slice(0, 2)).toEqual([
-      "the work of keepOne 'outbox' returned; restarting it in 1000 ms",
-      "the work of keepOne 'outbox' failed: no mail server; restarting it in 2000 ms",
+      "the work of keepOne 'outbox' returned; restarting it in 1000 ms. To stop what a failed attempt leaves running, set the option 'abortOnFailure'",
+      "the work of keepOne 'outbox' failed: no mail server; restarting it in 2000 ms. To stop what a failed attempt leaves running, set the option 'abortOnFailure'",
     ])
     await net.run(worker.stop())
     await net.advance(60_000)
