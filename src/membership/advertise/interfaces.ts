@@ -66,12 +66,20 @@ export async function addressOnDefaultRoute(wildcard: string): Promise<string | 
 
 /** Returns true if this host has an address that other hosts may be able to reach. */
 export function hasNetwork(): boolean {
-  return interfaceAddresses('IPv4').length > 0 || interfaceAddresses('IPv6').length > 0
+  return mayHave('IPv4') || mayHave('IPv6')
 }
 
 /** Returns true if this host has only IPv6 addresses. During boot they may appear before the IPv4 addresses. */
 export function lacksIPv4(): boolean {
-  return interfaceAddresses('IPv4').length === 0 && interfaceAddresses('IPv6').length > 0
+  return !mayHave('IPv4') && mayHave('IPv6')
+}
+
+function mayHave(family: Family): boolean {
+  try {
+    return interfaceAddresses(family).length > 0
+  } catch {
+    return true // Some sandboxes forbid reading the interfaces, which a node with a given address does not need.
+  }
 }
 
 /** Returns the local source address for the first of these IP literals that has a route other than loopback. */
