@@ -62,7 +62,7 @@ it('the code of the guide compiles against the types of the real libraries', () 
   expect(compilation).toMatchObject({ status: 0, stdout: '' })
 })
 
-it('the pool connects at the start, survives a lost connection, and closes at the stop', async () => {
+it('the pool connects at each start, survives a lost connection, and closes at the stop', async () => {
   expect(await run('pool')).toEqual([everywhere({ before: [{ item: 'book' }], after: [{ item: 'book' }] })])
 })
 

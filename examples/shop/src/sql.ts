@@ -31,7 +31,6 @@ export async function openPool(url: string, onConnectionError: (error: Error) =>
     connectionString: url,
     max: 20, // cart reads take at most 16 connections
     connectionTimeoutMillis: 30_000,
-    idle_in_transaction_session_timeout: 30_000, // a frozen process must not keep its locks
   })
   // A lost connection crashes the process unless both the connection and the pool have an error listener.
   pool.on('connect', (client) => client.on('error', onConnectionError))
@@ -42,7 +41,8 @@ export async function openPool(url: string, onConnectionError: (error: Error) =>
     async transaction(work) {
       const client = await pool.connect()
       try {
-        await client.query('BEGIN')
+        // A frozen process must not keep its locks. PgBouncer refuses this setting as an option of the pool.
+        await client.query("BEGIN; SET LOCAL idle_in_transaction_session_timeout = '30s'")
         const result = await work(queryOn(client))
         await client.query('COMMIT')
         client.release()

@@ -96,3 +96,11 @@ test('the pool replaces a connection that is lost during a transaction', { skip:
   await assert.rejects(sql.transaction((query) => query('SELECT pg_terminate_backend(pg_backend_pid())')))
   assert.equal((await database.insertOrder(await newDraft(), {})).cents, 6_300)
 })
+
+test('the idle timeout is set for each transaction, because PgBouncer refuses it for a connection', {
+  skip: !url,
+}, async () => {
+  const text = "SELECT setting, source FROM pg_settings WHERE name = 'idle_in_transaction_session_timeout'"
+  assert.deepEqual(await sql.transaction((query) => query(text)), [{ setting: '30000', source: 'session' }])
+  assert.notEqual((await sql.query<{ source: string }>(text))[0]?.source, 'client')
+})

@@ -1,4 +1,4 @@
-/** Calls the guide's pool before and after the server closes its idle connection. */
+/** Resumes the guide's pool, and calls it before and after the server closes its idle connection. */
 import assert from 'node:assert/strict'
 import { mock } from 'node:test'
 import pg from 'pg'
@@ -9,8 +9,12 @@ await admin.connect()
 await admin.query("CREATE TABLE stock AS SELECT 'book' AS item")
 const connect = mock.method(pg.Pool.prototype, 'connect')
 const provider = await startProvider()
+const provide = mock.method(provider, 'provide')
 await import('./guide/pool.js')
-const pool = connect.mock.calls[0].this
+const stock = await provide.mock.calls[0].result
+await stock.deactivate()
+await stock.resume()
+const pool = connect.mock.calls.at(-1).this
 assert.equal(pool.idleCount, 1)
 
 await compare(provider, await startCaller(provider, 'stock'), async (caller) => {

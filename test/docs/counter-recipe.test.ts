@@ -1,0 +1,28 @@
+/** Runs the counter of the guide "Extending shoal" under load. Virtual time. */
+import { readFileSync } from 'node:fs'
+import { transformSync } from 'esbuild'
+import { expect, it, onTestFinished } from 'vitest'
+import { defineService, method } from '../../src/index.js'
+import { createTestNetwork } from '../../src/testing/index.js'
+
+it('the counter keeps the visits that arrive while its node shuts down', async () => {
+  const guide = readFileSync(new URL('../../docs/guide/extending.md', import.meta.url), 'utf8')
+  const { code } = transformSync(guide.slice(guide.indexOf('const Visits'), guide.indexOf('const net')), {
+    loader: 'ts',
+  })
+  const countVisits = new Function('defineService', 'method', `${code}; return countVisits`)(defineService, method)
+  const net = createTestNetwork({ seed: 1, latencyMs: 2 })
+  onTestFinished(() => net.close())
+  const [leaving, staying, web] = [await net.node(), await net.node(), await net.node()]
+  await countVisits(leaving)
+  const counter = await countVisits(staying)
+  await net.settled()
+  const pending: Promise<unknown>[] = []
+  for (let visit = 0; visit < 100; visit++) {
+    pending.push(web.callCb('visits', 'add', [1]))
+    if (visit === 50) pending.push(leaving.shutdown())
+    await net.advance(1)
+  }
+  await net.run(Promise.all(pending))
+  expect(counter.total()).toBe(100)
+})
