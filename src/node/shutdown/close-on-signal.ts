@@ -200,7 +200,7 @@ function streamFilter(node: NodeOrClient, { drainEventStreams = false }: CloseOn
       return typeof drainEventStreams === 'function' ? drainEventStreams(request) : drainEventStreams
     } catch (cause) {
       const message = `the drainEventStreams function of closeOnSignal failed: ${messageOf(asError(cause))}`
-      node.report(createFault('SERVICE_FAILED', 'stream-filter-failed', message, cause))
+      node.report(createFault('SERVICE_FAILED', 'drain-hook-failed', message, cause))
       return true
     }
   }
