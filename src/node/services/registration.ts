@@ -12,7 +12,7 @@ import {
   type ServiceMeta,
   type ServiceStatus,
 } from '../../registry/index.js'
-import { type Admission, currentCall } from '../../rpc/index.js'
+import type { Admission } from '../../rpc/index.js'
 import { TIMEOUT_RULES, type TimeoutOptions } from './operation-options.js'
 import { type CommandDetails, ServiceRunner, type ServiceRunnerParts } from './service-runner.js'
 
@@ -63,6 +63,11 @@ export class Registration implements AsyncDisposable {
   /** @internal Whether the service may be using what its stop hook closes. */
   get holdsResources(): boolean {
     return !this.#runner.isTerminated && (this.#runner.state.isStarted || this.status === 'starting')
+  }
+
+  /** @internal Resolves at the next change of state. */
+  nextChange(): Promise<void> {
+    return this.#runner.nextChange()
   }
 
   /**
@@ -246,8 +251,8 @@ export class Registration implements AsyncDisposable {
   }
 
   #commandStop(method: 'deactivate' | 'stop', options: TimeoutOptions): void {
-    // A handler that awaits the stop waits for itself, so it would use up the whole drain of a leaving node.
-    const defaultMs = Math.max(FINISH_MS, currentCall() === undefined ? this.#parts.nodeDrainMs() : 0)
+    // A listener must not shorten the node's drain. Other callers may rely on the stop hook to end long calls.
+    const defaultMs = Math.max(FINISH_MS, this.#parts.isFlushing() ? this.#parts.nodeDrainMs() : 0)
     const { timeout = defaultMs } = checkOptions(method, options, TIMEOUT_RULES)
     this.#command('deactivate', { finishMs: timeout })
   }

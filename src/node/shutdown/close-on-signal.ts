@@ -27,7 +27,7 @@ export interface NodeOrClient extends Pick<ShoalNode, 'stub' | 'close'> {
   /** @internal */
   report(error: Error): void
   /** @internal A client lacks this method, and so does a node from an older copy of this package. */
-  emitShutdown?(): void
+  emitShutdown?(drainMs: number): void
 }
 
 /** The options of `closeOnSignal`. */
@@ -131,7 +131,7 @@ export function closeOnSignal(
   const { exit = true, server, afterClose, ...limits } = checkOptions('closeOnSignal', options, OPTIONS)
   const webServer = server === undefined ? undefined : new WebServer(server, streamFilter(node, options))
   const stopWebServer = async (times: StopTimes): Promise<void> => {
-    const onDelayEnd = (): void => node.emitShutdown?.()
+    const onDelayEnd = (): void => node.emitShutdown?.(times.drainMs)
     if (webServer === undefined) onDelayEnd()
     else await webServer.stop({ ...times, onDelayEnd })
   }

@@ -1,4 +1,7 @@
 /** Lifecycle methods that are called twice, or from listeners and hooks. */
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
 import { randomInt, seededRandom } from '../../../../src/base/random.js'
 import { closeOnSignal, currentCall, type Registration, type ShoalNode } from '../../../../src/index.js'
@@ -36,6 +39,7 @@ it.each([
   ['shutdown', 'shutdown', 'shutdown'],
   ['shutdown', 'shutdown', 'signal'],
   ['leave', 'shutdown', 'shutdown'],
+  ['leave', 'shutdown', 'signal'],
   ['stop', 'service', 'shutdown'],
   ['stop', 'service', 'stop'],
 ] as const)('%s() in a %s listener does not shorten the drain of a %s', async (inner, event, outer) => {
@@ -48,6 +52,41 @@ it.each([
   await net.advance(100)
   await net.run(longDrains[outer]())
   expect(await net.run(result)).toBe('open')
+})
+
+it('stop() outside a listener keeps its default timeout while the node drains', async () => {
+  let endPoll = ignore
+  const poll = () => new Promise<void>((resolve) => (endPoll = resolve))
+  registration = await node.provide('work', { poll }, { stop: () => endPoll() })
+  node.callCb('work', 'poll', []).catch(ignore)
+  const startedAt = net.now()
+  await net.run(Promise.all([longDrains.shutdown(), registration.stop()]))
+  expect(net.now() - startedAt).toBeLessThan(6_000)
+})
+
+it.each([
+  ['a shutdown listener waits', true],
+  ['a web request does not wait', false],
+])('after a signal, shutdown() in %s for the web server', async (_, isListener) => {
+  const server = createServer().listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  let isClosed = false
+  const shutDown = () => void node.shutdown().then(() => (isClosed = true))
+  const finished = new Promise<void>((afterClose) => {
+    closeOnSignal(node, ['SIGUSR2'], { server, delay: 0, drain: 60_000, exit: false, afterClose })
+  })
+  const reply = fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)
+  const [, response] = await once(server, 'request')
+  if (isListener) node.on('shutdown', shutDown)
+  const emitted = new Promise((resolve) => node.on('shutdown', resolve))
+  process.listeners('SIGUSR2').at(-1)?.('SIGUSR2')
+  await emitted
+  if (!isListener) shutDown()
+  await net.advance(5_000)
+  response.end(String(isClosed))
+  const [text] = await Promise.all([reply.then((each) => each.text()), once(server, 'close')])
+  await net.run(finished)
+  expect(text).toBe(String(!isListener))
 })
 
 it('close() ends a drain at once', async () => {
@@ -72,10 +111,10 @@ it('resume() in a listener undoes a pause with its drainSignal, but does not und
 it('a join that waits for a leave does not make a shutdown look like a crash', async () => {
   await net.settled()
   void node.leave()
-  const joined = node.join([caller.address]).catch((error) => error.code)
+  const joined = node.join([caller.address])
   await net.run(node.shutdown())
   await net.advance(30_000)
-  expect([await joined, listedState()]).toEqual(['CLOSED', 'left'])
+  expect([await joined, listedState()]).toMatchObject([[{ seed: caller.address, error: 'closed' }], 'left'])
 })
 
 it.each([1, 5_000])('listeners on two nodes that set the same %i characters of meta come to rest', async (length) => {
@@ -115,6 +154,14 @@ it.each([
   )
   await net.advance(15_000)
   expect(steps.join(' ')).toBe(expected)
+})
+
+it('an abandoned start that succeeds during a later start is undone when that start fails', async () => {
+  const stop = vi.fn()
+  const fail = () => net.sleep(8_000).then(() => Promise.reject(new Error('the port is in use')))
+  for (const start of [() => net.sleep(35_000), fail])
+    await net.run(node.provide('work', {}, { start, stop }).catch(ignore))
+  expect(stop).toHaveBeenCalledOnce()
 })
 
 const SEEDS = Array.from({ length: 20 }, (_, seed) => seed)
