@@ -22,6 +22,13 @@ const WARNING_MS = 14 * DAY_MS
 const WARNING_FRACTION = 1 / 5
 /** The interval at which warnings are repeated and the wall clock is checked again. */
 const REPEAT_MS = DAY_MS
+/**
+ * A listener may call `setTls` without renewing anything. The warning is then repeated after this share of the time
+ * between the last warning and the expiry, so that the listener gets further tries without a busy loop.
+ */
+const REMINDER = { share: 1 / 10, msMin: 1_000 }
+/** A short-lived CA gets later warnings, because SPIRE signs with a CA until the last sixth of its lifetime. */
+const SHORT_LIVED_CA = { lifetimeMs: 8 * DAY_MS, warningFraction: 1 / 10 }
 
 const PARTS = ['cert', 'ca', 'crl'] as const
 const NO_CONNECTIONS = 'this node cannot open or accept RPC connections without a valid certificate'
@@ -43,8 +50,15 @@ export function noticeOf({ from, to }: { readonly from: number; readonly to: num
   return to - Math.min(WARNING_MS, (to - from) * WARNING_FRACTION)
 }
 
+function warningTimeOf(part: keyof TlsValidity, period: TlsValidity['cert']): number {
+  const lifetimeMs = period.to - period.from
+  const isShortLivedCa = part === 'ca' && lifetimeMs < SHORT_LIVED_CA.lifetimeMs
+  return isShortLivedCa ? period.to - lifetimeMs * SHORT_LIVED_CA.warningFraction : noticeOf(period)
+}
+
 export class ExpiryWatch {
   readonly #options: ExpiryWatchOptions
+  readonly #warnedAt = new Map<keyof TlsValidity, number>()
   #timer: Timer | undefined
 
   constructor(options: ExpiryWatchOptions) {
@@ -57,28 +71,41 @@ export class ExpiryWatch {
     this.close()
     const now = clock.wallMs()
     const given = validity()
+    const due: Expiring[] = []
     let waitMs = REPEAT_MS
     for (const part of PARTS) {
       const period = given[part]
       if (period === undefined) continue
-      const warnAt = noticeOf(period)
-      if (now >= warnAt) this.#warn(part, period.to, now >= period.to)
-      for (const at of [warnAt, period.to]) if (at > now) waitMs = Math.min(waitMs, at - now)
+      const dueAt = Math.max(warningTimeOf(part, period), this.#reminderTime(part, period.to))
+      if (now >= dueAt) {
+        this.#warnedAt.set(part, now)
+        due.push({ part, endsAt: period.to })
+      }
+      for (const at of [dueAt, period.to]) if (at > now) waitMs = Math.min(waitMs, at - now)
     }
     this.#timer = clock.setTimeout(() => this.start(), Math.ceil(waitMs))
     this.#timer.unref()
+    // The warnings come last, because a listener may call `setTls`, which runs this method again.
+    for (const { part, endsAt } of due) this.#warn(part, endsAt, now >= endsAt)
   }
 
   expiring(): Expiring[] {
     const { clock, validity } = this.#options
     return PARTS.flatMap((part) => {
       const period = validity()[part]
-      return period !== undefined && clock.wallMs() >= noticeOf(period) ? [{ part, endsAt: period.to }] : []
+      return period !== undefined && clock.wallMs() >= warningTimeOf(part, period) ? [{ part, endsAt: period.to }] : []
     })
   }
 
   close(): void {
     this.#options.clock.clearTimer(this.#timer)
+  }
+
+  /** The earliest time for another warning about this part. */
+  #reminderTime(part: keyof TlsValidity, endsAt: number): number {
+    const warnedAt = this.#warnedAt.get(part)
+    if (warnedAt === undefined) return 0
+    return warnedAt + Math.min(REPEAT_MS, Math.max(REMINDER.msMin, Math.abs(endsAt - warnedAt) * REMINDER.share))
   }
 
   #warn(part: keyof typeof MESSAGE_PARTS, endsAt: number, isExpired: boolean): void {
