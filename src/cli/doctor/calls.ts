@@ -127,9 +127,11 @@ function certificateProblems(snapshot: Snapshot, unreachable: readonly NodeFailu
     const span = formatSpan(Math.abs(endsAt - snapshot.at))
     const when = endsAt > snapshot.at ? `expires in ${span}` : `expired ${span} ago`
     const what = Object.hasOwn(PARTS, part) ? PARTS[part] : part
-    return {
-      text: `${what} of ${quoteNames(group.map(({ name }) => name))} ${when}: renew it, and pass it to 'setTls' or restart the node`,
-    }
+    const fix =
+      part === 'cert'
+        ? "renew it in SHOAL_TLS_CERT_FILE, or pass it to 'setTls' if the node does not use that file"
+        : "renew it, and pass it to 'setTls' or restart the node"
+    return { text: `${what} of ${quoteNames(group.map(({ name }) => name))} ${when}: ${fix}` }
   })
   const invalid = unreachable.filter(
     ({ name, reason }) => reason === SERVER_CERT_EXPIRED && !expiring.some((each) => each.name === name),

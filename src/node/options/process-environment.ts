@@ -14,6 +14,14 @@ export function warnOfUnknownVariables(env: Environment): void {
   for (const message of unknownVariables(env)) warnOfVariable(message)
 }
 
+/** Warns if a node's only certificate is in the variables of the CLI, which the node does not read. */
+export function warnOfUnusedCertificate(env: Environment, hasTlsOption: boolean): void {
+  if (hasTlsOption || !env['SHOAL_CERT'] || env['SHOAL_TLS_CERT_FILE'] !== undefined) return
+  warnOfVariable(
+    'only the CLI reads SHOAL_CERT, so this node uses no certificate: set SHOAL_TLS_CERT_FILE, SHOAL_TLS_KEY_FILE and SHOAL_TLS_CA_FILE',
+  )
+}
+
 /** Emits each warning once per process. */
 export function warnOfVariable(message: string): void {
   if (!warned.has(message)) process.emitWarning(message, { code: 'SHOAL_UNKNOWN_VARIABLE' })
