@@ -34,10 +34,11 @@ const ENVIRONMENT_HELP = `  SHOAL_SEEDS, SHOAL_CLUSTER  Defaults for --seed and 
   SHOAL_OPERATOR_TOKENS       The first token is sent by drain, resume, forget and keys rotate
   SHOAL_CERT, SHOAL_CERT_KEY  Defaults for --cert and --cert-key (a file path or PEM text)
   SHOAL_CA, SHOAL_CERT_NAME   Defaults for --ca and --name
+  SHOAL_TLS_VERIFY_NAME       Set to false if certificates do not name their nodes, as with SPIFFE
   SHOAL_HEADERS               Headers as for --header, one per line (use this for tokens)`
 const EXIT_CODE_HELP = '  0 success, 1 the command failed or found a problem, 2 usage error, 3 no seed answered'
 const CERTIFICATE_ADVICE =
-  'this command needs its own certificate: pass --cert, --cert-key and --ca, and the name in that certificate as --name'
+  'this command needs its own certificate: pass --cert, --cert-key and --ca, and the name in that certificate as --name; for a SPIFFE ID, set SHOAL_TLS_VERIFY_NAME=false'
 
 /** Runs one command line. Throws a CliError for a usage error or a failed command. */
 export async function runCommand(words: readonly string[], env: Environment, screen: Screen): Promise<void> {

@@ -11,6 +11,7 @@ import { GOSSIP_PORT } from '../client/view-source.js'
 import { splitSeeds } from '../membership/seeds/seed-list.js'
 import { type Environment, listFrom, nonEmpty, settingFrom } from '../node/options/environment.js'
 import { keysFrom } from '../node/options/environment-keys.js'
+import { flagFrom } from '../node/options/environment-options.js'
 import { CliError } from './cli-error.js'
 import { createSuggest, type Option, type Suggest } from './suggestion.js'
 import { sanitize } from './text.js'
@@ -26,7 +27,9 @@ export interface Settings {
   /** The caller name that nodes see. */
   readonly name: string | undefined
   /** Paths of PEM files, or PEM text, for clusters that use TLS. */
-  readonly tls: { readonly cert: string; readonly key: string; readonly ca: string } | undefined
+  readonly tls:
+    | { readonly cert: string; readonly key: string; readonly ca: string; readonly verifyName?: false }
+    | undefined
   /** Sent with each call, for `authorize` and the handlers. */
   readonly headers?: Readonly<Record<string, string>> | undefined
   /** Proves to nodes with the option `operators` that this caller may change them. */
@@ -55,6 +58,7 @@ export function resolveSettings(parsed: ParsedOptions, argv: readonly string[], 
       `the cluster name must be at most ${NAME_BYTES_MAX} bytes, got ${utf8Encode(cluster).length}`,
     )
   const seeds = parsed['seed'] === undefined ? [] : rawValues('seed', argv).flatMap(splitSeeds)
+  const tls = parseTls(textOr('cert', 'SHOAL_CERT'), textOr('certKey', 'SHOAL_CERT_KEY'), textOr('ca', 'SHOAL_CA'))
   return {
     cluster,
     keys: nonEmpty(keysFrom(env)),
@@ -62,7 +66,7 @@ export function resolveSettings(parsed: ParsedOptions, argv: readonly string[], 
     via: text('via') ?? rawValues('via', argv)[0], // An empty value must not send the call to the seeds instead.
     timeoutMs: parseTimeout(parsed['timeout']),
     name: textOr('name', 'SHOAL_CERT_NAME'),
-    tls: parseTls(textOr('cert', 'SHOAL_CERT'), textOr('certKey', 'SHOAL_CERT_KEY'), textOr('ca', 'SHOAL_CA')),
+    tls: tls && flagFrom(env, 'SHOAL_TLS_VERIFY_NAME') === false ? { ...tls, verifyName: false } : tls,
     headers: parseHeaders([...(settingFrom(env, 'SHOAL_HEADERS')?.split('\n') ?? []), ...rawValues('header', argv)]),
     operatorToken: listFrom(env, 'SHOAL_OPERATOR_TOKENS')?.[0],
     json: parsed['json'] === true,

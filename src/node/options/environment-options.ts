@@ -128,7 +128,8 @@ function nameFrom(env: Environment): string | undefined {
   throw invalidOption(`SHOAL_NAME ${describe(name)} ${problem}. It must be a name such as users-0`)
 }
 
-function flagFrom(env: Environment, name: string): boolean | undefined {
+/** Reads a boolean variable. Throws INVALID_OPTION for any other text. */
+export function flagFrom(env: Environment, name: string): boolean | undefined {
   const text = optionalText(env, name)
   if (text === undefined) return undefined
   if (/^(true|1|yes|on)$/i.test(text)) return true
@@ -165,5 +166,6 @@ function tlsFrom(env: Environment): RpcNodeOptions['tls'] {
     if (path !== undefined) return readSettingFile(name, path)
     throw invalidOption(`${name} is missing or empty: set all of ${TLS_VARIABLES.join(', ')}, or remove them all`)
   }
-  return { cert: read('SHOAL_TLS_CERT_FILE'), key: read('SHOAL_TLS_KEY_FILE'), ca: read('SHOAL_TLS_CA_FILE') }
+  const tls = { cert: read('SHOAL_TLS_CERT_FILE'), key: read('SHOAL_TLS_KEY_FILE'), ca: read('SHOAL_TLS_CA_FILE') }
+  return flagFrom(env, 'SHOAL_TLS_VERIFY_NAME') === false ? { ...tls, verifyName: false } : tls
 }

@@ -1,6 +1,6 @@
 /**
  * The option `operators`, which says who may drain a node, change its keys or make it forget a member. A caller proves
- * that it is an operator with a token in a header, or with the name in its certificate.
+ * that it is an operator with a token in a header, or with the name or URI in its certificate.
  */
 import { invalidOption } from '../../base/errors.js'
 import { describe, nameProblem } from '../../base/names.js'
@@ -31,6 +31,8 @@ const CHANGES_NODE: Readonly<Record<keyof Control, boolean>> = {
 
 /** The characters of hex, base64, base64url and UUIDs. They exclude an unexpanded variable such as `${TOKEN}`. */
 const TOKEN = /^[\w.~+/=-]{16,256}$/
+/** A name that starts with a URI scheme names a workload. */
+const URI = /^[a-z][a-z\d+.-]*:/i
 
 /** Returns true for the methods of `shoal.node` that only operators may call. */
 export function needsOperator(method: string): boolean {
@@ -51,7 +53,7 @@ const tokenList: Rule = (value, name) => {
 const nameList: Rule = (value, name) => {
   if (!Array.isArray(value)) return `${name} must be an array of certificate names, got ${describe(value)}`
   for (const each of value) {
-    const problem = nameProblem(each)
+    const problem = typeof each === 'string' && URI.test(each) ? undefined : nameProblem(each)
     if (problem !== undefined) return `each of ${name} ${problem}`
     if (each.includes('*')) return `${name} has the wildcard ${describe(each)}: list each name in full`
   }
@@ -68,12 +70,12 @@ export const operatorsRule: Rule = (value, name) =>
 
 /** Throws INVALID_OPTION if `operators.names` is set although no caller can prove its name. */
 export function checkOperatorNames({ operators, rpc }: Pick<NodeOptions, 'operators' | 'rpc'>): void {
-  const [name] = operators?.names ?? []
+  const name = operators?.names?.find((each) => !(rpc?.tls && URI.test(each)))
   if (name === undefined || (rpc?.tls && rpc.tls.verifyName !== false)) return
   const cause = rpc?.tls ? 'rpc.tls.verifyName is false' : 'rpc.tls is not set'
   throw invalidOption(
     `operators.names (or SHOAL_OPERATOR_NAMES) lists ${describe(name)}, but ${cause}, so any caller can claim that ` +
-      'name: use certificates with verified names, or use operators.tokens instead',
+      'name: use certificates with verified names or URIs, or use operators.tokens instead',
   )
 }
 
@@ -86,6 +88,7 @@ export function controlAccess({ operators, authorize }: Pick<NodeOptions, 'opera
 export function operatorGuard({ tokens = [], names = [] }: OperatorOptions): (call: CallContext) => string | undefined {
   const digests = tokens.map((token) => digestOf(token.trim()))
   const allowedNames = new Set(names)
+  const allowedWorkloads = new Set(names.filter((name) => URI.test(name)))
   const remedies = [
     ...(tokens.length > 0 ? ['set SHOAL_OPERATOR_TOKENS to a token that the node accepts'] : []),
     ...(names.length > 0 ? ["use an operator's certificate with --name, --cert, --cert-key and --ca"] : []),
@@ -95,6 +98,7 @@ export function operatorGuard({ tokens = [], names = [] }: OperatorOptions): (ca
     if (!needsOperator(method)) return undefined
     // Only a call from the node itself is verified without a certificate.
     if (caller.verified && (caller.certificate === undefined || allowedNames.has(caller.node))) return undefined
+    if (caller.workload !== undefined && allowedWorkloads.has(caller.workload)) return undefined
     const token = headers[OPERATOR_TOKEN_HEADER]
     if (token === undefined) return `only operators may change this node; ${remedy}`
     const digest = digestOf(token)

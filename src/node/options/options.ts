@@ -236,6 +236,7 @@ export interface OperatorOptions {
   readonly tokens?: readonly string[]
   /**
    * Caller names that a certificate must prove, so this list needs `rpc.tls`. A wildcard certificate proves no name.
+   * A URI must equal `caller.workload`, and works even with `verifyName: false`.
    * Default: the list in `SHOAL_OPERATOR_NAMES`, or none.
    */
   readonly names?: readonly string[]

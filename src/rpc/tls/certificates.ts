@@ -16,6 +16,7 @@ import { builtinModule, runtimeName } from '../../base/platform.js'
 import { toTrustAnchor } from '../../base/trust-anchor.js'
 import { TLS_VERSION } from './channel-security.js'
 import { isIssuedBy, Revocations, type Validity } from './revocations.js'
+import { workloadOf } from './workload.js'
 
 /**
  * The certificates for mutual TLS (mTLS) on RPC connections, in PEM format.
@@ -88,6 +89,8 @@ export class Certificates {
   readonly context: SecureContext
   readonly leaf: X509Certificate
   readonly validity: TlsValidity
+  readonly hasCrl: boolean
+  readonly workload: string | undefined
   readonly #intermediates: readonly X509Certificate[]
   /** The CA certificates in their configured order, which matters to OpenSSL. `#cas` has them by latest expiry. */
   readonly #configuredCas: readonly X509Certificate[]
@@ -118,6 +121,8 @@ export class Certificates {
       this.options = { ...TLS_VERSION, cert: cert.join(''), ca: anchors, ...key }
       this.context = builtinModule('node:tls').createSecureContext(this.options)
       this.validity = this.#validity()
+      this.hasCrl = lists.length > 0
+      this.workload = workloadOf(this.leaf.subjectAltName)
     } catch (error) {
       throw unusableTls(messageOf(error, 'it is not valid PEM'))
     }
@@ -276,7 +281,8 @@ function isValidAt(certificate: X509Certificate, now: number): boolean {
   return now >= from && now <= to
 }
 
-function nameOf(subject: string): string {
+/** Node.js gives `undefined` for an empty name. */
+function nameOf(subject = ''): string {
   return `'${subject.replaceAll('\n', ', ')}'`
 }
 

@@ -160,6 +160,11 @@ export interface CallerIdentity {
    * domain.
    */
   readonly verified: boolean
+  /**
+   * The URI name in the caller's certificate, such as a SPIFFE ID. It is proven even if `verified` is false, and is
+   * absent if the certificate has no URI or several. A local call carries the workload of this node.
+   */
+  readonly workload?: string
   /** Certificate of the connection; only with `rpc.tls`. */
   readonly certificate: PeerCertificate | undefined
 }
