@@ -91,6 +91,19 @@ function plainCopy(given: object, rules: object): Values {
   return copy
 }
 
+/** Returns the named options that a spread omits, such as the methods and getters of a class. Methods are bound. */
+export function inheritedOptions<Options extends object, Name extends keyof Options & string>(
+  given: Options,
+  names: readonly Name[],
+): Partial<Pick<Options, Name>> {
+  const inherited: Partial<Pick<Options, Name>> = {}
+  for (const name of names) {
+    const value = Object.keys(given).includes(name) ? undefined : given[name]
+    if (value != null) inherited[name] = typeof value === 'function' ? value.bind(given) : value
+  }
+  return inherited
+}
+
 /** Returns a copy of the rules without a prototype, which halves the lookup time. */
 export function withoutPrototype<Options>(rules: Rules<Options>): Rules<Options> {
   return Object.assign(Object.create(null) as Rules<Options>, rules)

@@ -5,12 +5,14 @@
  */
 import type { Clock } from '../base/clock.js'
 import { invalidInput, invalidOption, ShoalError } from '../base/errors.js'
-import { checkValue, ms as time } from '../base/options.js'
+import { checkValue, inheritedOptions, ms as time } from '../base/options.js'
 import { ignoreRejection } from '../base/promises.js'
 import { type Random, randomInt, seededRandom } from '../base/random.js'
 import type { Runtime } from '../base/runtime.js'
 import { type Client, startClient } from '../client/create-client.js'
 import { startNode } from '../node/create-node.js'
+import { warnOfIgnoredMiddleware } from '../node/logging/fault-warnings.js'
+import { inheritedProtections } from '../node/options/resolve-options.js'
 import type { ShoalNode } from '../node/shoal-node.js'
 import { currentCall, type IncomingCall } from '../rpc/index.js'
 import { disagreement } from './convergence.js'
@@ -111,6 +113,7 @@ export class TestNetwork implements AsyncDisposable {
   async node(options: TestNodeOptions = {}): Promise<ShoalNode> {
     this.#assertOpen()
     checkNodeOptions(options, this.#options.time)
+    for (const option of Object.keys(inheritedOptions(options, ['use', 'useOutgoing']))) warnOfIgnoredMiddleware(option)
     const { seeds, name = `node-${++this.#unnamed}`, cluster = this.#options.cluster, ...rest } = options
     const { host, runtime } = this.#createHost(name)
     const { address } = host
@@ -125,10 +128,12 @@ export class TestNetwork implements AsyncDisposable {
     const rpc = { ...rest.rpc, advertise: address }
     const own = { name, cluster, bind, advertise: address, rpc, seeds: isAlone ? [] : seedsNow }
     // The seed function only reads the table of nodes, so its result need not be remembered.
-    const starting = startNode({ seedInterval: 0, ...rest, ...own }, runtime).then((node) => {
-      this.#nodes.add({ node, host, address, hasOwnSeeds: seeds !== undefined })
-      return node
-    })
+    const starting = startNode({ seedInterval: 0, ...rest, ...inheritedProtections(options), ...own }, runtime).then(
+      (node) => {
+        this.#nodes.add({ node, host, address, hasOwnSeeds: seeds !== undefined })
+        return node
+      },
+    )
     return this.#untilStarted(address, starting)
   }
 

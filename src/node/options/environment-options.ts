@@ -93,7 +93,7 @@ function withDefaults<Options extends object>(
 }
 
 /** Keeps the prototype, because options may be inherited. */
-function withFields<Options extends object>(given: Options, fields: object): Options {
+export function withFields<Options extends object>(given: Options, fields: object): Options {
   return Object.setPrototypeOf({ ...given, ...fields }, Object.getPrototypeOf(given))
 }
 

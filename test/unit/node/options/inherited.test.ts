@@ -1,0 +1,62 @@
+/** Protections apply if the options inherit them, for example from a class. */
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { seededRandom } from '../../../../src/base/random.js'
+import { createGateway } from '../../../../src/http/index.js'
+import { defineService, method } from '../../../../src/index.js'
+import { resolveOptions } from '../../../../src/node/options/resolve-options.js'
+import { createTestNetwork } from '../../../../src/testing/index.js'
+
+const Vault = defineService('vault', { version: '1.0.0' }, { read: method<[], string>({ http: 'GET /read' }) })
+const vault = { read: () => 'secret' }
+const use = [() => 'intercepted']
+const resolve = (given: object) => ({
+  ...resolveOptions(given, { env: { SHOAL_CLUSTER: 'shop' }, hostname: 'host', random: seededRandom(1) }),
+})
+
+it.each(['authorize', 'admitMember', 'admitMerge'] as const)('an inherited %s keeps its this', (name) => {
+  const hook = vi.fn()
+  const given = Object.create({ [name]: hook })
+  resolve(given)[name]?.({} as never)
+  expect(hook.mock.contexts[0]).toBe(given)
+})
+
+it('a getter for allow can read a private field', () => {
+  class Settings {
+    readonly #blocks = ['127.0.0.0/8']
+    get allow() {
+      return this.#blocks
+    }
+  }
+  expect(resolve(new Settings()).allow).toEqual(['127.0.0.0/8'])
+})
+
+it('a node applies inherited middleware, but ignores an inherited profile and a method named allow', () => {
+  const resolved = resolve(Object.create({ use, profile: 'production', allow: () => true }))
+  expect([resolved.use, resolved.profile, resolved.allow]).toEqual([use, undefined, undefined])
+})
+
+it('a test node applies an inherited authorize, and warns of inherited middleware', async () => {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => warn.mockRestore())
+  await using net = createTestNetwork()
+  const provider = await net.node(Object.create({ authorize: () => false, use }))
+  await provider.provide(Vault, vault)
+  const caller = await net.node()
+  await expect(net.run(caller.stub(Vault).read())).rejects.toMatchObject({ code: 'UNAUTHORIZED' })
+  expect(warn).toHaveBeenCalledWith(expect.stringContaining("'use'"), { code: 'SHOAL_INHERITED_OPTION' })
+})
+
+it('provide applies inherited middleware, and the gateway applies an inherited headers method', async () => {
+  class Settings {
+    readonly #status = 401
+    headers() {
+      return new Response(null, { status: this.#status })
+    }
+  }
+  await using net = createTestNetwork()
+  const node = await net.node()
+  await node.provide(Vault, vault, Object.create({ use }))
+  expect(await net.run(node.stub(Vault).read())).toBe('intercepted')
+  const gateway = createGateway(node, [Vault], new Settings())
+  expect((await net.run(gateway.fetch(new Request('http://localhost/read')))).status).toBe(401)
+})
