@@ -2,7 +2,7 @@
  * Reduces the data of a typed error to the fields that its schema lists. Callers expect the schema's input type, so the
  * schema's output only shows which fields to keep, and no key or value is changed.
  */
-import { isMap, isSet } from 'node:util/types'
+import { isDate, isMap, isSet } from 'node:util/types'
 import { tryOrUndefined } from './errors.js'
 import { builtinModule } from './platform.js'
 import { runSchema, type Schema } from './run-schema.js'
@@ -21,20 +21,25 @@ export function errorSchemaOf(owner: unknown): DataSchema | undefined {
   return tryOrUndefined(() => Object(owner)[SCHEMA])
 }
 
-/** Resolves with `undefined` if the data is invalid, and with all data if a transform hides what is listed. Never rejects. */
-export async function listedFields(schema: DataSchema, data: unknown): Promise<unknown> {
+/**
+ * Resolves with `undefined` if the data is invalid. If a transform or `toJSON` hides which fields of an object are
+ * listed, keeps the whole object and calls `onUnfiltered`. Never rejects.
+ */
+export async function listedFields(schema: DataSchema, data: unknown, onUnfiltered?: () => void): Promise<unknown> {
   const whole = await tryParse(schema, data)
   if (whole === undefined) return undefined
   for (const keepsRenamed of [false, true]) {
     const copy = (isProbe: boolean): unknown =>
-      tryOrUndefined(() => reduce(data, whole.value, { keepsRenamed, isProbe }))
+      tryOrUndefined(() =>
+        reduce(data, whole.value, { keepsRenamed, isProbe, onUnfiltered: isProbe ? undefined : onUnfiltered }),
+      )
     const probe = copy(true)
     const parsed = probe === undefined ? undefined : await tryParse(schema, probe)
     if (parsed === undefined) continue
     // Another output means that a transform read a dropped field, unless the output always varies, as a generated ID does.
     if (isSameData(whole, parsed) || !isSameData(whole, await tryParse(schema, data))) return copy(false)
   }
-  return data
+  return unfiltered(data, onUnfiltered)
 }
 
 async function tryParse(schema: DataSchema, data: unknown): Promise<{ readonly value: unknown } | undefined> {
@@ -50,38 +55,67 @@ async function tryParse(schema: DataSchema, data: unknown): Promise<{ readonly v
 function isSameData(first: unknown, second: unknown): boolean {
   const { isDeepStrictEqual } = builtinModule('node:util')
   if (tryOrUndefined(() => isDeepStrictEqual(first, second))) return true
-  return tryOrUndefined(() => isDeepStrictEqual(structuredClone(first), structuredClone(second))) === true
+  const isSame = tryOrUndefined(() => isDeepStrictEqual(structuredClone(first), structuredClone(second)))
+  // A Decimal has a function among its fields, so it cannot be cloned.
+  return isSame ?? tryOrUndefined(() => hasSameFields(first, second)) === true
+}
+
+function hasSameFields(first: unknown, second: unknown): boolean {
+  if (!isObject(first) || !isObject(second)) return false
+  const keys = Object.keys(first)
+  if (keys.length === 0 || keys.length !== Object.keys(second).length) return false
+  return keys.every((key) => isSameData(first[key], second[key]))
+}
+
+/** Keeps a value whole, and reports that unless its JSON form has no fields, as with a date or a Decimal. */
+function unfiltered(value: unknown, report: (() => void) | undefined): unknown {
+  if (report && isObject(value) && tryOrUndefined(() => JSON.stringify(value).includes('{')) !== false) report()
+  return value
+}
+
+interface Mode {
+  readonly keepsRenamed: boolean
+  readonly isProbe: boolean
+  readonly onUnfiltered: (() => void) | undefined
 }
 
 /**
  * Copies `input` without the fields that `output` lacks. With `keepsRenamed`, an object that gained a key loses none.
  * A probe has NaN in those fields instead, so that a schema that lists one of them rejects it, even if it is optional.
  */
-function reduce(input: unknown, output: unknown, mode: { keepsRenamed: boolean; isProbe: boolean }): unknown {
-  if (input === output || !isObject(input) || !isObject(output)) return input
+function reduce(input: unknown, output: unknown, mode: Mode): unknown {
+  if (input === output || !isObject(input) || ArrayBuffer.isView(input)) return input
+  if (!isObject(output) || (isDate(output) && !isPlain(input))) return unfiltered(input, mode.onUnfiltered)
   const inner = (value: unknown, parsed: unknown): unknown => reduce(value, parsed, mode)
   if (Array.isArray(input)) return Array.from(input, (item, at) => inner(item, output[at]))
-  if (ArrayBuffer.isView(input)) return input
   if (isSet(input) && isSet(output)) return new Set(inner([...input], [...output]) as unknown[])
   if (isMap(input) && isMap(output)) return new Map(inner([...input], [...output]) as [unknown, unknown][])
+  return reduceFields(input, output, mode)
+}
+
+function reduceFields(input: Record<string, unknown>, output: Record<string, unknown>, mode: Mode): unknown {
   const [given, listed] = [Object.keys(input), Object.keys(output)]
   const isListed = (key: string): boolean => Object.hasOwn(output, key)
+  const isIntact = (key: string): boolean =>
+    isSameData(input[key], output[key]) || isSameData(input[key], reduce(input[key], output[key], mode))
   // The schema has only copied this instance, so its fields may be private.
-  if (!isPlain(input) && !isPlain(output) && given.every(isListed)) return input
+  if (!isPlain(input) && !isPlain(output) && given.every(isListed) && given.every(isIntact)) return input
+  const report = given.every(isListed) ? undefined : mode.onUnfiltered
   const keepsAll = mode.keepsRenamed && listed.some((key) => !(key in input))
+  if (keepsAll) unfiltered(input, report)
   if (keepsAll && !isPlain(input)) return input
   // The fields of an entity may be getters of its class.
   const keys = [...new Set([...given, ...listed])].filter((key) => key in input && (keepsAll || isListed(key)))
-  const copy = Object.fromEntries(keys.map((key) => [key, inner(input[key], output[key])]))
+  const copy = Object.fromEntries(keys.map((key) => [key, reduce(input[key], output[key], mode)]))
   if (mode.isProbe) return { ...Object.fromEntries(given.map((key) => [key, Number.NaN])), ...copy }
   const { toJSON } = input
   if (typeof toJSON !== 'function') return copy
   const json: object = Object(toJSON.call(input))
   // The schema does not describe the JSON form if `toJSON` renames a field, or unwraps a model that was kept whole.
   const isReshaped = given.every(isListed) || Object.keys(json).some((key) => !(key in input))
-  if (isReshaped && keys.some((key) => copy[key] !== undefined && !(key in json))) return input
+  if (isReshaped && keys.some((key) => copy[key] !== undefined && !(key in json))) return unfiltered(input, report)
   // `toJSON` may hide or mask a listed field.
-  return Object.defineProperty(copy, 'toJSON', { value: () => inner(toJSON.call(input), output) })
+  return Object.defineProperty(copy, 'toJSON', { value: () => reduce(toJSON.call(input), output, mode) })
 }
 
 function isObject(value: unknown): value is Record<string, unknown> {

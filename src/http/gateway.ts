@@ -8,7 +8,16 @@ import { systemClock } from '../base/clock.js'
 import { invalidInput } from '../base/errors.js'
 import { type HeaderCollection, plainHeaders } from '../base/header-collections.js'
 import { describe } from '../base/names.js'
-import { callable, checkOptions, checkValue, flag, msAboveZero, mustBe, type Rules } from '../base/options.js'
+import {
+  callable,
+  checkOptions,
+  checkValue,
+  flag,
+  inheritedOptions,
+  msAboveZero,
+  mustBe,
+  type Rules,
+} from '../base/options.js'
 import type { ShoalNode } from '../index.js'
 import { type CallCbOptions, type Contract, isContract, tryHeadersBytes } from '../rpc/public.js'
 import { type FastifyPlugin, fastifyPluginOf } from './adapters/fastify.js'
@@ -16,7 +25,7 @@ import { fetchOf } from './adapters/fetch.js'
 import { type HonoHandler, honoHandlerOf } from './adapters/hono.js'
 import { type Inbound, ORIGIN, type RequestHandler, type RouterCheck } from './adapters/inbound.js'
 import { type Listener, listenerOf } from './adapters/listener.js'
-import { createFaultReporter } from './faults.js'
+import { createFaultReporter, createUnfilteredReporter } from './faults.js'
 import { readBody } from './input/body.js'
 import { tooLarge } from './input/body-bytes.js'
 import { withForms } from './input/form-policy.js'
@@ -180,7 +189,8 @@ export function createGateway<Context = unknown>(
     'so OpenAPI shows untyped objects and path and query values stay strings; use a schema library that supports Standard JSON Schema'
   if (open !== '') process.emitWarning(`no JSON Schema for ${open}, ${effect}`, { code: 'SHOAL_OPEN_SCHEMA' })
   const prefix = options.prefix?.replace(/\/$/, '') ?? ''
-  const handle = createRequestHandler(node, routes, { ...(options as GatewayOptions), prefix })
+  const resolved = { ...options, ...inheritedOptions(options, ['headers']), prefix }
+  const handle = createRequestHandler(node, routes, resolved as GatewayOptions)
   const openapi: Gateway['openapi'] = (info) => ({
     ...documentOf(routes, checkValue('info', info, infoRule)),
     servers: [{ url: prefix || '/' }],
@@ -209,6 +219,7 @@ function createRequestHandler(node: ShoalNode, routes: readonly Route[], options
       return node.name
     },
     reportFault: createFaultReporter(node),
+    reportUnfiltered: createUnfilteredReporter(node),
   }
 
   const call = async (request: Inbound, route: Route, segments: string[], query: string): Promise<Reply | Response> => {

@@ -7,6 +7,7 @@ import { systemClock } from '../../base/clock.js'
 import { type CallErrorCode, type Executed, isRpcError, type RemoteFailure, type RpcError } from '../../base/errors.js'
 import { errorSchemaOf, listedFields } from '../../base/listed-fields.js'
 import { within } from '../../base/promises.js'
+import type { ReportUnfiltered } from '../faults.js'
 import type { Route } from '../routes.js'
 import { toJson } from '../values.js'
 
@@ -59,7 +60,12 @@ export function badRequest(detail: string): Problem {
 }
 
 /** Maps the error of a failed call to a response. `caller` is the name of the gateway's node. */
-export async function problemOfCall(error: RpcError, route: Route, caller: string): Promise<Problem> {
+export async function problemOfCall(
+  error: RpcError,
+  route: Route,
+  caller: string,
+  report?: ReportUnfiltered,
+): Promise<Problem> {
   const { code, executed, remote, cause } = error
   // The gateway itself aborted the call, because the upload was too large or too slow.
   if (cause instanceof Problem) return new Problem(cause.status, cause.code, { ...JSON.parse(cause.json), executed })
@@ -71,7 +77,9 @@ export async function problemOfCall(error: RpcError, route: Route, caller: strin
     let data = declared !== undefined && isRpcError(error, declared) ? remote.data : undefined
     // A contract from an earlier version of shoal does not expose its schemas.
     const schema = errorSchemaOf(declared)
-    if (data !== undefined && schema) data = await within(listedFields(schema, data), SCHEMA_WAIT_MS, systemClock)
+    const onUnfiltered = (): void => report?.(route, own)
+    if (data !== undefined && schema)
+      data = await within(listedFields(schema, data, onUnfiltered), SCHEMA_WAIT_MS, systemClock)
     // The message of a failed downstream call contains node names.
     const message = isDownstreamOutage(remote) ? '' : remote.message
     return new Problem(status, own, { executed, detail: detailOf(own, message, status), data })

@@ -1,5 +1,6 @@
 /** Which fields of a typed error's data reach HTTP clients and other nodes, and which driver errors are logged. */
 import { type } from 'arktype'
+import { Decimal } from 'decimal.js'
 import * as v from 'valibot'
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
@@ -125,6 +126,51 @@ it.each<[string, StandardSchemaV1]>([
   const { rpc, faults } = await received(schema, new Entity())
   expect(rpc).toBeUndefined()
   expect(faults[0]).toMatchObject({ code: 'NOT_SENDABLE', message: expect.stringContaining('users.add threw TAKEN') })
+})
+
+const balance = new Decimal('1.5')
+const ArkId = type({ '+': 'delete', id: 'number' })
+class Day {
+  ms = 0
+  valueOf() {
+    return this.ms
+  }
+  toJSON() {
+    return 'day'
+  }
+}
+
+it.each<[string, StandardSchemaV1, object, object]>([
+  [
+    'beside a Decimal',
+    type({ '+': 'delete', id: 'number', balance: type.instanceOf(Decimal) }),
+    { balance },
+    { balance: '1.5' },
+  ],
+  ['beside a converted Decimal', Id.extend({ balance: z.coerce.string() }), { balance }, { balance: '1.5' }],
+  ['beside an instance that becomes a date', Id.extend({ at: z.coerce.date() }), { at: new Day() }, { at: 'day' }],
+  [
+    'below a fully listed entity',
+    type({ '+': 'delete', id: 'number', secret: 'string', owner: ArkId }),
+    { owner: row },
+    { secret: 'hash', owner: { id: 1 } },
+  ],
+  ['if a later member of a union accepts everything', z.union([Id, z.any()]), {}, {}],
+])('the gateway strips unlisted fields without a fault %s', async (_name, schema, fields, expected) => {
+  const { http, faults } = await received(schema, Object.assign(new Entity(), fields), 'local')
+  expect(http).toEqual({ id: 1, ...expected })
+  expect(faults).not.toContainEqual(expect.objectContaining({ code: 'REQUEST_FAILED' }))
+})
+
+it.each<[string, number, StandardSchemaV1, unknown]>([
+  ['renamed keys', 1, Renamed, row],
+  ['an object that becomes a number', 1, Id.transform(({ id }) => id), row],
+  ['a transform that drops a required field', 1, Id.transform(() => ({})), row],
+  ['a toJSON that renames keys', 1, Id, { ...row, toJSON: () => ({ key: 1 }) }],
+  ['a loose object', 0, Id.loose(), new Model()],
+])('two routes that send an error with %s cause %i fault(s)', async (_name, count, schema, data) => {
+  const { faults } = await received(schema, data, 'local')
+  expect(faults.filter((fault) => String(fault).includes("fields of the error TAKEN of 'users'"))).toHaveLength(count)
 })
 
 it('logs each code of a driver once an hour, although the errors share a source location', async () => {
