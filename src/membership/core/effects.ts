@@ -75,7 +75,10 @@ export type Question =
 
 /** Passed to `admitMerge` before two clusters, or a node and a cluster, merge their member lists. */
 export interface MergeRequest {
-  /** The `host:port` of the other node in the join. */
+  /**
+   * The IP address and port of the other node, such as `10.0.0.5:7946` or `[::1]:7946`. If `initiator` is false, the
+   * port is the temporary source port of the connection, so compare only the IP address.
+   */
   readonly address: string
   /** True on the side that called `join`. */
   readonly initiator: boolean

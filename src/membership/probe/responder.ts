@@ -47,7 +47,7 @@ export class Responder {
     const name = ping.source?.node
     this.#recordSender(ping, now)
     const isUnknown = name !== undefined && members.get(name) === undefined
-    if (isUnknown && isSameEndpoint(to, from)) this.#reconnector.handleUnknownSender(name, from, now)
+    if (isUnknown && isSameEndpoint(to, from)) this.#reconnector.handleUnknownSender(name, from, now, ping.node !== '')
     const sender = this.#validatedMember(name, to)
     if (sender === undefined ? !amplification.tryReflect(encodeMessage(ack).length) : !amplification.tryReply()) {
       count('answers-full')

@@ -112,7 +112,9 @@ export class Reconnector {
   }
 
   /** A node that is not in the member table has pinged this node. */
-  handleUnknownSender(name: string, address: HostPort, now: number): void {
+  handleUnknownSender(name: string, address: HostPort, now: number, knowsThisNode: boolean): void {
+    // An introduction bypasses the `admitMerge` hook. A sender that is only searching connects after the ack anyway.
+    if (!knowsThisNode && this.#sync.hasMergeHook) return
     this.#unknown ??= { name, address, since: now }
   }
 
@@ -151,8 +153,10 @@ export class Reconnector {
     target.timer.set(now + this.#backoffMs(target, now))
     acks.remove(target.seqNo)
     target.seqNo = acks.expect({ onAck: (at) => this.#handleAck(target, at) })
+    // A seed would introduce itself to a named sender, which would bypass the `admitMerge` hook.
+    const source = target.member === undefined && this.#sync.hasMergeHook ? undefined : outbound.source()
     // The ping has no name, because the node at this address may have a new one.
-    outbound.sendBare(target.to, { type: 'ping', seqNo: target.seqNo, node: '', source: outbound.source() })
+    outbound.sendBare(target.to, { type: 'ping', seqNo: target.seqNo, node: '', source })
   }
 
   #handleAck(target: Target, now: number): void {
