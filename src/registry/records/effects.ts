@@ -25,7 +25,7 @@ export type RegistryEffect =
   | {
       readonly type: 'event'
       readonly event: RegistryEvent
-      /** @internal Marks an update in which the weight of the instance rose from 0. */
+      /** @internal Marks an update in which the weight of the instance rose from 0, or its first large `meta` arrived. */
       readonly isCallableAgain?: true
     }
 

@@ -1,4 +1,4 @@
-import { RpcError } from '../../base/errors.js'
+import { RpcError, tryOrUndefined } from '../../base/errors.js'
 import { incompatibilityOf, listVersions } from '../../base/versions.js'
 import type { Directory, Selection } from '../api/directory.js'
 import type { Call } from './call.js'
@@ -17,7 +17,8 @@ export function noInstances(call: Call, directory: Directory, now: number): RpcE
     return new RpcError('NO_INSTANCES', message, { executed: 'no' })
   }
   const ofVersions = versionProblem(name, selection, directory, now)
-  if (selection.nodes === undefined && directory.hasWeightZero?.(name, selection) === true) {
+  // A filter may throw for an instance whose large `meta` has not arrived yet.
+  if (selection.nodes === undefined && tryOrUndefined(() => directory.hasWeightZero?.(name, selection)) === true) {
     const fix = 'raise a weight with registration.setWeight, or name a node in the option nodes (--node in the CLI)'
     const message = `every instance of '${name}' that this call could use has weight 0; ${fix}`
     return new RpcError('NO_INSTANCES', ofVersions === undefined ? message : `${message}; also, ${ofVersions}`, {
@@ -44,7 +45,9 @@ function unlistedInstances(service: string, directory: Directory): string | unde
 function versionProblem(service: string, selection: Selection, directory: Directory, now: number): string | undefined {
   const { major, contract, ...anyVersion } = selection
   if (contract === undefined) return undefined
-  const running = directory.candidates(service, undefined, anyVersion, now).flatMap(({ version }) => version ?? [])
+  // A filter may throw for an instance whose large `meta` has not arrived yet.
+  const listed = tryOrUndefined(() => directory.candidates(service, undefined, anyVersion, now)) ?? []
+  const running = listed.flatMap(({ version }) => version ?? [])
   if (running.length === 0) return undefined
   if ((contract.versions ?? directory.versions) === 'compatible')
     return incompatibilityOf(service, contract.version, running)

@@ -1,0 +1,75 @@
+/** Calls with a `where` filter while the large `meta` of an instance has not arrived. Runs in virtual time. */
+import { expect, it, onTestFinished } from 'vitest'
+import { defineService, type Instance, method } from '../../../../src/index.js'
+import { createTestNetwork } from '../../../../src/testing/index.js'
+
+const Search = defineService('search', { version: '1.0.0' }, { find: method<[], string>() })
+const isStable = ({ meta }: Pick<Instance, 'meta'>): boolean => !('canary' in meta)
+const hasTenant =
+  (name: string) =>
+  ({ meta }: Pick<Instance, 'meta'>): boolean =>
+    (meta['tenants'] as string[]).includes(name)
+
+/** Returns at the moment when the caller has discovered the canary, but not its `meta`. */
+async function discoverCanary({ hasStableCrashed = false, weight = 1 } = {}) {
+  const net = createTestNetwork({ seed: 1, latencyMs: 5 })
+  onTestFinished(() => net.close())
+  const stable = await net.node({ name: 'stable' })
+  const canary = await net.node({ name: 'canary' })
+  const caller = await net.node()
+  await stable.provide(Search, { find: () => 'stable' }, { meta: { tenants: ['a'] } })
+  await net.advance(3_000)
+  const meta = { canary: true, tenants: ['b'], notes: 'x'.repeat(1_000) }
+  await canary.provide(Search, { find: () => 'canary' }, { meta, weight })
+  const isPending = (): boolean => caller.getInstances('search').some(({ metaPending }) => metaPending)
+  for (let ms = 0; ms < 2_000 && !isPending(); ms++) await net.advance(1)
+  expect(isPending()).toBe(true)
+  if (hasStableCrashed) net.crash('stable')
+  return { net, caller, search: caller.stub(Search) }
+}
+
+it.each([{}, { policy: 'round-robin' }, { policy: 'random' }] as const)(
+  'an instance that passes by its empty meta gets no call while another passes, with %o',
+  async (options) => {
+    const { net, search } = await discoverCanary()
+    const calls = Array.from({ length: 20 }, () => search.$with({ ...options, where: isStable }).find())
+    expect(await net.run(Promise.all(calls))).not.toContain('canary')
+  },
+)
+
+it('an instance that passes by its empty meta is called without a retry if no other passes', async () => {
+  const { net, search } = await discoverCanary()
+  const where = ({ meta }: Pick<Instance, 'meta'>): boolean => String(meta['tenants']) !== 'a'
+  expect(await net.run(search.$with({ where, retries: 0 }).find())).toBe('canary')
+})
+
+it('a call fails over to an instance that passes by its empty meta', async () => {
+  const { net, search } = await discoverCanary({ hasStableCrashed: true })
+  expect(await net.run(search.$with({ where: ({ meta }) => !meta['old'], retries: 0 }).find())).toBe('canary')
+})
+
+it('a filter that throws on the empty meta skips the instance until the meta arrives', async () => {
+  const { net, search } = await discoverCanary()
+  const startedAt = net.now()
+  const calls = ['a', 'b'].map((name) => search.$with({ where: hasTenant(name), retryDelay: 5_000 }).find())
+  expect(await net.run(Promise.all(calls))).toEqual(['stable', 'canary'])
+  expect(net.now() - startedAt).toBeLessThan(1_000)
+})
+
+it('a filter that throws on the empty meta of an instance with weight 0 gives NO_INSTANCES', async () => {
+  const { net, search } = await discoverCanary({ weight: 0 })
+  const call = search.$with({ where: hasTenant('b'), retries: 0 }).find()
+  await expect(net.run(call)).rejects.toMatchObject({ code: 'NO_INSTANCES' })
+})
+
+it('a filter that throws without reading meta fails the call', async () => {
+  const { net, search } = await discoverCanary()
+  const call = search.$with({ where: ({ node }) => node === 'stable' || JSON.parse(node) }).find()
+  await expect(net.run(call)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+})
+
+it('a call to all instances does not silently skip an instance with an empty meta', async () => {
+  const { net, caller } = await discoverCanary()
+  const call = caller.stub(Search, { all: true, where: hasTenant('a') }).find()
+  await expect(net.run(call)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+})
