@@ -13,6 +13,8 @@ export interface Identity {
 export interface CertificateOptions {
   /** DNS names. */
   readonly names?: readonly string[]
+  /** URIs, such as SPIFFE IDs. */
+  readonly uris?: readonly string[]
   /** IP addresses. */
   readonly addresses?: readonly string[]
   /** The validity period in ms, relative to now. Default: from an hour ago to an hour from now. */
@@ -80,10 +82,11 @@ export class CertificateAuthority {
   }
 
   issue(options: CertificateOptions = {}): Identity {
-    const { names = [], addresses = [], uses } = options
+    const { names = [], uris = [], addresses = [], uses } = options
     const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
     const altNames = [
       ...names.map((name) => tlv(0x82, Buffer.from(name, 'latin1'))),
+      ...uris.map((uri) => tlv(0x86, Buffer.from(uri, 'latin1'))),
       ...addresses.map((address) => tlv(0x87, ipToBytes(address) ?? [])),
     ]
     const extensions = altNames.length === 0 ? [] : [extension(OID.subjectAltName, tlv(0x30, ...altNames))]
@@ -151,6 +154,7 @@ function extension(oid: readonly number[], value: Uint8Array, critical = false):
 }
 
 function nameOf(text: string): Uint8Array {
+  if (text === '') return tlv(0x30)
   return tlv(0x30, tlv(0x31, tlv(0x30, tlv(0x06, OID.commonName), tlv(0x0c, Buffer.from(text)))))
 }
 

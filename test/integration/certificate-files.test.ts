@@ -74,7 +74,11 @@ function createSkippingClock() {
 }
 
 /** Starts a node or a client with certificate files, and a peer that returns the serial number of its caller. */
-async function start(kind: 'node' | 'client' | 'client with via', first = issue()) {
+async function start(
+  kind: 'node' | 'client' | 'client with via',
+  first = issue(),
+  variables: Record<string, string> = {},
+) {
   const peer = await nodes.start('peer', { rpc: { tls: { ...issue('peer'), ca: root.ca } } })
   await peer.provide('peer', { serial: () => currentCall()?.caller.certificate?.serialNumber })
   const volume = createVolume(first)
@@ -85,8 +89,8 @@ async function start(kind: 'node' | 'client' | 'client with via', first = issue(
   const options = { cluster: nodes.cluster, name: NAME, logger, ...target }
   const runtime = { ...systemRuntime, clock: time.clock }
   const subject = await (kind === 'node'
-    ? startNode({ ...options, bind: '127.0.0.1:0' }, runtime, volume.env)
-    : startClient(options, runtime, volume.env))
+    ? startNode({ ...options, bind: '127.0.0.1:0' }, runtime, { ...volume.env, ...variables })
+    : startClient(options, runtime, { ...volume.env, ...variables }))
   onTestFinished(() => subject.close())
   await subject.waitForServices(['peer'])
   const serial = () => subject.stub<{ serial(): string }>('peer', { timeout: MINUTE_MS }).serial()
@@ -118,6 +122,29 @@ describe.skipIf(process.platform === 'win32')('certificate files', () => {
     expect(await serial()).toBe(serialOf(renewed))
     expect(faults()).toEqual([])
   })
+
+  it.each(['node', 'client'] as const)(
+    'a %s that does not verify names keeps its workload and its CA',
+    async (kind) => {
+      const api = { names: [NAME], uris: ['spiffe://shop.test/api'] }
+      const { update, runForMinute, serial, faults } = await start(kind, root.issue(api), {
+        SHOAL_TLS_VERIFY_NAME: 'false',
+      })
+      const renewed = root.issue(api)
+      for (const files of [
+        renewed,
+        root.issue({ ...api, uris: ['spiffe://shop.test/web'] }),
+        issue(),
+        other.issue(api),
+      ]) {
+        update(files)
+        runForMinute()
+        expect(await serial()).toBe(serialOf(renewed))
+      }
+      const problems = ['to spiffe://shop.test/web', 'to none', 'not among the CAs']
+      expect(faults()).toEqual(problems.map((text) => expect.stringContaining(text)))
+    },
+  )
 
   it.each(['node', 'client'] as const)('a %s stops polling when it closes', async (kind) => {
     const { subject, slowIntervals } = await start(kind)

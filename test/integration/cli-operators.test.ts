@@ -56,3 +56,17 @@ it('with certificates, only a listed name that the certificate proves may drain'
   expect(api.health().drained === true).toBe(false)
   expect([(await drainAs('ops.shop.test')).code, api.health().drained === true]).toEqual([0, true])
 })
+
+it('without verified names, only a workload whose exact URI is listed may drain', async () => {
+  const authority = new CertificateAuthority()
+  const operator = `spiffe://shop.test/${'long/'.repeat(60)}ops`
+  const tls = { ...authority.issue(), ca: authority.ca, verifyName: false }
+  const api = await cluster.start('api', { rpc: { tls }, operators: { names: [operator] } })
+  const drainAs = (uri: string) => {
+    const { cert, key } = authority.issue({ uris: [uri] })
+    const env = { SHOAL_CERT: cert, SHOAL_CERT_KEY: key, SHOAL_CA: authority.ca, SHOAL_TLS_VERIFY_NAME: 'false' }
+    return cluster.shoal('drain api', env)
+  }
+  expect(await drainAs(`${operator}/intern`)).toMatchObject(refused('only operators'))
+  expect([(await drainAs(operator)).code, api.health().drained]).toEqual([0, true])
+})

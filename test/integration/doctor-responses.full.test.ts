@@ -40,7 +40,9 @@ it('reports expiring and expired certificates, with or without a client certific
   const own = { SHOAL_CERT: cert, SHOAL_CERT_KEY: key, SHOAL_CA: ca, SHOAL_CERT_NAME: 'ops' }
   const expected = [
     expect.stringMatching(/^certificates: the certificate of 'ended' expired \d+ s ago: renew it/),
-    expect.stringMatching(/^certificates: the certificate of 'soon' expires in \d min: renew it/),
+    expect.stringMatching(
+      /^certificates: the certificate of 'soon' expires in \d min: renew it in SHOAL_TLS_CERT_FILE/,
+    ),
   ]
   await eventually(async () => {
     expect(await Promise.all([doctorFailures(address, own), doctorFailures(address)])).toEqual([expected, expected])

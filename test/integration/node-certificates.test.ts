@@ -202,3 +202,31 @@ it('refuses a caller that hides its revoked intermediate CA behind an expired co
   await until('the caller is refused', () => faults.length > 0)
   expect(faults[0]).toMatchObject({ reason: 'tls-untrusted', message: expect.stringContaining('is revoked') })
 })
+
+it('emits one fault when setTls drops the revocation list', async () => {
+  const a = await start('a', tls(identities.a, { crl: root.crl() }))
+  const faults: Error[] = []
+  onFault(a, (fault) => faults.push(fault))
+  for (const change of [{ crl: root.crl() }, {}, {}]) a.setTls(tls(identities.a, change))
+  await until('the fault is emitted', () => faults.length > 0)
+  expect(faults).toMatchObject([{ code: 'TLS_NOT_RENEWED', reason: 'crl-dropped' }])
+})
+
+it('accepts a CA without a subject, and explains a certificate that this CA did not issue', async () => {
+  const unnamed = new CertificateAuthority('')
+  const a = await start('a', tls(unnamed.issue({ names: ['a'] }), { ca: unnamed.ca }))
+  expect(() => a.setTls(tls(identities.a, { ca: unnamed.ca }))).toThrow('not among the CAs')
+})
+
+it('caller.workload is the only URI of the current certificate, in remote and local calls', async () => {
+  const workload = 'spiffe://shop.test/api'
+  const withUris = (uris: string[]) => tls(root.issue({ uris }), { verifyName: false })
+  const [a, b] = [await start('a', withUris([])), await start('b', withUris([workload]))]
+  await untilConverged(a, b)
+  expect(await b.callCb('at-a', 'who', [])).toMatchObject({ workload, verified: false })
+  expect(await b.callCb('at-b', 'who', [])).toMatchObject({ workload, verified: true })
+  for (const uris of [[], [workload, 'urn:shop:web'], [`urn:shop:web, URI:${workload}`]]) {
+    b.setTls(withUris(uris))
+    for (const service of ['at-a', 'at-b']) expect(await b.callCb(service, 'who', [])).not.toHaveProperty('workload')
+  }
+})

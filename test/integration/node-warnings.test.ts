@@ -18,6 +18,7 @@ beforeEach(() => {
 afterEach(async () => {
   await net.close()
   vi.restoreAllMocks()
+  vi.unstubAllEnvs()
 })
 
 it('warns once if a contract reaches another major version', async () => {
@@ -38,6 +39,16 @@ it('warns if the certificate expires soon', async () => {
   const tls = { ...root.issue({ names: ['a'], validMs: [-3_600_000, 360_000] }), ca: root.ca }
   await using _node = await createNode({ ...LOCAL, name: 'a', rpc: { tls } })
   expect(await warningOf('SHOAL_TLS_EXPIRES')).toContain('renew it')
+})
+
+it('warns if the only certificate is in the variables of the CLI', async () => {
+  vi.stubEnv('SHOAL_CERT', 'ops.pem')
+  const root = new CertificateAuthority('root')
+  const tls = { ...root.issue({ names: ['a'] }), ca: root.ca }
+  await using _secure = await createNode({ ...LOCAL, name: 'a', rpc: { tls } })
+  expect(warnings.join()).not.toContain('SHOAL_CERT')
+  await using _plain = await createNode(LOCAL)
+  expect(warnings).toContainEqual(['SHOAL_UNKNOWN_VARIABLE', expect.stringContaining('only the CLI reads SHOAL_CERT')])
 })
 
 it('warns if a running node loses its name', async () => {

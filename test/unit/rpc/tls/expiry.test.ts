@@ -9,7 +9,7 @@ const DAY_MS = 24 * HOUR_MS
 const TIMER: Timer = { ref: () => TIMER, unref: () => TIMER }
 
 /** Runs the watch until `endMs`, and returns the hour and the subject of each warning. */
-function reports(validity: TlsValidity, endMs: number): string[] {
+function reports(validity: TlsValidity, endMs: number, listener?: (watch: ExpiryWatch) => void): string[] {
   let now = 0
   let next: { readonly at: number; readonly run: () => void } | undefined
   const warnings: string[] = []
@@ -24,8 +24,10 @@ function reports(validity: TlsValidity, endMs: number): string[] {
       next = undefined
     },
   } as unknown as Clock
-  const onFault = (fault: Error): unknown =>
+  const onFault = (fault: Error): void => {
     warnings.push(`${now / HOUR_MS} ${/\((\w+)\) (\S+)/.exec(fault.message)?.slice(1).join(' ')}`)
+    listener?.(watch)
+  }
   const watch = new ExpiryWatch({ clock, validity: () => validity, onFault })
   watch.start()
   while (next !== undefined && next.at <= endMs) {
@@ -63,4 +65,26 @@ it('warns about a short-lived certificate or list in the last fifth of its lifet
 it('never warns about a revocation list without a next update time', () => {
   const crl = { from: 0, to: Number.POSITIVE_INFINITY }
   expect(reports({ cert: LONG, ca: undefined, crl }, 30 * DAY_MS)).toEqual([])
+})
+
+it('warns about a one-day CA only after the time of its routine renewal', () => {
+  expect(reports({ cert: LONG, ca: { from: 0, to: DAY_MS }, crl: undefined }, 23 * HOUR_MS)).toEqual([
+    '21.6 ca expires',
+  ])
+})
+
+it('repeats a warning after a tenth of the remaining time if a listener reloads the same certificate', () => {
+  const validity = { cert: { from: 0, to: 50 * HOUR_MS }, ca: LONG, crl: undefined }
+  const warnings = reports(validity, 42 * HOUR_MS, (watch) => watch.start())
+  expect(warnings).toEqual(['40 cert expires', '41 cert expires', '41.9 cert expires'])
+})
+
+it('does not loop if a listener loads another certificate that also expires soon', () => {
+  const cert = { from: 0, to: 50 * HOUR_MS }
+  const warnings = reports({ cert, ca: LONG, crl: undefined }, 40 * HOUR_MS, (watch) => {
+    cert.from -= 10_000
+    cert.to += 1_000
+    watch.start()
+  })
+  expect(warnings).toEqual(['40 cert expires'])
 })
