@@ -1,17 +1,12 @@
 /**
  * Runs the examples of the security guide as written: the `authorize` hook, and the steps to encrypt a running cluster.
  */
-import { readFileSync } from 'node:fs'
-import ts from 'typescript'
 import { afterEach, expect, it } from 'vitest'
 import { CertificateAuthority } from '../../harness/certificates.js'
 import { createNode, defineService, method, type NodeOptions, type ShoalNode } from '../../src/index.js'
-import { codeBlocks } from '../support/docs/code-blocks.js'
+import { runBlock } from '../support/docs/security-guide.js'
 import { rejection, TestNodes } from '../support/nodes/test-nodes.js'
 import { until } from '../support/until.js'
-
-const PAGE = 'docs/guide/security.md'
-const blocks = codeBlocks(PAGE, readFileSync(new URL(`../../${PAGE}`, import.meta.url), 'utf8'))
 
 const nodes = new TestNodes()
 const open: ShoalNode[] = []
@@ -22,23 +17,10 @@ afterEach(async () => {
 
 const authority = new CertificateAuthority()
 
-/**
- * Runs the code block that contains `text`, with `imported` in place of its imports, and evaluates `name` in its scope.
- */
-async function runBlock(text: string, name: string, imported: Record<string, unknown>): Promise<unknown> {
-  const code = blocks.find((block) => block.code.includes(text))?.code ?? ''
-  const script = code.replace(/^import .*$/gm, '').replace(/^export /gm, '')
-  const body = `${ts.transpile(script, { target: ts.ScriptTarget.ESNext })}\nreturn ${name}`
-  const AsyncFunction = (async () => {}).constructor as new (
-    ...args: string[]
-  ) => (...args: unknown[]) => Promise<unknown>
-  return new AsyncFunction(...Object.keys(imported), body)(...Object.values(imported))
-}
-
 it('the authorize example allows the listed callers, and refuses other callers and unlisted methods', async () => {
   const own = authority.issue({ names: ['billing-1'] })
   const files: Record<string, string> = { 'node.pem': own.cert, 'node-key.pem': own.key, 'ca.pem': authority.ca }
-  const billing = (await runBlock('authorize:', 'billing', {
+  const billing = (await runBlock('ask the billing team', 'billing', {
     readFile: async (file: string) => Buffer.from(files[file] ?? ''),
     createNode: (options: NodeOptions) => createNode({ ...options, cluster: nodes.cluster, bind: '127.0.0.1:0' }),
   })) as ShoalNode
