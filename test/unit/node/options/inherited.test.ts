@@ -30,6 +30,21 @@ it('a getter for allow can read a private field', () => {
   expect(resolve(new Settings()).allow).toEqual(['127.0.0.0/8'])
 })
 
+it('a getter for rpc can read a private field', () => {
+  class Settings {
+    readonly #rpc = { exposeStacks: true }
+    get rpc() {
+      return this.#rpc
+    }
+  }
+  expect(resolve(new Settings()).exposeStacks).toBe(true)
+})
+
+it('operators apply if the property is not enumerable', () => {
+  const value = { tokens: ['a'.repeat(32)] }
+  expect(resolve(Object.defineProperty({}, 'operators', { value })).operators).toEqual(value)
+})
+
 it('a node applies inherited middleware, but ignores an inherited profile and a method named allow', () => {
   const resolved = resolve(Object.create({ use, profile: 'production', allow: () => true }))
   expect([resolved.use, resolved.profile, resolved.allow]).toEqual([use, undefined, undefined])
