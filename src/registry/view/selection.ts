@@ -173,7 +173,7 @@ function prefersLocal(criteria: SelectionWish): boolean {
 }
 
 /** Returns the effective policy. `undefined` stands for the default balancer, which chooses by load. */
-function policyOf({ policy, key }: SelectionWish): SelectionPolicy | undefined {
+export function policyOf({ policy, key }: SelectionWish): SelectionPolicy | undefined {
   return policy ?? (key === undefined ? undefined : 'key')
 }
 

@@ -10,15 +10,15 @@ const NODES_SHOWN = 8
  * fix.
  */
 export function noInstances(call: Call, directory: Directory, now: number): RpcError {
-  const { service, method, selection, hostService } = call
+  const { service, method, hostService } = call
+  const selection = toleratePendingMeta(call.selection)
   const name = hostService ?? service
   if (call.mayHaveRun && directory.candidates(name, method, selection, now).length > 0) {
     const message = `${service}.${method} may have run and was not repeated, because no running instance declares it as idempotent`
     return new RpcError('NO_INSTANCES', message, { executed: 'no' })
   }
   const ofVersions = versionProblem(name, selection, directory, now)
-  // A filter may throw for an instance whose large `meta` has not arrived yet.
-  if (selection.nodes === undefined && tryOrUndefined(() => directory.hasWeightZero?.(name, selection)) === true) {
+  if (selection.nodes === undefined && directory.hasWeightZero?.(name, selection) === true) {
     const fix = 'raise a weight with registration.setWeight, or name a node in the option nodes (--node in the CLI)'
     const message = `every instance of '${name}' that this call could use has weight 0; ${fix}`
     return new RpcError('NO_INSTANCES', ofVersions === undefined ? message : `${message}; also, ${ofVersions}`, {
@@ -30,6 +30,17 @@ export function noInstances(call: Call, directory: Directory, now: number): RpcE
   const message =
     ofVersions ?? `${missing(name, selection)}; ${cause ?? directory.whyMissing?.(name) ?? suggestedFix(selection)}`
   return new RpcError('NO_INSTANCES', message, { executed: 'no' })
+}
+
+/** A filter may throw for an instance whose large `meta` has not arrived yet. That error must not end the retries. */
+function toleratePendingMeta(selection: Selection): Selection {
+  const { where } = selection
+  if (where === undefined) return selection
+  return {
+    ...selection,
+    where: (each) =>
+      'metaPending' in each && each.metaPending ? (tryOrUndefined(() => where(each)) ?? false) : where(each),
+  }
 }
 
 /** The error of a health check may contain secrets, so only `shoal doctor` shows it. */
@@ -45,9 +56,7 @@ function unlistedInstances(service: string, directory: Directory): string | unde
 function versionProblem(service: string, selection: Selection, directory: Directory, now: number): string | undefined {
   const { major, contract, ...anyVersion } = selection
   if (contract === undefined) return undefined
-  // A filter may throw for an instance whose large `meta` has not arrived yet.
-  const listed = tryOrUndefined(() => directory.candidates(service, undefined, anyVersion, now)) ?? []
-  const running = listed.flatMap(({ version }) => version ?? [])
+  const running = directory.candidates(service, undefined, anyVersion, now).flatMap(({ version }) => version ?? [])
   if (running.length === 0) return undefined
   if ((contract.versions ?? directory.versions) === 'compatible')
     return incompatibilityOf(service, contract.version, running)

@@ -1,13 +1,15 @@
 /** Calls with a `where` filter while the large `meta` of an instance has not arrived. Runs in virtual time. */
 import { expect, it, onTestFinished } from 'vitest'
-import { defineService, type Instance, method } from '../../../../src/index.js'
+import { defineService, method } from '../../../../src/index.js'
 import { createTestNetwork } from '../../../../src/testing/index.js'
 
+type WithMeta = { readonly meta: Readonly<Record<string, unknown>> }
+
 const Search = defineService('search', { version: '1.0.0' }, { find: method<[], string>() })
-const isStable = ({ meta }: Pick<Instance, 'meta'>): boolean => !('canary' in meta)
+const isStable = ({ meta }: WithMeta): boolean => !('canary' in meta)
 const hasTenant =
   (name: string) =>
-  ({ meta }: Pick<Instance, 'meta'>): boolean =>
+  ({ meta }: WithMeta): boolean =>
     (meta['tenants'] as string[]).includes(name)
 
 /** Returns at the moment when the caller has discovered the canary, but not its `meta`. */
@@ -39,7 +41,7 @@ it.each([{}, { policy: 'round-robin' }, { policy: 'random' }] as const)(
 
 it('an instance that passes by its empty meta is called without a retry if no other passes', async () => {
   const { net, search } = await discoverCanary()
-  const where = ({ meta }: Pick<Instance, 'meta'>): boolean => String(meta['tenants']) !== 'a'
+  const where = ({ meta }: WithMeta): boolean => String(meta['tenants']) !== 'a'
   expect(await net.run(search.$with({ where, retries: 0 }).find())).toBe('canary')
 })
 
@@ -71,5 +73,22 @@ it('a filter that throws without reading meta fails the call', async () => {
 it('a call to all instances does not silently skip an instance with an empty meta', async () => {
   const { net, caller } = await discoverCanary()
   const call = caller.stub(Search, { all: true, where: hasTenant('a') }).find()
+  await expect(net.run(call)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+})
+
+it('a key stays with its instance while the meta of that instance is fetched', async () => {
+  const { net, search } = await discoverCanary()
+  const callEachKey = (): Promise<string[]> =>
+    net.run(Promise.all([...'abcdefgh'].map((key) => search.$with({ key, where: ({ meta }) => !meta['old'] }).find())))
+  const whilePending = await callEachKey()
+  await net.advance(3_000)
+  expect(whilePending).toContain('canary')
+  expect(await callEachKey()).toEqual(whilePending)
+})
+
+it('a filter that throws on the complete meta of an instance with weight 0 fails the call', async () => {
+  const { net, search } = await discoverCanary({ weight: 0 })
+  await net.advance(3_000)
+  const call = search.$with({ where: ({ meta, node }) => 'canary' in meta && JSON.parse(node) }).find()
   await expect(net.run(call)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
 })
