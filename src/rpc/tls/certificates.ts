@@ -122,7 +122,7 @@ export class Certificates {
       this.context = builtinModule('node:tls').createSecureContext(this.options)
       this.validity = this.#validity()
       this.hasCrl = lists.length > 0
-      this.workload = workloadOf(this.leaf.subjectAltName)
+      this.workload = workloadOf(this.leaf)
     } catch (error) {
       throw unusableTls(messageOf(error, 'it is not valid PEM'))
     }

@@ -5,6 +5,7 @@
  */
 import type { KeyObject, X509Certificate } from 'node:crypto'
 import { builtinModule } from '../../base/platform.js'
+import { type DerElement, parseDer } from './der.js'
 
 /** A validity period, in ms since 1970. */
 export interface Validity {
@@ -95,13 +96,6 @@ function isSignedBy({ signed, signature }: RevocationList, key: KeyObject): bool
   )
 }
 
-interface DerElement {
-  readonly tag: number
-  readonly body: Uint8Array
-  /** The element including its tag and length. */
-  readonly whole: Uint8Array
-}
-
 const TAG = { integer: 0x02, oid: 0x06, utcTime: 0x17, generalizedTime: 0x18, sequence: 0x30, version: 0xa0 } as const
 const CONSTRUCTED = 0x20
 
@@ -137,25 +131,6 @@ function tryIdOf({ raw }: X509Certificate): { readonly issuer: string; readonly 
   } catch {
     return undefined
   }
-}
-
-function parseDer(bytes: Uint8Array = new Uint8Array()): DerElement[] {
-  const found: DerElement[] = []
-  for (let at = 0; at < bytes.length; ) {
-    const start = at
-    const tag = bytes[at] ?? 0
-    let length = bytes[at + 1] ?? 0
-    at += 2
-    if (length >= 0x80) {
-      const lengthBytes = bytes.subarray(at, at + (length & 0x7f))
-      length = lengthBytes.reduce((sum, byte) => sum * 256 + byte, 0)
-      at += lengthBytes.length
-    }
-    if (at + length > bytes.length) throw new Error('it is truncated or damaged')
-    found.push({ tag, body: bytes.subarray(at, at + length), whole: bytes.subarray(start, at + length) })
-    at += length
-  }
-  return found
 }
 
 /** Normalizes a distinguished name. Like OpenSSL, it ignores the string type, case and surrounding spaces. */

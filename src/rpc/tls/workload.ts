@@ -1,11 +1,29 @@
 /** Reads the workload of a certificate, which is a URI that all replicas share, such as a SPIFFE ID. */
+import { type DerElement, parseDer } from './der.js'
 
-/**
- * Returns the only URI among the subject alternative names. Node.js quotes a name that has special characters and
- * escapes its commas, so no name can pose as two. A quoted URI is not accepted as a workload.
- */
-export function workloadOf(subjectAltName: string | undefined): string | undefined {
-  const [uri, second] = subjectAltName?.split(', ').filter((name) => name.startsWith('URI:')) ?? []
-  if (uri === undefined || second !== undefined || uri.includes('"')) return undefined
-  return uri.slice('URI:'.length)
+const TAG = { extensions: 0xa3, uri: 0x86 }
+const ALT_NAMES_OID = '551d11'
+const VISIBLE_ASCII = /^[!-~]+$/
+
+/** Returns the only URI among the subject alternative names. */
+export function workloadOf({ raw }: { readonly raw: Uint8Array }): string | undefined {
+  const [uri, second] = altNamesOf(raw).filter(({ tag }) => tag === TAG.uri)
+  if (uri === undefined || second !== undefined) return undefined
+  const text = Buffer.from(uri.body).toString('latin1')
+  return VISIBLE_ASCII.test(text) ? text : undefined
+}
+
+/** Reads the DER, because Deno does not escape commas in `subjectAltName`, so a DNS name could pose as a URI there. */
+function altNamesOf(raw: Uint8Array): DerElement[] {
+  const itemsOf = (sequence: Uint8Array | undefined): DerElement[] => parseDer(parseDer(sequence)[0]?.body)
+  try {
+    const [signed] = itemsOf(raw)
+    const extensions = parseDer(signed?.body).find(({ tag }) => tag === TAG.extensions)
+    const altNames = itemsOf(extensions?.body)
+      .map(({ body }) => parseDer(body))
+      .find(([id]) => id !== undefined && Buffer.from(id.body).toString('hex') === ALT_NAMES_OID)
+    return itemsOf(altNames?.at(-1)?.body)
+  } catch {
+    return []
+  }
 }

@@ -172,6 +172,7 @@ export interface CallerIdentity {
 /** What the TLS handshake has proven about a caller before its first frame. */
 export interface ConnectionProof {
   readonly certificate: PeerCertificate | undefined
+  readonly workload?: string | undefined
   /** Set when this node rejects the connection. */
   readonly refusal: Refusal | undefined
   /**
