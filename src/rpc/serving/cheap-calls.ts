@@ -17,9 +17,15 @@ interface MethodQueue {
   spentMs: number
 }
 
+/** The call holds its own entry, because a `Map` would retain finished calls. See `LinkedList`. */
+export interface MethodQueueEntry {
+  readonly method: MethodQueue
+  readonly node: ListNode<IncomingCall>
+}
+
 export class CheapCalls {
   readonly #methods = new Map<object, MethodQueue>()
-  readonly #entries = new Map<IncomingCall, { readonly method: MethodQueue; readonly node: ListNode<IncomingCall> }>()
+  #size = 0
   /** The method that was started last. It is charged until the next turn, which includes the work after an `await`. */
   #running: MethodQueue | undefined
   #startedAt = 0
@@ -31,21 +37,23 @@ export class CheapCalls {
     const key = service.methodLoads.of(call.method) ?? service
     const method = this.#methods.get(key) ?? { calls: new LinkedList<IncomingCall>(), spentMs: 0 }
     this.#methods.set(key, method)
-    this.#entries.set(call, { method, node: method.calls.add(call) })
+    call.methodQueueEntry = { method, node: method.calls.add(call) }
+    this.#size++
   }
 
   remove(call: IncomingCall): void {
-    const entry = this.#entries.get(call)
-    entry?.method.calls.remove(entry.node)
-    this.#entries.delete(call)
-    if (this.#entries.size > 0) return
+    const entry = call.methodQueueEntry
+    if (entry === undefined) return
+    call.methodQueueEntry = undefined
+    entry.method.calls.remove(entry.node)
+    if (--this.#size > 0) return
     this.#methods.clear()
     this.#mayOvertake = false
   }
 
   /** Must be called before the call is removed. */
   recordStart(call: IncomingCall, now: number): void {
-    this.#running = this.#entries.get(call)?.method
+    this.#running = call.methodQueueEntry?.method
     this.#startedAt = now
   }
 
