@@ -80,11 +80,11 @@ const LOAD_OPTIONS = {
   force: { type: 'boolean' },
 } as const
 
-const ROUNDS_PER_PAIR = 8
+export const ROUNDS_PER_PAIR = 8
 
 export const OPTIONS_HELP: string = `Options:
   --quick            use smaller clusters, shorter measurements and fewer repeats
-  --repeats N        repeat each measurement N times, however long that takes (default up to 5; --quick up to 2)
+  --repeats N        repeat each measurement N times, however long that takes (default up to 5; peers up to ${ROUNDS_PER_PAIR}; --quick up to 2)
   --pairs N          measure each ratio of peers, gateway and nestjs in N pairs of processes, with ${ROUNDS_PER_PAIR} rounds in each
   --patient          skip nothing when a suite takes longer than planned
   --check            exit with 1 if a result misses one of the project's performance targets

@@ -18,7 +18,7 @@ export interface CallPart {
   readonly table: string
   /** The number of servers in the serving process. */
   readonly callees: number
-  /** The time budget, including both warm-ups. On a slow machine, the part runs fewer rounds to stay near it. */
+  /** The time budget, including both warm-ups. Once it is used up, further rounds measure only throughput. */
   readonly seconds: number
   /** The memory limit of each process. */
   readonly memoryMib?: number
@@ -43,8 +43,8 @@ export interface CallMeasurement {
 
 export interface Column {
   readonly title: string
-  /** `cpu` is the CPU time per call, summed over caller and callee. */
-  readonly measure: 'rate' | 'p50' | 'p99' | 'cpu'
+  /** `cpu` is the CPU time per call, summed over caller and callee. `rss` is the callee's resident memory. */
+  readonly measure: 'rate' | 'p50' | 'p99' | 'cpu' | 'rss'
   readonly unit: string
   /** The factor that converts the measured value to `unit`. Default: 1. */
   readonly scale?: number
@@ -75,6 +75,7 @@ function cpuTime(title: string): Column {
 
 type ColumnName =
   | 'throughput'
+  | 'memory'
   | 'median'
   | 'p99'
   | 'lowRate'
@@ -90,6 +91,7 @@ type ColumnName =
 /** The columns that targets and charts refer to. */
 export const COLUMNS: Readonly<Record<ColumnName, Column>> = {
   throughput: rate(`${IN_FLIGHT} in flight`),
+  memory: { title: 'server memory', measure: 'rss', unit: 'MiB', scale: 1 / 2 ** 20 },
   median: latency('one at a time', 'p50'),
   p99: latency('one at a time', 'p99'),
   lowRate: cpuTime(`CPU time at ${CALLS_PER_SECOND.low} calls per second`),
@@ -132,7 +134,7 @@ export const CALL_PARTS: Readonly<Record<CallPartName, CallPart>> = {
     callees: 1,
     seconds: 270,
     measurements: [
-      concurrent('order'),
+      { ...concurrent('order'), columns: [COLUMNS.throughput, COLUMNS.memory] },
       sequential('order'),
       paced(CALLS_PER_SECOND.low, 2, COLUMNS.lowRate),
       paced(CALLS_PER_SECOND.lowest, 4, COLUMNS.lowestRate),

@@ -84,6 +84,7 @@ export function runCallPeer({ serve, connect, connectLocal, streams, isRaw = fal
       return { event: 'connected' }
     },
     cpu: () => ({ event: 'cpu', us: cpuUs() - generatingUs }),
+    memory: () => ({ event: 'memory', rss: process.memoryUsage.rss() }),
     calls: async ({ what, inFlight, perSecond, ms, warmupMs, count = Infinity }) => {
       if (perSecond > 0) return { event: 'figures', ...(await runPaced(call, await payloadsOf(what), perSecond, ms)) }
       const local = what.startsWith('local')

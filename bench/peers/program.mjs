@@ -4,13 +4,14 @@
  * and Erlang peers use the same protocol.
  *
  * Commands:
- * - `{ do: serve, count }`, `{ do: connect, addresses }` and `{ do: cpu }`
+ * - `{ do: serve, count }`, `{ do: connect, addresses }`, `{ do: cpu }` and `{ do: memory }`
  * - `{ do: calls, what, inFlight, perSecond, ms, warmupMs }`, where an optional `count` ends untimed calls early
  * - `{ do: stream, what, perSecond, ms, warmupMs }`
  * - `{ do: start, name, host, seeds }` and `{ do: leave }`
  *
  * Reports:
  * - `{ event: ready, addresses }`, `{ event: connected }`, `{ event: cpu, us }` and `{ event: figures, … }`
+ * - `{ event: memory, rss }`, in bytes
  * - `{ event: started, address, calledAt }` and `{ event: left, calledAt }`
  * - `{ event: saw, what: join | gone, name, at }` and `{ event: failed, message }`
  *

@@ -77,9 +77,13 @@ export class PeerCalls {
   }
 
   /** Gives every peer one turn of each measurement, and returns the samples of the round. */
-  async runRound(round: number): Promise<PeerCallSample[]> {
+  async runRound(
+    round: number,
+    { onlyThroughput = false }: { readonly onlyThroughput?: boolean } = {},
+  ): Promise<PeerCallSample[]> {
     const samples: PeerCallSample[] = []
     for (const measurement of CALL_PARTS[this.#options.part].measurements) {
+      if (onlyThroughput && !hasColumn(measurement, 'rate')) continue
       const contestants = this.#contestants.filter(({ peer }) => this.#takesPart(peer, measurement))
       const first = round % contestants.length
       for (const contestant of [...contestants.slice(first), ...contestants.slice(0, first)]) {
@@ -87,11 +91,14 @@ export class PeerCalls {
           // A connection can close while the other peers warm up, and V8 discards optimized code when it reopens.
           if (this.#isFirstRound) await this.#warmUp(contestant, measurement)
           const ms = this.#options.windowMs * (measurement.windows ?? 1)
-          const report = measurement.columns.some((column) => column.measure === 'cpu')
+          const report = hasColumn(measurement, 'cpu')
             ? await measureCpu(contestant, measurement, ms)
             : await measure(contestant.caller, measurement, ms, SETTLE_MS)
+          const memory = hasColumn(measurement, 'rss')
+            ? await contestant.callee.request({ do: 'memory' }, 'memory')
+            : {}
           for (const column of measurement.columns) {
-            const sample = { peer: contestant.peer.name, column, value: readColumn(column, report) }
+            const sample = { peer: contestant.peer.name, column, value: readColumn(column, { ...report, ...memory }) }
             samples.push(sample)
             this.#sink.record(sample)
           }
@@ -161,6 +168,10 @@ async function measureCpu({ caller, callee }: Contestant, measurement: CallMeasu
 export async function usedCpuUs(programs: readonly LineProcess[]): Promise<number> {
   const usages = await Promise.all(programs.map((program) => program.request({ do: 'cpu' }, 'cpu')))
   return usages.reduce((sum, { us }) => sum + Number(us), 0)
+}
+
+function hasColumn({ columns }: CallMeasurement, measure: Column['measure']): boolean {
+  return columns.some((column) => column.measure === measure)
 }
 
 function readColumn({ measure, scale = 1 }: Column, report: Report): number {

@@ -21,6 +21,7 @@ export function productionNotes(peers: readonly CallPeer[]): string[] {
     '\nOnly built-in metrics are turned on. NATS sends each message through its broker. The HTTP server has no framework.',
     'JSON over TLS is hand-written code on a bare socket, without reconnection, failover or flow control.',
     'Raw TCP echoes as many bytes without reading them, so it is a limit and not an alternative.',
+    'Server memory is the resident memory of the serving process after each turn of throughput, without the NATS broker.',
   ]
 }
 

@@ -9,7 +9,7 @@ import { networkMissing } from '../../harness/switched-hosts.js'
 import { type CallPeer, callPeers } from '../lib/call-peers.js'
 import { PeerProcesses } from '../lib/line-process.js'
 import { type MemberPeer, memberPeers } from '../lib/member-peers.js'
-import { type BenchOptions, hasTimeBudget, pairsOf } from '../lib/options.js'
+import { type BenchOptions, hasTimeBudget, pairsOf, ROUNDS_PER_PAIR, repeatsOr } from '../lib/options.js'
 import { writeCertificates } from '../lib/peer-certificates.js'
 import type { MembershipMeasurement, MembershipSink } from '../lib/peer-cluster.js'
 import { CALL_PARTS, type CallPartName } from '../lib/peer-measurements.js'
@@ -34,7 +34,7 @@ import {
 type Peer = CallPeer | MemberPeer
 
 const ALWAYS_MEASURED = ['shoal', 'shoal, lan', 'raw TCP', 'JSON over TCP']
-/** A part runs this many rounds even if it has used up its time budget, so that its median means something. */
+/** Every measurement runs this many rounds even after its part's time budget, so that its median means something. */
 const ROUNDS_MIN = 3
 const QUICK_WARMUP_SHARE = 0.1
 /** Each cluster is measured for this many joins and leaves before a new cluster is started. */
@@ -80,8 +80,13 @@ function planOf(part: PartName, options: BenchOptions): { steps: number; seconds
     return { steps, seconds: steps * HOST_LOSS_SECONDS_PER_CLUSTER }
   }
   const warmups = callPeers('', '').filter(({ parts }) => part in parts).length
-  const { pairs, rounds } = pairsOf(options)
-  return { steps: pairs * (warmups + rounds), seconds: pairs * CALL_PARTS[part].seconds }
+  const { pairs } = pairsOf(options)
+  return { steps: pairs * (warmups + roundsOf(options)), seconds: pairs * CALL_PARTS[part].seconds }
+}
+
+/** The rounds of each pair of processes. The speed of a virtual machine varies too much for only a few rounds. */
+function roundsOf(options: BenchOptions): number {
+  return options.quick ? pairsOf(options).rounds : repeatsOr(options, ROUNDS_PER_PAIR)
 }
 
 function clustersFor(repeats: number): number {
@@ -192,10 +197,11 @@ async function measurePair(
       bench.step(`${part}: warming up ${peer.name}`)
       await calls.add(peer)
     }
-    const wanted = pairsOf(options).rounds
-    for (let round = 0; round < wanted && (round < ROUNDS_MIN || performance.now() < lateAt); round++) {
+    for (let round = 0; round < roundsOf(options); round++) {
       bench.step(`${part}: round ${rounds.length + 1}`)
-      const samples = await calls.runRound(rounds.length)
+      const onlyThroughput = round >= ROUNDS_MIN && performance.now() >= lateAt
+      const samples = await calls.runRound(rounds.length, { onlyThroughput })
+      if (samples.length === 0) break
       rounds.push(samples)
       recordRatios(part, samples, bench)
     }

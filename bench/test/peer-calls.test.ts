@@ -76,6 +76,27 @@ it('the CPU time of a call is the sum of caller and callee, without the calls th
   expect(await calls.runRound(0)).toMatchObject([{ value: 42 }])
 })
 
+it("a round of only throughput reports the server's resident memory after the load, and no latency", async () => {
+  let serverMib = 50
+  const start = ({ command: role }: Launch) => ({
+    request: async (command: Report) => {
+      if (command['do'] === 'memory') return { rss: (role === 'callee' ? serverMib : 1) * 2 ** 20 }
+      if (command['ms'] === 500) serverMib = 150
+      return { calls: 5_000, seconds: 1 }
+    },
+  })
+  const calls = new PeerCalls(
+    { start } as unknown as PeerProcesses,
+    { part: 'production', windowMs: 500, warmupShare: 1, core: undefined, env: {} },
+    { record: () => {}, miss: () => {}, warn: () => {} },
+  )
+  await calls.add({ name: 'a', needs: {}, parts: { production: 'all' }, launch: (command) => ({ command, args: [] }) })
+  expect(await calls.runRound(0, { onlyThroughput: true })).toMatchObject([
+    { column: { title: '64 in flight' }, value: 5_000 },
+    { column: { title: 'server memory', unit: 'MiB' }, value: 150 },
+  ])
+})
+
 it('the peers take turns in a rotating order, without a peer whose calls fail', async () => {
   const good = { calls: 10_000 }
   const { misses, order } = await compare({ a: good, broken: { ...good, errors: 3 }, b: good })

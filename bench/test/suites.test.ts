@@ -137,6 +137,13 @@ it.each(suitesNamed(SUITE_NAMES))('the suite $name plans more steps for each hig
   }
 })
 
+it('the suite peers plans eight rounds of calls by default, and two with --quick', () => {
+  const stepsFor = (...args: string[]) => suitesNamed(['peers']).map(({ plan }) => plan(optionsOf(...args)).steps)
+  expect(stepsFor()).toEqual(stepsFor('--repeats', '8'))
+  expect(stepsFor('--quick')).toEqual(stepsFor('--repeats', '2'))
+  expect(stepsFor('--only', 'host-loss')).toEqual(stepsFor('--only', 'host-loss', '--repeats', '5'))
+})
+
 it('an explicit --repeats overrides the default of a measurement and lifts the time budget', () => {
   expect(seedsOr(optionsOf('--seed', '4'), 1)).toEqual([4])
   expect(seedsOr(optionsOf('--seed', '4', '--repeats', '3'), 1)).toEqual([4, 5, 6])
