@@ -1,6 +1,7 @@
 /**
  * The clock that a node offers to libraries as `node.clock`. It wraps the node's internal clock and owns the timers.
  */
+import { ChurnSet } from '../base/churn-map.js'
 import type { Clock, Timer } from '../base/clock.js'
 import { abortSignal, checkOptions, checkValue, TIMER_MS_MAX, waitLimit } from '../base/options.js'
 
@@ -26,7 +27,7 @@ export interface NodeClock {
 
 /** Returns the public clock, and a function that ends all of its current and future sleeps. */
 export function createNodeClock(clock: Clock): { readonly nodeClock: NodeClock; readonly closeClock: () => void } {
-  const sleepers = new Set<() => void>()
+  const sleepers = new ChurnSet<() => void>()
   let isClosed = false
   const sleep: NodeClock['sleep'] = (ms, options = {}) =>
     new Promise((resolve) => {

@@ -36,6 +36,8 @@ export class Run {
   readonly released: Promise<Lease>
   readonly #parts: RunParts
   readonly #controller = new AbortController()
+  /** Cancels the renewal timer, which would keep a finished run in memory. */
+  readonly #renewals = new AbortController()
   /** Every node that may have stored this lease, and must therefore be notified of its release. */
   readonly #arbiters: Set<string>
   /** In `aborting`, the work has been asked to stop but has not returned. */
@@ -120,6 +122,7 @@ export class Run {
   async #release(lease: Lease): Promise<void> {
     const { client, roster } = this.#parts
     this.#deadline?.cancel()
+    this.#renewals.abort('released')
     const arbiters = new Set([...this.#arbiters, ...roster.arbiters()])
     await detached(() => client.release([...arbiters], lease))
     this.#state = 'released'
@@ -145,7 +148,8 @@ export class Run {
     const { node, clock, client, roster, owner, options } = this.#parts
     const { retry, quorum = 0 } = options
     let failures = 0
-    while ((await clock.sleep(retry ? RETRY_RENEWAL_INTERVAL_MS : RENEWAL_INTERVAL_MS)) && this.#shouldRenew()) {
+    const intervalMs = retry ? RETRY_RENEWAL_INTERVAL_MS : RENEWAL_INTERVAL_MS
+    while ((await clock.sleep(intervalMs, this.#renewals.signal)) && this.#shouldRenew()) {
       const arbiters = roster.voters(quorum)
       for (const arbiter of arbiters) this.#arbiters.add(arbiter)
       const sentAt = node.clock.now()

@@ -4,6 +4,7 @@
  * acknowledgements of a server that has died.
  */
 import { Adapter, type BroadcastOptions, type Room, type Session } from 'socket.io-adapter'
+import { ChurnSet } from '../base/churn-map.js'
 import { checkOptions, checkValue, mustBe } from '../base/options.js'
 import type { ShoalNode } from '../index.js'
 import type { Command } from './message.js'
@@ -87,7 +88,7 @@ class ShoalAdapter extends Adapter {
   readonly #servers: Servers
   readonly #adapterId: number
   /** The pending waits for acknowledgements from local clients or listeners. Calling an entry ends that wait. */
-  readonly #waits = new Set<() => void>()
+  readonly #waits = new ChurnSet<() => void>()
   /** Undefined unless the server has the option `connectionStateRecovery`. */
   readonly #sessions: Sessions | undefined
 
@@ -297,8 +298,10 @@ class ShoalAdapter extends Adapter {
   #collect({ flags }: BroadcastOptions, answer: Answer, begin: Begin, onTimeout?: () => void): Promise<void> {
     return new Promise((resolve) => {
       let missing = 0
+      let isWaiting = true
       const end = (): void => {
         clearTimeout(timer)
+        isWaiting = false
         this.#waits.delete(end)
         resolve()
       }
@@ -307,13 +310,14 @@ class ShoalAdapter extends Adapter {
         if (missing === 0) end()
       }
       const handleTimeout = (): void => {
+        isWaiting = false
         this.#waits.delete(end)
         onTimeout?.()
       }
       const timer = setTimeout(handleTimeout, Number(flags?.timeout) || RESPONSE_TIMEOUT_MS).unref()
       this.#waits.add(end)
       begin(expect, (value) => {
-        if (!this.#waits.has(end)) return
+        if (!isWaiting) return
         answer(value)
         expect(-1)
       })
