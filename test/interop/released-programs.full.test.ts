@@ -51,6 +51,8 @@ const KNOWN_DIFFERENCES: Readonly<Record<string, readonly string[]>> = {
 /** This example is a project with its own dependencies and compiler options. */
 const SHOP = 'examples/shop'
 const WITH_SHOP = ['40c64d2', '1.0.0', '1.1.0', '1.2.0', '1.3.0']
+/** The guide to databases imports ORMs that the root package does not install. */
+const DATABASE_LIBRARIES = join(ROOT, 'test/databases/node_modules')
 const run = promisify(execFile)
 
 /** The entry points of a release, each with its path below `src` or `dist`, without an extension. */
@@ -123,6 +125,8 @@ describe.skipIf(!RELEASE_NAMES.every(isInHistory))('programs for released versio
 
   beforeAll(async () => {
     built = await BuiltPackage.make()
+    for (const name of existsSync(DATABASE_LIBRARIES) ? readdirSync(DATABASE_LIBRARIES) : [])
+      await symlink(join(DATABASE_LIBRARIES, name), join(built.folder, 'node_modules', name))
     await Promise.all(RELEASE_NAMES.map((release) => extract(release, folderOf(release))))
     program = programOf(RELEASE_NAMES.flatMap(modulesOf).flatMap(({ earlier, current }) => [earlier, current]))
   })
@@ -146,8 +150,10 @@ describe.skipIf(!RELEASE_NAMES.every(isInHistory))('programs for released versio
       expect(comparison.compared).toBeGreaterThan(1_000)
     })
 
-    it('compiles the code of its manual and its examples', async () => {
+    it('compiles the code of its manual and its examples', async ({ skip }) => {
       const cwd = folderOf(release)
+      const lacksLibraries = existsSync(join(cwd, 'docs/guide/databases.md')) && !existsSync(DATABASE_LIBRARIES)
+      skip(lacksLibraries, 'needs `npm ci --prefix test/databases`')
       await writeFile(join(cwd, 'wrong.mts'), "import { createNode } from 'shoal'\ncreateNode({ clutter: 'shop' })")
       const compiler = join(ROOT, 'node_modules/tsc/bin/tsc')
       const { stdout } = await run(process.execPath, [compiler, '--pretty', 'false'], { cwd }).catch((error) => error)
