@@ -2,11 +2,12 @@
  * Watches the abort signals that users pass to calls. Calls that share a signal share one listener, which is removed
  * when the last of them finishes. A signal may live as long as the process, so it must not retain finished calls.
  */
+import { ChurnMap, ChurnSet } from './churn-map.js'
 import { LightSignal } from './light-signal.js'
 
 export class AbortWatch<T> {
   readonly #onAbort: (call: T) => void
-  readonly #watched = new Map<AbortSignal, { readonly calls: Set<T>; readonly listener: () => void }>()
+  readonly #watched = new ChurnMap<AbortSignal, { readonly calls: ChurnSet<T>; readonly listener: () => void }>()
 
   constructor(onAbort: (call: T) => void) {
     this.#onAbort = onAbort
@@ -26,7 +27,8 @@ export class AbortWatch<T> {
       entry.calls.add(call)
       return
     }
-    const calls = new Set([call])
+    const calls = new ChurnSet<T>()
+    calls.add(call)
     const listener = (): void => {
       for (const each of [...calls]) this.#onAbort(each)
     }

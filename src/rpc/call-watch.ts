@@ -3,6 +3,7 @@
  * how much of a handler's time was its own, and whether a failure was only passed on. It is attached to the calls only
  * while it has a listener.
  */
+import { ChurnMap } from '../base/churn-map.js'
 import { declaredCode, isRpcError, type RpcError } from '../base/errors.js'
 import { EVENTS_SERVICE } from '../base/names.js'
 import { isAsyncIterable } from './api/user-streams.js'
@@ -55,8 +56,8 @@ export class CallWatch implements CallWatcher {
   readonly #outgoing: CallInstrumentation
   readonly #incoming: InstrumentedServices
   /** The calls that have started during the watch and have not ended. */
-  readonly #handlers = new Map<IncomingCall, number>()
-  readonly #calls = new Map<Call, { readonly from: HandlerOwner | undefined; readonly startedAt: number }>()
+  readonly #handlers = new ChurnMap<IncomingCall, number>()
+  readonly #calls = new ChurnMap<Call, { readonly from: HandlerOwner | undefined; readonly startedAt: number }>()
   #listener: WatchListener | undefined
 
   constructor(now: () => number, outgoing: CallInstrumentation, incoming: InstrumentedServices) {

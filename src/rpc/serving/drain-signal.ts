@@ -3,6 +3,7 @@
  * The signal is only a notification and does not cancel the calls.
  */
 import { captureContext } from '../../base/async-context.js'
+import { ChurnSet } from '../../base/churn-map.js'
 import { ShoalError } from '../../base/errors.js'
 
 /** The signal of one call. */
@@ -14,7 +15,7 @@ export interface DrainSignal {
 export class DrainNotifier {
   readonly #service: string
   /** The functions that abort the signals of the running calls. */
-  readonly #waiting = new Set<(reason: ShoalError) => void>()
+  readonly #waiting = new ChurnSet<(reason: ShoalError) => void>()
   #reason: ShoalError | undefined
 
   constructor(service: string) {
