@@ -3,25 +3,13 @@
  * has lately used much less of the loop than another method with queued calls. A method that overtakes too often stops
  * being cheap, so it cannot starve the others.
  */
-import { LinkedList, type ListNode } from '../../base/linked-list.js'
-import type { IncomingCall } from './incoming-call.js'
+import { LinkedList } from '../../base/linked-list.js'
+import type { IncomingCall, MethodQueue } from './incoming-call.js'
 import type { CallableService } from './provided.js'
 
 /** A cheap method has used less than this share of the time of the most expensive method. */
 const CHEAP_SHARE = 1 / 2
 const HALF_LIFE_MS = 1_000
-
-interface MethodQueue {
-  /** The queued calls of all connections, oldest first. */
-  readonly calls: LinkedList<IncomingCall>
-  spentMs: number
-}
-
-/** The call holds its own entry, because a `Map` would retain finished calls. See `LinkedList`. */
-export interface MethodQueueEntry {
-  readonly method: MethodQueue
-  readonly node: ListNode<IncomingCall>
-}
 
 export class CheapCalls {
   readonly #methods = new Map<object, MethodQueue>()
