@@ -52,6 +52,10 @@ export class ChurnSet<Value> {
     return this.#map.size
   }
 
+  has(value: Value): boolean {
+    return this.#map.has(value)
+  }
+
   add(value: Value): void {
     this.#map.set(value, undefined)
   }
