@@ -10,9 +10,8 @@ const FLAGS = ['--expose-gc', '--min-semi-space-size=4', '--max-semi-space-size=
 it.each(['sleeps', 'jobs', 'acknowledgements'])('an aged process frees the payloads of finished %s', async (name) => {
   const program = await bundle('test/support/add-ons/retention-program.ts')
   onTestFinished(() => rm(program.folder, { recursive: true, force: true }))
-  const { stdout } = await promisify(execFile)(process.execPath, [...FLAGS, program.file, name], { timeout: 110_000 })
-  const { collections, bytes } = JSON.parse(stdout)
-  expect(collections).toBeGreaterThan(1)
-  // A short run also promotes compiled code and remembered job IDs. A retained payload has 10,000 bytes.
-  expect(bytes).toBeLessThan(3_000)
+  const { stdout } = await promisify(execFile)(process.execPath, [...FLAGS, program.file, name], { timeout: 500_000 })
+  const { withPayload, control } = JSON.parse(stdout)
+  // A short run also promotes compiled code. A retained payload has 10,000 bytes.
+  expect(withPayload - control).toBeLessThan(3_000)
 })

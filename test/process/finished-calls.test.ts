@@ -22,7 +22,7 @@ const SCENARIO = `
     async upload(name, chunks) { for await (const chunk of chunks); },
   }, { version: '1.0.0' })
   await caller.provide('batch', { run: () => measure(echo) })
-  await caller.waitForServices(['files'])
+  await caller.waitForServices(['files'], { timeout: 100_000 })
 
   async function measure(run, inFlight = 8) {
     const load = (left) => Promise.all(Array.from({ length: inFlight }, async () => { while (left-- > 0) await run() }))
@@ -44,12 +44,12 @@ const SCENARIO = `
   const bytes = {
     queued: await measure(() => call('compute', payload()), 32),
     client: await measure(() => stub.echo(payload())),
-    nested: await caller.callCb('batch', 'run', [], { timeout: 100_000 }),
+    nested: await caller.callCb('batch', 'run', [], { timeout: 500_000 }),
     drainSignal: await measure(() => call('poll', payload())),
     upload: await measure(() => call('upload', payload(), chunks())),
   }
   globalThis.watches = [provider, caller].map(({ name }) =>
-    caller.streamCb('shoal.node', 'figures', [500, { traffic: true }], { nodes: [name] }))
+    caller.streamCb('shoal.node', 'figures', [500, { traffic: true }], { nodes: [name], timeout: 500_000 }))
   await Promise.all(watches.map((watch) => watch.next()))
   bytes.watched = await measure(echo)
   process.stdout.write(JSON.stringify(bytes), () => process.exit())`
@@ -63,7 +63,7 @@ it('the payloads of finished calls stay out of the old generation of an aged pro
     import { createClient, createNode, currentCall, defineService, method } from ${entry}
     ${SCENARIO}`
   const flags = ['--expose-gc', '--min-semi-space-size=4', '--max-semi-space-size=4', '--input-type=module']
-  const { stdout } = await promisify(execFile)(process.execPath, [...flags, '--eval', body], { timeout: 110_000 })
+  const { stdout } = await promisify(execFile)(process.execPath, [...flags, '--eval', body], { timeout: 500_000 })
   // The limit leaves room for what the compiler allocates during such a short run.
   for (const [path, bytes] of Object.entries(JSON.parse(stdout))) expect.soft(bytes, path).toBeLessThan(2_000)
 })

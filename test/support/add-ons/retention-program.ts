@@ -1,6 +1,6 @@
 /**
  * Repeats one operation of an add-on with a payload of 10 kB, and prints how many bytes of each operation reach the old
- * generation. The argument names the scenario. The process needs `--expose-gc`.
+ * generation, with and without the payload. The argument names the scenario. The process needs `--expose-gc`.
  */
 import { createRequire } from 'node:module'
 import { setImmediate } from 'node:timers/promises'
@@ -9,7 +9,7 @@ import { createNode } from '../../../src/index.js'
 import { runOnce } from '../../../src/once/index.js'
 import { createAdapter } from '../../../src/socket-io/index.js'
 
-const COUNT = 1_000
+const COUNT = 1_500
 const IN_FLIGHT = 12
 const TEXT = JSON.stringify({ text: 'x'.repeat(10_000) })
 
@@ -52,15 +52,23 @@ function oldBytes(heap: { readonly heapSpaceStatistics: HeapSpaceStatistics[] })
   return heap.heapSpaceStatistics.find(({ spaceName }) => spaceName === 'old_space')?.spaceUsedSize ?? Number.NaN
 }
 
+/** Returns how many bytes of each operation minor collections move to the old generation. */
+async function measure(operation: Operation, collect: () => void): Promise<number> {
+  await repeat(operation, COUNT / 4)
+  // Two collections age the process, by moving its long-lived objects to the old generation.
+  collect()
+  collect()
+  const profiler = new GCProfiler()
+  profiler.start()
+  await repeat(operation, COUNT)
+  const minor = profiler.stop().statistics.filter(({ gcType }) => /Scavenge|Minor/.test(gcType))
+  if (minor.length < 2) throw new Error('too few minor collections')
+  return minor.reduce((sum, each) => sum + Math.max(0, oldBytes(each.afterGC) - oldBytes(each.beforeGC)), 0) / COUNT
+}
+
 const operation = await scenarios[process.argv[2] ?? '']?.()
 if (operation === undefined || globalThis.gc === undefined) throw new Error('pass --expose-gc and a scenario')
-await repeat(operation, COUNT / 4)
-// Two collections age the process, by moving its long-lived objects to the old generation.
-globalThis.gc()
-globalThis.gc()
-const profiler = new GCProfiler()
-profiler.start()
-await repeat(operation, COUNT)
-const minor = profiler.stop().statistics.filter(({ gcType }) => /Scavenge|Minor/.test(gcType))
-const promoted = minor.reduce((sum, each) => sum + Math.max(0, oldBytes(each.afterGC) - oldBytes(each.beforeGC)), 0)
-process.stdout.write(JSON.stringify({ collections: minor.length, bytes: promoted / COUNT }), () => process.exit())
+const withPayload = await measure(operation, globalThis.gc)
+// The control discards the payload. On Node.js 20, even a job without a payload promotes several kilobytes.
+const control = await measure(() => operation({}), globalThis.gc)
+process.stdout.write(JSON.stringify({ withPayload, control }), () => process.exit())
