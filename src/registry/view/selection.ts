@@ -185,7 +185,7 @@ export function isFiltered({ version, major, compatibleWith, where, inZone }: Se
 /** True if the instance passes all filters. */
 export function matches(instance: Instance, { version, major, compatibleWith, where, inZone }: SelectionWish): boolean {
   if (inZone !== undefined && instance.zone !== inZone) return false
-  if (major !== undefined && Number.parseInt(instance.version, 10) !== major) return false
+  if (major !== undefined && Number.parseInt(instance.version.replace(/^\s*v/, ''), 10) !== major) return false
   if (compatibleWith !== undefined && !isCompatible(instance.version, compatibleWith)) return false
   if (version !== undefined && !satisfies(instance.version, version)) return false
   return where === undefined || isAccepted(instance, where)
