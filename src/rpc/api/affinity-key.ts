@@ -46,7 +46,8 @@ export function affinityKeyOf(
   }
 }
 
-function keyText(value: unknown): string | undefined {
+/** Returns the text that is hashed for a key. Throws a TypeError if the value is not an `AffinityKey`. */
+export function keyText(value: unknown): string | undefined {
   if (value === undefined || value === null) return undefined
   // The key comes from the input, so a long key must neither fail the call nor be expensive to hash.
   if (typeof value === 'string') return value.slice(0, KEY_LENGTH_MAX)
