@@ -140,3 +140,31 @@ it('a subscriber without validate receives a value that the schema has transform
   await net.run(shop.publish(paid, 2))
   expect(received).toEqual([200])
 })
+
+describe('the handlers of a contract', () => {
+  const Orders = defineService('orders', { version: '1.0.0' }, { placed: event<number>(), changed: event<number>() })
+
+  it('can call each other through this', async () => {
+    const handlers = {
+      placed: receive,
+      changed(id: number) {
+        this.placed(id)
+      },
+    }
+    await net.run(shop.subscribe(Orders, handlers))
+    await net.run(shop.publish(Orders.events.changed, 1))
+    await net.advance(100)
+    expect(received).toEqual([1])
+  })
+
+  it('do not deadlock if one function stops both of its subscriptions', async () => {
+    const placed = async (id: number): Promise<void> => {
+      await Promise.all(subscriptions.map((each) => each.stop()))
+      receive(id)
+    }
+    const subscriptions = await net.run(Promise.all([1, 2].map(() => shop.subscribe(Orders, { placed }))))
+    await net.run(shop.publish(Orders.events.placed, 1))
+    await net.advance(1_000)
+    expect(received).toContain(1)
+  })
+})

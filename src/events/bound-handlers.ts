@@ -1,0 +1,15 @@
+/** Binds event handlers to their object, and remembers the originals, by which `stop` recognizes its caller. */
+const originals = new WeakMap<object, unknown>()
+
+/** Returns any value that is not a function unchanged. */
+export function bindHandler<Handler>(handler: Handler, owner: unknown): Handler {
+  if (typeof handler !== 'function') return handler
+  const bound = handler.bind(owner)
+  originals.set(bound, handler)
+  return bound
+}
+
+/** Returns the function that the application has subscribed. */
+export function originalOf(handler: object | undefined): unknown {
+  return handler && (originals.get(handler) ?? handler)
+}
