@@ -4,7 +4,9 @@
  */
 import { failedCallOf } from '../../base/error-codes.js'
 import { isRpcError, isUserMadeRpcError, type RemoteFailure, tryOrUndefined } from '../../base/errors.js'
+import { errorSchemaOf } from '../../base/listed-fields.js'
 import { describe, substituteMessage } from '../../base/names.js'
+import { runSchemaSync } from '../../base/run-schema.js'
 
 const TEXT_LENGTH_MAX = 8_192
 
@@ -18,7 +20,10 @@ export function remoteFailure(thrown: unknown, withStack: boolean): RemoteFailur
   const code = tryRead(original, 'code')
   // The innermost call is named by the `remote` of an error, which a handler may also throw itself, or else by the error.
   const nestedCall = tryOrUndefined(() => 'name' in original && (failedCallOf(original) ?? failedCallOf(thrown)))
-  const data = tryRead(original, 'data') ?? tryOrUndefined(() => contentOf(original, nestedCall || {}))
+  const ownData = tryRead(original, 'data')
+  // Null is data only in a typed error, which may come from a nested call. Many error classes use it for no data.
+  const isNull = ownData === null && (original !== thrown || allowsNull(thrown))
+  const data = isNull ? null : (ownData ?? tryOrUndefined(() => contentOf(original, nestedCall || {})))
   const stack = withStack ? tryText(original, 'stack') : undefined
   return {
     name,
@@ -34,6 +39,11 @@ export function remoteFailure(thrown: unknown, withStack: boolean): RemoteFailur
 export function failureText(thrown: unknown): string {
   const message = tryText(thrown, 'message') ?? remoteFailure(thrown, false).message
   return message || clip(tryOrUndefined(() => substituteMessage(Object(thrown))) ?? 'Error')
+}
+
+function allowsNull(thrown: object): boolean {
+  const schema = errorSchemaOf(thrown)
+  return tryOrUndefined(() => schema && runSchemaSync(schema, null)?.issues === undefined) === true
 }
 
 function ofNonError(thrown: unknown): RemoteFailure {

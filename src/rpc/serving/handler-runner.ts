@@ -40,6 +40,7 @@ export class HandlerRunner {
   readonly #options: HandlerRunnerOptions
   readonly #bugPlaces: ErrorPlaces
   readonly #errorPlaces: ErrorPlaces
+  readonly #unsentErrors: ErrorPlaces
   readonly #stackReads: TokenBucket
   readonly #middleware: MiddlewareRunner
 
@@ -47,6 +48,7 @@ export class HandlerRunner {
     this.#options = options
     this.#bugPlaces = new ErrorPlaces(options.now)
     this.#errorPlaces = new ErrorPlaces(options.now)
+    this.#unsentErrors = new ErrorPlaces(options.now)
     this.#stackReads = new TokenBucket(STACK_READS, options.now())
     this.#middleware = new MiddlewareRunner('use', options.onFault)
   }
@@ -124,6 +126,7 @@ export class HandlerRunner {
     return Promise.resolve(schema && listedFields(schema, data)).then((listed) => {
       const why = listed === undefined ? problem : errorDataProblem(call, listed)
       if (why === undefined) return listed
+      if (!this.#unsentErrors.tryAdd(nameOf(call), String(code))) return undefined
       const message = `${nameOf(call)} threw ${code}, but its caller '${call.caller.node}' receives no error data: ${why}`
       this.#options.onFault?.(createFault('NOT_SENDABLE', 'result-not-sent', message))
       return undefined

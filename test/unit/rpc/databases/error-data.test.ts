@@ -194,3 +194,12 @@ it('logs each code of a driver once an hour, although the errors share a source 
     expect(warnings).toHaveLength(total)
   }
 })
+
+it('a typed error keeps null as its data only if its schema allows null', async () => {
+  expect((await received(Id.nullable(), null)).rpc).toBeNull()
+  expect((await received(Id.optional(), null)).rpc).toBeUndefined()
+})
+
+it('unsendable error data causes one fault for each method, not for each call', async () => {
+  expect((await received(z.any(), new Entity())).faults).toHaveLength(2)
+})
