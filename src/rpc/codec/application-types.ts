@@ -1,6 +1,7 @@
 /** The classes of `rpc.codec.types`. An instance is sent as the name of its type and the result of its `toJSON()`. */
 import { isPromise } from 'node:util/types'
-import { invalidOption } from '../../base/errors.js'
+import { invalidOption, type ShoalError } from '../../base/errors.js'
+import { createFault } from '../../base/faults.js'
 import { describe, messageOf } from '../../base/names.js'
 import { ignoreRejection } from '../../base/promises.js'
 
@@ -25,9 +26,12 @@ export class RevivalError extends Error {}
 export class ApplicationTypes {
   readonly #byName = new Map<string, ApplicationType>()
   readonly #namesByPrototype = new Map<object, string>()
+  readonly #warnedNames = new Set<string>()
+  readonly #onFault: ((fault: ShoalError) => void) | undefined
 
   /** Throws INVALID_OPTION. */
-  constructor(types: unknown) {
+  constructor(types: unknown, onFault?: (fault: ShoalError) => void) {
+    this.#onFault = onFault
     if (typeof types !== 'object' || types === null || Symbol.iterator in types)
       throw invalidOption(
         `rpc.codec.types must be an object such as { Money: { class, from } }, got ${describe(types)}`,
@@ -50,12 +54,28 @@ export class ApplicationTypes {
     this.#namesByPrototype.set(prototype, name)
   }
 
-  /** Finds the nearest registered class. The search stops at another `toJSON`, whose result `from` does not expect. */
+  /** Returns the registered name of a value's class. Warns once if an unregistered class has a registered name. */
   nameOf(value: object): string | undefined {
+    const name = this.#find(value)
+    if (name === undefined) this.#warnOfCopy(value.constructor?.name)
+    return name
+  }
+
+  #warnOfCopy(name: string): void {
+    if (!this.#byName.has(name) || this.#warnedNames.has(name)) return
+    this.#warnedNames.add(name)
+    const message =
+      `an instance of ${name} is sent as its toJSON() value, because its class is not the class in rpc.codec.types.${name}. ` +
+      'If a library is loaded twice, for example as an ES module and as CommonJS, register each copy under its own name'
+    this.#onFault?.(createFault('NOT_SENDABLE', 'type-changes', message))
+  }
+
+  /** Finds the nearest registered class. The search stops at another `toJSON`, whose result `from` does not expect. */
+  #find(value: object): string | undefined {
     const prototype: object | null = Object.getPrototypeOf(value)
     if (prototype === null) return undefined
     const name = this.#namesByPrototype.get(prototype)
-    return name !== undefined || Object.hasOwn(prototype, 'toJSON') ? name : this.nameOf(prototype)
+    return name !== undefined || Object.hasOwn(prototype, 'toJSON') ? name : this.#find(prototype)
   }
 
   /** Returns the data unchanged if the name is not registered. Throws a RevivalError. */

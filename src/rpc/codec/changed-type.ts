@@ -1,6 +1,8 @@
 /** Compares a value with its decoded copy, to find a part that serialization turns into another type. */
 import { isMap, isNativeError, isSet } from 'node:util/types'
+import { tryOrUndefined } from '../../base/errors.js'
 import { pathText } from '../../base/names.js'
+import { hasToJson } from './json-results.js'
 import { className } from './values.js'
 
 /** Describes the first object in `value` that has another type in `copy`. `root` begins the path in the description. */
@@ -14,14 +16,23 @@ export function findChangedType(value: unknown, copy: unknown, root: string): st
       return `${pathText(root, path)} is ${typeOf(sent)}, but would arrive as ${typeOf(received)}`
     if (ArrayBuffer.isView(sent)) return undefined
     if (isMap(sent) || isSet(sent)) return visit([...sent], [...(received as Iterable<unknown>)], path)
-    for (const key of Array.isArray(sent) ? sent.keys() : Object.keys(received as object)) {
+    // An application type is compared by its data, because its fields may be caches or describe how it was created.
+    const data = tryDataOf(received as object)
+    return data === undefined ? visitFields(sent, received as object, path) : visit(tryDataOf(sent), data, path)
+  }
+  const visitFields = (sent: object, received: object, path: readonly (string | number)[]): string | undefined => {
+    for (const key of Array.isArray(sent) ? sent.keys() : Object.keys(received)) {
       const part: unknown = Reflect.get(sent, key)
-      const change = typeof part === 'object' && visit(part, Reflect.get(received as object, key), [...path, key])
+      const change = typeof part === 'object' && visit(part, Reflect.get(received, key), [...path, key])
       if (change) return change
     }
     return undefined
   }
   return visit(value, copy, [])
+}
+
+function tryDataOf(value: object): unknown {
+  return hasToJson(value) ? tryOrUndefined(() => value.toJSON()) : undefined
 }
 
 /** Classes are compared by name, because of other realms. Subclasses of arrays and errors count as ordinary values. */

@@ -1,12 +1,13 @@
 /** Application types in the codec, and in calls and events in virtual time. */
 import { ExtData, encode } from '@msgpack/msgpack'
 import { Decimal } from 'decimal.js'
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { z } from 'zod'
 import { randomInt, seededRandom } from '../../../../src/base/random.js'
 import { createGateway } from '../../../../src/http/index.js'
 import { type DeadLetter, defineService, method, stream } from '../../../../src/index.js'
 import { ApplicationTypes, RevivalError } from '../../../../src/rpc/codec/application-types.js'
+import { findChangedType } from '../../../../src/rpc/codec/changed-type.js'
 import { MsgpackCodec, type PayloadCodec, PayloadError, PlainCodec } from '../../../../src/rpc/codec/codec.js'
 import { Extension } from '../../../../src/rpc/codec/extensions.js'
 import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../../src/testing/index.js'
@@ -212,4 +213,33 @@ describe('application types between nodes', () => {
     expect(received).toStrictEqual([invoice, invoice, invoice])
     expect(letters.map(({ data }) => data)).toStrictEqual([rejected])
   })
+})
+
+it('a codec warns once about an unregistered class that has a registered name', () => {
+  const warn = vi.fn()
+  const copy = {
+    Money: class {
+      toJSON() {
+        return '1'
+      }
+    },
+  }
+  const codec = new PlainCodec({ types: new ApplicationTypes(types, warn) })
+  codec.encode([money(1), { toJSON: () => 1 }], 'value')
+  expect(warn).not.toHaveBeenCalled()
+  expect(codec.decode(codec.encode([new copy.Money(), new copy.Money()], 'value'))).toEqual(['1', '1'])
+  expect(warn.mock.calls).toMatchObject([[{ code: 'NOT_SENDABLE', message: expect.stringContaining('types.Money') }]])
+})
+
+it('the check of local calls compares the data of an application type, and ignores its caches', () => {
+  class Price {
+    amount: unknown = new Decimal(1)
+    cache: unknown = {}
+    toJSON() {
+      return { amount: this.amount }
+    }
+  }
+  const changeTo = (fields: object) => findChangedType(new Price(), Object.assign(new Price(), fields), 'result')
+  expect(changeTo({ cache: null })).toBeUndefined()
+  expect(changeTo({ amount: '1' })).toContain('result.amount is an instance of Decimal')
 })
