@@ -22,7 +22,7 @@ export interface JsonSchema {
 export const NATIVE = 'x-native'
 /**
  * Marks a position where the schema can use more than its JSON Schema shows, because it accepts any value or runs a
- * function on the value first.
+ * function on the value first. The marker's value is `class` if that function is `z.instanceof`.
  */
 export const OPAQUE = 'x-opaque'
 export const OPAQUE_SCHEMA: JsonSchema = { [OPAQUE]: 'true' }
@@ -69,7 +69,8 @@ function ofZod(schema: ZodSchema, side: Side, isContents: boolean): JsonSchema |
   const { type, valueType, in: firstStep } = schema._zod.def
   const found = native(zodClassOf(schema)?.name ?? type)
   const isPreprocessed = firstStep?._zod.def.type === 'transform'
-  if (found === undefined && side === 'input' && (isPreprocessed || OPAQUE_TYPES.includes(type))) return OPAQUE_SCHEMA
+  if (found === undefined && side === 'input' && (isPreprocessed || OPAQUE_TYPES.includes(type)))
+    return zodClassOf(schema) === undefined ? OPAQUE_SCHEMA : { [OPAQUE]: 'class' }
   if (found === undefined || valueType === undefined || isContents) return found
   const { $schema, ...contents } = convert(valueType, side, true) ?? {}
   if (JSON.stringify(contents).includes('"$ref"')) return found

@@ -403,3 +403,10 @@ describe('Hono', () => {
     expect(await (await app.request('/own')).text()).toBe('own')
   })
 })
+
+it('serves an Express request whose middleware keeps the body in a field named raw', async () => {
+  const verify = (request: object, _response: unknown, raw: Buffer) => Object.assign(request, { raw })
+  const url = await servers.listen(express().use(express.json({ verify }), createGateway(node, [Desk]).listener))
+  const init = { method: 'POST', headers: { 'content-type': JSON_TYPE }, body: JSON.stringify(ORDER) }
+  expect(await (await fetch(`${url}/orders`, init)).json()).toEqual(ORDER)
+})

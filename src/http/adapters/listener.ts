@@ -22,14 +22,14 @@ interface ExpressRequest extends IncomingMessage {
 
 export function listenerOf(handle: RequestHandler): Listener {
   return (request, given, next) => {
-    const incoming = 'raw' in request ? request.raw : request
+    const incoming = isWrapped(request) ? request.raw : request
     const { baseUrl = '' } = request as { baseUrl?: string }
-    const url = 'raw' in request ? urlOf(request) : (incoming.url ?? '/')
+    const url = isWrapped(request) ? urlOf(request) : (incoming.url ?? '/')
     const inbound = inboundOf(incoming, request, { base: baseUrl, url })
     const replied = handle(
       inbound,
       next !== undefined,
-      'raw' in request ? fastifyCheckOf(request) : expressCheckOf(request),
+      isWrapped(request) ? fastifyCheckOf(request) : expressCheckOf(request),
     )
     if (replied === undefined) {
       inbound.shared?.release()
@@ -51,6 +51,11 @@ export function listenerOf(handle: RequestHandler): Listener {
     }
     replied.then(write, abort)
   }
+}
+
+/** Whether Fastify has wrapped the request. Express middleware may also set `raw`, to keep the body. */
+function isWrapped(request: Parameters<Listener>[0]): request is { readonly raw: IncomingMessage } {
+  return 'raw' in request && request.raw?.headers !== undefined
 }
 
 /** Refuses the spellings that Express passes to middleware although they do not match its own routes. */

@@ -42,7 +42,8 @@ export function requestOf(route: Route, embed: Embed): { parameters: object[]; r
     content: { 'application/json': { schema: embed(body) }, ...formContentOf(route, body, embed) },
   }
   const upload = { required: true, content: { [BYTES]: { schema: BINARY }, ...uploadContentOf(route) } }
-  const hasFields = !converter.isVoid && (others.length > 0 || fields.length === 0)
+  const isOpen = branches.some((one) => one.additionalProperties)
+  const hasFields = !converter.isVoid && (others.length > 0 || fields.length === 0 || isOpen)
   const requestBody = isUpload ? upload : hasJson && hasFields && json
   return { parameters, ...(requestBody && { requestBody }) }
 }

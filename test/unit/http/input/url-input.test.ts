@@ -1,5 +1,8 @@
 /** How the gateway reads query strings and paths: exactly, or not at all and with a 400 that names the cause. */
+
+import { type } from 'arktype'
 import axios from 'axios'
+import { ObjectId } from 'bson'
 import qs from 'qs'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
@@ -237,5 +240,30 @@ describe('the OpenAPI document', () => {
       post: { requestBody: { required: false } },
     })
     expect(paths['/a']!['put']).not.toHaveProperty('requestBody')
+  })
+})
+
+describe('the only path parameter', () => {
+  const Id = z.union([z.instanceof(ObjectId), z.uuid()])
+
+  it.each<[string, StandardSchemaV1, unknown]>([
+    ['a class or text in zod', Id, UUID],
+    ['a class or text in ArkType', type.instanceOf(ObjectId).or('string'), UUID],
+    ['a preprocessed object', z.preprocess((input) => Object(input).id, Id), UUID],
+    [
+      'text or a custom object',
+      z.union([z.string(), z.custom((input) => Object(input).id === UUID)]),
+      { id: UUID, expand: 'items' },
+    ],
+  ])('reaches a handler whose input is %s', async (_name, input, expected) => {
+    const get = await routeWith('GET /orders/:id', input)
+    expect(await get(`/orders/${UUID}?expand=items`)).toEqual(expected)
+  })
+
+  it('leaves an optional body in OpenAPI if the input has a catchall', async () => {
+    const input = z.object({ id: z.string() })
+    const { paths } = await startEcho(net, { 'PUT /a/:id': input.catchall(z.int()), 'PUT /b/:id': input })
+    expect(paths['/a/{id}']?.['put']?.requestBody).toMatchObject({ required: false })
+    expect(paths['/b/{id}']?.['put']).not.toHaveProperty('requestBody')
   })
 })
