@@ -5,6 +5,7 @@
  */
 import { Adapter, type BroadcastOptions, type Room, type Session } from 'socket.io-adapter'
 import { ChurnSet } from '../base/churn-map.js'
+import { asError } from '../base/errors.js'
 import { checkOptions, checkValue, mustBe } from '../base/options.js'
 import type { ShoalNode } from '../index.js'
 import type { Command } from './message.js'
@@ -219,7 +220,13 @@ class ShoalAdapter extends Adapter {
     if (!socket.recovered) sessions.begin(id, socket.pid)
     const missed = socket.recovered ? sessions.resume(id) : []
     sessions.setRooms(id, this.sids.get(id) ?? new Set(), this.#node.clock.now())
-    for (const data of missed ?? []) socket.packet({ type: EVENT, data })
+    for (const data of missed ?? []) {
+      try {
+        socket.packet({ type: EVENT, data })
+      } catch (error) {
+        this.#node.report(asError(error)) // Socket.IO cannot encode the event.
+      }
+    }
     if (missed !== undefined) return
     // The client must not be told that it has recovered. It reconnects and starts a new session.
     socket.conn.close(true)

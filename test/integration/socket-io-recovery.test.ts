@@ -90,6 +90,16 @@ describe.each(RELEASES)('with the %s Socket.IO', (_name, release) => {
     ])
   })
 
+  it('a client recovers the other events if Socket.IO cannot encode a missed event', async () => {
+    const news = heard(client, 'news')
+    await breakConnection()
+    expect(() => other.emit('news', 1n)).toThrow('BigInt')
+    other.emit('news', 'valid')
+    await net.run(other.fetchSockets())
+    await reconnect()
+    expect(texts(news)).toEqual(['valid'])
+  })
+
   it.each([
     ['has noticed', breakConnection],
     ['has not noticed', breakUnnoticed],
