@@ -10,7 +10,7 @@ const OfUser = z.object({ user: Id })
 const CartChange = Item.extend({ user: Id })
 const Search = z.object({ text: z.string().max(100).default(''), maxCents: z.int().optional() })
 /** The client chooses `idempotencyKey`, and sends the same key again when it repeats the request. */
-const OrderRequest = z.object({ user: Id, idempotencyKey: Id, email: z.email() })
+const OrderRequest = z.object({ user: Id, idempotencyKey: Id, email: z.email().max(254) })
 const OrderDraft = OrderRequest.extend(PricedCart.shape)
 const Order = OrderDraft.extend({ id: Id, placedAt: z.number() })
 const OrderPlaced = z.object({ orderId: Id, email: z.email(), cents: z.int() })

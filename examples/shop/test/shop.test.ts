@@ -172,3 +172,9 @@ test('a checkout fails behind a batch job with normal priority', async (t) => {
   await assert.rejects(net.run(shop.order(ADA)), /deadline/i)
   assert.deepEqual(await net.run(job), { reviewed: 600, failed: 0 })
 })
+
+test('an order with an oversized mail address is rejected', async (t) => {
+  const { net, shop } = await openShop(t)
+  const email = `${'a'.repeat(255)}@example.com`
+  await assert.rejects(net.run(shop.order({ ...ADA, email })), { code: 'INVALID_ARGUMENT' })
+})
