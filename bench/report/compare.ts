@@ -123,6 +123,8 @@ export function renderComparison(before: Result, after: Result, options: Compare
     ...caveats(before, after),
     ...tablesIn(all).map((table) => renderRows(table, all, percent)),
     '',
+    ...missing('earlier', after, all),
+    ...missing('later', before, all),
     ...(all.length === 0 ? ['The results have no metric in common. Run the same suites with the same options.'] : []),
     `${judged} of ${all.length} metrics were compared. A metric has changed if its whole ${percent} interval differs ${beyond}.`,
     `By chance alone, about ${formatNumber(judged * (1 - options.confidence))} of them would lie outside their interval.`,
@@ -132,6 +134,13 @@ export function renderComparison(before: Result, after: Result, options: Compare
       (one) => `  ${one.id}: ${formatNumber(one.ratio)} (${formatNumber(one.low)}-${formatNumber(one.high)})`,
     ),
   ].join('\n')
+}
+
+/** Lists the metrics that only the other run has. */
+function missing(run: 'earlier' | 'later', other: Result, all: readonly Comparison[]): string[] {
+  const compared = new Set(all.map(({ id }) => id))
+  const ids = other.figures.map(metricId).filter((id) => !compared.has(id))
+  return ids.length === 0 ? [] : [`MISSING from the ${run} run, so not compared:`, ...ids.map((id) => `  ${id}`)]
 }
 
 /** Lists the differences between two runs that can change results even if the code is the same. */

@@ -58,6 +58,17 @@ describe('a comparison of two runs', () => {
     expect(compareResults(before, after, COMPARE_DEFAULTS).map(({ id }) => id)).toEqual([metricId(LATENCY)])
   })
 
+  it('names the metrics that only one run has', () => {
+    const [before, after] = [
+      benchResult({ figures: [LATENCY] }),
+      benchResult({ figures: [{ ...LATENCY, row: 'local' }] }),
+    ]
+    const text = renderComparison(before, after, COMPARE_DEFAULTS)
+    expect(text).toContain('MISSING from the later run, so not compared:\n  calls / paths / remote / p50')
+    expect(text).toContain('MISSING from the earlier run, so not compared:\n  calls / paths / local / p50')
+    expect(renderComparison(before, before, COMPARE_DEFAULTS)).not.toContain('MISSING')
+  })
+
   it('lists the regressions with the confidence level and the margin', () => {
     const [before, after] = [benchResult({ figures: [LATENCY] }), benchResult({ figures: [times(2)] })]
     const text = renderComparison(before, after, COMPARE_DEFAULTS)
