@@ -251,6 +251,9 @@ function leafForKey(
   given: { readonly key: string; readonly passphrase?: string },
   certificates: readonly X509Certificate[],
 ): X509Certificate {
+  // The error of Node.js would repeat the secret.
+  if (typeof given.passphrase === 'number')
+    throw new Error('passphrase must be a string, got a number: put it in quotes')
   const isEncrypted = given.key.includes('ENCRYPTED')
   if (isEncrypted && given.passphrase === undefined) throw new Error('key is encrypted: set passphrase')
   const { createPrivateKey } = builtinModule('node:crypto')
@@ -267,6 +270,7 @@ function parsePart<T>(what: string, pem: string, read: () => T): T {
     return read()
   } catch (error) {
     if (/^[ \t]+-----END/m.test(pem)) throw new Error(`${what} is indented: remove the spaces before each line`)
+    if (pem.includes('\r-----END')) throw new Error(`${what} has carriage returns as line breaks: use LF or CRLF`)
     if (/^-----BEGIN .*-----END/m.test(pem)) throw new Error(`${what} is on one line: restore its line breaks`)
     throw new Error(`${what} cannot be read: ${messageOf(error, 'it is damaged')}`)
   }

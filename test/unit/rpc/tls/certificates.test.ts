@@ -89,6 +89,8 @@ const wrong: readonly [string, object, string | RegExp][] = [
   ['an indented key', { key: own.key.replace(/^/gm, '\t') }, 'key is indented'],
   ['a CA on one line', { ca: root.ca.replaceAll('\n', ' ') }, 'ca is on one line'],
   ['a key without line breaks', { key: own.key.replaceAll('\n', '') }, 'key is on one line'],
+  ['bare carriage returns in a key', { key: own.key.replaceAll('\n', '\r') }, 'key has carriage returns'],
+  ['bare carriage returns in a CA', { ca: root.ca.replaceAll('\n', '\r') }, 'ca has carriage returns'],
   ['a number', { ca: 7 }, 'ca must be PEM text'],
   ['the key of another certificate', { key: other.key }, 'key does not belong to cert'],
   ['the intermediate certificate first', { ...chain, cert: intermediate.ca + below.cert }, 'must come first'],
@@ -143,6 +145,12 @@ it('says what is missing to read an encrypted key', async () => {
   expect(refusal({ key })).toContain('key is encrypted: set passphrase')
   expect(refusal({ key, passphrase: 'y' })).toContain('key, with this passphrase, cannot be read')
   expect(refusal({ key, passphrase: 'x' })).toBe('accepted')
+})
+
+it('refuses a numeric passphrase without repeating it', () => {
+  const message = refusal({ passphrase: 918273 as never })
+  expect(message).toContain('passphrase must be a string')
+  expect(message).not.toContain('918273')
 })
 
 it('does not check the name if verifyName is false', () => {
