@@ -122,6 +122,7 @@ async function connect(given: ClientOptions, runtime: Runtime, env: Environment)
   } satisfies Partial<RpcOptions>
   const cluster: ClusterClient = new ClusterClient({
     ...options,
+    keys: common.keys, // These are copies, so the program may wipe its own buffers.
     runtime,
     via,
     isRecentOnly: true,
