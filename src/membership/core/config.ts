@@ -169,7 +169,8 @@ export function resolveSwimConfig(profile: Profile, changes: Partial<SwimConfig>
   const base = Object.hasOwn(PROFILES, profile) ? PROFILES[profile] : undefined
   if (base === undefined) throw invalidOption(`profile '${profile}' is invalid: use one of lan, wan, local, debug`)
   checkNames('tuning', changes, TUNABLE, invalidOption)
-  const config = { ...base, ...changes }
+  const defined = Object.entries({ ...changes }).filter(([, value]) => value !== undefined)
+  const config: SwimConfig = { ...base, ...Object.fromEntries(defined) }
   for (const [key, value] of Object.entries(config)) {
     if (key !== 'vsn') assertNumber(key as Tunable, value as number)
   }

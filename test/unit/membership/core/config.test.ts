@@ -59,7 +59,7 @@ it('an unknown setting is rejected, and the error names it', () => {
 describe.each(NUMBERS)('%s', (key) => {
   const least = MAY_BE_ZERO.includes(key) ? 0 : 1
 
-  it.each([least - 1, Number.NaN, Number.POSITIVE_INFINITY, '5', null, undefined])(
+  it.each([least - 1, Number.NaN, Number.POSITIVE_INFINITY, '5', null])(
     'rejects %s with an error that gives the value and the minimum',
     (value) => {
       const { message } = failure(() => resolveSwimConfig('lan', { [key]: value } as never))
@@ -108,3 +108,7 @@ it.each(['consul', 7, [1, 2], undefined])(
     expect(failure(() => versionsFor(protocol as never)).message).toContain("'plain', 'serf', [min, max, current]")
   },
 )
+
+it('uses the value of the profile for a tuning field that is undefined', () => {
+  expect(resolveSwimConfig('debug', { busyMs: undefined as never })).toEqual(resolveSwimConfig('debug'))
+})
