@@ -29,6 +29,17 @@ export function disagreement(
   return undefined
 }
 
+/** Whether a node lacks a large meta that can arrive. Such a meta comes only from its provider, over a direct link. */
+export function awaitsMeta(
+  { node, address }: AddressedNode,
+  nodes: readonly AddressedNode[],
+  isCut: (from: string, to: string) => boolean,
+): boolean {
+  const isReachable = (name: string): boolean =>
+    nodes.some((other) => other.node.name === name && !isCut(address, other.address) && !isCut(other.address, address))
+  return [...node.getServices().running.values()].flat().some((each) => each.metaPending && isReachable(each.node))
+}
+
 /**
  * Splits the nodes into connected components: nodes of one cluster that can reach each other, directly or through other
  * nodes.

@@ -6,16 +6,17 @@
 import type { Clock } from '../base/clock.js'
 import { invalidInput, invalidOption, ShoalError } from '../base/errors.js'
 import { checkValue, inheritedOptions, ms as time } from '../base/options.js'
-import { ignoreRejection } from '../base/promises.js'
+import { ignoreRejection, isThenable } from '../base/promises.js'
 import { type Random, randomInt, seededRandom } from '../base/random.js'
 import type { Runtime } from '../base/runtime.js'
 import { type Client, startClient } from '../client/create-client.js'
 import { startNode } from '../node/create-node.js'
-import { warnOfIgnoredMiddleware } from '../node/logging/fault-warnings.js'
+import { warnOfAsyncCondition, warnOfIgnoredMiddleware } from '../node/logging/fault-warnings.js'
+import { sharedVariables } from '../node/options/process-environment.js'
 import { inheritedProtections } from '../node/options/resolve-options.js'
 import type { ShoalNode } from '../node/shoal-node.js'
 import { currentCall, type IncomingCall } from '../rpc/index.js'
-import { disagreement } from './convergence.js'
+import { awaitsMeta, disagreement } from './convergence.js'
 import { MemoryHost } from './memory-host.js'
 import { MemoryNetwork } from './memory-network.js'
 import {
@@ -53,6 +54,8 @@ export interface TestNetworkStats {
 const GOSSIP_PORT = 7_946
 /** Interval at which `settled` compares the nodes. */
 const POLL_MS = 10
+/** How long `settled` waits for large metas. A provider may never deliver its meta, which must not fail a test. */
+const META_WAIT_MS = 3_000
 /** The nodes and clients whose `leave` and `close` methods `thawBeforeShutdown` has wrapped. */
 const wrapped = new WeakSet<ShoalNode | Client>()
 
@@ -127,13 +130,16 @@ export class TestNetwork implements AsyncDisposable {
     const isAlone = seeds?.length === 0
     const rpc = { ...rest.rpc, advertise: address }
     const own = { name, cluster, bind, advertise: address, rpc, seeds: isAlone ? [] : seedsNow }
+    const env = { SHOAL_ZONE: sharedVariables()['SHOAL_ZONE'] } // A test network cannot encrypt, so it omits SHOAL_KEYS.
     // The seed function only reads the table of nodes, so its result need not be remembered.
-    const starting = startNode({ seedInterval: 0, ...rest, ...inheritedProtections(options), ...own }, runtime).then(
-      (node) => {
-        this.#nodes.add({ node, host, address, hasOwnSeeds: seeds !== undefined })
-        return node
-      },
-    )
+    const starting = startNode(
+      { seedInterval: 0, ...rest, ...inheritedProtections(options), ...own },
+      runtime,
+      env,
+    ).then((node) => {
+      this.#nodes.add({ node, host, address, hasOwnSeeds: seeds !== undefined })
+      return node
+    })
     return this.#untilStarted(address, starting)
   }
 
@@ -271,26 +277,36 @@ export class TestNetwork implements AsyncDisposable {
   }
 
   /**
-   * Advances time until the condition returns true. Rejects with WAIT_TIMEOUT after the time limit, or with the error
-   * that the condition throws.
+   * Advances time until the synchronous condition returns true. Rejects with WAIT_TIMEOUT after the time limit, or with
+   * the error that the condition throws.
    */
   async until(condition: () => boolean, limit: TimeLimit = {}): Promise<void> {
     this.#assertOpen()
     if (typeof condition !== 'function')
       throw invalidInput(`until needs a function that returns true or false, got ${typeof condition}`)
     const limitMs = checkLimit('until', limit)
-    if (await this.#time.until(() => ignoreRejection(condition()), limitMs)) return
+    let hasWarned = false
+    const isMet = (): boolean => {
+      const result: unknown = ignoreRejection(condition())
+      if (!isThenable(result)) return Boolean(result)
+      if (!hasWarned) warnOfAsyncCondition()
+      hasWarned = true
+      return this.#options.time === 'real' // Existing tests in real time rely on a promise counting as true.
+    }
+    if (await this.#time.until(isMet, limitMs)) return
     throw waitTimeout(`the condition of 'until' was not true within ${limitMs} ms of network time`)
   }
 
   /**
    * Advances time until the cluster has converged: nodes that can reach each other see each other as alive, and know
    * each other's services. A frozen node must have been declared dead by the others. Rejects with WAIT_TIMEOUT after
-   * the time limit, with the first disagreement in the message.
+   * the time limit, with the first disagreement in the message. Once the nodes agree, it waits up to 3 s for metas and
+   * subscriptions that are too large for gossip.
    */
   async settled(limit: TimeLimit = {}): Promise<void> {
     this.#assertOpen()
     const limitMs = checkLimit('settled', limit)
+    const limitAt = this.now() + limitMs
     let checkedAt = Number.NEGATIVE_INFINITY
     let difference: string | undefined
     const agree = (): boolean => {
@@ -299,8 +315,16 @@ export class TestNetwork implements AsyncDisposable {
       difference = this.#disagreement()
       return difference === undefined
     }
-    if (await this.#time.until(agree, limitMs)) return
+    if (await this.#time.until(agree, limitMs)) return this.#waitForMetas(Math.min(limitAt, this.now() + META_WAIT_MS))
     throw waitTimeout(`the nodes did not agree within ${limitMs} ms: ${difference ?? ''}`)
+  }
+
+  async #waitForMetas(limitAt: number): Promise<void> {
+    const nodes = this.#nodes.running().filter(({ host }) => !host.loop.isFrozen)
+    for (const each of nodes) {
+      const hasMetas = (): boolean => !awaitsMeta(each, nodes, (from, to) => this.#network.links.isCut(from, to))
+      if (!hasMetas()) await this.#time.until(hasMetas, limitAt - this.now())
+    }
   }
 
   stats(): TestNetworkStats {

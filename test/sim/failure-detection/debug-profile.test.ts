@@ -28,6 +28,7 @@ afterEach(() => net.close())
 async function start(profile: NodeOptions['profile'] & string, providerCount: number, idleCount = 0) {
   net = createTestNetwork({ time: 'virtual', seed: providerCount + idleCount })
   const started: string[] = []
+  const providerOf = new Map<string, string>()
   const finished: string[] = []
   const problems: string[] = []
   const caller = await net.node({ name: 'caller', profile })
@@ -37,6 +38,7 @@ async function start(profile: NodeOptions['profile'] & string, providerCount: nu
     const node = await net.node({ name: `provider-${i}`, profile })
     const work = async (id: string): Promise<string> => {
       started.push(id)
+      providerOf.set(id, node.name)
       await net.sleep(WORK_MS)
       currentCall()?.signal.throwIfAborted()
       finished.push(await node.stub(Audit).note(id))
@@ -83,7 +85,7 @@ async function start(profile: NodeOptions['profile'] & string, providerCount: nu
     const all = Object.entries(kinds).map(([kind, run]) => run(`${round} ${kind}`).catch(String))
     return { ids: Object.keys(kinds).map((kind) => `${round} ${kind}`), results: Promise.all(all) }
   }
-  return { caller, providers, started, finished, problems, startAll }
+  return { caller, providers, providerOf, started, finished, problems, startAll }
 }
 
 describe.each(
@@ -132,14 +134,19 @@ describe.each(
 })
 
 it('with the default profile, the same pause fails calls, repeats calls and declares the callee dead', async () => {
-  const { providers, started, problems, startAll } = await start('lan', 2)
+  const { caller, providerOf, started, problems, startAll } = await start('lan', 2)
   const rounds = [startAll('first'), startAll('second')]
   await net.until(() => started.length === 12)
-  net.freeze(providers[0]!)
+  // The paused provider must run a call that can be repeated, and a call that cannot.
+  const paused = providerOf.get('first hedged')!
+  const pinned = caller.stub(Work, { nodes: [paused] })
+  rounds.push({ ids: ['pinned'], results: Promise.all([pinned.write('pinned').catch(String)]) })
+  await net.until(() => started.length === 13)
+  net.freeze(paused)
   await net.advance(120_000)
   expect((await Promise.all(rounds.map(({ results }) => results))).join()).toContain('RpcError')
-  expect(started.length).toBeGreaterThan(12)
-  expect(problems).toContain('provider-0 is dead')
+  expect(started.length).toBeGreaterThan(13)
+  expect(problems).toContain(`${paused} is dead`)
 })
 
 it('a process that is killed at a breakpoint is declared dead, and its calls fail', async () => {

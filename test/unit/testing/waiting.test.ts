@@ -1,0 +1,57 @@
+/** What `settled` and `until` wait for. */
+import { afterEach, expect, test, vi } from 'vitest'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+
+const meta = { text: 'x'.repeat(1_000) }
+
+let net: TestNetwork
+afterEach(() => {
+  vi.restoreAllMocks()
+  return net.close()
+})
+
+test('settled() waits for a meta that is too large for gossip', async () => {
+  net = createTestNetwork({ seed: 1, latencyMs: 50 })
+  const [provider, caller] = [await net.node(), await net.node()]
+  await net.settled()
+  await provider.provide('search', {}, { meta })
+  await net.settled()
+  expect(caller.getInstances('search')[0]?.meta).toEqual(meta)
+})
+
+test('settled() does not wait for a meta behind a cut link', async () => {
+  net = createTestNetwork({ seed: 1, latencyMs: 2 })
+  const [, provider, caller] = [await net.node(), await net.node(), await net.node()]
+  await net.settled()
+  net.cut(provider, caller)
+  await provider.provide('search', {}, { meta })
+  await net.settled()
+  const before = net.now()
+  await net.settled()
+  expect([net.now(), caller.getInstances('search')[0]?.metaPending]).toEqual([before, true])
+})
+
+test('settled() resolves at its time limit if only a meta is missing', async () => {
+  net = createTestNetwork({ seed: 1, latencyMs: 50 })
+  const [provider, caller] = [await net.node(), await net.node()]
+  await net.settled()
+  await provider.provide('search', {}, { meta })
+  await net.until(() => caller.getInstances('search').length === 1)
+  await net.settled({ timeout: 10 })
+  expect(caller.getInstances('search')[0]?.metaPending).toBe(true)
+})
+
+test.each(['virtual', 'real'] as const)('until() accepts a truthy object in %s time', async (time) => {
+  net = createTestNetwork({ time })
+  await expect(net.until(() => ({}) as never, { timeout: 100 })).resolves.toBeUndefined()
+})
+
+test.each([
+  ['virtual', 'WAIT_TIMEOUT'],
+  ['real', undefined],
+] as const)('until() warns once about an async condition in %s time', async (time, outcome) => {
+  net = createTestNetwork({ time })
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  expect(await net.until((async () => false) as never, { timeout: 100 }).catch(({ code }) => code)).toBe(outcome)
+  expect(warn.mock.calls).toEqual([[expect.stringContaining('returned a promise'), { code: 'SHOAL_ASYNC_CONDITION' }]])
+})
