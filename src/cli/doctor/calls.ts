@@ -2,6 +2,7 @@
  * The `calls` and `certificates` checks of `doctor`: whether each node accepts calls, and whether certificates are
  * about to expire.
  */
+import { isBuiltIn } from '../../node/services/built-in.js'
 import { type Claim, passed } from './coverage.js'
 import { failingCallProblems } from './failing-calls.js'
 import { type Finding, formatSpan, groupBy, type Problem, quoteNames, toFindings } from './finding.js'
@@ -63,6 +64,7 @@ export function callFindings(snapshot: Snapshot): Finding[] {
   const ok = passed(snapshot, claimOf(snapshot))
   return [
     ...toFindings('calls', [...problems, ...failingCallProblems(snapshot), ...missingStatsNotes(failures)], ok),
+    ...toFindings('calls', itemTimeoutNotes(snapshot), undefined),
     ...toFindings('certificates', certificateProblems(snapshot, unreachable), undefined),
   ]
 }
@@ -100,6 +102,18 @@ function unreachableProblem(unreachable: NodeFailure, snapshot: Snapshot): Probl
     ? "Set 'rpc.tls' on all nodes or on none"
     : "Allow TCP to this port, or set the node's 'rpc.advertise' option"
   return { text: `'${name}' cannot be called at ${address}: ${message}. ${fix}`, recheckKey: name }
+}
+
+/** Item timeouts are only notes, because some programs end a quiet stream by `itemTimeout` on purpose. */
+function itemTimeoutNotes({ reports }: Snapshot): Problem[] {
+  const timeouts = reports
+    .flatMap(({ report }) => report.itemTimeouts ?? [])
+    .filter(({ service }) => !isBuiltIn(service))
+    .sort((a, b) => a.agoMs - b.agoMs)
+  return groupBy(timeouts, ({ service }) => service).map(([{ service, node, agoMs, message }]) => ({
+    text: `a stream of '${service}'${node && ` on '${node}'`} last timed out ${formatSpan(agoMs)} ago: ${message}`,
+    remark: true,
+  }))
 }
 
 /** Returns notes about the nodes whose stats `doctor` could not read. */

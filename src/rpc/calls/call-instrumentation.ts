@@ -4,7 +4,8 @@
  * add their own. `serving/instrumented-services.ts` does the same job for incoming calls.
  */
 import { type TracingChannel, tracingChannel } from 'node:diagnostics_channel'
-import type { RpcError } from '../../base/errors.js'
+import { isRpcError, RpcError } from '../../base/errors.js'
+import { ITEM_TIMED_OUT } from '../api/call-failure.js'
 import type { CallRequest } from '../api/call-request.js'
 import type { ServedListener, ServeInSpan } from '../serving/instrumented-services.js'
 import { NO_HEADERS } from '../wire/envelope.js'
@@ -107,13 +108,21 @@ export class CallInstrumentation {
     const endWatch = this.watcher?.called(call)
     const answer = trace === undefined ? make(call) : traced(trace, make)
     if (endSpan === undefined && endWatch === undefined && this.#listeners.length === 0) return answer
-    const end: EndCallWithResult = (error, value) => {
+    const end: EndCallWithResult = (failure, value) => {
+      const error = asSeenByReader(call, failure)
       endSpan?.(error)
       endWatch?.(error, value)
       for (const listener of this.#listeners) listener(this.#now() - startedAt, call, error)
     }
     return notifyingEnd(answer, end, call.onStreamEnd)
   }
+}
+
+/** An `itemTimeout` stops its call by cancelling it, but the reader gets a timeout. Other errors are unchanged. */
+function asSeenByReader({ service, method, signal }: Call, error: unknown): unknown {
+  if (!isRpcError(error, 'CANCELLED') || signal?.reason !== ITEM_TIMED_OUT) return error
+  const message = `no item arrived within the itemTimeout: ${error.message}`
+  return new RpcError('DEADLINE_EXCEEDED', message, { executed: error.executed, service, method, node: error.node })
 }
 
 function traced(trace: TracedCall, make: MakeCall): Promise<unknown> {

@@ -44,6 +44,24 @@ itInFullSuite(
   },
 )
 
+itInFullSuite('emits one fault a minute once a stream has waited 10 s for the stream limit', async () => {
+  const web = await start(10_000)
+  const faults: Error[] = []
+  web.on('fault', (fault) => faults.push(fault))
+  const watch = () => web.streamCb('shop', 'watch', [], { timeout: Number.POSITIVE_INFINITY })
+  const open = Array.from({ length: resolveRpcLimits({}).streamsMax }, watch)
+  await net.run(Promise.all(open.map((stream) => stream.next())))
+  void Promise.allSettled([watch().next(), watch().next()])
+  await net.advance(9_900)
+  expect(faults).toEqual([])
+  await net.advance(1_200)
+  const message = expect.stringMatching(/4096 streams.*add instances of 'shop'/)
+  expect(faults).toMatchObject([{ code: 'OVERLOADED', reason: 'stream-limit', message }])
+  await net.advance(65_000)
+  expect(faults).toHaveLength(2)
+  await Promise.all(open.map((stream) => stream.return()))
+})
+
 it.each(['calls', 'streams'])('shares the slots of a service that is saturated with %s', async (kind) => {
   const web = await start(2)
   const save = (hasStream: boolean) => web.callCb('shop', 'save', hasStream ? [oneItem()] : [])
