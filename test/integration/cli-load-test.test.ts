@@ -94,6 +94,7 @@ it.each(['utf8', 'utf16le'] as const)(
 it.each([
   ['["a"]\n\n["b",]', 2, /line 3 of .*JSON/],
   ['["a"]\n"b"', 2, /line 2 of .* must be a JSON array/],
+  ['[\n  "a"\n]', 2, /line 1 of .* one whole array on each line/],
   ['[12345678901234567890]', 2, /line 1 of .* would be rounded/],
   [Buffer.from('["a"]\r\n["é"]', 'latin1'), 2, /line 2 of .* is not valid UTF-8/],
   ['\n', 2, /is empty/],

@@ -20,9 +20,11 @@ export interface Capacity {
   readonly steps: readonly (Latencies & { rate: number; succeeded: Succeeded; verdict: Verdict })[]
 }
 
+/** In a step with fewer successful calls, a rising latency can go unnoticed. */
+export const RELIABLE_CALLS_MIN = 12
 const SAMPLES_MAX = 3_000
 /** A rate that is 2% above the capacity adds 20 ms of latency each second. The other values exclude noise. */
-const RISE = { slopeMin: 0.02, msMin: 10, callsMin: 4, standardErrors: 2.5 }
+const RISE = { slopeMin: 0.02, msMin: 10, standardErrors: 2.5 }
 
 /** A period with one rate. A call belongs to the step that sent it, whenever the call ends. */
 export class Step {
@@ -72,7 +74,13 @@ export class Step {
   #keepsRising(now: number): boolean {
     const latencies = this.#samples.flatMap((call) => (call.hasFailed ? [] : (call.endedAt ?? now) - call.measuredFrom))
     const size = Math.floor(latencies.length / 3)
-    if (size < RISE.callsMin) return false
+    if (latencies.length < RELIABLE_CALLS_MIN) {
+      // The thirds are too small to compare, but six latencies rarely rise one after another by chance.
+      const riseMs = Math.max(RISE.msMin, (RISE.slopeMin * 1_000) / this.rate)
+      return (
+        latencies.length >= 6 && latencies.slice(1).every((ms, previous) => ms - (latencies[previous] ?? 0) > riseMs)
+      )
+    }
     const thirds = [0, 1, 2].map((third) => latencies.slice(third * size, (third + 1) * size).sort((a, b) => a - b))
     const at = (third: number, quantile: number): number =>
       thirds[third]?.[Math.max(0, Math.min(size - 1, Math.floor(quantile * size)))] ?? 0

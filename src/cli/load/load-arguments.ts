@@ -2,10 +2,12 @@
 import { isUtf8 } from 'node:buffer'
 import { pathToFileURL } from 'node:url'
 import { serialize } from 'node:v8'
+import { tryOrUndefined } from '../../base/errors.js'
 import { describe, messageOf } from '../../base/names.js'
 import { decodeText, readBytes } from '../../node/options/setting-file.js'
 import { CliError } from '../cli-error.js'
 import { parseValue } from '../commands/call.js'
+import { jsonLine } from '../text.js'
 
 export interface Arguments {
   readonly values: readonly unknown[]
@@ -50,10 +52,9 @@ function parseLine(bytes: Buffer, origin: string): Arguments | undefined {
   if (!isUtf8(bytes)) throw new CliError('usage', `${origin} is not valid UTF-8: save the file as UTF-8`)
   const line = bytes.toString().trim() // This also removes a byte order mark.
   if (line === '') return undefined
-  const values = explained(origin, () => {
-    JSON.parse(line) // The message of `parseValue` for invalid JSON is about shell quoting.
-    return parseValue(line)
-  })
+  // The message of `parseValue` for invalid JSON is about shell quoting.
+  explained(`${origin} is not valid JSON (write one whole array on each line, as jq -c does)`, () => JSON.parse(line))
+  const values = explained(origin, () => parseValue(line))
   if (Array.isArray(values)) return { values, size: line.length, origin }
   throw new CliError('usage', `${origin} must be a JSON array of arguments: put the value in brackets, as in ["42"]`)
 }
@@ -61,19 +62,26 @@ function parseLine(bytes: Buffer, origin: string): Arguments | undefined {
 /** Throws a CliError if the module cannot be used. The source throws a CliError if the script fails for a call. */
 export async function importArguments(script: string): Promise<ArgumentSource> {
   const example = 'as in: export default (n) => [n]'
-  const { default: create } = await import(pathToFileURL(script).href).catch((error: unknown) => {
+  const { default: exported } = await import(pathToFileURL(script).href).catch((error: unknown) => {
     throw new CliError('usage', `cannot load ${script}: ${messageOf(error)}`)
   })
+  // TypeScript compiles `export default` to `exports.default` for CommonJS.
+  const create = typeof exported === 'function' ? exported : exported?.default
   if (typeof create !== 'function')
     throw new CliError('usage', `the default export of ${script} must be a function, ${example}`)
   return (call) => {
     const origin = `call ${call} of ${script}`
     const values: unknown = explained(origin, () => create(call), 'failed')
-    if (Array.isArray(values)) return { values, size: explained(origin, () => serialize(values).length), origin }
+    if (Array.isArray(values)) return { values, size: explained(origin, () => sizeOf(values)), origin }
     if (values instanceof Promise) values.catch(() => {}) // A rejection must not hide the following error.
     const got = values instanceof Promise ? 'a promise' : describe(values)
     throw new CliError('usage', `${origin} returned ${got}, but must return an array of arguments, ${example}`)
   }
+}
+
+/** V8 cannot serialize a Decimal, which a call sends as its `toJSON()`. */
+function sizeOf(values: readonly unknown[]): number {
+  return (tryOrUndefined(() => serialize(values)) ?? jsonLine(values)).length
 }
 
 function explained<T>(context: string, read: () => T, kind: 'usage' | 'failed' = 'usage'): T {

@@ -18,6 +18,7 @@ import { checkHeaders, readTls } from '../rpc-client.js'
 import type { Screen } from '../screen.js'
 import type { Settings } from '../settings.js'
 import { formatNames, formatNumber, jsonLine } from '../text.js'
+import { RELIABLE_CALLS_MIN } from './capacity.js'
 import type { Arguments } from './load-arguments.js'
 import { LoadGenerator, type SentCall } from './load-generator.js'
 import type { LoadOptions } from './load-options.js'
@@ -86,6 +87,11 @@ export async function loadTest(
     )
   if (refusal !== undefined) throw refusal
   if (report.capacity === null) throw new CliError('failed', 'no step held: start --rate lower, or add --warmup')
+  const calls = report.steps?.findLast(({ verdict }) => verdict === 'held')?.succeeded.calls ?? Infinity
+  if (calls < RELIABLE_CALLS_MIN)
+    screen.note(
+      `warning: the capacity may be lower, because its step had only ${calls} of the ${RELIABLE_CALLS_MIN} calls that a reliable result needs: raise --duration`,
+    )
   if (report.capacity !== undefined) return
   const p99Ms = Math.max(results.worstP99Ms([]), results.worstP99Ms(ages))
   const problems = exceededLimits(options, { ...report, p99Ms })

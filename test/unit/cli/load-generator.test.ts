@@ -185,12 +185,19 @@ it.each([
   ['a handler that runs one call at a time', {}, pool(1, 28), 30, 'rising-latency'],
   ['a method that always takes 2 s', {}, () => answerAfter(2_000), 100, 'range'],
   ['a method that takes longer than a step', { duration: 10 }, () => answerAfter(2_000), 100, 'range'],
+  ['a slow method without a queue', { rate: '1..5.5', duration: 20 }, () => answerAfter(400), 5.5, 'range'],
   ['a single stall', {}, (at: number) => answerAfter(at > 8_000 && at < 9_500 ? 9_500 - at : 5), 100, 'range'],
   ['calls that hang', { maxP99: 100 }, (at: number) => answerAfter(at > 12_000 ? 30_000 : 5), 20, 'max-p99'],
 ])('a search finds the capacity for %s, and sends no further step', async (_, parsed, call, capacity, limitedBy) => {
   const report = await run(optionsOf({ rate: '10..100', ...parsed }), call)
   expect(report).toMatchObject({ capacity, limitedBy })
   expect(report.calls).toEqual(near(report.steps!.reduce((sum, { calls }) => sum + calls, 0)))
+})
+
+it('a search finds the queue of a slow method in a step of six calls', async () => {
+  const report = await run(optionsOf({ rate: '1..5.5', duration: 20 }), pool(1, 400))
+  expect(report).toMatchObject({ capacity: 2.5, limitedBy: 'rising-latency' })
+  expect(report.calls).toBe(22) // The next step sends two calls before the last latency is known.
 })
 
 it('a search that starts at twice the capacity ends early in the second step, once the latency is known', async () => {
