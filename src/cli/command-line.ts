@@ -67,6 +67,8 @@ export async function runCommand(words: readonly string[], env: Environment, scr
     }
     // Arguments that start with a dash, such as negative numbers, follow `--`.
     cli.args = [...cli.args, ...cli.options['--']]
+    warnOfFlagValues(cli, argv, screen)
+    if (changesNodes(cli)) screen.beginChange?.()
     await cli.runMatchedCommand()
   } catch (error) {
     if (error instanceof Error && error.name === 'CACError')
@@ -77,6 +79,21 @@ export async function runCommand(words: readonly string[], env: Environment, scr
     if (error instanceof Error && 'nameMismatch' in error)
       throw new CliError('usage', `${error.nameMismatch}; ${CERTIFICATE_ADVICE}`)
     throw error
+  }
+}
+
+function changesNodes({ matchedCommandName: name = '', args }: CAC): boolean {
+  return ['drain', 'resume', 'forget'].includes(name) || (name === 'keys' && args[0] === 'rotate')
+}
+
+/** Scripts rely on `--json true` setting the flag, but a command that takes JSON values could also mean an argument. */
+function warnOfFlagValues({ matchedCommandName: name = '' }: CAC, argv: readonly string[], screen: Screen): void {
+  if (!['call', 'publish', 'bench'].includes(name)) return
+  for (const [index, flag] of argv.entries()) {
+    const value = argv[index + 1] ?? ''
+    if (!['--json', '--force'].includes(flag) || !['true', 'false'].includes(value)) continue
+    const fix = `put an argument before ${flag}, or write ${flag}=${value}`
+    screen.note(`warning: ${value} is read as the value of ${flag}, not as an argument: ${fix}`)
   }
 }
 
@@ -212,6 +229,7 @@ function defineCommands(cli: CAC, { argv, env, screen, settingsOf, withClient }:
   cli
     .command('call <service.method> [...args]', 'Call a method; each argument is a JSON value')
     .option('--node <name>', 'Send the call to this node')
+    .option('--routing-key <text>', 'Send the call to the instance that serves this affinity key')
     .option('--via <host:port>', 'Call the node behind this forwarded RPC address, without using seeds')
     .example(`  npx shoal call users.get ${quoteJson('"42"', process.platform)}`)
     .example('  npx shoal call stock.add "--" -5')
@@ -219,9 +237,12 @@ function defineCommands(cli: CAC, { argv, env, screen, settingsOf, withClient }:
       const { makeCall, parseCall } = await import('./commands/call.js')
       const call = parseCall(target, values.map(String))
       const node = rawOption('node', parsed, argv)
+      if (node === undefined && parsed['node'] !== undefined)
+        screen.note('warning: --node is empty, so any node may get the call: name a node, or remove --node')
+      const key = rawOption('routingKey', parsed, argv) ?? rawValues('routingKey', argv)[0] // A key may be blank.
       return withClient(parsed, (client, settings) => {
         const timeoutMs = parsed['timeout'] === undefined ? 30_000 : settings.timeoutMs
-        return makeCall(client, screen, { ...call, node, timeoutMs, json: settings.json })
+        return makeCall(client, screen, { ...call, node, key, timeoutMs, json: settings.json })
       })
     })
   cli

@@ -9,26 +9,36 @@ import { runCommand } from './command-line.js'
 import type { Screen } from './screen.js'
 import { sanitize } from './text.js'
 
+const CLOSED_PIPE_CODES = ['EPIPE', 'ECONNRESET', 'ENOTCONN', 'EOF']
+
 export async function runProcess(words: readonly string[]): Promise<void> {
   const { stdout, stderr } = process
   const interrupt = new AbortController()
   setMaxListeners(0, interrupt.signal) // Commands that follow every node add one listener per node.
+  let changesNodes = false
   const screen: Screen = {
     isTerminal: stdout.isTTY === true,
-    columns: () => (stdout.isTTY ? stdout.columns : Number.POSITIVE_INFINITY),
-    rows: () => (stdout.isTTY ? stdout.rows : Number.POSITIVE_INFINITY),
+    // A pipe has no size, and a terminal whose size was never set reports 0.
+    columns: () => stdout.columns || Number.POSITIVE_INFINITY,
+    rows: () => stdout.rows || Number.POSITIVE_INFINITY,
     paint: (style, text) => styleText(style, text),
     write: (text) => stdout.write(text),
     print: (line) => stdout.write(`${line}\n`),
     note: (line) => stderr.write(`${sanitize(line)}\n`),
     input: () => process.stdin,
     signal: interrupt.signal,
+    beginChange: () => (changesNodes = true),
   }
 
-  // Exit quietly when the reader closes the pipe, as in `shoal members | head -1`. A command that changes nodes runs to
-  // completion instead.
-  const changesNodes = words.some((word) => ['drain', 'resume', 'forget', 'rotate'].includes(word))
-  stdout.on('error', () => changesNodes || process.exit(0))
+  // Without an output, as in `shoal listen x | head -1`, a command stops as it does after Ctrl-C.
+  stdout.once('error', ({ code = '', message }: NodeJS.ErrnoException) => {
+    const isClosed = CLOSED_PIPE_CODES.includes(code) || (screen.isTerminal && code === 'EIO')
+    if (!isClosed) screen.note(`cannot write the output: ${message}`)
+    if (changesNodes) return
+    if (!isClosed) process.exitCode ||= EXIT_CODES.failed
+    interrupt.abort()
+  })
+  for (const stream of [stdout, stderr]) stream.on('error', () => {}) // Every later write fails again.
   let signalledAt: number | undefined
   // SIGHUP means that the terminal was closed. It is handled so that `up` does not leave orphaned processes, as is
   // SIGBREAK, which Windows sends for Ctrl-Break.
@@ -43,7 +53,7 @@ export async function runProcess(words: readonly string[]): Promise<void> {
 
   await runCommand(words, process.env, screen).catch((error: unknown) => {
     const lines = error instanceof CliError ? error.message.split('\n') : [messageOf(error, String(error))]
-    if (!interrupt.signal.aborted) for (const line of lines) screen.note(line)
+    if (signalledAt === undefined) for (const line of lines) screen.note(line)
     process.exitCode =
       error instanceof CliError ? error.exitCode : isInvalidOption(error) ? EXIT_CODES.usage : EXIT_CODES.failed
   })

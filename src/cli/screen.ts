@@ -15,6 +15,8 @@ export interface Screen {
   readonly note: (line: string) => void
   /** Opens stdin, for a command that reads what the user types. */
   readonly input?: () => NodeJS.ReadableStream
-  /** Aborted by Ctrl-C. */
+  /** Aborted by Ctrl-C, or when the output can no longer be written. */
   readonly signal: AbortSignal
+  /** Declares that the command changes nodes, so a failed write must neither stop it nor change its exit code. */
+  readonly beginChange?: () => void
 }

@@ -118,9 +118,9 @@ export function rawValues(option: string, argv: readonly string[]): string[] {
   return [texts ?? []].flat().map(String)
 }
 
-/** Converts `--timeout` to milliseconds. */
+/** Converts `--timeout` to whole milliseconds. */
 export function parseTimeout(value: unknown = 3): number {
-  if (typeof value === 'number' && value > 0 && value <= TIMEOUT_S_MAX) return 1_000 * value
+  if (typeof value === 'number' && value > 0 && value <= TIMEOUT_S_MAX) return Math.max(1, Math.round(1_000 * value))
   throw new CliError(
     'usage',
     `--timeout must be a number of seconds above 0 and at most ${TIMEOUT_S_MAX}, got '${String(value)}'`,
