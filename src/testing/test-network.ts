@@ -130,16 +130,13 @@ export class TestNetwork implements AsyncDisposable {
     const isAlone = seeds?.length === 0
     const rpc = { ...rest.rpc, advertise: address }
     const own = { name, cluster, bind, advertise: address, rpc, seeds: isAlone ? [] : seedsNow }
-    const env = { SHOAL_ZONE: sharedVariables()['SHOAL_ZONE'] } // A test network cannot encrypt, so it omits SHOAL_KEYS.
     // The seed function only reads the table of nodes, so its result need not be remembered.
-    const starting = startNode(
-      { seedInterval: 0, ...rest, ...inheritedProtections(options), ...own },
-      runtime,
-      env,
-    ).then((node) => {
-      this.#nodes.add({ node, host, address, hasOwnSeeds: seeds !== undefined })
-      return node
-    })
+    const starting = startNode({ seedInterval: 0, ...rest, ...inheritedProtections(options), ...own }, runtime).then(
+      (node) => {
+        this.#nodes.add({ node, host, address, hasOwnSeeds: seeds !== undefined })
+        return node
+      },
+    )
     return this.#untilStarted(address, starting)
   }
 
@@ -158,7 +155,10 @@ export class TestNetwork implements AsyncDisposable {
     }
     const target = via === undefined ? { seeds: seedsNow } : { via: this.#nodes.rpcAddressOf(via) }
     const { host, runtime } = this.#createHost(name)
-    const starting = startClient({ ...rest, ...target, name, cluster }, runtime, {}).then((client) => {
+    // Test nodes read SHOAL_KEYS, but they may have started before the variable was set.
+    const isEncrypted = this.nodes().every((node) => node.keyring.list().length > 0)
+    const env = isEncrypted ? { SHOAL_KEYS: sharedVariables()['SHOAL_KEYS'] } : {}
+    const starting = startClient({ ...rest, ...target, name, cluster }, runtime, env).then((client) => {
       this.#nodes.addClient(name, client, host)
       return client
     })
