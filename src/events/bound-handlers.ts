@@ -4,9 +4,10 @@ const originals = new WeakMap<object, unknown>()
 /** Returns any value that is not a function unchanged. */
 export function bindHandler<Handler>(handler: Handler, owner: unknown): Handler {
   if (typeof handler !== 'function') return handler
-  const bound = handler.bind(owner)
+  // `handler.bind` is not used, because a proxy may treat it as a remote method.
+  const bound = (...args: unknown[]): unknown => Reflect.apply(handler, owner, args)
   originals.set(bound, handler)
-  return bound
+  return bound as Handler
 }
 
 /** Returns the function that the application has subscribed. */

@@ -157,6 +157,14 @@ describe('the handlers of a contract', () => {
     expect(received).toEqual([1])
   })
 
+  it('can be proxies that treat every property as a method', async () => {
+    const placed = new Proxy(receive, { get: () => receive })
+    await net.run(shop.subscribe(Orders, { placed }))
+    await net.run(shop.publish(Orders.events.placed, 1))
+    await net.advance(100)
+    expect(received).toEqual([1])
+  })
+
   it('do not deadlock if one function stops both of its subscriptions', async () => {
     const placed = async (id: number): Promise<void> => {
       await Promise.all(subscriptions.map((each) => each.stop()))
