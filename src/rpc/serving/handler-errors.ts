@@ -43,7 +43,8 @@ export function failureText(thrown: unknown): string {
 
 function allowsNull(thrown: object): boolean {
   const schema = errorSchemaOf(thrown)
-  return tryOrUndefined(() => schema && runSchemaSync(schema, null)?.issues === undefined) === true
+  const result = tryOrUndefined(() => schema && runSchemaSync(schema, null))
+  return result !== undefined && !result.issues
 }
 
 function ofNonError(thrown: unknown): RemoteFailure {

@@ -200,6 +200,11 @@ it('a typed error keeps null as its data only if its schema allows null', async 
   expect((await received(Id.optional(), null)).rpc).toBeUndefined()
 })
 
+it('a typed error does not send null that an asynchronous schema may reject', async () => {
+  const schema = z.preprocess(async (data) => data, Id.optional())
+  expect((await received(schema, null)).rpc).toBeUndefined()
+})
+
 it('unsendable error data causes one fault for each method, not for each call', async () => {
   expect((await received(z.any(), new Entity())).faults).toHaveLength(2)
 })
