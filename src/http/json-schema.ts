@@ -70,7 +70,7 @@ function ofZod(schema: ZodSchema, side: Side, isContents: boolean): JsonSchema |
   const found = native(zodClassOf(schema)?.name ?? type)
   const isPreprocessed = firstStep?._zod.def.type === 'transform'
   if (found === undefined && side === 'input' && (isPreprocessed || OPAQUE_TYPES.includes(type)))
-    return zodClassOf(schema) === undefined ? OPAQUE_SCHEMA : { [OPAQUE]: 'class' }
+    return (zodClassOf(schema) ?? Object) === Object ? OPAQUE_SCHEMA : { [OPAQUE]: 'class' }
   if (found === undefined || valueType === undefined || isContents) return found
   const { $schema, ...contents } = convert(valueType, side, true) ?? {}
   if (JSON.stringify(contents).includes('"$ref"')) return found

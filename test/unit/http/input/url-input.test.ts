@@ -251,6 +251,11 @@ describe('the only path parameter', () => {
     ['a class or text in ArkType', type.instanceOf(ObjectId).or('string'), UUID],
     ['a preprocessed object', z.preprocess((input) => Object(input).id, Id), UUID],
     [
+      'text or a refined instance of Object',
+      z.union([z.string(), z.instanceof(Object).refine((input) => 'id' in input)]),
+      { id: UUID, expand: 'items' },
+    ],
+    [
       'text or a custom object',
       z.union([z.string(), z.custom((input) => Object(input).id === UUID)]),
       { id: UUID, expand: 'items' },
