@@ -61,6 +61,10 @@ function zodClassOf({ _zod }: ZodSchema): Class {
   return _zod.bag.Class ?? (_zod.parent && zodClassOf(_zod.parent))
 }
 
+function mayAcceptPlainObjects(type: object): boolean {
+  return type === Object || Reflect.get(type, Symbol.hasInstance) !== Object[Symbol.hasInstance]
+}
+
 /**
  * zod does not convert the contents of a `Set` or `Map`, so they are converted separately. Contents that need references,
  * and the contents of contents, stay untyped, because they can be recursive.
@@ -70,7 +74,7 @@ function ofZod(schema: ZodSchema, side: Side, isContents: boolean): JsonSchema |
   const found = native(zodClassOf(schema)?.name ?? type)
   const isPreprocessed = firstStep?._zod.def.type === 'transform'
   if (found === undefined && side === 'input' && (isPreprocessed || OPAQUE_TYPES.includes(type)))
-    return (zodClassOf(schema) ?? Object) === Object ? OPAQUE_SCHEMA : { [OPAQUE]: 'class' }
+    return mayAcceptPlainObjects(zodClassOf(schema) ?? Object) ? OPAQUE_SCHEMA : { [OPAQUE]: 'class' }
   if (found === undefined || valueType === undefined || isContents) return found
   const { $schema, ...contents } = convert(valueType, side, true) ?? {}
   if (JSON.stringify(contents).includes('"$ref"')) return found

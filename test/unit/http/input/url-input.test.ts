@@ -256,6 +256,16 @@ describe('the only path parameter', () => {
       { id: UUID, expand: 'items' },
     ],
     [
+      'text or a class that accepts plain objects',
+      z.union([
+        z.string(),
+        z.instanceof(
+          Object.defineProperty(class {}, Symbol.hasInstance, { value: (input: unknown) => 'id' in Object(input) }),
+        ),
+      ]),
+      { id: UUID, expand: 'items' },
+    ],
+    [
       'text or a custom object',
       z.union([z.string(), z.custom((input) => Object(input).id === UUID)]),
       { id: UUID, expand: 'items' },
