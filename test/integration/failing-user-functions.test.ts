@@ -358,6 +358,7 @@ const SCENARIOS: Record<string, Scenario> = {
 /** The places without a scenario, each with the reason. */
 const EXEMPT: Record<string, string> = {
   'CloseOnSignalOptions.afterClose': 'It needs a signal, so the tests of signals cover it in a process.',
+  'CloseOnSignalOptions.drainEventStreams': 'It needs a signal, so web-server-responses.test.ts covers it.',
   'ObservableLike.addCallback': 'shoal never calls it.',
   ...Object.fromEntries(
     ['decodePart', 'decodedBytes', 'forEarlier', 'giveAway', 'takeBack'].map((name) => [

@@ -89,6 +89,13 @@ const SCENARIOS: readonly Scenario[] = [
     bytes: BOTH,
     faults: [expect.stringContaining('drainEventStreams')],
   },
+  {
+    name: 'finishes an event stream and emits a fault if drainEventStreams rejects',
+    respond: twoChunks(EVENTS),
+    options: { drainEventStreams: () => Promise.reject(new Error('broken')) as never },
+    bytes: BOTH,
+    faults: [expect.stringContaining('drainEventStreams')],
+  },
 ]
 
 function sendHttp1(origin: string, headers: Headers): Exchange {

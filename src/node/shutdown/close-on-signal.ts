@@ -12,7 +12,7 @@ import { createFault } from '../../base/faults.js'
 import { messageOf } from '../../base/names.js'
 import { callable, checkOptions, mustBe, type Rules, unchecked, waitLimit } from '../../base/options.js'
 import { builtinModule } from '../../base/platform.js'
-import { within } from '../../base/promises.js'
+import { runGuarded, within } from '../../base/promises.js'
 import { DEFAULT_DRAIN_MS, type LeaveOptions } from '../services/operation-options.js'
 import type { ShoalNode } from '../shoal-node.js'
 import { runsUnderFileWatcher } from './file-watcher.js'
@@ -195,15 +195,12 @@ export function closeOnSignal(
 
 /** The filter never throws: a failure is reported as a fault, and the stream gets the drain time. */
 function streamFilter(node: NodeOrClient, { drainEventStreams = false }: CloseOnSignalOptions): StreamFilter {
-  return (request) => {
-    try {
-      return typeof drainEventStreams === 'function' ? drainEventStreams(request) : drainEventStreams
-    } catch (cause) {
-      const message = `the drainEventStreams function of closeOnSignal failed: ${messageOf(asError(cause))}`
-      node.report(createFault('SERVICE_FAILED', 'drain-hook-failed', message, cause))
-      return true
-    }
+  if (typeof drainEventStreams !== 'function') return () => drainEventStreams
+  const report = (cause: unknown): void => {
+    const message = `the drainEventStreams function of closeOnSignal failed: ${messageOf(asError(cause))}`
+    node.report(createFault('SERVICE_FAILED', 'drain-hook-failed', message, cause))
   }
+  return (request) => runGuarded(() => drainEventStreams(request) ?? false, report) ?? true
 }
 
 /** Never rejects: a failure is reported as a fault. */
