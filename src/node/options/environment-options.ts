@@ -6,7 +6,7 @@ import { invalidOption } from '../../base/errors.js'
 import { describe } from '../../base/names.js'
 import { placeholderProblem } from '../../base/placeholders.js'
 import { splitSeeds } from '../../membership/index.js'
-import { type Environment, listFrom, nonEmpty, settingFrom } from './environment.js'
+import { type Environment, flagFrom, listFrom, nonEmpty, optionalText, settingFrom } from './environment.js'
 import { keysFrom } from './environment-keys.js'
 import { checkSeparateVariables, UP_NODE_VARIABLE } from './known-variables.js'
 import type { NodeOptions, RpcNodeOptions } from './options.js'
@@ -97,11 +97,6 @@ export function withFields<Options extends object>(given: Options, fields: objec
   return Object.setPrototypeOf({ ...given, ...fields }, Object.getPrototypeOf(given))
 }
 
-/** An empty variable counts as unset, because templates and Compose's `${NAME}` produce empty variables. */
-function optionalText(env: Environment, name: string): string | undefined {
-  return settingFrom(env, name) || undefined
-}
-
 /** Rejects an empty security setting, so that a missing secret cannot turn a protection off. */
 function required(name: string, items: string[] | undefined, effectOfUnset: string): string[] | undefined {
   if (items?.length !== 0) return items
@@ -126,15 +121,6 @@ function nameFrom(env: Environment): string | undefined {
   const problem = placeholderProblem(name ?? '')
   if (problem === undefined) return name
   throw invalidOption(`SHOAL_NAME ${describe(name)} ${problem}. It must be a name such as users-0`)
-}
-
-/** Reads a boolean variable. Throws INVALID_OPTION for any other text. */
-export function flagFrom(env: Environment, name: string): boolean | undefined {
-  const text = optionalText(env, name)
-  if (text === undefined) return undefined
-  if (/^(true|1|yes|on)$/i.test(text)) return true
-  if (/^(false|0|no|off)$/i.test(text)) return false
-  throw invalidOption(`${name} must be true or false, got ${describe(text)}`)
 }
 
 /** A small number without a unit is rejected, because it is probably meant as seconds. */

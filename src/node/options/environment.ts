@@ -2,6 +2,8 @@
  * Reads settings from environment variables, and tolerates what tools add to them. `docker --env-file` keeps quotes,
  * secrets often end with a newline, and lists may have one item per line.
  */
+import { invalidOption } from '../../base/errors.js'
+import { describe } from '../../base/names.js'
 import { splitSeeds } from '../../membership/seeds/seed-list.js'
 
 export type Environment = Readonly<Record<string, string | undefined>>
@@ -10,6 +12,20 @@ export type Environment = Readonly<Record<string, string | undefined>>
 export function settingFrom(env: Environment, name: string): string | undefined {
   const text = env[name]?.trim()
   return text === undefined ? undefined : (/^(["'])(.*)\1$/s.exec(text)?.[2]?.trim() ?? text)
+}
+
+/** An empty variable counts as unset, because templates and Compose's `${NAME}` produce empty variables. */
+export function optionalText(env: Environment, name: string): string | undefined {
+  return settingFrom(env, name) || undefined
+}
+
+/** Reads a boolean variable. Throws INVALID_OPTION for any other text. */
+export function flagFrom(env: Environment, name: string): boolean | undefined {
+  const text = optionalText(env, name)
+  if (text === undefined) return undefined
+  if (/^(true|1|yes|on)$/i.test(text)) return true
+  if (/^(false|0|no|off)$/i.test(text)) return false
+  throw invalidOption(`${name} must be true or false, got ${describe(text)}`)
 }
 
 /** Every list accepts the forms of `SHOAL_SEEDS`, such as JSON, YAML and trailing comments. */
