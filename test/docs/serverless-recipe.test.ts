@@ -6,7 +6,7 @@ import { defineService, method } from '../../src/index.js'
 import { createTestNetwork, type TestClientOptions } from '../../src/testing/index.js'
 import { codeBlocks } from '../support/docs/code-blocks.js'
 
-const PAGE = readFileSync(new URL('../../docs/guide/calls.md', import.meta.url), 'utf8')
+const PAGE = readFileSync(new URL('../../docs/guide/clients.md', import.meta.url), 'utf8')
 const RECIPE = codeBlocks('', PAGE).find(({ code }) => code.startsWith('// handler.ts'))!.code
 
 it('the serverless function survives a start while the cluster is down, and then keeps one client', async () => {

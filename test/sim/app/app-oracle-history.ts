@@ -1,6 +1,6 @@
 /**
  * What a client and a member got for the same calls, and the checks that compare them. The client may differ from the
- * member only as docs/guide/calls.md and the client options in docs/reference/configuration.md describe.
+ * member only as docs/guide/clients.md and the client options in docs/reference/configuration.md describe.
  */
 
 import type { Period } from '../once/once-history.js'
