@@ -235,13 +235,16 @@ describe('the deployment recipes', () => {
     expect(JSON.parse(block('json')).containerDefinitions[0].memory).toBeLessThanOrEqual(512)
   })
 
-  it.each(['Dockerfile', 'compose.yaml', '../../docs/guide/before-production.md', '../../docs/guide/kubernetes.md'])(
-    'do not set the size of the young generation without a memory limit in %s',
-    (file) => {
-      const lines = readFileSync(`${DEPLOY_FOLDER}${file}`, 'utf8').split('\n')
-      expect(lines.filter((line) => line.includes('semi-space') && !line.includes('at most 512 MiB'))).toEqual([])
-    },
-  )
+  it.each([
+    'Dockerfile',
+    'compose.yaml',
+    '../../docs/guide/before-production.md',
+    '../../docs/guide/kubernetes.md',
+    '../../docs/guide/cluster-sizing.md',
+  ])('do not set the size of the young generation without a memory limit in %s', (file) => {
+    const lines = readFileSync(`${DEPLOY_FOLDER}${file}`, 'utf8').split('\n')
+    expect(lines.filter((line) => line.includes('semi-space') && !line.includes('at most 512 MiB'))).toEqual([])
+  })
 
   it.each(['Amazon ECS', 'Fly.io'])('say that the recipe for %s is untested', (name) => {
     expect(readme).toContain(`\n## ${name}\n\n**This recipe is untested.**`)

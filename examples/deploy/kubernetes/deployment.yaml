@@ -37,7 +37,7 @@ spec:
       containers:
         - name: greeter
           image: greeter:1.0.0
-          # Add what your own code needs. See "Cluster sizing" in docs/guide/kubernetes.md.
+          # Add what your own code needs. See docs/guide/cluster-sizing.md.
           resources:
             requests: { cpu: 100m, memory: 256Mi }
             limits: { cpu: 500m, memory: 256Mi }

@@ -38,7 +38,7 @@ spec:
           image: greeter:1.0.0
           # Replace this command with the one that starts your own gateway.
           command: [node, gateway.js]
-          # Add what your own code needs. See "Cluster sizing" in docs/guide/kubernetes.md.
+          # Add what your own code needs. See docs/guide/cluster-sizing.md.
           resources:
             requests: { cpu: 100m, memory: 256Mi }
             limits: { cpu: 500m, memory: 256Mi }
