@@ -1,6 +1,6 @@
 /** Reads the consumer groups from the subscription lists that nodes announce. */
-import { EVENTS_SERVICE, parseSubscriptions } from '../events/announcement.js'
-import { NO_GROUP } from '../events/pattern-tree.js'
+import { EVENTS_SERVICE, parseSubscriptions } from '../events/subscriptions/announcement.js'
+import { NO_GROUP } from '../events/subscriptions/pattern-tree.js'
 import type { Instance } from '../registry/index.js'
 import { groupBy } from './doctor/finding.js'
 

@@ -14,7 +14,7 @@ import {
   type MiddlewareContext,
   tryHeadersBytes,
 } from '../rpc/index.js'
-import { EVENTS_SERVICE } from './announcement.js'
+import { EVENTS_SERVICE } from './subscriptions/announcement.js'
 
 type Caller = CallContext['caller']
 type Headers = CallContext['headers']

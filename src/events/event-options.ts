@@ -12,8 +12,8 @@ import {
   type Rules,
   unchecked,
 } from '../base/options.js'
-import { RETRIES_MAX } from './announcement.js'
-import { NO_GROUP } from './pattern-tree.js'
+import { RETRIES_MAX } from './subscriptions/announcement.js'
+import { NO_GROUP } from './subscriptions/pattern-tree.js'
 
 /** Options of `node.publish`. */
 export interface PublishOptions {

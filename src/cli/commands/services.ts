@@ -1,7 +1,7 @@
 /** The `services` command lists the service instances and consumer groups of the cluster as tables or as JSON. */
 
 import type { ClusterClient } from '../../client/cluster-client.js'
-import { EVENTS_SERVICE } from '../../events/announcement.js'
+import { EVENTS_SERVICE } from '../../events/subscriptions/announcement.js'
 import type { Instance } from '../../registry/index.js'
 import { CliError } from '../cli-error.js'
 import { groupsOf } from '../consumer-groups.js'

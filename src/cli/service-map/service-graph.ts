@@ -3,7 +3,7 @@
  * shoal's own services are left out. `verdicts.ts` judges the graph, and `service-map.ts` turns it into a view.
  */
 import { patternProblem } from '../../events/event-name.js'
-import { NO_GROUP, PatternTree } from '../../events/pattern-tree.js'
+import { NO_GROUP, PatternTree } from '../../events/subscriptions/pattern-tree.js'
 import type { Party } from '../../node/diagnostics/traffic.js'
 import { isBuiltIn } from '../../node/services/built-in.js'
 import type { Instance } from '../../registry/index.js'

@@ -2,7 +2,7 @@
  * Remembers the last error of each service and the restarts of each node, even if the node that reported them has died.
  * Both come from the reports that `doctor` reads, so the `authorize` hook of a node decides who may see them.
  */
-import { EVENTS_SERVICE } from '../../events/announcement.js'
+import { EVENTS_SERVICE } from '../../events/subscriptions/announcement.js'
 import type { Member } from '../../membership/index.js'
 import { TAG_BOOT_ID } from '../../membership/wire/tags.js'
 import type { NodeReport } from '../../node/diagnostics/report.js'

@@ -1,6 +1,6 @@
 /** The backlog of one consumer group does not stop the events of other groups. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { HeldBudget } from '../../../src/events/held-budget.js'
+import { HeldBudget } from '../../../src/events/groups/held-budget.js'
 import type { ShoalNode } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { rejection } from '../../support/nodes/test-nodes.js'

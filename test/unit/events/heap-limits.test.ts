@@ -2,10 +2,10 @@
 import { expect, it, onTestFinished } from 'vitest'
 import { systemClock } from '../../../src/base/clock.js'
 import { Deadlines } from '../../../src/base/deadlines.js'
-import { Backlogs } from '../../../src/events/backlogs.js'
+import { Backlogs } from '../../../src/events/backlogs/backlogs.js'
+import { UnresponsiveNodes } from '../../../src/events/backlogs/unresponsive-nodes.js'
 import type { StoredEvent } from '../../../src/events/delivery.js'
-import { HeldBudget } from '../../../src/events/held-budget.js'
-import { UnresponsiveNodes } from '../../../src/events/unresponsive-nodes.js'
+import { HeldBudget } from '../../../src/events/groups/held-budget.js'
 
 const MIB = 1024 * 1024
 const never = new Promise<never>(() => {})

@@ -2,7 +2,7 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { eventNameProblem, patternProblem } from '../../../src/events/event-name.js'
-import { PatternTree } from '../../../src/events/pattern-tree.js'
+import { PatternTree } from '../../../src/events/subscriptions/pattern-tree.js'
 
 /** A reference implementation of pattern matching, as a regular expression. */
 function matches(pattern: string, name: string): boolean {

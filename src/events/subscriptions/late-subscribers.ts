@@ -2,10 +2,10 @@
  * Keeps an event whose cause named a subscription list that has not arrived (`subscription-hint.ts`). When the list
  * arrives, its new subscribers get the event. Otherwise the event is reported as lost, unless their node has left.
  */
-import type { Clock, Timer } from '../base/clock.js'
-import type { StoredEvent } from './delivery.js'
-import type { DropCounter } from './drop-counter.js'
-import { DEFAULT_TIMEOUT_MS } from './event-options.js'
+import type { Clock, Timer } from '../../base/clock.js'
+import type { StoredEvent } from '../delivery.js'
+import type { DropCounter } from '../diagnostics/drop-counter.js'
+import { DEFAULT_TIMEOUT_MS } from '../event-options.js'
 import { NO_GROUP } from './pattern-tree.js'
 import type { SubscriptionHint } from './subscription-hint.js'
 import type { SubscriptionIndex } from './subscription-index.js'

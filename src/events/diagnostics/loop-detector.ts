@@ -3,10 +3,10 @@
  * carries the length of the causal chain so far and the time at which the chain started. A chain that grows faster than
  * any intended one is reported as an EVENT_LOOP fault. The event is still published.
  */
-import type { Clock } from '../base/clock.js'
-import { ShoalError } from '../base/errors.js'
-import { type CallContext, currentCall, tryHeadersBytes } from '../rpc/index.js'
-import { EVENTS_SERVICE } from './announcement.js'
+import type { Clock } from '../../base/clock.js'
+import { ShoalError } from '../../base/errors.js'
+import { type CallContext, currentCall, tryHeadersBytes } from '../../rpc/index.js'
+import { EVENTS_SERVICE } from '../subscriptions/announcement.js'
 
 type Headers = Readonly<Record<string, string>>
 

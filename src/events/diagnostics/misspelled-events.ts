@@ -2,7 +2,7 @@
  * Warns when an event has no subscriber, but a subscription has almost the same name. An event without subscribers is
  * normal, so only differences that rarely distinguish two real names count as a misspelling.
  */
-import type { SubscriptionIndex } from './subscription-index.js'
+import type { SubscriptionIndex } from '../subscriptions/subscription-index.js'
 
 /** The work is limited for each interval, because a program may publish many events that have no subscriber. */
 const INTERVAL_MS = 10_000

@@ -5,7 +5,7 @@
  * the version of its latest subscription list. Nested calls inherit the headers, and `publish` briefly waits until its
  * own node has received that version. If the wait is too short, `late-subscribers.ts` keeps the event.
  */
-import { HINT_HEADERS, tryHeadersBytes } from '../rpc/index.js'
+import { HINT_HEADERS, tryHeadersBytes } from '../../rpc/index.js'
 
 type Headers = Readonly<Record<string, string>>
 

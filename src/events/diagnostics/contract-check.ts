@@ -5,19 +5,19 @@
  * validates its own output and sends the paths that fail, and the subscriber ignores issues at those paths. Both sides
  * check a sample of the events, which limits the CPU time.
  */
-import { type ShoalError, tryOrUndefined } from '../base/errors.js'
-import type { FaultReasons } from '../base/fault-reasons.js'
-import { createFault } from '../base/faults.js'
-import { describe, pathText } from '../base/names.js'
-import { builtinModule } from '../base/platform.js'
-import { whenSettled } from '../base/promises.js'
-import { runSchema } from '../base/run-schema.js'
-import { schemaFaults } from '../base/schema-faults.js'
-import { TokenBucket, type TokenRate } from '../base/token-bucket.js'
-import { isSameMajor } from '../base/versions.js'
-import { type ContractEvent, checkEventData, type PayloadCodec } from '../rpc/index.js'
-import type { ContractStamp, PublishedEvent } from './delivery.js'
-import { decodeData, encodeData } from './event-data.js'
+import { type ShoalError, tryOrUndefined } from '../../base/errors.js'
+import type { FaultReasons } from '../../base/fault-reasons.js'
+import { createFault } from '../../base/faults.js'
+import { describe, pathText } from '../../base/names.js'
+import { builtinModule } from '../../base/platform.js'
+import { whenSettled } from '../../base/promises.js'
+import { runSchema } from '../../base/run-schema.js'
+import { schemaFaults } from '../../base/schema-faults.js'
+import { TokenBucket, type TokenRate } from '../../base/token-bucket.js'
+import { isSameMajor } from '../../base/versions.js'
+import { type ContractEvent, checkEventData, type PayloadCodec } from '../../rpc/index.js'
+import type { ContractStamp, PublishedEvent } from '../delivery.js'
+import { decodeData, encodeData } from '../event-data.js'
 
 interface StampedData {
   readonly data: unknown

@@ -3,10 +3,10 @@
  * on the members that are at their concurrency limit. A member replies when it has reserved a slot for this publisher
  * (see `fair-slots.ts`). The call carries no event, so the events stay free to go to any other member meanwhile.
  */
-import { inEmptyContext } from '../base/async-context.js'
-import type { Rpc } from '../rpc/index.js'
-import { EVENTS_SERVICE } from './announcement.js'
-import { NO_TIMEOUT_MS, type StoredEvent } from './delivery.js'
+import { inEmptyContext } from '../../base/async-context.js'
+import type { Rpc } from '../../rpc/index.js'
+import { NO_TIMEOUT_MS, type StoredEvent } from '../delivery.js'
+import { EVENTS_SERVICE } from '../subscriptions/announcement.js'
 
 type Headers = StoredEvent['headers']
 

@@ -13,18 +13,18 @@
  * finished delivery starts two more, or only one once the members have refused an event. A timer retries the queues
  * every second, and a queue also asks busy members for its turn (`turn-requests.ts`).
  */
-import { outsideCalls } from '../base/async-context.js'
-import { ChurnSet } from '../base/churn-map.js'
-import type { Clock, Timer } from '../base/clock.js'
-import { ShoalError } from '../base/errors.js'
-import { FAULT_INTERVAL_MS, FaultLimiter } from '../base/faults.js'
-import { LinkedList, type ListNode } from '../base/linked-list.js'
-import { TIMER_MS_MAX } from '../base/options.js'
-import { within } from '../base/promises.js'
-import { backoffMs, type Random } from '../base/random.js'
-import type { DeliveryOutcome, StoredEvent } from './delivery.js'
+import { outsideCalls } from '../../base/async-context.js'
+import { ChurnSet } from '../../base/churn-map.js'
+import type { Clock, Timer } from '../../base/clock.js'
+import { ShoalError } from '../../base/errors.js'
+import { FAULT_INTERVAL_MS, FaultLimiter } from '../../base/faults.js'
+import { LinkedList, type ListNode } from '../../base/linked-list.js'
+import { TIMER_MS_MAX } from '../../base/options.js'
+import { within } from '../../base/promises.js'
+import { backoffMs, type Random } from '../../base/random.js'
+import type { DeliveryOutcome, StoredEvent } from '../delivery.js'
+import { EMPTY_GROUP_RETENTION_MS } from '../subscriptions/subscription-index.js'
 import type { HeldBudget } from './held-budget.js'
-import { EMPTY_GROUP_RETENTION_MS } from './subscription-index.js'
 import type { TurnRequests } from './turn-requests.js'
 
 const BACKOFF_MS = 1_000

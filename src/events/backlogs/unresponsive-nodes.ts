@@ -3,10 +3,10 @@
  * unresponsive, and its replies are not awaited until one of its calls settles. The calls themselves continue.
  * A fast publisher can fill its heap with calls within that second, so this file also counts the memory of pending calls.
  */
-import type { Clock } from '../base/clock.js'
-import { addCount } from '../base/counters.js'
-import { Deadlines, type Expiring } from '../base/deadlines.js'
-import { type EventMemory, LOW_MEMORY_BYTES } from './event-memory.js'
+import type { Clock } from '../../base/clock.js'
+import { addCount } from '../../base/counters.js'
+import { Deadlines, type Expiring } from '../../base/deadlines.js'
+import { type EventMemory, LOW_MEMORY_BYTES } from '../event-memory.js'
 
 const REPLY_TIMEOUT_MS = 1_000
 /** The fractions of the heap limit for all pending calls, and for those that a node may have even beyond that limit. */

@@ -3,13 +3,13 @@
  * service and has one entry per pair of pattern and group. The registry gossips that service like any other, which is
  * how publishers learn where to send an event.
  */
-import { ShoalError } from '../base/errors.js'
-import { nameProblem } from '../base/names.js'
-import type { ServiceMeta } from '../registry/index.js'
-import { patternProblem } from './event-name.js'
+import { ShoalError } from '../../base/errors.js'
+import { nameProblem } from '../../base/names.js'
+import type { ServiceMeta } from '../../registry/index.js'
+import { patternProblem } from '../event-name.js'
 import { NO_GROUP, type PatternEntry } from './pattern-tree.js'
 
-export { EVENTS_SERVICE } from '../base/names.js'
+export { EVENTS_SERVICE } from '../../base/names.js'
 
 /** The maximum number of distinct pairs of pattern and group that one node can announce. */
 const SUBSCRIPTIONS_MAX = 10_000

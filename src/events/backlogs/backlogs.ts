@@ -8,15 +8,15 @@
  * gives way, so a stalled node cannot take the share of a node that is only a little behind. A node that is making
  * progress does not give way. Its events use a reserve, and `publish` waits for them (`backpressure.ts`).
  */
-import type { Clock } from '../base/clock.js'
-import { addCount } from '../base/counters.js'
-import type { Deadlines } from '../base/deadlines.js'
-import { LinkedList } from '../base/linked-list.js'
-import { within } from '../base/promises.js'
-import { TaskBatcher } from '../base/task-batcher.js'
+import type { Clock } from '../../base/clock.js'
+import { addCount } from '../../base/counters.js'
+import type { Deadlines } from '../../base/deadlines.js'
+import { LinkedList } from '../../base/linked-list.js'
+import { within } from '../../base/promises.js'
+import { TaskBatcher } from '../../base/task-batcher.js'
+import type { DeliveryOutcome, StoredEvent, Target } from '../delivery.js'
+import { type EventMemory, LOW_MEMORY_BYTES } from '../event-memory.js'
 import { Backpressure } from './backpressure.js'
-import type { DeliveryOutcome, StoredEvent, Target } from './delivery.js'
-import { type EventMemory, LOW_MEMORY_BYTES } from './event-memory.js'
 
 /** Memory for the events that are queued for one unresponsive node. */
 const BACKLOG_BYTES_MAX = 64 * 1024 * 1024

@@ -2,14 +2,14 @@
  * The receiving side of a hand-over: the methods through which this node adopts the held events of a leaving node. Every
  * node has these methods, even if it never publishes or subscribes. `event-transfer.ts` is the sending side.
  */
-import { inEmptyContext } from '../base/async-context.js'
-import { invalidArgument } from '../base/errors.js'
-import { nameProblem } from '../base/names.js'
-import { mergeHeaders, type PayloadCodec } from '../rpc/index.js'
-import { RETRIES_MAX } from './announcement.js'
-import { tryParseStamp } from './contract-check.js'
-import { storeEvent } from './delivery.js'
-import { eventNameProblem } from './event-name.js'
+import { inEmptyContext } from '../../base/async-context.js'
+import { invalidArgument } from '../../base/errors.js'
+import { nameProblem } from '../../base/names.js'
+import { mergeHeaders, type PayloadCodec } from '../../rpc/index.js'
+import { storeEvent } from '../delivery.js'
+import { tryParseStamp } from '../diagnostics/contract-check.js'
+import { eventNameProblem } from '../event-name.js'
+import { RETRIES_MAX } from '../subscriptions/announcement.js'
 import type { DeliveryProgress, HeldEvents } from './held-events.js'
 
 /** The wire format of a held event, without its data. */

@@ -1,14 +1,14 @@
 /** Reports the held events that this node gives up: each one to the dead-letter hooks, and all of them as a fault. */
 
-import { inEmptyContext } from '../base/async-context.js'
-import type { Clock } from '../base/clock.js'
-import { asError, type ShoalError } from '../base/errors.js'
-import { createFault, FaultLimiter } from '../base/faults.js'
-import { messageOf } from '../base/names.js'
-import { within } from '../base/promises.js'
-import type { PayloadCodec } from '../rpc/index.js'
-import type { DropCounter } from './drop-counter.js'
-import { decodeDataLeniently } from './event-data.js'
+import { inEmptyContext } from '../../base/async-context.js'
+import type { Clock } from '../../base/clock.js'
+import { asError, type ShoalError } from '../../base/errors.js'
+import { createFault, FaultLimiter } from '../../base/faults.js'
+import { messageOf } from '../../base/names.js'
+import { within } from '../../base/promises.js'
+import type { PayloadCodec } from '../../rpc/index.js'
+import type { DropCounter } from '../diagnostics/drop-counter.js'
+import { decodeDataLeniently } from '../event-data.js'
 import type { GiveUpReason, HeldEntry } from './held-events.js'
 
 /** An event that a node held for a consumer group, and has given up. */

@@ -9,16 +9,16 @@
  * Events become dead letters on the leaving node if no member adopts them in time, or while their group denies this
  * node's deliveries in `authorize`.
  */
-import { inEmptyContext } from '../base/async-context.js'
-import type { Clock } from '../base/clock.js'
-import { isNoReplyCode } from '../base/error-codes.js'
-import { isRpcError } from '../base/errors.js'
-import { within } from '../base/promises.js'
-import { type Random, shuffle } from '../base/random.js'
-import type { Rpc } from '../rpc/index.js'
+import { inEmptyContext } from '../../base/async-context.js'
+import type { Clock } from '../../base/clock.js'
+import { isNoReplyCode } from '../../base/error-codes.js'
+import { isRpcError } from '../../base/errors.js'
+import { within } from '../../base/promises.js'
+import { type Random, shuffle } from '../../base/random.js'
+import type { Rpc } from '../../rpc/index.js'
+import { decodeData } from '../event-data.js'
+import { EVENTS_SERVICE, RETRIES_MAX } from '../subscriptions/announcement.js'
 import type { EventRecord } from './adoption.js'
-import { EVENTS_SERVICE, RETRIES_MAX } from './announcement.js'
-import { decodeData } from './event-data.js'
 import type { HeldEntry, HeldEvents } from './held-events.js'
 
 export interface EventTransferParts {

@@ -3,8 +3,8 @@
  * registry, and answers which nodes and groups should receive an event. It does no I/O. `group-member.ts` chooses the
  * member within a group.
  */
-import { BoundedMap } from '../base/bounded-map.js'
-import type { Instance, RegistryEvent } from '../registry/index.js'
+import { BoundedMap } from '../../base/bounded-map.js'
+import type { Instance, RegistryEvent } from '../../registry/index.js'
 import { type AnnouncedSubscription, EVENTS_SERVICE, keyOf, parseSubscriptions } from './announcement.js'
 import { NO_GROUP, PatternTree } from './pattern-tree.js'
 import { RecentSubscriptions } from './recent-subscriptions.js'
