@@ -7,9 +7,9 @@ export const FULL_ONLY = '{test,bench/test}/**/*.full.test.ts'
 
 /** The few files with real sockets and processes that run in the fast suite. */
 export const SMOKE: string[] = [
-  'test/integration/{membership,node,node-calls,rpc-executed,rpc-peer-certificates,http-gateway,http-observed-bodies}.test.ts',
+  'test/integration/*/{membership,node,node-calls,rpc-executed,rpc-peer-certificates,http-gateway,http-observed-bodies}.test.ts',
   'test/process/installed-package.test.ts',
-  'test/integration/stream-integrity.test.ts',
+  'test/integration/streams/stream-integrity.test.ts',
 ]
 
 export const FAST: string[] = [
@@ -25,7 +25,7 @@ export const REAL_TIME: string[] = ['test/{integration,process}/**/*.test.ts']
  * of code that is not yet optimized.
  */
 export const ISOLATED: string[] = [
-  'test/integration/{node-isolated,node-security,node-warnings,rpc-exhausted-stack}.test.ts',
+  'test/integration/*/{node-isolated,node-security,node-warnings,rpc-exhausted-stack}.test.ts',
 ]
 
 const sourceOf = (path: string): string => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8')
@@ -55,7 +55,7 @@ export const FIXED_SIZE: string[] = projectFiles('test/sim', '.test.ts')
  */
 export const MOSTLY_WAITING: string[] = [
   'test/interop/serf*.full.test.ts',
-  'test/integration/{cli-keys,doctor-responses,http-stalled-client}.full.test.ts',
+  'test/integration/*/{cli-keys,doctor-responses,http-stalled-client}.full.test.ts',
   'test/namespaces/{black-hole,delay,doctor,host-faults,laptop,one-way,partition}.full.test.ts',
   'test/process/{blocking-reader,once,pm2,slow-seed}.full.test.ts',
 ]

@@ -1,4 +1,4 @@
-/** The option `operators`, in virtual time. test/integration/cli-operators.test.ts covers keys and certificates. */
+/** The option `operators`, in virtual time. test/integration/cli/cli-operators.test.ts covers keys and certificates. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { NodeOptions, ShoalNode } from '../../../../src/index.js'
 import type { Environment } from '../../../../src/node/options/environment.js'

@@ -1,0 +1,73 @@
+/** The `reason` of a call whose connection could not be opened. `shoal doctor` relies on it instead of on the message. */
+import { afterEach, describe, expect, it } from 'vitest'
+import { CertificateAuthority } from '../../../harness/certificates.js'
+import { reasonOfRefusedHello } from '../../../src/rpc/channel/requests.js'
+import { resolveCodec } from '../../../src/rpc/codec/codec.js'
+import { detailsToPayload } from '../../../src/rpc/codec/remote-payload.js'
+import { CertificateSecurity } from '../../../src/rpc/tls/certificate-security.js'
+import type { ChannelSecurity } from '../../../src/rpc/tls/channel-security.js'
+import { KeySecurity } from '../../../src/rpc/tls/key-security.js'
+import { ByteWriter } from '../../../src/rpc/wire/bytes.js'
+import { encodeErrorHead } from '../../../src/rpc/wire/envelope.js'
+import { RpcTestbed, request } from '../../support/rpc/rpc-transport.js'
+
+const testbed = new RpcTestbed()
+afterEach(() => testbed.close())
+
+const authority = new CertificateAuthority()
+const valid = (name: string): ChannelSecurity =>
+  new CertificateSecurity({ ...authority.issue({ names: [name] }), ca: authority.ca })
+const expired = (name: string): ChannelSecurity =>
+  new CertificateSecurity({ ...authority.issue({ names: [name], validMs: [-60_000, -1_000] }), ca: authority.ca })
+const keys = (): ChannelSecurity => new KeySecurity([new Uint8Array(32).fill(1)], 'test')
+
+async function failedCalls(caller: ChannelSecurity | undefined, security: ChannelSecurity): Promise<unknown[]> {
+  const { candidate } = await testbed.callee({}, 'callee', security)
+  const { peers } = testbed.caller({}, caller === undefined ? {} : { security: caller })
+  const call = (): Promise<unknown> => peers.attempt(candidate, request('echo')).catch((error: unknown) => error)
+  return [await call(), await call()]
+}
+
+describe('a failed handshake', () => {
+  it.each([
+    ['the caller does not use TLS', 'handshake-closed', () => undefined, () => valid('callee')],
+    ['the caller uses keys', 'tls-wrong-key', keys, () => valid('callee')],
+    ['the certificate of the callee has expired', 'tls-expired', () => valid('caller'), () => expired('callee')],
+    ['the callee has the certificate of another node', 'tls-untrusted', () => valid('caller'), () => valid('other')],
+    ['the caller has the certificate of another node', 'tls-refused', () => valid('other'), () => valid('callee')],
+  ])('in which %s has the reason %s, also during the backoff', async (_what, reason, caller, callee) => {
+    const failure = { code: 'UNREACHABLE', reason }
+    expect(await failedCalls(caller(), callee())).toMatchObject([failure, failure])
+  })
+
+  it("reports that the caller's certificate was rejected, with the phrase that released CLIs search for", async () => {
+    const [failure] = await failedCalls(expired('caller'), valid('callee'))
+    expect(failure).toMatchObject({
+      reason: 'tls-own-certificate-rejected',
+      message: expect.stringContaining('your certificate'),
+    })
+  })
+})
+
+describe('the error frame that refuses a hello', () => {
+  const codec = resolveCodec('msgpack', {})
+
+  function reasonOf(message: string, reason?: string): string {
+    const writer = new ByteWriter(1_024)
+    encodeErrorHead(writer, { code: 'UNREACHABLE', executed: 'no', message })
+    const payload = reason === undefined ? [] : detailsToPayload(codec, { reason }, 1_024)
+    const bytes = Uint8Array.from([...writer.bytes.subarray(0, writer.length), ...payload])
+    return reasonOfRefusedHello({ bytes, start: 0, end: bytes.length }, codec)
+  }
+
+  it('is classified by its reason, whatever the message says', () => {
+    expect(reasonOf('any text', 'tls-expired')).toBe('tls-own-certificate-rejected')
+    expect(reasonOf("node name: this is 'certificate-service'", 'wrong-node')).toBe('hello-refused')
+  })
+
+  it('is classified by its message if a released node sent it', () => {
+    expect(reasonOf('your certificate is revoked')).toBe('tls-own-certificate-rejected')
+    expect(reasonOf('this node requires a certificate, and the caller showed none')).toBe('tls-refused')
+    expect(reasonOf("codec: node b uses 'msgpack', the caller 'json'")).toBe('hello-refused')
+  })
+})
