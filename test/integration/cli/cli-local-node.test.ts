@@ -1,4 +1,4 @@
-/** Tests `drain --local` and `resume --local`. test/process/deploy.test.ts covers `--pid` with separate processes. */
+/** Tests `drain --local` and `resume --local`. test/process/deploys/deploy.test.ts covers `--pid` with separate processes. */
 import { afterEach, expect, it } from 'vitest'
 import type { ShoalNode } from '../../../src/index.js'
 import { CliCluster } from '../../support/cli/cli-cluster.js'

@@ -8,7 +8,7 @@ export const FULL_ONLY = '{test,bench/test}/**/*.full.test.ts'
 /** The few files with real sockets and processes that run in the fast suite. */
 export const SMOKE: string[] = [
   'test/integration/*/{membership,node,node-calls,rpc-executed,rpc-peer-certificates,http-gateway,http-observed-bodies}.test.ts',
-  'test/process/installed-package.test.ts',
+  'test/process/package/installed-package.test.ts',
   'test/integration/streams/stream-integrity.test.ts',
 ]
 
@@ -57,12 +57,12 @@ export const MOSTLY_WAITING: string[] = [
   'test/interop/serf*.full.test.ts',
   'test/integration/*/{cli-keys,doctor-responses,http-stalled-client}.full.test.ts',
   'test/namespaces/{black-hole,delay,doctor,host-faults,laptop,one-way,partition}.full.test.ts',
-  'test/process/{blocking-reader,once,pm2,slow-seed}.full.test.ts',
+  'test/process/*/{blocking-reader,once,pm2,slow-seed}.full.test.ts',
 ]
 
 /** These files have real deadlines under a heavy load of their own, so each gets the machine to itself. */
 export const ALONE: string[] = [
-  'test/process/{example-shop,gateway-restart,shop-map,shop-postgres,stopped-under-load}.full.test.ts',
+  'test/process/*/{example-shop,gateway-restart,shop-map,shop-postgres,stopped-under-load}.full.test.ts',
 ]
 
 /** These files run only in `npm run test:release`. The full suite has the same scenarios with smaller clusters. */

@@ -1,6 +1,6 @@
 /**
  * Tests when `closeOnSignal` starts a shutdown, and the order of its steps, with fake timers and without ending the
- * process. `test/process/signal.test.ts` sends real signals.
+ * process. `test/process/shutdown/signal.test.ts` sends real signals.
  */
 import cluster from 'node:cluster'
 import { EventEmitter } from 'node:events'

@@ -3,7 +3,7 @@
  * instead, garbage collection takes a quarter of a busy provider's time.
  *
  * The test covers the references that shoal holds. It does not cover V8's pretenuring, which `vitest.config.ts` disables:
- * `test/process/pretenuring.test.ts` covers that.
+ * `test/process/memory/pretenuring.test.ts` covers that.
  */
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'

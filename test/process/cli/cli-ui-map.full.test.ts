@@ -1,0 +1,205 @@
+/** Tests the service map of `shoal ui` in a real browser, with maps of fictitious clusters. */
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import type { ServiceMapView } from '../../../src/cli/service-map/service-map-view.js'
+import { PageServer } from '../../../src/cli/ui/page-server.js'
+import type { PageView } from '../../../src/cli/ui/page-view.js'
+import { Browser } from '../../support/cli/browser.js'
+import { pageOf, rowNamed, STATS } from '../../support/cli/cli-fixtures.js'
+import { edgeOf, fiftyServices, mapOf, trafficOf, vertexOf } from '../../support/cli/map-fixtures.js'
+import { until } from '../../support/until.js'
+
+const [WEB, CART, STOCK, MAIL] = ['process:web', 'service:cart', 'service:stock', 'group:mail']
+const HEALTHY = mapOf(
+  [WEB, CART, STOCK, MAIL].map((id) => vertexOf(id)),
+  [edgeOf(WEB, CART), edgeOf(CART, STOCK), edgeOf(CART, MAIL)],
+)
+const canary = { node: 'stock-9', status: 'running', version: '2.0.0', weight: 5, zone: 'b', isCause: true }
+const TROUBLED = mapOf(
+  [
+    vertexOf(WEB),
+    vertexOf(CART, { verdict: 'waiting', reason: 'waits for stock', stats: trafficOf(12_345, 700) }),
+    vertexOf(STOCK, {
+      verdict: 'cause',
+      reason: 'own work takes 700 ms',
+      stats: trafficOf(3, 700, 25),
+      methods: [{ name: 'get', stats: null, isCause: true }],
+      instances: [{ ...canary, stats: trafficOf(3, 700, 25) }],
+    }),
+    vertexOf(MAIL, { backlog: 201 }),
+  ],
+  HEALTHY.edges,
+)
+
+const ERROR = 'last error 3s ago, REMOTE: <img src=x>'
+
+type Box = Record<'left' | 'right' | 'top' | 'bottom', number>
+
+function overlapping(boxes: readonly Box[]): Box[] {
+  return boxes.filter((a) =>
+    boxes.some((b) => a !== b && a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom),
+  )
+}
+
+function withError(name: string): PageView['services'][number] {
+  return { name, mark: 'good', isBuiltIn: false, versions: [], running: [], others: [], lastError: ERROR }
+}
+
+describe.skipIf(Browser.isMissing())('the service map with fixture data, in Chromium', () => {
+  let server: PageServer
+  let page: Browser
+  let views = 0
+  const all = <T>(selector: string, expression: string) =>
+    page.read(`[...document.querySelectorAll('${selector}')].map((each) => ${expression})`) as Promise<T[]>
+  const texts = (selector: string) => all<string>(selector, String.raw`each.innerText.replace(/\s+/g, ' ').trim()`)
+  const boxes = (selector = '.vertex') => all<Box>(selector, 'each.getBoundingClientRect().toJSON()')
+  const card = (id: string): string => `#vertices [data-key="${id}"] button`
+
+  async function show(map: ServiceMapView, services: PageView['services'] = [], rest = pageOf({})): Promise<void> {
+    const cluster = `view-${++views}`
+    server.show(JSON.stringify({ ...rest, cluster, map, services }))
+    await until('the page has drawn it', async () => (await texts('#cluster'))?.[0] === cluster, { within: 60_000 })
+  }
+
+  beforeAll(async () => {
+    server = await PageServer.open()
+    page = await Browser.open('about:blank')
+    await page.send('Emulation.setDeviceMetricsOverride', {
+      width: 1_366,
+      height: 768,
+      deviceScaleFactor: 1,
+      mobile: false,
+    })
+  })
+
+  // The page remembers idle vertices, so each test loads it again.
+  beforeEach(async () => {
+    server.show(JSON.stringify(pageOf({})))
+    await page.send('Page.navigate', { url: server.url })
+  })
+
+  afterAll(async () => {
+    await page?.close()
+    await server?.close()
+  })
+
+  it('distinguishes the cause from a waiting service by words and by outline', async () => {
+    await show(TROUBLED)
+    expect(await texts(card(STOCK))).toEqual(['stock CAUSE 3/s 25% 1.4 s get(): own work takes 700 ms'])
+    expect(await texts(card(CART))).toEqual(['cart waiting 12K/s 0% 1.4 s waits for stock'])
+    expect(await all(`${card(CART)}, ${card(STOCK)}`, 'getComputedStyle(each).borderStyle')).toEqual([
+      'dashed',
+      'solid',
+    ])
+    expect(await texts('#findings button')).toEqual(['Cause: stock get(): own work takes 700 ms'])
+  })
+
+  it('shows the worst card in the tiles, and a node with little free memory in the headline', async () => {
+    const stats = { ...trafficOf(20, 700), refusedPercent: 52 }
+    const rows = [{ ...rowNamed('cart-1'), stats: { ...STATS, memoryUsed: 0.94 } }]
+    await show(mapOf([vertexOf(CART), vertexOf(STOCK, { stats })], []), [], pageOf({ rows }))
+    expect(await texts('#failed dd, #p99 dd')).toEqual(['52%', 'stock', '1.4 s', 'stock'])
+    expect(await texts('#memory-warning')).toEqual(['Memory use is 94% on cart-1.'])
+  })
+
+  it('shows three causes with long reasons in full', async () => {
+    const reason = 'refuses 52% of calls, most of which come from clients; own work takes at least 2500 ms'
+    const causes = [CART, STOCK, MAIL].map((id) => vertexOf(id, { verdict: 'cause', reason }))
+    await show(mapOf(causes, []))
+    expect(await all('#findings button', 'each.scrollWidth - each.clientWidth')).toEqual([0, 0, 0])
+  })
+
+  it('names a service that has lost an instance, although its other instances are healthy', async () => {
+    const others = [{ node: 'cart-3', status: 'lost', mark: 'bad' as const }]
+    await show(HEALTHY, [{ name: 'cart', mark: 'odd', isBuiltIn: false, versions: [], running: [], others }])
+    expect(await texts('#findings button')).toEqual(['Warning: cart lost its instance on cart-3'])
+  })
+
+  it('lists a failing service before three slow services, which look milder, and shows its error as text', async () => {
+    const slow = ['a', 'b', 'c'].map((name, index) =>
+      vertexOf(`service:${name}`, { verdict: 'cause', isOnlySlow: true, causeRank: 3 - index }),
+    )
+    await show(mapOf([...slow, vertexOf(STOCK, { verdict: 'cause', reason: '100% fail' })], []), [withError('stock')])
+    expect(await texts('#findings button')).toEqual(['Cause: stock 100% fail', 'Slow: c', 'Slow: b'])
+    expect(await texts('.vertex .badge')).toEqual(['SLOW', 'SLOW', 'SLOW', 'CAUSE'])
+    const fills = await all('.vertex', 'getComputedStyle(each).backgroundColor')
+    expect(fills[0]).not.toBe(fills[3])
+    expect(await texts('#last-error, .history')).toEqual([`stock: ${ERROR}`, ERROR])
+  })
+
+  it('names a service that has recovered before the caller that passed its errors on', async () => {
+    await show(HEALTHY, [withError('cart'), withError('stock')])
+    expect(await texts('#findings button')).toEqual(['Earlier: stock had errors', 'Earlier: cart had errors'])
+    await all(card(CART), 'each.click()')
+    expect(await texts('#last-error')).toEqual([`cart: ${ERROR}`])
+  })
+
+  it('keeps the labels of crossing edges apart, and shows the label of the failing edge', async () => {
+    const ids = [...'abcdefgh'].map((name) => `service:${name}`)
+    const links = ids.slice(0, 4).flatMap((from) => ids.slice(4).map((to) => edgeOf(from, to)))
+    links[13] = { ...links[13]!, isAffected: true, stats: trafficOf(20, 4, 100) }
+    await show(
+      mapOf(
+        ids.map((id) => vertexOf(id)),
+        links,
+      ),
+    )
+    const visible = '#edge-labels > :not([style*=hidden])'
+    expect(await texts(visible)).toContain('20/s 8 ms 100% fail')
+    expect((await boxes(visible)).length).toBeGreaterThanOrEqual(12)
+    expect(overlapping(await boxes(`.vertex, ${visible}`))).toEqual([])
+  })
+
+  it('keeps its layout while the stats change and while traffic pauses', async () => {
+    await show(HEALTHY)
+    const before = await boxes()
+    await show(TROUBLED)
+    expect(await boxes()).toEqual(before)
+    await show(mapOf(HEALTHY.vertices.slice(1), []))
+    expect(await boxes()).toEqual(before)
+    expect(await texts('#edge-labels > *')).toEqual(['0/s', '0/s', '0/s'])
+  })
+
+  it('opens the instances of a service and the backlog of a group by keyboard', async () => {
+    const enter = () => page.send('Input.dispatchKeyEvent', { type: 'keyDown', key: 'Enter', text: '\r' })
+    await show(TROUBLED)
+    expect(await all('.vertex[tabindex="0"]', 'each.focus() ?? each.parentElement.dataset.key')).toEqual([WEB])
+    const [mail, stock] = await all<number>(`${card(MAIL)}, ${card(STOCK)}`, 'each.getBoundingClientRect().top')
+    const [toStock, toMail] = stock! < mail! ? ['ArrowUp', 'ArrowDown'] : ['ArrowDown', 'ArrowUp']
+    await page.press('ArrowRight')
+    expect(await page.read('document.activeElement.parentElement.dataset.key')).toBe(CART)
+    for (const key of ['ArrowRight', toStock]) await page.press(key)
+    await enter()
+    expect(await texts('#methods .name')).toEqual(['get'])
+    expect(await texts('#instances tr')).toEqual(['stock-9 CAUSE running 2.0.0 5 b 3/s 25% 0% 700 ms 1.4 s 700 ms'])
+    await show(TROUBLED)
+    await page.press(toMail)
+    await enter()
+    expect(await texts('#details-kind')).toEqual(['consumer group, 2 members, backlog of 201 events'])
+    expect(await texts('#instances .name')).toEqual(['mail-1', 'mail-2'])
+    await page.press('Escape')
+    expect(await all('#details', 'each.checkVisibility()')).toEqual([false])
+  })
+
+  it('draws a cycle, and shows names that look like markup as text', async () => {
+    const names = ['<img src=x>', '__proto__']
+    const [a, b] = names.map((name) => `service:${name}`) as [string, string]
+    await show(mapOf([vertexOf(a), vertexOf(b)], [edgeOf(a, b), edgeOf(b, a)]))
+    expect(await texts('.vertex .name')).toEqual(names)
+    expect(await all('#edges path', 'each.getTotalLength() > 0')).toEqual([true, true])
+  })
+
+  const { vertices, edges } = fiftyServices()
+  it.each([
+    ['in five tiers', edges],
+    ['that one process calls', vertices.slice(1).map(({ id }) => edgeOf(WEB, id))],
+    ['without traffic', []],
+  ])('fits 50 services %s on a laptop screen without overlaps', async (_shape, links) => {
+    await show(mapOf(vertices, links))
+    const found = await boxes()
+    expect(found).toHaveLength(51)
+    expect(
+      found.filter(({ left, right, top, bottom }) => left < 0 || top < 0 || right > 1_366 || bottom > 768),
+    ).toEqual([])
+    expect(overlapping(found)).toEqual([])
+  })
+})

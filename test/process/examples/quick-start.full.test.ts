@@ -1,0 +1,74 @@
+/** The three files of the quick start import each other, so they are compiled and run here as one project. */
+import { type ChildProcess, execFile, spawn } from 'node:child_process'
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
+import { promisify } from 'node:util'
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { createNode } from '../../../src/index.js'
+import { until } from '../../support/until.js'
+
+const ROOT = resolve(import.meta.dirname, '../../..')
+const children: ChildProcess[] = []
+let project = ''
+let ports: readonly [string, string]
+
+/** Two different ports that are free for both UDP and TCP, to use in place of the ports on the page. */
+async function freePorts(): Promise<[string, string]> {
+  const options = { cluster: 'ports', bind: '127.0.0.1:0' }
+  const [first, second] = await Promise.all([createNode(options), createNode(options)])
+  const found: [string, string] = [first.address.split(':')[1]!, second.address.split(':')[1]!]
+  await Promise.all([first.close(), second.close()])
+  return found
+}
+
+function start(...args: string[]): { readonly child: ChildProcess; printed(text: string): Promise<unknown> } {
+  const child = spawn(process.execPath, ['--import', import.meta.resolve('tsx'), ...args], { cwd: project })
+  children.push(child)
+  let output = ''
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (output += String(chunk)))
+  const printed = (text: string) => until(text, () => output.includes(text), { within: 60_000, show: () => output })
+  return { child, printed }
+}
+
+beforeAll(async () => {
+  project = await mkdtemp(join(tmpdir(), 'shoal-quick-start-'))
+  ports = await freePorts()
+  const page = await readFile(join(ROOT, 'docs/guide/getting-started.md'), 'utf8')
+  for (const [, name = '', code = ''] of page.matchAll(/^```(?:ts|typescript)\n\/\/ (\w+\.ts)\n(.*?)^```/gms)) {
+    const withPorts = code.replace(/794[67]/g, (port) => (port === '7946' ? ports[0] : ports[1]))
+    await writeFile(join(project, name), withPorts.replace('setTimeout(500)', 'setTimeout(50)'))
+  }
+  const compilerOptions = {
+    paths: { shoal: [join(ROOT, 'src/index.ts')] },
+    typeRoots: [join(ROOT, 'node_modules/@types')],
+  }
+  const tsconfig = {
+    extends: join(ROOT, 'tsconfig.json'),
+    compilerOptions: { ...compilerOptions, isolatedDeclarations: false, declaration: false },
+    include: [],
+    files: ['contract.ts', 'server.ts', 'client.ts'],
+  }
+  await writeFile(join(project, 'tsconfig.json'), JSON.stringify(tsconfig))
+  await writeFile(join(project, 'package.json'), '{ "type": "module" }')
+})
+
+afterAll(async () => {
+  for (const child of children) child.kill('SIGKILL')
+  await rm(project, { recursive: true, force: true })
+})
+
+it('the files of the quick start compile against the public types', async () => {
+  const result = await promisify(execFile)('npx', ['tsc', '-p', project], { cwd: ROOT }).catch((error) => error)
+  expect({ code: result.code ?? 0, errors: result.stdout }).toEqual({ code: 0, errors: '' })
+})
+
+it('the client of the quick start finishes without an error when a server is killed', async () => {
+  const [killed, survivor] = [start('server.ts', ports[0]), start('server.ts', ports[1])]
+  await Promise.all([killed.printed('is ready'), survivor.printed('is ready')])
+  const client = start('client.ts')
+  await client.printed(`from users-${ports[0]}`)
+  killed.child.kill('SIGKILL')
+  await client.printed(`User 60 from users-${ports[1]}`)
+  expect(await until('the client exits', () => client.child.exitCode ?? undefined)).toBe(0)
+})
