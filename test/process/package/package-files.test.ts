@@ -19,7 +19,7 @@ const ALLOWED_FILES = [
   /^docs\/.+\.(md|svg|png)$/,
   /^docs\/images\/bench-results\.json$/,
   /^examples\/(deploy|monitoring)\/(.+\.(md|ts|yaml)|Dockerfile|dashboard\.json)$/,
-  /^examples\/shop\/(Procfile|README\.md|(src|test)\/.+\.ts)$/,
+  /^examples\/shop\/(Procfile|README\.md|(package|tsconfig)\.json|(src|test)\/.+\.ts)$/,
   /^src\/[^/]+\/README\.md$/,
 ]
 
@@ -70,6 +70,10 @@ function deadLinks(pages: ReadonlyMap<string, Page>): string[] {
 it('the package contains only built code, types, docs and examples', () => {
   expect(files).toEqual(expect.arrayContaining(['LICENSE', 'dist/index.js', 'dist/cli.js']))
   expect(files.filter((file) => !ALLOWED_FILES.some((allowed) => allowed.test(file)))).toEqual([])
+})
+
+it('the package contains the files that install and compile the shop', () => {
+  expect(files).toEqual(expect.arrayContaining(['examples/shop/package.json', 'examples/shop/tsconfig.json']))
 })
 
 it('the unpacked package stays within its size budget', () => {
