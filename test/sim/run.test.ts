@@ -18,6 +18,7 @@ it('lists each simulation in its help', () => {
   const { status, stdout } = sim('--help')
   expect(status).toBe(0)
   for (const { name, summary } of SIMULATIONS) expect(stdout).toMatch(new RegExp(`^ +${name} +${summary}$`, 'm'))
+  expect(stdout).toMatch(/^ +--control +Compare/m)
 })
 
 it('rejects an unknown name and lists the valid names', () => {

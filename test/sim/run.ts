@@ -10,10 +10,10 @@ const HEAP_FLAG = '--max-semi-space-size=64'
 
 const HELP = `Usage: npm run sim -- <name> [arguments]
 
-${SIMULATIONS.map(({ name, summary }) => `  ${name.padEnd(12)}${summary}`).join('\n')}
+${SIMULATIONS.flatMap(helpLines).join('\n')}
 
 The default is '${DEFAULT_NAME}', which takes --seeds N. The others take one seed or a range, such as 1 300.
-test/README.md describes the options of each simulation.`
+Most simulations print the details of a single seed. test/README.md says what each simulation checks.`
 
 const args = process.argv.slice(2)
 const hasName = args[0] !== undefined && !args[0].startsWith('-')
@@ -29,6 +29,11 @@ if (wanted === 'help' || args.includes('--help') || args.includes('-h')) {
   const child = spawn(process.execPath, [HEAP_FLAG, ...(await prepare(simulation)), ...args], { stdio: 'inherit' })
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => child.kill(signal))
   child.on('exit', (code) => process.exit(code ?? 1))
+}
+
+function helpLines({ name, summary, options = {} }: Simulation): string[] {
+  const optionLines = Object.entries(options).map(([option, text]) => `      ${option.padEnd(24)}${text}`)
+  return [`  ${name.padEnd(12)}${summary}`, ...optionLines]
 }
 
 /** Bundles the simulation unless it runs from source, and returns the arguments with which Node.js starts it. */
