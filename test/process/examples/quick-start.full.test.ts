@@ -47,7 +47,7 @@ beforeAll(async () => {
     extends: join(ROOT, 'tsconfig.json'),
     compilerOptions: { ...compilerOptions, isolatedDeclarations: false, declaration: false },
     include: [],
-    files: ['contract.ts', 'server.ts', 'client.ts'],
+    files: ['contract.ts', 'server.ts', 'caller.ts'],
   }
   await writeFile(join(project, 'tsconfig.json'), JSON.stringify(tsconfig))
   await writeFile(join(project, 'package.json'), '{ "type": "module" }')
@@ -63,12 +63,12 @@ it('the files of the quick start compile against the public types', async () => 
   expect({ code: result.code ?? 0, errors: result.stdout }).toEqual({ code: 0, errors: '' })
 })
 
-it('the client of the quick start finishes without an error when a server is killed', async () => {
+it('the caller of the quick start finishes without an error when a server is killed', async () => {
   const [killed, survivor] = [start('server.ts', ports[0]), start('server.ts', ports[1])]
   await Promise.all([killed.printed('is ready'), survivor.printed('is ready')])
-  const client = start('client.ts')
-  await client.printed(`from users-${ports[0]}`)
+  const caller = start('caller.ts')
+  await caller.printed(`from users-${ports[0]}`)
   killed.child.kill('SIGKILL')
-  await client.printed(`User 60 from users-${ports[1]}`)
-  expect(await until('the client exits', () => client.child.exitCode ?? undefined)).toBe(0)
+  await caller.printed(`User 60 from users-${ports[1]}`)
+  expect(await until('the caller exits', () => caller.child.exitCode ?? undefined)).toBe(0)
 })
