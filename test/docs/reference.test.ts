@@ -252,6 +252,17 @@ describe('the error reference', () => {
   })
 })
 
+it('the page on stability counts the breaks that the upgrade steps list', () => {
+  const summary = section('docs/stability.md', '### Known breaks')
+  let total = 0
+  for (const versions of matches(read('docs/upgrading.md'), /^### Breaks in (.+)$/gm)) {
+    const [_header, ...breaks] = rows(section('docs/upgrading.md', `### Breaks in ${versions}`))
+    expect(summary).toContain(`[${breaks.length} in ${versions}]`)
+    total += breaks.length
+  }
+  expect(summary).toContain(` ${total} known changes`)
+})
+
 describe('the pages for contributors', () => {
   it('give every RPC frame kind its number in the wire protocol', () => {
     const documented = rows(section('docs/contributing/wire-protocol.md', '### Frames'))
@@ -264,10 +275,16 @@ describe('the pages for contributors', () => {
     expect(documented).toEqual(expected)
   })
 
-  it('list every source folder in DEVELOPMENT.md', () => {
+  it('list every source folder in DEVELOPMENT.md, or in the README of its parent', () => {
     const folders = SOURCE_FILES.filter((path) => path.includes('/')).map((path) => path.replace(/\/[^/]+$/, ''))
     const [layout = ''] = section('DEVELOPMENT.md', '## Source layout').split('\n#')
-    expect(matches(layout, /^\| `([\w/-]+)` \|/gm).sort()).toEqual(sorted(folders))
+    const parents = sorted(folders.flatMap((folder) => matches(folder, /^([\w-]+)\//g)))
+    const subfolders = parents.flatMap((parent) =>
+      rows(section(`src/${parent}/README.md`, '## Layout'))
+        .flatMap(([first = '']) => matches(first, /`([\w/-]+)\/`/g))
+        .map((name) => `${parent}/${name}`),
+    )
+    expect([...matches(layout, /^\| \[?`([\w-]+)`/gm), ...subfolders].sort()).toEqual(sorted(folders))
   })
 
   it.each([
