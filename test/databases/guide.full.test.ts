@@ -1,6 +1,7 @@
 /**
- * Compiles the code blocks of "Databases and ORMs", and runs them on PostgreSQL. The files in `programs` import the
- * blocks. Each runs in its own process, because the ORMs keep global state.
+ * Compiles the code blocks of "Databases and ORMs" and the idempotent write of "Timeouts and retries", and runs them on
+ * PostgreSQL. The files in `programs` import the blocks. Each runs in its own process, because the ORMs keep
+ * global state.
  */
 import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
@@ -34,6 +35,9 @@ beforeAll(async () => {
     if (name === undefined) throw new Error(`${at}: begin the block with a comment that names its file.`)
     await writeFile(join(guide, name), code)
   }
+  const retries = await readFile(join(ROOT, 'docs/guide/retries.md'), 'utf8')
+  await writeFile(join(guide, 'deposits.ts'), /^\/\/ deposits\.ts.*?(?=^```)/ms.exec(retries)![0])
+  await writeFile(join(guide, 'deposits.sql'), /^CREATE TABLE.*?(?=^```)/ms.exec(retries)![0])
   const compilerOptions = { strict: true, module: 'NodeNext', target: 'ES2023', types: ['node'], skipLibCheck: true }
   await writeFile(join(guide, 'tsconfig.json'), JSON.stringify({ compilerOptions }))
   await writeFile(join(guide, 'package.json'), '{ "type": "module" }')
@@ -72,6 +76,18 @@ it('a lazy query sees only the rows of its tenant, whether it is returned or det
       lists: [[{ tenant: 'a' }], [{ tenant: 'b' }]],
       withoutTenant: expect.stringContaining('The tenant is missing.'),
       remaining: [{ tenant: 'b' }],
+    }),
+  ])
+})
+
+it('a deposit counts once if its attempts overlap, are rolled back, or come late', async () => {
+  expect(await run('deposits')).toEqual([
+    everywhere({
+      rolledBack: expect.stringContaining('does not exist'),
+      overlapping: [100, 100, 100],
+      reused: expect.stringContaining('belongs to another deposit'),
+      next: 150,
+      late: 100,
     }),
   ])
 })
