@@ -47,3 +47,35 @@ it('a bundled module can be provided with a contract', async () => {
   await node.provide(Users, bundled)
   expect(await net.run(node.stub(Users).find())).toBe('Ada')
 })
+
+it.each([
+  ['supplies', {}],
+  ['wraps', users],
+])('a call runs the function with which a descriptor trap %s a method', async (_name, target) => {
+  await using net = createTestNetwork()
+  const node = await net.node()
+  const getOwnPropertyDescriptor = () => ({ configurable: true, value: () => 'from the trap' })
+  await node.provide(Users, new Proxy(target as typeof users, { getOwnPropertyDescriptor }))
+  expect(await net.run(node.stub(Users).find())).toBe('from the trap')
+})
+
+it('a frozen method that a get trap cannot wrap runs directly, with one fault', async () => {
+  await using net = createTestNetwork()
+  const node = await net.node()
+  const faults: Error[] = []
+  node.on('fault', (fault) => faults.push(fault))
+  const get = (_: object, name: unknown) => (name === 'find' ? () => 'wrapped' : undefined)
+  await node.provide(Users, new Proxy<typeof users>(Object.freeze({ ...users }), { get }))
+  for (let i = 0; i < 2; i++) expect(await net.run(node.stub(Users).find())).toBe('Ada')
+  expect(faults).toMatchObject([{ code: 'HOOK_FAILED', message: expect.stringContaining('unfrozen copy') }])
+})
+
+it('a get trap around a frozen object can refuse a call by throwing', async () => {
+  await using net = createTestNetwork()
+  const node = await net.node()
+  const get = (_: object, name: unknown) => {
+    if (name === 'find') throw new TypeError('the caller has no role')
+  }
+  await node.provide(Users, new Proxy<typeof users>(Object.freeze({ ...users }), { get }))
+  await expect(net.run(node.stub(Users).find())).rejects.toThrow('the caller has no role')
+})
