@@ -322,7 +322,8 @@ export class TestNetwork implements AsyncDisposable {
   async #waitForMetas(limitAt: number): Promise<void> {
     const nodes = this.#nodes.running().filter(({ host }) => !host.loop.isFrozen)
     for (const each of nodes) {
-      const hasMetas = (): boolean => !awaitsMeta(each, nodes, (from, to) => this.#network.links.isCut(from, to))
+      const hasMetas = (): boolean =>
+        !each.host.isUp || !awaitsMeta(each, nodes, (from, to) => this.#network.links.isCut(from, to))
       if (!hasMetas()) await this.#time.until(hasMetas, limitAt - this.now())
     }
   }

@@ -55,3 +55,14 @@ test.each([
   expect(await net.until((async () => false) as never, { timeout: 100 }).catch(({ code }) => code)).toBe(outcome)
   expect(warn.mock.calls).toEqual([[expect.stringContaining('returned a promise'), { code: 'SHOAL_ASYNC_CONDITION' }]])
 })
+
+test('settled() stops waiting for a meta when the node that lacks it closes', async () => {
+  net = createTestNetwork({ seed: 1, latencyMs: 50 })
+  const [provider, caller] = [await net.node(), await net.node()]
+  await net.settled()
+  await provider.provide('search', {}, { meta })
+  await net.until(() => caller.getInstances('search').length === 1)
+  const before = net.now()
+  await Promise.all([net.settled(), caller.clock.sleep(20).then(() => caller.close())])
+  expect(net.now() - before).toBeLessThan(1_000)
+})
