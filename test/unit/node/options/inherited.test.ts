@@ -4,6 +4,7 @@ import { seededRandom } from '../../../../src/base/random.js'
 import { createGateway } from '../../../../src/http/index.js'
 import { defineService, method } from '../../../../src/index.js'
 import { resolveOptions } from '../../../../src/node/options/resolve-options.js'
+import { Rpc } from '../../../../src/rpc/index.js'
 import { createTestNetwork } from '../../../../src/testing/index.js'
 
 const Vault = defineService('vault', { version: '1.0.0' }, { read: method<[], string>({ http: 'GET /read' }) })
@@ -74,4 +75,23 @@ it('provide applies inherited middleware, and the gateway applies an inherited h
   expect(await net.run(node.stub(Vault).read())).toBe('intercepted')
   const gateway = createGateway(node, [Vault], new Settings())
   expect((await net.run(gateway.fetch(new Request('http://localhost/read')))).status).toBe(401)
+})
+
+it('Rpc applies an inherited authorize that reads a private field', async () => {
+  class Settings {
+    readonly #allowed = 'read'
+    readonly node = 'a'
+    readonly bootId = 'boot'
+    readonly cluster = 'shop'
+    readonly bind = { host: '127.0.0.1', port: 0 }
+    readonly directory = { candidates: () => [{ node: 'a', bootId: 'boot', address: '', local: true }] }
+    authorize(call: { readonly method: string }) {
+      return call.method === this.#allowed
+    }
+  }
+  const rpc = new Rpc(new Settings())
+  onTestFinished(() => rpc.close())
+  rpc.services.provide('vault', { methods: { ...vault, erase: () => {} }, admission: () => 'running' })
+  expect(await rpc.callCb('vault', 'read', [])).toBe('secret')
+  await expect(rpc.callCb('vault', 'erase', [])).rejects.toMatchObject({ code: 'UNAUTHORIZED' })
 })
