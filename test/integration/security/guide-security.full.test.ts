@@ -1,10 +1,11 @@
 /**
- * Runs the examples of the security guide as written: the `authorize` hook, and the steps to encrypt a running cluster.
+ * Runs the examples of the security guide as written: the `authorize` hooks, and the steps to encrypt a running cluster.
  */
+import { randomBytes } from 'node:crypto'
 import { afterEach, expect, it } from 'vitest'
 import { CertificateAuthority } from '../../../harness/certificates.js'
 import { createNode, defineService, method, type NodeOptions, type ShoalNode } from '../../../src/index.js'
-import { runBlock } from '../../support/docs/security-guide.js'
+import { findBlock, runBlock } from '../../support/docs/security-guide.js'
 import { rejection, TestNodes } from '../../support/nodes/test-nodes.js'
 import { until } from '../../support/until.js'
 
@@ -16,6 +17,29 @@ afterEach(async () => {
 })
 
 const authority = new CertificateAuthority()
+
+it('the example that allows only one workload prints the documented output', async () => {
+  const files: Record<string, string> = { 'ca.pem': authority.ca }
+  for (const app of ['billing', 'api', 'web']) {
+    const { cert, key } = authority.issue({ uris: [`spiffe://shop.example/ns/shop/sa/${app}`] })
+    files[`${app}.pem`] = cert
+    files[`${app}-key.pem`] = key
+  }
+  const printed: string[] = []
+  await runBlock('only api may charge', 'undefined', {
+    defineService,
+    method,
+    randomBytes,
+    readFileSync: (file: string) => files[file],
+    console: { log: (line: string) => printed.push(line) },
+    createNode: async (options: NodeOptions) => {
+      const node = await createNode(options)
+      open.push(node)
+      return node
+    },
+  })
+  expect(printed.join('\n')).toBe(findBlock('text', 'only api may charge'))
+})
 
 it('the authorize example allows the listed callers, and refuses other callers and unlisted methods', async () => {
   const own = authority.issue({ names: ['billing-1'] })
