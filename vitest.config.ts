@@ -1,8 +1,8 @@
 import { defineConfig, type ViteUserConfig } from 'vitest/config'
+import { browserScript } from './scripts/plugins/text-imports.js'
 import { fastImports } from './test/support/vitest/fast-imports.js'
 import FileOrder from './test/support/vitest/file-order.js'
 import { FAST, FULL_ONLY } from './test/support/vitest/suites.js'
-import { browserScript } from './tsup.config.js'
 
 /** The fast suite: tests in virtual time, and a smoke set with real sockets and processes. */
 const config: ViteUserConfig = defineConfig({

@@ -1,4 +1,5 @@
 import { defineConfig, type TestProjectInlineConfiguration, type ViteUserConfig } from 'vitest/config'
+import { browserScript } from './scripts/plugins/text-imports.js'
 import { fastImports } from './test/support/vitest/fast-imports.js'
 import FileOrder from './test/support/vitest/file-order.js'
 import {
@@ -12,7 +13,6 @@ import {
   RELEASE_ONLY,
   SMOKE,
 } from './test/support/vitest/suites.js'
-import { browserScript } from './tsup.config.js'
 
 const IS_RELEASE = process.env['npm_lifecycle_event'] === 'test:release' || process.env['RELEASE_SUITE'] === '1'
 

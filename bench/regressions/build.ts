@@ -8,7 +8,7 @@ import { promisify } from 'node:util'
 export type Build = Readonly<Record<'import' | 'require', string>>
 
 const ROOT = resolve(import.meta.dirname, '../..')
-const INPUTS = ['src', 'package.json', 'tsconfig.json', 'tsup.config.ts']
+const INPUTS = ['src', 'scripts', 'package.json', 'tsconfig.json', 'tsup.config.ts']
 /** Leaves out the type declarations and the CLI, which no measurement loads. */
 const LIBRARY_CONFIG = `
 import config from './tsup.config.js'
@@ -19,7 +19,10 @@ const run = promisify(execFile)
 
 /** `folder` must be empty. */
 export async function buildCommit(commit: string, folder: string): Promise<Build> {
-  await run('git', ['archive', '--output', join(folder, 'inputs.tar'), commit, ...INPUTS], { cwd: ROOT })
+  // Older commits have no `scripts` folder, and `git archive` fails on a missing path.
+  const { stdout } = await run('git', ['ls-tree', '--name-only', commit, ...INPUTS], { cwd: ROOT })
+  const inputs = stdout.trim().split('\n')
+  await run('git', ['archive', '--output', join(folder, 'inputs.tar'), commit, ...inputs], { cwd: ROOT })
   await run('tar', ['-xf', 'inputs.tar'], { cwd: folder })
   return build(folder)
 }

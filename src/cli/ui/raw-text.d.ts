@@ -1,4 +1,4 @@
-/** Declares Vite's `?raw` imports, which load a file as a string. `tsup.config.ts` implements them for the build. */
+/** Declares Vite's `?raw` imports, which load a file as a string. The build uses the plugin `rawText` for them. */
 
 declare module '*?raw' {
   const text: string
