@@ -6,6 +6,8 @@ import { afterEach, describe, expect, it, vi } from 'vitest'
 import { z as z4 } from 'zod'
 import * as mini from 'zod/mini'
 import { z as z3 } from 'zod/v3'
+import { z as oldest3 } from 'zod-3-oldest'
+import { z as oldest4 } from 'zod-4-oldest'
 import { runSchema, runSchemaSync } from '../../../src/base/run-schema.js'
 import type { StandardSchemaV1 } from '../../../src/index.js'
 
@@ -19,9 +21,12 @@ const run = async (schema: unknown, value: unknown): Promise<unknown> => runSche
 
 afterEach(() => nextTurn())
 
+// `runSchema` relies on private fields of zod. Version 3.24.0 is the first that implements Standard Schema.
 describe.each([
   ['zod 4', z4],
   ['zod 3', z3 as unknown as typeof z4],
+  ['zod 4.0.0', oldest4 as unknown as typeof z4],
+  ['zod 3.24.0', oldest3 as unknown as typeof z4],
 ])('%s', (_name, z) => {
   const id = (): z4.ZodString => z.string().refine(lookUp)
   const lazy = (inner: z4.ZodType): z4.ZodType => z.lazy(() => inner)
