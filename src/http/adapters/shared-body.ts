@@ -27,7 +27,7 @@ export class SharedBody {
   #queuedBytes = 0
   #copy: BodyStream | undefined
   #isChunkWanted = false
-  /** Without an observer, middleware can only have decoded an upload for the handler, which then expects strings. */
+  /** The gateway's parsers need bytes, but a handler may expect the strings that middleware has decoded. */
   #keepsText = false
   #receivedBytes = 0
   /** Why bytes may be lost. The read then fails at its end, unless the body has its declared length. */
@@ -57,7 +57,7 @@ export class SharedBody {
     // Middleware that pauses a body may have put back what it read. If it has not, the JSON parser rejects the rest.
     const isPausedJson = !isUpload && !this.#wasFlowing && source.readableLength > 0 && JSON_TYPE.test(contentType)
     if (hasOtherReader && source.readableDidRead && !isPausedJson) this.#possibleLoss = READ_EARLY
-    this.#keepsText = isUpload && !isMultipart && !hasOtherReader
+    this.#keepsText = isUpload && !isMultipart
     this.#copy = streamOnDemand(() => {
       this.#isChunkWanted = true
       this.#advance()
@@ -87,7 +87,7 @@ export class SharedBody {
     const chunk = this.#keepsText ? given : bytes
     this.#queue.push(chunk)
     if (this.#queuedBytes > QUEUED_BYTES_MAX) this.release(bodyLost(READ_AHEAD))
-    this.#queuedBytes += chunk.length
+    this.#queuedBytes += chunk.length ?? 0 // A Fastify hook can turn an upload into objects.
     this.#receivedBytes += bytes.length
   }
 

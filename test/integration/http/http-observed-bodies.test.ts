@@ -77,6 +77,18 @@ it('an upload that middleware has decoded for the handler arrives as strings', a
   expect(await new SharedBody(source).open(true).toArray()).toEqual(['caf\uFFFD'])
 })
 
+it.each([
+  ['strings', { encoding: 'utf8' }, ['caf\uFFFD']],
+  ['objects', { objectMode: true }, [{ row: 1 }, { row: 2 }]],
+] as const)(
+  'an observed upload that middleware has turned into %s arrives unchanged',
+  async (_name, options, items) => {
+    const source = new PassThrough(options).pause().on('data', ignore)
+    for (const item of items) source.write(item)
+    expect(await new SharedBody(source.end()).open(true).toArray()).toEqual(items)
+  },
+)
+
 it('observed JSON without a declared length arrives if middleware has put its first chunk back', async () => {
   const source = new PassThrough().end('{}').pause().on('data', ignore)
   source.unshift(source.read(1))

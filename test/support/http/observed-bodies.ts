@@ -124,7 +124,7 @@ function requestOf(format: string, text: string): RequestInit {
 async function readSlowly(bytes: AsyncIterable<Uint8Array>): Promise<string> {
   const chunks: Uint8Array[] = []
   await nextTurn()
-  for await (const chunk of bytes) chunks.push(await nextTurn(chunk))
+  for await (const chunk of bytes) chunks.push(Buffer.from(await nextTurn(chunk))) // `setEncoding` yields strings.
   return checksumOf(Buffer.concat(chunks))
 }
 
