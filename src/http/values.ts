@@ -99,8 +99,10 @@ function keyOf(key: unknown): unknown {
  */
 export function dataOf(value: unknown, applied?: unknown, calls = 0): unknown {
   const toJSON = toJsonMethodOf(value)
-  if (typeof toJSON !== 'function' || toJSON === applied || calls === TO_JSON_CALLS_MAX) return value
+  if (typeof toJSON !== 'function' || calls === TO_JSON_CALLS_MAX) return value
   if (ArrayBuffer.isView(value) || isDate(value) || value instanceof URL) return value
+  // The source text is compared, because a factory function creates a new method for each object.
+  if (typeof applied === 'function' && String(toJSON) === String(applied)) return value
   return dataOf(toJSON.call(value, ''), toJSON, calls + 1)
 }
 

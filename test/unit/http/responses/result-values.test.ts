@@ -105,3 +105,8 @@ it('toJSON() is not applied to its own result', () => {
   }
   expect(toJson(entity)).toBe('{"id":"1","at":0}')
 })
+
+it('toJSON() is not applied to a result from the same factory function', () => {
+  const price = (amount: number): object => ({ id: 1n, amount, toJSON: () => price(amount / 100) })
+  expect(toJson(price(1_000))).toBe('{"id":"1","amount":10}')
+})
