@@ -31,7 +31,12 @@ export async function listedFields(schema: DataSchema, data: unknown, onUnfilter
   for (const keepsRenamed of [false, true]) {
     const copy = (isProbe: boolean): unknown =>
       tryOrUndefined(() =>
-        reduce(data, whole.value, { keepsRenamed, isProbe, onUnfiltered: isProbe ? undefined : onUnfiltered }),
+        reduce(data, whole.value, {
+          keepsRenamed,
+          isProbe,
+          onUnfiltered: isProbe ? undefined : onUnfiltered,
+          intact: new Map(),
+        }),
       )
     const probe = copy(true)
     const parsed = probe === undefined ? undefined : await tryParse(schema, probe)
@@ -52,19 +57,22 @@ async function tryParse(schema: DataSchema, data: unknown): Promise<{ readonly v
 }
 
 /** Also compares clones, because arktype keeps the class of an entity in its output. */
-function isSameData(first: unknown, second: unknown): boolean {
+function isSameData(first: unknown, second: unknown, depth = 0): boolean {
   const { isDeepStrictEqual } = builtinModule('node:util')
   if (tryOrUndefined(() => isDeepStrictEqual(first, second))) return true
   const isSame = tryOrUndefined(() => isDeepStrictEqual(structuredClone(first), structuredClone(second)))
   // A Decimal has a function among its fields, so it cannot be cloned.
-  return isSame ?? tryOrUndefined(() => hasSameFields(first, second)) === true
+  return isSame ?? tryOrUndefined(() => hasSameFields(first, second, depth)) === true
 }
 
-function hasSameFields(first: unknown, second: unknown): boolean {
-  if (!isObject(first) || !isObject(second)) return false
+/** Ends the comparison of circular values. */
+const DEPTH_MAX = 16
+
+function hasSameFields(first: unknown, second: unknown, depth: number): boolean {
+  if (depth === DEPTH_MAX || !isObject(first) || !isObject(second)) return false
   const keys = Object.keys(first)
   if (keys.length === 0 || keys.length !== Object.keys(second).length) return false
-  return keys.every((key) => isSameData(first[key], second[key]))
+  return keys.every((key) => isSameData(first[key], second[key], depth + 1))
 }
 
 /** Keeps a value whole, and reports that unless its JSON form has no fields, as with a date or a Decimal. */
@@ -77,6 +85,8 @@ interface Mode {
   readonly keepsRenamed: boolean
   readonly isProbe: boolean
   readonly onUnfiltered: (() => void) | undefined
+  /** The result of `isIntact` for each output. */
+  readonly intact: Map<object, boolean>
 }
 
 /**
@@ -96,10 +106,8 @@ function reduce(input: unknown, output: unknown, mode: Mode): unknown {
 function reduceFields(input: Record<string, unknown>, output: Record<string, unknown>, mode: Mode): unknown {
   const [given, listed] = [Object.keys(input), Object.keys(output)]
   const isListed = (key: string): boolean => Object.hasOwn(output, key)
-  const isIntact = (key: string): boolean =>
-    isSameData(input[key], output[key]) || isSameData(input[key], reduce(input[key], output[key], mode))
   // The schema has only copied this instance, so its fields may be private.
-  if (!isPlain(input) && !isPlain(output) && given.every(isListed) && given.every(isIntact)) return input
+  if (!isPlain(input) && !isPlain(output) && given.every(isListed) && isIntact(input, output, mode)) return input
   const report = given.every(isListed) ? undefined : mode.onUnfiltered
   const keepsAll = mode.keepsRenamed && listed.some((key) => !(key in input))
   if (keepsAll) unfiltered(input, report)
@@ -116,6 +124,17 @@ function reduceFields(input: Record<string, unknown>, output: Record<string, unk
   if (isReshaped && keys.some((key) => copy[key] !== undefined && !(key in json))) return unfiltered(input, report)
   // `toJSON` may hide or mask a listed field.
   return Object.defineProperty(copy, 'toJSON', { value: () => reduce(toJSON.call(input), output, mode) })
+}
+
+/** Whether the schema has dropped no nested field of an instance. */
+function isIntact(input: Record<string, unknown>, output: Record<string, unknown>, mode: Mode): boolean {
+  const isKept = (key: string): boolean =>
+    isSameData(input[key], output[key]) || isSameData(input[key], reduce(input[key], output[key], mode))
+  if (!mode.intact.has(output)) {
+    mode.intact.set(output, true) // A circular reference ends here.
+    mode.intact.set(output, Object.keys(input).every(isKept))
+  }
+  return mode.intact.get(output) === true
 }
 
 function isObject(value: unknown): value is Record<string, unknown> {

@@ -208,3 +208,29 @@ it('a typed error does not send null that an asynchronous schema may reject', as
 it('unsendable error data causes one fault for each method, not for each call', async () => {
   expect((await received(z.any(), new Entity())).faults).toHaveLength(2)
 })
+
+it('the gateway stops early when it compares circular models that a schema creates', async () => {
+  let reads = 0
+  const schema = Id.transform(({ id }) => ({
+    id,
+    get self(): unknown {
+      reads++
+      return this
+    },
+    save: () => id,
+  }))
+  expect((await received(schema, row, 'local')).http).toEqual({ id: 1 })
+  expect(reads).toBeLessThan(2_000)
+})
+
+it('the gateway strips unlisted fields beside a circular model that a schema copies', async () => {
+  class Order {
+    self = this
+    save = (): void => {}
+    toJSON(): string {
+      return 'order'
+    }
+  }
+  const schema = Id.extend({ order: z.instanceof(Order).transform(() => new Order()) })
+  expect((await received(schema, { ...row, order: new Order() }, 'local')).http).toEqual({ id: 1, order: 'order' })
+})
