@@ -153,7 +153,8 @@ export const abortSignal: Rule = mustBe(
 
 export function oneOf(...values: readonly string[]): Rule {
   const shown = values.map((value) => `'${value}'`)
-  return mustBe(`${shown.slice(0, -1).join(', ')} or ${shown.at(-1)}`, (value) => values.includes(value as string))
+  const expected = shown.length === 1 ? `${shown[0]}` : `${shown.slice(0, -1).join(', ')} or ${shown.at(-1)}`
+  return mustBe(expected, (value) => values.includes(value as string))
 }
 
 export function number(min: number, max: number): Rule {

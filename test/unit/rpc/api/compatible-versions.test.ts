@@ -146,3 +146,7 @@ it("callCbAll names the needed major version if versions: 'major' excludes a nam
   const results = await web.callCbAll(contract('2.0.0'), 'get', [], { nodes: ['users-1.0.0'] })
   expect(results).toMatchObject([{ error: { message: expect.stringMatching(/major version 2,.*1\.0\.0/) } }])
 })
+
+it('names the only value of `versions` that a contract accepts', () => {
+  expect(() => contract('1.0.0', 'any' as never)).toThrow("versions must be 'compatible', got 'any'")
+})
