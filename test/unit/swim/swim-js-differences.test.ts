@@ -3,7 +3,9 @@ import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import { hostOf, SwimWorld } from '../../support/add-ons/swim-world.js'
 
-const GUIDE = readFileSync(new URL('../../../docs/guide/from-swim-js.md', import.meta.url), 'utf8')
+const GUIDE = ['docs/guide/from-swim-js.md', 'src/swim/README.md']
+  .map((page) => readFileSync(new URL(`../../../${page}`, import.meta.url), 'utf8'))
+  .join('\n')
 
 /** `quote` is the text of the guide that describes the difference. */
 function differs(quote: string, program: (world: SwimWorld) => unknown, results: { swimJs: unknown; shoal: unknown }) {
