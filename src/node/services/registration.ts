@@ -251,8 +251,8 @@ export class Registration implements AsyncDisposable {
   }
 
   #commandStop(method: 'deactivate' | 'stop', options: TimeoutOptions): void {
-    // A listener must not shorten the node's drain. Other callers may rely on the stop hook to end long calls.
-    const defaultMs = Math.max(FINISH_MS, this.#parts.isFlushing() ? this.#parts.nodeDrainMs() : 0)
+    // In a listener, the default must not shorten the stop that caused the event.
+    const defaultMs = Math.max(FINISH_MS, this.#runner.stopTimeoutMs)
     const { timeout = defaultMs } = checkOptions(method, options, TIMEOUT_RULES)
     this.#command('deactivate', { finishMs: timeout })
   }

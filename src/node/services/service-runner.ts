@@ -37,8 +37,6 @@ export interface ServiceRunnerParts {
   readonly startTimeoutMs: number
   readonly paused: boolean
   readonly undo: StartUndo
-  /** The rest of the node's drain time, which is positive only while the node leaves. */
-  readonly nodeDrainMs: () => number
   /** Whether `flush` is running, so that the caller is a `service` listener. */
   readonly isFlushing: () => boolean
   /** Whether an operator has drained the service, or its node. */
@@ -141,12 +139,17 @@ export class ServiceRunner {
    */
   command(input: LifecycleInput, { reason, finishMs = this.#finishMs }: CommandDetails = {}): void {
     if (this.#shutdown !== undefined) return
-    this.#finishMs = this.#state.status === 'stopping' ? Math.max(this.#finishMs, finishMs) : finishMs
+    this.#finishMs = finishMs
     const wasStarting = this.#state.status === 'starting'
     outsideRequest(() => {
       this.#apply(input, input === 'activate' && !this.#state.isHealthy ? this.#unhealthyReason : reason)
       if (wasStarting && this.#state.admin !== 'active') this.#hooks.cancelStart()
     })
+  }
+
+  /** The time that the stop in progress gives to running calls, or 0 if the service is not stopping. */
+  get stopTimeoutMs(): number {
+    return this.#state.status === 'stopping' ? this.#finishMs : 0
   }
 
   /** Called when the result of `isDrained` has changed. */

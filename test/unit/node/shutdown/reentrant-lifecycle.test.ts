@@ -40,7 +40,6 @@ it.each([
   ['shutdown', 'shutdown', 'signal'],
   ['leave', 'shutdown', 'shutdown'],
   ['leave', 'shutdown', 'signal'],
-  ['stop', 'service', 'shutdown'],
   ['stop', 'service', 'stop'],
 ] as const)('%s() in a %s listener does not shorten the drain of a %s', async (inner, event, outer) => {
   let pool = 'open'
@@ -61,6 +60,21 @@ it('stop() outside a listener keeps its default timeout while the node drains', 
   node.callCb('work', 'poll', []).catch(ignore)
   const startedAt = net.now()
   await net.run(Promise.all([longDrains.shutdown(), registration.stop()]))
+  expect(net.now() - startedAt).toBeLessThan(6_000)
+})
+
+it.each([
+  ['the default timeout of stop()', 'service', 'shutdown', () => registration.stop()],
+  ['an explicit timeout of stop()', 'service', 'stop', () => registration.stop({ timeout: 500 })],
+  ['an explicit drain of leave()', 'shutdown', 'shutdown', () => node.leave({ drain: 500 })],
+] as const)('%s in a %s listener ends a long poll during a longer %s', async (_, event, outer, inner) => {
+  let endPoll = ignore
+  const poll = () => new Promise<void>((resolve) => (endPoll = resolve))
+  registration = await node.provide('work', { poll }, { stop: () => endPoll() })
+  node.callCb('work', 'poll', []).catch(ignore)
+  node.on(event, () => void inner())
+  const startedAt = net.now()
+  await net.run(longDrains[outer]())
   expect(net.now() - startedAt).toBeLessThan(6_000)
 })
 
