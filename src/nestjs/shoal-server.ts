@@ -55,8 +55,7 @@ const OPTIONS: Rules<ShoalServerOptions> = {
   gracePeriod: waitLimit,
 }
 const GRACE_MS = 25_000
-/** The default `timeout` of a subscription. */
-const EVENT_TIMEOUT_MS = 30_000
+const SHARED_OPTIONS = ['retries', 'timeout', 'maxInFlight'] as const
 
 interface Handler {
   /** The pattern as a string, normalized by Nest. */
@@ -67,7 +66,7 @@ interface Handler {
 interface Subscriber {
   readonly route: string
   readonly runs: MessageHandler[]
-  options: SubscribeOptions
+  readonly options: SubscribeOptions
 }
 
 type HandlerArguments = [run: MessageHandler, data: unknown, pattern: string, delivery?: EventDelivery]
@@ -158,7 +157,7 @@ export class ShoalServer extends Server<ShoalEvents> implements CustomTransportS
         if (name === eventServiceOf(service) && name in node.health().services) continue
         this.#services.push(await node.provide(defineService(name, { version: '' }, methods), handlers, provide))
       }
-      for (const { route, runs, options } of subscribersOf(this.#events)) {
+      for (const { route, runs, options } of subscribersOf(this.#events, (message) => this.logger.warn(message))) {
         const handleEvent: DeliveryHandler = async (data, name, delivery) => {
           const running = runs.map((run) => this.#collectResponses(run, data, name, delivery))
           // A failure must not end the delivery while another handler is running.
@@ -239,30 +238,26 @@ export class ShoalServer extends Server<ShoalEvents> implements CustomTransportS
   }
 }
 
-/** Handlers with the same pattern and group share a subscription, because separate members would divide the events. */
-function subscribersOf(handlers: readonly Handler[]): Subscriber[] {
+/**
+ * Handlers with the same pattern and group share a subscription, because separate members would divide the events.
+ * Their options must be equal, or the retries of one handler could repeat another handler that is not idempotent.
+ */
+function subscribersOf(handlers: readonly Handler[], warn: (message: string) => void): Subscriber[] {
   const subscribers: Subscriber[] = []
   for (const { route, run } of handlers) {
     // `queue` is the NATS name for a consumer group.
     const { queue, group = queue, ...extras }: SubscribeOptions & { queue?: string } = run.extras ?? {}
     const options = { group, retries: extras.retries, timeout: extras.timeout, maxInFlight: extras.maxInFlight }
-    const shared = subscribers.find((other) => other.route === route && other.options.group === group)
-    if (group === undefined || shared === undefined) subscribers.push({ route, runs: [run], options })
+    const members = subscribers.filter((other) => other.route === route && other.options.group === group)
+    const shared = members.find((other) => SHARED_OPTIONS.every((name) => other.options[name] === options[name]))
+    if (group === undefined || members.length === 0) subscribers.push({ route, runs: [run], options })
+    else if (shared !== undefined) shared.runs.push(run)
     else {
-      shared.runs.push(run)
-      shared.options = mergeOptions(shared.options, options)
+      subscribers.push({ route, runs: [run], options })
+      warn(
+        `the handlers of '${route}' in the group '${group}' differ in retries, timeout or maxInFlight, so each receives only some of the events; give them equal options or separate groups`,
+      )
     }
   }
   return subscribers
-}
-
-/** Neither handler gets fewer retries, less time or more concurrent events than it has asked for. */
-function mergeOptions(first: SubscribeOptions, second: SubscribeOptions): SubscribeOptions {
-  const limits = [first.maxInFlight, second.maxInFlight].filter((limit) => limit !== undefined)
-  return {
-    group: first.group,
-    retries: Math.max(first.retries ?? 0, second.retries ?? 0),
-    timeout: Math.max(first.timeout ?? EVENT_TIMEOUT_MS, second.timeout ?? EVENT_TIMEOUT_MS),
-    maxInFlight: limits.length === 0 ? undefined : Math.min(...limits),
-  }
 }

@@ -1,6 +1,7 @@
 /** Events and follow-up calls of Nest applications reach their handlers, in virtual time. */
-import { concat, firstValueFrom, NEVER, of } from 'rxjs'
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { Logger } from '@nestjs/common'
+import { concat, finalize, firstValueFrom, NEVER, of, throwError } from 'rxjs'
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { ShoalNode } from '../../../src/index.js'
 import { ShoalClient, type ShoalContext, ShoalServer } from '../../../src/nestjs/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
@@ -24,7 +25,7 @@ beforeEach(async () => {
   node = await net.node(options)
   node.on('fault', () => {})
   local = new ShoalClient({ node })
-  remote = new ShoalClient({ node: await net.node(options) })
+  remote = new ShoalClient({ node: (await net.node(options)).on('fault', () => {}) })
 })
 afterEach(() => net.close())
 
@@ -87,20 +88,27 @@ describe('handlers with the same pattern and group', () => {
     expect(seen.sort()).toEqual(['audit 1', 'audit 2', 'mail 1', 'mail 2', 'stock 1', 'stock 2'])
   })
 
-  it('keep the lowest concurrency limit, the longest timeout and the most retries', async () => {
-    const steps: string[] = []
-    const handle = async (_id: number, { signal }: ShoalContext) => {
-      steps.push('start')
-      await net.sleep(100)
-      steps.push(signal.aborted ? 'aborted' : 'end')
-    }
+  it.each([{ retries: 3 }, { maxInFlight: 1 }, { timeout: 50 }])('warn instead of sharing %o', async (own) => {
+    const warn = vi.spyOn(Logger.prototype, 'warn').mockImplementation(() => {})
+    onTestFinished(() => warn.mockRestore())
+    const charged: number[] = []
     await serve(
-      { extras: { group: 'shop', timeout: 10 }, handle: () => {} },
-      { extras: { group: 'shop', retries: 3, maxInFlight: 1 }, handle },
+      { extras: { group: 'shop' }, handle: (id) => charged.push(id) },
+      { extras: { group: 'shop', ...own }, handle: () => net.sleep(10).then(() => throwError(() => 'down')) },
     )
-    await emit(remote, 1, 2, 3)
-    expect(steps).toEqual(['start', 'end', 'start', 'end', 'start', 'end'])
+    await emit(remote, ...Array(20).keys())
+    expect(charged).toEqual([...new Set(charged)])
+    expect(charged.length).toBeGreaterThan(1)
+    expect(warn.mock.calls).toEqual([[expect.stringContaining('equal options or separate groups')]])
   })
+})
+
+it.each(['local', 'remote'])('firstValueFrom closes a %s feed before the next request arrives', async (where) => {
+  let readers = 0
+  const handle = () => concat(of(++readers), NEVER).pipe(finalize(() => readers--))
+  await serve({ pattern: 'orders.follow', isEvent: false, handle })
+  const read = () => firstValueFrom((where === 'local' ? local : remote).send('orders.follow', 1))
+  expect(await net.run(read().then(read))).toBe(1)
 })
 
 describe('firstValueFrom on a local handler', () => {
@@ -117,6 +125,16 @@ describe('firstValueFrom on a local handler', () => {
     await net.run(firstValueFrom(local.send('orders.create', 1)))
     await net.advance(100)
     expect(await mail).toBe('sent')
+  })
+
+  it('does not let a generator run far ahead', async () => {
+    let pages = 0
+    async function* handle() {
+      for (;;) yield ++pages
+    }
+    await serve({ pattern: 'orders.list', isEvent: false, handle })
+    await net.run(firstValueFrom(local.send('orders.list', 1)))
+    expect(pages).toBeLessThan(5)
   })
 
   it('cancels a handler that has not finished', async () => {
