@@ -1,6 +1,6 @@
 /** Events and follow-up calls of Nest applications reach their handlers, in virtual time. */
 import { Logger } from '@nestjs/common'
-import { concat, finalize, firstValueFrom, NEVER, of, throwError } from 'rxjs'
+import { concat, finalize, firstValueFrom, lastValueFrom, NEVER, of, throwError } from 'rxjs'
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { ShoalNode } from '../../../src/index.js'
 import { ShoalClient, type ShoalContext, ShoalServer } from '../../../src/nestjs/index.js'
@@ -111,22 +111,36 @@ it.each(['local', 'remote'])('firstValueFrom closes a %s feed before the next re
   expect(await net.run(read().then(read))).toBe(1)
 })
 
-describe('firstValueFrom on a local handler', () => {
-  it('does not cancel a call that the finished handler has started', async () => {
-    let mail: Promise<unknown> | undefined
-    const create = (id: number) => {
-      mail = firstValueFrom(local.send('mails.send', id)).catch(({ code }) => code)
-      return id
-    }
-    await serve(
-      { pattern: 'orders.create', isEvent: false, handle: create },
-      { pattern: 'mails.send', isEvent: false, handle: () => net.sleep(50).then(() => 'sent') },
-    )
-    await net.run(firstValueFrom(local.send('orders.create', 1)))
-    await net.advance(100)
-    expect(await mail).toBe('sent')
-  })
+it.each(['local', 'remote'])('the first response of a %s feed arrives before a later reply', async (where) => {
+  await serve(
+    { pattern: 'stock.follow', isEvent: false, handle: () => concat(of('snapshot'), NEVER) },
+    { pattern: 'stock.update', isEvent: false, handle: () => 'updated' },
+  )
+  const client = where === 'local' ? local : remote
+  const seen: unknown[] = []
+  const feed = client.send('stock.follow', 1).subscribe((value) => seen.push(value))
+  client.send('stock.update', 1).subscribe((value) => seen.push(value))
+  await net.advance(100)
+  feed.unsubscribe()
+  expect(seen).toEqual(['snapshot', 'updated'])
+})
 
+it('lastValueFrom does not cancel a call that a finished local handler has started', async () => {
+  let mail: Promise<unknown> | undefined
+  const create = (id: number) => {
+    mail = firstValueFrom(local.send('mails.send', id)).catch(({ code }) => code)
+    return id
+  }
+  await serve(
+    { pattern: 'orders.create', isEvent: false, handle: create },
+    { pattern: 'mails.send', isEvent: false, handle: () => net.sleep(50).then(() => 'sent') },
+  )
+  await net.run(lastValueFrom(local.send('orders.create', 1)))
+  await net.advance(100)
+  expect(await mail).toBe('sent')
+})
+
+describe('firstValueFrom on a local handler', () => {
   it('does not let a generator run far ahead', async () => {
     let pages = 0
     async function* handle() {
