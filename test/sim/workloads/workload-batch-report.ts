@@ -4,10 +4,9 @@
  * capacity allows. On an idle service, no call may fail unless a batch has a cycle. The other groups are only
  * reported.
  *
- * Load shedding has known weak workloads. Normal calls can fail if they are rare (seed 3272), if a batch is slow (seed
- * 3013 with `--length 10`), or if a batch calls back into its own service (seed 5124). Some also fail beside a quick
- * batch (seed 3131). A batch that does not use the pool can time out beside a long batch that does (seed 3034 with
- * `--length 10`).
+ * Load shedding has known weak workloads, which `known-weaknesses.full.test.ts` reproduces. Normal calls can fail if
+ * they are rare, if a batch is slow, or if a batch calls back into its own service. A few also fail beside a quick
+ * batch. A batch that does not use the pool can time out beside a long batch that does.
  */
 import { type BatchWorkload, generateBatchWorkload } from './workload-batch-plan.js'
 import { type BatchResults, QUICK_MS_MAX, type Result, runBatchWorkload } from './workload-batch-run.js'

@@ -65,5 +65,8 @@ export const ALONE: string[] = [
   'test/process/*/{example-shop,gateway-restart,shop-map,shop-postgres,stopped-under-load}.full.test.ts',
 ]
 
-/** These files run only in `npm run test:release`. The full suite has the same scenarios with smaller clusters. */
-export const RELEASE_ONLY: string[] = ['test/sim/membership/thousand.full.test.ts']
+/** These files run only in `npm run test:release`. The full suite has smaller scenarios of the same simulations. */
+export const RELEASE_ONLY: string[] = [
+  'test/sim/membership/thousand.full.test.ts',
+  'test/sim/known-weaknesses.full.test.ts',
+]
