@@ -80,7 +80,7 @@ it('a lazy query sees only the rows of its tenant, whether it is returned or det
   ])
 })
 
-it('a deposit counts once if its attempts overlap, are rolled back, or come late', async () => {
+it('a deposit counts once if its attempts overlap, are rolled back or come late, and reports an unknown outcome', async () => {
   expect(await run('deposits')).toEqual([
     everywhere({
       rolledBack: expect.stringContaining('does not exist'),
@@ -89,6 +89,7 @@ it('a deposit counts once if its attempts overlap, are rolled back, or come late
       next: 150,
       late: 100,
     }),
+    { executed: 'maybe' },
   ])
 })
 

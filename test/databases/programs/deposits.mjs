@@ -1,6 +1,7 @@
 /** Repeats the idempotent write of the guide "Timeouts and retries". */
 import { readFileSync } from 'node:fs'
 import pg from 'pg'
+import { RpcError } from 'shoal'
 import { compare, startCaller, startProvider } from './placements.mjs'
 
 const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL })
@@ -37,3 +38,9 @@ await compare(provider, await startCaller(provider, 'accounts'), async (caller) 
   return { rolledBack, overlapping, reused, next: await deposit('second', 'ada', 50), late: await first() }
 })
 await pool.end()
+
+// The only provider dies during the first call, so the repeats find no instance.
+const failures = [new RpcError('CONNECTION_LOST', 'the provider died', { executed: 'maybe' })]
+const noInstances = new RpcError('NO_INSTANCES', 'no provider is left', { executed: 'no' })
+globalThis.node = { stub: () => ({ deposit: () => Promise.reject(failures.shift() ?? noInstances) }) }
+console.log(JSON.stringify(await deposit('third', 'ada', 1).catch(({ executed }) => ({ executed }))))
