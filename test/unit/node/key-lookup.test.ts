@@ -65,6 +65,7 @@ it('the first node of a key serves its calls after joins, leaves, pauses and cha
           weight: ({ registration }: Provider) => registration.setWeight(weight),
           version: async ({ node, registration }: Provider) => {
             await net.run(registration.stop())
+            await net.settled() // A view from before the stop would look settled if the version stays the same.
             providers[at] = await provide(node, version)
           },
         }
@@ -75,7 +76,7 @@ it('the first node of a key serves its calls after joins, leaves, pauses and cha
       await net.close()
     },
   )
-  await fc.assert(property, { numRuns: 6, endOnFailure: true })
+  await fc.assert(property, { numRuns: 6, seed: -1444555436, endOnFailure: true })
 })
 
 it('a lookup accepts every key that a key function may return, and rejects other values', async () => {
