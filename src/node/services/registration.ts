@@ -60,16 +60,6 @@ export class Registration implements AsyncDisposable {
     return this.#runner.state.admin
   }
 
-  /** @internal Whether the service may be using what its stop hook closes. */
-  get holdsResources(): boolean {
-    return !this.#runner.isTerminated && (this.#runner.state.isStarted || this.status === 'starting')
-  }
-
-  /** @internal Resolves at the next change of state. */
-  nextChange(): Promise<void> {
-    return this.#runner.nextChange()
-  }
-
   /**
    * Whether calls are admitted now.
    * @deprecated Only the node needs this method. Use `status`.

@@ -21,7 +21,7 @@ import {
 } from '../../registry/index.js'
 import { outsideRequest, type Rpc } from '../../rpc/index.js'
 import { HealthProbe } from './health-probe.js'
-import { type ServiceHook, ServiceHooks, type StartUndo } from './service-hooks.js'
+import { type ServiceHook, ServiceHooks } from './service-hooks.js'
 
 export interface ServiceRunnerParts {
   readonly service: string
@@ -36,7 +36,8 @@ export interface ServiceRunnerParts {
   /** Limit for one run of the start hook. */
   readonly startTimeoutMs: number
   readonly paused: boolean
-  readonly undo: StartUndo
+  /** Whether a later call of `provide` has registered the service again. */
+  readonly isReplaced: () => boolean
   /** Whether `flush` is running, so that the caller is a `service` listener. */
   readonly isFlushing: () => boolean
   /** Whether an operator has drained the service, or its node. */
@@ -288,7 +289,7 @@ export class ServiceRunner {
     try {
       const isStarted = await this.#hooks.start()
       this.#startError = undefined
-      if (this.#isWithdrawn && isStarted) await this.#parts.undo.run(() => this.#hooks.stop())
+      if (this.#isWithdrawn && isStarted) await this.#hooks.undoStart()
       this.#report(isStarted ? 'started' : 'start-failed', this.#state.admin === 'pause' ? this.#reason : undefined)
       if (!isStarted) this.#report('retry', undefined) // Starts again if the service was resumed after the cancellation.
     } catch (thrown) {

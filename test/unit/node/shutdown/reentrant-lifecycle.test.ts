@@ -2,9 +2,15 @@
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { randomInt, seededRandom } from '../../../../src/base/random.js'
-import { closeOnSignal, currentCall, type Registration, type ShoalNode } from '../../../../src/index.js'
+import {
+  closeOnSignal,
+  currentCall,
+  type ProvideOptions,
+  type Registration,
+  type ShoalNode,
+} from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 import { MemoryHost } from '../../../../src/testing/memory-host.js'
 
@@ -152,22 +158,48 @@ it('an identical setMeta arrives periodically, but not from an asynchronous list
   expect(events).toBe(5)
 })
 
-it.each([
-  ['is not undone while a later start uses the same stop hook', 0, 'same', 'start start'],
-  ['is undone before a later start begins', 10_500, 'same', 'start stop start'],
-  ['is undone if the later start has another stop hook', 0, 'other', 'start start stop'],
-  ['is undone if the later registration has not started', 0, 'paused', 'start stop'],
-])('an abandoned start %s', async (_, retryMs, later, expected) => {
-  const steps: string[] = []
-  const connected = net.sleep(40_000)
-  const start = () => connected.then(() => steps.push('start'))
-  const stop = () => net.sleep(1_000).then(() => steps.push('stop'))
-  await net.run(node.provide('work', {}, { start, stop }).catch(() => net.sleep(retryMs)))
-  await net.run(
-    node.provide('work', {}, { start, stop: later === 'other' ? ignore : stop, paused: later === 'paused' }),
-  )
+/** Provides a service, tries once more after a failure, and returns the messages of the faults. */
+async function provideWithRetry(options: ProvideOptions, retryMs = 0): Promise<string[]> {
+  const faults: string[] = []
+  node.on('fault', ({ message }) => faults.push(message))
+  const provide = () => node.provide('work', {}, options)
+  registration = await net.run(provide().catch(() => net.sleep(retryMs).then(provide)))
   await net.advance(15_000)
-  expect(steps.join(' ')).toBe(expected)
+  return faults
+}
+
+// At 32 s, the node is still waiting for the cancelled start hook. At 40 s, the node has given up on that hook.
+describe.each([32_000, 40_000])('an abandoned start that succeeds after %i ms', (delayMs) => {
+  it('releases the lock for which the next start waits', async () => {
+    const waiting: (() => void)[] = []
+    const start = () => new Promise<void>((resolve) => waiting.push(resolve))
+    const stop = () => waiting.shift()?.()
+    void net.sleep(delayMs).then(stop)
+    await provideWithRetry({ start, stop })
+    expect(registration.status).toBe('running')
+  })
+
+  it.each([
+    ['with a fault if the service was provided again', 0, [expect.stringContaining('signal.throwIfAborted()')]],
+    ['without a fault before the next attempt', 15_000, []],
+  ])('releases its reference %s', async (_, retryMs, expected) => {
+    let references = 0
+    const connected = net.sleep(delayMs)
+    const start = () => connected.then(() => references++)
+    expect(await provideWithRetry({ start, stop: () => references-- }, retryMs)).toEqual(expected)
+    expect(references).toBe(1)
+  })
+
+  it('leaves a shared resource open if the start hook checks its signal', async () => {
+    const connected = net.sleep(delayMs)
+    const stop = vi.fn()
+    const faults = await provideWithRetry({
+      start: ({ signal }) => connected.then(() => signal.throwIfAborted()),
+      stop,
+    })
+    expect([registration.status, faults]).toEqual(['running', []])
+    expect(stop).not.toHaveBeenCalled()
+  })
 })
 
 it('an abandoned start that succeeds during a later start is undone when that start fails', async () => {
