@@ -94,15 +94,15 @@ function keyOf(key: unknown): unknown {
 }
 
 /**
- * Returns the final result of `toJSON()`. A result that still has the method `applied`, such as `this` or a spread copy,
- * is already converted.
+ * Returns the final result of `toJSON()`. A result that still has the method `applied`, such as `this`, is already
+ * converted.
  */
 export function dataOf(value: unknown, applied?: unknown, calls = 0): unknown {
   const toJSON = toJsonMethodOf(value)
   if (typeof toJSON !== 'function' || calls === TO_JSON_CALLS_MAX) return value
   if (ArrayBuffer.isView(value) || isDate(value) || value instanceof URL) return value
-  // The source text is compared, because a factory function creates a new method for each object.
-  if (typeof applied === 'function' && String(toJSON) === String(applied)) return value
+  // A spread can copy the method of another object into a result, and that method may restore hidden fields.
+  if (typeof applied === 'function' && (toJSON === applied || Object.hasOwn(value as object, 'toJSON'))) return value
   return dataOf(toJSON.call(value, ''), toJSON, calls + 1)
 }
 

@@ -110,3 +110,14 @@ it('toJSON() is not applied to a result from the same factory function', () => {
   const price = (amount: number): object => ({ id: 1n, amount, toJSON: () => price(amount / 100) })
   expect(toJson(price(1_000))).toBe('{"id":"1","amount":10}')
 })
+
+it('a toJSON() that a presenter has copied from its model does not restore the hidden fields', () => {
+  const row = { id: 1, hash: 'secret' }
+  const model = { ...row, toJSON: () => row }
+  class Presenter {
+    toJSON() {
+      return { ...model, hash: undefined }
+    }
+  }
+  expect(toJson(new Presenter())).toBe('{"id":1}')
+})
