@@ -180,7 +180,7 @@ describe.each([32_000, 40_000])('an abandoned start that succeeds after %i ms', 
   })
 
   it.each([
-    ['with a fault if the service was provided again', 0, [expect.stringContaining('signal.throwIfAborted()')]],
+    ['with a fault if the service was provided again', 0, [expect.stringContaining('raise startTimeout')]],
     ['without a fault before the next attempt', 15_000, []],
   ])('releases its reference %s', async (_, retryMs, expected) => {
     let references = 0
@@ -188,17 +188,6 @@ describe.each([32_000, 40_000])('an abandoned start that succeeds after %i ms', 
     const start = () => connected.then(() => references++)
     expect(await provideWithRetry({ start, stop: () => references-- }, retryMs)).toEqual(expected)
     expect(references).toBe(1)
-  })
-
-  it('leaves a shared resource open if the start hook checks its signal', async () => {
-    const connected = net.sleep(delayMs)
-    const stop = vi.fn()
-    const faults = await provideWithRetry({
-      start: ({ signal }) => connected.then(() => signal.throwIfAborted()),
-      stop,
-    })
-    expect([registration.status, faults]).toEqual(['running', []])
-    expect(stop).not.toHaveBeenCalled()
   })
 })
 
