@@ -5,8 +5,8 @@
  * reported.
  *
  * Load shedding has known weak workloads, which `known-weaknesses.full.test.ts` reproduces. Normal calls can fail if
- * they are rare, if a batch is slow, or if a batch calls back into its own service. A few also fail beside a quick
- * batch. A batch that does not use the pool can time out beside a long batch that does.
+ * they are rare, if a batch is slow, or if a batch calls back into its own service. They can also fail beside a
+ * quick batch. A batch that does not use the pool can time out beside a long batch that does.
  */
 import { type BatchWorkload, generateBatchWorkload } from './workload-batch-plan.js'
 import { type BatchResults, QUICK_MS_MAX, type Result, runBatchWorkload } from './workload-batch-run.js'
