@@ -16,7 +16,7 @@ type Cell = { readonly pattern: string; readonly format: (samples: Summary) => s
 type Tables = Readonly<Record<string, Readonly<Record<string, readonly Cell[]>>>>
 
 const { production, container, documents } = CALL_PARTS
-const { throughput, median, p99, lowRate, lowestRate } = COLUMNS
+const { throughput, memory, median, p99, lowRate, lowestRate } = COLUMNS
 
 function medianOf(pattern: string): Cell {
   return { pattern, format: (samples) => rounded(samples.median) }
@@ -117,6 +117,9 @@ const TABLES: Readonly<Record<Page, Tables>> = {
     ),
     "shoal's throughput in 256 MiB, relative to": rowsOf(ALTERNATIVES, (name) =>
       ratio(`${container.table}: ${throughput.title}, against ${name}`),
+    ),
+    'Resident memory of the server (MiB)': rowsOf({ shoal: 'shoal', ...ALTERNATIVES }, (name) =>
+      withRanges([peer(production.table, name, memory)]),
     ),
     Documents: Object.fromEntries(
       [...DOCUMENT_KINDS, 'Mean'].map((kind) => [kind, ratio(`${documents.table}: ${kind}, against .*`)]),
