@@ -69,7 +69,25 @@ export const RELEASES: readonly Release[] = [
     hasWeights: true,
     reportsTraffic: true,
   },
+  {
+    name: '1.4.0',
+    commit: 'b76f62b4',
+    hasEvents: true,
+    servesInspect: true,
+    knowsLimits: true,
+    hasWeights: true,
+    reportsTraffic: true,
+  },
 ]
+
+export const LATEST_RELEASE: string = RELEASES.at(-1)?.name ?? ''
+
+/** Returns the names of the release `first` and of all later releases. */
+export function releasesSince(first: string): string[] {
+  const names = RELEASES.map(({ name }) => name)
+  if (!names.includes(first)) throw new Error(`${first} is not a release. The releases are ${names.join(', ')}.`)
+  return names.slice(names.indexOf(first))
+}
 
 const ROOT = resolve(import.meta.dirname, '..')
 const run = promisify(execFile)

@@ -1,6 +1,6 @@
 /** Parses and validates the command line of `npm run bench -- regressions`. */
 import { parseArgs } from 'node:util'
-import { nameOf, RELEASES } from '../../harness/releases.js'
+import { LATEST_RELEASE, nameOf } from '../../harness/releases.js'
 import { DOCUMENTS, MEASUREMENTS, type Measurement } from './measurements.js'
 
 export interface RegressionOptions {
@@ -14,7 +14,6 @@ export interface RegressionOptions {
   readonly help: boolean
 }
 
-const LATEST_RELEASE = RELEASES.at(-1)?.name ?? ''
 const ROUNDS = { least: 20, usual: 24, quick: 2 } as const
 
 export const REGRESSIONS_HELP: string = `npm run bench -- regressions [options]

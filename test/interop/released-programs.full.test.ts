@@ -9,7 +9,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type CodeBlock, codeBlocks } from '../support/docs/code-blocks.js'
 import { ApiComparison } from '../support/package/api-comparison.js'
 import { BuiltPackage } from '../support/package/built-package.js'
-import { commitOf, isInHistory, RELEASES } from '../support/package/released-versions.js'
+import { commitOf, isInHistory, RELEASES, releasesSince } from '../support/package/released-versions.js'
 
 const ROOT = resolve(import.meta.dirname, '../..')
 const RELEASE_NAMES = RELEASES.map(({ name }) => name)
@@ -50,7 +50,7 @@ const KNOWN_DIFFERENCES: Readonly<Record<string, readonly string[]>> = {
 }
 /** This example is a project with its own dependencies and compiler options. */
 const SHOP = 'examples/shop'
-const WITH_SHOP = ['40c64d2', '1.0.0', '1.1.0', '1.2.0', '1.3.0']
+const WITH_SHOP = releasesSince('40c64d2')
 /** The guide to databases imports ORMs that the root package does not install. */
 const DATABASE_LIBRARIES = join(ROOT, 'test/databases/node_modules')
 const run = promisify(execFile)

@@ -5,9 +5,9 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { CGROUPS_NEEDED, Cgroups, hasCgroups } from '../../harness/cgroup.js'
 import { ProcessOwner } from '../../harness/process.js'
+import { bundleRelease, isInHistory, LATEST_RELEASE } from '../../harness/releases.js'
 import { networkMissing } from '../../harness/switched-hosts.js'
 import { randomInt, seededRandom, shuffle } from '../../src/base/random.js'
-import { bundleRelease, isInHistory } from '../support/package/released-versions.js'
 import { pause } from '../support/until.js'
 import { Certificates } from './certificates.js'
 import { check, type Evidence, FAULTS, type Fault, MIB, type Sample } from './checker.js'
@@ -17,7 +17,6 @@ import { readJournal } from './journal.js'
 import { LINK, SoakNetwork } from './network.js'
 import { report } from './report.js'
 
-const PREVIOUS_RELEASE = '1.3.0'
 const USAGE = 'Usage: npm run soak -- [--minutes 30] [--seed N] [--keys] [--memory MIB]'
 /** The time between faults. It is longer than the timeout of the calls that a fault has delayed. */
 const CALM_MS = 6_000
@@ -31,8 +30,8 @@ if (networkMissing('setsid', 'setpriv', 'nsenter', 'socat') !== undefined) {
     'The soak needs Linux network namespaces. Run it as root, with iproute2, nftables, socat and util-linux installed.',
   )
 }
-if (!isInHistory(PREVIOUS_RELEASE)) {
-  refuse(`The soak builds version ${PREVIOUS_RELEASE}, which is not in the git history. Run it in a full clone.`)
+if (!isInHistory(LATEST_RELEASE)) {
+  refuse(`The soak builds version ${LATEST_RELEASE}, which is not in the git history. Run it in a full clone.`)
 }
 
 const owner = new ProcessOwner()
@@ -55,7 +54,7 @@ const random = seededRandom(seed)
 const program = await owner.bundle('test/soak/program.ts')
 const libraries = {
   current: await owner.bundle('test/soak/library.ts'),
-  previous: await bundleRelease(PREVIOUS_RELEASE, ['src', 'src/http', 'src/once'], owner.createFolder()),
+  previous: await bundleRelease(LATEST_RELEASE, ['src', 'src/http', 'src/once'], owner.createFolder()),
 }
 const network = await SoakNetwork.make(HOSTS.length)
 const certificates = usesOnlyKeys ? undefined : new Certificates(folder)

@@ -4,7 +4,7 @@ import { cp, mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { bundleRelease, bundleWorkingTree, nameOf, RELEASES } from '../../../harness/releases.js'
+import { bundleRelease, bundleWorkingTree, nameOf, releasesSince } from '../../../harness/releases.js'
 import type * as main from '../../../src/index.js'
 import type * as testing from '../../../src/testing/index.js'
 import { addTestClients } from './test-clients.js'
@@ -17,10 +17,8 @@ export interface Build {
   readonly shoal: Shoal
 }
 
-const names = RELEASES.map(({ name }) => name)
-
 /** Version 1.0.0 and every later release. */
-export const DEFAULT_RELEASES: readonly string[] = names.slice(names.indexOf('1.0.0'))
+export const DEFAULT_RELEASES: readonly string[] = releasesSince('1.0.0')
 
 const ENTRY_POINTS = ['src', 'src/testing']
 /** Vitest imports files below `node_modules` without transforming them. */

@@ -3,7 +3,7 @@
  * `npm run sim -- releases` runs many more.
  */
 import { beforeAll, describe, expect, it } from 'vitest'
-import { isInHistory } from '../../support/package/released-versions.js'
+import { isInHistory, releasesSince } from '../../support/package/released-versions.js'
 import { type Build, importBuild } from './builds.js'
 import { FaultSweep } from './faults/sweep.js'
 import { describeRegression } from './sweep.js'
@@ -24,7 +24,7 @@ const REGRESSIONS = [
 /** These programs cover every scenario. */
 const SEEDS = [...REGRESSIONS.map(({ seed }) => seed), 1, 3, 6, 11, 30]
 
-describe.skipIf(!['1.1.0', '1.2.0', '1.3.0'].every(isInHistory))('generated programs with faults', () => {
+describe.skipIf(!releasesSince('1.1.0').every(isInHistory))('generated programs with faults', () => {
   let older: Build
   let newer: Build
 
@@ -40,7 +40,9 @@ describe.skipIf(!['1.1.0', '1.2.0', '1.3.0'].every(isInHistory))('generated prog
   })
 
   it('work at least as well on the working tree', async () => {
-    const sweep = new FaultSweep([older, newer, await importBuild('1.3.0')], await importBuild())
+    const releases = [older, newer]
+    for (const name of releasesSince('1.3.0')) releases.push(await importBuild(name))
+    const sweep = new FaultSweep(releases, await importBuild())
     for (const seed of SEEDS) await sweep.runSeed(seed)
 
     expect(sweep.rejected().map(describeRegression)).toEqual([])

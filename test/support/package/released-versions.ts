@@ -11,7 +11,14 @@ import type * as nestjs from '../../../src/nestjs/index.js'
 import type * as once from '../../../src/once/index.js'
 import type * as socketIo from '../../../src/socket-io/index.js'
 
-export { bundleRelease, commitOf, isInHistory, RELEASES, type Release } from '../../../harness/releases.js'
+export {
+  bundleRelease,
+  commitOf,
+  isInHistory,
+  RELEASES,
+  type Release,
+  releasesSince,
+} from '../../../harness/releases.js'
 
 /** The exports of one version. They have today's types, so a test must use only what that version offers. */
 export type Shoal = Pick<typeof current, 'createNode' | 'defineService' | 'method'>
