@@ -16,6 +16,7 @@ import { TokenBucket } from '../../base/token-bucket.js'
 import { isDeclared } from '../api/call-counters.js'
 import { type ItemSink, nameOf, type Outcome } from '../api/call-request.js'
 import { checkArguments, checkItem, type MethodSchemas, type Problem } from '../api/schemas.js'
+import { canFlow } from '../api/stream-kinds.js'
 import { closeStreams, isAsyncIterable, openStream, withErrorsIgnored } from '../api/user-streams.js'
 import { ItemPump } from '../streams/item-pump.js'
 import { failureText, remoteFailure, tryRefusal } from './handler-errors.js'
@@ -210,7 +211,8 @@ export class HandlerRunner {
     const { node } = this.#options
     // Awaiting a lazy query that is also an async iterable would load all of its rows. A promise has already started.
     const isLazy = isThenable(given) && isAsyncIterable(given) && !(given instanceof Promise)
-    const result = isLazy ? given : await given
+    // A stream that flows by itself would lose items during an `await`.
+    const result = isLazy || (!isThenable(given) && isAsyncIterable(given) && canFlow(given)) ? given : await given
     const items = [result, given].find(isAsyncIterable) ?? result
     if (!isAsyncIterable(items)) {
       closeStreams(items)

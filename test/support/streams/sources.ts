@@ -42,6 +42,8 @@ export interface Source {
   readonly isObservable: boolean
   readonly flowsUnobserved?: true
   readonly isSocket?: true
+  /** The source has its content from the start, so it emits that content as soon as it flows. */
+  readonly isInMemory?: true
   open(context: SourceContext): Items | Promise<Items>
 }
 
@@ -63,6 +65,7 @@ export const SOURCES: readonly Source[] = [
     flowsUnobserved: true,
     open: (context) => createInterface({ input: openFile(context) }),
   },
+  { name: 'a document in memory', isObservable: true, isInMemory: true, open: openDocument },
   { name: 'Readable.from', isObservable: true, open: (context) => Readable.from(generate(context)) },
   { name: 'a PassThrough', isObservable: true, open: (context) => fill(context, new PassThrough()) },
   { name: 'the output of a process', isObservable: true, flowsUnobserved: true, isSocket: true, open: openProcess },
@@ -144,6 +147,14 @@ function openFile(context: SourceContext): Readable {
     else setImmediate(done, new Error('the source failed'))
   }
   return own(context, createReadStream(path, { fs: { open, close, read: readHalf } }))
+}
+
+/** Like a PDF generator, this pushes all pages before anything reads them. */
+function openDocument(context: SourceContext): Readable {
+  const { lines } = context.content
+  const document = new Readable({ read: () => setImmediate(() => document.destroy(new Error('the source failed'))) })
+  for (const line of context.fails ? lines.slice(0, lines.length / 2) : [...lines, null]) document.push(line)
+  return own(context, document)
 }
 
 function openGunzip(context: SourceContext): Readable {

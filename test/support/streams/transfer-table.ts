@@ -17,6 +17,8 @@ export interface Row {
   readonly source: Source
   readonly observer: Observer
   readonly direction: 'upload' | 'download'
+  /** When the handler of a download returns its stream. */
+  readonly returned: 'after an await' | 'at once' | 'at once by an async function'
   readonly route: 'direct' | 'relayed'
   readonly location: 'local' | 'remote'
   readonly reader: 'prompt' | 'late'
@@ -47,12 +49,14 @@ export const ROWS: readonly Row[] = combinations<Row>({
   source: SOURCES,
   observer: OBSERVERS,
   direction: ['upload', 'download'],
+  returned: ['after an await', 'at once', 'at once by an async function'],
   route: ['direct', 'relayed'],
   location: ['local', 'remote'],
   reader: ['prompt', 'late'],
   size: ['small', 'large'],
 })
   .filter(({ source, observer }) => source.isObservable || observer.attach === undefined)
+  .filter((row) => row.returned === 'after an await' || (row.direction === 'download' && row.source.isInMemory))
   // A repeated download gets a new stream from its handler.
   .filter(({ direction, scenario }) => direction === 'upload' || scenario.retriedBy !== 'application')
 
@@ -65,8 +69,9 @@ export function mayFail({ scenario, source, observer, size }: Row): boolean {
   return flows && (size === 'large' || source.isSocket === true)
 }
 
-export function describeRow({ size, location, route, direction, source, observer, reader }: Row): string {
-  return `${size} ${location} ${route} ${direction} of ${source.name}, with ${observer.name} and a ${reader} reader`
+export function describeRow({ size, location, route, direction, returned, source, observer, reader }: Row): string {
+  const what = direction === 'download' ? `${source.name} that is returned ${returned}` : source.name
+  return `${size} ${location} ${route} ${direction} of ${what}, with ${observer.name} and a ${reader} reader`
 }
 
 function combinations<T>(columns: { readonly [Key in keyof T]: readonly T[Key][] }): T[] {

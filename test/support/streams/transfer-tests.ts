@@ -127,7 +127,7 @@ async function startCluster(nodes: TestNodes, transferOf: (id: number) => Transf
       upload: (id, items) => failFirstAttempt(transferOf(id), items) ?? receive(transferOf(id), items),
       relayUpload: (id, items) => upload(node, transferOf(id), items),
       // The types allow no promise here, but an async generator would hide the source from shoal.
-      download: (id) => (failFirstAttempt(transferOf(id)) ?? openSource(transferOf(id))) as unknown as Items,
+      download: (id) => (failFirstAttempt(transferOf(id)) ?? returnSource(transferOf(id))) as unknown as Items,
       relayDownload: (id) => storeOf(node, transferOf(id)).download(id),
       generate: (id) => generate(transferOf(id)),
     })
@@ -158,7 +158,16 @@ async function send(caller: ShoalNode, transfer: Transfer): Promise<Receipt> {
 
 /** The caller must pass the stream to shoal before the next I/O event, because an observer makes the stream flow. */
 async function openSource(transfer: Transfer): Promise<Items> {
-  const items = await transfer.source.open(transfer)
+  return observe(transfer, await transfer.source.open(transfer))
+}
+
+function returnSource(transfer: Transfer): Items | Promise<Items> {
+  if (transfer.returned === 'after an await') return openSource(transfer)
+  const items = observe(transfer, transfer.source.open(transfer) as Items)
+  return transfer.returned === 'at once' ? items : Promise.resolve(items)
+}
+
+function observe(transfer: Transfer, items: Items): Items {
   transfer.hasObserverSeenAll = transfer.observer.attach?.(items, transfer.content)
   return items
 }
