@@ -6,11 +6,12 @@
  */
 import { isObservable, materialize, type Observable, type ObservableNotification, type Subscription } from 'rxjs'
 import { applyDefaultFilter, toProviderError } from './nest-failure.js'
-import { plainData } from './plain-data.js'
+import { plainData, type Replacer } from './plain-data.js'
 
 const DONE: IteratorResult<unknown> = { done: true, value: undefined }
 
 export class HandlerResponses implements AsyncIterableIterator<unknown> {
+  readonly #replace: Replacer
   readonly #onEnd: () => void
   /** An Observable has no backpressure, so its unread notifications are buffered here. */
   #emitted: ObservableNotification<unknown>[] = []
@@ -22,7 +23,8 @@ export class HandlerResponses implements AsyncIterableIterator<unknown> {
   #isDone = false
 
   /** `onEnd` is called once, after the last response or when the reader stops early. */
-  constructor(result: unknown, onEnd: () => void) {
+  constructor(result: unknown, replace: Replacer, onEnd: () => void) {
+    this.#replace = replace
     this.#onEnd = onEnd
     if (isObservable(result)) this.#subscribe(result)
     else this.#emitted = [{ kind: 'N', value: result }, { kind: 'C' }]
@@ -39,7 +41,7 @@ export class HandlerResponses implements AsyncIterableIterator<unknown> {
         const value =
           this.#iterator === undefined ? await this.#nextEmitted() : await this.#nextIterated(this.#iterator)
         if (isAsyncIterable(value)) this.#open(value)
-        else if (value !== undefined) return { done: false, value: plainData(value) }
+        else if (value !== undefined) return { done: false, value: plainData(value, this.#replace) }
       }
     } catch (error) {
       await this.return()
@@ -76,7 +78,7 @@ export class HandlerResponses implements AsyncIterableIterator<unknown> {
     const notification = this.#emitted[this.#readCount++]
     if (notification?.kind === 'N') return notification.value
     this.#end()
-    if (notification?.kind === 'E') throw toProviderError(notification.error)
+    if (notification?.kind === 'E') throw toProviderError(notification.error, this.#replace)
     return undefined
   }
 

@@ -5,7 +5,8 @@
 import { BaseRpcExceptionFilter, RpcException } from '@nestjs/microservices'
 import { type Observable, throwError } from 'rxjs'
 import { isRpcError, PublicRpcError, type RpcErrorFields } from '../base/errors.js'
-import { plainData } from './plain-data.js'
+import { unpackExceptions } from './exception-fields.js'
+import { plainData, type Replacer } from './plain-data.js'
 
 const filter = new BaseRpcExceptionFilter()
 
@@ -29,7 +30,7 @@ export function internalError(error: unknown): Observable<never> {
  * handler can use it to refuse a call. Nest 12 hides such errors, so a plain object with the same fields also refuses
  * the call.
  */
-export function toProviderError(payload: unknown): Error {
+export function toProviderError(payload: unknown, replace: Replacer): Error {
   if (isRpcError(payload)) return payload
   const { name, message, code, executed, ...fields } = Object(payload) as Readonly<Record<string, unknown>>
   const text = typeof message === 'string' ? message : String(payload)
@@ -43,7 +44,7 @@ export function toProviderError(payload: unknown): Error {
   error.stack = `Error: ${text}`
   // Nest's other transports send an error as JSON, which includes its `status` and `response` but not always its
   // message.
-  const data = plainData(isError ? Object.assign({ message }, payload) : payload)
+  const data = plainData(isError ? Object.assign({ message }, payload) : payload, replace)
   return Object.assign(error, { name: isError ? name : 'RpcException', code, data })
 }
 
@@ -52,5 +53,5 @@ export function toProviderError(payload: unknown): Error {
  * own error.
  */
 export function toClientError(error: unknown): unknown {
-  return (isRpcError(error, 'REMOTE') && error.remote?.data) || error
+  return (isRpcError(error, 'REMOTE') && unpackExceptions(error.remote?.data)) || error
 }

@@ -8,12 +8,17 @@ import { isAnyArrayBuffer, isDate, isMap, isNativeError, isSet } from 'node:util
 /** Stops the recursion if a `toJSON` or a getter creates new nested objects without end. */
 const DEPTH_MAX = 1_000
 
+/** Receives each value that needs no conversion, such as an error, and returns the value to send in its place. */
+export type Replacer = (value: unknown) => unknown
+
+export const unchanged: Replacer = (value) => value
+
 /**
  * Copies each object only once, however many references it has. Circular references are preserved, so that the codec
  * can reject them with their path.
  */
-export function plainData(value: unknown): unknown {
-  return plain(value, new Map(), 0)
+export function plainData(value: unknown, replace: Replacer = unchanged): unknown {
+  return plain(value, new Map(), 0, replace)
 }
 
 /**
@@ -43,22 +48,22 @@ function assertDepth(depth: number): void {
     throw new RangeError(`the data is nested more than ${DEPTH_MAX} levels deep and cannot be sent`)
 }
 
-function plain(value: unknown, copies: Map<object, unknown>, depth: number): unknown {
-  if (!needsConversion(value)) return value
+function plain(value: unknown, copies: Map<object, unknown>, depth: number, replace: Replacer): unknown {
+  if (!needsConversion(value)) return replace(value)
   const known = copies.get(value)
   if (known !== undefined) return known
   assertDepth(depth)
   const data = jsonOf(value)
-  if (!needsConversion(data)) return data
+  if (!needsConversion(data)) return replace(data)
   if (Array.isArray(data)) {
     const items: unknown[] = []
     copies.set(value, items).set(data, items)
-    for (const item of data) items.push(plain(item, copies, depth + 1))
+    for (const item of data) items.push(plain(item, copies, depth + 1, replace))
     return items
   }
   const copy = withoutMethods(data)
   copies.set(value, copy).set(data, copy)
-  for (const key of Object.keys(copy)) copy[key] = plain(copy[key], copies, depth + 1)
+  for (const key of Object.keys(copy)) copy[key] = plain(copy[key], copies, depth + 1, replace)
   return copy
 }
 

@@ -21,10 +21,12 @@ import {
   type Subscription,
   stream,
 } from '../index.js'
+import { packException } from './exception-fields.js'
 import { HandlerResponses } from './handler-responses.js'
 import { internalError } from './nest-failure.js'
 import { NodeHandle, type NodeSource, type ShoalEvents } from './node-handle.js'
 import { DEFAULT_SERVICE, eventServiceOf, fromNats, methodNameOf, streamMethodOf, targetOf } from './pattern.js'
+import { unchanged } from './plain-data.js'
 import { ShoalContext } from './shoal-context.js'
 
 /** Options of {@link ShoalServer}. */
@@ -69,7 +71,13 @@ interface Subscriber {
   readonly options: SubscribeOptions
 }
 
-type HandlerArguments = [run: MessageHandler, data: unknown, pattern: string, delivery?: EventDelivery]
+type HandlerArguments = [
+  run: MessageHandler,
+  data: unknown,
+  pattern: string,
+  delivery?: EventDelivery | undefined,
+  canUnpack?: boolean,
+]
 
 interface Service {
   readonly methods: Record<string, Method | Stream>
@@ -186,11 +194,11 @@ export class ShoalServer extends Server<ShoalEvents> implements CustomTransportS
       const { idempotent, timeout, loadShedding = true }: MethodOptions = run.extras ?? {}
       const all = streamMethodOf(target.method)
       methods[all] = stream({ idempotent, timeout, loadShedding })
-      handlers[all] = (data, requestedPattern = route) => {
+      handlers[all] = (data, requestedPattern = route, canUnpack = false) => {
         const others = isEvent ? this.#events.filter((one) => one.route === route && one.run !== run) : []
         // Nest has logged their errors.
         for (const other of others) this.#collectResponses(other.run, data, String(requestedPattern)).catch(() => {})
-        return this.#runHandler(run, data, String(requestedPattern))
+        return this.#runHandler(run, data, String(requestedPattern), undefined, canUnpack === true)
       }
       if (isEvent) continue // an event handler receives `emit` through its subscription
       methods[target.method] = method({ idempotent, timeout, loadShedding })
@@ -222,16 +230,18 @@ export class ShoalServer extends Server<ShoalEvents> implements CustomTransportS
   }
 
   /** Runs a handler between Nest's start and end hooks, which tracing libraries use. */
-  #runHandler(...[run, data, pattern, delivery]: HandlerArguments): Promise<HandlerResponses> {
+  #runHandler(...[run, data, pattern, delivery, canUnpack]: HandlerArguments): Promise<HandlerResponses> {
     const call = currentCall()
     if (call === undefined) throw new Error(`the handler of '${pattern}' was invoked outside of a shoal call`)
     const context = new ShoalContext([call, pattern, delivery])
+    // A local caller gets the exception itself.
+    const replace = canUnpack && call.caller.node !== this.#handle.node.name ? packException : unchanged
     const begin = this.onProcessingStartHook ?? ((_id, _context, done) => done()) // Nest 11.0 has no hooks
     return new Promise((resolve, reject) => {
       const work = async (): Promise<void> => {
         // The promise rejects only if an exception filter has thrown.
         const result: unknown = await run(data, context).catch(internalError)
-        resolve(new HandlerResponses(result, () => this.onProcessingEndHook?.(this.transportId, context)))
+        resolve(new HandlerResponses(result, replace, () => this.onProcessingEndHook?.(this.transportId, context)))
       }
       Promise.resolve(begin(this.transportId, context, work)).catch(reject)
     })

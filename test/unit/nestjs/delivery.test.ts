@@ -1,5 +1,7 @@
 /** Events and follow-up calls of Nest applications reach their handlers, in virtual time. */
-import { Logger } from '@nestjs/common'
+import { inspect } from 'node:util'
+import { ConflictException, Logger } from '@nestjs/common'
+import { RpcException } from '@nestjs/microservices'
 import { concat, finalize, firstValueFrom, lastValueFrom, NEVER, of, throwError } from 'rxjs'
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { ShoalNode } from '../../../src/index.js'
@@ -161,5 +163,52 @@ describe('firstValueFrom on a local handler', () => {
     await net.run(firstValueFrom(local.send('orders.follow', 1)))
     await net.advance(5)
     expect(signal?.aborted).toBe(true)
+  })
+})
+
+describe('an exception inside a response', () => {
+  const serveValue = (handle: () => unknown) => serve({ pattern: 'orders.get', isEvent: false, handle })
+  const ask = (client: ShoalClient) => net.run(firstValueFrom(client.send('orders.get', 1)).catch((error) => error))
+
+  it('reaches another node as an error with its fields', async () => {
+    const conflict = Object.assign(new ConflictException('sold out'), { code: 'SOLD_OUT', data: new Date(5) })
+    await serveValue(() => [new RpcException({ statusCode: 404 }), conflict])
+    const errors = await ask(remote)
+    expect(errors).toEqual([expect.any(Error), expect.any(Error)])
+    expect({ ...errors[0] }).toStrictEqual({ error: { statusCode: 404 }, message: 'Rpc Exception' })
+    expect(errors[1]).toMatchObject({ status: 409, response: { message: 'sold out' }, code: 'SOLD_OUT' })
+    expect(errors[1].data).toEqual(new Date(5))
+  })
+
+  it("keeps its fields inside a filter's error", async () => {
+    await serveValue(() => throwError(() => ({ reason: new ConflictException() })))
+    expect((await ask(remote)).reason.status).toBe(409)
+  })
+
+  it('does not expose the fields of other errors, even of its cause', async () => {
+    const cause = Object.assign(new Error('refused'), { password: 'hunter2' })
+    await serveValue(() => [new ConflictException('sold out', { cause }), new RpcException(cause), cause])
+    const errors = await ask(remote)
+    expect([errors[0].status, errors[0].cause instanceof Error]).toEqual([409, true])
+    expect(inspect(errors, { depth: null, showHidden: true })).not.toContain('hunter2')
+  })
+
+  it.each<[string, (response: object) => unknown]>([
+    ['circular', (response) => response],
+    ['too large', () => 'x'.repeat(70_000)],
+  ])('arrives as an ordinary error if its fields are %s', async (_name, detailOf) => {
+    const response = { message: 'sold out' }
+    await serveValue(() => new ConflictException(Object.assign(response, { detail: detailOf(response) })))
+    const error = await ask(remote)
+    expect([error.name, error.message, Object.keys(error)]).toEqual(['ConflictException', 'sold out', []])
+  })
+
+  it('is the same object for a local client, and an ordinary error for a caller without Nest', async () => {
+    const conflict = new ConflictException()
+    await serveValue(() => conflict)
+    expect(await ask(local)).toBe(conflict)
+    const stream = (await remote.connect()).streamCb('orders', 'get$', [1])
+    const { value } = await net.run(stream[Symbol.asyncIterator]().next())
+    expect([value instanceof Error, Object.keys(value as object)]).toEqual([true, []])
   })
 })

@@ -1,0 +1,63 @@
+/**
+ * Carries the fields of Nest's exceptions inside a response to another node. The codec sends only an error's name,
+ * message, code, data and cause, but Nest applications read fields such as `status`. These fields travel as JSON in the
+ * error's `data`, as they would over Nest's TCP transport. Other errors are left alone, because their fields can hold
+ * secrets.
+ */
+import { RpcException } from '@nestjs/microservices'
+import { tryOrUndefined } from '../base/errors.js'
+
+const FIELDS_KEY = 'shoal.nestjs.fields'
+/** Larger fields are not sent, so that they do not push a response over the size limit of a message. */
+const JSON_LENGTH_MAX = 65_536
+
+type AnyError = Error & { code?: unknown; data?: unknown }
+
+/** Replaces a Nest exception with an error that carries its fields, if they can be sent. Keeps any other value. */
+export function packException(value: unknown): unknown {
+  if (!isNestException(value)) return value
+  const json = tryOrUndefined(() => JSON.stringify(value, withoutPrivateFields))
+  if (json?.[0] !== '{' || json.length > JSON_LENGTH_MAX) return value
+  const { name, message, code, data, cause } = value
+  // A custom codec may rely on the class and the own fields of the exception.
+  const packed = Object.assign(new Error(message), value, { name, code, cause, data: { [FIELDS_KEY]: json, data } })
+  return Object.setPrototypeOf(packed, Object.getPrototypeOf(value))
+}
+
+/** Restores the fields of each packed exception in a response, in place. Returns the response. */
+export function unpackExceptions(value: unknown, seen: Set<unknown> = new Set()): unknown {
+  if (value instanceof Error) unpack(value)
+  else if (isContainer(value) && !seen.has(value)) {
+    seen.add(value)
+    for (const item of Object.values(value)) if (typeof item === 'object') unpackExceptions(item, seen)
+  }
+  return value
+}
+
+function unpack(error: AnyError): void {
+  const { [FIELDS_KEY]: json, data } = Object(error.data)
+  if (typeof json !== 'string') return
+  if (data === undefined) delete error.data
+  else error.data = data
+  // The codec has already delivered `cause` and `data`, with their types.
+  const { cause: _cause, data: _data, ...fields } = tryOrUndefined(() => JSON.parse(json)) ?? {}
+  // An assignment to `__proto__` would replace the prototype of the error.
+  Object.defineProperties(error, Object.getOwnPropertyDescriptors(fields))
+}
+
+/** An `HttpException` is recognized by its methods, because this package does not depend on `@nestjs/common`. */
+function isNestException(value: unknown): value is AnyError {
+  return value instanceof RpcException || (value instanceof Error && 'getStatus' in value && 'getResponse' in value)
+}
+
+/** A replacer for `JSON.stringify`. It reads the original, because `item` is the result of the error's `toJSON`. */
+function withoutPrivateFields(this: Record<string, unknown>, key: string, item: unknown): unknown {
+  const original = this[key]
+  if (!(original instanceof Error) || isNestException(original)) return item
+  const { name, message, code } = original as AnyError
+  return { name, message, code }
+}
+
+function isContainer(value: unknown): value is object {
+  return Array.isArray(value) || (value != null && Object.getPrototypeOf(value) === Object.prototype)
+}
