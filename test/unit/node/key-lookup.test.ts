@@ -41,6 +41,18 @@ async function expectLookupsToMatchCalls({ net, caller, providers }: Cluster, ke
   }
 }
 
+it('a number or bigint in the call option key reaches the same node as in a contract or a lookup', async () => {
+  const { net, caller } = await cluster()
+  const served = new Set<unknown>()
+  for (const key of [0, -0, -1, 1.5, 7, 8, 9, 1e21, 7n, 2n ** 70n]) {
+    const byOption = await net.run(caller.stub(Rooms).$with({ key }).who('another key'))
+    const byContract = await net.run(caller.stub(Rooms).who(key))
+    expect([byContract, caller.getNodes(Rooms, { key })[0]]).toEqual([byOption, byOption])
+    served.add(byOption)
+  }
+  expect(served.size).toBeGreaterThan(1)
+})
+
 it('the first node of a key serves its calls after joins, leaves, pauses and changes of weights and versions', async () => {
   const change = fc.record({
     kind: fc.constantFrom('join', 'leave', 'pause', 'resume', 'weight', 'version'),
