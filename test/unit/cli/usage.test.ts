@@ -17,6 +17,10 @@ it('rejects invalid arguments with exit code 2 and a hint, without contacting th
     [['call', 'orders.place', '{"item":"book", }'], 'remove the comma before the closing bracket'],
     [['call', 'orders.place', '{item:",}"}'], 'keys and strings need double quotes'],
     [['call', 'users.get', 'x'], `a string needs its own quotes, as in '"x"'`],
+    [['call', 'orders.place', '{"price": NaN}'], 'JSON has no NaN'],
+    [['call', 'orders.place', '[1,-Infinity]'], 'JSON has no -Infinity'],
+    [['call', 'orders.place', 'NaN'], 'JSON has no NaN'],
+    [['call', 'orders.place', '{item:"[NaN]"}'], 'keys and strings need double quotes'],
     [['bench', '--calls', '0'], 'whole number'],
   ]
   for (const [words, message] of refusals) {
