@@ -80,8 +80,8 @@ export async function problemOfCall(
     const onUnfiltered = (): void => report?.(route, own)
     if (data !== undefined && schema)
       data = await within(listedFields(schema, data, onUnfiltered), SCHEMA_WAIT_MS, systemClock)
-    // The message of a failed downstream call contains node names.
-    const message = isDownstreamOutage(remote) ? '' : remote.message
+    // The message of a failed downstream call contains node names, and possibly the reason that `authorize` gave.
+    const message = isDownstreamOutage(remote) || isDownstreamFailure(remote) ? '' : remote.message
     return new Problem(status, own, { executed, detail: detailOf(own, message, status), data })
   }
   const status = statusOf(error, route, caller)
@@ -114,6 +114,14 @@ function detailOf(code: string, message: string, status: number): string {
  */
 function isDownstreamOutage({ name, code }: RemoteFailure): boolean {
   return name === 'RpcError' && OUTAGE_CODES.has(code)
+}
+
+/**
+ * Whether shoal itself failed a downstream call, for example with UNAUTHORIZED. An `RpcError` that an application
+ * creates names no call, unless it comes from a handler further down, which has then run.
+ */
+function isDownstreamFailure({ name, executed }: RemoteFailure): boolean {
+  return name === 'RpcError' && executed === 'no'
 }
 
 function statusOf(error: RpcError, route: Route, caller: string): number {

@@ -5,7 +5,7 @@ import { type Contract, defineService, isShoalError, method, RpcError, stream } 
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 
 type Definition = Contract['methods'][string]
-type Failure = 'absent' | 'overloaded' | 'slow' | 'crashed' | 'throwing'
+type Failure = 'absent' | 'overloaded' | 'slow' | 'crashed' | 'throwing' | 'denied'
 
 interface Layout {
   /** Whether the route's handler runs on the gateway's node. */
@@ -29,7 +29,10 @@ const never = (): Promise<never> => new Promise(() => {})
 
 /** Starts the service `stock`, so that the next call to it fails in the given way. */
 async function startStock(failure: Exclude<Failure, 'absent'>): Promise<void> {
-  const node = await net.node({ name: 'secret-stock' })
+  const node = await net.node({
+    name: 'secret-stock',
+    ...(failure === 'denied' && { authorize: () => 'a secret rule' }),
+  })
   const reserve = (): Promise<never> => {
     if (failure === 'crashed') net.crash(node)
     return failure === 'throwing' ? Promise.reject(new Error('a bug')) : never()
@@ -148,6 +151,19 @@ describe("a route's own mapping", () => {
   ])('decides the status, and sends no node names (%s)', async (failure, status, code, detail) => {
     const { request } = await serve(Mapped, failure)
     expect(JSON.parse((await request()).text)).toMatchObject({ status, code, detail, executed: 'yes' })
+  })
+
+  describe.each<Layout>([{ isLocal: true }, {}, { isChain: true }])('of UNAUTHORIZED with the layout %o', (layout) => {
+    const Guarded = method({ http: { route: 'POST /', errors: { UNAUTHORIZED: 401 } } })
+
+    it.each<[Failure | Error, string]>([
+      ['denied', 'Unauthorized'],
+      [Object.assign(new Error('Sign in again'), { code: 'UNAUTHORIZED' }), 'Sign in again'],
+      [new RpcError('UNAUTHORIZED', 'The session expired', { executed: 'no' }), 'The session expired'],
+    ])("sends only the application's messages (%s)", async (failure, detail) => {
+      const { request } = await serve(Guarded, failure, layout)
+      expect(JSON.parse((await request()).text)).toMatchObject({ status: 401, code: 'UNAUTHORIZED', detail })
+    })
   })
 })
 
