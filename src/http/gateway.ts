@@ -42,6 +42,7 @@ import { StreamReplies } from './responses/stream-replies.js'
 import { bodyBytesRule, groupBy, matches, type Route, type RoutePath, routesOf, segmentsOf } from './routes.js'
 import { sheddingTimeouts } from './shed-routes.js'
 import { callWithUpload } from './transfer.js'
+import { createProviderCheck } from './unvalidated-routes.js'
 
 type CallHeaders = Readonly<Record<string, string | null | undefined>> | HeaderCollection | Response | undefined
 
@@ -145,7 +146,7 @@ const TRACEPARENT = /^(?!ff)[0-9a-f]{2}-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{
  * node of the cluster.
  *
  * Throws `INVALID_ARGUMENT` for an invalid option, an invalid route or conflicting routes. Emits the process warning
- * `SHOAL_OPEN_SCHEMA` for schemas that cannot be converted to JSON Schema.
+ * `SHOAL_OPEN_SCHEMA` for schemas that cannot be converted to JSON Schema, and `SHOAL_ZERO_TIMEOUT` for one-way routes.
  *
  * @remarks
  * Type conversion needs zod 4.2, arktype 2.1.28, or valibot with `toStandardJsonSchema`. It follows these rules:
@@ -188,6 +189,7 @@ export function createGateway<Context = unknown>(
   const effect =
     'so OpenAPI shows untyped objects and path and query values stay strings; use a schema library that supports Standard JSON Schema'
   if (open !== '') process.emitWarning(`no JSON Schema for ${open}, ${effect}`, { code: 'SHOAL_OPEN_SCHEMA' })
+  warnOfOneWayRoutes(routes)
   const prefix = options.prefix?.replace(/\/$/, '') ?? ''
   const resolved = { ...options, ...inheritedOptions(options, ['headers']), prefix }
   const handle = createRequestHandler(node, routes, resolved as GatewayOptions)
@@ -207,12 +209,23 @@ export type Edge = Gateway
 /** @deprecated Use {@link GatewayOptions}. */
 export type EdgeOptions<Context = unknown> = GatewayOptions<Context>
 
+function warnOfOneWayRoutes(routes: readonly Route[]): void {
+  const oneWay = routes.filter(({ definition }) => definition.kind === 'method' && definition.timeout === 0)
+  if (oneWay.length === 0) return
+  process.emitWarning(
+    `timeout: 0 makes the calls of ${oneWay.map(({ route }) => `'${route}'`).join(', ')} one-way, so an HTTP client can ` +
+      'get a success status although its input is invalid or the handler fails. To wait for the reply, set a timeout above 0',
+    { code: 'SHOAL_ZERO_TIMEOUT' },
+  )
+}
+
 function createRequestHandler(node: ShoalNode, routes: readonly Route[], options: GatewayOptions): RequestHandler {
   const { maxBodyBytes = 1_048_576, bodyTimeout: timeoutMs = 10_000, prefix = '', retry } = options
   const byLength = groupBy(routes, ({ segments }) => segments.length)
   const document = options.openapi && documentOf(routes, options.openapi)
   const streams = new StreamReplies(node)
   const loopQueue = new LoopQueue({ clock: systemClock, timeoutOf: sheddingTimeouts(node) })
+  const checkProviders = createProviderCheck(node)
   const responderContext = {
     // A script that only writes the OpenAPI document has no node, so the node is not used before the first request.
     get nodeName(): string {
@@ -246,6 +259,7 @@ function createRequestHandler(node: ShoalNode, routes: readonly Route[], options
       }
       const queued = loopQueue.wait(route)
       if (queued !== undefined) await queued
+      checkProviders(route)
       responder.isCalled = true
       if (definition.kind === 'method' && upload === undefined)
         return responder.ofResult(await node.callCb(contract, method, args, callOptions))

@@ -1,5 +1,6 @@
 /** Generates the OpenAPI 3.1 document for the routes of a gateway. */
 
+import { tryOrUndefined } from '../../base/errors.js'
 import type { JsonSchema } from '../json-schema.js'
 import { groupBy, type Route } from '../routes.js'
 import { Components } from './components.js'
@@ -15,7 +16,9 @@ export interface OpenApiInfo {
 
 const OPEN: JsonSchema = { type: 'object', additionalProperties: {} }
 
-export function documentOf(routes: readonly Route[], info: OpenApiInfo): Record<string, unknown> {
+export function documentOf(routes: readonly Route[], given: OpenApiInfo): Record<string, unknown> {
+  // Configuration libraries return proxies, which `structuredClone` refuses.
+  const info: unknown = tryOrUndefined(() => structuredClone(given)) ?? JSON.parse(JSON.stringify(given))
   const components = new Components()
   const problem = components.add('Problem', PROBLEM)
   const byName = groupBy(routes, ({ name }) => name)
