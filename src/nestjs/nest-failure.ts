@@ -30,7 +30,7 @@ export function internalError(error: unknown): Observable<never> {
  * handler can use it to refuse a call. Nest 12 hides such errors, so a plain object with the same fields also refuses
  * the call.
  */
-export function toProviderError(payload: unknown, replace: Replacer): Error {
+export function toProviderError(payload: unknown, replace?: Replacer): Error {
   if (isRpcError(payload)) return payload
   const { name, message, code, executed, ...fields } = Object(payload) as Readonly<Record<string, unknown>>
   const text = typeof message === 'string' ? message : String(payload)
