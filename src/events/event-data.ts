@@ -16,7 +16,7 @@ const DATA_BYTES_MAX = 16 * 1024 * 1024 + 32 * 1024
 export function encodeData(codec: PayloadCodec, { event, data }: { event: string; data: unknown }): Uint8Array {
   let bytes: Uint8Array
   try {
-    bytes = codec.encode([data], 'data')
+    bytes = codec.encode([data], 'data', DATA_BYTES_MAX)
   } catch (error) {
     const problem = messageOf(error, 'its data cannot be sent').replace(/^data\[0]/, 'data')
     const isTooLarge = error instanceof Error && 'tooLarge' in error && error.tooLarge === true

@@ -77,7 +77,7 @@ export function detailsFromPayload(codec: PayloadCodec, code: CallErrorCode, pay
 
 function tryEncode(codec: PayloadCodec, value: unknown, bytesMax: number): Uint8Array | undefined {
   try {
-    const bytes = codec.encode(value, 'error')
+    const bytes = codec.encode(value, 'error', bytesMax)
     return bytes.length <= bytesMax ? bytes : undefined
   } catch {
     return undefined // the error is then sent without this data

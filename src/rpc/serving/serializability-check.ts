@@ -9,6 +9,7 @@ import { messageOf } from '../../base/names.js'
 import { type CallRequest, nameOf } from '../api/call-request.js'
 import { findChangedType } from '../codec/changed-type.js'
 import type { PayloadCodec } from '../codec/codec.js'
+import { FRAME_BYTES_MAX } from '../wire/limits.js'
 import type { IncomingCall } from './incoming-call.js'
 
 /** Several calls of each method are checked, because the first results may be empty. */
@@ -60,7 +61,7 @@ export class SerializabilityCheck {
     let change: string | undefined
     try {
       for (const [root, value] of Object.entries(values)) {
-        const bytes = this.#codec.encode(value, root)
+        const bytes = this.#codec.encode(value, root, FRAME_BYTES_MAX)
         change ??= findChangedType(value, this.#codec.decode(bytes), root)
       }
     } catch (error) {

@@ -79,6 +79,13 @@ describe('a value of several megabytes', () => {
     expect(dispatcher.arrived.length).toBe(1)
   })
 
+  it('is sent above the limit of its sender if the receiver has a higher limit', async () => {
+    const { candidate, dispatcher } = await testbed.callee({ frameBytesMax: 4 * MIB })
+    const { peers } = testbed.caller({ frameBytesMax: MIB })
+    await failureOf(peers.attempt(candidate, request('echo', [new Uint8Array(2 * MIB)])))
+    expect(dispatcher.arrived.length).toBe(1)
+  })
+
   it('is overtaken by a later small call on a slow link', async () => {
     const { candidate, server } = await testbed.callee()
     const { peers } = testbed.caller()

@@ -1,0 +1,102 @@
+/** A value above the size limit is refused once the encoder reaches the limit, so the rest of it is never read. */
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import type { ShoalNode } from '../../../../src/index.js'
+import { PlainCodec } from '../../../../src/rpc/codec/codec.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { rejection } from '../../../support/nodes/test-nodes.js'
+
+interface Reports {
+  take(rows: object[]): void
+}
+
+const PAGE = 'x'.repeat(20_000)
+
+describe('a node', () => {
+  let net: TestNetwork
+  let caller: ShoalNode
+  let provider: ShoalNode
+  let tailReads: number
+
+  /** Returns 40 MB of rows. Only an encoder that continues far beyond the limit reads the last row. */
+  function rows(): object[] {
+    const tail = Object.defineProperty({}, 'page', { enumerable: true, get: () => ++tailReads })
+    return [...Array.from({ length: 2_000 }, (_, id) => ({ id, at: new Date(id), page: PAGE })), tail]
+  }
+
+  async function firstItem(node: ShoalNode): Promise<unknown> {
+    for await (const item of node.streamCb('reports', 'feed', [])) return item
+    return undefined
+  }
+
+  beforeEach(async () => {
+    tailReads = 0
+    net = createTestNetwork()
+    caller = await net.node({ name: 'caller' })
+    provider = await net.node({ name: 'provider', local: 'clone' })
+    provider.on('fault', () => {})
+    await provider.provide('reports', {
+      take: () => {},
+      list: rows,
+      async *feed() {
+        yield rows()
+      },
+    })
+    await provider.subscribe('report', () => {})
+    await provider.subscribe('job', () => {}, { group: 'workers', retries: 2 })
+    await net.settled()
+  })
+  afterEach(() => net.close())
+
+  it.each<[string, () => Promise<unknown>, string, string]>([
+    ['arguments', () => caller.callCb('reports', 'take', [rows()]), 'no', 'use a stream'],
+    [
+      "a client's arguments",
+      async () => (await net.client()).stub<Reports>('reports').take(rows()),
+      'no',
+      'use a stream',
+    ],
+    ['a result', () => caller.callCb('reports', 'list', []), 'yes', 'use a stream'],
+    ['a stream item', () => firstItem(caller), 'yes', 'send smaller items'],
+    ['an event', () => caller.publish('report', rows()), 'no', 'use a stream'],
+    ['an event for a group', () => caller.publish('job', rows()), 'no', 'publish a reference'],
+    ['cloned arguments', () => provider.callCb('reports', 'take', [rows()]), 'no', 'use a stream'],
+    ['a cloned result', () => provider.callCb('reports', 'list', []), 'yes', 'use a stream'],
+    ['a cloned stream item', () => firstItem(provider), 'yes', 'send smaller items'],
+  ])('refuses %s above the limit without reading the rest', async (_, send, executed, remedy) => {
+    await net.run(caller.callCb('reports', 'take', []))
+
+    const error = await net.run(rejection(send()))
+
+    expect(error).toMatchObject({ code: 'TOO_LARGE', executed, message: expect.stringContaining(remedy) })
+    expect(tailReads).toBe(0)
+  })
+})
+
+describe.each(['plain', 'bundled', 'records'] as const)('the default codec in the form %s', (form) => {
+  const LIMIT = 10_000
+  const encode = (value: unknown, bytesMax?: number): Uint8Array =>
+    new PlainCodec({ payloadBytesMax: LIMIT }).encodeAs(form, value, 'v', bytesMax)
+
+  it.each([100, 4_000, 9_000])('names a circular reference beside %i bytes of other data', (size) => {
+    const user = { picture: Buffer.alloc(size), posts: [] as object[] }
+    user.posts.push({ author: user })
+    expect(() => encode(user, LIMIT)).toThrow('v.posts[0].author refers back to v')
+  })
+
+  it('refuses a deeply nested value at the limit', () => {
+    let value: object = { data: Buffer.alloc(2 * LIMIT) }
+    for (let depth = 0; depth < 40; depth++) value = { value }
+    expect(() => encode(value, LIMIT)).toThrow('v takes more than the limit of 10000 bytes')
+  })
+
+  it.each([undefined, 3 * LIMIT])(
+    'encodes a value above its own limit if the limit of the receiver is %s',
+    (bytesMax) => {
+      expect(encode([Buffer.alloc(2 * LIMIT)], bytesMax).length).toBeGreaterThan(2 * LIMIT)
+    },
+  )
+
+  it('encodes a value that is within the limit only without bundled strings', () => {
+    expect(encode(new Array(4_900).fill('a'), LIMIT).length).toBeLessThanOrEqual(LIMIT)
+  })
+})
