@@ -10,7 +10,6 @@ import type { RoutePath } from '../routes.js'
 import { type Inbound, ORIGIN, type RequestHandler, type RouterCheck } from './inbound.js'
 import { discardBodyAfter, inboundOf } from './node-request.js'
 import { abortResponse, mergedHeaders, replyOfResponse } from './node-response.js'
-import { SharedBody } from './shared-body.js'
 
 /** A plugin for Fastify's `app.register`. */
 export type FastifyPlugin = (app: object, options: { readonly prefix?: string }) => Promise<void>
@@ -77,9 +76,8 @@ export function fastifyPluginOf(handle: RequestHandler, routes: readonly RoutePa
         const url = urlOf(request).replace(ORIGIN, '')
         const [base = ''] = mountPath.exec(url) ?? []
         const payload = payloads.get(request) ?? request.raw
-        const replaced = payload === request.raw ? undefined : new SharedBody(payload)
-        const plain = inboundOf(request.raw, request, { base, url: url.slice(base.length) }, replaced)
-        const inbound = replaced === undefined ? plain : withPayload(plain, payload)
+        const plain = inboundOf(request.raw, reply.raw, request, { base, url: url.slice(base.length), payload })
+        const inbound = payload === request.raw ? plain : withPayload(plain, payload)
         const replied = handle(inbound, true, (route) => route === own)
         if (replied === undefined) {
           inbound.shared?.release()

@@ -25,7 +25,7 @@ export function listenerOf(handle: RequestHandler): Listener {
     const incoming = isWrapped(request) ? request.raw : request
     const { baseUrl = '' } = request as { baseUrl?: string }
     const url = isWrapped(request) ? urlOf(request) : (incoming.url ?? '/')
-    const inbound = inboundOf(incoming, request, { base: baseUrl, url })
+    const inbound = inboundOf(incoming, 'hijack' in given ? given.raw : given, request, { base: baseUrl, url })
     const replied = handle(
       inbound,
       next !== undefined,

@@ -1,6 +1,7 @@
 /** Turns a request of a Node.js server into an `Inbound`. Express and Fastify add their own fields to such a request. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
+import type { Readable, Writable } from 'node:stream'
 import { type Inbound, ORIGIN } from './inbound.js'
 import { type Kept, withKeptBody } from './kept-body.js'
 import { requestOf } from './lazy-request.js'
@@ -11,21 +12,23 @@ import { SharedBody } from './shared-body.js'
  * read the response first.
  */
 const LINGER_MS = 1_000
+const DISCARDED_BYTES_MAX = 16 * 1_048_576
 const EXPRESS_FIX = 'mount the gateway before the body parser'
 const FASTIFY_FIX = 'use app.register(gateway.fastify), and do not read the body in a hook'
 
 const SIGNALS = new WeakMap<Socket, AbortSignal>()
 
 /**
- * `context` is the framework's request, and `base` is the mount path that precedes `url`. Pass `shared` if a hook has
+ * `context` is the framework's request, and `base` is the mount path that precedes `url`. Pass `payload` if a hook has
  * replaced the body stream.
  */
 export function inboundOf(
   incoming: IncomingMessage,
+  response: ServerResponse,
   context: object,
-  { base, url }: Pick<Inbound, 'base' | 'url'>,
-  shared: SharedBody | undefined = unreadBodyOf(incoming),
+  { base, url, payload = incoming }: Pick<Inbound, 'base' | 'url'> & { readonly payload?: Readable },
 ): Inbound {
+  const shared = payload === incoming ? unreadBodyOf(incoming, response) : new SharedBody(payload, undefined, response)
   const { method = 'GET', headers, socket } = incoming
   const inbound: Inbound = {
     method,
@@ -43,9 +46,11 @@ export function inboundOf(
   return withKeptBody(inbound, keptBy(context, incoming), context === incoming ? EXPRESS_FIX : FASTIFY_FIX)
 }
 
-function unreadBodyOf(incoming: IncomingMessage): SharedBody | undefined {
+function unreadBodyOf(incoming: IncomingMessage, response: ServerResponse): SharedBody | undefined {
   const isRead = incoming.readableEnded || (incoming.readableFlowing === true && incoming.readableDidRead)
-  return isRead || !hasBody(incoming) ? undefined : new SharedBody(incoming, incoming.headers['content-length'])
+  return isRead || !hasBody(incoming)
+    ? undefined
+    : new SharedBody(incoming, incoming.headers['content-length'], response)
 }
 
 function hasBody({ headers, httpVersionMajor }: IncomingMessage): boolean {
@@ -84,7 +89,16 @@ function newSignal(socket: Socket): AbortSignal {
  */
 export function discardBodyAfter(response: ServerResponse, incoming: IncomingMessage, { shared }: Inbound): void {
   if (shared !== undefined) response.once('finish', () => shared.release())
-  if (incoming.readableEnded || !hasBody(incoming)) return
+  if (incoming.readableEnded || !hasBody(incoming) || shared?.isRefused) return
+  // An HTTP/2 response emits `finish` only when the request has ended too, but its stream does not wait for that.
+  const stream = incoming.httpVersionMajor > 1 ? (response as { stream?: Writable }).stream : undefined
+  if (stream !== undefined) {
+    stream.once('finish', () => {
+      shared?.release()
+      for (const body of new Set([incoming, shared?.source ?? incoming])) discardHttp2Body(body, stream)
+    })
+    return
+  }
   response.once('finish', () => {
     // `resume` has no effect until the tick after the shared body has removed its `readable` listener.
     process.nextTick(() => incoming.resume())
@@ -92,5 +106,19 @@ export function discardBodyAfter(response: ServerResponse, incoming: IncomingMes
     if (incoming.unpipe().complete !== false) return
     const timer = setTimeout(() => incoming.complete || incoming.socket.destroy(), LINGER_MS).unref()
     incoming.once('close', () => clearTimeout(timer))
+  })
+}
+
+/**
+ * An open HTTP/2 stream does not delay the other requests of its connection, so a slow client or an observer may finish.
+ * The stream is reset only if too many bytes arrive that nobody reads.
+ */
+function discardHttp2Body(body: Readable, stream: Writable): void {
+  process.nextTick(() => body.resume())
+  if (body.listenerCount('data') > 0) return
+  let bytes = 0
+  body.on('data', ({ length = 0 }) => {
+    bytes += length
+    if (bytes > DISCARDED_BYTES_MAX) stream.destroy()
   })
 }

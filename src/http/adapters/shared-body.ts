@@ -4,7 +4,12 @@
  *
  * The gateway receives every byte, or its read fails with the cause. Observers can run ahead of the handler by
  * `AHEAD_BYTES_MAX`, so a hook that waits for the end of a small body does not depend on the handler.
+ *
+ * The gateway ignores `pause`, so that a slow pipe cannot block a request. The exception is an observer that pauses at
+ * a chunk and also responds, such as a size limiter. It has refused the body, so the gateway stops reading.
  */
+import type { ServerResponse } from 'node:http'
+import type { Writable } from 'node:stream'
 import { type BodyStream, bodyLost, streamOnDemand } from '../input/body-bytes.js'
 import { JSON_TYPE, MULTIPART_TYPE } from '../values.js'
 
@@ -19,8 +24,12 @@ const READ_AHEAD = `middleware read the request body more than ${QUEUED_BYTES_MA
 const DECODED =
   'setEncoding has replaced bytes of the request body that are not valid text; do not call it on the request'
 
+type ResponseState = Pick<ServerResponse, 'headersSent' | 'statusCode'>
+const NO_RESPONSE: ResponseState = { headersSent: false, statusCode: 200 }
+
 export class SharedBody {
   readonly #source: BodyStream
+  readonly #response: ResponseState
   readonly #contentLength: string | undefined
   readonly #wasFlowing: boolean
   readonly #queue: (Buffer | string)[] = []
@@ -32,13 +41,27 @@ export class SharedBody {
   #receivedBytes = 0
   /** Why bytes may be lost. The read then fails at its end, unless the body has its declared length. */
   #possibleLoss: string | undefined
+  #pauseCount = 0
+  #isRefused = false
+  #isUpload = false
+  /** The gateway's turn to read, if it shares the body with middleware that calls `read`. */
+  #turn: 'scheduled' | 'running' | undefined
 
   /** Pauses a flowing source until `open` or `release`. */
-  constructor(source: BodyStream, contentLength?: string) {
+  constructor(source: BodyStream, contentLength?: string, response: ResponseState = NO_RESPONSE) {
     this.#source = source
+    this.#response = response
     this.#contentLength = contentLength
     this.#wasFlowing = source.readableFlowing === true
     if (this.#wasFlowing) source.pause()
+  }
+
+  get source(): BodyStream {
+    return this.#source
+  }
+
+  get isRefused(): boolean {
+    return this.#isRefused
   }
 
   get isObserved(): boolean {
@@ -57,6 +80,7 @@ export class SharedBody {
     // Middleware that pauses a body may have put back what it read. If it has not, the JSON parser rejects the rest.
     const isPausedJson = !isUpload && !this.#wasFlowing && source.readableLength > 0 && JSON_TYPE.test(contentType)
     if (hasOtherReader && source.readableDidRead && !isPausedJson) this.#possibleLoss = READ_EARLY
+    this.#isUpload = isUpload
     this.#keepsText = isUpload && !isMultipart
     this.#copy = streamOnDemand(() => {
       this.#isChunkWanted = true
@@ -64,14 +88,21 @@ export class SharedBody {
     })
     // Unlike `pause`, a `readable` listener also stops the flow when a pipe calls `resume`.
     for (const event of ['readable', 'end', 'close', 'error']) source.on(event, this.#advance)
-    source.on('data', this.#handleData)
+    source.on('data', this.#handleData).on('resume', this.#handleResume)
+    // No event reports a pause while there is a `readable` listener.
+    const { pause } = source
+    source.pause = () => {
+      this.#pauseCount++
+      return pause.call(source)
+    }
     return this.#copy
   }
 
   /** Leaves the rest of the body to its observers. A read of the gateway that has not finished fails. */
   release(error?: Error): void {
-    if (this.#copy !== undefined) this.#source.off('data', this.#handleData).off('readable', this.#advance)
     this.#copy?.destroy(error)
+    if (this.#isRefused) return // Removing the `readable` listener would resume the body.
+    if (this.#copy !== undefined) this.#source.off('data', this.#handleData).off('readable', this.#advance)
     this.#copy = undefined
     this.#queue.length = 0
     if (this.#wasFlowing) this.#source.resume()
@@ -91,18 +122,54 @@ export class SharedBody {
     this.#receivedBytes += bytes.length
   }
 
+  /** After an error status, the body is resumed only to discard it. Node.js does that itself for a small body. */
+  readonly #handleResume = (): void => {
+    if (!this.#isRefused) return
+    this.#isRefused = false
+    if (this.#response.statusCode >= 400 || this.#copy?.destroyed) this.release()
+    else this.#advance()
+  }
+
+  /**
+   * Middleware that calls `read` misses each chunk that the gateway takes, so it gets one turn of the event loop first.
+   * Uploads are exempt, because a chunk that such middleware puts back would reach the handler twice.
+   */
+  #waitsForOtherReader(): boolean {
+    if (this.#isUpload || this.#turn === 'running' || this.#source.listenerCount('readable') < 2) return false
+    if (this.#turn === undefined) setImmediate(this.#takeTurn)
+    this.#turn = 'scheduled'
+    return true
+  }
+
+  readonly #takeTurn = (): void => {
+    this.#turn = 'running'
+    this.#advance()
+    this.#turn = undefined
+  }
+
   #shouldRead(): boolean {
+    if (this.#copy === undefined || this.#isRefused || this.#waitsForOtherReader()) return false
     if (!this.isObserved) return this.#isChunkWanted && this.#queue.length === 0
     return this.#queuedBytes <= AHEAD_BYTES_MAX && this.#queue.length < AHEAD_CHUNKS_MAX
+  }
+
+  /** Emits `data`, for this class and for the observers. Returns false if no chunk is available. */
+  #read(): boolean {
+    const wasAnswered = this.#response.headersSent
+    const pauseCount = this.#pauseCount
+    const chunk: unknown = this.#source.read()
+    const { headersSent, statusCode } = this.#response
+    if (this.#pauseCount > pauseCount && headersSent && !wasAnswered)
+      this.#isRefused = statusCode >= 400 || !hasFullPipe(this.#source)
+    return chunk !== null
   }
 
   /** Fills the queue, and passes the next chunk or the end to a waiting reader. */
   readonly #advance = (): void => {
     const source = this.#source
     if (source.destroyed && !source.readableEnded) this.release()
-    // Each read emits `data`, for this class and for the observers.
-    while (this.#copy !== undefined && this.#shouldRead()) if (source.read() === null) break
-    if (!this.#isChunkWanted || (this.#queue.length === 0 && !source.readableEnded)) return
+    while (this.#shouldRead()) if (!this.#read()) break
+    if (this.#isRefused || !this.#isChunkWanted || (this.#queue.length === 0 && !source.readableEnded)) return
     this.#isChunkWanted = false
     const chunk = this.#queue.shift() ?? null
     this.#queuedBytes -= chunk?.length ?? 0
@@ -110,4 +177,10 @@ export class SharedBody {
       this.release(bodyLost(this.#possibleLoss))
     else this.#copy?.push(chunk)
   }
+}
+
+/** A pipe pauses its source when the destination is full, which is no refusal. No public API lists the destinations. */
+function hasFullPipe(source: BodyStream): boolean {
+  const { pipes = [] } = (source as { _readableState?: { pipes?: Writable[] } })._readableState ?? {}
+  return pipes.some((destination) => destination.writableNeedDrain)
 }

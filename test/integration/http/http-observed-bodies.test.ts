@@ -11,6 +11,15 @@ import { etag } from 'hono/etag'
 import { describe, expect, it } from 'vitest'
 import { SharedBody } from '../../../src/http/adapters/shared-body.js'
 import { exchange } from '../../support/http/http-shop.js'
+import { checkHttp2, HTTP2_ROWS, HTTP2_TITLE } from '../../support/http/http2-bodies.js'
+import {
+  checkPausing,
+  checkReading,
+  PAUSING_ROWS,
+  PAUSING_TITLE,
+  READING_ROWS,
+  READING_TITLE,
+} from '../../support/http/intercepted-bodies.js'
 import {
   checksumOf,
   FileCluster,
@@ -26,8 +35,13 @@ const FILE = randomBytes(300_000)
 const ignore = (): void => {}
 const post = (url: string, body: Buffer = FILE) => fetch(url, { method: 'POST', body })
 
-// The step is a prime number, so the sample has every value of every column.
-it.each(ROWS.filter((_row, index) => index % 29 === 0))(ROW_TITLE, (row) => cluster.check(row))
+const sampleOf = <Row>(rows: Row[], step: number): Row[] => rows.filter((_row, index) => index % step === 0)
+
+// Each step is a prime number, so the sample has every value of every column.
+it.each(sampleOf(ROWS, 29))(ROW_TITLE, (row) => cluster.check(row))
+it.each(sampleOf(PAUSING_ROWS, 13))(PAUSING_TITLE, (row) => checkPausing(cluster, row))
+it.each(sampleOf(READING_ROWS, 7))(READING_TITLE, (row) => checkReading(cluster, row))
+it.each(sampleOf(HTTP2_ROWS, 7))(HTTP2_TITLE, (row) => checkHttp2(cluster, row))
 
 it.each(Object.entries(SERVERS))('%s fails an upload whose start middleware has taken', async (_name, mount) => {
   const url = await servers.listen(await mount(cluster.gateway(), (body) => once(body.on('data', ignore), 'data')))

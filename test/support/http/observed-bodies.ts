@@ -1,6 +1,7 @@
 /** The table of request bodies that middleware observes on their way to the gateway, and the servers that run it. */
 import { createHash, type Hash, randomBytes } from 'node:crypto'
-import type { RequestListener, Server } from 'node:http'
+import { EventEmitter } from 'node:events'
+import type { RequestListener, Server, ServerResponse } from 'node:http'
 import { createRequire } from 'node:module'
 import { PassThrough, type Readable, Writable } from 'node:stream'
 import { setImmediate as nextTurn } from 'node:timers/promises'
@@ -22,6 +23,7 @@ const Files = defineService(
     add: method({ http: 'POST /files', upload: true, input: z.object({}), output: z.string() }),
     note: method({ http: 'POST /notes', input: z.object({ text: z.string() }), output: z.string() }),
     ignore: method({ http: 'POST /ignored', upload: true, input: z.object({}), output: z.string() }),
+    reject: method({ http: 'POST /rejected', upload: true, input: z.object({}) }),
     progress: stream({ http: 'POST /progress', upload: true, input: z.object({ isRead: z.boolean() }) }),
     export: stream({ http: { route: 'GET /export', type: 'text/csv' } }),
   },
@@ -34,19 +36,24 @@ export function listenerOfHono({ fetch }: { fetch: Parameters<typeof getRequestL
 }
 
 /** The server waits for the middleware only if it returns a promise. */
-type Middleware = (body: Readable) => unknown
+type Middleware = (body: Readable, respond: (status: number) => void) => unknown
 type Mount = (gateway: Gateway, middleware: Middleware) => RequestListener | Promise<Server>
-type ServerName = 'node:http' | 'Express' | 'Fastify' | 'Fastify with a replaced payload' | 'Hono'
+export type ServerName = 'node:http' | 'Express' | 'Fastify' | 'Fastify with a replaced payload' | 'Hono'
 
 const after = (result: unknown, next: () => void): unknown =>
   result instanceof Promise ? result.then(() => next()) : next()
 
+const responderOf = (response: ServerResponse) => (status: number) => void response.writeHead(status).end()
+
 const fastifyWith =
   (payloadOf: (raw: Readable) => Readable): Mount =>
   async (gateway, middleware) => {
-    const app = Fastify().addHook('preParsing', (_request, _reply, raw, done) => {
+    const app = Fastify().addHook('preParsing', (_request, reply, raw, done) => {
       const payload = payloadOf(raw)
-      after(middleware(payload), () => done(null, payload))
+      after(
+        middleware(payload, (status) => void reply.code(status).send()),
+        () => done(null, payload),
+      )
     })
     await app.register(gateway.fastify).ready()
     return app.server
@@ -54,17 +61,18 @@ const fastifyWith =
 
 export const SERVERS: Record<ServerName, Mount> = {
   'node:http': (gateway, middleware) => (request, response) =>
-    after(middleware(request), () => gateway.listener(request, response)),
+    after(middleware(request, responderOf(response)), () => gateway.listener(request, response)),
   Express: (gateway, middleware) =>
     express().use(
-      (request: Readable, _response: unknown, next: () => void) => after(middleware(request), next),
+      (request: Readable, response: ServerResponse, next: () => void) =>
+        after(middleware(request, responderOf(response)), next),
       gateway.listener,
     ),
   Fastify: fastifyWith((raw) => raw),
   'Fastify with a replaced payload': fastifyWith((raw) => raw.pipe(new PassThrough())),
   Hono: (gateway, middleware) => {
     const app = new Hono<{ Bindings: HttpBindings }>().use(async (context, next) => {
-      await middleware(context.env.incoming)
+      await middleware(context.env.incoming, responderOf(context.env.outgoing))
       await next()
     })
     return listenerOfHono(app.all('*', gateway.hono))
@@ -89,8 +97,8 @@ interface Row {
   readonly timing: string
 }
 
-const COLUMNS: { [Name in keyof Row]: readonly unknown[] } = {
-  server: Object.keys(SERVERS),
+const COLUMNS: { [Name in keyof Row]: readonly Row[Name][] } = {
+  server: Object.keys(SERVERS) as ServerName[],
   observer: Object.keys(OBSERVERS),
   format: ['raw', 'chunked', 'multipart', 'JSON'],
   size: [100, 200_000, 1_500_000],
@@ -98,13 +106,18 @@ const COLUMNS: { [Name in keyof Row]: readonly unknown[] } = {
   timing: ['at once', 'late'],
 }
 
-function allRows(): Row[] {
+/** Returns every combination of the values of the columns. */
+export function rowsOf<T>(columns: { [Name in keyof T]: readonly T[Name][] }): T[] {
   let rows: object[] = [{}]
-  for (const [name, values] of Object.entries(COLUMNS))
+  for (const [name, values] of Object.entries<readonly unknown[]>(columns))
     rows = rows.flatMap((row) => values.map((value) => ({ ...row, [name]: value })))
+  return rows as T[]
+}
+
+function allRows(): Row[] {
   // Under Hono, the gateway needs a declared length to notice a loss, and Hono's own body stream
   // does not support `setEncoding`. The guide states both limits.
-  return (rows as Row[]).filter(
+  return rowsOf<Row>(COLUMNS).filter(
     ({ server, format, observer }) => server !== 'Hono' || (format !== 'chunked' && observer !== 'setEncoding'),
   )
 }
@@ -112,12 +125,14 @@ function allRows(): Row[] {
 export const ROWS: Row[] = allRows()
 export const ROW_TITLE = '$server with $observer loses no byte silently: $format, $size bytes, $handler, read $timing'
 
-function requestOf(format: string, text: string): RequestInit {
+export function requestOf(format: string, text: string): RequestInit {
   if (format === 'JSON') return json({ text })
+  if (format === 'URL-encoded') return { method: 'POST', body: new URLSearchParams({ text }) }
   if (format === 'raw') return { method: 'POST', body: text }
   if (format === 'chunked') return { method: 'POST', body: new Blob([text]).stream(), duplex: 'half' }
   const body = new FormData()
-  body.append('file', new Blob([text]), 'file.txt')
+  if (format === 'multipart fields') body.append('text', text)
+  else body.append('file', new Blob([text]), 'file.txt')
   return { method: 'POST', body }
 }
 
@@ -132,6 +147,8 @@ async function readSlowly(bytes: AsyncIterable<Uint8Array>): Promise<string> {
 export class FileCluster {
   readonly servers: WebServers = new WebServers()
   readonly faults: string[] = []
+  /** Emits the checksum of each note or file that a handler has received completely, as the event `stored`. */
+  readonly handlers: EventEmitter = new EventEmitter()
   /** The download fails after its first row, when this promise resolves. */
   exportFailure: Promise<unknown> = Promise.resolve()
   #web!: ShoalNode
@@ -142,6 +159,7 @@ export class FileCluster {
     beforeAll(() => this.#start(nodes))
     afterEach(() => {
       this.faults.length = 0
+      this.handlers.removeAllListeners()
       return this.servers.close()
     })
     afterAll(() => nodes.close())
@@ -152,9 +170,16 @@ export class FileCluster {
     this.#store = await nodes.start('store')
     for (const node of [this.#web, this.#store]) onFault(node, ({ message }) => this.faults.push(message))
     const exportFailure = () => this.exportFailure
+    const store = (checksum: string): string => {
+      this.handlers.emit('stored', checksum)
+      return checksum
+    }
     await this.#store.provide(Files, {
-      add: (_input, bytes) => readSlowly(bytes),
-      note: ({ text }) => checksumOf(text),
+      add: (_input, bytes) => readSlowly(bytes).then(store),
+      note: ({ text }) => store(checksumOf(text)),
+      async reject(_input, bytes) {
+        for await (const _chunk of bytes) throw Object.assign(new Error('not an image'), { code: 'NOT_IMAGE' })
+      },
       ignore: () => 'ignored',
       async *progress({ isRead }, bytes) {
         yield 'started'
