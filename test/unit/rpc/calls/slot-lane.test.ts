@@ -141,6 +141,21 @@ describe('the predictions of a lane', () => {
     expect([SHED, FIXED].flatMap(deadlines)).toEqual([300, 3_500, 400, 4_000])
   })
 
+  it('reject a call that would start before its deadline but finish after it', () => {
+    const lane = measuredLane()
+    for (const call of [...lane.inOrder(300)].slice(1)) lane.remove(call)
+    expect([399, 400].map((now) => positions(lane.findLateCalls(now)))).toEqual([[], [1]])
+  })
+
+  it('find a late call behind the 1,000 calls that the previous tick gave up', () => {
+    const lane = measuredLane()
+    for (let position = 4; position <= 1_002; position++) enqueue(lane, position)
+    enqueue(lane, 1_003, 400)
+    expect(lane.findLateCalls(300).length).toBe(1_000)
+    for (const call of [...lane.inOrder(300)].slice(0, -1)) lane.remove(call)
+    expect(positions(lane.findLateCalls(300))).toEqual([1_003])
+  })
+
   it('give up at most 1,000 calls at a time', () => {
     const lane = laneAfter(FIXED)
     for (let position = 1; position <= 1_001; position++) enqueue(lane, position)
