@@ -45,7 +45,12 @@ it('a number or bigint in the call option key reaches the same node as in a cont
   const { net, caller } = await cluster()
   const served = new Set<unknown>()
   for (const key of [0, -0, -1, 1.5, 7, 8, 9, 1e21, 7n, 2n ** 70n]) {
-    const byOption = await net.run(caller.stub(Rooms).$with({ key }).who('another key'))
+    const byOption = await net.run(
+      caller
+        .stub(Rooms)
+        .$with({ key: key as never })
+        .who('another key'),
+    )
     const byContract = await net.run(caller.stub(Rooms).who(key))
     expect([byContract, caller.getNodes(Rooms, { key })[0]]).toEqual([byOption, byOption])
     served.add(byOption)
