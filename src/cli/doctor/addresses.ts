@@ -64,7 +64,9 @@ export function seedFindings({ probes }: Snapshot, cluster: string): Finding[] {
     const { seed, address, error } = probe
     if (seed === undefined || error === undefined || isSparePort(probe, probes)) return []
     const cause = lacksDescriptors(probe) ? noDescriptorsMessage(`the node at ${address}`) : causeOf(probe, cluster)
-    const text = address === '' ? `${seed}: ${error}` : `${seed === address ? '' : `${seed}: `}${cause}`
+    // Some servers wait for the end of a line or a header, which a gossip request does not contain.
+    const hint = probe.reason === 'no-reply' ? ', or this is not a gossip port' : ''
+    const text = address === '' ? `${seed}: ${error}` : `${seed === address ? '' : `${seed}: `}${cause}${hint}`
     return [{ text, recheckKey: `seed ${seed}` }]
   })
   return toFindings('seeds', problems, { text: 'every seed responds' })

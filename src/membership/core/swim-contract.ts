@@ -54,7 +54,8 @@ export type ConnectOutcome = 'refused' | 'accepted' | 'closed' | 'silent' | 'unt
 export type ExchangeFailureReason = 'connect-timeout' | 'no-reply' | 'closed-early' | WireDrop | Uppercase<string>
 
 /** The hint in the error of a connection that was accepted but got no reply. */
-export const NO_ANSWER = 'the peer is stalled, or the network drops large packets (check the MTU along the path)'
+export const NO_ANSWER =
+  'the peer is stalled, or the network drops large packets (check the MTU along the path), or this is not a gossip port'
 
 /** How long a seed that has accepted the connection may take to answer a join. Seeds are slow during a mass start. */
 export const JOIN_TIMEOUT_MS = 60_000

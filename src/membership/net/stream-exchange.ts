@@ -58,7 +58,13 @@ const LOCAL_EXHAUSTION_CODES: ReadonlySet<string> = new Set(['EMFILE', 'ENFILE',
 const REFUSED_MESSAGE =
   "closed without a reply: the peer belongs to another 'cluster' or has run out of file descriptors, or this is not a gossip port"
 const CLOSED_UNREAD_MESSAGE =
-  "closed immediately: the peer has run out of file descriptors or is a proxy with no backend, or its 'allow' list excludes this address"
+  "closed immediately: the peer has run out of file descriptors or is a proxy with no backend, its 'allow' list excludes this address, or this is not a gossip port"
+const OTHER_SERVER_MESSAGE =
+  "another kind of server answered, so this is not a gossip port: use the port of a node's 'bind' option (7946 by default)"
+/** The first bytes of the replies that a node can send. Any other reply comes from another kind of server. */
+const REPLY_TYPES: ReadonlySet<number | undefined> = new Set(
+  (['pushPull', 'ack', 'user', 'err', 'compress', 'encrypt'] as const).map((type) => MESSAGE_TYPE[type]),
+)
 /** The test connection must stay open for twice as long as the first attempt took, plus this margin. */
 const IDLE_TEST_MARGIN_MS = 250
 
@@ -155,7 +161,8 @@ export function exchangeOver(
       if (outcome === 'accepted') outcome = 'closed'
       else if (code === 'ECONNREFUSED') outcome = 'refused'
       else if (LOCAL_EXHAUSTION_CODES.has(code)) outcome = 'untried'
-      fail(code as Uppercase<string>, error.message)
+      const hint = outcome === 'closed' ? ': the peer dropped the connection, or this is not a gossip port' : ''
+      fail(code as Uppercase<string>, error.message + hint)
     })
     socket.on('close', () => {
       outcome = 'closed'
@@ -164,13 +171,18 @@ export function exchangeOver(
       else if (openMs < Math.min(REFUSAL_MS_MAX, timeoutMs / 2)) fail('closed-early', REFUSED_MESSAGE)
       else fail('no-reply', `closed after ${Math.round(openMs)} ms without a reply: ${NO_ANSWER}`)
     })
+    let firstByte: number | undefined
     socket.on('data', (chunk) => {
+      firstByte ??= chunk[0]
       const decoded = decoder.push(chunk)
       if (!decoded.done) return
       if ('drop' in decoded) {
         outcome = 'closed' // A process that replies is not busy, and it may not be the member that had this address.
-        onDrop(decoded.drop)
-        fail(decoded.drop, explainBadReply(decoded.drop), isKeyMismatch(decoded.drop))
+        // With keys, the decoder drops the reply of any other server as `plaintext`, which would blame the keys.
+        const isNode = REPLY_TYPES.has(firstByte)
+        const drop = isNode ? decoded.drop : 'unknown-type'
+        onDrop(drop)
+        fail(drop, isNode ? explainBadReply(drop) : OTHER_SERVER_MESSAGE, isKeyMismatch(decoded.drop))
         return
       }
       for (const drop of decoded.drops) onDrop(drop)
