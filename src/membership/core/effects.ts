@@ -76,8 +76,8 @@ export type Question =
 /** Passed to `admitMerge` before two clusters, or a node and a cluster, merge their member lists. */
 export interface MergeRequest {
   /**
-   * The IP address and port of the other node, such as `10.0.0.5:7946` or `[::1]:7946`. If `initiator` is false, the
-   * port is the temporary source port of the connection, so compare only the IP address.
+   * The IP address and gossip port of the other node, such as `10.0.0.5:7946` or `[::1]:7946`. If `initiator` is false,
+   * the IP address is the source of the connection, and the port is the one that the other node advertises.
    */
   readonly address: string
   /** True on the side that called `join`. */

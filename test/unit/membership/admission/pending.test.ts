@@ -160,6 +160,19 @@ it('an incoming join waits for the merge hook, and is then merged or answered wi
   expect(h.notices).toEqual([{ kind: 'merge-refused', peer: h.at('bad'), reason: 'wrong datacenter' }])
 })
 
+it.each([
+  ['lists only itself', ['new'], undefined],
+  ['lists another member first', ['other', 'new'], undefined],
+  ['connects from another IP address', ['new'], '192.168.0.9'],
+])('the merge hook gets the source IP address and the gossip port of a joining node that %s', (_, names, source) => {
+  const h = asking({ merges: true })
+  const host = source ?? h.address('new').host
+  const nodes = names.map((name) => ({ ...h.pushNode(name, 0), port: name === 'new' ? 7_001 : 7_002 }))
+  h.swim.handleStream(1, { type: 'pushPull', join: true, nodes, userState: EMPTY_BYTES }, { host, port: 50_000 }, h.now)
+  h.collect()
+  expect(h.questions[0]!.question).toMatchObject({ merge: { address: `${host}:7001` } })
+})
+
 it('a joining node first fetches the member list anonymously, and joins once its merge hook accepts the list', () => {
   const h = asking({ merges: true })
   const id = h.swim.join(h.address('seed'), h.now)
