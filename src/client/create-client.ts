@@ -11,6 +11,7 @@ import { warnOfFault } from '../node/logging/fault-warnings.js'
 import { pollCertificates } from '../node/options/certificate-files.js'
 import { callTimeoutMsMinOf, rpcLimitsOf, timeoutMsMinOf } from '../node/options/debug-profile.js'
 import type { Environment } from '../node/options/environment.js'
+import { warnOfLostOptions } from '../node/options/ignored-options.js'
 import type { NodeOptions, RpcNodeOptions } from '../node/options/options.js'
 import { explainWithVariables, warnOfUnknownVariables, warnOfVariable } from '../node/options/process-environment.js'
 import { type ResolvedOptions, resolveOptions } from '../node/options/resolve-options.js'
@@ -103,6 +104,7 @@ export function startClient(options: ClientOptions, runtime: Runtime, env: Envir
 
 async function connect(given: ClientOptions, runtime: Runtime, env: Environment): Promise<Client> {
   const { via, ...shared } = checkOptions('createClient', given, OPTIONS, invalidOption)
+  warnOfLostOptions(given, shared, ['keys', 'rpc.tls'])
   const options = resolveClientOptions(shared, runtime, env)
   if (via === undefined && [options.seeds].flat().length === 0)
     throw invalidOption("createClient needs the address of a node: set 'seeds' or SHOAL_SEEDS, or set 'via'")

@@ -94,7 +94,22 @@ function withDefaults<Options extends object>(
 
 /** Keeps the prototype, because options may be inherited. */
 export function withFields<Options extends object>(given: Options, fields: object): Options {
-  return Object.setPrototypeOf({ ...given, ...fields }, Object.getPrototypeOf(given))
+  return Object.setPrototypeOf({ ...given, ...fields }, prototypeForCopy(given))
+}
+
+/** An inherited getter throws on a copy if it reads a `#private` field. Such a getter is called on the original. */
+function prototypeForCopy(original: object): object | null {
+  const prototype: object | null = Object.getPrototypeOf(original)
+  if (prototype === null || prototype === Object.prototype) return prototype
+  return new Proxy(prototype, {
+    get(_, name, copy) {
+      try {
+        return Reflect.get(prototype, name, copy)
+      } catch {
+        return Reflect.get(original, name)
+      }
+    },
+  })
 }
 
 /** Rejects an empty security setting, so that a missing secret cannot turn a protection off. */

@@ -16,7 +16,7 @@ it('setTags replaces the tags of a running node, keeps the reserved tags, and ch
 
   db.setTags({ role: 'primary' })
   for (const [tags, code] of [
-    [{ _rpc: '10.0.0.1:1' }, 'INVALID_ARGUMENT'],
+    [{ _role: 'primary' }, 'INVALID_ARGUMENT'],
     [{ role: 1 }, 'INVALID_ARGUMENT'],
     [null, 'INVALID_ARGUMENT'],
     [{ role: 'x'.repeat(600) }, 'TOO_LARGE'],
@@ -30,4 +30,13 @@ it('setTags replaces the tags of a running node, keeps the reserved tags, and ch
   await net.run(db.join([watcher.address]))
   await net.settled()
   expect(seen()).toEqual({ ...ofShoal, role: 'primary' })
+})
+
+it("setTags accepts the tags of a member, and ignores shoal's own tags among them", async () => {
+  await using net = createTestNetwork()
+  const node = await net.node({ tags: { role: 'api' } })
+  const tags = (): Record<string, string> => ({ ...node.members()[0]?.tags })
+  const before = tags()
+  node.setTags({ ...before, state: 'warm', _rpc: '10.0.0.1:1', _z: 'elsewhere' })
+  expect(tags()).toEqual({ ...before, state: 'warm' })
 })

@@ -2,10 +2,11 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { seededRandom } from '../../../../src/base/random.js'
 import { createGateway } from '../../../../src/http/index.js'
-import { defineService, method } from '../../../../src/index.js'
+import { createClient, defineService, method } from '../../../../src/index.js'
 import { resolveOptions } from '../../../../src/node/options/resolve-options.js'
 import { Rpc } from '../../../../src/rpc/index.js'
 import { createTestNetwork } from '../../../../src/testing/index.js'
+import { TestNodes } from '../../../support/nodes/test-nodes.js'
 
 const Vault = defineService('vault', { version: '1.0.0' }, { read: method<[], string>({ http: 'GET /read' }) })
 const vault = { read: () => 'secret' }
@@ -13,6 +14,24 @@ const use = [() => 'intercepted']
 const resolve = (given: object) => ({
   ...resolveOptions(given, { env: { SHOAL_CLUSTER: 'shop' }, hostname: 'host', random: seededRandom(1) }),
 })
+
+const keys = ['a'.repeat(32)]
+const tls = { cert: 'cert', key: 'key', ca: 'ca' }
+
+/** Returns an object whose properties are not enumerable. */
+function hidden(values: object): object {
+  return Object.defineProperties(
+    {},
+    Object.fromEntries(Object.entries(values).map(([name, value]) => [name, { value }])),
+  )
+}
+
+/** Returns a function that lists the options about which the process has warned. */
+function watchIgnoredOptions(): () => (string | undefined)[] {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => warn.mockRestore())
+  return () => warn.mock.calls.flatMap(([message]) => /'(.+)' is ignored/.exec(String(message))?.[1] ?? [])
+}
 
 it.each(['authorize', 'admitMember', 'admitMerge'] as const)('an inherited %s keeps its this', (name) => {
   const hook = vi.fn()
@@ -39,6 +58,69 @@ it('a getter for rpc can read a private field', () => {
     }
   }
   expect(resolve(new Settings()).exposeStacks).toBe(true)
+})
+
+it('getters for other options, and inside rpc, can read private fields', () => {
+  class RpcSettings {
+    readonly #exposeStacks = true
+    get exposeStacks() {
+      return this.#exposeStacks
+    }
+  }
+  class Settings {
+    readonly #cluster = 'bank'
+    readonly rpc = new RpcSettings()
+    get cluster() {
+      return this.#cluster
+    }
+  }
+  expect(resolve(new Settings())).toMatchObject({ cluster: 'bank', exposeStacks: true })
+})
+
+it('a getter sees the options that come from the environment', () => {
+  class Settings {
+    get zone() {
+      return `${Reflect.get(this, 'cluster')}-1`
+    }
+  }
+  expect(resolve(new Settings()).zone).toBe('shop-1')
+})
+
+it.each([
+  ['keys', hidden({ keys })],
+  ['use', hidden({ use })],
+  ['useOutgoing', hidden({ useOutgoing: use })],
+  ['rpc.tls', { rpc: hidden({ tls }) }],
+])('a node ignores %s that is not enumerable, and warns', (name, given) => {
+  const ignored = watchIgnoredOptions()
+  const resolved = resolve(given)
+  expect([resolved.keys, resolved.rpc?.tls, resolved.use, resolved.useOutgoing]).toEqual([undefined, undefined, [], []])
+  expect(ignored()).toEqual([name])
+})
+
+it.each([
+  ['are inherited', Object.create({ keys, use, rpc: Object.create({ tls }) })],
+  ['are own properties, beside an rpc that is not enumerable', Object.assign(hidden({ rpc: { tls } }), { keys, use })],
+])('a node applies keys, use and rpc.tls without a warning if they %s', (_, given) => {
+  const ignored = watchIgnoredOptions()
+  const resolved = resolve(given)
+  expect([resolved.keys, resolved.use, resolved.rpc?.tls, ignored()]).toEqual([keys, use, tls, []])
+})
+
+it.each([
+  ['inherited keys and rpc.tls', Object.create({ keys, use, rpc: { tls } }), ['keys', 'rpc.tls']],
+  ['keys that are not enumerable', hidden({ keys }), ['keys']],
+  ['an rpc.tls that is not enumerable', { rpc: hidden({ tls }) }, ['rpc.tls']],
+  ['empty inherited values', Object.create({ keys: [], rpc: {} }), []],
+  ['an inherited method named keys', Object.create({ keys: () => [] }), []],
+  ['a getter that throws', Object.defineProperty({}, 'keys', { get: () => JSON.parse('') }), []],
+])('a client with %s connects without encryption, and warns of what it ignores', async (_, given, names) => {
+  const nodes = new TestNodes()
+  onTestFinished(() => nodes.close())
+  const node = await nodes.start('node')
+  const ignored = watchIgnoredOptions()
+  await using _client = await createClient(Object.assign(given, { cluster: nodes.cluster, seeds: [node.address] }))
+  expect(ignored()).toEqual(names)
 })
 
 it('operators apply if the property is not enumerable', () => {
