@@ -34,6 +34,9 @@ export class Arbiter {
   #inheritance: 'none' | 'failed' | 'reported' | 'received' = 'none'
   /** Resolves when all syncs that have been started are over. */
   #syncs: Promise<unknown> = Promise.resolve()
+  #isArbiter = false
+  /** Until this time of the node's clock, claims wait for the tables that leaving arbiters are sending. */
+  #claimsWaitUntil = Number.NEGATIVE_INFINITY
 
   constructor(parts: OnceParts) {
     this.#parts = parts
@@ -53,6 +56,9 @@ export class Arbiter {
       throw invalidArgument('the argument is not a valid lease; only shoal/once may call this method')
     // A new arbiter must not grant an ID before it has fetched the leases that the other arbiters know.
     await untilLatest(() => this.#syncs)
+    // Only claims wait, so that no renewal or release is delayed.
+    const waitMs = lease.phase === 'asks' ? this.#claimsWaitUntil - this.#parts.node.clock.now() : 0
+    if (waitMs > 0) await this.#parts.clock.sleep(waitMs)
     const now = this.#parts.clock.now()
     const previous = this.#table.find(lease.id, now)
     const conflict = this.#table.write(lease, now)
@@ -99,10 +105,13 @@ export class Arbiter {
     const arbiters = roster.arbiters()
     const hasChanged = arbiters.join('\n') !== this.#knownArbiters
     this.#knownArbiters = arbiters.join('\n')
-    if (!arbiters.includes(node.name) || !(hasChanged || mayHaveLostRuns)) return
+    const isNew = !this.#isArbiter
+    this.#isArbiter = arbiters.includes(node.name)
+    if (!this.#isArbiter || !(hasChanged || mayHaveLostRuns)) return
     const hasRunsToReport = this.#monitor.check().length > 0
     if (!hasChanged && !hasRunsToReport) return
-    const synced = this.#sync(arbiters.filter((name) => name !== node.name))
+    const others = arbiters.filter((name) => name !== node.name)
+    const synced = this.#sync(others, isNew)
     const earlier = this.#syncs
     if (hasChanged) this.#syncs = synced.then(() => earlier)
     if (hasRunsToReport) void synced.then(() => this.#monitor.report())
@@ -117,16 +126,20 @@ export class Arbiter {
     if (roster.arbiters().includes(node.name) && !(await this.#inherit(REPLY_TIMEOUT_MS))) this.#state = 'stale'
   }
 
-  async #sync(nodes: readonly string[]): Promise<void> {
+  async #sync(nodes: readonly string[], isNew: boolean): Promise<void> {
     this.#state = 'syncing'
-    const results = await Promise.all([this.#fetchTables(nodes), this.#inherit(SYNC_TIMEOUT_MS)])
+    const results = await Promise.all([this.#fetchTables(nodes, isNew), this.#inherit(SYNC_TIMEOUT_MS)])
     if (results.every(Boolean)) this.#state = 'synced'
     else if (this.#state === 'syncing') this.#state = 'stale'
   }
 
-  /** Resolves with false if there are other arbiters and none of them responded. */
-  async #fetchTables(nodes: readonly string[]): Promise<boolean> {
+  /**
+   * Resolves with false if there are other arbiters and none of them responded. `isNew` is true if this node has just
+   * become an arbiter, and so has no complete table of its own.
+   */
+  async #fetchTables(nodes: readonly string[], isNew: boolean): Promise<boolean> {
     if (nodes.length === 0) return true
+    const endsAt = this.#parts.node.clock.now() + SYNC_TIMEOUT_MS
     const options = { nodes, timeout: SYNC_TIMEOUT_MS, idempotent: true }
     const results = await detached(() => this.#parts.node.callCbAll(ONCE_SERVICE, 'notes', [], options)).catch(() => [])
     if (!Array.isArray(results) || !results.every((result) => typeof result === 'object' && result !== null)) {
@@ -136,6 +149,9 @@ export class Arbiter {
     const tables = results.flatMap((result) => ('value' in result ? [result.value] : []))
     if (!tables.every(Array.isArray)) reportReplacedReply(this.#parts.node)
     for (const leases of tables) this.merge(leases)
+    // A leaving arbiter refuses the call at once. It sends its table with `take` instead, but that can arrive later,
+    // because the arbiter first tries older nodes, which may be leaving too.
+    if (isNew && tables.length < nodes.length) this.#claimsWaitUntil = endsAt
     return tables.length > 0
   }
 
