@@ -6,6 +6,9 @@
  * reaches its limits or fails. An event is removed only after its adoption was confirmed. A lost confirmation can
  * therefore duplicate an event, but cannot lose it.
  *
+ * A member's `authorize` hook denies a whole batch if it denies the headers of one event. When no member is left to ask,
+ * the node splits the denied batches, so that the allowed events are adopted.
+ *
  * Events become dead letters on the leaving node if no member adopts them in time, or while their group denies this
  * node's deliveries in `authorize`.
  */
@@ -39,7 +42,14 @@ interface Run {
   /** The number of consecutive timeouts by node. */
   readonly timeouts: Map<string, number>
   readonly timeoutsMax: number
+  /** The nodes that have denied a batch, each with the number of headers that it has denied since its last adoption. */
+  readonly denials: Map<string, number>
+  /** When a node last adopted events, or when the splitting began. It is undefined until denied batches may be split. */
+  progressAt?: number
 }
+
+/** The number with which a node replied, or undefined after a failure. `'invalid'` refers to the arguments. */
+type Reply = number | 'invalid' | 'denied' | undefined
 
 /** The number of members that are asked at once. */
 const PROBES_MAX = 16
@@ -58,6 +68,10 @@ const FAILURES_MAX = 3
 const REFUSED_GROUPS_MAX = 8
 /** An urgent hand-over skips a member after this many consecutive timeouts. */
 const URGENT_TIMEOUTS_MAX = 2
+/** A member that denies this many headers in a row probably denies every event. */
+const DENIALS_MAX = 16
+/** Splitting stops after this time without an adoption, so that a slow hook does not delay the dead letters for long. */
+const SPLIT_TIMEOUT_MS = 1_000
 const BACKOFF_MS = 200
 
 export class EventTransfer {
@@ -85,17 +99,28 @@ export class EventTransfer {
     const { clock, random, listPeers } = this.#parts
     const timeoutsMax = isUrgent ? URGENT_TIMEOUTS_MAX : Number.POSITIVE_INFINITY
     const endsAt = clock.monotonicMs() + ms
-    const run: Run = { endsAt, failures: new Map(), refusedGroups: new Map(), timeouts: this.#timeouts, timeoutsMax }
+    const run: Run = {
+      endsAt,
+      failures: new Map(),
+      refusedGroups: new Map(),
+      timeouts: this.#timeouts,
+      timeoutsMax,
+      denials: new Map(),
+    }
     const hasWork = (): boolean => clock.monotonicMs() < run.endsAt && this.#remaining().length > 0
     while (hasWork()) {
       const peers = listPeers().filter((node) => isCandidate(run, node))
-      if (peers.length === 0) return
+      if (peers.length === 0) break
       const asked = shuffle(peers, random).slice(0, PROBES_MAX)
       const receiver = await this.#chooseReceiver(run, asked)
       if (receiver !== undefined) await this.#sendAll(run, receiver)
       else if (asked.some((node) => isCandidate(run, node)))
         await within(this.#closed, Math.min(BACKOFF_MS, this.#leftMs(run)), clock)
     }
+    // Splitting takes many calls, so it must not delay the offer to a member that allows all events.
+    run.progressAt = clock.monotonicMs()
+    for (const node of run.denials.keys())
+      if (this.#maySplit(run, node) && !haveSameHeaders(this.#remaining())) await this.#sendAll(run, node)
   }
 
   /** Called when the node rejoins after leaving. */
@@ -172,17 +197,49 @@ export class EventTransfer {
     if (batch.length > 0) yield batch
   }
 
-  /** Returns whether the node adopted the whole batch, apart from events with invalid data. */
+  /** Returns whether the node adopted the whole batch, apart from events that are invalid or denied. */
   async #send(run: Run, node: string, batch: readonly HeldEntry[]): Promise<boolean> {
+    return this.#handleReply(run, node, batch, await this.#offer(run, node, batch))
+  }
+
+  /** Calls `adopt` once, and removes the adopted events. */
+  async #offer(run: Run, node: string, batch: readonly HeldEntry[]): Promise<Reply> {
     const dataOf = ({ stored }: HeldEntry): unknown => decodeData(this.#parts.rpc.codec, stored.bytes)
     const args = (): unknown[] => [batch.map((held) => this.#recordOf(held)), ...batch.map(dataOf)]
-    const count = await this.#call(run, node, { method: 'adopt', args, timeoutMs: BATCH_TIMEOUT_MS })
-    if (count === 'invalid') return this.#sendInHalves(run, node, batch)
-    if (count === 0 && batch[0] !== undefined) run.refusedGroups.get(node)?.add(batch[0].group)
-    const adopted = batch.slice(0, count ?? 0)
+    const reply = await this.#call(run, node, { method: 'adopt', args, timeoutMs: BATCH_TIMEOUT_MS })
+    if (typeof reply !== 'number') return reply
+    if (reply === 0 && batch[0] !== undefined) run.refusedGroups.get(node)?.add(batch[0].group)
+    const adopted = batch.slice(0, reply)
     for (const held of adopted) this.#held.remove(held)
     this.count += adopted.length
-    return adopted.length === batch.length
+    if (reply > 0 && run.progressAt !== undefined) {
+      run.progressAt = this.#parts.clock.monotonicMs()
+      run.denials.set(node, 0)
+    }
+    return adopted.length
+  }
+
+  async #handleReply(run: Run, node: string, batch: readonly HeldEntry[], reply: Reply): Promise<boolean> {
+    if (reply === 'invalid') return this.#sendInHalves(run, node, batch)
+    if (reply === 'denied') return this.#splitDenied(run, node, batch)
+    return reply === batch.length
+  }
+
+  /** Offers both halves at once, so that a slow hook still adopts the allowed half in every round trip. */
+  async #splitDenied(run: Run, node: string, batch: readonly HeldEntry[]): Promise<boolean> {
+    const isIsolated = haveSameHeaders(batch)
+    run.denials.set(node, (run.denials.get(node) ?? 0) + (isIsolated ? 1 : 0))
+    if (!this.#maySplit(run, node)) return false
+    if (isIsolated) return true
+    const [first, second] = halve(batch)
+    const replies = await Promise.all([this.#offer(run, node, first), this.#offer(run, node, second)])
+    return (await this.#handleReply(run, node, first, replies[0])) && this.#handleReply(run, node, second, replies[1])
+  }
+
+  #maySplit(run: Run, node: string): boolean {
+    if (run.progressAt === undefined || this.#leftMs(run) === 0) return false
+    const idleMs = this.#parts.clock.monotonicMs() - run.progressAt
+    return idleMs < SPLIT_TIMEOUT_MS && (run.denials.get(node) ?? 0) < DENIALS_MAX
   }
 
   /** Isolates the events that the `from` function of an application type rejects, so that the others are adopted. */
@@ -191,8 +248,8 @@ export class EventTransfer {
     const hasTypes = batch.some(({ stored: { bytes } }) => (codec.withoutTypes?.(bytes) ?? bytes) !== bytes)
     if (!hasTypes || this.#leftMs(run) === 0) return false
     if (batch.length === 1) return true
-    const middle = Math.floor(batch.length / 2)
-    return (await this.#send(run, node, batch.slice(0, middle))) && this.#send(run, node, batch.slice(middle))
+    const [first, second] = halve(batch)
+    return (await this.#send(run, node, first)) && this.#send(run, node, second)
   }
 
   #recordOf(held: HeldEntry): EventRecord {
@@ -204,12 +261,12 @@ export class EventTransfer {
     return { event, stamp, id, group: held.group, localFirst, headers, ...this.#held.progressOf(held), ...counts }
   }
 
-  /** Returns the number with which the node replied, or records a failure. `'invalid'` refers to the arguments. */
+  /** Never rejects. Records a failure in `run`. */
   async #call(
     run: Run,
     node: string,
     { method, args, timeoutMs }: Readonly<{ method: string; args: () => unknown[]; timeoutMs: number }>,
-  ): Promise<number | 'invalid' | undefined> {
+  ): Promise<Reply> {
     const options = { nodes: [node], timeout: Math.max(1, Math.min(timeoutMs, this.#leftMs(run))) }
     try {
       // `leave` may have been called by a handler, whose deadline and headers must not apply here.
@@ -221,6 +278,7 @@ export class EventTransfer {
       run.failures.set(node, (run.failures.get(node) ?? 0) + failuresOf(error))
       if (isRpcError(error, 'DEADLINE_EXCEEDED')) run.timeouts.set(node, (run.timeouts.get(node) ?? 0) + 1)
       if (!isRpcError(error) || error.code === 'INVALID_ARGUMENT') return 'invalid'
+      if (error.code === 'UNAUTHORIZED') return 'denied'
     }
     return undefined
   }
@@ -228,6 +286,17 @@ export class EventTransfer {
   #leftMs({ endsAt }: Run): number {
     return Math.max(0, endsAt - this.#parts.clock.monotonicMs())
   }
+}
+
+function halve(batch: readonly HeldEntry[]): [HeldEntry[], HeldEntry[]] {
+  const middle = Math.floor(batch.length / 2)
+  return [batch.slice(0, middle), batch.slice(middle)]
+}
+
+/** An `authorize` hook cannot tell such events apart, so it is useless to split them. */
+function haveSameHeaders(events: readonly HeldEntry[]): boolean {
+  const headers = JSON.stringify(events[0]?.stored.headers)
+  return events.every(({ stored }) => JSON.stringify(stored.headers) === headers)
 }
 
 function isCandidate({ failures, timeouts, timeoutsMax }: Run, node: string): boolean {
