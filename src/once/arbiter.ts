@@ -18,6 +18,8 @@ import { ActiveStandbys } from './standbys.js'
 
 /** Short, because requests for leases wait while the arbiter is syncing. */
 const SYNC_TIMEOUT_MS = 400
+/** How often a waiting claim checks whether the leaving members are gone. */
+const POLL_MS = 20
 const OVERFLOW = `shoal/once can remember ${LEASES_MAX} IDs and is forgetting some early, so they may run again; shorten the option 'remember'`
 const NOT_INHERITED = `shoal/once is granting IDs although the nodes that hold the IDs of earlier processes do not respond or refuse the call, so a job may run again`
 
@@ -35,7 +37,7 @@ export class Arbiter {
   /** Resolves when all syncs that have been started are over. */
   #syncs: Promise<unknown> = Promise.resolve()
   #isArbiter = false
-  /** Until this time of the node's clock, claims wait for the tables that leaving arbiters are sending. */
+  /** At most until this time of the node's clock, claims wait for the tables that leaving arbiters are sending. */
   #claimsWaitUntil = Number.NEGATIVE_INFINITY
 
   constructor(parts: OnceParts) {
@@ -57,8 +59,7 @@ export class Arbiter {
     // A new arbiter must not grant an ID before it has fetched the leases that the other arbiters know.
     await untilLatest(() => this.#syncs)
     // Only claims wait, so that no renewal or release is delayed.
-    const waitMs = lease.phase === 'asks' ? this.#claimsWaitUntil - this.#parts.node.clock.now() : 0
-    if (waitMs > 0) await this.#parts.clock.sleep(waitMs)
+    while (lease.phase === 'asks' && this.#expectsTables()) if (!(await this.#parts.clock.sleep(POLL_MS))) break
     const now = this.#parts.clock.now()
     const previous = this.#table.find(lease.id, now)
     const conflict = this.#table.write(lease, now)
@@ -124,6 +125,10 @@ export class Arbiter {
   async handleDiscoveryEnd(): Promise<void> {
     const { node, roster } = this.#parts
     if (roster.arbiters().includes(node.name) && !(await this.#inherit(REPLY_TIMEOUT_MS))) this.#state = 'stale'
+  }
+
+  #expectsTables(): boolean {
+    return this.#parts.roster.hasLeavingMember() && this.#parts.node.clock.now() < this.#claimsWaitUntil
   }
 
   async #sync(nodes: readonly string[], isNew: boolean): Promise<void> {

@@ -13,6 +13,8 @@ export class Roster {
   readonly #members = new Map<string, { readonly bootId: string; readonly isSuspect: boolean }>()
   /** The nodes that provide the service. A node's service event can arrive before its member event. */
   readonly #providers = new Set<string>()
+  /** The members that have stopped providing the service. Each announces its departure after it has sent its table. */
+  readonly #leaving = new Set<string>()
   /** Each change is applied in place, because a cluster can have thousands of participants. */
   readonly #oldestFirst: { readonly name: string; readonly sortKey: string }[] = []
   /** The result of `participants`, until the next change. */
@@ -35,7 +37,9 @@ export class Roster {
     if (bootId === undefined || state === 'dead' || state === 'left') this.#members.delete(name)
     else this.#members.set(name, { bootId, isSuspect: state === 'suspect' })
     this.#reorder(name, previousKey)
-    return previous !== undefined && previous.bootId !== this.#members.get(name)?.bootId
+    const isGone = previous !== undefined && previous.bootId !== this.#members.get(name)?.bootId
+    if (isGone) this.#leaving.delete(name)
+    return isGone
   }
 
   /** Must be called when a node starts or stops providing `shoal.once`. */
@@ -43,7 +47,14 @@ export class Roster {
     const previousKey = this.#sortKeyOf(name)
     if (isProviding) this.#providers.add(name)
     else this.#providers.delete(name)
+    if (!isProviding && this.#members.has(name)) this.#leaving.add(name)
+    else this.#leaving.delete(name)
     this.#reorder(name, previousKey)
+  }
+
+  /** Whether a former participant is still a member, so that its table may be on its way. */
+  hasLeavingMember(): boolean {
+    return this.#leaving.size > 0
   }
 
   /** Returns undefined for a member that has left, was declared dead, is unknown or is not a shoal node. */

@@ -45,9 +45,9 @@ it('starts a worker on the last node only after the old worker has returned', as
   expect(log).toEqual(['start', 'stop', 'start'])
 })
 
-it('does not delay the takeover of a worker if only one arbiter leaves', async () => {
+it.each([1, 4])('takes a stopped worker over without a fixed delay if %i of five nodes leave', async (count) => {
   const log = await startWorker(0)
-  void shutDown(leaving.slice(0, 1))
+  void shutDown(leaving.slice(0, count))
   await net.advance(200)
   expect(log).toEqual(['start', 'stop', 'start'])
 })
