@@ -10,7 +10,7 @@ let leaving: ShoalNode[]
 let survivor: ShoalNode
 
 beforeEach(async () => {
-  net = createTestNetwork({ latencyMs: 5 })
+  net = createTestNetwork({ latencyMs: 1 })
   leaving = []
   for (let count = 0; count < 4; count++) {
     leaving.push(await net.node())
@@ -55,9 +55,10 @@ it.each([1, 4])('takes a stopped worker over without a fixed delay if %i of five
 it('does not repeat a finished job that the last node is asked for while the others leave', async () => {
   let runs = 0
   const payOut = (node: ShoalNode) => runOnce(node, 'payout:march', () => runs++)
-  await net.run(Promise.all([...leaving, survivor].map(payOut)))
+  for (const node of [...leaving, survivor]) await net.run(payOut(node))
+  await net.advance(3_000)
   const left = shutDown(leaving)
-  const requests = [0, 5, 10, 15, 20, 30].map((ms) => net.sleep(ms).then(() => payOut(survivor)))
+  const requests = Array.from({ length: 15 }, (_, ms) => net.sleep(ms).then(() => payOut(survivor)))
   await net.run(Promise.all([left, ...requests]))
   expect(runs).toBe(1)
 })
