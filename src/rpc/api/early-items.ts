@@ -3,7 +3,7 @@
  * Node.js stream that has a `data` listener or a pipe, or whose child process has exited. The buffer never starts that
  * flow. `user-streams.ts` decides how long a buffer lives.
  */
-import { isLines, type Lines, type NodeStream } from './stream-kinds.js'
+import { isFlowing, isForeign, isLines, isPausedStreamx, type Lines, type NodeStream } from './stream-kinds.js'
 
 const BUFFER_BYTES_MAX = 2 ** 20
 const ITEM_BYTES_MIN = 16
@@ -19,6 +19,9 @@ export class EarlyItems {
   #bytes = 0
   #isPaused = false
   #hasLatestItem = false
+  #isListening = false
+  /** A pending read of a streamx iterator takes one more item after a pause. */
+  #expectsItem = false
   #restoreUnshift: (() => void) | undefined
 
   /** `onFull` must pause or close the buffer. It is called again if the stream ignores the pause. */
@@ -27,7 +30,7 @@ export class EarlyItems {
     this.#source = isLines(stream) ? stream.input : stream
     this.#onFull = onFull
     if (isLines(stream)) stream.on('line', this.#handleLine)
-    else if (stream.readableFlowing === true || stream.listeners('data').length > 0) this.#listen()
+    else if (isFlowing(stream)) this.#listen()
     else stream.on('resume', this.#listen).on('newListener', this.#handleNewListener)
   }
 
@@ -39,6 +42,25 @@ export class EarlyItems {
     return this.#taken === this.#items.length
   }
 
+  /** True if the stream would flow past its own iterator, so that all of its items must pass through this buffer. */
+  get isPermanent(): boolean {
+    return this.#isListening && isForeign(this.#stream)
+  }
+
+  add(item: unknown): void {
+    this.#items.push(item)
+    this.#bytes += bytesOf(item)
+  }
+
+  /** Makes room in a permanent buffer whose items have all been taken. The reader must resume the stream. */
+  reset(): void {
+    this.#items.length = 0
+    this.#taken = 0
+    this.#bytes = 0
+    this.#isPaused = false
+    this.#expectsItem = false
+  }
+
   take(): unknown {
     const item = this.#items[this.#taken]
     this.#items[this.#taken++] = undefined
@@ -48,7 +70,9 @@ export class EarlyItems {
   /** Pauses the stream with a `readable` listener, as `for await` does. A pipe would undo the stream's `pause()`. */
   pause(): void {
     this.#isPaused = true
-    this.#source.on('readable', ignore)
+    this.#expectsItem = this.isPermanent
+    if (this.isPermanent) this.#source.pause?.()
+    else this.#source.on('readable', ignore)
   }
 
   /** Must be called when shoal may have resumed the stream, which can emit its last items before the `resume` event. */
@@ -69,10 +93,11 @@ export class EarlyItems {
     if (!this.#isPaused) return
     this.#isPaused = false
     this.#source.removeListener('readable', ignore) // In readable-stream 3, `off` would leave the stream paused.
-    if (this.#stream.closed !== true) this.#source.resume()
+    if (this.#stream.closed !== true) this.#source.resume?.()
   }
 
   #stopListening(): void {
+    this.#isListening = false
     this.#restoreUnshift?.()
     this.#restoreUnshift = undefined
     this.#stream.off('resume', this.#listen).off('newListener', this.#handleNewListener)
@@ -81,8 +106,11 @@ export class EarlyItems {
 
   readonly #listen = (): void => {
     this.#stopListening()
-    this.#stream.prependListener('data', this.#handleData) // Unlike `on`, this does not resume the stream.
-    this.#watchUnshift()
+    const mustStayPaused = isPausedStreamx(this.#source)
+    this.#stream.prependListener('data', this.#handleData) // Unlike `on`, this resumes only a streamx stream.
+    if (mustStayPaused) this.#source.pause?.()
+    this.#isListening = true
+    if ('unshift' in this.#source) this.#watchUnshift()
   }
 
   /** A stream emits data again after a reader has put it back. No event reports that, so `unshift` is wrapped. */
@@ -115,21 +143,18 @@ export class EarlyItems {
 
   readonly #handleData = (item: unknown): void => {
     // An item that another iterator has pulled from a shared stream belongs to that iterator.
-    this.#hasLatestItem = this.#source.listeners('readable').every((listener) => listener === ignore)
+    this.#hasLatestItem =
+      this.isPermanent || this.#source.listeners('readable').every((listener) => listener === ignore)
     if (!this.#hasLatestItem) return
-    this.#add(item)
-    if (this.#bytes > BUFFER_BYTES_MAX) this.#onFull()
+    this.add(item)
+    if (this.#expectsItem) this.#expectsItem = false
+    else if (this.#bytes > BUFFER_BYTES_MAX) this.#onFull()
   }
 
   readonly #handleLine = (line: unknown): void => {
-    this.#add(line)
+    this.add(line)
     // The remaining lines of the current chunk still arrive after a pause.
     if (this.#bytes > BUFFER_BYTES_MAX && !this.#isPaused) this.#onFull()
-  }
-
-  #add(item: unknown): void {
-    this.#items.push(item)
-    this.#bytes += bytesOf(item)
   }
 }
 

@@ -1,4 +1,5 @@
 /** Recognizes the kinds of stream that users pass to shoal. It checks shapes, so streams of other libraries work too. */
+import type { Readable } from 'node:stream'
 import { isGeneratorObject } from 'node:util/types'
 
 interface EmittingStream extends AsyncIterable<unknown> {
@@ -12,6 +13,8 @@ interface EmittingStream extends AsyncIterable<unknown> {
 export interface NodeStream extends EmittingStream {
   readonly errored?: unknown
   readonly destroyed?: boolean
+  /** Only streamx has this property. It sets `destroyed` later, when the stream has closed. */
+  readonly destroying?: boolean
   readonly readableDidRead?: boolean
   readonly readableEnded?: boolean
   readonly readableFlowing?: boolean | null
@@ -21,6 +24,7 @@ export interface NodeStream extends EmittingStream {
   unshift(item: unknown, encoding?: string): unknown
   destroy(): unknown
   resume(): unknown
+  pause?(): unknown
 }
 
 /** A readline interface. */
@@ -44,9 +48,27 @@ export function isLines(value: object): value is Lines {
 
 /** Whether the stream can emit items that its iterator would never return. */
 export function canFlow(stream: object): stream is NodeStream | Lines {
-  if (isNodeStream(stream)) return stream.readableFlowing !== undefined
+  if (isNodeStream(stream)) return has(stream, 'prependListener')
   // A readline interface stores its only iterator under a symbol. Once that iterator exists, it buffers the lines.
   return isLines(stream) && !Object.getOwnPropertySymbols(stream).some((key) => has(Reflect.get(stream, key), 'next'))
+}
+
+/** True for a stream of another library, such as Minipass or streamx, whose iterator does not stop its flow. */
+export function isForeign(stream: object): boolean {
+  return isNodeStream(stream) && stream.readableFlowing === undefined
+}
+
+/** Whether a listener or a pipe makes the stream flow, now or once the pipe has drained. */
+export function isFlowing(stream: NodeStream): boolean {
+  if (stream.readableFlowing === true || stream.listeners('data').length > 0) return true
+  if (!isForeign(stream)) return false
+  // Minipass has the first two properties, and streamx has the third.
+  const { flowing, paused, _readableState } = stream as { flowing?: unknown; paused?: unknown; _readableState?: object }
+  return flowing === true || paused === true || Reflect.get(_readableState ?? {}, 'pipeTo') != null
+}
+
+export function isPausedStreamx(stream: NodeStream): boolean {
+  return (stream.constructor as { isPaused?(stream: NodeStream): unknown } | undefined)?.isPaused?.(stream) === true
 }
 
 /** False for other iterables, which may start again for each reader, or be queues that outlive their readers. */
@@ -74,6 +96,11 @@ export function isWebStream(value: object): value is WebStream {
  */
 export function isSource(stream: NodeStream): boolean {
   return !has(stream, 'write') && (!('socket' in stream) || 'req' in stream) // A client's HTTP response has `req`.
+}
+
+/** True for a file of busboy, the parser behind Multer and `@fastify/multipart`. Its request waits for the file's end. */
+export function isFormFile(stream: object): stream is NodeStream & Pick<Readable, 'iterator'> {
+  return 'truncated' in stream && isNodeStream(stream) && isSource(stream) && has(stream, 'iterator')
 }
 
 export function has(value: unknown, method: string | symbol): boolean {

@@ -8,7 +8,7 @@ const SAMPLE_INTERVAL = 37
 
 /** These rows are cheap, and too few for the sample to find their combinations. */
 const isRare = ({ source, scenario, route, reader, size }: Row): boolean =>
-  source.isInMemory === true &&
+  (source.isInMemory === true || source.isForeign === true) &&
   scenario === SCENARIOS[0] &&
   route === 'direct' &&
   reader === 'prompt' &&

@@ -11,6 +11,7 @@ import { PassThrough, Readable, type Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { ReadableStream } from 'node:stream/web'
 import { createGunzip, gzipSync } from 'node:zlib'
+import { openFormFile, openTarEntry, openTarStreamEntry } from './package-sources.js'
 
 /** A stream of chunks, or of lines without their line feeds. */
 export type Items = AsyncIterable<Uint8Array | string>
@@ -42,6 +43,9 @@ export interface Source {
   readonly isObservable: boolean
   readonly flowsUnobserved?: true
   readonly isSocket?: true
+  /** A pipe keeps a stream of another library flowing, even if shoal pauses that stream. */
+  readonly isForeign?: true
+  readonly isFormFile?: true
   /** The source has its content from the start, so it emits that content as soon as it flows. */
   readonly isInMemory?: true
   open(context: SourceContext): Items | Promise<Items>
@@ -49,6 +53,7 @@ export interface Source {
 
 export interface Observer {
   readonly name: string
+  readonly isPipe?: true
   /** Returns a function that reports whether the observer has seen the whole content. */
   attach?(source: Items, content: Content): () => boolean
 }
@@ -72,6 +77,24 @@ export const SOURCES: readonly Source[] = [
   { name: 'a socket', isObservable: true, isSocket: true, open: openSocket },
   { name: 'an HTTP request', isObservable: true, open: openRequest },
   { name: 'an HTTP response', isObservable: true, open: openResponse },
+  {
+    name: 'an entry of tar',
+    isObservable: true,
+    isForeign: true,
+    open: (context) => openTarEntry(context, generate(context)),
+  },
+  {
+    name: 'an entry of tar-stream',
+    isObservable: true,
+    isForeign: true,
+    open: (context) => openTarStreamEntry(context, generate(context)),
+  },
+  {
+    name: 'a file of multer',
+    isObservable: true,
+    isFormFile: true,
+    open: (context) => openFormFile(context, generate(context)),
+  },
   { name: 'a generator', isObservable: false, open: generate },
   { name: 'a web stream', isObservable: false, open: (context) => ReadableStream.from(generate(context)) },
   { name: 'the result of another call', isObservable: false, open: (context) => context.download() },
@@ -93,6 +116,7 @@ export const OBSERVERS: readonly Observer[] = [
   },
   {
     name: 'a pipe to a hash',
+    isPipe: true,
     attach(source, content) {
       const readable = ('input' in source ? source.input : source) as Readable
       let checksum = ''

@@ -57,6 +57,11 @@ export const ROWS: readonly Row[] = combinations<Row>({
 })
   .filter(({ source, observer }) => source.isObservable || observer.attach === undefined)
   .filter((row) => row.returned === 'after an await' || (row.direction === 'download' && row.source.isInMemory))
+  // To save time, these sources take only the direct route, and their large content goes only to another node.
+  .filter(({ source, route, location, size }) => {
+    const isSpecial = source.isInMemory || source.isForeign || source.isFormFile
+    return !isSpecial || (route === 'direct' && (size === 'small' || location === 'remote'))
+  })
   // A repeated download gets a new stream from its handler.
   .filter(({ direction, scenario }) => direction === 'upload' || scenario.retriedBy !== 'application')
 
@@ -67,6 +72,11 @@ export function mayFail({ scenario, source, observer, size }: Row): boolean {
   const flows = source.flowsUnobserved === true || observer.attach !== undefined
   // shoal keeps up to 1 MiB for the next call, but keeps nothing of a socket that has closed.
   return flows && (size === 'large' || source.isSocket === true)
+}
+
+/** A large stream that shoal cannot pause overflows the buffer if its reader falls behind. */
+export function mayOverflow({ source, observer, size }: Row): boolean {
+  return source.isForeign === true && observer.isPipe === true && size === 'large'
 }
 
 export function describeRow({ size, location, route, direction, returned, source, observer, reader }: Row): string {

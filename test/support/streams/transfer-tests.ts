@@ -9,7 +9,7 @@ import { defineService, isRpcError, method, type ShoalNode, stream } from '../..
 import { TestNodes } from '../nodes/test-nodes.js'
 import { until } from '../until.js'
 import { type Content, generate, type Items, letSourceRun, type SourceContext, writeContent } from './sources.js'
-import { describeRow, mayFail, type Row, SCENARIOS } from './transfer-table.js'
+import { describeRow, mayFail, mayOverflow, type Row, SCENARIOS } from './transfer-table.js'
 
 interface Transfer extends Row, SourceContext {
   readonly id: number
@@ -113,6 +113,7 @@ async function problemOfSuccess(transfer: Transfer, { size, checksum }: Receipt)
 }
 
 function problemOfFailure(transfer: Transfer, error: unknown): string | undefined {
+  if (mayOverflow(transfer) && String(error).includes('convert it with Readable.from()')) return undefined
   const isExpected = mayFail(transfer) && isRpcError(error) && error.code !== 'DEADLINE_EXCEEDED'
   const isRetriedByCaller = transfer.scenario.retriedBy === 'application' && transfer.route !== 'relayed'
   const lacksRemedy = isRetriedByCaller && !String(error).includes('create a new stream for each call')
