@@ -1,5 +1,4 @@
 /** Recognizes the kinds of stream that users pass to shoal. It checks shapes, so streams of other libraries work too. */
-import type { Readable } from 'node:stream'
 import { isGeneratorObject } from 'node:util/types'
 
 interface EmittingStream extends AsyncIterable<unknown> {
@@ -25,6 +24,10 @@ export interface NodeStream extends EmittingStream {
   destroy(): unknown
   resume(): unknown
   pause?(): unknown
+}
+
+interface FormFile extends NodeStream {
+  iterator(options: { readonly destroyOnReturn: boolean }): AsyncIterator<unknown>
 }
 
 /** A readline interface. */
@@ -99,7 +102,7 @@ export function isSource(stream: NodeStream): boolean {
 }
 
 /** True for a file of busboy, the parser behind Multer and `@fastify/multipart`. Its request waits for the file's end. */
-export function isFormFile(stream: object): stream is NodeStream & Pick<Readable, 'iterator'> {
+export function isFormFile(stream: object): stream is FormFile {
   return 'truncated' in stream && isNodeStream(stream) && isSource(stream) && has(stream, 'iterator')
 }
 
