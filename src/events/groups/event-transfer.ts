@@ -46,6 +46,7 @@ interface Run {
   readonly denials: Map<string, number>
   /** When a node last adopted events, or when the splitting began. It is undefined until denied batches may be split. */
   progressAt?: number
+  splitEndsAt: number
 }
 
 /** The number with which a node replied, or undefined after a failure. `'invalid'` refers to the arguments. */
@@ -72,6 +73,8 @@ const URGENT_TIMEOUTS_MAX = 2
 const DENIALS_MAX = 16
 /** Splitting stops after this time without an adoption, so that a slow hook does not delay the dead letters for long. */
 const SPLIT_TIMEOUT_MS = 1_000
+/** The total time for splitting in one shutdown, so that the dead letters are saved before a supervisor sends SIGKILL. */
+const SPLIT_TOTAL_MS = 3_000
 const BACKOFF_MS = 200
 
 export class EventTransfer {
@@ -79,6 +82,7 @@ export class EventTransfer {
   readonly #held: HeldEvents
   /** A leaving node runs several hand-overs, which must not each wait for the same stalled member. */
   readonly #timeouts = new Map<string, number>()
+  #splitMsLeft = SPLIT_TOTAL_MS
   #resolveClosed = (): void => {}
   readonly #closed = new Promise<void>((resolve) => {
     this.#resolveClosed = resolve
@@ -106,6 +110,7 @@ export class EventTransfer {
       timeouts: this.#timeouts,
       timeoutsMax,
       denials: new Map(),
+      splitEndsAt: endsAt,
     }
     const hasWork = (): boolean => clock.monotonicMs() < run.endsAt && this.#remaining().length > 0
     while (hasWork()) {
@@ -119,13 +124,16 @@ export class EventTransfer {
     }
     // Splitting takes many calls, so it must not delay the offer to a member that allows all events.
     run.progressAt = clock.monotonicMs()
+    run.splitEndsAt = run.progressAt + this.#splitMsLeft
     for (const node of run.denials.keys())
       if (this.#maySplit(run, node) && !haveSameHeaders(this.#remaining())) await this.#sendAll(run, node)
+    this.#splitMsLeft = run.splitEndsAt - clock.monotonicMs()
   }
 
   /** Called when the node rejoins after leaving. */
   clear(): void {
     this.#timeouts.clear()
+    this.#splitMsLeft = SPLIT_TOTAL_MS
   }
 
   close(): void {
@@ -238,8 +246,8 @@ export class EventTransfer {
 
   #maySplit(run: Run, node: string): boolean {
     if (run.progressAt === undefined || this.#leftMs(run) === 0) return false
-    const idleMs = this.#parts.clock.monotonicMs() - run.progressAt
-    return idleMs < SPLIT_TIMEOUT_MS && (run.denials.get(node) ?? 0) < DENIALS_MAX
+    const endsAt = Math.min(run.progressAt + SPLIT_TIMEOUT_MS, run.splitEndsAt)
+    return this.#parts.clock.monotonicMs() < endsAt && (run.denials.get(node) ?? 0) < DENIALS_MAX
   }
 
   /** Isolates the events that the `from` function of an application type rejects, so that the others are adopted. */

@@ -68,3 +68,10 @@ it('limits the time of the shutdown if the slow hooks of several nodes deny all 
   expect(deadLetters).toHaveLength(60)
   expect(ms).toBeLessThan(4_000)
 })
+
+it('limits the time of the shutdown if denied events are scattered over a long backlog', async () => {
+  const tenants = listOf(250, (index) => (index % 5 === 0 ? `banned-${index}` : 'acme'))
+  const { deadLetters, ms } = await leaveWith(tenants, { hookMs: 100 })
+  expect(deadLetters.length).toBeLessThan(250)
+  expect(ms).toBeLessThan(4_500)
+})
