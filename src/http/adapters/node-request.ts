@@ -28,7 +28,7 @@ export function inboundOf(
   context: object,
   { base, url, payload = incoming }: Pick<Inbound, 'base' | 'url'> & { readonly payload?: Readable },
 ): Inbound {
-  const shared = payload === incoming ? unreadBodyOf(incoming, response) : new SharedBody(payload, undefined, response)
+  const shared = sharedBodyOf(incoming, payload, response)
   const { method = 'GET', headers, socket } = incoming
   const inbound: Inbound = {
     method,
@@ -46,11 +46,13 @@ export function inboundOf(
   return withKeptBody(inbound, keptBy(context, incoming), context === incoming ? EXPRESS_FIX : FASTIFY_FIX)
 }
 
-function unreadBodyOf(incoming: IncomingMessage, response: ServerResponse): SharedBody | undefined {
+function sharedBodyOf(incoming: IncomingMessage, payload: Readable, response: ServerResponse): SharedBody | undefined {
+  const discard = (): void => discardRejectedBody(incoming)
+  if (payload !== incoming) return new SharedBody(payload, undefined, response, discard)
   const isRead = incoming.readableEnded || (incoming.readableFlowing === true && incoming.readableDidRead)
   return isRead || !hasBody(incoming)
     ? undefined
-    : new SharedBody(incoming, incoming.headers['content-length'], response)
+    : new SharedBody(incoming, incoming.headers['content-length'], response, discard)
 }
 
 function hasBody({ headers, httpVersionMajor }: IncomingMessage): boolean {
@@ -90,12 +92,13 @@ function newSignal(socket: Socket): AbortSignal {
 export function discardBodyAfter(response: ServerResponse, incoming: IncomingMessage, { shared }: Inbound): void {
   if (shared !== undefined) response.once('finish', () => shared.release())
   if (incoming.readableEnded || !hasBody(incoming) || shared?.isRefused) return
-  // An HTTP/2 response emits `finish` only when the request has ended too, but its stream does not wait for that.
+  // An HTTP/2 response emits `finish` only when the request has ended too, but its stream does not wait for that. An open
+  // stream does not delay the other requests of its connection, so a slow client or an observer may finish.
   const stream = incoming.httpVersionMajor > 1 ? (response as { stream?: Writable }).stream : undefined
   if (stream !== undefined) {
     stream.once('finish', () => {
       shared?.release()
-      for (const body of new Set([incoming, shared?.source ?? incoming])) discardHttp2Body(body, stream)
+      for (const body of new Set([incoming, shared?.source ?? incoming])) discardUpToLimit(body, stream)
     })
     return
   }
@@ -110,15 +113,21 @@ export function discardBodyAfter(response: ServerResponse, incoming: IncomingMes
 }
 
 /**
- * An open HTTP/2 stream does not delay the other requests of its connection, so a slow client or an observer may finish.
- * The stream is reset only if too many bytes arrive that nobody reads.
+ * A paused body would block the next request on its connection, and a client that reads only after it has sent
+ * everything. The observers are removed first, because a size limiter would respond again to each chunk.
  */
-function discardHttp2Body(body: Readable, stream: Writable): void {
+function discardRejectedBody(incoming: IncomingMessage): void {
+  incoming.unpipe().removeAllListeners('data')
+  discardUpToLimit(incoming, incoming.socket)
+}
+
+/** Destroys `transport`, which is a socket or an HTTP/2 stream, if too many bytes arrive that nobody reads. */
+function discardUpToLimit(body: Readable, transport: Writable): void {
   process.nextTick(() => body.resume())
   if (body.listenerCount('data') > 0) return
   let bytes = 0
   body.on('data', ({ length = 0 }) => {
     bytes += length
-    if (bytes > DISCARDED_BYTES_MAX) stream.destroy()
+    if (bytes > DISCARDED_BYTES_MAX) transport.destroy()
   })
 }

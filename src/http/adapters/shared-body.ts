@@ -32,6 +32,7 @@ export class SharedBody {
   readonly #response: ResponseState
   readonly #contentLength: string | undefined
   readonly #wasFlowing: boolean
+  readonly #onRejected: (() => void) | undefined
   readonly #queue: (Buffer | string)[] = []
   #queuedBytes = 0
   #copy: BodyStream | undefined
@@ -47,8 +48,17 @@ export class SharedBody {
   /** The gateway's turn to read, if it shares the body with middleware that calls `read`. */
   #turn: 'scheduled' | 'running' | undefined
 
-  /** Pauses a flowing source until `open` or `release`. */
-  constructor(source: BodyStream, contentLength?: string, response: ResponseState = NO_RESPONSE) {
+  /**
+   * Pauses a flowing source until `open` or `release`. `onRejected` is called if an observer has refused the body with an
+   * error status, and leaves it paused.
+   */
+  constructor(
+    source: BodyStream,
+    contentLength?: string,
+    response: ResponseState = NO_RESPONSE,
+    onRejected?: () => void,
+  ) {
+    this.#onRejected = onRejected
     this.#source = source
     this.#response = response
     this.#contentLength = contentLength
@@ -161,6 +171,7 @@ export class SharedBody {
     const { headersSent, statusCode } = this.#response
     if (this.#pauseCount > pauseCount && headersSent && !wasAnswered)
       this.#isRefused = statusCode >= 400 || !hasFullPipe(this.#source)
+    if (this.#isRefused && statusCode >= 400) process.nextTick(() => this.#isRefused && this.#onRejected?.())
     return chunk !== null
   }
 

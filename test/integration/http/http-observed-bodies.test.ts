@@ -15,10 +15,12 @@ import { checkHttp2, HTTP2_ROWS, HTTP2_TITLE } from '../../support/http/http2-bo
 import {
   checkPausing,
   checkReading,
+  NODE_SERVERS,
   PAUSING_ROWS,
   PAUSING_TITLE,
   READING_ROWS,
   READING_TITLE,
+  sendRefusedTwice,
 } from '../../support/http/intercepted-bodies.js'
 import {
   checksumOf,
@@ -42,6 +44,14 @@ it.each(sampleOf(ROWS, 29))(ROW_TITLE, (row) => cluster.check(row))
 it.each(sampleOf(PAUSING_ROWS, 13))(PAUSING_TITLE, (row) => checkPausing(cluster, row))
 it.each(sampleOf(READING_ROWS, 7))(READING_TITLE, (row) => checkReading(cluster, row))
 it.each(sampleOf(HTTP2_ROWS, 7))(HTTP2_TITLE, (row) => checkHttp2(cluster, row))
+
+it.each(NODE_SERVERS)('%s keeps a connection usable after a size limiter has paused its body', async (server) => {
+  expect(await sendRefusedTwice(cluster, server, 8_000_000)).toEqual(['413', '413'])
+})
+
+it('closes the connection of a refused body after it has discarded 16 MiB', async () => {
+  expect(await sendRefusedTwice(cluster, 'node:http', 20_000_000)).toBeInstanceOf(Error)
+})
 
 it.each(Object.entries(SERVERS))('%s fails an upload whose start middleware has taken', async (_name, mount) => {
   const url = await servers.listen(await mount(cluster.gateway(), (body) => once(body.on('data', ignore), 'data')))

@@ -1,12 +1,13 @@
 /** The tables of request bodies whose middleware responds by itself, or reads the body while the gateway does. */
 import { once } from 'node:events'
+import { connect } from 'node:net'
 import { type Readable, Writable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { expect } from 'vitest'
+import { expect, onTestFinished } from 'vitest'
 import { checksumOf, type FileCluster, requestOf, rowsOf, SERVERS, type ServerName } from './observed-bodies.js'
 
-const NODE_SERVERS: ServerName[] = ['node:http', 'Express', 'Fastify', 'Fastify with a replaced payload']
+export const NODE_SERVERS: ServerName[] = ['node:http', 'Express', 'Fastify', 'Fastify with a replaced payload']
 const NOTE_FORMATS = ['JSON', 'URL-encoded', 'multipart fields']
 const SIZES = [100, 200_000]
 
@@ -73,6 +74,24 @@ export async function checkPausing(cluster: FileCluster, row: PausingRow): Promi
   expect([status, ...stored]).toEqual([413, checksumOf(`${text}b`)])
   // A limiter that received another chunk would respond again, which throws.
   if (action === 'refuses') expect(chunkCount).toBe(1)
+}
+
+/** Sends two refused uploads on one connection before it reads. Returns the statuses, or the error of the socket. */
+export async function sendRefusedTwice(cluster: FileCluster, server: ServerName, size: number): Promise<unknown> {
+  const mounted = await SERVERS[server](cluster.gateway({}, 'local'), (body, respond) => {
+    body.on('data', () => ACTIONS['refuses']?.(body, respond))
+  })
+  const socket = connect(Number(new URL(await cluster.servers.listen(mounted)).port), '127.0.0.1').pause()
+  onTestFinished(() => void socket.on('error', () => {}).destroy())
+  const head = `POST /files HTTP/1.1\r\nhost: a\r\ncontent-type: image/png\r\ncontent-length: ${size}\r\n\r\n`
+  const request = Buffer.concat([Buffer.from(head), Buffer.alloc(size)])
+  const statuses: string[] = []
+  socket.write(Buffer.concat([request, request]), () => socket.resume())
+  return new Promise((resolve) => {
+    socket.on('error', resolve).on('data', (chunk) => {
+      if (statuses.push(...(String(chunk).match(/(?<=HTTP\/1.1 )\d+/g) ?? [])) === 2) resolve(statuses)
+    })
+  })
 }
 
 const READERS: Record<string, (body: Readable) => Promise<Buffer>> = {
