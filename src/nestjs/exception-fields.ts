@@ -19,8 +19,11 @@ export function packException(value: unknown): unknown {
   const json = tryOrUndefined(() => JSON.stringify(value, withoutPrivateFields))
   if (json?.[0] !== '{' || json.length > JSON_LENGTH_MAX) return value
   const { name, message, code, data, cause } = value
-  // A custom codec may rely on the class and the own fields of the exception.
-  const packed = Object.assign(new Error(message), value, { name, code, cause, data: { [FIELDS_KEY]: json, data } })
+  // A custom codec may rely on the class and the own fields of the exception. A getter may not work on the copy.
+  const packed = Object.defineProperties(new Error(), {
+    ...Object.fromEntries(Object.entries({ name, message, code, cause }).map(([key, value]) => [key, { value }])),
+    ...Object.getOwnPropertyDescriptors({ ...value, data: { [FIELDS_KEY]: json, data } }),
+  })
   return Object.setPrototypeOf(packed, Object.getPrototypeOf(value))
 }
 
@@ -29,18 +32,22 @@ export function unpackExceptions(value: unknown, seen: Set<unknown> = new Set())
   if (value instanceof Error) unpack(value)
   else if (isContainer(value) && !seen.has(value)) {
     seen.add(value)
+    unpack(value) // A custom codec may deliver an exception as a plain object.
     for (const item of Object.values(value)) if (typeof item === 'object') unpackExceptions(item, seen)
   }
   return value
 }
 
-function unpack(error: AnyError): void {
+function unpack(error: Partial<AnyError>): void {
+  if (typeof error.data !== 'object') return
   const { [FIELDS_KEY]: json, data } = Object(error.data)
   if (typeof json !== 'string') return
   if (data === undefined) delete error.data
   else error.data = data
   // The codec has already delivered `cause` and `data`, with their types.
   const { cause: _cause, data: _data, ...fields } = tryOrUndefined(() => JSON.parse(json)) ?? {}
+  // So has a custom codec for the fields that it sends.
+  for (const key of Object.keys(error)) delete fields[key]
   // An assignment to `__proto__` would replace the prototype of the error.
   Object.defineProperties(error, Object.getOwnPropertyDescriptors(fields))
 }

@@ -203,6 +203,19 @@ describe('an exception inside a response', () => {
     expect([error.name, error.message, Object.keys(error)]).toEqual(['ConflictException', 'sold out', []])
   })
 
+  it('arrives as its JSON with a custom codec that writes JSON', async () => {
+    const codec = {
+      name: 'json',
+      encode: (value: unknown) => Buffer.from(JSON.stringify(value ?? null)),
+      decode: (bytes: Uint8Array) => JSON.parse(Buffer.from(bytes).toString()),
+    }
+    node = await net.node({ rpc: { codec } })
+    const client = new ShoalClient({ node: await net.node({ rpc: { codec } }) })
+    const errors = [Object.assign(new ConflictException('sold out'), { data: 7 }), new RpcException('gone')]
+    await serveValue(() => errors)
+    expect(await ask(client)).toStrictEqual(JSON.parse(JSON.stringify(errors)))
+  })
+
   it('is the same object for a local client, and an ordinary error for a caller without Nest', async () => {
     const conflict = new ConflictException()
     await serveValue(() => conflict)
