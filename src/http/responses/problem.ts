@@ -117,11 +117,11 @@ function isDownstreamOutage({ name, code }: RemoteFailure): boolean {
 }
 
 /**
- * Whether shoal itself failed a downstream call, for example with UNAUTHORIZED. An `RpcError` that an application
- * creates names no call, unless it comes from a handler further down, which has then run.
+ * Whether shoal itself failed a downstream call, for example with UNAUTHORIZED. Its message names the call, unlike a
+ * message that an application has written for its clients.
  */
-function isDownstreamFailure({ name, executed }: RemoteFailure): boolean {
-  return name === 'RpcError' && executed === 'no'
+function isDownstreamFailure({ name, executed, message, service, method }: RemoteFailure): boolean {
+  return name === 'RpcError' && executed === 'no' && message.includes(`${service}.${method}`)
 }
 
 function statusOf(error: RpcError, route: Route, caller: string): number {

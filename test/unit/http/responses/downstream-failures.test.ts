@@ -160,6 +160,7 @@ describe("a route's own mapping", () => {
       ['denied', 'Unauthorized'],
       [Object.assign(new Error('Sign in again'), { code: 'UNAUTHORIZED' }), 'Sign in again'],
       [new RpcError('UNAUTHORIZED', 'The session expired', { executed: 'no' }), 'The session expired'],
+      [new RpcError('UNAUTHORIZED', 'Upgrade', { executed: 'no', service: 'stock', method: 'reserve' }), 'Upgrade'],
     ])("sends only the application's messages (%s)", async (failure, detail) => {
       const { request } = await serve(Guarded, failure, layout)
       expect(JSON.parse((await request()).text)).toMatchObject({ status: 401, code: 'UNAUTHORIZED', detail })
