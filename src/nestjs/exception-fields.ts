@@ -10,6 +10,8 @@ import { tryOrUndefined } from '../base/errors.js'
 const FIELDS_KEY = 'shoal.nestjs.fields'
 /** Larger fields are not sent, so that they do not push a response over the size limit of a message. */
 const JSON_LENGTH_MAX = 65_536
+/** Tracking visited objects is slow, so it starts only when a response is nested deeply enough to be circular. */
+const UNTRACKED_DEPTH_MAX = 32
 
 type AnyError = Error & { code?: unknown; data?: unknown }
 
@@ -28,14 +30,18 @@ export function packException(value: unknown): unknown {
 }
 
 /** Restores the fields of each packed exception in a response, in place. Returns the response. */
-export function unpackExceptions(value: unknown, seen: Set<unknown> = new Set()): unknown {
-  if (value instanceof Error) unpack(value)
-  else if (isContainer(value) && !seen.has(value)) {
-    seen.add(value)
+export function unpackExceptions(response: unknown): unknown {
+  const seen = new Set<object>()
+  const visit = (value: unknown, depth: number): void => {
+    if (value instanceof Error) unpack(value)
+    if (!isContainer(value) || (seen.size > 0 && seen.has(value))) return
+    if (depth > UNTRACKED_DEPTH_MAX || seen.size > 0) seen.add(value)
     unpack(value) // A custom codec may deliver an exception as a plain object.
-    for (const item of Object.values(value)) if (typeof item === 'object') unpackExceptions(item, seen)
+    for (const item of Array.isArray(value) ? value : Object.values(value))
+      if (typeof item === 'object') visit(item, depth + 1)
   }
-  return value
+  visit(response, 0)
+  return response
 }
 
 function unpack(error: Partial<AnyError>): void {

@@ -216,6 +216,13 @@ describe('an exception inside a response', () => {
     expect(await ask(client)).toStrictEqual(JSON.parse(JSON.stringify(errors)))
   })
 
+  it('reaches a local client inside a circular response', async () => {
+    const order = { error: new ConflictException(), items: [] as object[] }
+    order.items.push(...Array.from({ length: 100 }, () => ({ order })))
+    await serveValue(() => order)
+    expect((await ask(local)).items[99].order.error).toBe(order.error)
+  })
+
   it('is the same object for a local client, and an ordinary error for a caller without Nest', async () => {
     const conflict = new ConflictException()
     await serveValue(() => conflict)
