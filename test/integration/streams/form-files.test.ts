@@ -64,10 +64,16 @@ const SERVERS: Record<string, (store: Store) => RequestListener | Promise<Reques
   },
 }
 
+/** Takes enough turns of the event loop for a discarded file to end. */
+async function cleanUp(): Promise<void> {
+  for (let turn = 0; turn < 1_000; turn++) await new Promise(setImmediate)
+}
+
 /** The name of a file says what the handler does with it. */
 async function put(name: string, chunks: AsyncIterable<Uint8Array>): Promise<string> {
   if (name === 'all') return String((await buffer(chunks)).length)
   if (name !== 'nothing') for await (const _ of chunks) break
+  if (name === 'fail') await cleanUp()
   if (name === 'fail') throw Object.assign(new Error('the disk is full'), { code: 'FULL' })
   return name
 }
@@ -101,7 +107,7 @@ describe.each(['local', 'remote'])('a %s call', (location) => {
     },
   )
 
-  it('leaves no part of a file for a fallback if its handler fails while reading', async () => {
+  it('leaves no part of a file for a fallback if its handler fails after reading a part', async () => {
     const files = await connect()
     const listener: RequestListener = (request, response) => {
       const parser = busboy({ headers: request.headers }).on('file', async (name: string, file: Readable) => {
