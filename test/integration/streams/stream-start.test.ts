@@ -1,8 +1,10 @@
 /** Tests the moment at which the handler of a stream starts, and at which shoal receives the stream that it returns. */
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { channel } from 'node:diagnostics_channel'
 import { EventEmitter, on } from 'node:events'
 import { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
-import { afterEach, expect, it } from 'vitest'
+import { afterEach, expect, it, onTestFinished } from 'vitest'
 import { defineService, method, stream } from '../../../src/index.js'
 import { TestNodes } from '../../support/nodes/test-nodes.js'
 
@@ -45,6 +47,22 @@ it('delivers the observed stream of a local handler that a timer calls', async (
   const { local } = await connect(observedReport)
   const first = await new Promise((resolve) => setImmediate(() => resolve(local.open()[Symbol.asyncIterator]().next())))
   expect(first).toEqual({ done: false, value: 'the report' })
+})
+
+it('does not run the calls behind a stream in the trace context of that stream', async () => {
+  const depth = new AsyncLocalStorage<number>()
+  const starts = channel('tracing:shoal:rpc:serve:start')
+  starts.bindStore(depth, () => (depth.getStore() ?? 0) + 1)
+  onTestFinished(() => void starts.unbindStore(depth))
+  const depths: unknown[] = []
+  const touch = (): void => void depths.push(depth.getStore())
+  const { remote } = await connect(() => {
+    touch()
+    return observedReport()
+  }, touch)
+  depths.length = 0
+  await Promise.all(Array.from({ length: 5 }, () => [text(remote.open()), remote.touch()]).flat())
+  expect(depths).toEqual(Array(10).fill(1))
 })
 
 it.each([

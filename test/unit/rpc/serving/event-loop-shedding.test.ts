@@ -1,4 +1,5 @@
 /** Load shedding for CPU-bound handlers: real connections, scheduler and services on a modelled event loop. */
+import { Readable } from 'node:stream'
 import { describe, expect, it } from 'vitest'
 import { type Clock, systemClock } from '../../../../src/base/clock.js'
 import { Deadlines } from '../../../../src/base/deadlines.js'
@@ -26,6 +27,8 @@ class Callee {
   readonly pairs: SessionPair[]
   readonly ran: unknown[] = []
   readonly sent: Sent[] = []
+  /** How many returned streams flowed before shoal had received them. */
+  lostStreams = 0
   readonly #timers = new Map<object, { readonly at: number; readonly callback: () => void }>()
   #open: Sent[] = []
 
@@ -67,7 +70,17 @@ class Callee {
       this.ran.push(id)
       loop.now += 0.05
     }
-    this.services.provide('users', { methods: { get, peek }, admission: () => 'running' })
+    const watch = async (id: unknown): Promise<Readable> => {
+      compute(id)
+      const items = new Readable({ objectMode: true }).on('data', () => {
+        if (items.listenerCount('error') === 0) this.lostStreams++
+      })
+      items.push(id)
+      items.push(null)
+      return items
+    }
+    const streams = { streams: ['watch'], shedStreams: ['watch'] }
+    this.services.provide('users', { methods: { get, peek, watch }, ...streams, admission: () => 'running' })
     const callee = { services: this.services, deadlines, turns: loop.scheduler, now }
     this.pairs = Array.from({ length: callers }, () => new SessionPair({ callee, calleeLimits: { incomingCallsMax } }))
     for (const pair of this.pairs) pair.handshake()
@@ -253,6 +266,18 @@ it('keeps the order of calls when handlers become quick again while calls are qu
   }
   await callee.finish()
   expect(callee.ran).toEqual(callee.sent.map((_, id) => id))
+})
+
+it('starts queued streams in order, and receives them before they flow', async () => {
+  const callee: Callee = new Callee({ callers: 1, handlerMs: () => (callee.ran.length < 3 ? 10 : 0.05) })
+  for (let turn = 0; turn < 20; turn++) {
+    for (let count = 0; count < 40; count++)
+      callee.send(0, 30_000, callee.loop.now, count % 3 === 0 ? { method: 'watch', stream: true } : {})
+    await callee.iterate()
+  }
+  await callee.finish()
+  expect(callee.ran).toEqual(callee.sent.map((_, id) => id))
+  expect(callee.lostStreams).toBe(0)
 })
 
 describe('a cheap method beside a CPU-bound method', () => {
