@@ -81,3 +81,8 @@ export function pathText(root: string, steps: readonly (string | number)[]): str
   })
   return `${root}${text.join('')}${steps.length > STEPS_MAX ? '…' : ''}`
 }
+
+/** Whether shoal itself provides the service. */
+export function isBuiltIn(service: string): boolean {
+  return service.startsWith('shoal.')
+}

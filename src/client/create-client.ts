@@ -28,7 +28,7 @@ import { ClusterClient } from './cluster-client.js'
 export interface ClientOptions
   extends Pick<
     NodeOptions,
-    'cluster' | 'seeds' | 'keys' | 'name' | 'zone' | 'versions' | 'logger' | 'profile' | 'failFastAfter'
+    'defaults' | 'cluster' | 'seeds' | 'keys' | 'name' | 'zone' | 'versions' | 'logger' | 'profile' | 'failFastAfter'
   > {
   /** The client's certificates, and the codec of the cluster. */
   readonly rpc?: Pick<RpcNodeOptions, 'tls' | 'codec'>
@@ -60,6 +60,7 @@ export interface Client extends Pick<ShoalNode, 'stub'> {
 
 /** `resolveOptions` validates the options that are `unchecked` here. */
 const OPTIONS: Rules<ClientOptions> = {
+  defaults: unchecked,
   cluster: unchecked,
   seeds: unchecked,
   keys: unchecked,
@@ -114,6 +115,7 @@ async function connect(given: ClientOptions, runtime: Runtime, env: Environment)
   const report = (error: Error): void => (log === undefined ? warnOfFault(error) : log.handleFault(error))
   const common = {
     runtime,
+    behaviors: options.behaviors,
     cluster: options.cluster,
     node: options.name,
     bind: options.rpcBind,

@@ -26,6 +26,10 @@ export class NameClaim {
     this.#name = name
   }
 
+  get isLost(): boolean {
+    return this.#lost !== undefined
+  }
+
   handleNotice(notice: Notice): void {
     if (notice.kind !== 'name-settled') return
     this.#isAccepted = notice.accepted

@@ -81,7 +81,8 @@ export async function keepOne(
   const participant = participantOf(node)
   const report = (reason: 'worker-failed' | 'election-failed', message: string, cause: unknown): void =>
     node.report(createFault('SERVICE_FAILED', reason, message, cause))
-  const advice = options.abortOnFailure ? '' : ABORT_ADVICE
+  const abortsOnFailure = options.abortOnFailure ?? node.behaviors?.abortsFailedWorkers
+  const advice = abortsOnFailure ? '' : ABORT_ADVICE
   let run: Run | undefined
   const stopping = new AbortController()
   const isStopped = (): boolean => stopping.signal.aborted
@@ -121,7 +122,7 @@ export async function keepOne(
   async function supervise({ signal }: Run): Promise<Outcome> {
     if (signal.aborted) return 'aborted'
     for (;;) {
-      const outcome = await (options.abortOnFailure ? withOwnSignal(signal, attempt) : attempt(signal))
+      const outcome = await (abortsOnFailure ? withOwnSignal(signal, attempt) : attempt(signal))
       if (outcome !== 'failed' || failures >= FAILURES_BEFORE_RELEASE) return outcome
       if (!(await clock.sleep(backoffMs, signal)) || signal.aborted) return outcome
     }

@@ -111,7 +111,22 @@ export async function runOnce<Value>(
   const { run } = result
   let outcome: Outcome = 'succeeded'
   try {
-    return { ran: true, value: await work({ signal: run.signal }) }
+    if (!node.behaviors?.distrustsAbortedWork) return { ran: true, value: await work({ signal: run.signal }) }
+    // Work that never reads its signal cannot have stopped because of it.
+    let watched: AbortSignal | undefined
+    const value = await work({
+      get signal() {
+        watched = run.signal
+        return watched
+      },
+    })
+    if (watched?.aborted !== true) return { ran: true, value }
+    outcome = 'aborted'
+    return {
+      ran: false,
+      reason: outcome,
+      message: `'${id}' returned after its signal was aborted, and may be incomplete`,
+    }
   } catch (error) {
     outcome = run.signal.aborted ? 'aborted' : 'failed'
     throw error

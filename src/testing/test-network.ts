@@ -131,12 +131,13 @@ export class TestNetwork implements AsyncDisposable {
     const rpc = { ...rest.rpc, advertise: address }
     const own = { name, cluster, bind, advertise: address, rpc, seeds: isAlone ? [] : seedsNow }
     // The seed function only reads the table of nodes, so its result need not be remembered.
-    const starting = startNode({ seedInterval: 0, ...rest, ...inheritedProtections(options), ...own }, runtime).then(
-      (node) => {
-        this.#nodes.add({ node, host, address, hasOwnSeeds: seeds !== undefined })
-        return node
-      },
-    )
+    const starting = startNode(
+      { seedInterval: 0, ...this.#options.shared, ...rest, ...inheritedProtections(options), ...own },
+      runtime,
+    ).then((node) => {
+      this.#nodes.add({ node, host, address, hasOwnSeeds: seeds !== undefined })
+      return node
+    })
     return this.#untilStarted(address, starting)
   }
 
@@ -158,10 +159,12 @@ export class TestNetwork implements AsyncDisposable {
     // Test nodes read SHOAL_KEYS, but they may have started before the variable was set.
     const isEncrypted = this.nodes().every((node) => node.keyring.list().length > 0)
     const env = isEncrypted ? { SHOAL_KEYS: sharedVariables()['SHOAL_KEYS'] } : {}
-    const starting = startClient({ ...rest, ...target, name, cluster }, runtime, env).then((client) => {
-      this.#nodes.addClient(name, client, host)
-      return client
-    })
+    const starting = startClient({ ...this.#options.shared, ...rest, ...target, name, cluster }, runtime, env).then(
+      (client) => {
+        this.#nodes.addClient(name, client, host)
+        return client
+      },
+    )
     return this.#untilStarted(host.address, starting)
   }
 

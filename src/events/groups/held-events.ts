@@ -16,6 +16,7 @@
 import { outsideCalls } from '../../base/async-context.js'
 import { ChurnSet } from '../../base/churn-map.js'
 import type { Clock, Timer } from '../../base/clock.js'
+import type { Behaviors } from '../../base/defaults.js'
 import { ShoalError } from '../../base/errors.js'
 import { FAULT_INTERVAL_MS, FaultLimiter } from '../../base/faults.js'
 import { LinkedList, type ListNode } from '../../base/linked-list.js'
@@ -31,6 +32,12 @@ const BACKOFF_MS = 1_000
 const BACKOFF_MS_MAX = 30_000
 /** How often queued events are offered again to members that refused them. */
 const TICK_MS = 1_000
+/** After this many denials in a row, `authorize` may deny every event, so the queue waits for the next tick. */
+const DENIALS_MAX = 5
+/** A denial that ends within this time, such as that of a rate limit, leaves the event at the front of its queue. */
+const DENIED_MS = 500
+/** Ends the key of a queue of denied events. */
+const SET_ASIDE = 'denied'
 /** Members refuse events for a shorter time than this during a deploy. */
 const REFUSED_MS = 10_000
 /** The length of a queue is checked once a minute. It has risen if it exceeds its last peak by this many events. */
@@ -49,6 +56,7 @@ export type GiveUpReason = 'retries-exhausted' | 'no-member' | 'closed'
 interface HeldEventsParts {
   readonly clock: Clock
   readonly random: Random
+  readonly behaviors: Behaviors
   readonly budget: HeldBudget
   readonly onFault: (fault: ShoalError) => void
   readonly turns: Pick<TurnRequests, 'request' | 'release'>
@@ -96,6 +104,8 @@ export interface HeldEntry extends HeldEvent {
   /** The node on which the last attempt failed. */
   failedOn?: string | undefined
   isInFlight: boolean
+  /** Whether `authorize` has denied the event. Such events have a queue of their own, where they delay no others. */
+  isSetAside?: boolean
   /** The event's latest position in its queue. */
   position?: ListNode<HeldEntry> | undefined
 }
@@ -133,6 +143,8 @@ interface GroupQueue {
   refusalReason: string
   /** Whether an `authorize` hook has denied a delivery, and no member has allowed a delivery since then. */
   isDenied: boolean
+  /** The number of denied events since the last reply or tick. */
+  denials: number
   /** Since when the members have refused every delivery although they are not busy. */
   refusedSince: number | undefined
   /** When the growth of the queue was last checked. */
@@ -199,7 +211,7 @@ export class HeldEvents {
     else {
       const queue = this.#queueOf(held, progress?.emptyMs)
       held.position = queue.waiting.add(held)
-      if (queue.waiting.size === 1) this.#dispatchNext(queue, 1)
+      if (queue.waiting.size === 1 && queue.denials < DENIALS_MAX) this.#dispatchNext(queue, 1)
     }
     return held
   }
@@ -274,7 +286,9 @@ export class HeldEvents {
     held.wasGroupRefusing = this.#isGroupRefusing(queue)
     queue.inFlight--
     this.budget.record(queue.group, 'inFlight', -1)
-    if (outcome !== undefined) {
+    if (outcome === 'denied') this.#setAside(queue, held)
+    else if (outcome !== undefined) {
+      held.isSetAside = false
       queue.lastSeenAt = this.#parts.clock.monotonicMs()
       if (outcome.failed.length === 0) queue.recent.handled++
       if (this.#all.has(held)) this.#conclude(held, outcome)
@@ -289,23 +303,37 @@ export class HeldEvents {
     this.#cleanUp(queue)
   }
 
+  /** Moves a denied event to the end of the queue of denied events, because the hook may allow the events behind it. */
+  #setAside(queue: GroupQueue, held: HeldEntry): void {
+    if (!this.#all.has(held)) return
+    held.isSetAside = true
+    const aside = this.#queueOf(held)
+    held.position = aside.waiting.add(held)
+    if (aside === queue) return
+    aside.isDenied = true
+    aside.refusalReason = queue.refusalReason
+    aside.refusedSince ??= queue.refusedSince
+    if (++queue.denials < DENIALS_MAX && queue.inFlight === 0) this.#dispatchNext(queue, 1)
+  }
+
   /**
-   * Offers the event to one member after another. Returns `undefined` if all of them refuse it. The members that are at
-   * their concurrency limit are added to `busyNodes`.
+   * Offers the event to one member after another. If all of them refuse it, returns `'denied'` if it must be set aside,
+   * and otherwise `undefined`. The members that are at their concurrency limit are added to `busyNodes`.
    */
   async #tryMembers(
     queue: GroupQueue,
     held: HeldEntry,
     { firstChoice, busyNodes }: { readonly firstChoice: string | undefined; readonly busyNodes: string[] },
-  ): Promise<DeliveryOutcome | undefined> {
+  ): Promise<DeliveryOutcome | 'denied' | undefined> {
     const { choose, retriesOf, deliver, clock } = this.#parts
     const refusedBy: string[] = []
+    let isDenied: boolean | undefined
     for (let node = firstChoice ?? choose(held, refusedBy); node !== undefined; node = choose(held, refusedBy)) {
       // An event that a contract holds for an unknown group learns the group's `retries` from its first member.
       if (held.retries === 0) held.retries = retriesOf(held)
       const outcome = await deliver(held, node)
       held.failedOn = outcome.failed.length > 0 ? node : undefined
-      if (outcome.hasReplied || outcome.code === 'UNAUTHORIZED') queue.isDenied = !outcome.hasReplied
+      isDenied = this.#recordVerdict(queue, outcome, isDenied)
       const isRefusal = outcome.refused.length > 0 && outcome.isBusy !== true
       queue.refusedSince = isRefusal ? (queue.refusedSince ?? clock.monotonicMs()) : undefined
       if (outcome.refused.length === 0) return outcome
@@ -316,7 +344,20 @@ export class HeldEvents {
       refusedBy.push(node)
     }
     if (refusedBy.length === 0) queue.refusedSince = undefined
-    return undefined
+    const refusedMs = clock.monotonicMs() - (queue.refusedSince ?? Number.POSITIVE_INFINITY)
+    if (!this.#parts.behaviors.setsDeniedEventsAside) return undefined
+    return isDenied === true && (held.isSetAside === true || refusedMs >= DENIED_MS) ? 'denied' : undefined
+  }
+
+  /** Returns whether every hook that has seen the event has denied it, or `undefined` if no hook has seen it. */
+  #recordVerdict(queue: GroupQueue, { hasReplied, code }: DeliveryOutcome, wasDenied?: boolean): boolean | undefined {
+    if (!hasReplied && code !== 'UNAUTHORIZED') return wasDenied
+    queue.isDenied = !hasReplied
+    if (!hasReplied) return wasDenied !== false
+    // An allowed event of either queue shows that the hook does not deny this whole node.
+    const main = queue.key.endsWith(SET_ASIDE) ? this.#queues.get(queue.key.slice(0, -SET_ASIDE.length)) : queue
+    if (main !== undefined) Object.assign(main, { isDenied: false, denials: 0 })
+    return false
   }
 
   /** Uses the concurrency slot that `node` has reserved for this queue. Returns false if there is no event for it. */
@@ -381,6 +422,8 @@ export class HeldEvents {
     queue.rises = 0
     queue.peakSize = 0
     this.#parts.turns.release(queue)
+    // If the last event was denied, the hook may deny this whole node, whose next events must then not be handed over.
+    if (queue.isDenied && this.#queues.has(queue.key + SET_ASIDE)) return
     if (queue.inFlight === 0 && this.#queues.get(queue.key) === queue) this.#queues.delete(queue.key)
   }
 
@@ -396,6 +439,7 @@ export class HeldEvents {
       for (const queue of [...this.#queues.values()]) {
         queue.lastSeenAt += stalledMs
         this.#retryQueue(queue)
+        if (queue.inFlight === 0) this.#cleanUp(queue)
       }
       this.#armTick()
     }, TICK_MS)
@@ -410,6 +454,7 @@ export class HeldEvents {
     const count = isBusy && !hasNewMember ? 1 : queue.inFlight + 1
     queue.members = new Set(members)
     queue.isSaturated = false
+    queue.denials = 0
     this.#checkGrowth(queue, now)
     if (queue.inFlight > 0 || this.budget.isOutOfSlots) queue.lastSeenAt = now
     if (now - queue.lastSeenAt < EMPTY_GROUP_RETENTION_MS) this.#dispatchNext(queue, count)
@@ -481,6 +526,7 @@ export class HeldEvents {
       lastSeenAt: this.#parts.clock.monotonicMs() - emptyMs,
       refusalReason: 'the group has no members',
       isDenied: false,
+      denials: 0,
       refusedSince: undefined,
       checkedAt: undefined,
       rises: 0,
@@ -493,6 +539,6 @@ export class HeldEvents {
   }
 }
 
-function keyOf({ stored, group }: HeldEntry): string {
-  return JSON.stringify([stored.event, group])
+function keyOf({ stored, group, isSetAside }: HeldEntry): string {
+  return JSON.stringify([stored.event, group]) + (isSetAside === true ? SET_ASIDE : '')
 }

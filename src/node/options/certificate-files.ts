@@ -10,7 +10,7 @@ import { messageOf } from '../../base/names.js'
 import { builtinModule } from '../../base/platform.js'
 import type { RpcTlsOptions } from '../../rpc/index.js'
 import { type Environment, settingFrom } from './environment.js'
-import { TLS_VARIABLES } from './environment-options.js'
+import { CRL_VARIABLE, TLS_VARIABLES } from './environment-options.js'
 import { readSettingFile } from './setting-file.js'
 
 const POLL_MS = 10_000
@@ -20,10 +20,12 @@ export interface CertificateSource {
   readonly tls: RpcTlsOptions
   /** The absolute path in each variable. */
   readonly paths: Readonly<Record<string, string>>
+  readonly reloadsCas: boolean
 }
 
-export function certificateSource(tls: RpcTlsOptions, env: Environment): CertificateSource {
-  return { tls, paths: Object.fromEntries(TLS_VARIABLES.map((name) => [name, resolve(settingFrom(env, name) ?? '')])) }
+export function certificateSource(tls: RpcTlsOptions, env: Environment, reloadsCas = false): CertificateSource {
+  const paths = [...TLS_VARIABLES, CRL_VARIABLE].map((name) => [name, resolve(settingFrom(env, name) ?? '')])
+  return { tls, paths: Object.fromEntries(paths), reloadsCas }
 }
 
 /**
@@ -31,7 +33,7 @@ export function certificateSource(tls: RpcTlsOptions, env: Environment): Certifi
  * also calls `check` before a call, because its timers do not run while its process is frozen.
  */
 export function pollCertificates(
-  { tls, paths }: CertificateSource,
+  { tls, paths, reloadsCas }: CertificateSource,
   clock: Clock,
   renew: (tls: RpcTlsOptions) => void,
   onFault: (error: Error) => void,
@@ -42,7 +44,7 @@ export function pollCertificates(
   let checkedAt = 0
   let isClosed = false
   /** Returns undefined for a pipe, because reading it again would block. */
-  const read = (name: (typeof TLS_VARIABLES)[number]): string | undefined => {
+  const read = (name: string): string | undefined => {
     const path = paths[name] ?? ''
     const stats = builtinModule('node:fs').statSync(path, { throwIfNoEntry: false })
     return stats?.isFile() === false ? undefined : readSettingFile(name, path)
@@ -50,12 +52,24 @@ export function pollCertificates(
   const attempt = (reason: FaultReasons['TLS_NOT_RENEWED'], outcome: string, step: () => void): void => {
     try {
       step()
-      problems.delete(reason)
+      problems.delete(outcome)
     } catch (error) {
       const message = `the files in SHOAL_TLS_* were not reloaded, and ${outcome}: ${messageOf(error, 'no reason')}`
-      if (problems.get(reason) !== message) onFault(createFault('TLS_NOT_RENEWED', reason, message))
-      problems.set(reason, message)
+      if (problems.get(outcome) !== message) onFault(createFault('TLS_NOT_RENEWED', reason, message))
+      problems.set(outcome, message)
     }
+  }
+  /**
+   * Half of a list can be valid, so a list is loaded only when two checks in a row have read the same text. It is loaded
+   * with the certificate in use, because CAs that refuse that certificate would refuse the other nodes too.
+   */
+  const lastRead = new Map<string, string | undefined>()
+  const loadList = (part: 'ca' | 'crl', name: string): void => {
+    const [previous, text] = [lastRead.get(part), read(name)]
+    lastRead.set(part, text)
+    if (text === undefined || text !== previous || text === inUse[part]) return
+    renew({ ...inUse, [part]: text })
+    inUse = { ...inUse, [part]: text }
   }
   const check = (): void => {
     const now = clock.wallMs() // Monotonic time stops while a machine sleeps.
@@ -63,7 +77,7 @@ export function pollCertificates(
     checkedAt = now
     attempt('unusable', 'the previous certificate stays in use', () => {
       const next = {
-        ...tls,
+        ...inUse,
         cert: read('SHOAL_TLS_CERT_FILE') ?? inUse.cert,
         key: read('SHOAL_TLS_KEY_FILE') ?? inUse.key,
       }
@@ -71,9 +85,12 @@ export function pollCertificates(
       inUse = next
     })
     attempt('ca-changed', 'the previous CAs stay in use', () => {
-      if ((read('SHOAL_TLS_CA_FILE') ?? tls.ca) !== tls.ca)
+      if (reloadsCas) loadList('ca', 'SHOAL_TLS_CA_FILE')
+      else if ((read('SHOAL_TLS_CA_FILE') ?? tls.ca) !== tls.ca)
         throw new Error('the file in SHOAL_TLS_CA_FILE has changed: to load it, call setTls or restart the process')
     })
+    if (tls.crl !== undefined)
+      attempt('unusable', 'the previous revocations stay in use', () => loadList('crl', CRL_VARIABLE))
   }
   const timer = clock.setInterval(check, POLL_MS)
   timer.unref()

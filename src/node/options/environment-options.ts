@@ -14,6 +14,7 @@ import { readSettingFile } from './setting-file.js'
 
 const UNIT_MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 } as const
 export const TLS_VARIABLES = ['SHOAL_TLS_CERT_FILE', 'SHOAL_TLS_KEY_FILE', 'SHOAL_TLS_CA_FILE'] as const
+export const CRL_VARIABLE = 'SHOAL_TLS_CRL_FILE'
 
 /** Throws INVALID_OPTION. */
 export function withEnvironment(given: NodeOptions, env: Environment): NodeOptions {
@@ -47,6 +48,7 @@ export function withEnvironment(given: NodeOptions, env: Environment): NodeOptio
     zone: () => optionalText(env, 'SHOAL_ZONE'),
     tags: () => tagsFrom(env),
     allow: () => required('SHOAL_ALLOW', listFrom(env, 'SHOAL_ALLOW'), 'to accept gossip from all addresses'),
+    insecure: () => flagFrom(env, 'SHOAL_INSECURE'),
     keys: () => required(keysVariable(env), keysFrom(env), 'to run without encryption'),
   })
   return withFields(options, {
@@ -162,11 +164,12 @@ function tagsFrom(env: Environment): Record<string, string> {
 
 function tlsFrom(env: Environment): RpcNodeOptions['tls'] {
   if (TLS_VARIABLES.every((name) => env[name] === undefined)) return undefined
-  const read = (name: (typeof TLS_VARIABLES)[number]): string => {
+  const read = (name: string): string => {
     const path = optionalText(env, name)
     if (path !== undefined) return readSettingFile(name, path)
     throw invalidOption(`${name} is missing or empty: set all of ${TLS_VARIABLES.join(', ')}, or remove them all`)
   }
-  const tls = { cert: read('SHOAL_TLS_CERT_FILE'), key: read('SHOAL_TLS_KEY_FILE'), ca: read('SHOAL_TLS_CA_FILE') }
+  const files = { cert: read('SHOAL_TLS_CERT_FILE'), key: read('SHOAL_TLS_KEY_FILE'), ca: read('SHOAL_TLS_CA_FILE') }
+  const tls = env[CRL_VARIABLE] === undefined ? files : { ...files, crl: read(CRL_VARIABLE) }
   return flagFrom(env, 'SHOAL_TLS_VERIFY_NAME') === false ? { ...tls, verifyName: false } : tls
 }

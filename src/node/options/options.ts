@@ -2,6 +2,7 @@
  * The public types and documentation of the options of `createNode`. `resolve-options.ts` validates the options and
  * applies their defaults.
  */
+import type { Defaults } from '../../base/defaults.js'
 import type { AdmissionHooks, DelegateProtocol, GossipKey, Profile, Seeds, SwimConfig } from '../../membership/index.js'
 import type { MeterLike } from '../../metrics/meter.js'
 import type { TracerLike } from '../../metrics/spans.js'
@@ -17,6 +18,11 @@ import type { Logger } from '../logging/logger.js'
 
 /** The options of `createNode`. */
 export interface NodeOptions extends AdmissionHooks {
+  /**
+   * Turns on the safer behaviours of this release. Set it in every new program. An option that you set yourself still
+   * wins. By default, the node keeps the behaviours of 1.0.
+   */
+  readonly defaults?: Defaults
   /**
    * The name of the cluster. Nodes of different clusters ignore each other. Required, either here or in
    * `SHOAL_CLUSTER`. The empty string joins an unlabelled cluster, which is memberlist's default.
@@ -101,6 +107,8 @@ export interface NodeOptions extends AdmissionHooks {
    * in `SHOAL_KEYS` or in the file `SHOAL_KEYS_FILE`, or no encryption.
    */
   readonly keys?: readonly GossipKey[]
+  /** Lets a node without `keys` listen beyond loopback, which `defaults` forbids. Default `SHOAL_INSECURE`, or false. */
+  readonly insecure?: boolean
   /** The address, TLS and serialization settings for RPC. */
   readonly rpc?: RpcNodeOptions
   /**

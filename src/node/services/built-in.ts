@@ -3,6 +3,4 @@
  * `shoal/once` would be lost.
  */
 
-export function isBuiltIn(service: string): boolean {
-  return service.startsWith('shoal.')
-}
+export { isBuiltIn } from '../../base/names.js'

@@ -7,6 +7,7 @@ import type { Cluster } from 'node:cluster'
 import type { Server } from 'node:net'
 import { constants } from 'node:os'
 import { systemClock } from '../../base/clock.js'
+import type { Behaviors } from '../../base/defaults.js'
 import { asError, invalidInput } from '../../base/errors.js'
 import { createFault } from '../../base/faults.js'
 import { messageOf } from '../../base/names.js'
@@ -28,6 +29,8 @@ export interface NodeOrClient extends Pick<ShoalNode, 'stub' | 'close'> {
   report(error: Error): void
   /** @internal A client lacks this method, and so does a node from an older copy of this package. */
   emitShutdown?(drainMs: number): void
+  /** @internal */
+  readonly behaviors?: Behaviors
 }
 
 /** The options of `closeOnSignal`. */
@@ -194,7 +197,9 @@ export function closeOnSignal(
 }
 
 /** The filter never throws: a failure is reported as a fault, and the stream gets the drain time. */
-function streamFilter(node: NodeOrClient, { drainEventStreams = false }: CloseOnSignalOptions): StreamFilter {
+function streamFilter(node: NodeOrClient, { drainEventStreams }: CloseOnSignalOptions): StreamFilter {
+  if (drainEventStreams === undefined)
+    return ({ method }) => node.behaviors?.drainsPostedStreams === true && method !== 'GET'
   if (typeof drainEventStreams !== 'function') return () => drainEventStreams
   const report = (cause: unknown): void => {
     const message = `the drainEventStreams function of closeOnSignal failed: ${messageOf(asError(cause))}`

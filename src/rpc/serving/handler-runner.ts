@@ -19,6 +19,7 @@ import { checkArguments, checkItem, type MethodSchemas, type Problem } from '../
 import { canFlow } from '../api/stream-kinds.js'
 import { closeStreams, isAsyncIterable, openStream, withErrorsIgnored } from '../api/user-streams.js'
 import { ItemPump } from '../streams/item-pump.js'
+import { ReceivedItems } from '../streams/received-items.js'
 import { failureText, remoteFailure, tryRefusal } from './handler-errors.js'
 import type { IncomingCall } from './incoming-call.js'
 import type { AnyFunction } from './methods.js'
@@ -27,7 +28,7 @@ import type { CallableService } from './provided.js'
 import type { ServingOptions } from './service-table.js'
 import { codeOf, framesOf, hasOwnCode, isCancellation, looksLikeBug, placeOf, tracesOf } from './unexpected-errors.js'
 
-export interface HandlerRunnerOptions extends Pick<ServingOptions, 'exposeStacks' | 'onFault'> {
+export interface HandlerRunnerOptions extends Pick<ServingOptions, 'behaviors' | 'exposeStacks' | 'onFault'> {
   readonly node: string
   readonly now: () => number
   /** Reports an unexpected error once an hour for each source location and error code. */
@@ -51,7 +52,7 @@ export class HandlerRunner {
     this.#errorPlaces = new ErrorPlaces(options.now)
     this.#unsentErrors = new ErrorPlaces(options.now)
     this.#stackReads = new TokenBucket(STACK_READS, options.now())
-    this.#middleware = new MiddlewareRunner('use', options.onFault)
+    this.#middleware = new MiddlewareRunner('use', options.onFault, options.behaviors)
   }
 
   /** Returns the handler's result, which may be a promise, and throws what the handler throws. */
@@ -60,7 +61,11 @@ export class HandlerRunner {
     const service = call.provided as CallableService
     const handler = call.handler as AnyFunction
     const schemas = service.schemas?.get(call.method)
-    if (schemas === undefined && output === undefined && service.use.length === 0) {
+    const { behaviors } = this.#options
+    if (behaviors?.readsUploadsOnce)
+      for (const arg of call.args) if (arg instanceof ReceivedItems) arg.allowsOneLoop = true
+    const isWrapped = service.use.length > 0 && !(behaviors?.protectsOwnCalls && onlyLeadsToHandler(call))
+    if (schemas === undefined && output === undefined && !isWrapped) {
       const result: unknown = Reflect.apply(handler, service.methods, call.args)
       // A lazy query starts when its `then` is called, which must happen in the context of this call.
       return isThenable(result) ? Promise.resolve(result) : result
@@ -75,7 +80,7 @@ export class HandlerRunner {
         ? (args: readonly unknown[]) => whenSettled(run(args), withErrorsIgnored)
         : (args: readonly unknown[]) => this.#stream(call, output, run(args), schemas)
     const inner = schemas === undefined ? () => answer(call.args) : () => this.#runChecked(schemas, call, answer)
-    if (service.use.length === 0) return inner()
+    if (!isWrapped) return inner()
     if (output === undefined) return this.#middleware.run(service.use, call, inner)
     return this.#streamInMiddleware(call, inner, (given) => this.#stream(call, output, given, schemas))
   }
@@ -116,21 +121,23 @@ export class HandlerRunner {
     )
   }
 
-  /** If the data of a typed error cannot be sent, returns a promise of its listed fields. The promise never rejects. */
+  /** If the data of a typed error must be filtered or cannot be sent, resolves with its listed fields. Never rejects. */
   replaceUnsendableData(call: IncomingCall, thrown: unknown): Promise<unknown> | undefined {
     if (call.cast || call.isAnswered) return undefined
     const { code, data } = remoteFailure(thrown, false)
     const schema = errorSchemaOf(thrown) ?? errorSchemaOf(Reflect.get(call.provided?.errors ?? {}, String(code)))
     if (data === undefined || (schema === undefined && !isDeclared(thrown))) return undefined
     const problem = errorDataProblem(call, data)
-    if (problem === undefined) return undefined
+    const isFiltered = this.#options.behaviors?.filtersErrorData && errorSchemaOf(thrown) !== undefined
+    if (problem === undefined && !isFiltered) return undefined
     return Promise.resolve(schema && listedFields(schema, data)).then((listed) => {
-      const why = listed === undefined ? problem : errorDataProblem(call, listed)
+      const why = listed === undefined ? (problem ?? 'it does not match its schema') : errorDataProblem(call, listed)
       if (why === undefined) return listed
-      if (!this.#unsentErrors.tryAdd(nameOf(call), String(code))) return undefined
+      const noData = isFiltered ? null : undefined // With `undefined`, the original data would be sent.
+      if (!this.#unsentErrors.tryAdd(nameOf(call), String(code))) return noData
       const message = `${nameOf(call)} threw ${code}, but its caller '${call.caller.node}' receives no error data: ${why}`
       this.#options.onFault?.(createFault('NOT_SENDABLE', 'result-not-sent', message))
-      return undefined
+      return noData
     })
   }
 
@@ -282,6 +289,11 @@ function isReplacement(given: unknown): boolean {
   if (typeof given !== 'object' || given === null) return false
   if (Array.isArray(given)) return given.length > 0
   return !['write', 'getWriter'].some((name) => typeof Reflect.get(given, name) === 'function')
+}
+
+/** Middleware runs around the event handler itself. An adopted event changes its caller, so `adopt` is not exempt. */
+function onlyLeadsToHandler({ provided, eventHandler, method }: IncomingCall): boolean {
+  return provided?.carriesEvents === true && eventHandler === undefined && method !== 'adopt'
 }
 
 function errorDataProblem(call: IncomingCall, data: unknown): string | undefined {

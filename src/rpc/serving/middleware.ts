@@ -5,7 +5,9 @@
  */
 
 import { captureContext } from '../../base/async-context.js'
+import type { Behaviors } from '../../base/defaults.js'
 import { ShoalError } from '../../base/errors.js'
+import { isBuiltIn } from '../../base/names.js'
 import type { MiddlewareContext } from './call-context.js'
 
 /** One middleware. `await next()` runs the rest of the call and returns its result. */
@@ -38,9 +40,15 @@ interface WrappedCall {
 export class MiddlewareRunner {
   readonly #option: string
   readonly #onFault: ((fault: ShoalError) => void) | undefined
+  readonly #behaviors: Behaviors
   readonly #reported = new WeakSet<object>()
 
-  constructor(option: 'use' | 'useOutgoing', onFault: ((fault: ShoalError) => void) | undefined) {
+  constructor(
+    option: 'use' | 'useOutgoing',
+    onFault: ((fault: ShoalError) => void) | undefined,
+    behaviors: Behaviors = {},
+  ) {
+    this.#behaviors = behaviors
     this.#option = option
     this.#onFault = onFault
   }
@@ -55,6 +63,9 @@ export class MiddlewareRunner {
     inner: () => unknown,
     stream?: { isSending(): boolean; onResult(result: unknown): void },
   ): Promise<unknown> {
+    const { keepsOutcomeOfNext, protectsOwnCalls } = this.#behaviors
+    // An event handler runs as a one-way call of a built-in service, but belongs to the application.
+    const isProtected = protectsOwnCalls && isBuiltIn(call.service) && !call.cast
     const results: unknown[] = []
     const check = (index: number): void => {
       const layer = layers[index]
@@ -64,14 +75,20 @@ export class MiddlewareRunner {
     }
     const enter = async (index: number): Promise<unknown> => {
       const layer = layers[index]
-      let entered = false
+      let entered: Promise<unknown> | undefined
       const next = (): Promise<unknown> => {
-        if (entered)
+        if (entered !== undefined)
           return Promise.reject(new Error(`middleware ${index} called next() twice: call it once and keep its result`))
-        entered = true
-        return enter(index + 1)
+        entered = enter(index + 1)
+        return entered
       }
-      const result = await (layer === undefined ? inner() : layer(call, next))
+      let result = await (layer === undefined ? inner() : layer(call, next))
+      if (entered !== undefined && isProtected) result = await entered
+      // The dropped result must not be sent, because the middleware may be there to hide it.
+      else if (result === undefined && keepsOutcomeOfNext && (await entered) !== undefined && !call.cast)
+        throw new Error(
+          `middleware ${index + 1} in '${this.#option}' returned undefined: return next(), or null for no result`,
+        )
       results[index] = result
       stream?.onResult(result)
       check(index)

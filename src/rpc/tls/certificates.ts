@@ -89,7 +89,7 @@ export class Certificates {
   readonly context: SecureContext
   readonly leaf: X509Certificate
   readonly validity: TlsValidity
-  readonly hasCrl: boolean
+  readonly crl: string | undefined
   readonly workload: string | undefined
   readonly #intermediates: readonly X509Certificate[]
   /** The CA certificates in their configured order, which matters to OpenSSL. `#cas` has them by latest expiry. */
@@ -121,7 +121,7 @@ export class Certificates {
       this.options = { ...TLS_VERSION, cert: cert.join(''), ca: anchors, ...key }
       this.context = builtinModule('node:tls').createSecureContext(this.options)
       this.validity = this.#validity()
-      this.hasCrl = lists.length > 0
+      this.crl = lists.join('') || undefined
       this.workload = workloadOf(this.leaf)
     } catch (error) {
       throw unusableTls(messageOf(error, 'it is not valid PEM'))
