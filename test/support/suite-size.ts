@@ -7,10 +7,11 @@
 import { it } from 'vitest'
 
 export const IS_FULL_SUITE: boolean = process.env['FULL_SUITE'] === '1'
+export const IS_RELEASE_SUITE: boolean = process.env['RELEASE_SUITE'] === '1'
 
 /** Returns `release` in `npm run test:release`, and `usual` in the other suites. */
 export function longerForRelease(usual: number, release: number): number {
-  return process.env['RELEASE_SUITE'] === '1' ? release : usual
+  return IS_RELEASE_SUITE ? release : usual
 }
 
 /** Returns the seeds 1 to `count` in the full suite, and the seeds 1 to `fastCount` otherwise. */

@@ -4,6 +4,7 @@
  */
 import { beforeAll, describe, expect, it } from 'vitest'
 import { isInHistory, releasesSince } from '../../support/package/released-versions.js'
+import { IS_RELEASE_SUITE } from '../../support/suite-size.js'
 import { type Build, importBuild } from './builds.js'
 import { FaultSweep } from './faults/sweep.js'
 import { describeRegression } from './sweep.js'
@@ -33,12 +34,6 @@ describe.skipIf(!releasesSince('1.1.0').every(isInHistory))('generated programs 
     newer = await importBuild('1.2.0')
   }, 600_000)
 
-  it.each(REGRESSIONS)('reveal $cause in 1.2.0', async ({ seed, title, exclusion }) => {
-    const regressions = await new FaultSweep([older], newer).runSeed(seed)
-
-    expect(regressions).toContainEqual(expect.objectContaining({ title, exclusion }))
-  })
-
   it('work at least as well on the working tree', async () => {
     const releases = [older, newer]
     for (const name of releasesSince('1.3.0')) releases.push(await importBuild(name))
@@ -49,6 +44,15 @@ describe.skipIf(!releasesSince('1.1.0').every(isInHistory))('generated programs 
     expect([...sweep.features.keys()]).toEqual(
       expect.arrayContaining(['fault: crash', 'fault: freeze', 'fault: partition', 'hedging', 'signals']),
     )
+  })
+
+  // The other tests check the comparison itself, and not the working tree.
+  if (!IS_RELEASE_SUITE) return
+
+  it.each(REGRESSIONS)('reveal $cause in 1.2.0', async ({ seed, title, exclusion }) => {
+    const regressions = await new FaultSweep([older], newer).runSeed(seed)
+
+    expect(regressions).toContainEqual(expect.objectContaining({ title, exclusion }))
   })
 
   it('show no difference between a release and its control', async () => {

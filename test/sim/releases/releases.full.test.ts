@@ -1,6 +1,7 @@
 /** Runs a few generated programs on the releases and on the working tree. `npm run sim -- releases` runs many more. */
 import { beforeAll, describe, expect, it } from 'vitest'
 import { isInHistory } from '../../support/package/released-versions.js'
+import { IS_RELEASE_SUITE } from '../../support/suite-size.js'
 import { type Build, DEFAULT_RELEASES, importBuild } from './builds.js'
 import { describeRegression, Sweep } from './sweep.js'
 
@@ -23,6 +24,9 @@ describe.skipIf(!DEFAULT_RELEASES.every(isInHistory))('generated programs on the
       expect.arrayContaining(['operations from: client', 'operations: batch call', 'refused arguments']),
     )
   })
+
+  // The next test checks the comparison itself, and not the working tree.
+  if (!IS_RELEASE_SUITE) return
 
   it('reveal what 1.0.0 did better than 1.1.0', async () => {
     const sweep = new Sweep([releases.get('1.0.0') as Build], releases.get('1.1.0') as Build)

@@ -65,8 +65,12 @@ export const ALONE: string[] = [
   'test/process/*/{example-shop,gateway-restart,shop-map,shop-postgres,stopped-under-load}.full.test.ts',
 ]
 
-/** These files run only in `npm run test:release`. The full suite has smaller scenarios of the same simulations. */
+/**
+ * These files run only in `npm run test:release`. The full suite has smaller scenarios of the same simulations, and only
+ * a release uses these benchmark tools.
+ */
 export const RELEASE_ONLY: string[] = [
   'test/sim/membership/thousand.full.test.ts',
   'test/sim/known-weaknesses.full.test.ts',
+  'bench/test/{compare,growth,overload,peer-suite,regressions,unique-documents}.full.test.ts',
 ]
