@@ -2,8 +2,9 @@
  * The `drain` command stops new calls to the services of one node, and waits for running calls to finish. With `--all`,
  * it does the same for the node's background work.
  */
+
+import { isBuiltIn } from '../../base/names.js'
 import type { DrainState } from '../../node/diagnostics/control.js'
-import { isBuiltIn } from '../../node/services/built-in.js'
 import { CliError } from '../cli-error.js'
 import { assertLive, type Context, callControl, delay, formatFailure, type NodeResult } from '../control-client.js'
 import { jsonLine, pluralize, printTable, sanitize } from '../text.js'

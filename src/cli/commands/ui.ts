@@ -3,10 +3,10 @@
  * show.
  */
 import { systemClock } from '../../base/clock.js'
+import { isBuiltIn } from '../../base/names.js'
 import type { ClusterClient } from '../../client/cluster-client.js'
 import type { Member } from '../../membership/index.js'
 import { RECENT_MS } from '../../node/diagnostics/retention.js'
-import { isBuiltIn } from '../../node/services/built-in.js'
 import type { Instance } from '../../registry/index.js'
 import { ClusterPoller } from '../cluster-poller.js'
 import { isLive } from '../doctor/snapshot.js'

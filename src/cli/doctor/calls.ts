@@ -2,7 +2,7 @@
  * The `calls` and `certificates` checks of `doctor`: whether each node accepts calls, and whether certificates are
  * about to expire.
  */
-import { isBuiltIn } from '../../node/services/built-in.js'
+import { isBuiltIn } from '../../base/names.js'
 import { type Claim, passed } from './coverage.js'
 import { failingCallProblems } from './failing-calls.js'
 import { type Finding, formatSpan, groupBy, type Problem, quoteNames, toFindings } from './finding.js'

@@ -2,11 +2,12 @@
  * The `deaths` check of `doctor`. A death is a failure while it is recent and no other process has replaced the dead
  * one. A crash loop is a failure even while the process is running.
  */
+
+import { isBuiltIn } from '../../base/names.js'
 import type { Member } from '../../membership/index.js'
 import { TAG_BOOT_ID } from '../../membership/wire/tags.js'
 import type { Crash, Death } from '../../node/diagnostics/death-log.js'
 import { RECENT_MS } from '../../node/diagnostics/retention.js'
-import { isBuiltIn } from '../../node/services/built-in.js'
 import type { Suggest } from '../suggestion.js'
 import { passed } from './coverage.js'
 import { type Finding, formatSpan, groupBy, type Problem, quoteNames, toFindings } from './finding.js'

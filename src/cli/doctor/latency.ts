@@ -2,7 +2,7 @@
  * The `latency` check of `doctor` names the methods whose own work is slow, as opposed to those that wait for them. It
  * reports only notes, because a method may be slow by design.
  */
-import { isBuiltIn } from '../../node/services/built-in.js'
+import { isBuiltIn } from '../../base/names.js'
 import { measuredOf } from '../service-map/service-graph.js'
 import { type Measured, slowMsOf, summarize } from '../service-map/traffic-summary.js'
 import { type Finding, groupBy, quoteNames, toFindings } from './finding.js'

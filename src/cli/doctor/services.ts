@@ -2,9 +2,10 @@
  * The `services` check of `doctor` finds services that have failed, have no running instance, or have lost instances.
  * An instance that was stopped deliberately produces only a note.
  */
+
+import { isBuiltIn } from '../../base/names.js'
 import type { LostInstance } from '../../node/diagnostics/death-log.js'
 import { RECENT_MS } from '../../node/diagnostics/retention.js'
-import { isBuiltIn } from '../../node/services/built-in.js'
 import type { Instance } from '../../registry/index.js'
 import type { Suggest } from '../suggestion.js'
 import { type Finding, formatSpan, groupBy, type Problem, quoteNames, toFindings } from './finding.js'

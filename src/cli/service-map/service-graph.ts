@@ -2,10 +2,11 @@
  * Sorts the instances and the traffic rows of all nodes into a graph of services, consumer groups and processes.
  * shoal's own services are left out. `verdicts.ts` judges the graph, and `service-map.ts` turns it into a view.
  */
+
+import { isBuiltIn } from '../../base/names.js'
 import { patternProblem } from '../../events/event-name.js'
 import { NO_GROUP, PatternTree } from '../../events/subscriptions/pattern-tree.js'
 import type { Party } from '../../node/diagnostics/traffic.js'
-import { isBuiltIn } from '../../node/services/built-in.js'
 import type { Instance } from '../../registry/index.js'
 import { groupsOf } from '../consumer-groups.js'
 import type { LostInstance } from '../lost-instances.js'

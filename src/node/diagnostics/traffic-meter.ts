@@ -3,9 +3,9 @@
  * because each reader has its own interval. The services of shoal itself have no rows.
  */
 import type { Clock } from '../../base/clock.js'
+import { isBuiltIn } from '../../base/names.js'
 import { EVENTS_SERVICE, type Events } from '../../events/index.js'
 import type { HandlerOwner, Rpc } from '../../rpc/index.js'
-import { isBuiltIn } from '../services/built-in.js'
 import type { Party, Traffic } from './traffic.js'
 import { TrafficTable } from './traffic-table.js'
 

@@ -2,9 +2,10 @@
  * What `profile: 'debug'` changes outside membership. A process that is paused at a breakpoint sends nothing, so every
  * time limit that would fail its calls or repeat them on another instance is raised to the longest pause.
  */
+
+import { isBuiltIn } from '../../base/names.js'
 import { PROFILES } from '../../membership/index.js'
 import type { Directory, RpcOptions } from '../../rpc/index.js'
-import { isBuiltIn } from '../services/built-in.js'
 import type { NodeOptions } from './options.js'
 
 /** The lower bound for the timeouts of calls, events and start hooks. It is 0 in the other profiles. */
