@@ -18,7 +18,8 @@ it('the serverless function survives a start while the cluster is down, and then
   const handler = compileFunction(`${script}; return handler`, Object.keys(scope))(...Object.values(scope))
   await expect(handler({ day: 'Monday' })).rejects.toMatchObject({ code: 'JOIN_FAILED' })
 
-  await (await net.node({ name: 'reports' })).provide('reports', { build: (day: string) => day.length })
+  const provider = await net.node({ name: 'reports' })
+  await provider.provide('reports', { build: (day: string) => day.length }, { version: '1.0.0' })
   expect(await net.run(Promise.all([handler({ day: 'Monday' }), handler({ day: 'Tuesday' })]))).toEqual([6, 7])
   await net.advance(600_000)
   expect(await net.run(handler({ day: 'Wednesday' }))).toBe(9)

@@ -42,11 +42,9 @@ it('the example that allows only one workload prints the documented output', asy
 })
 
 it('the authorize example allows the listed callers, and refuses other callers and unlisted methods', async () => {
-  const own = authority.issue({ names: ['billing-1'] })
-  const files: Record<string, string> = { 'node.pem': own.cert, 'node-key.pem': own.key, 'ca.pem': authority.ca }
+  const rpc = { tls: { ...authority.issue({ names: ['billing-1'] }), ca: authority.ca } }
   const billing = (await runBlock('ask the billing team', 'billing', {
-    readFile: async (file: string) => Buffer.from(files[file] ?? ''),
-    createNode: (options: NodeOptions) => createNode({ ...options, cluster: nodes.cluster, bind: '127.0.0.1:0' }),
+    createNode: (options: NodeOptions) => createNode({ ...options, cluster: nodes.cluster, bind: '127.0.0.1:0', rpc }),
   })) as ShoalNode
   open.push(billing)
   await billing.provide('billing', { charge: () => 'charged', prices: () => [1] })

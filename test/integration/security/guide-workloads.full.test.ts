@@ -1,16 +1,17 @@
-/** Runs the security guide's recipes for Deployments as written: the variables, hooks, commands and renewal loop. */
+/** Runs the security guide's recipes for Deployments as written: the variables, hooks, commands and renewal steps. */
 import { randomBytes, randomUUID, X509Certificate } from 'node:crypto'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { parse } from 'yaml'
 import { CertificateAuthority, type CertificateOptions, type Identity } from '../../../harness/certificates.js'
+import { systemClock } from '../../../src/base/clock.js'
+import { type Runtime, systemRuntime } from '../../../src/base/runtime.js'
+import { startClient } from '../../../src/client/create-client.js'
 import {
   type Authorize,
   type CallContext,
-  createClient,
-  createNode,
   currentCall,
   defineService,
   method,
@@ -18,6 +19,7 @@ import {
   type ShoalNode,
   stream,
 } from '../../../src/index.js'
+import { startNode } from '../../../src/node/create-node.js'
 import { recordingScreen } from '../../support/cli/recording-screen.js'
 import { runCli } from '../../support/cli/run-cli.js'
 import { findBlock, runBlock } from '../../support/docs/security-guide.js'
@@ -54,17 +56,40 @@ const PATIENT = { timeout: 30_000 }
 const UNAUTHORIZED = { code: 'UNAUTHORIZED' }
 
 type Variables = Record<string, string>
-type Caller = Pick<ShoalNode, 'stub' | 'waitForServices' | 'setTls' | 'close'>
+type Caller = Pick<ShoalNode, 'stub' | 'waitForServices' | 'close'>
 interface Pod<Node extends Caller = Caller> {
   readonly app: string
   readonly node: Node
   identity: Identity
-  /** Replaces mounted files, and runs the renewal loop once. */
+  /** Replaces mounted files, and lets the pod load them. */
   update(files: Variables): void
 }
 
 function writeFiles(folder: string, files: Variables): void {
   for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text)
+}
+
+const POLL_MS = 10_000
+
+/** Returns the real runtime, and a function that runs its next poll of the certificate files without waiting. */
+function pollableRuntime(): { runtime: Runtime; poll(): void } {
+  const callbacks: (() => void)[] = []
+  let polls = 0
+  let aheadMs = 0
+  const clock: Runtime['clock'] = {
+    ...systemClock,
+    wallMs: () => Date.now() + aheadMs,
+    setInterval(callback, ms) {
+      if (ms === POLL_MS) callbacks.push(callback)
+      return systemClock.setInterval(callback, ms)
+    },
+  }
+  const poll = (): void => {
+    aheadMs = ++polls * POLL_MS
+    for (const callback of callbacks) callback()
+    aheadMs = 0
+  }
+  return { runtime: { ...systemRuntime, clock }, poll }
 }
 
 /** A cluster whose pods run in this process. Start one pod at a time, because the pods share `process.env`. */
@@ -74,7 +99,12 @@ class Shop {
   readonly pods: Pod[] = []
   /** The apps for which a handler of the billing service has run. */
   readonly served = new Set<string>()
-  readonly loopErrors: unknown[] = []
+  /** The message of each `TLS_NOT_RENEWED` fault of a node or client. */
+  readonly renewalFaults: string[] = []
+  readonly #log = (message: string, fields: object): void => {
+    if ('code' in fields && fields.code === 'TLS_NOT_RENEWED') this.renewalFaults.push(message)
+  }
+  readonly #logger = { debug: this.#log, info: this.#log, warn: this.#log, error: this.#log }
   readonly #recipe: Recipe
   readonly #env: Variables = { SHOAL_CLUSTER: randomUUID(), SHOAL_KEYS: randomBytes(32).toString('base64') }
 
@@ -83,10 +113,11 @@ class Shop {
   }
 
   node(app: string, podName = `${app}-${this.pods.length}`): Promise<Pod<ShoalNode>> {
-    return this.pod(app, podName, async (env) => {
+    return this.pod(app, podName, async (env, runtime) => {
       const node = (await runBlock(this.#recipe.blocks.ts, 'node', {
         process: { env },
-        createNode: (options: NodeOptions) => createNode({ ...options, bind: '127.0.0.1:0' }),
+        createNode: (options: NodeOptions) =>
+          startNode({ ...options, bind: '127.0.0.1:0', logger: this.#logger }, runtime, env),
       })) as ShoalNode
       this.#env['SHOAL_SEEDS'] ??= node.address
       return node
@@ -94,7 +125,9 @@ class Shop {
   }
 
   client(app: string): Promise<Pod> {
-    return this.pod(app, `job-${this.pods.length}`, () => createClient())
+    return this.pod(app, `job-${this.pods.length}`, (env, runtime) =>
+      startClient({ defaults: '1.5', logger: this.#logger }, runtime, env),
+    )
   }
 
   async billing(): Promise<Pod<ShoalNode>> {
@@ -116,7 +149,7 @@ class Shop {
   async pod<Node extends Caller>(
     app: string,
     podName: string,
-    start: (env: Variables, identity: Identity) => Promise<Node>,
+    start: (env: Variables, runtime: Runtime, identity: Identity) => Promise<Node>,
   ): Promise<Pod<Node>> {
     const identity = this.#issue(app)
     const folder = this.#mount({
@@ -127,21 +160,13 @@ class Shop {
     })
     const env = this.#variables(app, podName, folder)
     for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value)
-    const node = await start(env, identity).finally(() => vi.unstubAllEnvs())
+    const { runtime, poll } = pollableRuntime()
+    const node = await start(env, runtime, identity).finally(() => vi.unstubAllEnvs())
     onTestFinished(() => node.close())
-    let poll = (): void => {}
-    await runBlock('setInterval', 'undefined', {
-      node,
-      readFileSync,
-      process: { env },
-      console: { error: (_text: string, error: unknown) => this.loopErrors.push(error) },
-      setInterval: (callback: () => void) => {
-        poll = callback
-        return { unref: () => {} }
-      },
-    })
     const update = (files: Variables): void => {
       writeFiles(folder, files)
+      // A CA file or a revocation list is loaded when two polls have read the same text.
+      poll()
       poll()
     }
     const pod = { app, node, identity, update }
@@ -179,7 +204,7 @@ class Shop {
   /** Expands the recipe's variables as Kubernetes does. */
   #variables(app: string, podName: string, folder: string): Variables {
     const env: Variables = { ...this.#env, SHOAL_NAME: podName }
-    if (this.hasCrl) env['CRL_FILE'] = join(folder, 'crl')
+    if (this.hasCrl) env['SHOAL_TLS_CRL_FILE'] = join(folder, 'crl')
     const entries: { name: string; value?: string }[] = parse(findBlock('yaml', this.#recipe.blocks.yaml)).env
     for (const { name, value = podName } of entries) {
       const expanded = value.replace(/\$\((\w+)\)/g, (text, other) => env[other] ?? text)
@@ -212,7 +237,7 @@ async function expectPolicy(shop: Shop): Promise<void> {
     }
   }
   expect(shop.served).toEqual(new Set(['api', 'billing']))
-  expect(shop.loopErrors).toEqual([])
+  expect(shop.renewalFaults).toEqual([])
 }
 
 describe.each([SPIFFE, WILDCARD])('the $name recipe', (recipe) => {
@@ -259,7 +284,7 @@ describe.each([SPIFFE, WILDCARD])('the $name recipe', (recipe) => {
     await stolen.node.waitForServices(['billing'], PATIENT)
     await expect(stolen.node.stub(Billing, { ...PATIENT, retries: 0 }).charge('api')).rejects.toThrow('revoked')
     expect(shop.served.size).toBe(0)
-    expect(shop.loopErrors).toHaveLength(2)
+    expect(shop.renewalFaults).toHaveLength(2)
     await charge(api)
   })
 
@@ -317,7 +342,7 @@ describe.each([SPIFFE, WILDCARD])('the $name recipe', (recipe) => {
     const shop = new Shop(recipe)
     await shop.billing()
     for (const app of ['api', 'web']) {
-      await shop.pod(app, `${app}-old`, (_env, identity) => {
+      await shop.pod(app, `${app}-old`, (_env, _runtime, identity) => {
         const tls = { ...identity, ca: shop.authority.ca, verifyName: recipe !== SPIFFE }
         return release.createNode({ bind: '127.0.0.1:0', rpc: { tls } })
       })
