@@ -14,7 +14,15 @@ export const TIMER_MS_MAX = 2_147_483_647
  * Validates one option. Returns an error message with the option's name, the limit, the value and the fix, or
  * `undefined` if the value is valid.
  */
-export type Rule = (value: unknown, name: string) => string | undefined
+export interface Rule {
+  (value: unknown, name: string): string | undefined
+  /** The rules of the fields, if the option is a nested options object. */
+  readonly fields?: RuleTable
+  /** Set by `ownOnly`. */
+  readonly isOwnOnly?: boolean
+}
+
+export type RuleTable = Readonly<Record<string, Rule>>
 
 /** The rules for all options in a type. Does not compile if one is missing or unknown. */
 export type Rules<Options> = { readonly [Name in keyof Options & string]-?: Rule }
@@ -57,12 +65,7 @@ export function checkNames(
   checkOptions(owner, given, Object.fromEntries(Array.from(names, (name) => [name, unchecked])), fail)
 }
 
-function findProblem(
-  given: unknown,
-  rules: Readonly<Record<string, Rule>>,
-  owner: string,
-  path: string,
-): string | undefined {
+function findProblem(given: unknown, rules: RuleTable, owner: string, path: string): string | undefined {
   if (typeof given !== 'object' || given === null || Array.isArray(given))
     return `options of ${owner} must be an object, got ${describe(given)}; the names are ${namesIn(rules)}`
   const values = Object.getPrototypeOf(given) === Object.prototype ? (given as Values) : plainCopy(given, rules)
@@ -85,9 +88,9 @@ type Values = Readonly<Record<string, unknown>>
 /**
  * Copies a class instance to a plain object, including the options that come from getters, which are not enumerable.
  */
-function plainCopy(given: object, rules: object): Values {
+function plainCopy(given: object, rules: RuleTable): Values {
   const copy: Record<string, unknown> = { ...given }
-  for (const name in rules) copy[name] = (given as Values)[name]
+  for (const name in rules) if (!rules[name]?.isOwnOnly) copy[name] = (given as Values)[name]
   return copy
 }
 
@@ -182,7 +185,16 @@ export const waitLimit: Rule = mustBe('0 or more ms, or Infinity for no limit', 
 
 /** The rule for a nested options object. */
 export function fields<Options>(rules: Rules<Options>): Rule {
-  return (value, name) => findProblem(value, rules, name, `${name}.`)
+  const rule: Rule = (value, name) => findProblem(value, rules, name, `${name}.`)
+  return Object.assign(rule, { fields: rules })
+}
+
+/**
+ * Limits a rule to an own, enumerable property. Use it for a new option, because the options class of an existing
+ * program may have a method or a getter with that name.
+ */
+export function ownOnly(rule: Rule): Rule {
+  return Object.assign((value: unknown, name: string) => rule(value, name), { isOwnOnly: true })
 }
 
 /** Extends a rule to accept one more value, such as `Infinity` for no limit, or `null` for an omitted option. */

@@ -10,6 +10,7 @@ import { createLog } from '../node/logging/create-log.js'
 import { warnOfFault } from '../node/logging/fault-warnings.js'
 import { pollCertificates } from '../node/options/certificate-files.js'
 import { callTimeoutMsMinOf, rpcLimitsOf, timeoutMsMinOf } from '../node/options/debug-profile.js'
+import { defaultsRule, startWithOptions } from '../node/options/defaults-option.js'
 import type { Environment } from '../node/options/environment.js'
 import { warnOfLostOptions } from '../node/options/ignored-options.js'
 import type { NodeOptions, RpcNodeOptions } from '../node/options/options.js'
@@ -59,8 +60,8 @@ export interface Client extends Pick<ShoalNode, 'stub'> {
 }
 
 /** `resolveOptions` validates the options that are `unchecked` here. */
-const OPTIONS: Rules<ClientOptions> = {
-  defaults: unchecked,
+export const CLIENT_OPTIONS: Rules<ClientOptions> = {
+  defaults: defaultsRule,
   cluster: unchecked,
   seeds: unchecked,
   keys: unchecked,
@@ -84,7 +85,7 @@ const VIEW_TIMEOUT_MS = 5_000
  *
  * @example
  * ```ts
- * const client = await createClient({ cluster: 'shop', seeds: ['10.0.0.5:7946'] })
+ * const client = await createClient({ defaults: '1.5', cluster: 'shop', seeds: ['10.0.0.5:7946'] })
  * console.log(await client.stub(Users).get('42'))
  * await client.close()
  * ```
@@ -93,9 +94,11 @@ const VIEW_TIMEOUT_MS = 5_000
  */
 export function createClient(options: ClientOptions = {}): Promise<Client> {
   warnOfUnknownVariables(process.env)
-  return startClient(options, systemRuntime, process.env).catch((error: unknown) => {
-    throw explainWithVariables(error, process.env)
-  })
+  return startWithOptions(options, CLIENT_OPTIONS, (all) => startClient(all, systemRuntime, process.env)).catch(
+    (error: unknown) => {
+      throw explainWithVariables(error, process.env)
+    },
+  )
 }
 
 /** Like `createClient`, but on any runtime and with any environment. */
@@ -104,7 +107,7 @@ export function startClient(options: ClientOptions, runtime: Runtime, env: Envir
 }
 
 async function connect(given: ClientOptions, runtime: Runtime, env: Environment): Promise<Client> {
-  const { via, ...shared } = checkOptions('createClient', given, OPTIONS, invalidOption)
+  const { via, ...shared } = checkOptions('createClient', given, CLIENT_OPTIONS, invalidOption)
   warnOfLostOptions(given, shared, ['keys', 'rpc.tls'])
   const options = resolveClientOptions(shared, runtime, env)
   if (via === undefined && [options.seeds].flat().length === 0)

@@ -1,8 +1,8 @@
 /** Declares and validates the options of a test network and its nodes. */
-import { DEFAULTS, type Defaults } from '../base/defaults.js'
 import { invalidOption } from '../base/errors.js'
 import { checkOptions, ms, mustBe, number, oneOf, or, type Rule, type Rules, text } from '../base/options.js'
 import type { ClientOptions } from '../client/create-client.js'
+import { defaultsOf, defaultsRule } from '../node/options/defaults-option.js'
 import type { NodeOptions } from '../node/options/options.js'
 import type { ShoalNode } from '../node/shoal-node.js'
 
@@ -24,8 +24,11 @@ export interface TestNetworkOptions {
   readonly time?: 'virtual' | 'real'
   /** Cluster of nodes that do not set their own. Default `test`. */
   readonly cluster?: string
-  /** The option `defaults` of nodes and clients that do not set their own. Give it the value that you use in production. */
-  readonly defaults?: Defaults
+  /**
+   * The option `defaults` of nodes and clients that do not set their own. Use the same value as in production. Test
+   * nodes need no `keys`. Default: none.
+   */
+  readonly defaults?: NodeOptions['defaults']
 }
 
 /** Options as for `createNode`, except addresses: each node gets its own from the network. */
@@ -49,7 +52,7 @@ export interface ResolvedNetworkOptions {
   readonly loss: number
   readonly time: 'virtual' | 'real'
   readonly cluster: string
-  readonly shared: Pick<NodeOptions, 'defaults'>
+  readonly defaults: NodeOptions['defaults']
 }
 
 export interface TimeLimit {
@@ -77,14 +80,14 @@ const OPTIONS: Rules<TestNetworkOptions> = {
   loss: fraction,
   time: oneOf('virtual', 'real'),
   cluster: text,
-  defaults: oneOf(...Object.keys(DEFAULTS)),
+  defaults: defaultsRule,
 }
 
 /** Throws INVALID_OPTION. */
 export function resolveNetworkOptions(given: TestNetworkOptions): ResolvedNetworkOptions {
   checkOptions('a test network', given, OPTIONS, invalidOption)
-  const { seed = 1, latencyMs = 0, jitterMs = 0, loss = 0, time = 'virtual', cluster = 'test', defaults } = given
-  return { seed, latencyMs, jitterMs, loss, time, cluster, shared: defaults === undefined ? {} : { defaults } }
+  const { seed = 1, latencyMs = 0, jitterMs = 0, loss = 0, time = 'virtual', cluster = 'test' } = given
+  return { seed, latencyMs, jitterMs, loss, time, cluster, defaults: defaultsOf(given) }
 }
 
 /** Throws INVALID_OPTION for options that the network sets itself or cannot support. */

@@ -9,11 +9,12 @@ import { checkValue, inheritedOptions, ms as time } from '../base/options.js'
 import { ignoreRejection, isThenable } from '../base/promises.js'
 import { type Random, randomInt, seededRandom } from '../base/random.js'
 import type { Runtime } from '../base/runtime.js'
-import { type Client, startClient } from '../client/create-client.js'
+import { CLIENT_OPTIONS, type Client, startClient } from '../client/create-client.js'
 import { startNode } from '../node/create-node.js'
 import { warnOfAsyncCondition, warnOfIgnoredMiddleware } from '../node/logging/fault-warnings.js'
+import { startWithOptions } from '../node/options/defaults-option.js'
 import { sharedVariables } from '../node/options/process-environment.js'
-import { inheritedProtections } from '../node/options/resolve-options.js'
+import { inheritedProtections, NODE_OPTIONS } from '../node/options/resolve-options.js'
 import type { ShoalNode } from '../node/shoal-node.js'
 import { currentCall, type IncomingCall } from '../rpc/index.js'
 import { awaitsMeta, disagreement } from './convergence.js'
@@ -113,7 +114,11 @@ export class TestNetwork implements AsyncDisposable {
    * Starts a node like `createNode`, and lets time pass until it has started. Rejects like `createNode`, and with
    * INVALID_OPTION for a name that is in use or an option that the network sets itself.
    */
-  async node(options: TestNodeOptions = {}): Promise<ShoalNode> {
+  node(options: TestNodeOptions = {}): Promise<ShoalNode> {
+    return startWithOptions(options, NODE_OPTIONS, (all) => this.#startNode(all), this.#options.defaults)
+  }
+
+  async #startNode(options: TestNodeOptions): Promise<ShoalNode> {
     this.#assertOpen()
     checkNodeOptions(options, this.#options.time)
     for (const option of Object.keys(inheritedOptions(options, ['use', 'useOutgoing']))) warnOfIgnoredMiddleware(option)
@@ -131,13 +136,12 @@ export class TestNetwork implements AsyncDisposable {
     const rpc = { ...rest.rpc, advertise: address }
     const own = { name, cluster, bind, advertise: address, rpc, seeds: isAlone ? [] : seedsNow }
     // The seed function only reads the table of nodes, so its result need not be remembered.
-    const starting = startNode(
-      { seedInterval: 0, ...this.#options.shared, ...rest, ...inheritedProtections(options), ...own },
-      runtime,
-    ).then((node) => {
-      this.#nodes.add({ node, host, address, hasOwnSeeds: seeds !== undefined })
-      return node
-    })
+    const starting = startNode({ seedInterval: 0, ...rest, ...inheritedProtections(options), ...own }, runtime).then(
+      (node) => {
+        this.#nodes.add({ node, host, address, hasOwnSeeds: seeds !== undefined })
+        return node
+      },
+    )
     return this.#untilStarted(address, starting)
   }
 
@@ -146,7 +150,11 @@ export class TestNetwork implements AsyncDisposable {
    * `partition` and `cut` accept the client or its name, which is `client-1`, `client-2` and so on by default. Rejects
    * like `createClient`, and with INVALID_OPTION for a name that is in use.
    */
-  async client(options: TestClientOptions = {}): Promise<Client> {
+  client(options: TestClientOptions = {}): Promise<Client> {
+    return startWithOptions(options, CLIENT_OPTIONS, (all) => this.#startClient(all), this.#options.defaults)
+  }
+
+  async #startClient(options: TestClientOptions): Promise<Client> {
     this.#assertOpen()
     checkNodeOptions(options, this.#options.time)
     const { seeds, via, name = `client-${++this.#unnamedClients}`, cluster = this.#options.cluster, ...rest } = options
@@ -159,12 +167,10 @@ export class TestNetwork implements AsyncDisposable {
     // Test nodes read SHOAL_KEYS, but they may have started before the variable was set.
     const isEncrypted = this.nodes().every((node) => node.keyring.list().length > 0)
     const env = isEncrypted ? { SHOAL_KEYS: sharedVariables()['SHOAL_KEYS'] } : {}
-    const starting = startClient({ ...this.#options.shared, ...rest, ...target, name, cluster }, runtime, env).then(
-      (client) => {
-        this.#nodes.addClient(name, client, host)
-        return client
-      },
-    )
+    const starting = startClient({ ...rest, ...target, name, cluster }, runtime, env).then((client) => {
+      this.#nodes.addClient(name, client, host)
+      return client
+    })
     return this.#untilStarted(host.address, starting)
   }
 

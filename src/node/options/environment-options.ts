@@ -48,7 +48,6 @@ export function withEnvironment(given: NodeOptions, env: Environment): NodeOptio
     zone: () => optionalText(env, 'SHOAL_ZONE'),
     tags: () => tagsFrom(env),
     allow: () => required('SHOAL_ALLOW', listFrom(env, 'SHOAL_ALLOW'), 'to accept gossip from all addresses'),
-    insecure: () => flagFrom(env, 'SHOAL_INSECURE'),
     keys: () => required(keysVariable(env), keysFrom(env), 'to run without encryption'),
   })
   return withFields(options, {

@@ -5,7 +5,7 @@
 import { invalidOption } from '../../base/errors.js'
 import { describe, nameProblem } from '../../base/names.js'
 import { OPERATOR_TOKEN_HEADER } from '../../base/operator-token.js'
-import { fields, type Rule } from '../../base/options.js'
+import { fields, type Rule, type Rules } from '../../base/options.js'
 import { builtinModule } from '../../base/platform.js'
 import type { CallContext } from '../../rpc/index.js'
 import type { Control } from '../diagnostics/control.js'
@@ -33,6 +33,9 @@ const CHANGES_NODE: Readonly<Record<keyof Control, boolean>> = {
 const TOKEN = /^[\w.~+/=-]{16,256}$/
 /** A name that starts with a URI scheme names a workload. */
 const URI = /^[a-z][a-z\d+.-]*:/i
+const NO_OPERATORS =
+  "the node has no operators: generate a token with 'openssl rand -hex 32', restart the node (or 'shoal up') with the " +
+  'token in SHOAL_OPERATOR_TOKENS, and set the same variable for this command'
 
 /** Returns true for the methods of `shoal.node` that only operators may call. */
 export function needsOperator(method: string): boolean {
@@ -60,13 +63,16 @@ const nameList: Rule = (value, name) => {
   return undefined
 }
 
-const operatorFields = fields<OperatorOptions>({ tokens: tokenList, names: nameList })
+const OPERATOR_OPTIONS: Rules<OperatorOptions> = { tokens: tokenList, names: nameList }
 
 /** The rule for the option. A value of the wrong type is not shown, because it may be a token. */
-export const operatorsRule: Rule = (value, name) =>
-  typeof value === 'object' && value !== null && !Array.isArray(value)
-    ? operatorFields(value, name)
-    : `${name} must be an object such as { tokens: [token] } or { names: ['ops'] }; {} allows no other process`
+export const operatorsRule: Rule = Object.assign(
+  (value: unknown, name: string) =>
+    typeof value === 'object' && value !== null && !Array.isArray(value)
+      ? fields(OPERATOR_OPTIONS)(value, name)
+      : `${name} must be an object such as { tokens: [token] } or { names: ['ops'] }; {} allows no other process`,
+  { fields: OPERATOR_OPTIONS },
+)
 
 /** Throws INVALID_OPTION if `operators.names` is set although no caller can prove its name. */
 export function checkOperatorNames({ operators, rpc }: Pick<NodeOptions, 'operators' | 'rpc'>): void {
@@ -93,7 +99,7 @@ export function operatorGuard({ tokens = [], names = [] }: OperatorOptions): (ca
     ...(tokens.length > 0 ? ['set SHOAL_OPERATOR_TOKENS to a token that the node accepts'] : []),
     ...(names.length > 0 ? ["use an operator's certificate with --name, --cert, --cert-key and --ca"] : []),
   ]
-  const remedy = remedies.join(', or ') || "the node has none, so start it with 'operators' or SHOAL_OPERATOR_TOKENS"
+  const remedy = remedies.join(', or ') || NO_OPERATORS
   return ({ method, caller, headers }) => {
     if (!needsOperator(method)) return undefined
     // Only a call from the node itself is verified without a certificate.

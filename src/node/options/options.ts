@@ -2,7 +2,6 @@
  * The public types and documentation of the options of `createNode`. `resolve-options.ts` validates the options and
  * applies their defaults.
  */
-import type { Defaults } from '../../base/defaults.js'
 import type { AdmissionHooks, DelegateProtocol, GossipKey, Profile, Seeds, SwimConfig } from '../../membership/index.js'
 import type { MeterLike } from '../../metrics/meter.js'
 import type { TracerLike } from '../../metrics/spans.js'
@@ -19,10 +18,12 @@ import type { Logger } from '../logging/logger.js'
 /** The options of `createNode`. */
 export interface NodeOptions extends AdmissionHooks {
   /**
-   * Turns on the safer behaviours of this release. Set it in every new program. An option that you set yourself still
-   * wins. By default, the node keeps the behaviours of 1.0.
+   * Turns on the safe defaults of the named release. Set it in every new program. For example, the node then needs
+   * `keys` to listen beyond loopback, and only operators may drain it. An option that you set yourself still wins, and
+   * nodes with and without `defaults` can share a cluster. Before you add it to an existing program, read
+   * `docs/defaults.md`. Default: none, which keeps the behaviour that existing programs rely on.
    */
-  readonly defaults?: Defaults
+  readonly defaults?: '1.5'
   /**
    * The name of the cluster. Nodes of different clusters ignore each other. Required, either here or in
    * `SHOAL_CLUSTER`. The empty string joins an unlabelled cluster, which is memberlist's default.
@@ -107,7 +108,11 @@ export interface NodeOptions extends AdmissionHooks {
    * in `SHOAL_KEYS` or in the file `SHOAL_KEYS_FILE`, or no encryption.
    */
   readonly keys?: readonly GossipKey[]
-  /** Lets a node without `keys` listen beyond loopback, which `defaults` forbids. Default `SHOAL_INSECURE`, or false. */
+  /**
+   * Lets a node without `keys` listen beyond loopback, so that anyone who reaches its ports can join the cluster. With
+   * `defaults`, `createNode` otherwise rejects with INVALID_OPTION. Without `defaults`, this option only turns off a
+   * warning. Default: `SHOAL_INSECURE` with `defaults`, or false.
+   */
   readonly insecure?: boolean
   /** The address, TLS and serialization settings for RPC. */
   readonly rpc?: RpcNodeOptions
@@ -119,8 +124,9 @@ export interface NodeOptions extends AdmissionHooks {
   readonly authorize?: Authorize
   /**
    * Who may drain or resume this node, change its keys, or make it forget a member. Other callers are refused with
-   * UNAUTHORIZED, and `{}` refuses every other process. The `authorize` hook must allow the call too. Default: any
-   * caller may, unless `SHOAL_OPERATOR_TOKENS` or `SHOAL_OPERATOR_NAMES` is set.
+   * UNAUTHORIZED, and `{}` refuses every other process. The `authorize` hook must allow the call too. Default: the
+   * lists in `SHOAL_OPERATOR_TOKENS` and `SHOAL_OPERATOR_NAMES`. If neither is set, the default is `{}` with `defaults`,
+   * and any caller without it.
    */
   readonly operators?: OperatorOptions
   /**
@@ -158,7 +164,7 @@ export interface NodeOptions extends AdmissionHooks {
    * Which instances a call through a contract may reach: `any` version, only the contract's `major` version, or only
    * `compatible` versions. A compatible instance has the same major version and at least the same minor version. For
    * 0.x, npm's caret rule applies. Prerelease tags are ignored. The `version` option of a call overrides this setting.
-   * Default `any`.
+   * Default `compatible` with `defaults`, and `any` without it.
    */
   readonly versions?: 'any' | 'major' | 'compatible'
   /**
