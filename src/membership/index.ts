@@ -2,7 +2,14 @@
 
 export { type FollowOptions, followAddress, type MaybeFound, untilFound } from './advertise/follow.js'
 export { isLocalAddress, isLoopback, isWildcard } from './advertise/interfaces.js'
-export { hasHostName, type ResolvedAddress, resolveAdvertise, resolveBind, untilBindable } from './advertise/resolve.js'
+export {
+  hasHostName,
+  type ResolvedAddress,
+  reaches,
+  resolveAdvertise,
+  resolveBind,
+  untilBindable,
+} from './advertise/resolve.js'
 export { broadcastRoom } from './binding.js'
 export { faultOf, missingAddress } from './fault.js'
 export * from './public.js'

@@ -212,7 +212,9 @@ export interface RpcNodeOptions {
   readonly bind?: string
   /**
    * `host` or `host:port` at which other nodes call this one, if that is not where it listens: behind published ports,
-   * for example. Default `SHOAL_RPC_ADVERTISE`, or the host of `advertise` and the bound port.
+   * for example. Default `SHOAL_RPC_ADVERTISE`, or the host of `advertise` or `rpc.bind` and the bound port. If
+   * `rpc.bind` is a wildcard, the option `defaults` selects the host of `bind`. Otherwise the node chooses one of the
+   * machine's addresses.
    */
   readonly advertise?: string
   /**
