@@ -1,7 +1,8 @@
 /** What a node without a logger or a fault listener prints about common mistakes. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { CertificateAuthority } from '../../../harness/certificates.js'
-import { createNode, defineService, method } from '../../../src/index.js'
+import { createNode, defineService, method, ShoalError } from '../../../src/index.js'
+import { warnOfFault } from '../../../src/node/logging/fault-warnings.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { until } from '../../support/until.js'
 
@@ -29,6 +30,17 @@ it('warns once if a contract reaches another major version', async () => {
   expect([await users.get(), await users.get()]).toEqual(['Ada', 'Ada'])
   await net.advance(1_000)
   expect(warnings).toEqual([['SHOAL_OTHER_MAJOR', expect.stringContaining("version 1.0.0 on 'shop'")]])
+})
+
+it('repeats the warning about a recurring fault once an hour', () => {
+  const now = vi.spyOn(performance, 'now')
+  const startedAt = performance.now()
+  const counts = [0, 59, 60, 61, 120].map((minutes) => {
+    now.mockReturnValue(startedAt + minutes * 60_000)
+    warnOfFault(new ShoalError('GROUP_BEHIND', 'the group is behind'))
+    return warnings.length
+  })
+  expect(counts).toEqual([1, 1, 2, 2, 3])
 })
 
 const LOCAL = { cluster: 'warnings', bind: '127.0.0.1:0', seeds: [] }
