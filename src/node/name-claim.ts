@@ -26,8 +26,13 @@ export class NameClaim {
     this.#name = name
   }
 
+  /** True from the loss of the name until the node rejoins. */
   get isLost(): boolean {
     return this.#lost !== undefined
+  }
+
+  handleRejoin(): void {
+    this.#lost = undefined
   }
 
   handleNotice(notice: Notice): void {

@@ -8,6 +8,7 @@ import { accessFindings } from './access.js'
 import { addressFindings, seedFindings } from './addresses.js'
 import { callFindings } from './calls.js'
 import { deathFindings } from './deaths.js'
+import { defaultsFindings } from './defaults.js'
 import { faultFindings } from './faults.js'
 import type { Finding } from './finding.js'
 import { groupFindings } from './groups.js'
@@ -40,6 +41,7 @@ export function diagnose(
     ...callFindings(snapshot),
     ...latencyFindings(snapshot),
     ...accessFindings(snapshot),
+    ...defaultsFindings(snapshot),
     ...processFindings(snapshot),
     ...zoneFindings(snapshot),
   ]

@@ -15,6 +15,7 @@ export type Check =
   | 'latency'
   | 'certificates'
   | 'access'
+  | 'defaults'
   | 'versions'
   | 'clocks'
   | 'loops'

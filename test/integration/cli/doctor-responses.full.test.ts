@@ -63,7 +63,8 @@ it('prints a note about a node with malformed responses, and still checks the ot
   })
   await eventually(async () => {
     const found = await doctorFindings(address)
-    expect(found.filter(({ check, ok, remark }) => (!ok || remark) && check !== 'access')).toEqual([
+    const ofNode = found.filter(({ check }) => check !== 'access' && check !== 'defaults')
+    expect(ofNode.filter(({ ok, remark }) => !ok || remark)).toEqual([
       { check: 'calls', ok: true, remark: true, text: "no stats from 'odd': the response is malformed" },
     ])
     expect(found).toContainEqual({

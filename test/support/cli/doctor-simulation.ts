@@ -14,7 +14,7 @@ export async function runChecks(net: TestNetwork, ...nodes: ShoalNode[]): Promis
   return (await runAllChecks(net, ...nodes)).filter((line) => !line.startsWith('note faults:'))
 }
 
-/** Runs the checks on the reports of these nodes, and returns the failures and notes, except those on `access`. */
+/** Runs the checks on the reports of these nodes, and returns the failures and notes, except those on their options. */
 export async function runAllChecks(net: TestNetwork, ...nodes: ShoalNode[]): Promise<string[]> {
   const probes: Probe[] = []
   for (const node of nodes) {
@@ -40,7 +40,9 @@ export async function runAllChecks(net: TestNetwork, ...nodes: ShoalNode[]): Pro
   )
   return diagnose(probes, 'test', instances as unknown as Parameters<typeof diagnose>[2]).flatMap(
     ({ check, ok, remark, text }) =>
-      (ok && !remark) || check === 'access' ? [] : [`${ok ? 'note' : 'FAIL'} ${check}: ${text}`],
+      (ok && !remark) || check === 'access' || check === 'defaults'
+        ? []
+        : [`${ok ? 'note' : 'FAIL'} ${check}: ${text}`],
   )
 }
 
