@@ -35,6 +35,7 @@ const ENVIRONMENT_HELP = `  SHOAL_SEEDS, SHOAL_CLUSTER  Defaults for --seed and 
   SHOAL_CERT, SHOAL_CERT_KEY  Defaults for --cert and --cert-key (a file path or PEM text)
   SHOAL_CA, SHOAL_CERT_NAME   Defaults for --ca and --name
   SHOAL_TLS_VERIFY_NAME       Set to false if certificates do not name their nodes, as with SPIFFE
+  SHOAL_TLS_CRL_FILE          A file that holds certificate revocation lists
   SHOAL_HEADERS               Headers as for --header, one per line (use this for tokens)`
 const EXIT_CODE_HELP = '  0 success, 1 the command failed or found a problem, 2 usage error, 3 no seed answered'
 const CERTIFICATE_ADVICE =

@@ -9,8 +9,9 @@ import { utf8Encode } from '../base/bytes.js'
 import { NAME_BYTES_MAX } from '../base/names.js'
 import { GOSSIP_PORT } from '../client/view-source.js'
 import { splitSeeds } from '../membership/seeds/seed-list.js'
-import { type Environment, flagFrom, listFrom, nonEmpty, settingFrom } from '../node/options/environment.js'
+import { type Environment, listFrom, nonEmpty, settingFrom } from '../node/options/environment.js'
 import { keysFrom } from '../node/options/environment-keys.js'
+import { peerChecksFrom } from '../node/options/environment-options.js'
 import { CliError } from './cli-error.js'
 import { createSuggest, type Option, type Suggest } from './suggestion.js'
 import { sanitize } from './text.js'
@@ -27,7 +28,7 @@ export interface Settings {
   readonly name: string | undefined
   /** Paths of PEM files, or PEM text, for clusters that use TLS. */
   readonly tls:
-    | { readonly cert: string; readonly key: string; readonly ca: string; readonly verifyName?: false }
+    | ({ readonly cert: string; readonly key: string; readonly ca: string } & ReturnType<typeof peerChecksFrom>)
     | undefined
   /** Sent with each call, for `authorize` and the handlers. */
   readonly headers?: Readonly<Record<string, string>> | undefined
@@ -65,7 +66,7 @@ export function resolveSettings(parsed: ParsedOptions, argv: readonly string[], 
     via: text('via') ?? rawValues('via', argv)[0], // An empty value must not send the call to the seeds instead.
     timeoutMs: parseTimeout(parsed['timeout']),
     name: textOr('name', 'SHOAL_CERT_NAME'),
-    tls: tls && flagFrom(env, 'SHOAL_TLS_VERIFY_NAME') === false ? { ...tls, verifyName: false } : tls,
+    tls: tls && { ...tls, ...peerChecksFrom(env) },
     headers: parseHeaders([...(settingFrom(env, 'SHOAL_HEADERS')?.split('\n') ?? []), ...rawValues('header', argv)]),
     operatorToken: listFrom(env, 'SHOAL_OPERATOR_TOKENS')?.[0],
     json: parsed['json'] === true,

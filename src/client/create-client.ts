@@ -1,6 +1,7 @@
 /** Creates a client, which calls the services of a cluster without joining it. */
 import { hostname } from 'node:os'
 import { outsideCalls } from '../base/async-context.js'
+import type { Behaviors } from '../base/defaults.js'
 import { invalidOption, ShoalError } from '../base/errors.js'
 import { messageOf } from '../base/names.js'
 import { checkOptions, fields, type Rules, TIMER_MS_MAX, text, unchecked } from '../base/options.js'
@@ -57,6 +58,8 @@ export interface Client extends Pick<ShoalNode, 'stub'> {
   leave: NodeOrClient['leave']
   /** @internal */
   report: NodeOrClient['report']
+  /** @internal */
+  readonly behaviors: Behaviors
 }
 
 /** `resolveOptions` validates the options that are `unchecked` here. */
@@ -208,8 +211,7 @@ async function connect(given: ClientOptions, runtime: Runtime, env: Environment)
     },
     setTls: (tls) => {
       waiter.assertOpen()
-      rpc.setTls(tls)
-      useForInspection(tls)
+      useForInspection(rpc.setTls(tls))
       tlsFiles?.close()
     },
     leave: ({ drain }) => {
@@ -217,6 +219,7 @@ async function connect(given: ClientOptions, runtime: Runtime, env: Environment)
       return rpc.drainAll(drain)
     },
     report,
+    behaviors: options.behaviors,
     close,
     [Symbol.asyncDispose]: close,
   }

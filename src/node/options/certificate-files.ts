@@ -1,6 +1,6 @@
 /**
- * Loads a renewed certificate and key from the files in `SHOAL_TLS_*`. It polls the files by path, because a watcher
- * misses the renewal of a Kubernetes volume, which replaces a symbolic link.
+ * Loads a renewed certificate, key, CAs and revocation lists from the files in `SHOAL_TLS_*`. It polls the files by
+ * path, because a watcher misses the renewal of a Kubernetes volume, which replaces a symbolic link.
  */
 import { resolve } from 'node:path'
 import type { Clock } from '../../base/clock.js'
@@ -20,6 +20,7 @@ export interface CertificateSource {
   readonly tls: RpcTlsOptions
   /** The absolute path in each variable. */
   readonly paths: Readonly<Record<string, string>>
+  /** If false, a changed CA file is only reported. */
   readonly reloadsCas: boolean
 }
 
@@ -59,12 +60,12 @@ export function pollCertificates(
       problems.set(outcome, message)
     }
   }
-  /**
-   * Half of a list can be valid, so a list is loaded only when two checks in a row have read the same text. It is loaded
-   * with the certificate in use, because CAs that refuse that certificate would refuse the other nodes too.
-   */
   const lastRead = new Map<string, string | undefined>()
-  const loadList = (part: 'ca' | 'crl', name: string): void => {
+  /**
+   * Half of a bundle is a valid bundle, so a file is loaded only when two checks in a row have read the same text. It is
+   * loaded with the certificate in use, because CAs that refuse that certificate would refuse the other nodes too.
+   */
+  const loadBundle = (part: 'ca' | 'crl', name: string): void => {
     const [previous, text] = [lastRead.get(part), read(name)]
     lastRead.set(part, text)
     if (text === undefined || text !== previous || text === inUse[part]) return
@@ -85,12 +86,12 @@ export function pollCertificates(
       inUse = next
     })
     attempt('ca-changed', 'the previous CAs stay in use', () => {
-      if (reloadsCas) loadList('ca', 'SHOAL_TLS_CA_FILE')
+      if (reloadsCas) loadBundle('ca', 'SHOAL_TLS_CA_FILE')
       else if ((read('SHOAL_TLS_CA_FILE') ?? tls.ca) !== tls.ca)
         throw new Error('the file in SHOAL_TLS_CA_FILE has changed: to load it, call setTls or restart the process')
     })
     if (tls.crl !== undefined)
-      attempt('unusable', 'the previous revocations stay in use', () => loadList('crl', CRL_VARIABLE))
+      attempt('unusable', 'the previous revocation lists stay in use', () => loadBundle('crl', CRL_VARIABLE))
   }
   const timer = clock.setInterval(check, POLL_MS)
   timer.unref()

@@ -169,6 +169,16 @@ function tlsFrom(env: Environment): RpcNodeOptions['tls'] {
     throw invalidOption(`${name} is missing or empty: set all of ${TLS_VARIABLES.join(', ')}, or remove them all`)
   }
   const files = { cert: read('SHOAL_TLS_CERT_FILE'), key: read('SHOAL_TLS_KEY_FILE'), ca: read('SHOAL_TLS_CA_FILE') }
-  const tls = env[CRL_VARIABLE] === undefined ? files : { ...files, crl: read(CRL_VARIABLE) }
-  return flagFrom(env, 'SHOAL_TLS_VERIFY_NAME') === false ? { ...tls, verifyName: false } : tls
+  return { ...files, ...peerChecksFrom(env) }
+}
+
+/** Reads how the certificates of other nodes are checked. The CLI applies these variables to its own certificate too. */
+export function peerChecksFrom(env: Environment): { readonly crl?: string; readonly verifyName?: false } {
+  const path = settingFrom(env, CRL_VARIABLE)
+  if (path === '')
+    throw invalidOption(`${CRL_VARIABLE} is empty: give it a value, or remove the variable to use no revocation list`)
+  return {
+    ...(path === undefined ? {} : { crl: readSettingFile(CRL_VARIABLE, path) }),
+    ...(flagFrom(env, 'SHOAL_TLS_VERIFY_NAME') === false ? { verifyName: false } : {}),
+  }
 }

@@ -29,7 +29,7 @@ export interface NodeOrClient extends Pick<ShoalNode, 'stub' | 'close'> {
   report(error: Error): void
   /** @internal A client lacks this method, and so does a node from an older copy of this package. */
   emitShutdown?(drainMs: number): void
-  /** @internal */
+  /** @internal A node from an older copy of this package lacks this field. */
   readonly behaviors?: Behaviors
 }
 
@@ -54,8 +54,9 @@ export interface CloseOnSignalOptions extends LeaveOptions {
   /**
    * Gives streams of server-sent events on `server` the `drain` time to finish. Pass `true` for all streams, or a
    * function that chooses by the method and URL (path and query) with which the request arrived. Choose only finite
-   * streams, such as chat answers, because an endless stream uses the whole drain. Default false, which ends the streams
-   * as soon as the other requests have finished.
+   * streams, such as chat answers, because an endless stream uses the whole drain. The other streams end as soon as all
+   * other requests have finished. If the node has the option `defaults`, the default is every stream whose method is not
+   * GET. Otherwise it is false.
    */
   readonly drainEventStreams?: boolean | ((request: { readonly method: string; readonly url: string }) => boolean)
   /**
@@ -198,6 +199,7 @@ export function closeOnSignal(
 
 /** The filter never throws: a failure is reported as a fault, and the stream gets the drain time. */
 function streamFilter(node: NodeOrClient, { drainEventStreams }: CloseOnSignalOptions): StreamFilter {
+  // An `EventSource` reconnects by itself, and uses only GET. Nobody repeats another request whose stream has ended.
   if (drainEventStreams === undefined)
     return ({ method }) => node.behaviors?.drainsPostedStreams === true && method !== 'GET'
   if (typeof drainEventStreams !== 'function') return () => drainEventStreams

@@ -46,7 +46,8 @@ export interface RpcTlsOptions {
   readonly ca: string | Uint8Array | readonly (string | Uint8Array)[]
   /**
    * Certificate revocation lists (CRLs) from any of the CAs. A list applies to the certificates issued with the key
-   * that signed the list, even after the list has expired.
+   * that signed the list, even after the list has expired. With the option `defaults`, `setTls` keeps the lists in use
+   * if it is given none. Otherwise it drops them.
    */
   readonly crl?: string | Uint8Array | readonly (string | Uint8Array)[]
   /**
@@ -89,6 +90,7 @@ export class Certificates {
   readonly context: SecureContext
   readonly leaf: X509Certificate
   readonly validity: TlsValidity
+  /** The revocation lists in PEM format. */
   readonly crl: string | undefined
   readonly workload: string | undefined
   readonly #intermediates: readonly X509Certificate[]
@@ -221,6 +223,12 @@ export class Certificates {
     const known = this.#cas.map(({ subject }) => nameOf(subject)).join(', ')
     return `cert was issued by ${nameOf(this.leaf.issuer)}, which is not among the CAs in ca (${known}): add the issuer to ca, or append the intermediate certificates to cert`
   }
+}
+
+/** Returns a copy of the options with these revocation lists. It names each field, because a field may be inherited. */
+export function withCrl(given: RpcTlsOptions, crl: string): RpcTlsOptions {
+  const { cert, key, passphrase, ca, verifyName } = checkOptions('rpc.tls', given, OPTIONS, invalidOption)
+  return { cert, key, passphrase, ca, verifyName, crl } as RpcTlsOptions
 }
 
 export function unusableTls(problem: string): ShoalError {

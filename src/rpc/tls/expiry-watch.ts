@@ -111,7 +111,10 @@ export class ExpiryWatch {
   #warn(part: keyof typeof MESSAGE_PARTS, endsAt: number, isExpired: boolean): void {
     const [what, consequence] = MESSAGE_PARTS[part]
     const when = `${isExpired ? 'expired' : 'expires'} on ${new Date(endsAt).toISOString()}`
-    const fix = part === 'cert' ? 'renew it in SHOAL_TLS_CERT_FILE or with setTls' : 'renew it and pass it to setTls'
+    const fix =
+      part === 'ca'
+        ? 'renew it and pass it to setTls'
+        : `renew it in SHOAL_TLS_${part.toUpperCase()}_FILE or with setTls`
     const message = `${what} of rpc.tls (${part}) ${when}: ${fix}, because ${consequence}`
     this.#options.onFault(createFault('TLS_EXPIRES', part, message))
   }

@@ -1,16 +1,15 @@
 /** Renewal of the certificate files in `SHOAL_TLS_*`, with real files and sockets. The tests trigger the polls. */
 import { execFileSync } from 'node:child_process'
 import { X509Certificate } from 'node:crypto'
-import { mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { CertificateAuthority, type Identity } from '../../../harness/certificates.js'
-import { type Clock, systemClock, type Timer } from '../../../src/base/clock.js'
 import { systemRuntime } from '../../../src/base/runtime.js'
 import { startClient } from '../../../src/client/create-client.js'
 import { currentCall } from '../../../src/index.js'
 import { startNode } from '../../../src/node/create-node.js'
+import { createSkippingClock, createVolume } from '../../support/nodes/certificate-volume.js'
 import { TestNodes } from '../../support/nodes/test-nodes.js'
 
 const MINUTE_MS = 60_000
@@ -23,56 +22,6 @@ const serialOf = ({ cert }: Identity): string => new X509Certificate(cert).seria
 const nodes = new TestNodes()
 afterEach(() => nodes.close())
 
-type Files = Identity & { readonly ca?: string }
-
-/** A folder that is updated like the volume of a Kubernetes Secret, by replacing the symbolic link `..data`. */
-function createVolume(files: Files) {
-  const folder = mkdtempSync(join(tmpdir(), 'shoal-volume-'))
-  onTestFinished(() => rmSync(folder, { recursive: true }))
-  let version = 0
-  const update = (next: Files): void => {
-    const data = join(folder, `..${++version}`)
-    mkdirSync(data)
-    for (const [name, text] of Object.entries({ ca: root.ca, ...next })) writeFileSync(join(data, name), text)
-    symlinkSync(data, join(folder, '..next'))
-    renameSync(join(folder, '..next'), join(folder, '..data'))
-  }
-  update(files)
-  const [cert = '', key = '', ca = ''] = ['cert', 'key', 'ca'].map((name) => {
-    symlinkSync(join('..data', name), join(folder, name))
-    return join(folder, name)
-  })
-  return { update, env: { SHOAL_TLS_CERT_FILE: cert, SHOAL_TLS_KEY_FILE: key, SHOAL_TLS_CA_FILE: ca } }
-}
-
-/** The system's clock, on which a test can skip a minute. Intervals of five seconds or more run only then. */
-function createSkippingClock() {
-  const slowIntervals = new Map<Timer, () => void>()
-  let skippedMs = 0
-  const clock: Clock = {
-    ...systemClock,
-    wallMs: () => systemClock.wallMs() + skippedMs,
-    setInterval: (callback, ms) => {
-      if (ms < 5_000 || ms > MINUTE_MS) return systemClock.setInterval(callback, ms)
-      const timer = systemClock.setInterval(() => {}, ms)
-      slowIntervals.set(timer, callback)
-      return timer
-    },
-    clearTimer: (timer) => {
-      if (timer !== undefined) slowIntervals.delete(timer)
-      systemClock.clearTimer(timer)
-    },
-  }
-  const freezeForMinute = (): void => {
-    skippedMs += MINUTE_MS
-  }
-  const runForMinute = (): void => {
-    freezeForMinute()
-    for (const callback of slowIntervals.values()) callback()
-  }
-  return { clock, slowIntervals, freezeForMinute, runForMinute }
-}
-
 /** Starts a node or a client with certificate files, and a peer that returns the serial number of its caller. */
 async function start(
   kind: 'node' | 'client' | 'client with via',
@@ -81,7 +30,7 @@ async function start(
 ) {
   const peer = await nodes.start('peer', { rpc: { tls: { ...issue('peer'), ca: root.ca } } })
   await peer.provide('peer', { serial: () => currentCall()?.caller.certificate?.serialNumber })
-  const volume = createVolume(first)
+  const volume = createVolume({ ...first, ca: root.ca })
   const time = createSkippingClock()
   const log = vi.fn()
   const logger = { debug() {}, info() {}, warn: log, error: log }

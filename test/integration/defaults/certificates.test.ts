@@ -1,0 +1,176 @@
+/** How CAs and revocation lists change on a running node or client, with and without the option `defaults`. */
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { CertificateAuthority, type Identity } from '../../../harness/certificates.js'
+import { systemRuntime } from '../../../src/base/runtime.js'
+import { startClient } from '../../../src/client/create-client.js'
+import { createClient, type NodeOptions, type ShoalNode } from '../../../src/index.js'
+import { startNode } from '../../../src/node/create-node.js'
+import { recordingScreen } from '../../support/cli/recording-screen.js'
+import { runCli } from '../../support/cli/run-cli.js'
+import { createSkippingClock, createVolume } from '../../support/nodes/certificate-volume.js'
+
+const SAFE = { defaults: '1.5' } as const
+const CLUSTER = 'certificates'
+const root = new CertificateAuthority('root')
+const next = new CertificateAuthority('next')
+const BOTH = root.ca + next.ca
+const issue = (name: string, authority = root): Identity & { ca: string } => ({
+  ...authority.issue({ names: [name] }),
+  ca: authority.ca,
+})
+
+/** Starts the node 'server' with its certificates in files. `poll` runs checks of these files. */
+async function startServer(options: NodeOptions, files: Parameters<typeof createVolume>[0]) {
+  const { env, update } = createVolume(files)
+  const { clock, runForMinute } = createSkippingClock()
+  const common = { cluster: CLUSTER, name: 'server', bind: '127.0.0.1:0' }
+  const server = await startNode({ ...common, ...options }, { ...systemRuntime, clock }, env)
+  onTestFinished(() => server.close())
+  const faults: string[] = []
+  server.on('fault', (fault) => 'code' in fault && fault.code === 'TLS_NOT_RENEWED' && faults.push(fault.message))
+  await server.provide('users', { get: () => 'Ada' }, { meta: { notes: 'too large for gossip'.repeat(200) } })
+  const poll = (times: number): void => {
+    for (let count = 0; count < times; count++) runForMinute()
+  }
+  return { server, update, poll, faults }
+}
+
+const CALL = { retries: 0, timeout: 30_000 }
+const canCall = (users: { get(): Promise<unknown> }): Promise<boolean> =>
+  users.get().then(
+    () => true,
+    () => false,
+  )
+
+async function serves({ address }: ShoalNode, identity: Identity): Promise<boolean> {
+  const tls = { ...identity, ca: BOTH, verifyName: false }
+  await using client = await createClient({ cluster: CLUSTER, name: 'api', seeds: [address], rpc: { tls } })
+  return await canCall(client.stub<{ get(): string }>('users', CALL))
+}
+
+describe.skipIf(process.platform === 'win32')('keepsRevocations', () => {
+  it.each([
+    ['keeps the list with the option', SAFE, false],
+    ['drops the list and emits a fault without the option', {}, true],
+  ])('setTls without crl %s', async (_name, options, isDropped) => {
+    const api = issue('api')
+    const { server, faults } = await startServer(options, { ...issue('server'), crl: root.crl([api]) })
+    server.setTls(Object.create(issue('server')))
+    expect(await serves(server, api)).toBe(isDropped)
+    expect(faults).toEqual(isDropped ? [expect.stringContaining('without crl')] : [])
+  })
+
+  it('setTls replaces a list that it is given, and keeps no verifyName', async () => {
+    const api = issue('api')
+    const { server } = await startServer(SAFE, { ...issue('server'), crl: root.crl([api]) })
+    server.setTls({ ...issue('server'), crl: root.crl(), verifyName: false })
+    expect(await serves(server, issue('other'))).toBe(true)
+    server.setTls(issue('server'))
+    expect([await serves(server, api), await serves(server, issue('other'))]).toEqual([true, false])
+  })
+
+  it.each([
+    ['fetches no metadata from a revoked node with the option', SAFE, false],
+    ['calls a revoked node again without the option', {}, true],
+  ])('after setTls without crl, a client %s', async (_name, options, isDropped) => {
+    const identity = issue('server')
+    const authorize = vi.fn(() => true)
+    const { server } = await startServer({ authorize }, identity)
+    const rpc = { tls: { ...issue('api'), crl: root.crl([identity]) } }
+    const logger = { debug() {}, info() {}, warn() {}, error() {} }
+    const common = { cluster: CLUSTER, name: 'api', seeds: [server.address], rpc, logger }
+    await using client = await createClient({ ...common, ...options })
+    client.setTls(issue('api'))
+    const where = ({ meta }: { meta: Record<string, unknown> }): boolean => meta['notes'] !== undefined
+    expect(await canCall(client.stub<{ get(): string }>('users', { ...CALL, where }))).toBe(isDropped)
+    expect(authorize.mock.calls.length > 0).toBe(isDropped)
+  })
+})
+
+describe.skipIf(process.platform === 'win32')('reloadsCas', () => {
+  it('a node follows a rotation in three steps', async () => {
+    const { server, update, poll, faults } = await startServer(SAFE, issue('server'))
+    const renewed = issue('server', next)
+    const served = []
+    for (const files of [{ ca: BOTH }, { ...renewed, ca: BOTH }, renewed]) {
+      update(files)
+      poll(2)
+      served.push([await serves(server, issue('api')), await serves(server, issue('api', next))])
+    }
+    expect(served).toEqual([
+      [true, true],
+      [true, true],
+      [false, true],
+    ])
+    expect(faults).toEqual([])
+  })
+
+  it('a node without the option only reports a changed CA file', async () => {
+    const { server, update, poll, faults } = await startServer({}, issue('server'))
+    update({ ca: BOTH })
+    poll(3)
+    expect(await serves(server, issue('api', next))).toBe(false)
+    expect(faults).toEqual([expect.stringContaining('call setTls or restart')])
+  })
+
+  it('a node keeps its CA if all three files switch at once', async () => {
+    const { server, update, poll, faults } = await startServer(SAFE, issue('server'))
+    update(issue('server', next))
+    poll(4)
+    expect(await serves(server, issue('api'))).toBe(true)
+    expect(faults).toEqual(['certificate stays', 'CAs stay'].map((text) => expect.stringContaining(text)))
+  })
+
+  it('a node does not load half of a bundle that only one check has read', async () => {
+    const { server, update, poll } = await startServer(SAFE, { ...issue('server'), ca: BOTH })
+    poll(1)
+    update({ ca: BOTH.slice(0, -100) })
+    poll(1)
+    expect(await serves(server, issue('api', next))).toBe(true)
+  })
+})
+
+describe.skipIf(process.platform === 'win32')('SHOAL_TLS_CRL_FILE', () => {
+  it('a node without the option loads a changed list, and keeps it if the file becomes empty', async () => {
+    const [first, second] = [issue('api'), issue('api')]
+    const { server, update, poll, faults } = await startServer({}, { ...issue('server'), crl: root.crl([first]) })
+    expect([await serves(server, first), await serves(server, second)]).toEqual([false, true])
+    for (const crl of [root.crl([second]), '']) {
+      update({ ...issue('server'), crl })
+      poll(3)
+      expect([await serves(server, first), await serves(server, second)]).toEqual([true, false])
+    }
+    expect(faults).toEqual([expect.stringContaining('crl is empty')])
+  })
+
+  it('a client stops calling a node that a changed list revokes', async () => {
+    const identity = issue('server')
+    const { server } = await startServer({}, identity)
+    const { env, update } = createVolume({ ...issue('api'), crl: root.crl() })
+    const { clock, runForMinute } = createSkippingClock()
+    const options = { cluster: CLUSTER, name: 'api', seeds: [server.address] }
+    await using client = await startClient(options, { ...systemRuntime, clock }, env)
+    const users = client.stub<{ get(): string }>('users', CALL)
+    expect(await users.get()).toBe('Ada')
+    update({ crl: root.crl([identity]) })
+    runForMinute()
+    runForMinute()
+    await expect(users.get()).rejects.toThrow('revoked')
+  })
+
+  it('the CLI does not call a revoked node', async () => {
+    const identity = issue('server')
+    const { server } = await startServer({}, identity)
+    const { cert, key, ca } = issue('ops')
+    const own = { SHOAL_CERT: cert, SHOAL_CERT_KEY: key, SHOAL_CA: ca, SHOAL_CERT_NAME: 'ops' }
+    const env = { SHOAL_CLUSTER: CLUSTER, SHOAL_SEEDS: server.address, ...own }
+    const files = createVolume({ cert, key, crl: root.crl([identity]) }).env
+    await runCli(['call', 'users.get'], env, recordingScreen())
+    await expect(runCli(['call', 'users.get'], { ...env, ...files }, recordingScreen())).rejects.toThrow('revoked')
+  })
+
+  it('an empty variable is an error', async () => {
+    const env = { ...createVolume(issue('server')).env, SHOAL_TLS_CRL_FILE: '' }
+    await expect(startNode({ cluster: CLUSTER }, systemRuntime, env)).rejects.toThrow('SHOAL_TLS_CRL_FILE is empty')
+  })
+})
