@@ -101,19 +101,32 @@ const SEPARATE = {
   entity: { name: 'caller' },
 }
 const JOINED = { ...SEPARATE, rollbackAfterCall: [], rollbackBesideSubscriber: [], commitAfterFailedSubscriber: [] }
+const LOCALLY_JOINED = { local: JOINED, remote: SEPARATE }
 
-it.each(['sequelize', 'mikroOrm'])(
-  'with %s, local handlers join a transaction only without the middleware',
-  async (orm) => {
-    expect(await run('transactions', { ORM: orm })).toEqual([{ local: JOINED, remote: SEPARATE }, everywhere(SEPARATE)])
-  },
-)
+it('with MikroORM, the option defaults or the middleware keeps local handlers out of a transaction', async () => {
+  const [withOption, withNeither, withMiddleware] = await run('transactions', { ORM: 'mikroOrm' })
+  expect(withOption).toEqual(everywhere(SEPARATE))
+  expect(withNeither).toEqual(LOCALLY_JOINED)
+  expect(withMiddleware).toEqual(everywhere(SEPARATE))
+})
 
-it.each(['CLS_HOOKED', 'ASYNC_LOCAL_STORAGE'])(
-  'with TypeORM on %s, publishing after the commit is safe, but NOT_SUPPORTED loses a commit',
-  async (driver) => {
+it('with Sequelize on cls-hooked, only the middleware keeps local handlers out of a transaction', async () => {
+  const [withOption, withNeither, withMiddleware, withBoth] = await run('transactions', { ORM: 'sequelize' })
+  expect(withOption).toEqual(LOCALLY_JOINED)
+  expect(withNeither).toEqual(LOCALLY_JOINED)
+  expect(withMiddleware).toEqual(everywhere(SEPARATE))
+  expect(withBoth).toEqual(everywhere(SEPARATE))
+})
+
+it.each([
+  { driver: 'CLS_HOOKED', effect: 'does not keep', withOption: LOCALLY_JOINED },
+  { driver: 'ASYNC_LOCAL_STORAGE', effect: 'keeps', withOption: everywhere(SEPARATE) },
+])(
+  'with TypeORM on $driver, the option defaults $effect transactions apart, and NOT_SUPPORTED loses a commit',
+  async ({ driver, withOption }) => {
     expect(await run('transactions', { ORM: 'typeorm', STORAGE_DRIVER: driver })).toEqual([
-      { local: JOINED, remote: SEPARATE },
+      withOption,
+      LOCALLY_JOINED,
       { local: expect.objectContaining({ commitAfterFailedSubscriber: ['subscriber'] }), remote: SEPARATE },
     ])
   },

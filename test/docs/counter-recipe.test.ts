@@ -11,7 +11,7 @@ it('the counter keeps the visits that arrive while its node shuts down', async (
     loader: 'ts',
   })
   const countVisits = new Function('defineService', 'method', `${code}; return countVisits`)(defineService, method)
-  const net = createTestNetwork({ seed: 1, latencyMs: 2 })
+  const net = createTestNetwork({ defaults: '1.5', seed: 1, latencyMs: 2 })
   onTestFinished(() => net.close())
   const [leaving, staying, web] = [await net.node(), await net.node(), await net.node()]
   await countVisits(leaving)

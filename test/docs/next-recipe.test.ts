@@ -13,7 +13,7 @@ const RECIPE = codeBlocks('', PAGE).find(({ code }) => code.startsWith('// app/a
 
 /** Returns a function that loads the module again. All its copies share one `globalThis`, as in one server process. */
 async function setUp() {
-  const net = createTestNetwork({ latencyMs: 1 })
+  const net = createTestNetwork({ defaults: '1.5', latencyMs: 1 })
   onTestFinished(() => net.close())
   const node = await net.node({ name: 'web' })
   const Orders = defineService('orders', { version: '1.0.0' }, { get: method<[{ id: number }], string>() })

@@ -12,7 +12,7 @@ const { code } = transformSync(guide.slice(start, guide.indexOf('```', start)), 
 const KEYS = ['error', ...Array.from({ length: 15 }, (_, index) => `room-${index}`)]
 
 it('the sharded cache drops the keys that have moved, and its readers follow them', async () => {
-  const net = createTestNetwork({ seed: 1, latencyMs: 2 })
+  const net = createTestNetwork({ defaults: '1.5', seed: 1, latencyMs: 2 })
   onTestFinished(() => net.close())
   const [web, first, second, third] = [await net.node(), await net.node(), await net.node(), await net.node()]
   const sleep = (ms: number): Promise<boolean> => web.clock.sleep(ms)

@@ -1,4 +1,7 @@
-/** Connects each ORM with implicit transactions to the table `users`, behind one interface. */
+/**
+ * Connects each ORM with implicit transactions to the table `users`, behind one interface. `isolate` is the
+ * middleware that is meant to keep handlers out of their callers' transactions.
+ */
 const url = process.env.DATABASE_URL
 
 export async function sequelize() {
@@ -21,7 +24,7 @@ export async function typeorm() {
   const { DataSource, EntitySchema } = await import('typeorm')
   const transactional = await import('typeorm-transactional')
   transactional.initializeTransactionalContext({ storageDriver: process.env.STORAGE_DRIVER })
-  // The guide warns against this middleware.
+  // The manual warns against this middleware.
   const isolate = (_, next) => transactional.runInTransaction(next, { propagation: 'NOT_SUPPORTED' })
   class User {}
   const columns = { name: { type: 'text', primary: true }, hash: { type: 'text' } }
@@ -40,12 +43,13 @@ export async function typeorm() {
 }
 
 export async function mikroOrm() {
-  const { isolate } = await import('./guide/mikro-orm.js')
+  const { TransactionContext } = await import('@mikro-orm/core')
   const { EntitySchema, MikroORM } = await import('@mikro-orm/postgresql')
   const properties = { name: { type: 'text', primary: true }, hash: { type: 'text' } }
   const User = new EntitySchema({ name: 'User', tableName: 'users', properties })
   const orm = await MikroORM.init({ clientUrl: url, entities: [User] })
-  globalThis.orm = orm
+  const isolate = (_, next) =>
+    TransactionContext.create(orm.em.fork({ disableContextResolution: true, useContext: true }), next)
   await orm.schema.createSchema()
   return {
     isolate,

@@ -1,4 +1,4 @@
-/** Calls and publishes inside transactions, first without and then with the ORM's middleware. */
+/** Calls and publishes inside transactions: with the option `defaults`, without it, and with middleware instead. */
 import assert from 'node:assert/strict'
 import { EventEmitter, once } from 'node:events'
 import { Users } from './guide/entities.js'
@@ -53,8 +53,12 @@ async function scenario(caller) {
   }
 }
 
-for (const use of [[], [orm.isolate]]) {
-  const provider = await startProvider({ use })
+const use = [orm.isolate]
+const setups = [{}, { defaults: undefined }, { defaults: undefined, use }]
+if (process.env.ORM === 'sequelize') setups.push({ use })
+
+for (const options of setups) {
+  const provider = await startProvider(options)
   await provider.subscribe('slow', async () => {
     await orm.insert('subscriber')
     steps.emit('reached')

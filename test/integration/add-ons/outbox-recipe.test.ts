@@ -25,7 +25,7 @@ describe.skipIf(!hasSqlite())('the transactional outbox of the guide', () => {
   })
 
   async function startRelay(name: string): Promise<ShoalNode> {
-    const node = await cluster.start(name)
+    const node = await cluster.start(name, { defaults: '1.5' })
     await loadRelay(relaySource())(node, db)
     return node
   }
