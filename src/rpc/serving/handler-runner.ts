@@ -128,10 +128,13 @@ export class HandlerRunner {
     const schema = errorSchemaOf(thrown) ?? errorSchemaOf(Reflect.get(call.provided?.errors ?? {}, String(code)))
     if (data === undefined || (schema === undefined && !isDeclared(thrown))) return undefined
     const problem = errorDataProblem(call, data)
-    const isFiltered = this.#options.behaviors?.filtersErrorData && errorSchemaOf(thrown) !== undefined
+    const isFiltered = schema !== undefined && this.#options.behaviors?.filtersErrorData
     if (problem === undefined && !isFiltered) return undefined
     return Promise.resolve(schema && listedFields(schema, data)).then((listed) => {
-      const why = listed === undefined ? (problem ?? 'it does not match its schema') : errorDataProblem(call, listed)
+      // An error that the contract has not created, and whose data does not match, only has the same code.
+      const mismatch =
+        errorSchemaOf(thrown) && 'the schema of the error refuses the data; correct the data or the schema'
+      const why = listed === undefined ? (problem ?? mismatch) : errorDataProblem(call, listed)
       if (why === undefined) return listed
       const noData = isFiltered ? null : undefined // With `undefined`, the original data would be sent.
       if (!this.#unsentErrors.tryAdd(nameOf(call), String(code))) return noData

@@ -1,0 +1,88 @@
+/** What the option `defaults` changes about the data of typed errors. */
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { z } from 'zod'
+import { defineService, isRpcError, method, type NodeOptions, type RpcError, stream } from '../../../src/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+
+const DEFAULTS = { defaults: '1.5' } as const
+let schemaRuns = 0
+const errors = {
+  LOCKED: z.object({ id: z.string(), since: z.date() }).refine(() => ++schemaRuns > 0),
+  SLOW: z.object({ id: z.string().refine(async () => true) }),
+  NO_DATA: z.void(),
+}
+const Users = defineService('users', { version: '1.0.0', errors }, { get: method(), list: stream() })
+const LISTED = { id: '7', since: new Date(0) }
+const ROW = { ...LISTED, passwordHash: 'secret' }
+
+let net: TestNetwork
+let faults: Error[]
+beforeEach(() => {
+  net = createTestNetwork({ latencyMs: 1 })
+  faults = []
+})
+afterEach(() => net.close())
+
+/** Returns the errors of a call and of a stream, for a local and a remote caller. Only the provider has `options`. */
+async function failuresOf(options: NodeOptions, thrown: () => unknown): Promise<RpcError[]> {
+  const [provider, other] = [await net.node(options), await net.node()]
+  provider.on('fault', (fault) => faults.push(fault))
+  const get = () => Promise.reject(thrown())
+  async function* list() {
+    yield 1
+    await get()
+  }
+  await net.run(provider.provide(Users, { get, list }))
+  await net.settled()
+  const readAll = async (items: AsyncIterable<unknown>) => {
+    for await (const _item of items);
+  }
+  const calls = [provider, other].flatMap((node) => [node.stub(Users).get(), readAll(node.stub(Users).list())])
+  return (await net.run(Promise.all(calls.map((call) => call.catch((error) => error))))) as RpcError[]
+}
+
+const dataOf = (failures: RpcError[]) => failures.map(({ remote }) => remote?.data)
+const everywhere = (data: unknown) => Array(4).fill(data)
+const withCode = (code: string, data: unknown) => Object.assign(new Error('locked'), { code, data })
+
+describe('filtersErrorData', () => {
+  it.each([
+    ['that the contract created', () => Users.errors.LOCKED(ROW)],
+    ['with a listed code and matching data', () => withCode('LOCKED', ROW)],
+  ])('an error %s carries only the fields of its schema', async (_name, thrown) => {
+    const failures = await failuresOf(DEFAULTS, thrown)
+    expect(dataOf(failures)).toEqual(everywhere(LISTED))
+    expect(failures.map((error) => isRpcError(error, Users.errors.LOCKED))).toEqual(everywhere(true))
+    expect(faults).toEqual([])
+  })
+
+  it('without the option, an error carries all fields, and its schema does not run', async () => {
+    schemaRuns = 0
+    expect(dataOf(await failuresOf({}, () => Users.errors.LOCKED(ROW)))).toEqual(everywhere(ROW))
+    expect(schemaRuns).toBe(0)
+  })
+
+  it('an asynchronous schema filters the data', async () => {
+    expect(dataOf(await failuresOf(DEFAULTS, () => Users.errors.SLOW(ROW)))).toEqual(everywhere({ id: '7' }))
+  })
+
+  it('data that the schema refuses becomes null, and is reported once for each method', async () => {
+    const failures = await failuresOf(DEFAULTS, () => Users.errors.LOCKED({ ...ROW, id: 7 as never }))
+    expect(failures).toMatchObject(everywhere({ remote: { code: 'LOCKED', data: null } }))
+    const fault = { code: 'NOT_SENDABLE', message: expect.stringContaining('correct the data or the schema') }
+    expect(faults).toMatchObject([fault, fault])
+  })
+
+  it.each([
+    ['a typed error without data', () => Users.errors.NO_DATA(), undefined],
+    ['an error with an unlisted code', () => withCode('OTHER', ROW), ROW],
+    [
+      'an unrelated error that only has a listed code',
+      () => withCode('LOCKED', { table: 'users' }),
+      { table: 'users' },
+    ],
+  ])('%s is unchanged', async (_name, thrown, data) => {
+    expect(dataOf(await failuresOf(DEFAULTS, thrown))).toEqual(everywhere(data))
+    expect(faults).toEqual([])
+  })
+})
