@@ -4,6 +4,7 @@
  */
 import { type CustomTransportStrategy, type MessageHandler, Server } from '@nestjs/microservices'
 import { systemClock } from '../base/clock.js'
+import { invalidInput } from '../base/errors.js'
 import { checkOptions, nameRule, type Rules, TIMER_MS_MAX, unchecked, waitLimit } from '../base/options.js'
 import { within } from '../base/promises.js'
 import {
@@ -159,13 +160,17 @@ export class ShoalServer extends Server<ShoalEvents> implements CustomTransportS
     try {
       const node = await this.#handle.acquire()
       const { provide, service = DEFAULT_SERVICE } = this.#options
+      const subscribers = subscribersOf(this.#events, (message) => {
+        if (node.behaviors?.refusesConflictingNestHandlers) throw invalidInput(message)
+        this.logger.warn(message)
+      })
       for (const [name, { methods, handlers }] of this.#buildServices()) {
         // Another server on this node already provides the service for event patterns. This server's event handlers
         // then receive what clients `emit`, but not what they `send`.
         if (name === eventServiceOf(service) && name in node.health().services) continue
         this.#services.push(await node.provide(defineService(name, { version: '' }, methods), handlers, provide))
       }
-      for (const { route, runs, options } of subscribersOf(this.#events, (message) => this.logger.warn(message))) {
+      for (const { route, runs, options } of subscribers) {
         const handleEvent: DeliveryHandler = async (data, name, delivery) => {
           const running = runs.map((run) => this.#collectResponses(run, data, name, delivery))
           // A failure must not end the delivery while another handler is running.
@@ -252,7 +257,7 @@ export class ShoalServer extends Server<ShoalEvents> implements CustomTransportS
  * Handlers with the same pattern and group share a subscription, because separate members would divide the events.
  * Their options must be equal, or the retries of one handler could repeat another handler that is not idempotent.
  */
-function subscribersOf(handlers: readonly Handler[], warn: (message: string) => void): Subscriber[] {
+function subscribersOf(handlers: readonly Handler[], onConflict: (message: string) => void): Subscriber[] {
   const subscribers: Subscriber[] = []
   for (const { route, run } of handlers) {
     // `queue` is the NATS name for a consumer group.
@@ -264,7 +269,7 @@ function subscribersOf(handlers: readonly Handler[], warn: (message: string) => 
     else if (shared !== undefined) shared.runs.push(run)
     else {
       subscribers.push({ route, runs: [run], options })
-      warn(
+      onConflict(
         `the handlers of '${route}' in the group '${group}' differ in retries, timeout or maxInFlight, so each receives only some of the events; give them equal options or separate groups`,
       )
     }
