@@ -5,7 +5,7 @@
 
 import type { IncomingMessage } from 'node:http'
 import { systemClock } from '../base/clock.js'
-import { invalidInput } from '../base/errors.js'
+import { invalidInput, tryOrUndefined } from '../base/errors.js'
 import { type HeaderCollection, plainHeaders } from '../base/header-collections.js'
 import { describe } from '../base/names.js'
 import {
@@ -32,6 +32,7 @@ import { withForms } from './input/form-policy.js'
 import { type FormsOption, formsRule } from './input/forms-option.js'
 import { resolveInexact } from './input/inexact-numbers.js'
 import { inputOf } from './input/input.js'
+import { preprocessedFieldsOf } from './input/preprocessed-fields.js'
 import { truncateTracestate } from './input/tracestate.js'
 import { LoopQueue } from './loop-queue.js'
 import { documentOf, type OpenApiInfo } from './openapi/openapi.js'
@@ -146,7 +147,8 @@ const TRACEPARENT = /^(?!ff)[0-9a-f]{2}-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{
  * node of the cluster.
  *
  * Throws `INVALID_ARGUMENT` for an invalid option, an invalid route or conflicting routes. Emits the process warning
- * `SHOAL_OPEN_SCHEMA` for schemas that cannot be converted to JSON Schema, and `SHOAL_ZERO_TIMEOUT` for one-way routes.
+ * `SHOAL_OPEN_SCHEMA` for schemas that cannot be converted to JSON Schema, `SHOAL_ZERO_TIMEOUT` for one-way routes, and
+ * `SHOAL_PREPROCESS` if a `z.preprocess` function receives converted text.
  *
  * @remarks
  * Type conversion needs zod 4.2, arktype 2.1.28, or valibot with `toStandardJsonSchema`. It follows these rules:
@@ -158,6 +160,8 @@ const TRACEPARENT = /^(?!ff)[0-9a-f]{2}-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{
  *   that. Otherwise an optional field is omitted, but only in a form or in the query of a `GET` request.
  * - The input as a whole selects the branch of a union. Text that fits several types stays a string if it can.
  * - An unknown key inside a field gets status 400, unless the schema keeps unknown keys.
+ * - With `defaults: '1.5'`, so does an unknown query parameter of a `DELETE` route, and the text of a parameter or form
+ *   field is not converted if a `z.preprocess` function receives it.
  * - A multipart part with a JSON media type is parsed, unless its field takes the file or the text itself.
  * - The contents of a `Set` or `Map` are converted only with zod, and only if their schema is not recursive and has no
  *   `id`. The keys of a `Map` stay strings.
@@ -190,6 +194,7 @@ export function createGateway<Context = unknown>(
     'so OpenAPI shows untyped objects and path and query values stay strings; use a schema library that supports Standard JSON Schema'
   if (open !== '') process.emitWarning(`no JSON Schema for ${open}, ${effect}`, { code: 'SHOAL_OPEN_SCHEMA' })
   warnOfOneWayRoutes(routes)
+  warnOfConvertedText(node, routes)
   const prefix = options.prefix?.replace(/\/$/, '') ?? ''
   const resolved = { ...options, ...inheritedOptions(options, ['headers']), prefix }
   const handle = createRequestHandler(node, routes, resolved as GatewayOptions)
@@ -216,6 +221,19 @@ function warnOfOneWayRoutes(routes: readonly Route[]): void {
     `timeout: 0 makes the calls of ${oneWay.map(({ route }) => `'${route}'`).join(', ')} one-way, so an HTTP client can ` +
       'get a success status although its input is invalid or the handler fails. To wait for the reply, set a timeout above 0',
     { code: 'SHOAL_ZERO_TIMEOUT' },
+  )
+}
+
+/** A `z.preprocess` function is often written for text, so `value === 'true'` turns `?inStock=true` into false. */
+function warnOfConvertedText(node: ShoalNode, routes: readonly Route[]): void {
+  const fields = routes.flatMap((route) => preprocessedFieldsOf(route).map((name) => `'${name}' of '${route.route}'`))
+  if (fields.length === 0) return
+  // A script that only writes the OpenAPI document has no node, and converts nothing.
+  if (!tryOrUndefined(() => node.name !== undefined && !node.behaviors?.passesTextToPreprocess)) return
+  process.emitWarning(
+    `the gateway converts the text of ${fields.join(', ')} before z.preprocess runs, so a function that expects text ` +
+      "can return a wrong value. Create the node with defaults: '1.5' to pass the text, or remove z.preprocess",
+    { code: 'SHOAL_PREPROCESS' },
   )
 }
 
@@ -246,7 +264,7 @@ function createRequestHandler(node: ShoalNode, routes: readonly Route[], options
       const own = options.headers && (await options.headers(request.request(), target))
       if (isResponse(own)) return responder.ofError(own)
       const { body, upload, mayBeInexact } = await readBody(request, route, limits)
-      const merged = inputOf(route, segments, query, body)
+      const merged = inputOf(route, { segments, query, body }, node.behaviors)
       const checked = mayBeInexact ? await resolveInexact(definition.schemas?.input, merged) : { value: merged }
       if ('refusal' in checked) throw badRequest(checked.refusal)
       const input = checked.value

@@ -22,10 +22,11 @@ export interface JsonSchema {
 export const NATIVE = 'x-native'
 /**
  * Marks a position where the schema can use more than its JSON Schema shows, because it accepts any value or runs a
- * function on the value first. The marker's value is `class` if that function is `z.instanceof`.
+ * function on the value first. The marker's value is `class` for `z.instanceof`, and `preprocess` for `z.preprocess`.
  */
 export const OPAQUE = 'x-opaque'
 export const OPAQUE_SCHEMA: JsonSchema = { [OPAQUE]: 'true' }
+export const PREPROCESSED_SCHEMA: JsonSchema = { [OPAQUE]: 'preprocess' }
 const OPAQUE_TYPES: readonly string[] = ['any', 'unknown', 'custom']
 
 const BYTES = { type: 'string', contentEncoding: 'base64', [NATIVE]: 'bytes' }
@@ -72,8 +73,8 @@ function mayAcceptPlainObjects(type: object): boolean {
 function ofZod(schema: ZodSchema, side: Side, isContents: boolean): JsonSchema | undefined {
   const { type, valueType, in: firstStep } = schema._zod.def
   const found = native(zodClassOf(schema)?.name ?? type)
-  const isPreprocessed = firstStep?._zod.def.type === 'transform'
-  if (found === undefined && side === 'input' && (isPreprocessed || OPAQUE_TYPES.includes(type)))
+  if (side === 'input' && firstStep?._zod.def.type === 'transform') return PREPROCESSED_SCHEMA
+  if (found === undefined && side === 'input' && OPAQUE_TYPES.includes(type))
     return mayAcceptPlainObjects(zodClassOf(schema) ?? Object) ? OPAQUE_SCHEMA : { [OPAQUE]: 'class' }
   if (found === undefined || valueType === undefined || isContents) return found
   const { $schema, ...contents } = convert(valueType, side, true) ?? {}

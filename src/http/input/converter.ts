@@ -51,6 +51,8 @@ export class Converter {
   /** Whether a request without input becomes `undefined`. It becomes `{}` if the schema accepts that. */
   readonly #prefersUndefined: boolean
   readonly #shape: Shape
+  /** The same shape, in which the positions that `z.preprocess` covers keep their text. */
+  readonly textShape: Shape
   /** Whether the schema has types that JSON lacks. If not, JSON needs no conversion. */
   readonly #hasNatives: boolean
   /** ArkType passes undeclared keys on to the handler. The other libraries remove them, unless the schema is open. */
@@ -58,6 +60,7 @@ export class Converter {
 
   constructor(schema: StandardSchemaV1 | undefined, root: JsonSchema | undefined) {
     this.#shape = shapeOf(root ?? {})
+    this.textShape = shapeOf(root ?? {}, root, true)
     this.#hasNatives = toJson(root).includes(NATIVE)
     this.#keepsUnknownKeys = schema?.['~standard'].vendor === 'arktype'
     const fields = this.#shape.flatMap((branch) => [...branch.fields])
@@ -76,9 +79,18 @@ export class Converter {
     return [...(members?.keys() ?? [])].every(isUnrelated)
   }
 
-  /** Converts a `Param` or a JSON value. A string in JSON is never read as a number or a boolean. */
-  convert(given: unknown): Pick<Fit, 'value' | 'refusal'> {
-    return this.#fit(this.#shape, given, undefined)
+  /** Whether a top-level field certainly never reaches the handler, because the schema neither lists nor keeps it. */
+  isUnknownField(name: string): boolean {
+    if (this.#shape.length === 0) return this.isVoid
+    return !this.#keepsUnknownKeys && this.#shape.every((one) => !one.isOpaque && !one.member(name))
+  }
+
+  /**
+   * Converts a `Param` or a JSON value. A string in JSON is never read as a number or a boolean. With `passesText`, a
+   * `z.preprocess` function receives the text of a `Param` unconverted.
+   */
+  convert(given: unknown, passesText = false): Pick<Fit, 'value' | 'refusal'> {
+    return this.#fit(passesText ? this.textShape : this.#shape, given, undefined)
   }
 
   #fit(shape: Shape, given: unknown, memo: Memo): Fit {
@@ -129,8 +141,10 @@ export class Converter {
 
   /** Returns `undefined` if the value does not have the type of the branch. */
   #tryBranch(branch: Branch, given: unknown, memo: Memo): Fit | undefined {
-    if (isList(branch)) return this.#tryList(branch, given, memo)
-    return isObject(branch) ? this.#tryObject(branch, given, memo) : tryScalar(branch, given, memo !== undefined)
+    let fit: Fit | undefined
+    if (isList(branch)) fit = this.#tryList(branch, given, memo)
+    else fit = isObject(branch) ? this.#tryObject(branch, given, memo) : tryScalar(branch, given, memo !== undefined)
+    return branch.keepsText && isTextParam(given) ? unconverted(fit, untyped(given)) : fit
   }
 
   #tryList(branch: Branch, given: unknown, memo: Memo): Fit | undefined {
@@ -202,6 +216,19 @@ function misfitOf(given: unknown): Fit {
   return fitOf(untyped(given), ERRORS.type)
 }
 
+/** The fit of the converted value still selects the branch of a union. */
+function unconverted(fit: Fit | undefined, text: unknown): Fit | undefined {
+  return fit && fitOf(text, fit.errors, fit.rank)
+}
+
+/** Whether a value is a parameter without files and JSON, at any depth. */
+function isTextParam(given: unknown): boolean {
+  if (!(given instanceof Param)) return false
+  return (
+    given.values.every((value) => typeof value === 'string') && [...(given.members?.values() ?? [])].every(isTextParam)
+  )
+}
+
 function refused(refusal: string): Fit {
   return { value: undefined, errors: ERRORS.refusal, rank: 0, refusal }
 }
@@ -234,7 +261,11 @@ function fitValues(branch: Branch, param: Param): Fit {
   const fit = listOf(values, (value, at) => {
     const shape = branch.item(at)
     if (shape.length === 0) return fitOf(value)
-    return bestOf(shape.map((item) => tryValue(item, value, param, shape.length > 1) ?? fitOf(value, ERRORS.type)))
+    const tryItem = (item: Branch): Fit | undefined => {
+      const converted = tryValue(item, value, param, shape.length > 1)
+      return item.keepsText && typeof value === 'string' ? unconverted(converted, value) : converted
+    }
+    return bestOf(shape.map((item) => tryItem(item) ?? fitOf(value, ERRORS.type)))
   })
   if (param.isList || param.values.length > 1) return fit
   // `a=` is a comma-separated list without items.
@@ -308,6 +339,7 @@ function fitScalar(branch: Branch, value: unknown, checksLimits: boolean): Fit {
  * that consists of such controls is then missing as a whole.
  */
 function tryUnsentControl(shape: Shape, ancestors: readonly Branch[] = []): Fit | undefined {
+  if (shape.some(({ keepsText }) => keepsText)) return fitOf(undefined, 0, RANKS.implied)
   if (shape.some(({ type }) => type === 'boolean')) return fitOf(false, 0, RANKS.implied)
   const list = shape.find(isList)
   if (list !== undefined) return fitOf(list.type === 'set' ? new Set() : [], 0, RANKS.implied)

@@ -3,18 +3,32 @@
 import { badRequest } from '../responses/problem.js'
 import type { Route } from '../routes.js'
 import { isFields } from './converter.js'
-import { FORM, GET_QUERY, Param, QUERY } from './param-tree.js'
+import { FORM, GET_QUERY, Param, QUERY, quote } from './param-tree.js'
 import { Form, pairsOf, paramsOf, pathParamOf } from './params.js'
+
+/** The behaviours of the gateway's node that affect the input. */
+interface InputBehaviors {
+  readonly passesTextToPreprocess?: boolean
+  readonly refusesUnknownDeleteQuery?: boolean
+}
+
+interface RequestParts {
+  readonly segments: readonly string[]
+  readonly query: string
+  readonly body: unknown
+}
 
 /**
  * Merges the fields of the input. Path parameters take precedence over the body, and the body over the query. The fields
  * are converted only after the merge, because a field from one part can select the union branch for the others. `body`
  * is parsed JSON, a `Form` or `undefined`.
  */
-export function inputOf(route: Route, segments: readonly string[], query: string, body: unknown): unknown {
+export function inputOf(route: Route, { segments, query, body }: RequestParts, behaviors?: InputBehaviors): unknown {
   const { converter, params, isSingleValue, verb } = route
+  if (verb === 'DELETE' && behaviors?.refusesUnknownDeleteQuery) checkQueryNames(route, query)
+  const passesText = behaviors?.passesTextToPreprocess
   const path = params.map((name) => pathParamOf(name, segments[route.segments.indexOf(`:${name}`)] as string))
-  if (isSingleValue && path.length > 0) return convert(route, path[0])
+  if (isSingleValue && path.length > 0) return convert(route, path[0], passesText)
   const form = body instanceof Form ? body.pairs : undefined
   const json = form === undefined ? body : undefined
   if (isSingleValue && form !== undefined) throw badRequest('the body must be JSON, because the input is not an object')
@@ -24,9 +38,7 @@ export function inputOf(route: Route, segments: readonly string[], query: string
   }
   if (json !== undefined && query === '' && path.length === 0 && !converter.isVoid) return convert(route, json)
 
-  // The query ends at `#`, as it does for `URL`, so that the call gets the same query that `headers` has checked.
-  const pairs = query === '' ? [] : pairsOf(query.replace(/#.*/s, ''))
-  const fromQuery = paramsOf(pairs, verb === 'GET' ? GET_QUERY : QUERY, converter.literalNames)
+  const fromQuery = queryParamsOf(route, query)
   const fromBody = form ? [...(paramsOf(form, FORM, converter.literalNames).members ?? [])] : Object.entries(json ?? {})
   // Many clients post `{}` to a route that takes no input.
   const hasBody = converter.isVoid ? fromBody.length > 0 : body !== undefined
@@ -36,11 +48,26 @@ export function inputOf(route: Route, segments: readonly string[], query: string
   input.members = fromQuery.members ?? new Map()
   for (const [name, value] of fromBody) input.members.set(name, value)
   for (const param of path) input.members.set(param.name, param)
-  return convert(route, input)
+  return convert(route, input, passesText)
 }
 
-function convert({ converter }: Route, given: unknown): unknown {
-  const { value, refusal } = converter.convert(given)
+function queryParamsOf({ verb, converter }: Route, query: string): Param {
+  // The query ends at `#`, as it does for `URL`, so that the call gets the same query that `headers` has checked.
+  const pairs = query === '' ? [] : pairsOf(query.replace(/#.*/s, ''))
+  return paramsOf(pairs, verb === 'GET' ? GET_QUERY : QUERY, converter.literalNames)
+}
+
+/** Refuses a parameter that the handler would never see. A misspelled filter could otherwise delete everything. */
+function checkQueryNames(route: Route, query: string): void {
+  for (const name of queryParamsOf(route, query).members?.keys() ?? [])
+    if (route.isSingleValue || route.converter.isUnknownField(name))
+      throw badRequest(
+        `the query parameter ${quote(name)} is unknown; correct or remove it, or add it to the input schema of the route`,
+      )
+}
+
+function convert({ converter }: Route, given: unknown, passesText?: boolean): unknown {
+  const { value, refusal } = converter.convert(given, passesText)
   if (refusal !== undefined) throw badRequest(refusal)
   return value
 }

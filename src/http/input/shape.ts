@@ -2,13 +2,24 @@
  * Normalizes a JSON Schema for the converter. At each position of the input, a shape lists the alternatives that the
  * schema allows there. References, unions and intersections are resolved, so each branch has exactly one type.
  */
-import { type JsonSchema, NATIVE, OPAQUE, OPAQUE_SCHEMA, resolved, typesOf, valuesOf } from '../json-schema.js'
+import {
+  type JsonSchema,
+  NATIVE,
+  OPAQUE,
+  OPAQUE_SCHEMA,
+  PREPROCESSED_SCHEMA,
+  resolved,
+  typesOf,
+  valuesOf,
+} from '../json-schema.js'
 
 /** The alternatives at one position. The list is empty if the schema does not restrict the type there. */
 export type Shape = readonly Branch[]
 
 /** Returns the shape of the values that satisfy all of the schemas. */
 type ShapeOf = (schemas: readonly unknown[]) => Shape
+
+type Marks = Pick<Branch, 'isOpaque' | 'keepsText'>
 
 /** String formats whose values are never empty, never contain a comma, and never look like a number or a boolean. */
 const STRICT_FORMATS: ReadonlySet<unknown> = new Set(['uuid', 'date', 'time', 'date-time', 'ipv4', 'ipv6', 'email'])
@@ -26,6 +37,8 @@ export class Branch {
   readonly isStrict: boolean
   /** Whether the schema may use input that fits no branch, here or at an outer position. See {@link OPAQUE}. */
   readonly isOpaque: boolean
+  /** Whether text is passed on unconverted, because a `z.preprocess` function receives it here or at an outer position. */
+  readonly keepsText: boolean
   /** The schemas that all apply to a value of this branch. */
   readonly #parts: readonly JsonSchema[]
   readonly #shapeOf: ShapeOf
@@ -35,7 +48,7 @@ export class Branch {
   /** The shapes of the fields and list items. They are built on first use, because a schema can be recursive. */
   readonly #inner = new Map<string | number, Shape>()
 
-  constructor(type: string, parts: readonly JsonSchema[], shapeOf: ShapeOf, isOpaque: boolean) {
+  constructor(type: string, parts: readonly JsonSchema[], shapeOf: ShapeOf, { isOpaque, keepsText }: Marks) {
     this.type = type
     this.values = parts.map(valuesOf).find((values) => values !== undefined)
     this.fields = new Set(parts.flatMap(({ properties = {} }) => Object.keys(properties)))
@@ -43,7 +56,9 @@ export class Branch {
     this.isStrict = parts.some(({ additionalProperties }) => (additionalProperties as unknown) === false)
     this.#parts = parts
     this.isOpaque = isOpaque
-    this.#shapeOf = isOpaque ? (schemas) => shapeOf([...schemas, OPAQUE_SCHEMA]) : shapeOf
+    this.keepsText = keepsText
+    const marker = keepsText ? PREPROCESSED_SCHEMA : OPAQUE_SCHEMA
+    this.#shapeOf = isOpaque ? (schemas) => shapeOf([...schemas, marker]) : shapeOf
     this.#tupleLength = Math.max(...parts.map(({ prefixItems = [] }) => prefixItems.length))
     this.#patterns = parts.map(({ pattern }) => tryRegExpOf(pattern))
     this.#keyPatterns = parts
@@ -121,8 +136,8 @@ export function isObject({ type }: Branch): boolean {
   return type === 'object' || type === 'map'
 }
 
-/** Returns the shape of `schema`, which is `root` or a part of it. */
-export function shapeOf(schema: JsonSchema, root: JsonSchema = schema): Shape {
+/** Returns the shape of `schema`, which is `root` or a part of it. Only with `passesText` can a branch keep text. */
+export function shapeOf(schema: JsonSchema, root: JsonSchema = schema, passesText = false): Shape {
   // Equal shapes are shared, because a recursive schema would otherwise need new ones for every path through it.
   const shapes = new Map<string, Shape>()
   const ids = new Map<unknown, number>()
@@ -130,15 +145,18 @@ export function shapeOf(schema: JsonSchema, root: JsonSchema = schema): Shape {
     const schemas = [...new Set(given.filter((one) => typeof one === 'object'))]
     for (const one of schemas) if (!ids.has(one)) ids.set(one, ids.size)
     const key = String(schemas.map((one) => ids.get(one)).sort())
-    if (!shapes.has(key)) shapes.set(key, toBranches(alternativesOf({ allOf: schemas }, root, []), build))
+    if (!shapes.has(key)) shapes.set(key, toBranches(alternativesOf({ allOf: schemas }, root, []), build, passesText))
     return shapes.get(key) as Shape
   }
   return build([schema])
 }
 
-function toBranches(alternatives: readonly JsonSchema[][], shapeOf: ShapeOf): Shape {
+function toBranches(alternatives: readonly JsonSchema[][], shapeOf: ShapeOf, passesText: boolean): Shape {
   const isOpaque = alternatives.flat().some((part) => OPAQUE in part)
-  return alternatives.flatMap((parts) => commonTypesOf(parts).map((type) => new Branch(type, parts, shapeOf, isOpaque)))
+  return alternatives.flatMap((parts) => {
+    const keepsText = passesText && parts.some((part) => part[OPAQUE] === PREPROCESSED_SCHEMA[OPAQUE])
+    return commonTypesOf(parts).map((type) => new Branch(type, parts, shapeOf, { isOpaque, keepsText }))
+  })
 }
 
 /** Multiplies out unions and intersections. Each alternative is a list of schemas that all apply. */

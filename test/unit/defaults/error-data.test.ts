@@ -1,8 +1,8 @@
 /** What the option `defaults` changes about the data of typed errors. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { defineService, isRpcError, method, type NodeOptions, type RpcError, stream } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { defineService, isRpcError, method, type RpcError, stream } from '../../../src/index.js'
+import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.js'
 
 const DEFAULTS = { defaults: '1.5' } as const
 let schemaRuns = 0
@@ -24,7 +24,7 @@ beforeEach(() => {
 afterEach(() => net.close())
 
 /** Returns the errors of a call and of a stream, for a local and a remote caller. Only the provider has `options`. */
-async function failuresOf(options: NodeOptions, thrown: () => unknown): Promise<RpcError[]> {
+async function failuresOf(options: TestNodeOptions, thrown: () => unknown): Promise<RpcError[]> {
   const [provider, other] = [await net.node(options), await net.node()]
   provider.on('fault', (fault) => faults.push(fault))
   const get = () => Promise.reject(thrown())

@@ -1,10 +1,11 @@
 /** What the option `defaults` changes about the options of a stub. */
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { currentCall, defineService, method, type NodeOptions, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { currentCall, defineService, method, type ShoalNode } from '../../../src/index.js'
+import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.js'
 
 const DEFAULTS = { defaults: '1.5' } as const
-const Notes = defineService('notes', { version: '1.0.0' }, { read: method(), audit: method({ timeout: 0 }) })
+const methods = { read: method<[], unknown>(), audit: method<[], unknown>({ timeout: 0 }) }
+const Notes = defineService('notes', { version: '1.0.0' }, methods)
 
 let net: TestNetwork
 let runs: number
@@ -14,7 +15,7 @@ beforeEach(() => {
 })
 afterEach(() => net.close())
 
-async function start(options: NodeOptions): Promise<ShoalNode> {
+async function start(options: TestNodeOptions): Promise<ShoalNode> {
   const node = await net.node(options)
   const handle = () => {
     runs++

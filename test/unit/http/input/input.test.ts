@@ -9,9 +9,10 @@ import { defineService, method } from '../../../../src/index.js'
 it('a checkbox that has a hidden field of the same name is one boolean, but only in a form', () => {
   const save = method({ http: 'POST /', input: z.object({ isOn: z.boolean() }) })
   const [route] = routesOf([defineService('settings', { version: '1.0.0' }, { save })])
-  const ofForm = (encoded: string): unknown => inputOf(route!, [''], '', new Form(pairsOf(encoded)))
+  const ofForm = (encoded: string): unknown =>
+    inputOf(route!, { segments: [''], query: '', body: new Form(pairsOf(encoded)) })
   for (const checked of ['isOn=0&isOn=1', 'isOn=true&isOn=false', 'isOn=&isOn=on'])
     expect(ofForm(checked)).toEqual({ isOn: true })
   expect(ofForm('isOn=0')).toEqual({ isOn: false })
-  expect(inputOf(route!, [''], 'isOn=0&isOn=1', undefined)).toEqual({ isOn: ['0', '1'] })
+  expect(inputOf(route!, { segments: [''], query: 'isOn=0&isOn=1', body: undefined })).toEqual({ isOn: ['0', '1'] })
 })

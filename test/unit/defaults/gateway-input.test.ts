@@ -1,0 +1,175 @@
+/** What the option `defaults` changes about the input of HTTP routes. */
+import { type } from 'arktype'
+import { afterEach, beforeEach, describe, expect, it, type MockInstance, vi } from 'vitest'
+import { z } from 'zod'
+import { createGateway } from '../../../src/http/index.js'
+import { defineService, method, type StandardSchemaV1 } from '../../../src/index.js'
+import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.js'
+
+const DEFAULTS = { defaults: '1.5' } as const
+type Input = StandardSchemaV1 | undefined
+
+let net: TestNetwork
+let warn: MockInstance
+beforeEach(() => {
+  net = createTestNetwork({ latencyMs: 1 })
+  warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+})
+afterEach(async () => {
+  warn.mockRestore()
+  await net.close()
+})
+
+const contractOf = (http: string, input: Input) =>
+  defineService('shop', { version: '1.0.0' }, { run: input === undefined ? method({ http }) : method({ http, input }) })
+
+/** Returns the response, and the input of each call as the gateway has sent it, before the schema runs. */
+async function send(options: TestNodeOptions, route: string, input: Input, path: string, init: RequestInit = {}) {
+  const node = await net.node(options)
+  const Shop = contractOf(route, input)
+  await net.run(node.provide(Shop, { run: (given?: unknown) => given as never }))
+  const call = vi.spyOn(node, 'callCb')
+  const request = new Request(`http://shop.test${path}`, { method: route.split(' ')[0] as string, ...init })
+  const response = await net.run(createGateway(node, [Shop], { forms: true }).fetch(request))
+  await net.run(node.shutdown())
+  return { response, sent: call.mock.calls.map(([, , args]) => (args as unknown[])[0]) }
+}
+
+describe('passesTextToPreprocess', () => {
+  const pre = (schema: z.ZodType) => z.preprocess((value) => value, schema)
+  const flag = z.preprocess((value) => value === 'true', z.boolean())
+
+  it.each([
+    ['with', DEFAULTS, true],
+    ['without', {}, false],
+  ])('%s the option, a function that compares text returns its own result', async (_name, options, inStock) => {
+    const { response } = await send(
+      options,
+      'GET /',
+      z.object({ inStock: flag, page: z.int() }),
+      '/?inStock=true&page=2',
+    )
+    expect(await response.json()).toEqual({ inStock, page: 2 })
+  })
+
+  it.each<[string, z.ZodType, string, unknown]>([
+    ['a number', pre(z.number()), 'a=0', '0'],
+    ['a number that JavaScript cannot hold', pre(z.number()), 'a=9007199254740993', '9007199254740993'],
+    ['a date', pre(z.date()), 'a=2026-01-02T03:04:05Z', '2026-01-02T03:04:05Z'],
+    ['an empty value', pre(z.number().nullable()), 'a=', ''],
+    ['a wrapped schema', flag.optional().describe('a flag').transform(String), 'a=1', '1'],
+    ['a nullable schema', flag.nullable(), 'a=1', '1'],
+    ['a schema with an ID', pre(z.int()).meta({ id: 'Count' }), 'a=1', '1'],
+    ['a list', pre(z.array(z.int())), 'a=1,2', '1,2'],
+    ['a repeated parameter', pre(z.set(z.int())), 'a=1&a=2', ['1', '2']],
+    ['the items of a list', z.array(pre(z.int())), 'a=1', ['1']],
+    ['an object', pre(z.object({ b: z.int() })), 'a[b]=1', { b: '1' }],
+    ['one field of an object', z.object({ b: pre(z.int()), c: z.int() }), 'a[b]=1&a[c]=2', { b: '1', c: 2 }],
+  ])('the function of %s receives the text', async (_name, a, query, expected) => {
+    expect((await send(DEFAULTS, 'GET /', z.object({ a }), `/?${query}`)).sent).toEqual([{ a: expected }])
+  })
+
+  it('an input that is one path parameter stays text', async () => {
+    expect((await send(DEFAULTS, 'GET /:id', pre(z.int()), '/7')).sent).toEqual(['7'])
+  })
+
+  it('a preprocessed field still selects the branch of a union', async () => {
+    const input = z.union([
+      z.object({ kind: pre(z.literal(1)), a: z.string() }),
+      z.object({ kind: pre(z.literal(2)), a: z.int() }),
+    ])
+    expect((await send(DEFAULTS, 'GET /', input, '/?kind=2&a=5')).sent).toEqual([{ kind: '2', a: 5 }])
+  })
+
+  it('the fields of a JSON body are converted, even if a function wraps the whole input', async () => {
+    const init = { body: JSON.stringify({ at: new Date(0) }), headers: { 'content-type': 'application/json' } }
+    const { sent } = await send(DEFAULTS, 'PUT /:id', pre(z.object({ id: z.int(), at: z.date() })), '/7', init)
+    expect(sent).toEqual([{ id: '7', at: new Date(0) }])
+  })
+
+  it('in a form, an unchecked checkbox is undefined, and a file is converted', async () => {
+    const isSent = z.preprocess((value) => value !== undefined, z.boolean())
+    const input = z.object({ on: isSent, off: isSent, plain: z.boolean(), file: pre(z.instanceof(Uint8Array)) })
+    const body = new FormData()
+    body.append('on', 'on')
+    body.append('file', new Blob(['a']), 'a.txt')
+    const { response } = await send(DEFAULTS, 'POST /', input, '/', { body })
+    expect(await response.json()).toEqual({ on: true, off: false, plain: false, file: 'YQ==' })
+  })
+
+  it('without the option, createGateway names the converted fields once, and calls no function', async () => {
+    const preprocess = vi.fn((value: unknown) => value)
+    const [count, name] = [z.preprocess(preprocess, z.int()), z.preprocess(preprocess, z.string())]
+    const Tree: z.ZodType = z.lazy(() => z.object({ name, children: z.array(Tree) }))
+    const Shop = defineService(
+      'shop',
+      { version: '1.0.0' },
+      {
+        find: method({
+          http: 'GET /find',
+          input: z.object({ inStock: flag, name, tree: Tree, range: z.object({ to: count }) }),
+        }),
+        get: method({ http: 'GET /items/:id', input: count }),
+        save: method({ http: 'PUT /items/:id', input: z.object({ id: count, inBody: count }) }),
+      },
+    )
+    createGateway(await net.node(), [Shop])
+    const fields =
+      "'inStock' of 'GET /find', 'range' of 'GET /find', 'id' of 'GET /items/:id', 'id' of 'PUT /items/:id'"
+    expect(warn.mock.calls).toEqual([
+      [expect.stringContaining(`text of ${fields} before`), { code: 'SHOAL_PREPROCESS' }],
+    ])
+    expect(preprocess.mock.calls.filter(([value]) => typeof value === 'string' || typeof value === 'number')).toEqual(
+      [],
+    )
+  })
+
+  it('createGateway does not warn with the option or without a usable node, and writes the same document', async () => {
+    const unusable = new Proxy({}, { get: () => expect.unreachable() })
+    const Shop = contractOf('GET /', z.object({ inStock: flag }))
+    const documents = [await net.node(DEFAULTS), undefined, {}, unusable].map((node) =>
+      JSON.stringify(createGateway(node as never, [Shop]).openapi({ title: 'Shop', version: '1.0.0' })),
+    )
+    expect(warn).not.toHaveBeenCalled()
+    expect(new Set(documents).size).toBe(1)
+    expect(documents[0]).not.toContain('preprocess')
+  })
+})
+
+describe('refusesUnknownDeleteQuery', () => {
+  const Filter = z.object({ status: z.string().optional() })
+
+  it.each<[string, string, Input, string]>([
+    ['an object', 'DELETE /', Filter, '/'],
+    ['an optional object', 'DELETE /', z.object({ status: z.string() }).optional(), '/'],
+    ['a union', 'DELETE /', z.union([z.object({ id: z.int() }), Filter]), '/'],
+    ['one path parameter', 'DELETE /:id', z.int(), '/7'],
+    ['void', 'DELETE /', z.void(), '/'],
+  ])(
+    'a route whose input is %s refuses an unknown parameter only with the option',
+    async (_name, route, input, path) => {
+      const { response, sent } = await send(DEFAULTS, route, input, `${path}?staus=old`)
+      const detail = expect.stringMatching(/'staus' is unknown.*input schema/)
+      expect([response.status, await response.json(), sent]).toMatchObject([400, { detail }, []])
+      expect((await send({}, route, input, `${path}?staus=old`)).response.ok).toBe(true)
+    },
+  )
+
+  it.each<[string, string, Input, string]>([
+    [
+      'listed parameters',
+      'DELETE /',
+      z.object({ ids: z.array(z.int()), 'page[size]': z.int() }),
+      '?ids[]=1&page[size]=2',
+    ],
+    ['an empty query', 'DELETE /', Filter, '?'],
+    ['any parameter without a schema', 'DELETE /', undefined, '?other=1'],
+    ['any parameter of a loose object', 'DELETE /', Filter.loose(), '?other=1'],
+    ['any parameter of a record', 'DELETE /', z.record(z.string(), z.string()), '?other=1'],
+    ['any parameter of a preprocessed input', 'DELETE /', z.preprocess((value) => value, Filter), '?other=1'],
+    ['any parameter of an arktype object', 'DELETE /', type({ 'status?': 'string' }), '?other=1'],
+    ['an unknown parameter of another HTTP method', 'POST /', Filter, '?other=1'],
+  ])('the option accepts %s', async (_name, route, input, query) => {
+    expect((await send(DEFAULTS, route, input, `/${query}`)).response.ok).toBe(true)
+  })
+})
