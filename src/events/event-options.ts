@@ -66,7 +66,10 @@ export interface SubscribeOptions {
    * `timeout` counts as failed.
    */
   readonly retries?: number | undefined
-  /** How long the handler may take for one event, in ms, before its signal is aborted. Default 30,000. */
+  /**
+   * How long the handler may take for one event, in ms, before its signal is aborted. Default 30,000. With
+   * `defaults: '1.5'`, the attempt fails if the handler has read its signal and returns after the abort.
+   */
   readonly timeout?: number | undefined
   /**
    * The maximum number of events that this subscriber handles concurrently. Further events go to another member of the

@@ -23,7 +23,7 @@ export interface KeepOptions extends QuorumOptions {
   readonly lease?: number
   /**
    * Gives each attempt its own signal, which is also aborted when the work throws or returns. That stops whatever the
-   * attempt has left running. Defaults to false, so that a failure does not abort the signal.
+   * attempt has left running. Defaults to true on a node with `defaults: '1.5'`, and to false on other nodes.
    */
   readonly abortOnFailure?: boolean
 }
@@ -66,7 +66,7 @@ const ABORT_ADVICE = ". To stop what a failed attempt leaves running, set the op
  *     await deleteExpiredSessions()
  *     await sleep(1_000)
  *   }
- * }, { abortOnFailure: true })
+ * })
  * await worker.stop()
  * ```
  */

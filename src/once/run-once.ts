@@ -42,16 +42,19 @@ export interface WorkContext {
    * Aborted when this node leaves or learns that another node is running the same work. For `keepOne` and with `retry`,
    * also when this node cannot renew its lease.
    *
-   * A job that stops early must throw, for example with `signal.throwIfAborted()`. A job that returns has succeeded.
+   * With `defaults: '1.5'`, a job that has read this property and returns after the abort counts as aborted. Without
+   * that option, a job that returns has succeeded, so a job that stops early must throw, for example with
+   * `signal.throwIfAborted()`.
    */
   readonly signal: AbortSignal
 }
 
 /**
- * Why `runOnce` did not run the work, although no other call has completed it or is running it.
+ * Why `runOnce` did not complete the work, although no other call has completed it or is running it.
  * - `not-allowed`: this node is leaving, has not joined its cluster, or has no quorum. The work may have run nowhere.
  * - `failed`: the work threw an error in another call.
- * - `aborted`: the work was aborted in another call, without `retry`.
+ * - `aborted`: the work was aborted in another call, without `retry`. With `defaults: '1.5'`, it can also mean that the
+ *   work of this call read its signal and returned after the abort.
  * - `lost`: the process that was running the work exited or became unreachable, without `retry`.
  */
 export type NotRunReason = 'not-allowed' | 'failed' | 'aborted' | 'lost'
@@ -92,6 +95,9 @@ export function quorumOf({ quorum, atLeast }: QuorumOptions): number | undefined
  * If the work throws, `runOnce` rejects with that error. The ID is not run again, unless the work threw after its
  * signal was aborted and `retry` is set. Rejects with `INVALID_ARGUMENT` for an invalid ID or option.
  *
+ * With `defaults: '1.5'`, work that has read its signal and returns after the abort may be incomplete. `runOnce` then
+ * resolves with `{ ran: false, reason: 'aborted' }`, and with `retry` another node runs the work again.
+ *
  * @example
  * ```ts
  * const day = new Date().toISOString().slice(0, 10)
@@ -109,24 +115,22 @@ export async function runOnce<Value>(
   const result = await participantOf(node).acquire(id, { rememberMs: remember, retry, quorum: quorumOf(options) })
   if (result.name !== 'acquired') return resultWithoutRun(id, result)
   const { run } = result
+  // Work that never reads its signal cannot have stopped because of it.
+  let hasReadSignal = false
+  const watchedContext: WorkContext = {
+    get signal() {
+      hasReadSignal = true
+      return run.signal
+    },
+  }
   let outcome: Outcome = 'succeeded'
   try {
-    if (!node.behaviors?.distrustsAbortedWork) return { ran: true, value: await work({ signal: run.signal }) }
-    // Work that never reads its signal cannot have stopped because of it.
-    let watched: AbortSignal | undefined
-    const value = await work({
-      get signal() {
-        watched = run.signal
-        return watched
-      },
-    })
-    if (watched?.aborted !== true) return { ran: true, value }
+    const value = await work(node.behaviors?.distrustsAbortedWork ? watchedContext : { signal: run.signal })
+    if (!hasReadSignal || !run.signal.aborted) return { ran: true, value }
     outcome = 'aborted'
-    return {
-      ran: false,
-      reason: outcome,
-      message: `'${id}' returned after its signal was aborted, and may be incomplete`,
-    }
+    const remedy = retry ? 'a node that calls runOnce with this ID runs it again' : "to repeat such work, set 'retry'"
+    const message = `'${id}' returned after its signal was aborted, so it may be incomplete; ${remedy}`
+    return { ran: false, reason: outcome, message }
   } catch (error) {
     outcome = run.signal.aborted ? 'aborted' : 'failed'
     throw error

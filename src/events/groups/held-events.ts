@@ -12,6 +12,9 @@
  * Events wait in one queue per event name and group. The concurrency of a queue adapts like TCP slow start: each
  * finished delivery starts two more, or only one once the members have refused an event. A timer retries the queues
  * every second, and a queue also asks busy members for its turn (`turn-requests.ts`).
+ *
+ * A refused event returns to the front of its queue. With `setsDeniedEventsAside`, an event that `authorize` keeps
+ * denying moves to a second queue instead, which is retried and expires like the main queue.
  */
 import { outsideCalls } from '../../base/async-context.js'
 import { ChurnSet } from '../../base/churn-map.js'
@@ -32,12 +35,10 @@ const BACKOFF_MS = 1_000
 const BACKOFF_MS_MAX = 30_000
 /** How often queued events are offered again to members that refused them. */
 const TICK_MS = 1_000
-/** After this many denials in a row, `authorize` may deny every event, so the queue waits for the next tick. */
-const DENIALS_MAX = 5
+/** After this many events in a row were set aside, `authorize` may deny all events, so the queue waits for a tick. */
+const SET_ASIDE_MAX = 5
 /** A denial that ends within this time, such as that of a rate limit, leaves the event at the front of its queue. */
 const DENIED_MS = 500
-/** Ends the key of a queue of denied events. */
-const SET_ASIDE = 'denied'
 /** Members refuse events for a shorter time than this during a deploy. */
 const REFUSED_MS = 10_000
 /** The length of a queue is checked once a minute. It has risen if it exceeds its last peak by this many events. */
@@ -104,8 +105,8 @@ export interface HeldEntry extends HeldEvent {
   /** The node on which the last attempt failed. */
   failedOn?: string | undefined
   isInFlight: boolean
-  /** Whether `authorize` has denied the event. Such events have a queue of their own, where they delay no others. */
-  isSetAside?: boolean
+  /** Whether the event belongs to the queue of denied events. */
+  isSetAside: boolean
   /** The event's latest position in its queue. */
   position?: ListNode<HeldEntry> | undefined
 }
@@ -143,8 +144,8 @@ interface GroupQueue {
   refusalReason: string
   /** Whether an `authorize` hook has denied a delivery, and no member has allowed a delivery since then. */
   isDenied: boolean
-  /** The number of denied events since the last reply or tick. */
-  denials: number
+  /** The number of events that this queue has set aside since the last allowed delivery or tick. */
+  setAsideCount: number
   /** Since when the members have refused every delivery although they are not busy. */
   refusedSince: number | undefined
   /** When the growth of the queue was last checked. */
@@ -202,7 +203,16 @@ export class HeldEvents {
   /** Holds an event. `progress` is given for an event that is adopted from another node. */
   add({ stored, group, retries, waiter }: HeldEvent, progress?: DeliveryProgress): HeldEntry {
     const [isAdopted, failures] = [progress !== undefined, progress?.failures ?? 0]
-    const held: HeldEntry = { stored, group, retries, waiter, isAdopted, failures, isInFlight: false }
+    const held: HeldEntry = {
+      stored,
+      group,
+      retries,
+      waiter,
+      isAdopted,
+      failures,
+      isInFlight: false,
+      isSetAside: false,
+    }
     this.#all.add(held)
     this.budget.record(held.group, 'events', 1)
     this.budget.record(held.group, 'bytes', stored.size)
@@ -211,7 +221,7 @@ export class HeldEvents {
     else {
       const queue = this.#queueOf(held, progress?.emptyMs)
       held.position = queue.waiting.add(held)
-      if (queue.waiting.size === 1 && queue.denials < DENIALS_MAX) this.#dispatchNext(queue, 1)
+      if (queue.waiting.size === 1 && queue.setAsideCount < SET_ASIDE_MAX) this.#dispatchNext(queue, 1)
     }
     return held
   }
@@ -313,7 +323,7 @@ export class HeldEvents {
     aside.isDenied = true
     aside.refusalReason = queue.refusalReason
     aside.refusedSince ??= queue.refusedSince
-    if (++queue.denials < DENIALS_MAX && queue.inFlight === 0) this.#dispatchNext(queue, 1)
+    if (++queue.setAsideCount < SET_ASIDE_MAX && queue.inFlight === 0) this.#dispatchNext(queue, 1)
   }
 
   /**
@@ -327,13 +337,16 @@ export class HeldEvents {
   ): Promise<DeliveryOutcome | 'denied' | undefined> {
     const { choose, retriesOf, deliver, clock } = this.#parts
     const refusedBy: string[] = []
-    let isDenied: boolean | undefined
+    let isAllowed = false
+    let isDenied = false
     for (let node = firstChoice ?? choose(held, refusedBy); node !== undefined; node = choose(held, refusedBy)) {
       // An event that a contract holds for an unknown group learns the group's `retries` from its first member.
       if (held.retries === 0) held.retries = retriesOf(held)
       const outcome = await deliver(held, node)
       held.failedOn = outcome.failed.length > 0 ? node : undefined
-      isDenied = this.#recordVerdict(queue, outcome, isDenied)
+      this.#recordVerdict(queue, held, outcome)
+      isAllowed ||= outcome.hasReplied
+      isDenied ||= outcome.code === 'UNAUTHORIZED'
       const isRefusal = outcome.refused.length > 0 && outcome.isBusy !== true
       queue.refusedSince = isRefusal ? (queue.refusedSince ?? clock.monotonicMs()) : undefined
       if (outcome.refused.length === 0) return outcome
@@ -344,20 +357,25 @@ export class HeldEvents {
       refusedBy.push(node)
     }
     if (refusedBy.length === 0) queue.refusedSince = undefined
-    const refusedMs = clock.monotonicMs() - (queue.refusedSince ?? Number.POSITIVE_INFINITY)
-    if (!this.#parts.behaviors.setsDeniedEventsAside) return undefined
-    return isDenied === true && (held.isSetAside === true || refusedMs >= DENIED_MS) ? 'denied' : undefined
+    return isDenied && !isAllowed && this.#mustSetAside(queue, held) ? 'denied' : undefined
   }
 
-  /** Returns whether every hook that has seen the event has denied it, or `undefined` if no hook has seen it. */
-  #recordVerdict(queue: GroupQueue, { hasReplied, code }: DeliveryOutcome, wasDenied?: boolean): boolean | undefined {
-    if (!hasReplied && code !== 'UNAUTHORIZED') return wasDenied
-    queue.isDenied = !hasReplied
-    if (!hasReplied) return wasDenied !== false
+  /** Decides about an event that every reachable member has denied. */
+  #mustSetAside({ refusedSince }: GroupQueue, held: HeldEntry): boolean {
+    const { behaviors, clock } = this.#parts
+    if (!behaviors.setsDeniedEventsAside) return false
+    return held.isSetAside || (refusedSince !== undefined && clock.monotonicMs() - refusedSince >= DENIED_MS)
+  }
+
+  /** Records whether `authorize` has allowed or denied a delivery. */
+  #recordVerdict(queue: GroupQueue, held: HeldEntry, { hasReplied, code }: DeliveryOutcome): void {
+    if (hasReplied || code === 'UNAUTHORIZED') queue.isDenied = !hasReplied
+    if (!hasReplied) return
     // An allowed event of either queue shows that the hook does not deny this whole node.
-    const main = queue.key.endsWith(SET_ASIDE) ? this.#queues.get(queue.key.slice(0, -SET_ASIDE.length)) : queue
-    if (main !== undefined) Object.assign(main, { isDenied: false, denials: 0 })
-    return false
+    const main = held.isSetAside ? this.#queues.get(queueKey(queue.event, queue.group, false)) : queue
+    if (main === undefined) return
+    main.isDenied = false
+    main.setAsideCount = 0
   }
 
   /** Uses the concurrency slot that `node` has reserved for this queue. Returns false if there is no event for it. */
@@ -423,7 +441,7 @@ export class HeldEvents {
     queue.peakSize = 0
     this.#parts.turns.release(queue)
     // If the last event was denied, the hook may deny this whole node, whose next events must then not be handed over.
-    if (queue.isDenied && this.#queues.has(queue.key + SET_ASIDE)) return
+    if (queue.isDenied && this.#queues.has(queueKey(queue.event, queue.group, true))) return
     if (queue.inFlight === 0 && this.#queues.get(queue.key) === queue) this.#queues.delete(queue.key)
   }
 
@@ -438,8 +456,13 @@ export class HeldEvents {
       const stalledMs = Math.max(0, clock.monotonicMs() - dueAt)
       for (const queue of [...this.#queues.values()]) {
         queue.lastSeenAt += stalledMs
-        this.#retryQueue(queue)
-        if (queue.inFlight === 0) this.#cleanUp(queue)
+        queue.setAsideCount = 0
+        if (queue.waiting.size > 0 || queue.inFlight > 0) this.#retryQueue(queue)
+        else {
+          // The queue exists only to remember a denial. Its next event gets the full retention time.
+          queue.lastSeenAt = clock.monotonicMs()
+          this.#cleanUp(queue)
+        }
       }
       this.#armTick()
     }, TICK_MS)
@@ -454,7 +477,6 @@ export class HeldEvents {
     const count = isBusy && !hasNewMember ? 1 : queue.inFlight + 1
     queue.members = new Set(members)
     queue.isSaturated = false
-    queue.denials = 0
     this.#checkGrowth(queue, now)
     if (queue.inFlight > 0 || this.budget.isOutOfSlots) queue.lastSeenAt = now
     if (now - queue.lastSeenAt < EMPTY_GROUP_RETENTION_MS) this.#dispatchNext(queue, count)
@@ -526,7 +548,7 @@ export class HeldEvents {
       lastSeenAt: this.#parts.clock.monotonicMs() - emptyMs,
       refusalReason: 'the group has no members',
       isDenied: false,
-      denials: 0,
+      setAsideCount: 0,
       refusedSince: undefined,
       checkedAt: undefined,
       rises: 0,
@@ -540,5 +562,9 @@ export class HeldEvents {
 }
 
 function keyOf({ stored, group, isSetAside }: HeldEntry): string {
-  return JSON.stringify([stored.event, group]) + (isSetAside === true ? SET_ASIDE : '')
+  return queueKey(stored.event, group, isSetAside)
+}
+
+function queueKey(event: string, group: string, isSetAside: boolean): string {
+  return JSON.stringify(isSetAside ? [event, group, 'denied'] : [event, group])
 }
