@@ -146,7 +146,8 @@ export interface NodeOptions extends AdmissionHooks {
   readonly recheckInterval?: number
   /**
    * Middleware around every incoming call, local or remote. The first entry is the outermost. A service's own `use`
-   * runs inside this middleware.
+   * runs inside this middleware. With `defaults: '1.5'`, it runs once for each event handler, and cannot change the
+   * replies of shoal's own services.
    */
   readonly use?: readonly Middleware[]
   /**
@@ -158,6 +159,7 @@ export interface NodeOptions extends AdmissionHooks {
    * How values are passed in calls to services on the same node. `reference` passes the objects themselves. This is
    * fast, but caller and handler share the objects, and values that are not serializable (functions, class instances)
    * are accepted. `clone` copies and rejects values as a remote call does. Default `reference`.
+   * With `defaults: '1.5'`, the handler starts in an empty async context in both modes.
    */
   readonly local?: 'reference' | 'clone'
   /**

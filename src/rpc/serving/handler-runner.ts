@@ -38,6 +38,9 @@ export interface HandlerRunnerOptions extends Pick<ServingOptions, 'behaviors' |
 /** Formatting a stack trace doubles the cost of a failed call, so a flood of errors is only sampled for new places. */
 const STACK_READS = { burst: 1_000, perSecond: 200 } as const
 
+/** `canAdopt` and `adopt` are not listed: adoption changes the caller of an event, so middleware must be able to refuse it. */
+const DELIVERY_METHODS: ReadonlySet<string> = new Set(['deliver', 'awaitTurn', 'releaseTurn'])
+
 export class HandlerRunner {
   readonly #options: HandlerRunnerOptions
   readonly #bugPlaces: ErrorPlaces
@@ -64,7 +67,7 @@ export class HandlerRunner {
     const { behaviors } = this.#options
     if (behaviors?.readsUploadsOnce)
       for (const arg of call.args) if (arg instanceof ReceivedItems) arg.allowsOneLoop = true
-    const isWrapped = service.use.length > 0 && !(behaviors?.protectsOwnCalls && onlyLeadsToHandler(call))
+    const isWrapped = service.use.length > 0 && !(behaviors?.protectsOwnCalls && onlyCarriesEvent(call))
     if (schemas === undefined && output === undefined && !isWrapped) {
       const result: unknown = Reflect.apply(handler, service.methods, call.args)
       // A lazy query starts when its `then` is called, which must happen in the context of this call.
@@ -104,6 +107,7 @@ export class HandlerRunner {
     }
     const given = await this.#middleware.run((call.provided as CallableService).use, call, runHandler, {
       isSending: () => state === 'running' && !call.isCancelled(),
+      hasEnded: () => state === 'ended',
       // Once middleware has ended the stream normally, outer middleware only wraps a success.
       onResult: (result) => {
         if (state === 'failed' && !isReplacement(result)) state = 'ended'
@@ -294,9 +298,9 @@ function isReplacement(given: unknown): boolean {
   return !['write', 'getWriter'].some((name) => typeof Reflect.get(given, name) === 'function')
 }
 
-/** Middleware runs around the event handler itself. An adopted event changes its caller, so `adopt` is not exempt. */
-function onlyLeadsToHandler({ provided, eventHandler, method }: IncomingCall): boolean {
-  return provided?.carriesEvents === true && eventHandler === undefined && method !== 'adopt'
+/** Whether the call only leads to an event handler, which runs inside the middleware itself. */
+function onlyCarriesEvent({ provided, eventHandler, method }: IncomingCall): boolean {
+  return provided?.carriesEvents === true && eventHandler === undefined && DELIVERY_METHODS.has(method)
 }
 
 function errorDataProblem(call: IncomingCall, data: unknown): string | undefined {

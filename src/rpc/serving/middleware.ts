@@ -8,6 +8,7 @@ import { captureContext } from '../../base/async-context.js'
 import type { Behaviors } from '../../base/defaults.js'
 import { ShoalError } from '../../base/errors.js'
 import { isBuiltIn } from '../../base/names.js'
+import { closeUnusedStreams } from '../api/user-streams.js'
 import type { MiddlewareContext } from './call-context.js'
 
 /** One middleware. `await next()` runs the rest of the call and returns its result. */
@@ -15,6 +16,8 @@ export type Layer<Context> = (context: Context, next: () => Promise<unknown>) =>
 
 /**
  * Middleware for incoming calls. `await next()` runs the remaining middleware and the handler, and returns the result.
+ * Return that result, or `null` to answer with nothing. With `defaults: '1.5'`, middleware that returns `undefined` in
+ * place of a result fails the call, and an error of `next()` stands.
  *
  * @example
  * ```ts
@@ -36,9 +39,19 @@ interface WrappedCall {
   readonly cast: boolean
 }
 
+/** The handler of a stream, whose `next()` resolves after the last item. */
+interface WrappedStream {
+  /** Whether the handler is still sending items, which are lost once the middleware has returned. */
+  isSending(): boolean
+  /** Whether the stream has ended without an error, or middleware has discarded its error. */
+  hasEnded(): boolean
+  /** Receives each result, from the innermost to the outermost. */
+  onResult(result: unknown): void
+}
+
 /** Runs the middleware of one direction, and warns once about each middleware that drops a result. */
 export class MiddlewareRunner {
-  readonly #option: string
+  readonly #option: 'use' | 'useOutgoing'
   readonly #onFault: ((fault: ShoalError) => void) | undefined
   readonly #behaviors: Behaviors
   readonly #reported = new WeakSet<object>()
@@ -53,42 +66,52 @@ export class MiddlewareRunner {
     this.#onFault = onFault
   }
 
-  /**
-   * `stream.isSending` returns whether `inner` is still sending items, which are lost once the middleware has returned.
-   * `stream.onResult` receives each result, from the innermost to the outermost.
-   */
   run<Call extends WrappedCall>(
     layers: readonly Layer<Call>[],
     call: Call,
     inner: () => unknown,
-    stream?: { isSending(): boolean; onResult(result: unknown): void },
+    stream?: WrappedStream,
   ): Promise<unknown> {
     const { keepsOutcomeOfNext, protectsOwnCalls } = this.#behaviors
     // An event handler runs as a one-way call of a built-in service, but belongs to the application.
-    const isProtected = protectsOwnCalls && isBuiltIn(call.service) && !call.cast
+    const isProtected = protectsOwnCalls && !call.cast && isBuiltIn(call.service)
     const results: unknown[] = []
     const check = (index: number): void => {
       const layer = layers[index]
       if (layer === undefined || !(index in results) || results[index] !== undefined) return
       const isDropped = index + 1 in results ? results[index + 1] !== undefined : stream?.isSending()
-      if (isDropped) this.#reportDropped(layer, index, call)
+      if (!isDropped || call.cast || this.#reported.has(layer)) return
+      this.#reportDropped(layer, index, call, 'so the caller receives undefined; return the result of next()')
     }
     const enter = async (index: number): Promise<unknown> => {
       const layer = layers[index]
-      let entered: Promise<unknown> | undefined
+      let entered = false
+      let outcome: Promise<unknown> | undefined
       const next = (): Promise<unknown> => {
-        if (entered !== undefined)
+        if (entered)
           return Promise.reject(new Error(`middleware ${index} called next() twice: call it once and keep its result`))
-        entered = enter(index + 1)
-        return entered
+        entered = true
+        outcome = enter(index + 1)
+        return outcome
       }
-      let result = await (layer === undefined ? inner() : layer(call, next))
-      if (entered !== undefined && isProtected) result = await entered
-      // The dropped result must not be sent, because the middleware may be there to hide it.
-      else if (result === undefined && keepsOutcomeOfNext && (await entered) !== undefined && !call.cast)
-        throw new Error(
-          `middleware ${index + 1} in '${this.#option}' returned undefined: return next(), or null for no result`,
-        )
+      let result: unknown
+      try {
+        result = await (layer === undefined ? inner() : layer(call, next))
+      } catch (error) {
+        // In `use`, an error after `next()` may come from an access check, so it still refuses the call.
+        if (!isProtected || outcome === undefined || this.#option === 'use') throw error
+      }
+      if (outcome !== undefined && isProtected) result = await outcome
+      else if (outcome !== undefined && result === undefined && keepsOutcomeOfNext) {
+        const dropped = await outcome // An error of `next()` stands.
+        // Nobody receives the result of a one-way call, or a result that follows the last item of a stream.
+        if (dropped !== undefined && !call.cast && !stream?.hasEnded()) {
+          // The result must not be sent, because the middleware may be there to hide it.
+          closeUnusedStreams(dropped)
+          const consequence = 'so the call fails; return the result of next(), or null for no result'
+          throw this.#reportDropped(layer as Layer<Call>, index, call, consequence)
+        }
+      }
       results[index] = result
       stream?.onResult(result)
       check(index)
@@ -100,12 +123,15 @@ export class MiddlewareRunner {
     return captureContext()(() => enter(0))
   }
 
-  #reportDropped(layer: Layer<never>, index: number, { service, method, cast }: WrappedCall): void {
-    if (cast || this.#reported.has(layer)) return
-    this.#reported.add(layer)
+  /** Emits the fault once for each middleware, and returns it. */
+  #reportDropped(layer: Layer<never>, index: number, call: WrappedCall, consequence: string): ShoalError {
     const message =
       `the middleware '${layer.name || 'anonymous'}' (number ${index + 1} in '${this.#option}') dropped the result of ` +
-      `${service}.${method}, so the caller receives undefined; return the result of next()`
-    this.#onFault?.(new ShoalError('RESULT_DROPPED', message))
+      `${call.service}.${call.method}, ${consequence}`
+    const error = new ShoalError('RESULT_DROPPED', message)
+    const isFirst = !this.#reported.has(layer)
+    this.#reported.add(layer)
+    if (isFirst) this.#onFault?.(error)
+    return error
   }
 }
