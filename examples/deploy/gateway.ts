@@ -8,12 +8,12 @@ import type { AddressInfo } from 'node:net'
 import { createGateway } from '../../src/http/index.js'
 import { closeOnSignal, createNode } from '../../src/index.js'
 import { Greeter } from './contract.js'
-import { secureOptions } from './security.js'
+import { allowOnly } from './security.js'
 
 const { PORT = '3000', DRAIN_MS = '10000', DELAY_MS } = process.env
 
 // The gateway provides no service, so it allows no methods. The server's own list decides what the gateway may call.
-const node = await createNode({ ...secureOptions([]), versions: 'compatible', failFastAfter: 3_000 })
+const node = await createNode({ defaults: '1.5', authorize: allowOnly([]), failFastAfter: 3_000 })
 const gateway = createGateway(node, [Greeter], { openapi: { title: 'Greeter', version: Greeter.version }, retry: true })
 const http = createServer(gateway.listener)
 // On SIGTERM, finish the HTTP requests and then leave the cluster. In Kubernetes, `delay` defaults to 5 s.

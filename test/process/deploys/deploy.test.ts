@@ -67,11 +67,11 @@ afterAll(async () => {
   for (const { folder } of Object.values(programs)) await rm(folder, { recursive: true, force: true })
 })
 
-it('the programs refuse to start without a key', () => {
+it('the programs refuse to listen beyond loopback without a key', () => {
   for (const { file } of Object.values(programs)) {
-    const env = { ...process.env, ...SETTINGS }
+    const env = { ...process.env, ...SETTINGS, SHOAL_BIND: '0.0.0.0:0' }
     const { status, stderr } = spawnSync(process.execPath, [file], { env, encoding: 'utf8', timeout: 60_000 })
-    expect([status, stderr]).toEqual([1, expect.stringContaining('Error: set SHOAL_KEYS or SHOAL_KEYS_FILE')])
+    expect([status, stderr]).toEqual([1, expect.stringMatching(/without keys.*SHOAL_KEYS/)])
   }
 })
 

@@ -66,7 +66,11 @@ describe.skipIf(shopMissing)('the running example', () => {
   beforeAll(async () => {
     await once(collector.listen(0, '127.0.0.1'), 'listening')
     const endpoint = `http://127.0.0.1:${(collector.address() as AddressInfo).port}`
-    shop = await startShop({ OTEL_EXPORTER_OTLP_ENDPOINT: endpoint, LOG_LEVEL: 'debug' })
+    shop = await startShop({
+      OTEL_EXPORTER_OTLP_ENDPOINT: endpoint,
+      LOG_LEVEL: 'debug',
+      SHOAL_OPERATOR_TOKENS: randomUUID(),
+    })
   })
 
   afterAll(async () => {
@@ -137,6 +141,12 @@ describe.skipIf(shopMissing)('the running example', () => {
         roles === 'cart catalog checkout database jobs mailer web' && trace.every((span) => ids.has(span.parentSpanId))
       )
     })
+  })
+
+  it('keeps taking orders while an operator drains a checkout process', async () => {
+    expect(await shop.cli('drain', 'checkout.2')).toContain('drained')
+    await placeOrder()
+    await shop.cli('resume', 'checkout.2')
   })
 
   it('keeps taking orders after a checkout process is killed', async () => {

@@ -111,7 +111,8 @@ export async function startShop(
     await printed(/(sending visitors)/)
     const cli = async (...args: readonly string[]): Promise<string> => {
       const command = [join(ROOT, 'dist/cli.js'), ...args, '--cluster', 'shop', '--seed', seed]
-      return (await promisify(execFile)(process.execPath, command, { timeout: 120_000 })).stdout
+      const options = { env: { ...process.env, ...env }, timeout: 120_000 }
+      return (await promisify(execFile)(process.execPath, command, options)).stdout
     }
     // A process may still be starting, in which case nobody has accepted the event and it is published again.
     const drill = async (name: keyof typeof DRILLS): Promise<void> => {
