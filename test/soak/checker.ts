@@ -37,6 +37,8 @@ const FAULTS_MAX = 10
 export interface ProcessId {
   readonly process: string
   readonly version: Version
+  /** Whether the process sets the option `defaults`. */
+  readonly hasDefaults?: boolean
 }
 
 export interface Journal extends ProcessId {
@@ -287,6 +289,11 @@ function missingCoverage(
   ]) {
     need(`no call went from the ${from} version to the ${to} version`, ({ kind, caller, executors }) => {
       return kind === 'call' && caller.version === from && executors[0]?.version === to
+    })
+  }
+  for (const hasDefaults of [true, false]) {
+    need(`no call ran on the current version ${hasDefaults ? 'with' : 'without'} defaults`, ({ kind, executors }) => {
+      return kind === 'call' && executors.some((it) => it.version === 'current' && !!it.hasDefaults === hasDefaults)
     })
   }
   return missing

@@ -22,6 +22,7 @@ export interface SoakProcess {
   readonly id: string
   readonly name: string
   readonly version: Version
+  readonly hasDefaults: boolean
   readonly journal: string
   readonly child: ManagedProcess<Requests>
 }
@@ -63,10 +64,13 @@ export class Cluster {
   async start(host: number, version: Version, name?: string): Promise<void> {
     const { owner, network, program, libraries, folder, random, certificates, limitMemory } = this.#parts
     const id = `p${this.processes.length + 1}`
+    // Half of the hosts set the option, including one of the two whose heap is measured.
+    const hasDefaults = version === 'current' && host % 2 === 0
     const settings: Settings = {
       id,
       name: name ?? id,
       library: libraries[version],
+      options: hasDefaults ? { defaults: '1.5' } : {},
       journal: join(folder, `${id}.ndjson`),
       host: network.address(host),
       hosts: HOSTS.map((each) => network.address(each)),
@@ -93,7 +97,7 @@ export class Cluster {
         ...variables,
       ],
     })
-    const started = { id, name: settings.name, version, journal: settings.journal, child }
+    const started = { id, name: settings.name, version, hasDefaults, journal: settings.journal, child }
     this.processes.push(started)
     this.#byHost.set(host, started)
     await this.request(host, 'members')

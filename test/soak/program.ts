@@ -6,7 +6,7 @@ import { getHeapCodeStatistics } from 'node:v8'
 import { newOrders } from '../../harness/orders.mjs'
 import { serveRequests } from '../../harness/serve-requests.js'
 import { seededRandom } from '../../src/base/random.js'
-import type { RpcNodeOptions, Subscription } from '../../src/index.js'
+import type { NodeOptions, RpcNodeOptions, Subscription } from '../../src/index.js'
 import { privateBytes } from '../../src/node/diagnostics/process-usage.js'
 import type { Sample } from './checker.js'
 import { type Answer, type Kind, openJournal } from './journal.js'
@@ -20,6 +20,8 @@ export interface Settings {
   readonly name: string
   /** The path of the bundle of shoal that this process runs. */
   readonly library: string
+  /** The option `defaults` of the node and its clients. The previous version does not know the option. */
+  readonly options: Pick<NodeOptions, 'defaults'>
   readonly journal: string
   readonly host: string
   readonly hosts: readonly string[]
@@ -85,14 +87,15 @@ let isOverloaded = false
 let isLeaving = false
 let probe: Subscription | undefined
 
-const node = await shoal.createNode({ cluster: 'soak', name, bind: `${host}:7946`, seeds: hosts, keys: [settings.key] })
+const shared = { ...settings.options, cluster: 'soak', seeds: hosts, keys: [settings.key] }
+const node = await shoal.createNode({ ...shared, name, bind: `${host}:7946` })
 write({ type: 'joined', node: name })
 node.on('fault', (fault: Error & { code?: string }) => {
   write({ type: 'warning', code: fault.code ?? fault.name, message: fault.message })
 })
 node.metrics()
 const rpc = settings.clientTls === undefined ? {} : { tls: settings.clientTls }
-const client = { cluster: 'soak', name: `${settings.id}-client`, seeds: hosts, keys: [settings.key], rpc }
+const client = { ...shared, name: `${settings.id}-client`, rpc }
 const processId = settings.id
 const workload = startWorkload({ shoal, node, client, processId, write, random, hosts, perform, isLongLived })
 createServer((await workload).gateway).listen(HTTP_PORT, host)

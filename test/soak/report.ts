@@ -32,7 +32,7 @@ export function report({ journals, faults, samples, minutes }: Evidence, checks:
     row('', COLUMNS),
     ...rows,
     '',
-    `Processes: ${tally(journals.map(({ version }) => `${version} version`))}`,
+    `Processes: ${tally(journals.map(({ version, hasDefaults }) => `${version} version${hasDefaults ? ' with defaults' : ''}`))}`,
     `Faults: ${tally(faults)}`,
     `Error codes: ${tally(operations.flatMap(({ answer }) => answer?.code ?? []))}`,
     `Warnings of the nodes: ${tally(entries.flatMap((entry) => (entry.type === 'warning' ? [entry.code] : [])))}`,

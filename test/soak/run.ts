@@ -72,7 +72,12 @@ cgroups.remove()
 
 const journals = cluster.processes
   .filter(({ journal }) => existsSync(journal))
-  .map(({ id, version, journal }) => ({ process: id, version, entries: readJournal(journal) }))
+  .map(({ id, version, hasDefaults, journal }) => ({
+    process: id,
+    version,
+    hasDefaults,
+    entries: readJournal(journal),
+  }))
 const evidence: Evidence = { journals, faults, samples, minutes }
 const checks = [
   ...check(evidence),

@@ -43,7 +43,7 @@ function evidenceOf(stories: readonly Story[]): Evidence {
   const journals: Journal[] = [
     { process: 'old', version: 'previous', entries: [...entries.old, { at: 0, type: 'finished' }] },
     { process: 'new', version: 'current', entries: [...entries.new, { at: 0, type: 'finished' }] },
-    { process: 'killed', version: 'current', entries: entries.killed },
+    { process: 'killed', version: 'current', hasDefaults: true, entries: entries.killed },
   ]
   return { journals, faults: FAULTS, samples: { new: samplesOf([1, 1, 1]) }, minutes: 30 }
 }
@@ -105,6 +105,15 @@ describe('the soak checker', () => {
     expect(failuresAfter(60, 22.1, 100)).toEqual([expect.stringContaining('the heap of new grew by 2.10 MiB')])
     expect(failuresAfter(60, 20, 110.1)).toEqual([expect.stringContaining('private memory of new grew by 10.10 MiB')])
     expect(failuresAfter(30, 20.5, 111)).toEqual([])
+  })
+
+  it.each([
+    ['with', false],
+    ['without', true],
+  ])('reports a run in which no node %s defaults served a call', (kind, hasDefaults) => {
+    const evidence = evidenceOf(HEALTHY)
+    const journals = evidence.journals.map((journal) => ({ ...journal, hasDefaults }))
+    expect(failuresOf({ ...evidence, journals })).toEqual([expect.stringContaining(`version ${kind} defaults`)])
   })
 
   it('reports a runOnce that took over 60 s, and shows the longest duration', () => {
