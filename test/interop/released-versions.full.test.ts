@@ -61,6 +61,45 @@ function blockingHandler(): { started: string[]; handler: (id: string) => Promis
   return { started, handler, release: open }
 }
 
+it('nodes with defaults, without defaults and of every release exchange calls and events in one cluster', async ({
+  skip,
+}) => {
+  skip(!RELEASES.every(({ name }) => isInHistory(name)), 'a release is not in the git history of this checkout')
+  const received: string[] = []
+  const withEvents: ShoalNode[] = []
+  const join = async (shoal: Shoal, name: string, hasEvents: boolean, options: current.NodeOptions = {}) => {
+    const seeds = nodes.map(({ address }) => address)
+    const node = await shoal.createNode({ ...options, cluster: 'mixed', bind: '127.0.0.1:0', name, seeds })
+    nodes.push(node)
+    const Greeter = shoal.defineService(name, { version: '1.0.0' }, { greet: shoal.method<[from: string], string>() })
+    await node.provide(Greeter, { greet: (from) => `${from} > ${name}` })
+    if (hasEvents) {
+      withEvents.push(node)
+      await node.subscribe('greeted', (from) => void received.push(`${from} > ${name}`))
+    }
+    return { shoal, node }
+  }
+  const members = [await join(current, 'with', true, { defaults: '1.5' }), await join(current, 'without', true)]
+  for (const { name, hasEvents } of RELEASES)
+    members.push(await join(await importRelease(name), `release-${name.replaceAll('.', '-')}`, hasEvents))
+
+  // The calls use contracts, so that the node with defaults routes them by version.
+  const call = async ({ shoal, node }: (typeof members)[number], to: string): Promise<void> => {
+    const Greeter = shoal.defineService(to, { version: '1.0.0' }, { greet: shoal.method<[from: string], string>() })
+    await node.waitForServices([to], PATIENT)
+    expect(await node.stub(Greeter, PATIENT).greet(node.name)).toBe(`${node.name} > ${to}`)
+  }
+  await Promise.all(members.flatMap((from) => nodes.map((to) => call(from, to.name))))
+
+  for (const node of withEvents) {
+    const knowsAll = async (): Promise<boolean> => (await node.publish('greeted', 'probe')) === withEvents.length
+    await until(`${node.name} knows all subscriptions`, knowsAll, EVENTUALLY)
+    await node.publish('greeted', node.name)
+  }
+  const expected = withEvents.flatMap((from) => withEvents.map((to) => `${from.name} > ${to.name}`))
+  await expect.poll(() => received.filter((line) => !line.startsWith('probe')).sort(), PATIENT).toEqual(expected.sort())
+})
+
 describe.each(RELEASES)('release $name', ({ name: releaseName, servesInspect, hasEvents, knowsLimits }) => {
   const isAvailable = isInHistory(releaseName)
   let released: Shoal
