@@ -1,4 +1,5 @@
 /** The counters of the application simulation. They show that a range of seeds has reached each limit and each fault. */
+import { NODE_KINDS, type NodeKind } from '../defaults-choice.js'
 import { ENDPOINT_KINDS, type EndpointKind } from './app-plan.js'
 
 export const FAULTS = ['crash', 'freeze', 'partition', 'one-way cut', 'deploy'] as const
@@ -104,6 +105,7 @@ const DIFFERENCES = ['filter', 'all', 'key', 'lost host'] as const
 export type Difference = (typeof DIFFERENCES)[number]
 
 export type Counter =
+  | NodeKind
   | `fault: ${(typeof FAULTS)[number]}`
   | `aimed at: ${Moment}`
   | `limit: ${(typeof LIMITS)[number]}`
@@ -119,6 +121,7 @@ export type Counter =
   | `oracle: allowed difference: ${Difference}`
 
 export const COUNTERS: readonly Counter[] = [
+  ...NODE_KINDS,
   ...FAULTS.map((fault) => `fault: ${fault}` as const),
   ...MOMENTS.map((moment) => `aimed at: ${moment}` as const),
   ...LIMITS.map((limit) => `limit: ${limit}` as const),

@@ -100,7 +100,8 @@ export class RolloutProcess {
   }
 
   #routingOf(service: VersionedService, release: Release): Routing {
-    if (this.#rollout.plan.nodeVersions[this.#process.replica] === 'compatible') return 'compatible node'
+    const { record, replica } = this.#process
+    if (record.hasDefaults || this.#rollout.plan.nodeVersions[replica] === 'compatible') return 'compatible node'
     return service[release].versions === 'compatible' ? 'compatible contract' : 'default'
   }
 

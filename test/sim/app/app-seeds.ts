@@ -4,7 +4,9 @@
  * `--bursts` adds limited bandwidth, bursts of events and a recovery check.
  * `--dependencies` runs services that depend on a sick service instead, and takes `--defaults` and `--candidate VERSION`.
  */
+
 import { parseArgs } from 'node:util'
+import { assertBothKinds } from '../defaults-choice.js'
 import { sweepDependencies } from '../dependencies/sweep.js'
 import { addCounts, emptyCounts } from './app-counters.js'
 import { simulateApp } from './app-scenario.js'
@@ -43,5 +45,6 @@ async function sweepGuarantees(): Promise<boolean> {
     if (seed % 100 === 0 || seed === to) console.log(`seeds ${from} to ${seed}: ${wrong} with problems`)
   }
   console.log(totals)
+  if (from < to) assertBothKinds(totals)
   return wrong === 0
 }

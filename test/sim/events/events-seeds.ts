@@ -3,7 +3,9 @@
  * 1 2000` bundles this file and runs it. The exit code is 1 if a seed failed. `--bursts` adds limited bandwidth, bursts
  * of events and a recovery check.
  */
+
 import { parseArgs } from 'node:util'
+import { assertBothKinds } from '../defaults-choice.js'
 import { type DeployCounts, noCounts, simulateDeploys } from './events-deploy-scenario.js'
 
 Error.stackTraceLimit = 0 // stack traces of handler errors would only slow the simulation down
@@ -23,4 +25,5 @@ for (let seed = from; seed <= to; seed++) {
   }
   if (seed % 100 === 0 || seed === to) console.log(`seeds ${from} to ${seed}: ${failed} failed`, JSON.stringify(totals))
 }
+if (from < to) assertBothKinds(totals)
 process.exitCode = failed === 0 ? 0 : 1

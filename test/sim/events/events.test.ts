@@ -3,31 +3,35 @@
  * packets are lost. Every order must be handled, and a duplicate delivery must carry the ID of the first. `SEED=7` runs
  * one seed.
  */
+
 import { afterAll, expect, it } from 'vitest'
 import { type Random, randomInt, seededRandom } from '../../../src/base/random.js'
 import type { EventDelivery, ShoalNode } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { seeds } from '../../support/suite-size.js'
+import { type ChooseDefaults, defaultsChooser, noNodes } from '../defaults-choice.js'
 
 const ORDERS = 400
 const MAILERS = 3
 const SEEDS = process.env['SEED'] === undefined ? seeds(8) : [Number(process.env['SEED'])]
-const seen = { crashes: 0, leaves: 0, cuts: 0, retries: 0, doubles: 0 }
+const seen = { crashes: 0, leaves: 0, cuts: 0, retries: 0, doubles: 0, ...noNodes() }
 
 class Mailers {
   /** The event IDs with which each order was mailed. */
   readonly mails = new Map<number, string[]>()
   readonly #net: TestNetwork
   readonly #random: Random
+  readonly #chooseDefaults: ChooseDefaults
   readonly #nodes: (ShoalNode | undefined)[] = []
 
-  constructor(net: TestNetwork, random: Random) {
+  constructor(net: TestNetwork, random: Random, chooseDefaults: ChooseDefaults) {
     this.#net = net
     this.#random = random
+    this.#chooseDefaults = chooseDefaults
   }
 
   async start(at: number): Promise<void> {
-    const node = await this.#net.node({ name: `mailer-${at}` })
+    const node = await this.#net.node({ name: `mailer-${at}`, ...this.#chooseDefaults() })
     node.on('fault', () => {})
     this.#nodes[at] = node
     const send = async (order: number, _event: string, { id, retry }: EventDelivery): Promise<void> => {
@@ -74,10 +78,11 @@ it.each(SEEDS)(
   async (seed) => {
     await using net = createTestNetwork({ seed })
     const random = seededRandom(seed)
-    const shop = await net.node({ name: 'shop' })
+    const chooseDefaults = defaultsChooser(seed, (kind) => seen[kind]++)
+    const shop = await net.node({ name: 'shop', ...chooseDefaults() })
     const faults: string[] = []
     shop.on('fault', ({ message }) => faults.push(message))
-    const mailers = new Mailers(net, random)
+    const mailers = new Mailers(net, random, chooseDefaults)
     for (let at = 0; at < MAILERS; at++) await mailers.start(at)
     await net.settled()
     net.setLoss(0.05 * random())

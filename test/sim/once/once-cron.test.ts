@@ -2,12 +2,14 @@
  * Every process schedules the same cron task each second. The oldest process, which is the first arbiter, is killed and
  * suspended, and the processes stall in the middle of their decisions. Every scheduled time is judged by itself.
  */
-import { expect, it } from 'vitest'
+
+import { afterAll, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.js'
 import { isShoalError, type ShoalNode } from '../../../src/index.js'
 import { cronCoordinator } from '../../../src/once/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { seeds } from '../../support/suite-size.js'
+import { assertBothKinds, type ChooseDefaults, defaultsChooser, noNodes } from '../defaults-choice.js'
 
 /** The time that `cronCoordinator` has for a decision. */
 const DEADLINE_MS = 4_000
@@ -30,14 +32,21 @@ class CronCluster {
   readonly reports: { readonly node: ShoalNode; readonly message: string }[] = []
   isScheduling = false
   readonly #net: TestNetwork
+  readonly #chooseDefaults: ChooseDefaults
   #started = 0
 
-  constructor(net: TestNetwork) {
+  constructor(net: TestNetwork, chooseDefaults: ChooseDefaults) {
     this.#net = net
+    this.#chooseDefaults = chooseDefaults
   }
 
   async start(): Promise<void> {
-    const node = await this.#net.node({ name: `p${this.#started++}`, profile: 'local', tuning: { busyMs: 10_000 } })
+    const node = await this.#net.node({
+      name: `p${this.#started++}`,
+      profile: 'local',
+      tuning: { busyMs: 10_000 },
+      ...this.#chooseDefaults(),
+    })
     this.running.push(node)
     node.on('fault', (fault) => {
       if (this.running.includes(node) && isShoalError(fault, 'NOT_RUN'))
@@ -102,10 +111,16 @@ function problemOf(id: string, decisions: readonly Decision[], reports: CronClus
   return decisions.some(explainsMiss) ? undefined : 'did not run'
 }
 
+const started = noNodes()
+afterAll(() => assertBothKinds(started))
+
 it.each(seeds(12))('seed %d: runs each scheduled time once while processes are killed or stalled', async (seed) => {
   await using net = createTestNetwork({ seed, latencyMs: 1, jitterMs: 2 })
   const random = seededRandom(seed)
-  const cluster = new CronCluster(net)
+  const cluster = new CronCluster(
+    net,
+    defaultsChooser(seed, (kind) => started[kind]++),
+  )
   const { running } = cluster
   const untilMidDecision = (): Promise<void> => net.advance(2_000 - (net.now() % 1_000) + DECISION_MS * random())
   for (let count = seed % 12 === 0 ? 20 : 5; count > 0; count--) await cluster.start()

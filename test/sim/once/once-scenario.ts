@@ -4,20 +4,31 @@
  * deploys, and packets are lost. At the end, the remaining processes try every job again. `once-history.ts` has the
  * checks. The cluster is small and the run is short, so that thousands of seeds are affordable.
  */
+
 import { type Random, randomInt, seededRandom } from '../../../src/base/random.js'
 import type { OutgoingMiddleware, ShoalError, ShoalNode } from '../../../src/index.js'
 import { cronCoordinator, keepOne, type QuorumOptions, runOnce, type WorkContext } from '../../../src/once/index.js'
 import { isLease, isWorkerId } from '../../../src/once/lease.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { type ChooseDefaults, defaultsChooser, NODE_KINDS } from '../defaults-choice.js'
 import { checkJob, type Fault, hasOutcome, type Job, type JobRun, type Period } from './once-history.js'
 
 const FAILURES = ['crash', 'leave', 'deploy', 'freeze', 'partition'] as const
 /** A deploy replaces participants with idle processes, which do not count toward a quorum. */
 const FAILURES_WITH_QUORUM = ['crash', 'freeze', 'partition', 'partition'] as const
-const RESULTS = ['succeeded', 'failed', 'aborted', 'lost', 'repeated', 'workers', 'cutConfirmations'] as const
-export type Counts = Record<(typeof FAILURES | typeof RESULTS)[number], number>
+const RESULTS = [
+  'succeeded',
+  'failed',
+  'aborted',
+  'lost',
+  'repeated',
+  'workers',
+  'cutConfirmations',
+  'distrusted',
+] as const
+export type Counts = Record<(typeof FAILURES | typeof RESULTS | typeof NODE_KINDS)[number], number>
 /** What a simulation counts, so that a test can show that its seeds have exercised each case. */
-export const COUNTED: readonly (keyof Counts)[] = [...FAILURES, ...RESULTS]
+export const COUNTED: readonly (keyof Counts)[] = [...FAILURES, ...RESULTS, ...NODE_KINDS]
 
 export interface OnceFindings {
   readonly problems: readonly string[]
@@ -41,6 +52,8 @@ class Simulation {
   readonly counts = emptyCounts()
   readonly #net: TestNetwork
   readonly #random: Random
+  readonly #chooseDefaults: ChooseDefaults
+  readonly #withDefaults = new Set<ShoalNode>()
   readonly #log: (line: string) => void
   readonly #hasWorker: boolean
   readonly #hasQuorum: boolean
@@ -59,10 +72,11 @@ class Simulation {
   /** The process whose confirmation cannot reach a quorum until the partition heals, and the ID of its job. */
   #withoutQuorum: { readonly node: ShoalNode; readonly jobId: string } | undefined
 
-  constructor(net: TestNetwork, random: Random, hasQuorum: boolean, log: (line: string) => void) {
+  constructor(net: TestNetwork, seed: number, random: Random, hasQuorum: boolean, log: (line: string) => void) {
     this.#hasQuorum = hasQuorum
     this.#net = net
     this.#random = random
+    this.#chooseDefaults = defaultsChooser(seed, (kind) => this.counts[kind]++)
     this.#log = (line) => log(`${Math.round(net.now())} ${line}`)
     this.#hasWorker = random() < 0.25
   }
@@ -103,8 +117,10 @@ class Simulation {
       return next()
     }
     const useOutgoing = this.#hasQuorum ? [observe] : []
-    const node: ShoalNode = await this.#net.node({ name: `p${this.#started++}`, useOutgoing })
-    this.#log(`${node.name} starts, and ${mode}`)
+    const chosen = this.#chooseDefaults()
+    const node: ShoalNode = await this.#net.node({ name: `p${this.#started++}`, useOutgoing, ...chosen })
+    if (chosen.defaults !== undefined) this.#withDefaults.add(node)
+    this.#log(`${node.name} starts with ${JSON.stringify(chosen)}, and ${mode}`)
     this.#running.set(node, CLOCK_SKEW_MS_MAX * this.#random())
     node.on('fault', (error) => {
       if (!this.#running.has(node)) return // a crashed process reports nothing
@@ -149,21 +165,27 @@ class Simulation {
       this.problems.push(`${job.id} is said to have ${claimed} by the result on ${node.name}`)
   }
 
-  async #runJob(node: ShoalNode, job: Job, { signal }: WorkContext): Promise<void> {
+  async #runJob(node: ShoalNode, job: Job, context: WorkContext): Promise<void> {
     if (!this.#running.has(node)) throw new Error('the process has crashed')
     if (this.#withoutQuorum?.node === node && this.#withoutQuorum.jobId === job.id)
       this.problems.push(`${job.id} started on ${node.name} without a quorum`)
     const run: JobRun = { node: node.name, startedAt: this.#net.now() }
     job.runs.push(run)
     this.#log(`${node.name} starts ${job.id}`)
+    // Every second job that ignores its signal does not even read it.
+    const signal = job.behaviour === 'ignores' && this.#jobs.indexOf(job) % 2 === 0 ? undefined : context.signal
     await node.clock.sleep(job.durationMs, job.behaviour === 'obeys' ? { signal } : {})
-    const hasThrown = job.behaviour === 'throws' || (job.behaviour === 'obeys' && signal.aborted)
+    const hasThrown = job.behaviour === 'throws' || (job.behaviour === 'obeys' && signal?.aborted)
     if (!this.#running.has(node)) run.outcome = 'lost'
-    else if (hasThrown) run.outcome = signal.aborted ? 'aborted' : 'failed'
-    else run.outcome = 'succeeded'
+    else if (hasThrown) run.outcome = signal?.aborted ? 'aborted' : 'failed'
+    else if (signal?.aborted && this.#withDefaults.has(node)) {
+      // With `defaults`, work that has read its signal, and returns after the abort, has not succeeded.
+      run.outcome = 'aborted'
+      this.counts.distrusted++
+    } else run.outcome = 'succeeded'
     run.endedAt = this.#net.now()
     this.#log(`${node.name} ends ${job.id}: ${run.outcome}`)
-    if (run.outcome !== 'succeeded') throw new Error(`${job.id} ${run.outcome}`)
+    if (hasThrown || run.outcome === 'lost') throw new Error(`${job.id} ${run.outcome}`)
   }
 
   /** Injects one or two failures, one after the other. */
@@ -261,7 +283,7 @@ function isUnfinished(job: Job): boolean {
 /** Every fourth seed uses a majority quorum. `log` receives a line for each step, to debug a seed. */
 export async function simulateOnce(seed: number, log: (line: string) => void = () => {}): Promise<OnceFindings> {
   await using net = createTestNetwork({ seed, latencyMs: 1, jitterMs: 2 })
-  const simulation = new Simulation(net, seededRandom(seed), seed % 4 === 0, log)
+  const simulation = new Simulation(net, seed, seededRandom(seed), seed % 4 === 0, log)
   await net.run(simulation.run(), { timeout: 300_000 })
   return { problems: [...simulation.problems], counts: simulation.counts }
 }
