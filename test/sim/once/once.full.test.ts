@@ -1,8 +1,10 @@
-/** Runs 60 seeds of the `shoal/once` simulation. `once-seeds.ts` runs thousands, or one with a log of every step. */
+/** Runs 61 seeds of the `shoal/once` simulation. `once-seeds.ts` runs thousands, or one with a log of every step. */
 import { afterAll, expect, it } from 'vitest'
 import { COUNTED, emptyCounts, simulateOnce } from './once-scenario.js'
 
-const SEEDS = Array.from({ length: 60 }, (_, index) => index + 1)
+/** In few seeds does a job on a node with `defaults` return after its abort, so one that does is added. */
+const DISTRUSTED_SEED = 94
+const SEEDS = [...Array.from({ length: 60 }, (_, index) => index + 1), DISTRUSTED_SEED]
 const totals = emptyCounts()
 
 it.each(SEEDS)('seed %d: each job finishes or is reported, and none is repeated without a reason', async (seed) => {
