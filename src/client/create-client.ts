@@ -211,7 +211,7 @@ async function connect(given: ClientOptions, runtime: Runtime, env: Environment)
     },
     setTls: (tls) => {
       waiter.assertOpen()
-      useForInspection(rpc.setTls(tls))
+      useForInspection(rpc.replaceTls(tls))
       tlsFiles?.close()
     },
     leave: ({ drain }) => {
