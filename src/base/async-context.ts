@@ -29,3 +29,19 @@ export function captureContext(): InContext {
 export function inEmptyContext<T>(work: () => T): T {
   return outsideCalls(captureContext)(work)
 }
+
+/** The symbols under which Node.js keeps the stores of a resource, before and since version 24. */
+const STORE_SYMBOLS: readonly unknown[] = ['kResourceStore', 'context_frame']
+
+/** No public API leaves all stores at once. On a runtime without these symbols, this resource is like `outside`. */
+const withoutStores = new AsyncResource('shoal')
+for (const key of Object.getOwnPropertySymbols(withoutStores))
+  if (STORE_SYMBOLS.includes(key.description)) Reflect.set(withoutStores, key, undefined)
+
+/**
+ * Like `inEmptyContext`, but also without the context in which the package was loaded. That context belongs to one user
+ * if a framework has loaded the package during a request.
+ */
+export function inIsolatedContext<T>(work: () => T): T {
+  return withoutStores.runInAsyncScope(captureContext)(work)
+}

@@ -37,6 +37,17 @@ describe('the async context', () => {
     expect(seen).toEqual([undefined])
   })
 
+  it('of an isolated call does not belong to the request that loaded the package', async () => {
+    const freshCopy = '../../../src/base/async-context.js?during-a-request'
+    const { inEmptyContext, inIsolatedContext } = await request.run('first request', () => import(freshCopy))
+    const read = async (): Promise<string | undefined> => {
+      await Promise.resolve()
+      return request.getStore()
+    }
+    expect(await request.run('second request', () => inEmptyContext(read))).toBe('first request')
+    expect(await request.run('second request', () => inIsolatedContext(read))).toBeUndefined()
+  })
+
   it('can be captured, and changing one captured context does not affect another', () => {
     const [first, second] = ['first', 'second'].map((name) => request.run(name, captureContext))
     // Whether the first context itself keeps the change depends on the version of Node.js.
