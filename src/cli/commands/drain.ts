@@ -29,10 +29,11 @@ export async function drain(action: Context, target: DrainTarget, waitMs: number
   assertLive(client, node)
   const connection = { ...settings, rpc: await client.rpc() }
   if (all) assertCanDrainAll(action, await callControl(connection, node, ['drainState']))
-  screen.note(sanitize(`draining ${nameOf(target)}: new calls are refused, and running calls can finish`))
   for (const last of lastInstances(action, target))
     screen.note(sanitize(`warning: no other node runs '${last}', so its calls will fail until you resume it`))
   const started = await callControl(connection, node, ['drain', service ?? null, { all }])
+  if (started.error === undefined)
+    screen.note(sanitize(`draining ${nameOf(target)}: new calls are refused, and running calls can finish`))
   let result = started
   const deadline = AbortSignal.timeout(waitMs)
   while (result.error === undefined && describeRunning(result.value, target) !== undefined && !deadline.aborted) {

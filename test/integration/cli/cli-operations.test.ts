@@ -60,7 +60,9 @@ it('drain and resume change nothing if the name is unknown or authorize refuses 
   await api.provide('users', { get: () => 1 })
   expect(await cluster.shoal('drain apu')).toMatchObject(failed(1, "there is no node 'apu'; live nodes: api"))
   expect(await cluster.shoal('resume api user')).toMatchObject(failed(1, 'there are: users'))
-  expect(await cluster.shoal('drain api')).toMatchObject(failed(1, 'ask Ada (nothing was changed)'))
+  const refused = await cluster.shoal('drain api')
+  expect(refused).toMatchObject(failed(1, 'ask Ada (nothing was changed)'))
+  expect(refused.err).not.toContain('draining')
   expect(JSON.parse((await cluster.shoal('inspect api')).out)).toMatchObject({ name: 'api', health: { ready: true } })
 })
 
