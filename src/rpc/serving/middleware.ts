@@ -49,6 +49,8 @@ interface WrappedStream {
   onResult(result: unknown): void
 }
 
+const PENDING = Symbol('pending')
+
 /** Runs the middleware of one direction, and warns once about each middleware that drops a result. */
 export class MiddlewareRunner {
   readonly #option: 'use' | 'useOutgoing'
@@ -103,14 +105,8 @@ export class MiddlewareRunner {
       }
       if (outcome !== undefined && isProtected) result = await outcome
       else if (outcome !== undefined && result === undefined && keepsOutcomeOfNext) {
-        const dropped = await outcome // An error of `next()` stands.
-        // Nobody receives the result of a one-way call, or a result that follows the last item of a stream.
-        if (dropped !== undefined && !call.cast && !stream?.hasEnded()) {
-          // The result must not be sent, because the middleware may be there to hide it.
-          closeUnusedStreams(dropped)
-          const consequence = 'so the call fails; return the result of next(), or null for no result'
-          throw this.#reportDropped(layer as Layer<Call>, index, call, consequence)
-        }
+        const report = (effect: string): ShoalError => this.#reportDropped(layer as Layer<Call>, index, call, effect)
+        await keepOutcome(outcome, call, stream, report)
       }
       results[index] = result
       stream?.onResult(result)
@@ -134,4 +130,28 @@ export class MiddlewareRunner {
     if (isFirst) this.#onFault?.(error)
     return error
   }
+}
+
+/**
+ * Handles middleware that has called `next()` and returned `undefined`. An error of `next()` stands. A result fails the
+ * call and is not sent, because the middleware may be there to hide it.
+ */
+async function keepOutcome(
+  outcome: Promise<unknown>,
+  call: WrappedCall,
+  stream: WrappedStream | undefined,
+  report: (effect: string) => ShoalError,
+): Promise<void> {
+  const fails = 'so the call fails; return the result of next(), or null for no result'
+  // A promise that has already settled wins this race.
+  if ((await Promise.race([outcome, PENDING])) === PENDING) {
+    // Waiting would send the items that the middleware may have meant to cut off.
+    if (stream !== undefined) throw report(fails)
+    report('so shoal waits for the handler; return the result of next(), or null to stop waiting')
+  }
+  const dropped = await outcome
+  // Nobody receives the result of a one-way call, or a result that follows the last item of a stream.
+  if (dropped === undefined || call.cast || stream?.hasEnded()) return
+  closeUnusedStreams(dropped)
+  throw report(fails)
 }

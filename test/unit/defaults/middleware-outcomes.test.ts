@@ -85,8 +85,25 @@ describe('keepsOutcomeOfNext', () => {
     expect(await (await start({ ...SET, use: [forgetful, answeringNull] })).list(2, true)).toEqual([0, 1])
   })
 
-  it('sends a whole stream if middleware does not await next()', async () => {
-    expect(await (await start({ ...SET, use: [(_call, next) => void next()] })).list(3)).toEqual([0, 1, 2])
+  it('fails a stream if middleware returns while the handler is still sending', async () => {
+    const { list } = await start({ ...SET, use: [(_call, next) => void next()] })
+    await expect(list(3)).rejects.toMatchObject({ code: 'REMOTE', remote: { code: 'RESULT_DROPPED' } })
+  })
+
+  it.each([
+    [undefined, 'waits for the handler, and emits one fault', 5_000, ['RESULT_DROPPED']],
+    [null, 'stops waiting', 100, []],
+  ])('if the timer of a middleware returns %s, the call %s', async (answer, _, expectedMs, expectedFaults) => {
+    const timed: Layer = (_call, next) => Promise.race([next(), net.sleep(100).then(() => answer)])
+    const { caller, provider, faults } = await start({ ...SET, use: [timed] })
+    await provider.provide('reports', { build: () => net.sleep(5_000) })
+    await net.settled()
+    for (let count = 0; count < 2; count++) {
+      const startedAt = caller.clock.now()
+      await net.run(caller.callCb('reports', 'build', []))
+      expect(caller.clock.now() - startedAt).toBeCloseTo(expectedMs, -2)
+    }
+    expect(faults).toEqual(expectedFaults)
   })
 
   it('fails a stream whose fallback is dropped, and closes the fallback', async () => {
