@@ -3,7 +3,8 @@
  * copies its options into a plain object first, so that later code cannot lose an inherited or hidden option.
  */
 import { behaviorsOf, DEFAULTS, type Defaults } from '../../base/defaults.js'
-import { isShoalError, ShoalError, tryOrUndefined } from '../../base/errors.js'
+import { invalidOption, isShoalError, ShoalError, tryOrUndefined } from '../../base/errors.js'
+import { messageOf } from '../../base/names.js'
 import { mustBe, ownOnly, type Rule, type RuleTable } from '../../base/options.js'
 
 type Values = Record<string, unknown>
@@ -48,8 +49,7 @@ export async function startWithOptions<Options extends object, Started>(
   return start(options as Options).catch((error: unknown) => {
     if (hidden.length === 0 || !(isShoalError(error, 'INVALID_OPTION') || isShoalError(error, 'JOIN_FAILED')))
       throw error
-    const note = `With 'defaults', inherited and non-enumerable options apply too: ${hidden.join(', ')}. Rename those that are not meant for shoal`
-    throw new ShoalError(error.code, `${error.message}. ${note}`)
+    throw new ShoalError(error.code, `${error.message}. ${hiddenNote(hidden)}`)
   })
 }
 
@@ -57,7 +57,7 @@ export async function startWithOptions<Options extends object, Started>(
 function copyAll(given: Values, rules: RuleTable, path: string, hidden: string[]): Values {
   const copy = { ...given }
   for (const [name, { fields }] of Object.entries(rules)) {
-    const value = Object.hasOwn(copy, name) ? undefined : given[name]
+    const value = Object.hasOwn(copy, name) ? undefined : readHidden(given, name, path)
     if (value !== undefined && value !== null) {
       copy[name] = typeof value === 'function' && METHODS.includes(name) ? value.bind(given) : value
       hidden.push(path + name)
@@ -66,6 +66,18 @@ function copyAll(given: Values, rules: RuleTable, path: string, hidden: string[]
       copy[name] = copyAll(copy[name], fields, `${path}${name}.`, hidden)
   }
   return copy
+}
+
+function readHidden(given: Values, name: string, path: string): unknown {
+  try {
+    return given[name]
+  } catch (error) {
+    throw invalidOption(`a getter threw: ${messageOf(error, 'no message')}. ${hiddenNote([path + name])}`)
+  }
+}
+
+function hiddenNote(names: readonly string[]): string {
+  return `With 'defaults', inherited and non-enumerable options apply too: ${names.join(', ')}. Rename those that are not meant for shoal`
 }
 
 function isObject(value: unknown): value is Values {

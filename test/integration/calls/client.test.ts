@@ -284,6 +284,13 @@ describe('a client with via', () => {
     expect(paid).toEqual([1, 2, 2])
   })
 
+  it('with defaults, says how to call a node that denies inspect', async () => {
+    const node = await startBank('a', { authorize: ({ service }) => service === 'bank' })
+    const options = { defaults: '1.5', via: node.rpcAddress } as const
+    await expect((await open(options)).stub(Bank, { retries: 0 }).pay(1)).rejects.toThrow("versions: 'any'")
+    expect(await (await open({ ...options, versions: 'any' })).stub(Bank).pay(1)).toBe('a')
+  })
+
   it('calls a node whose middleware wraps every result, including the list of services', async () => {
     const node = await startBank('a', { use: [async (_call, next) => ({ data: await next() })] })
     expect(await (await open({ via: node.rpcAddress })).stub(Bank).pay(1)).toEqual({ data: 'a' })

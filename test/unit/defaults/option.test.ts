@@ -167,6 +167,19 @@ describe('readsAllOptions', () => {
     expect(warn).not.toHaveBeenCalled()
   })
 
+  it('names an inherited option whose getter throws', async () => {
+    class Settings {
+      get tags() {
+        return JSON.parse('')
+      }
+    }
+    await using net = createTestNetwork(SAFE)
+    await expect(net.node(new Settings())).rejects.toMatchObject({
+      code: 'INVALID_OPTION',
+      message: expect.stringMatching(/a getter threw: .*JSON.*apply too: tags\. Rename/),
+    })
+  })
+
   it('keeps the static methods of an inherited logger class', async () => {
     const info = vi.fn()
     const logger = Object.assign(class {}, { debug() {}, info, warn() {}, error() {} })
