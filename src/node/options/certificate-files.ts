@@ -10,7 +10,7 @@ import { messageOf } from '../../base/names.js'
 import { builtinModule } from '../../base/platform.js'
 import type { RpcTlsOptions } from '../../rpc/index.js'
 import { type Environment, settingFrom } from './environment.js'
-import { CRL_VARIABLE, TLS_VARIABLES } from './environment-options.js'
+import { CRL_VARIABLE, TLS_VARIABLES } from './environment-tls.js'
 import { readSettingFile } from './setting-file.js'
 
 const POLL_MS = 10_000

@@ -8,13 +8,11 @@ import { placeholderProblem } from '../../base/placeholders.js'
 import { splitSeeds } from '../../membership/index.js'
 import { type Environment, flagFrom, listFrom, nonEmpty, optionalText, settingFrom } from './environment.js'
 import { keysFrom } from './environment-keys.js'
+import { tlsFrom } from './environment-tls.js'
 import { checkSeparateVariables, UP_NODE_VARIABLE } from './known-variables.js'
-import type { NodeOptions, RpcNodeOptions } from './options.js'
-import { readSettingFile } from './setting-file.js'
+import type { NodeOptions } from './options.js'
 
 const UNIT_MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 } as const
-export const TLS_VARIABLES = ['SHOAL_TLS_CERT_FILE', 'SHOAL_TLS_KEY_FILE', 'SHOAL_TLS_CA_FILE'] as const
-export const CRL_VARIABLE = 'SHOAL_TLS_CRL_FILE'
 
 /** Throws INVALID_OPTION. */
 export function withEnvironment(given: NodeOptions, env: Environment): NodeOptions {
@@ -159,26 +157,4 @@ function tagsFrom(env: Environment): Record<string, string> {
       throw invalidOption(`SHOAL_TAGS must be a list such as role=api,rack=7, got the item ${describe(item)}`)
     }),
   )
-}
-
-function tlsFrom(env: Environment): RpcNodeOptions['tls'] {
-  if (TLS_VARIABLES.every((name) => env[name] === undefined)) return undefined
-  const read = (name: string): string => {
-    const path = optionalText(env, name)
-    if (path !== undefined) return readSettingFile(name, path)
-    throw invalidOption(`${name} is missing or empty: set all of ${TLS_VARIABLES.join(', ')}, or remove them all`)
-  }
-  const files = { cert: read('SHOAL_TLS_CERT_FILE'), key: read('SHOAL_TLS_KEY_FILE'), ca: read('SHOAL_TLS_CA_FILE') }
-  return { ...files, ...peerChecksFrom(env) }
-}
-
-/** Reads how the certificates of other nodes are checked. The CLI applies these variables to its own certificate too. */
-export function peerChecksFrom(env: Environment): { readonly crl?: string; readonly verifyName?: false } {
-  const path = settingFrom(env, CRL_VARIABLE)
-  if (path === '')
-    throw invalidOption(`${CRL_VARIABLE} is empty: give it a value, or remove the variable to use no revocation list`)
-  return {
-    ...(path === undefined ? {} : { crl: readSettingFile(CRL_VARIABLE, path) }),
-    ...(flagFrom(env, 'SHOAL_TLS_VERIFY_NAME') === false ? { verifyName: false } : {}),
-  }
 }

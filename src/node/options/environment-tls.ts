@@ -1,0 +1,30 @@
+/** Reads the certificates from the environment. The CLI loads this file at startup, so it must not import the node. */
+import { invalidOption } from '../../base/errors.js'
+import { type Environment, flagFrom, optionalText, settingFrom } from './environment.js'
+import type { RpcNodeOptions } from './options.js'
+import { readSettingFile } from './setting-file.js'
+
+export const TLS_VARIABLES = ['SHOAL_TLS_CERT_FILE', 'SHOAL_TLS_KEY_FILE', 'SHOAL_TLS_CA_FILE'] as const
+export const CRL_VARIABLE = 'SHOAL_TLS_CRL_FILE'
+
+export function tlsFrom(env: Environment): RpcNodeOptions['tls'] {
+  if (TLS_VARIABLES.every((name) => env[name] === undefined)) return undefined
+  const read = (name: string): string => {
+    const path = optionalText(env, name)
+    if (path !== undefined) return readSettingFile(name, path)
+    throw invalidOption(`${name} is missing or empty: set all of ${TLS_VARIABLES.join(', ')}, or remove them all`)
+  }
+  const files = { cert: read('SHOAL_TLS_CERT_FILE'), key: read('SHOAL_TLS_KEY_FILE'), ca: read('SHOAL_TLS_CA_FILE') }
+  return { ...files, ...peerChecksFrom(env) }
+}
+
+/** Reads how the certificates of other nodes are checked. The CLI applies these variables to its own certificate too. */
+export function peerChecksFrom(env: Environment): { readonly crl?: string; readonly verifyName?: false } {
+  const path = settingFrom(env, CRL_VARIABLE)
+  if (path === '')
+    throw invalidOption(`${CRL_VARIABLE} is empty: give it a value, or remove the variable to use no revocation list`)
+  return {
+    ...(path === undefined ? {} : { crl: readSettingFile(CRL_VARIABLE, path) }),
+    ...(flagFrom(env, 'SHOAL_TLS_VERIFY_NAME') === false ? { verifyName: false } : {}),
+  }
+}
