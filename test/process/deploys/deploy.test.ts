@@ -71,7 +71,7 @@ it('the programs refuse to listen beyond loopback without a key', () => {
   for (const { file } of Object.values(programs)) {
     const env = { ...process.env, ...SETTINGS, SHOAL_BIND: '0.0.0.0:0' }
     const { status, stderr } = spawnSync(process.execPath, [file], { env, encoding: 'utf8', timeout: 60_000 })
-    expect([status, stderr]).toEqual([1, expect.stringMatching(/without keys.*SHOAL_KEYS/)])
+    expect([status, stderr]).toEqual([1, expect.stringMatching(/has no keys.*SHOAL_KEYS/)])
   }
 })
 
