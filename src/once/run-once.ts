@@ -117,15 +117,17 @@ export async function runOnce<Value>(
   const { run } = result
   // Work that never reads its signal cannot have stopped because of it.
   let hasReadSignal = false
-  const watchedContext: WorkContext = {
-    get signal() {
-      hasReadSignal = true
-      return run.signal
+  const context: WorkContext = { signal: run.signal }
+  // V8 would keep a getter in the old generation, and with it everything that the finished job refers to.
+  const watcher: ProxyHandler<WorkContext> = {
+    get(_, name) {
+      hasReadSignal ||= name === 'signal'
+      return Reflect.get(context, name)
     },
   }
   let outcome: Outcome = 'succeeded'
   try {
-    const value = await work(node.behaviors?.distrustsAbortedWork ? watchedContext : { signal: run.signal })
+    const value = await work(node.behaviors?.distrustsAbortedWork ? new Proxy(context, watcher) : context)
     if (!hasReadSignal || !run.signal.aborted) return { ran: true, value }
     outcome = 'aborted'
     const remedy = retry ? 'a node that calls runOnce with this ID runs it again' : "to repeat such work, set 'retry'"

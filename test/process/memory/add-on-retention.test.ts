@@ -7,10 +7,14 @@ import { bundle } from '../../../harness/bundle.js'
 
 const FLAGS = ['--expose-gc', '--min-semi-space-size=4', '--max-semi-space-size=4']
 
-it.each(['sleeps', 'jobs', 'acknowledgements'])('an aged process frees the payloads of finished %s', async (name) => {
+const SCENARIOS = ['sleeps', 'jobs', 'jobs with defaults', 'acknowledgements']
+
+it.each(SCENARIOS)('an aged process frees the payloads of finished %s', async (name) => {
   const program = await bundle('test/support/add-ons/retention-program.ts')
   onTestFinished(() => rm(program.folder, { recursive: true, force: true }))
-  const { stdout } = await promisify(execFile)(process.execPath, [...FLAGS, program.file, name], { timeout: 500_000 })
+  const { stdout } = await promisify(execFile)(process.execPath, [...FLAGS, program.file, ...name.split(' with ')], {
+    timeout: 500_000,
+  })
   const { withPayload, control } = JSON.parse(stdout)
   // A short run also promotes compiled code. A retained payload has 10,000 bytes.
   expect(withPayload - control).toBeLessThan(3_000)
