@@ -100,10 +100,15 @@ export class SharedBody {
     for (const event of ['readable', 'end', 'close', 'error']) source.on(event, this.#advance)
     source.on('data', this.#handleData).on('resume', this.#handleResume)
     // No event reports a pause while there is a `readable` listener.
-    const { pause } = source
+    const { pause, resume } = source
     source.pause = () => {
       this.#pauseCount++
       return pause.call(source)
+    }
+    // Node.js 24 emits no `resume` for a body that has already ended.
+    source.resume = () => {
+      if (this.#isRefused && source.readableEnded) process.nextTick(this.#handleResume)
+      return resume.call(source)
     }
     return this.#copy
   }

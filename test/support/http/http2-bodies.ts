@@ -57,7 +57,7 @@ export async function checkHttp2(cluster: FileCluster, { server: name, outcome, 
   const session = connect(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)
   onTestFinished(async () => {
     session.destroy()
-    await once(server.close(), 'close')
+    await new Promise((resolve) => server.close(resolve))
   })
   const request = session
     .request({ ':method': 'POST', ':path': REQUESTS[outcome]?.path, 'content-type': 'image/png' })
