@@ -9,6 +9,7 @@ import { NO_GROUP, PatternTree } from '../../events/subscriptions/pattern-tree.j
 import type { Party } from '../../node/diagnostics/traffic.js'
 import type { Instance } from '../../registry/index.js'
 import { groupsOf } from '../consumer-groups.js'
+import { describeMeta } from '../instance-meta.js'
 import type { LostInstance } from '../lost-instances.js'
 import type { NodeRow } from '../stats-board.js'
 import { processNames } from './process-names.js'
@@ -36,6 +37,7 @@ interface VertexInstance {
   readonly status: string
   readonly version?: string | undefined
   readonly weight?: number | undefined
+  readonly meta?: string | null
 }
 
 export interface Edge {
@@ -134,9 +136,9 @@ class GraphBuilder {
       vertex?.instances.set(instance.node, details)
       for (const method of methods) vertex?.methods.add(method)
     }
-    add(this.vertex('service', instance.service), instance, instance.methods)
-    for (const { group, events } of groupsOf(instance))
-      add(this.vertex('group', group), { status: instance.status }, events)
+    const { service, status, version, weight, methods } = instance
+    add(this.vertex('service', service), { status, version, weight, meta: describeMeta(instance) }, methods)
+    for (const { group, events } of groupsOf(instance)) add(this.vertex('group', group), { status }, events)
   }
 
   addBacklogs({ name, traffic = [] }: NodeRow): void {

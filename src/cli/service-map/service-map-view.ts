@@ -35,6 +35,16 @@ export interface MapVertex {
   readonly instances: readonly MapInstance[]
   /** The number of events that wait for a group, or `null` for the other kinds. */
   readonly backlog: number | null
+  /** The sum of all methods. It is `null` if no node reports running or waiting calls. */
+  readonly unfinished: UnfinishedStats | null
+}
+
+export interface UnfinishedStats {
+  readonly running: number
+  /** The age of the oldest running call, or `null` if none is running. */
+  readonly oldestMs: number | null
+  /** The calls or events that wait at their callers for a concurrency slot. */
+  readonly waiting: number
 }
 
 /**
@@ -62,6 +72,7 @@ export interface TrafficStats {
 export interface MapMethod {
   readonly name: string
   readonly stats: TrafficStats | null
+  readonly unfinished: UnfinishedStats | null
   /** Whether the verdict `cause` is due to this method. */
   readonly isCause: boolean
 }
@@ -74,6 +85,8 @@ export interface MapInstance {
   readonly version: string | null
   readonly weight: number | null
   readonly zone: string | null
+  /** The shortened `meta` of a service instance. It is `null` if it has not arrived, and for groups and processes. */
+  readonly meta: string | null
   readonly stats: TrafficStats | null
   /** Whether the verdict `cause` is due to this instance. */
   readonly isCause: boolean

@@ -13,7 +13,7 @@ const HEALTHY = mapOf(
   [WEB, CART, STOCK, MAIL].map((id) => vertexOf(id)),
   [edgeOf(WEB, CART), edgeOf(CART, STOCK), edgeOf(CART, MAIL)],
 )
-const canary = { node: 'stock-9', status: 'running', version: '2.0.0', weight: 5, zone: 'b', isCause: true }
+const canary = { node: 'stock-9', status: 'running', version: '2.0.0', weight: 5, zone: 'b', meta: null, isCause: true }
 const TROUBLED = mapOf(
   [
     vertexOf(WEB),
@@ -22,7 +22,7 @@ const TROUBLED = mapOf(
       verdict: 'cause',
       reason: 'own work takes 700 ms',
       stats: trafficOf(3, 700, 25),
-      methods: [{ name: 'get', stats: null, isCause: true }],
+      methods: [{ name: 'get', stats: null, unfinished: null, isCause: true }],
       instances: [{ ...canary, stats: trafficOf(3, 700, 25) }],
     }),
     vertexOf(MAIL, { backlog: 201 }),

@@ -10,7 +10,7 @@ export function vertexOf(id: string, changes: Partial<MapVertex> = {}): MapVerte
   const kind = id.slice(0, id.indexOf(':')) as MapVertex['kind']
   const name = id.slice(kind.length + 1)
   const stats = changes.stats ?? trafficOf(20, 4)
-  const instance = { status: 'running', version: '1.0.0', weight: 100, zone: 'a', stats, isCause: false }
+  const instance = { status: 'running', version: '1.0.0', weight: 100, zone: 'a', meta: '{}', stats, isCause: false }
   return {
     id,
     kind,
@@ -19,7 +19,8 @@ export function vertexOf(id: string, changes: Partial<MapVertex> = {}): MapVerte
     verdict: 'healthy',
     reason: '',
     backlog: kind === 'group' ? 0 : null,
-    methods: kind === 'process' ? [] : [{ name: 'get', stats, isCause: false }],
+    unfinished: null,
+    methods: kind === 'process' ? [] : [{ name: 'get', stats, unfinished: null, isCause: false }],
     instances: [1, 2].map((replica) => ({ ...instance, node: `${name}-${replica}` })),
     ...changes,
   }
