@@ -4,8 +4,9 @@
  * while it has a listener.
  */
 import { ChurnMap } from '../base/churn-map.js'
-import { declaredCode, isRpcError, type RpcError } from '../base/errors.js'
+import { isRpcError, type RpcError } from '../base/errors.js'
 import { EVENTS_SERVICE } from '../base/names.js'
+import { isFailure } from './api/call-counters.js'
 import { isAsyncIterable } from './api/user-streams.js'
 import type { Call, EndCallWithResult, NodeResult } from './calls/call.js'
 import type { CallInstrumentation, CallWatcher } from './calls/call-instrumentation.js'
@@ -13,6 +14,7 @@ import { CallWaits, isCallersMistake } from './serving/call-waits.js'
 import { activeCall } from './serving/current-call.js'
 import type { IncomingCall } from './serving/incoming-call.js'
 import type { InstrumentedServices } from './serving/instrumented-services.js'
+import { ReceivedItems, type WaitWatcher } from './streams/received-items.js'
 
 /** A call of a method without load shedding that takes longer than this is taken for a long poll. */
 const LONG_POLL_MS = 1_000
@@ -33,6 +35,7 @@ export interface HandledCall extends HandlerOwner {
   /** Undefined for streams, long polls and refused calls, and for calls that started before the watch. */
   readonly ms: number | undefined
   readonly ownMs: number
+  readonly isUpload?: boolean
 }
 
 /** An outgoing operation that has ended, unless `isRunning` is set. */
@@ -72,6 +75,7 @@ export class CallWatch implements CallWatcher {
     this.#outgoing.watcher = this
     this.#incoming.onStart = (call) => {
       call.waits = new CallWaits()
+      for (const arg of call.args) if (arg instanceof ReceivedItems) arg.waitWatcher = this.#watchUpload(call.waits)
       this.#handlers.set(call, this.#now())
     }
     const stopServed = this.#incoming.listen((ms, call, error) => this.#handled(ms, call as IncomingCall, error))
@@ -93,7 +97,8 @@ export class CallWatch implements CallWatcher {
       if (ms <= RUNNING_MS || output !== undefined) continue
       const isTimed = state === 'running' && !isOpenEnded(call, ms)
       const ownMs = Math.max(0, ms - (waits?.totalMs(now, true) ?? 0))
-      listener.handled({ service, group, method, outcome: 'running', ms: isTimed ? ms : undefined, ownMs })
+      const isUpload = hasUpload(call)
+      listener.handled({ service, group, method, outcome: 'running', ms: isTimed ? ms : undefined, ownMs, isUpload })
     }
     for (const [call, { from, startedAt }] of this.#calls) {
       const ms = now - startedAt
@@ -150,6 +155,18 @@ export class CallWatch implements CallWatcher {
     )
   }
 
+  /**
+   * A handler that waits for data has caught up with its caller, so its work on the earlier chunks overlapped with the
+   * transfer. Each wait therefore counts from the first one. Otherwise the own time would grow with the size of a file.
+   */
+  #watchUpload(waits: CallWaits): WaitWatcher {
+    let firstWaitAt: number | undefined
+    return (read) => {
+      firstWaitAt ??= this.#now()
+      return waits.track(read, this.#now, firstWaitAt)
+    }
+  }
+
   #handled(ms: number, call: IncomingCall, error: RpcError | undefined): void {
     this.#handlers.delete(call)
     // The names in a call to an unknown service or method are arbitrary, so such a call belongs to no handler.
@@ -160,7 +177,8 @@ export class CallWatch implements CallWatcher {
     const outcome = outcomeOf(call, error, waitedMs > ms / 2)
     const ownMs = ms - waitedMs
     const isTimed = waits !== undefined && outcome !== 'refused' && !isOpenEnded(call, ms)
-    this.#listener?.handled({ service, group, method, outcome, code, ms: isTimed ? ms : undefined, ownMs })
+    const isUpload = hasUpload(call)
+    this.#listener?.handled({ service, group, method, outcome, code, ms: isTimed ? ms : undefined, ownMs, isUpload })
   }
 }
 
@@ -176,15 +194,14 @@ function outcomeOf(call: IncomingCall, error: RpcError | undefined, hasMostlyWai
   return call.waits?.hasPassedOnError === true ? 'passed-on' : failed
 }
 
-/** Whether the duration of a call says nothing about its handler's speed, because it has a stream or is a long poll. */
-function isOpenEnded(call: IncomingCall, ms: number): boolean {
-  if (call.isUntimedStream(ms) || call.args.some(isAsyncIterable)) return true
-  return ms > LONG_POLL_MS && (call.watchesDrain || call.provided?.neverShed?.has(call.method) === true)
+function hasUpload(call: IncomingCall): boolean {
+  return call.args.some((arg) => arg instanceof ReceivedItems)
 }
 
-function isFailure(error: unknown, declaredErrors: object | undefined): boolean {
-  if (error === undefined || isRpcError(error, 'CANCELLED') || isRpcError(error, 'CLOSED')) return false
-  return declaredCode(error, declaredErrors) === undefined
+/** Whether the duration of a call says nothing about its handler's speed, as for a returned stream or a long poll. */
+function isOpenEnded(call: IncomingCall, ms: number): boolean {
+  if (call.isUntimedStream(ms) || (!hasUpload(call) && call.args.some(isAsyncIterable))) return true
+  return ms > LONG_POLL_MS && (call.watchesDrain || call.provided?.neverShed?.has(call.method) === true)
 }
 
 /** Returns the first failure among the results of a call to all instances. Middleware may have replaced the results. */

@@ -6,7 +6,7 @@
 import { type GroupBacklog, type Party, TRAFFIC_ROWS_MAX } from '../../node/diagnostics/traffic.js'
 import { clip } from '../doctor/responses.js'
 
-/** The fields have the meaning that they have in `ServedTraffic` and `EdgeTraffic`. */
+/** The fields have the meaning that they have in `ServedTraffic` and `EdgeTraffic`, but durations include uploads. */
 export interface TrafficRow {
   /** The caller. It is undefined in a row of the node that handled the calls. */
   readonly from: Party | undefined
@@ -19,6 +19,8 @@ export interface TrafficRow {
   readonly code?: string | undefined
   readonly latency: FlatDurations
   readonly own: FlatDurations
+  /** Present if the durations include uploads. */
+  readonly withoutUploads?: Pick<TrafficRow, 'latency' | 'own'>
   readonly inFlight?: number | undefined
 }
 
@@ -111,9 +113,9 @@ function isBadTrial({ count, failed, passedOn, latency, own }: TrafficRow): bool
   return isSmall && (failed - passedOn === count || own.sumMs / count >= TRIAL_SLOW_MS)
 }
 
-function bytesOf({ from, to, method, latency, own }: TrafficRow): number {
+function bytesOf({ from, to, method, latency, own, withoutUploads }: TrafficRow): number {
   const characters = (from?.name.length ?? 0) + to.name.length + method.length
-  return ROW_BYTES + 2 * characters + 8 * (latency.buckets.length + own.buckets.length)
+  return ROW_BYTES + 2 * characters + (withoutUploads ? 16 : 8) * (latency.buckets.length + own.buckets.length)
 }
 
 function tryParseRow(fields: Fields, isEdge: boolean): TrafficRow | undefined {
@@ -129,7 +131,19 @@ function tryParseRow(fields: Fields, isEdge: boolean): TrafficRow | undefined {
   if (failed > count || passedOn > failed) return undefined
   const code = isName(fields['code']) && /^[A-Z_]{1,32}$/.test(fields['code']) ? fields['code'] : undefined
   const inFlight = isCount(fields['inFlight']) ? fields['inFlight'] : undefined
-  return { from, to, method, count, failed, passedOn, refused, code, latency, own, inFlight }
+  const row = { from, to, method, count, failed, passedOn, refused, code, latency, own, inFlight }
+  return isEdge ? row : withUploads(row, fieldsOf(fields['uploads']))
+}
+
+function withUploads(row: TrafficRow, uploads: Fields): TrafficRow {
+  const [latency, own] = [tryParseDurations(uploads['latency']), tryParseDurations(uploads['own'])]
+  if (latency === undefined || own === undefined) return row
+  const withoutUploads = { latency: row.latency, own: row.own }
+  return { ...row, latency: concat(row.latency, latency), own: concat(row.own, own), withoutUploads }
+}
+
+function concat(a: FlatDurations, b: FlatDurations): FlatDurations {
+  return { sumMs: a.sumMs + b.sumMs, buckets: a.buckets.concat(b.buckets) }
 }
 
 function tryParseParty(value: unknown): Party | undefined {

@@ -54,6 +54,7 @@ class ServedRow extends CallRow {
   passedOn = 0
   refused = 0
   readonly own = new DurationSum()
+  uploads: { readonly latency: DurationSum; readonly own: DurationSum } | undefined
   readonly by: Party
   readonly method: string
 
@@ -95,8 +96,10 @@ export class TrafficTable {
     if (outcome === 'failed' || outcome === 'passed-on') row.failed++
     if (outcome === 'passed-on') row.passedOn++
     if (ms === undefined) return
-    row.latency.add(ms)
-    row.own.add(ownMs)
+    if (call.isUpload) row.uploads ??= { latency: new DurationSum(), own: new DurationSum() }
+    const { latency, own } = (call.isUpload && row.uploads) || row
+    latency.add(ms)
+    own.add(ownMs)
   }
 
   addEdge(sample: EdgeSample): void {
@@ -112,10 +115,11 @@ export class TrafficTable {
   /** Returns the rows and empties the table. */
   take(): Pick<Traffic, 'served' | 'edges' | 'omitted'> {
     const rows = {
-      served: Array.from(this.#served.values(), (row) => ({
+      served: Array.from(this.#served.values(), ({ uploads, ...row }) => ({
         ...row,
         latency: row.latency.read(),
         own: row.own.read(),
+        ...(uploads && { uploads: { latency: uploads.latency.read(), own: uploads.own.read() } }),
       })),
       edges: Array.from(this.#edges.values(), (row) => ({ ...row, latency: row.latency.read() })),
       omitted: this.#omitted,

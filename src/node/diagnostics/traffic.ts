@@ -42,15 +42,17 @@ export interface ServedTraffic {
   readonly count: number
   /** Calls that failed or timed out. Cancellations and errors that the contract declares do not count. */
   readonly failed: number
-  /** How many of `failed` are due to a downstream call that failed or took most of the time, or began unwatched. */
+  /** How many of `failed` are due to a failed downstream call, spent most of their time waiting, or began unwatched. */
   readonly passedOn: number
   readonly refused: number
   /** The error code of most failed and refused calls, or any of their codes if none has a majority. */
   readonly code?: string | undefined
-  /** Streams, long polls and refused calls are not timed. */
+  /** Excludes streams, uploads, long polls and refused calls. */
   readonly latency: Durations
   /** The part of `latency` in which the handler was not waiting for a shoal call or for `publish`. */
   readonly own: Durations
+  /** The same two durations for uploads. Waiting for the caller's data is not own time. Earlier versions omit this. */
+  readonly uploads?: { readonly latency: Durations; readonly own: Durations }
   /** The running calls of a method at the end of the interval, however old. Earlier versions do not send it. */
   readonly inFlight?: number
 }
@@ -67,7 +69,7 @@ export interface EdgeTraffic {
   /** Includes calls that were refused, timed out or found no instance, and events that the group did not accept. */
   readonly failed: number
   readonly code?: string | undefined
-  /** For events, the duration of `publish`. Streams are not timed. */
+  /** For events, the duration of `publish`. Streams and uploads are not timed. */
   readonly latency: Durations
 }
 

@@ -46,8 +46,8 @@ export class CallWaits {
   }
 
   /** Counts the time until the answer settles. Returns a new promise, so that an unhandled rejection is still reported. */
-  track(answer: Promise<unknown>, now: () => number): Promise<unknown> {
-    const wait = { startedAt: now() }
+  track<Answer>(answer: Promise<Answer>, now: () => number, startedAt: number = now()): Promise<Answer> {
+    const wait = { startedAt }
     this.begin(wait)
     return answer.finally(() => this.end(wait, now()))
   }

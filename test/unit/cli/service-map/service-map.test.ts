@@ -82,6 +82,27 @@ describe('the service map', () => {
     expect(map.edges).toMatchObject([{ from: 'process:web', to: 'service:cart', stats: { perSecond: 20, meanMs: 8 } }])
   })
 
+  const uploading = (uploads: unknown): NodeRow =>
+    reporting('files', {
+      served: [served(service('files'), 0, 0, { latency: durations(0, 0), own: durations(0, 0), uploads })],
+    })
+
+  it.each([
+    [2_000, 'files cause own work takes 2000 ms'],
+    [5, 'files healthy'],
+  ])('judges long uploads by their own time of %i ms', (ownMs, verdict) => {
+    const files = uploading({ latency: durations(20, 9_000), own: durations(20, ownMs) })
+    const edges = [edge(PROCESS, service('files'), 0, { latency: durations(0, 0) })]
+    const map = mapOf([files, reporting('web', { edges })], 'files')
+    expect(verdictsOf(map)).toEqual(['web healthy', verdict])
+    expect(map.vertices[1]?.stats).toMatchObject({ meanMs: 9_000, ownMs })
+  })
+
+  it('ignores invalid durations of uploads, and keeps their row', () => {
+    const map = mapOf([uploading({ latency: durations(20, 9_000), own: { sumMs: 'long' } })], 'files')
+    expect(map.vertices[0]?.stats).toMatchObject({ perSecond: 10, meanMs: null })
+  })
+
   it('draws events for subscribers without a group to their processes', () => {
     const publisher = reporting('web', { edges: [edge(PROCESS, PROCESS, 1, { method: 'price.changed' })] })
     const listening = (node: string, method: string) => reporting(node, { served: [served(PROCESS, 1, 1, { method })] })

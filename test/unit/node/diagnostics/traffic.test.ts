@@ -146,6 +146,50 @@ describe('the own time of a handler', () => {
   })
 })
 
+describe.each(['remote', 'local'])('a %s upload', (kind) => {
+  async function* chunks(count: number, gapMs: number): AsyncGenerator<number> {
+    for (let chunk = 0; chunk < count; chunk++) {
+      if (gapMs > 0) await net.sleep(gapMs)
+      yield chunk
+    }
+  }
+
+  async function uploadRow(input: AsyncIterable<number>, { beforeMs = 0, eachMs = 0, afterMs = 0 }) {
+    const save = async (upload: AsyncIterable<number>): Promise<void> => {
+      await net.sleep(beforeMs)
+      for await (const _ of upload) await net.sleep(eachMs)
+      await net.sleep(afterMs)
+    }
+    await net.run(api.provide('files', { save }))
+    const caller = kind === 'local' ? api : web
+    const { traffic } = await statsOf(api, () => caller.callCb('files', 'save', [input], { timeout: 60_000 }))
+    expect(traffic.served).toMatchObject([{ latency: { buckets: [] }, own: { buckets: [] } }])
+    for (const { latency } of traffic.edges) expect(latency.buckets).toEqual([])
+    return traffic.served[0]!
+  }
+
+  it('is timed in a separate field, and the work before and after the transfer is own time', async () => {
+    const { uploads } = await uploadRow(chunks(4, 1_000), { beforeMs: 300, afterMs: 700 })
+    expect(uploads?.latency.sumMs).toBeCloseTo(5_000, -2)
+    expect(uploads?.own.sumMs).toBeCloseTo(1_000, -2)
+  })
+
+  it('has own time if its handler is slower than its caller', async () => {
+    const { uploads } = await uploadRow(chunks(10, 0), { eachMs: 200 })
+    expect(uploads?.own.sumMs).toBeCloseTo(2_000, -2)
+  })
+
+  it.each([
+    ['has ended', 100, 1],
+    ['is still running', 1_000, 0],
+  ])('has almost no own time if its handler keeps up with a slow caller, and it %s', async (_name, length, ended) => {
+    const { uploads, count } = await uploadRow(chunks(length, 100), { eachMs: 20 })
+    expect(count).toBe(ended)
+    expect(uploads?.latency.sumMs).toBeGreaterThan(9_900)
+    expect(uploads?.own.sumMs).toBeLessThan(50)
+  })
+})
+
 describe('the failure of a handler', () => {
   const throwing = (error: Error): Promise<never> => net.sleep(50).then(() => Promise.reject(error))
 
