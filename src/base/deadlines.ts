@@ -86,6 +86,11 @@ export class Deadlines {
     if (this.#size === 0) this.#timer?.unref()
   }
 
+  /** The list must not change during the iteration. */
+  *entries(): Generator<Expiring> {
+    for (let entry = this.#first; entry !== undefined; entry = entry.after) yield entry
+  }
+
   /** Stops the timer, and removes and returns the remaining entries without expiring them. */
   stop(): Expiring[] {
     this.#disarm()

@@ -5,6 +5,7 @@ import { type CallCounts, type Rpc, sumOf, type Tally } from '../../rpc/index.js
 import { VERSION } from '../version.js'
 import { type LoopTimes, loopTimes, loopUtilization, memoryUsage } from './process-usage.js'
 import type { Traffic } from './traffic.js'
+import type { UnfinishedCalls } from './unfinished-calls.js'
 
 /** The name of the built-in module that serves the CLI. Calls to this module are excluded from all stats. */
 export const NODE_MODULE = 'shoal.node'
@@ -43,6 +44,8 @@ export interface NodeStats {
   readonly memoryUsed?: number
   /** Present if the reader of the stats stream asked for it. */
   readonly traffic?: Traffic
+  /** The running and waiting calls at the end of the interval. Present if the reader asked for `traffic`. */
+  readonly unfinished?: readonly UnfinishedCalls[]
 }
 
 export interface CounterSources {

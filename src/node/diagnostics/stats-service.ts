@@ -6,7 +6,7 @@ import { formatHostPort } from '../../base/address.js'
 import type { Clock } from '../../base/clock.js'
 import { invalidArgument } from '../../base/errors.js'
 import { describe } from '../../base/names.js'
-import { EVENTS_SERVICE } from '../../events/index.js'
+import { EVENTS_SERVICE, type Events } from '../../events/index.js'
 import type { Membership } from '../../membership/index.js'
 import { hasRun } from '../../metrics/call-series.js'
 import { LoopLag } from '../../metrics/loop-lag.js'
@@ -17,10 +17,12 @@ import type { NodeReport, Reporter } from './report.js'
 import type { StatsHistory } from './stats-history.js'
 import type { StatsRequest } from './traffic.js'
 import type { TrafficMeter } from './traffic-meter.js'
+import { unfinishedCalls } from './unfinished-calls.js'
 
 export { NODE_MODULE, type NodeStats }
 
 interface StatsSources extends CounterSources {
+  readonly events: Pick<Events, 'running' | 'groups'>
   readonly traffic: TrafficMeter
   readonly membership: Pick<Membership, 'onPacket'>
   readonly minute: StatsHistory
@@ -103,7 +105,7 @@ async function* streamStats(
         madeP50Ms: made.quantile(0.5) ?? null,
         madeP99Ms: made.quantile(0.99) ?? null,
         loopLagMs: lag.take(),
-        ...(traffic && { traffic: traffic.take() }),
+        ...(traffic && { traffic: traffic.take(), unfinished: unfinishedCalls(sources) }),
       }
       served.clear()
       made.clear()

@@ -1,0 +1,102 @@
+/**
+ * Lists the calls that are running on this node or waiting for a concurrency slot, for the CLI. The list is computed on
+ * demand, so it includes calls that began before the CLI connected. The field names are part of the wire protocol.
+ */
+import type { Clock } from '../../base/clock.js'
+import { isBuiltIn } from '../../base/names.js'
+import type { Events } from '../../events/index.js'
+import { type IncomingCallState as IncomingCall, isAsyncIterable, isFull, type Rpc } from '../../rpc/index.js'
+import { type Party, TRAFFIC_ROWS_MAX } from './traffic.js'
+
+/** The unfinished calls of one method or subscriber on one node. Waiting calls have one row for each `from`. */
+export interface UnfinishedCalls {
+  /** `pattern` stands for a subscriber without a group. */
+  readonly kind: 'service' | 'group' | 'pattern'
+  readonly name: string
+  /** For a group, the pattern of the running handlers. It is '' for waiting events, and for the kind `pattern`. */
+  readonly method: string
+  readonly running: number
+  readonly oldestMs: number | null
+  /** The calls or events that are queued on this node. */
+  readonly waiting: number
+  /** The code on this node that made the waiting calls. Absent for events, and for calls queued at their callee. */
+  readonly from?: Party | undefined
+  /** The events that a subscriber without a group has dropped since a handler last returned. */
+  readonly dropped: number
+  /** The limit whose slots are all taken: that of the method or subscriber, or that of the whole service. */
+  readonly fullLimit: 'own' | 'service' | null
+  /** The time in which no call has started or finished. It is `null` if a running call may take any time. */
+  readonly quietMs: number | null
+  /** The slowest finished call since the service started, or `null` if no call has succeeded. */
+  readonly slowestMs: number | null
+}
+
+interface UnfinishedSources {
+  readonly clock: Clock
+  readonly rpc: Pick<Rpc, 'incomingCalls' | 'queuedCalls'>
+  readonly events: Pick<Events, 'groups'>
+}
+
+type Target = Pick<UnfinishedCalls, 'kind' | 'name' | 'method' | 'from'>
+type Row = { -readonly [Name in keyof UnfinishedCalls]: UnfinishedCalls[Name] }
+
+const NO_CALLS = { running: 0, oldestMs: null, waiting: 0, dropped: 0, fullLimit: null, quietMs: null, slowestMs: null }
+
+/** Returns at most `TRAFFIC_ROWS_MAX` rows, with full limits and waiting calls first. */
+export function unfinishedCalls({ clock, rpc, events }: UnfinishedSources): UnfinishedCalls[] {
+  const now = clock.monotonicMs()
+  const rows = new Map<string, Row>()
+  const rowOf = (target: Target): Row => {
+    const key = [target.kind, target.name, target.method, target.from?.kind, target.from?.name].join('\0')
+    if (!rows.has(key)) rows.set(key, { ...target, ...NO_CALLS })
+    return rows.get(key) as Row
+  }
+  for (const call of rpc.incomingCalls()) {
+    if (call.group === undefined && isBuiltIn(call.service)) continue
+    if (call.waiting?.slot !== undefined) rowOf(targetOf(call)).waiting++
+    else if (call.provided !== undefined) addRunning(rowOf(targetOf(call)), call, now)
+  }
+  for (const { service, method, parent } of rpc.queuedCalls()) {
+    if (!isBuiltIn(service)) rowOf({ kind: 'service', name: service, method, from: callerOf(parent) }).waiting++
+  }
+  for (const { group, held, queued } of events.groups())
+    if (held + queued > 0) rowOf({ kind: 'group', name: group, method: '' }).waiting += held + queued
+  return [...rows.values()]
+    .sort((a, b) => Number(b.fullLimit !== null) - Number(a.fullLimit !== null) || b.waiting - a.waiting)
+    .slice(0, TRAFFIC_ROWS_MAX)
+}
+
+function targetOf({ service, method, group }: IncomingCall): Target {
+  if (group === undefined) return { kind: 'service', name: service, method }
+  return group === '' ? { kind: 'pattern', name: method, method: '' } : { kind: 'group', name: group, method }
+}
+
+function callerOf(handler: IncomingCall | undefined): Party {
+  if (handler?.group) return { kind: 'group', name: handler.group }
+  return handler && !isBuiltIn(handler.service)
+    ? { kind: 'service', name: handler.service }
+    : { kind: 'process', name: '' }
+}
+
+function addRunning(row: Row, call: IncomingCall, now: number): void {
+  const finished = call.finishedCalls
+  const ageMs = now - (call.lookedAt ?? now)
+  const quietMs = row.running++ === 0 ? ageMs : row.quietMs
+  row.oldestMs = Math.max(row.oldestMs ?? 0, ageMs)
+  row.fullLimit ??= fullLimitOf(call)
+  if (finished === undefined) return
+  row.quietMs = quietMs === null || mayTakeAnyTime(call) ? null : Math.min(quietMs, ageMs, now - finished.lastAt)
+  if (finished.hasSucceeded) row.slowestMs = Math.max(row.slowestMs ?? 0, finished.slowestMs)
+  if (row.kind === 'pattern') row.dropped = Math.max(row.dropped, finished.refusedSince)
+}
+
+function fullLimitOf({ source: { subscriber }, methodLoad, provided }: IncomingCall): Row['fullLimit'] {
+  if (subscriber !== undefined) return subscriber.load.count === subscriber.maxInFlight ? 'own' : null
+  if (isFull(methodLoad?.capacity)) return 'own'
+  return isFull(provided) ? 'service' : null
+}
+
+/** Whether the call is a stream that has sent an item, an upload, or a long poll. */
+function mayTakeAnyTime({ hasSentItem, args, watchesDrain, provided, method }: IncomingCall): boolean {
+  return hasSentItem || args.some(isAsyncIterable) || watchesDrain || provided?.neverShed?.has(method) === true
+}

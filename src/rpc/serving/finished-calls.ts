@@ -1,0 +1,25 @@
+/** Remembers how long the calls of one method or subscriber have taken, so that the CLI can tell hung from slow. */
+
+interface EndedCall {
+  readonly handler: unknown
+  readonly lookedAt: number | undefined
+  isCancelled(): boolean
+  isFinished(): boolean
+}
+
+export class FinishedCalls {
+  slowestMs = 0
+  lastAt: number = Number.NEGATIVE_INFINITY
+  /** A call that fails or is cancelled may end early, so only a success shows how long the work takes. */
+  hasSucceeded = false
+  /** The events that a subscriber has refused at its concurrency limit since a handler last returned. */
+  refusedSince = 0
+
+  /** Records a handler that has returned or sent its first item. Ignores a handler that never ran or is overdue. */
+  record(call: EndedCall, now: number): void {
+    if (call.handler === undefined || (call.isCancelled() && !call.isFinished())) return
+    this.slowestMs = Math.max(this.slowestMs, now - (call.lookedAt ?? now))
+    this.lastAt = now
+    this.refusedSince = 0
+  }
+}
