@@ -26,7 +26,16 @@ import type { AnyFunction } from './methods.js'
 import { MiddlewareRunner } from './middleware.js'
 import type { CallableService } from './provided.js'
 import type { ServingOptions } from './service-table.js'
-import { codeOf, framesOf, hasOwnCode, isCancellation, looksLikeBug, placeOf, tracesOf } from './unexpected-errors.js'
+import {
+  codeOf,
+  framesOf,
+  hasOwnCode,
+  isCancellation,
+  isSystemError,
+  looksLikeBug,
+  placeOf,
+  tracesOf,
+} from './unexpected-errors.js'
 
 export interface HandlerRunnerOptions extends Pick<ServingOptions, 'behaviors' | 'exposeStacks' | 'onFault'> {
   readonly node: string
@@ -192,7 +201,7 @@ export class HandlerRunner {
     if (!this.#stackReads.tryTake(this.#options.now())) return
     const frames = framesOf(thrown)
     // A caller that waits learns all that there is to know about these errors.
-    if (!call.cast && (frames.length === 0 || hasOwnCode(thrown, frames))) return
+    if (!call.cast && (frames.length === 0 ? !isSystemError(thrown) : hasOwnCode(thrown, frames))) return
     const place = placeOf(frames, nameOf(call))
     const code = codeOf(thrown)
     if (!this.#errorPlaces.tryAdd(place, code)) return

@@ -84,6 +84,11 @@ export function hasOwnCode(thrown: unknown, frames: readonly string[]): boolean 
   return first !== undefined && !OUTSIDE_APPLICATION.test(first) && !looksLikeBug(thrown)
 }
 
+/** Whether a system call has failed. Such an error has no stack frames if it comes from a file stream or a callback. */
+export function isSystemError(thrown: unknown): boolean {
+  return tryText(thrown, 'syscall') !== undefined
+}
+
 /** Whether the error only says that work was stopped: by an abort signal, a drain, or the closing of the node. */
 export function isCancellation(thrown: unknown): boolean {
   if (tryText(thrown, 'name') === 'AbortError') return true

@@ -102,6 +102,28 @@ for (let i = 0; i < 5; i++) await call('get', ['\\u001b[2J\\n    at forged (/app
   expect(warnings[0]!.length).toBeLessThan(5_000)
 })
 
+it("prints a system error of a file stream once, and nothing if the caller's upload fails or is cancelled", async () => {
+  const { warnings, lines } = await run(`
+const { createReadStream, createWriteStream } = await import('node:fs')
+const { once } = await import('node:events')
+const { PassThrough } = await import('node:stream')
+const { pipeline } = await import('node:stream/promises')
+const [writeError] = await once(createWriteStream('no such folder/file'), 'error')
+const [readError] = await once(createReadStream('no such file'), 'error')
+await provide('users', {
+  save: () => Promise.reject(writeError),
+  receive: (upload) => pipeline(upload, new PassThrough().resume()).finally(() => console.log('ended')),
+})
+async function* chunks(interrupt) { yield 'a'; await net.sleep(100); await interrupt(); await net.sleep(100) }
+for (let i = 0; i < 3; i++) await call('save')
+await call('receive', [chunks(() => Promise.reject(readError))])
+const cancel = new AbortController()
+await call('receive', [chunks(() => cancel.abort(readError))], { signal: cancel.signal })
+await call('receive', [chunks(() => caller.close())])`)
+  expect(lines).toEqual(['ended', 'ended', 'ended'])
+  expect(warnings).toEqual([expect.stringMatching(/users\.save.*\nError: ENOENT/)])
+})
+
 it('takes an error with a code as deliberate only if the application created it', async () => {
   const { warnings } = await run(`
 const { readFileSync } = await import('node:fs')
