@@ -48,7 +48,12 @@ export async function loadTest(
   await using caller = await Caller.connect(view, settings, options)
   const onFailure = ({ code, executed, message }: Failure, { origin = 'the call' }: Arguments): void => {
     if (executed !== 'no' || !FINAL_CODES.has(code)) return
-    refusal ??= new CliError('failed', `${origin} was refused: ${code}: ${message}`)
+    // Nodes do not advertise which methods are streams, so only the refusal reveals it.
+    const isStream = code === 'NO_METHOD' && message.includes(' with a stream: ')
+    const problem = isStream
+      ? `${options.service}.${options.method} returns a stream, and bench cannot test streams: choose a method that returns a single value`
+      : `${origin} was refused: ${code}: ${message}`
+    refusal ??= new CliError('failed', problem)
     ended.abort()
   }
   const call = (args: Arguments): SentCall => caller.call(args)

@@ -132,6 +132,13 @@ it('a line that is refused in the middle of a run ends the run with a report', a
   expect([code, JSON.parse(out).calls, err]).toEqual([1, 2, expect.stringMatching(/line 3 of .* was refused/)])
 })
 
+it('says that it cannot test a method that returns a stream', async () => {
+  const node = await cluster.start('logs')
+  await node.provide('logs', { async *read() {} })
+  const { code, err } = await cluster.shoal('bench logs.read --force --duration 1h')
+  expect([code, err]).toEqual([1, expect.stringContaining('logs.read returns a stream, and bench cannot test streams')])
+})
+
 it('reads a long file in turn, with a very long string and a replacement character', async () => {
   const texts = [...Array<string>(10_000).fill('a'), 'x'.repeat(10 * 2 ** 20), '\uFFFD"12345678901234567890']
   const argumentsOf = readArguments(await fileWith(texts.map((text) => JSON.stringify([text])).join('\r')))
