@@ -64,6 +64,8 @@ export function readGauges(samples: readonly NodeStats[]): GaugeValues {
   const mean = (key: Key): number | null => aggregate(key, (values) => values.reduce((a, b) => a + b) / values.length)
   const percent = (part: number | null, whole: number | null = 1): number | null =>
     part === null || whole === null ? null : part === 0 ? 0 : Math.min(100, (100 * part) / whole)
+  const madeFailed = mean('madeFailedPerSecond')
+  const streamsFailed = mean('madeStreamsFailedPerSecond') ?? 0
   return {
     calls: mean('callsPerSecond'),
     failed: percent(mean('failedPerSecond'), mean('callsPerSecond')),
@@ -72,7 +74,7 @@ export function readGauges(samples: readonly NodeStats[]): GaugeValues {
     p99: peak('p99Ms'),
     running: latest('inFlight'),
     made: mean('madePerSecond'),
-    madeFailed: percent(mean('madeFailedPerSecond'), mean('madePerSecond')),
+    madeFailed: percent(madeFailed === null ? null : madeFailed + streamsFailed, mean('madePerSecond')),
     madeP99: peak('madeP99Ms'),
     busy: percent(mean('loopBusy')),
     lag: peak('loopLagMs'),

@@ -33,6 +33,8 @@ export interface NodeStats {
   /** Outgoing calls. `madeFailedPerSecond` counts those that failed after all attempts. */
   readonly madePerSecond?: number
   readonly madeFailedPerSecond?: number
+  /** Outgoing streams that failed after their first item or by `itemTimeout`. `madeFailedPerSecond` leaves them out. */
+  readonly madeStreamsFailedPerSecond?: number
   /** The median duration of outgoing calls, or `null` if there were none. */
   readonly madeP50Ms?: number | null
   readonly madeP99Ms?: number | null
@@ -59,6 +61,7 @@ export interface CounterSnapshot {
   readonly at: number
   readonly served: CallCounts
   readonly made: CallCounts
+  readonly failedStreams: number
   readonly loop: LoopTimes
 }
 
@@ -71,6 +74,7 @@ export function snapshotCounters({ clock, rpc }: CounterSources): CounterSnapsho
     at: clock.monotonicMs(),
     served: { ...sumOf(rpc.services.counters.all().filter(isApplicationCall)), refused },
     made: sumOf(rpc.counters.all().filter(isApplicationCall)),
+    failedStreams: rpc.counters.failedStreams,
     loop: loopTimes(),
   }
 }
@@ -82,8 +86,9 @@ export function snapshotCounters({ clock, rpc }: CounterSources): CounterSnapsho
 export function statsBetween(before: CounterSnapshot, now: CounterSnapshot, sources: CounterSources): NodeStats {
   const { clock, rpc, events } = sources
   const { services } = rpc
+  const perSecond = (count: number): number => (1_000 * count) / Math.max(1, now.at - before.at)
   const rate = (side: 'served' | 'made', count: keyof CallCounts): number =>
-    (1_000 * (now[side][count] - before[side][count])) / Math.max(1, now.at - before.at)
+    perSecond(now[side][count] - before[side][count])
   const memory = memoryUsage()
   return {
     version: VERSION,
@@ -98,6 +103,7 @@ export function statsBetween(before: CounterSnapshot, now: CounterSnapshot, sour
     failedPerSecond: rate('served', 'failed'),
     madePerSecond: rate('made', 'calls'),
     madeFailedPerSecond: rate('made', 'failed'),
+    madeStreamsFailedPerSecond: perSecond(now.failedStreams - before.failedStreams),
     madeP50Ms: null,
     madeP99Ms: null,
     loopBusy: loopUtilization(before.loop, now.loop),

@@ -68,6 +68,12 @@ it('shows a stall for ten seconds', () => {
   expect([after(9_000), after(11_000)]).toEqual(['stalls', 'alive'])
 })
 
+it('adds the failed streams to the failed outgoing calls', () => {
+  const web = rowNamed('web', { madePerSecond: 200, madeFailedPerSecond: 50, madeStreamsFailedPerSecond: 30 })
+  const [header, row] = textsOf([web], ALL).map(cellsOf)
+  expect(row?.[header!.indexOf('MFAIL%')]).toBe('40')
+})
+
 it('prints all columns and the plain state for scripts, with dashes for stats that an older node lacks', () => {
   const web = rowNamed('web', { callsPerSecond: 0, madePerSecond: 200, madeFailedPerSecond: 50, madeP99Ms: 40 })
   const lines = textsOf([web, { ...rowNamed('old'), stats: OLD_STATS }], ALL)

@@ -1,7 +1,7 @@
 /** Tests the traffic that a node reports by service, method and consumer group, in virtual time. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { currentCall, defineService, detached, method, type ShoalNode } from '../../../../src/index.js'
+import { currentCall, defineService, detached, method, type ShoalNode, stream } from '../../../../src/index.js'
 import { Percentiles } from '../../../../src/node/diagnostics/percentiles.js'
 import type { NodeReport } from '../../../../src/node/diagnostics/report.js'
 import { NODE_MODULE, type NodeStats } from '../../../../src/node/diagnostics/stats-service.js'
@@ -187,6 +187,44 @@ describe.each(['remote', 'local'])('a %s upload', (kind) => {
     expect(count).toBe(ended)
     expect(uploads?.latency.sumMs).toBeGreaterThan(9_900)
     expect(uploads?.own.sumMs).toBeLessThan(50)
+  })
+})
+
+describe('an outgoing stream', () => {
+  const Feed = defineService(
+    'feed',
+    { version: '1.0.0', errors: { GONE: z.string() } },
+    { read: stream<[string[]], string>({ itemTimeout: 300 }) },
+  )
+  async function* read(steps: string[]): AsyncGenerator<string> {
+    for (const step of steps) {
+      await net.sleep(step === 'stall' ? 500 : 10)
+      if (step === 'throw') throw new Error('cursor lost')
+      if (step === 'gone') throw Feed.errors.GONE('')
+      yield step
+    }
+  }
+
+  it.each([
+    ['fails before its first item', ['throw'], 1, 0],
+    ['fails after its first item', ['item', 'throw'], 0, 1],
+    ['times out before its first item', ['stall'], 0, 1],
+    ['times out after its first item', ['item', 'stall'], 0, 1],
+    ['ends with a declared error', ['item', 'gone'], 0, 0],
+    ['is closed by its reader', ['close', 'throw'], 0, 0],
+    ['is aborted by its reader', ['abort', 'stall'], 0, 0],
+  ])('that %s counts as a failure at most once', async (_name, steps, calls, streams) => {
+    await net.run(api.provide(Feed, { read }))
+    const cancel = new AbortController()
+    const work = async (): Promise<void> => {
+      for await (const step of web.stub(Feed, { signal: cancel.signal }).read(steps)) {
+        if (step === 'close') break
+        if (step === 'abort') cancel.abort()
+      }
+    }
+    const stats = await statsOf(web, work, 1_000)
+    expect(stats).toMatchObject({ madePerSecond: 1, madeFailedPerSecond: calls, madeStreamsFailedPerSecond: streams })
+    expect(edgesOf(stats.traffic)).toEqual([`process > service feed read ${calls + streams}/1`])
   })
 })
 
