@@ -8,8 +8,8 @@ import type { ShoalNode } from '../../../src/index.js'
 import { JoinStatus } from '../../../src/membership/seeds/join-status.js'
 import { createTestNetwork } from '../../../src/testing/index.js'
 import { base64, KEY_A, KEY_B } from '../../support/membership/gossip-encryption.js'
+import { freePort } from '../../support/network/free-ports.js'
 import { TestNodes } from '../../support/nodes/test-nodes.js'
-import { closedPort } from '../../support/rpc/call-scene.js'
 import { until } from '../../support/until.js'
 
 function ownNodes({ onTestFinished }: TestContext): TestNodes {
@@ -46,14 +46,14 @@ it.concurrent('a seed address without a node behind it does not count as a refus
   const proxy = createServer((socket) => socket.on('error', () => {}).destroy()) // A proxy without a backend.
   await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve))
   context.onTestFinished(() => void proxy.close())
-  const ports = [await closedPort(), (proxy.address() as AddressInfo).port]
+  const ports = [await freePort(), (proxy.address() as AddressInfo).port]
   const node = await ownNodes(context).start('first', { seeds: ports.map((port) => `127.0.0.1:${port}`) })
   expect(node.health().cluster?.why).toBe(NO_SEED_ANSWERED)
 })
 
 it.concurrent('nodes that start concurrently with each other as seeds all become ready', async (context) => {
   const nodes = ownNodes(context)
-  const ports = await Promise.all([closedPort(), closedPort(), closedPort()])
+  const ports = await Promise.all([freePort(), freePort(), freePort()])
   const seeds = ports.map((port) => `127.0.0.1:${port}`)
   const all = await Promise.all(seeds.map((bind, index) => nodes.start(`n${index}`, { bind, seeds })))
   await until('all are ready', () => all.every((node) => node.health().ready))

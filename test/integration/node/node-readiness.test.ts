@@ -3,8 +3,8 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { afterEach, expect, it } from 'vitest'
 import { createNode, defineService, method } from '../../../src/index.js'
+import { freePort } from '../../support/network/free-ports.js'
 import { rejection, TestNodes } from '../../support/nodes/test-nodes.js'
-import { closedPort } from '../../support/rpc/call-scene.js'
 import { until } from '../../support/until.js'
 
 const nodes = new TestNodes()
@@ -15,7 +15,7 @@ function statusOf(address: string | undefined, path = '/ready'): Promise<number>
 }
 
 it('a node is live but not ready while createNode is still joining', async () => {
-  const bind = `127.0.0.1:${await closedPort()}`
+  const bind = `127.0.0.1:${await freePort()}`
   let giveUp = (): void => {}
   const seeds = [() => new Promise<string[]>((resolve) => (giveUp = () => resolve([])))]
   const options = { cluster: nodes.cluster, name: 'a', bind: '127.0.0.1:0', requireSeed: true } as const

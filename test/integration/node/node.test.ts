@@ -1,7 +1,8 @@
 /** A node as a cluster member: options, joining, events, leaving and inspection, with real sockets in one process. */
-import { createServer } from 'node:net'
+
 import { afterEach, describe, expect, it } from 'vitest'
 import { createNode, isShoalError, type Member, type MemberEvent, type RegistryEvent } from '../../../src/index.js'
+import { freePort } from '../../support/network/free-ports.js'
 import { memberOf, rejection, stateOf, TestNodes } from '../../support/nodes/test-nodes.js'
 import { until } from '../../support/until.js'
 
@@ -278,12 +279,7 @@ it('inspect returns a JSON snapshot of members, services, queues and drops', asy
   expect(b.inspect().rpc.handlers.served).toBe(1)
 })
 
-/** Returns a loopback address that was free a moment ago. */
-function closedPort(): Promise<string> {
-  return new Promise((resolve) => {
-    const server = createServer().listen(0, '127.0.0.1', () => {
-      const { port } = server.address() as { port: number }
-      server.close(() => resolve(`127.0.0.1:${port}`))
-    })
-  })
+/** Returns a loopback address on which nothing listens. */
+async function closedPort(): Promise<string> {
+  return `127.0.0.1:${await freePort()}`
 }

@@ -5,15 +5,8 @@
 import { getEventListeners } from 'node:events'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { FrameKind } from '../../../src/rpc/wire/frame.js'
-import {
-  CallScene,
-  callerOf,
-  closedPort,
-  outcomeOf,
-  type SceneOptions,
-  STAGES,
-  type Stage,
-} from '../../support/rpc/call-scene.js'
+import { freePort } from '../../support/network/free-ports.js'
+import { CallScene, callerOf, outcomeOf, type SceneOptions, STAGES, type Stage } from '../../support/rpc/call-scene.js'
 import { ScriptedCallee } from '../../support/rpc/scripted-callee.js'
 import { until } from '../../support/until.js'
 
@@ -249,7 +242,7 @@ async function expectNoLeakedCalls(scene: CallScene, fault: Fault): Promise<void
 async function failedDial(isRefused: boolean, end: string): Promise<string> {
   const peer = isRefused ? undefined : await ScriptedCallee.listen('callee')
   peer?.onConnection((socket) => socket.resetAndDestroy())
-  const caller = callerOf(peer?.port ?? (await closedPort()))
+  const caller = callerOf(peer?.port ?? (await freePort()))
   try {
     const failed = await outcomeOf(caller.callCb('test', 'get', [], { nodes: ['callee'] }))
     expect(failed).toBe(end)

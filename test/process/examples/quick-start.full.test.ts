@@ -5,22 +5,14 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { createNode } from '../../../src/index.js'
+import { freePort } from '../../support/network/free-ports.js'
 import { until } from '../../support/until.js'
 
 const ROOT = resolve(import.meta.dirname, '../../..')
 const children: ChildProcess[] = []
 let project = ''
+/** These ports replace the ports on the page. */
 let ports: readonly [string, string]
-
-/** Two different ports that are free for both UDP and TCP, to use in place of the ports on the page. */
-async function freePorts(): Promise<[string, string]> {
-  const options = { cluster: 'ports', bind: '127.0.0.1:0' }
-  const [first, second] = await Promise.all([createNode(options), createNode(options)])
-  const found: [string, string] = [first.address.split(':')[1]!, second.address.split(':')[1]!]
-  await Promise.all([first.close(), second.close()])
-  return found
-}
 
 function start(...args: string[]): { readonly child: ChildProcess; printed(text: string): Promise<unknown> } {
   const child = spawn(process.execPath, ['--import', import.meta.resolve('tsx'), ...args], { cwd: project })
@@ -33,7 +25,7 @@ function start(...args: string[]): { readonly child: ChildProcess; printed(text:
 
 beforeAll(async () => {
   project = await mkdtemp(join(tmpdir(), 'shoal-quick-start-'))
-  ports = await freePorts()
+  ports = [String(await freePort()), String(await freePort())]
   const page = await readFile(join(ROOT, 'docs/guide/getting-started.md'), 'utf8')
   for (const [, name = '', code = ''] of page.matchAll(/^```(?:ts|typescript)\n\/\/ (\w+\.ts)\n(.*?)^```/gms)) {
     const withPorts = code.replace(/794[67]/g, (port) => (port === '7946' ? ports[0] : ports[1]))

@@ -1,6 +1,6 @@
 /** Loads the built package as the programs of users do. */
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { Membership } from '../../../src/membership/index.js'
+import { freePort } from '../../support/network/free-ports.js'
 import { BuiltPackage, type ProgramResult } from '../../support/package/built-package.js'
 
 let built: BuiltPackage
@@ -40,7 +40,8 @@ swim.bootstrap(own === 0 ? [] : hosts, (error) => {
 `
 
 it('runs swim 0.6 programs with only the import changed, and all survivors detect a killed process', async () => {
-  const hosts = JSON.stringify(await freeAddresses(3))
+  const ports = [await freePort(), await freePort(), await freePort()]
+  const hosts = JSON.stringify(ports.map((port) => `127.0.0.1:${port}`))
   const run = (own: number, format: 'cjs' | 'mjs', door: string): Promise<ProgramResult> =>
     built.run(format, `${door}\nconst [hosts, own] = [${hosts}, ${own}]${SWIM_PROGRAM}`, { limitMs: 100_000 })
   const results = await Promise.all([
@@ -53,11 +54,3 @@ it('runs swim 0.6 programs with only the import changed, and all survivors detec
   const killed = process.platform === 'win32' ? { code: 1 } : { signal: 'SIGKILL' }
   expect(results).toMatchObject([survivor, survivor, { ...killed, stdout: '', stderr: '' }])
 })
-
-/** Loopback addresses that were free a moment ago. */
-async function freeAddresses(count: number): Promise<string[]> {
-  const start = (_: unknown, at: number) => Membership.start({ cluster: '', name: `${at}`, bind: '127.0.0.1:0' })
-  const probes = await Promise.all(Array.from({ length: count }, start))
-  await Promise.all(probes.map((probe) => probe.close()))
-  return probes.map(({ address }) => address)
-}

@@ -3,15 +3,12 @@
  * it is stopped or when this process exits.
  */
 import { type ChildProcess, execFile, spawn, spawnSync } from 'node:child_process'
-import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
-import { createServer } from 'node:net'
 import { promisify } from 'node:util'
+import { freePort } from '../network/free-ports.js'
 import { until } from '../until.js'
 
 const run = promisify(execFile)
-/** How many ports are tried to find one that is free for both TCP and UDP. */
-const PORT_TRIES = 20
 const START_TRIES = 3
 const PORT_TAKEN = 'address already in use'
 
@@ -255,31 +252,4 @@ export interface AgentPlan {
   readonly rpcAddress: string
   readonly join: readonly string[]
   readonly key: string | undefined
-}
-
-/** Returns a port that is currently free for both TCP and UDP on this host. */
-async function freePort(host: string): Promise<number> {
-  for (let tries = 0; tries < PORT_TRIES; tries++) {
-    const server = createServer().listen({ host, port: 0 })
-    await once(server, 'listening')
-    const { port } = server.address() as { port: number }
-    const free = await isFreeForUdp(host, port)
-    server.close()
-    await once(server, 'close')
-    if (free) return port
-  }
-  throw new Error(`no port of ${host} is free for both TCP and UDP`)
-}
-
-async function isFreeForUdp(host: string, port: number): Promise<boolean> {
-  const socket = createSocket('udp4')
-  try {
-    socket.bind({ address: host, port })
-    await once(socket, 'listening')
-    return true
-  } catch {
-    return false // The port is taken.
-  } finally {
-    socket.close()
-  }
 }

@@ -1,5 +1,6 @@
-/** Finds consecutive free ports on a loopback address, for tests of port ranges. */
+/** Finds free ports on loopback addresses, for tests that must know a port before a program binds it. */
 import { randomInt } from 'node:crypto'
+import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 
@@ -19,15 +20,29 @@ export interface PortRange {
 export async function freePortRange(count: number): Promise<PortRange> {
   const host = `127.${randomInt(100, 200)}.${randomInt(1, 255)}.${randomInt(1, 255)}`
   const port = randomInt(10_000, 15_000)
-  for (let offset = 0; offset < count; offset++) {
-    const server = createServer().listen(port + offset, host)
-    const failure = await once(server, 'listening').then(
-      () => undefined,
-      (error: NodeJS.ErrnoException) => error,
-    )
-    if (failure?.code === 'EADDRINUSE') return freePortRange(count)
-    if (failure !== undefined) throw failure
-    await once(server.close(), 'close')
-  }
+  for (let offset = 0; offset < count; offset++) if (!(await isFree(host, port + offset))) return freePortRange(count)
   return { host, port, text: `${host}:${port}-${port + count - 1}`, at: (offset) => `${host}:${port + offset}` }
+}
+
+const returnedPorts = new Set<number>()
+
+/**
+ * Returns a port that is free for TCP and UDP, and that this process has not been given before. A port that was found by
+ * binding port 0 would not stay free, because the OS assigns such ports to the sockets of other tests.
+ */
+export async function freePort(host: string = '127.0.0.1'): Promise<number> {
+  const port = randomInt(15_000, 32_000)
+  if (returnedPorts.has(port)) return freePort(host)
+  returnedPorts.add(port)
+  return (await isFree(host, port)) ? port : freePort(host)
+}
+
+async function isFree(host: string, port: number): Promise<boolean> {
+  const sockets = [createServer().listen(port, host), createSocket('udp4').bind(port, host)]
+  const results = await Promise.allSettled(sockets.map((socket) => once(socket, 'listening')))
+  await Promise.all(sockets.map((socket) => new Promise<unknown>((resolve) => socket.close(() => resolve(undefined)))))
+  const errors = results.flatMap((result) => (result.status === 'rejected' ? [result.reason] : []))
+  const unexpected = errors.find(({ code }) => code !== 'EADDRINUSE')
+  if (unexpected !== undefined) throw unexpected
+  return errors.length === 0
 }

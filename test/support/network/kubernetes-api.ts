@@ -7,12 +7,12 @@ import { generateKeyPairSync, randomBytes } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import type { IncomingMessage } from 'node:http'
 import { Agent, request } from 'node:https'
-import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { CertificateAuthority } from '../../../harness/certificates.js'
 import { ProcessOwner } from '../../../harness/process.js'
 import { until } from '../until.js'
+import { freePort } from './free-ports.js'
 
 // biome-ignore lint/suspicious/noExplicitAny: an object of the API; a missing field fails the test that reads it
 export type KubernetesObject = any
@@ -52,7 +52,7 @@ export class KubernetesApi {
   /** Resolves when the server is ready. It listens on 127.0.0.1, and its certificate is also valid for ::1. */
   static async start(): Promise<KubernetesApi> {
     for (let attempt = 1; ; attempt++) {
-      const [port = 0, ...etcdPorts] = await freePorts(3)
+      const [port, ...etcdPorts] = [await freePort(), await freePort(), await freePort()] as const
       const api = new KubernetesApi(port)
       try {
         await api.#launch(etcdPorts)
@@ -169,13 +169,4 @@ export class KubernetesApi {
     }
     await until('the API server is ready', isReady, { within: START_TIMEOUT_MS, every: 200, show: () => server.stderr })
   }
-}
-
-/** Holds all ports at once, so that they differ. */
-async function freePorts(count: number): Promise<number[]> {
-  const servers = Array.from({ length: count }, () => createServer())
-  await Promise.all(servers.map((server) => new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))))
-  const ports = servers.map((server) => (server.address() as AddressInfo).port)
-  await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))))
-  return ports
 }

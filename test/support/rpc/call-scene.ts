@@ -2,7 +2,6 @@
  * Brings one call to a given stage, so that a test can inject a failure there. The caller is real. The callee is
  * scripted, except at the stage `executing`. `close` releases everything.
  */
-import { createServer } from 'node:net'
 import { formatHostPort } from '../../../src/base/address.js'
 import { type Admission, currentCall, Rpc, type RpcOptions } from '../../../src/rpc/index.js'
 import { FrameKind, MORE_FLAG } from '../../../src/rpc/wire/frame.js'
@@ -221,15 +220,6 @@ export class RunningCallee {
       this.#begin()
     })
   }
-}
-
-/** Returns a loopback port on which nothing listens. */
-export async function closedPort(): Promise<number> {
-  const server = createServer()
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
-  const address = server.address()
-  await new Promise((resolve) => server.close(resolve))
-  return typeof address === 'object' && address !== null ? address.port : 0
 }
 
 export function callerOf(port: number, limits: RpcOptions['limits'] = LIMITS): Rpc {
