@@ -14,17 +14,13 @@ concurrency:
 
 jobs:
   test:
-    name: Node.js ${{ matrix.node }}
+    name: All checks on Node.js 24
     runs-on: ubuntu-latest
     timeout-minutes: 60
-    strategy:
-      fail-fast: false
-      matrix:
-        node: [22, 24, 26]
     # .ci/run expects Debian and root. The network namespaces of the full tests need a privileged container, and the
     # tests that kill processes need an init process to reap them.
     container:
-      image: node:${{ matrix.node }}-bookworm
+      image: node:24-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
@@ -34,12 +30,31 @@ jobs:
           persist-credentials: false
       - name: Trust the checkout, which belongs to another user than the container's root
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      # With micromamba, .ci/run also installs kube-apiserver, etcd, Deno, Bun and the Windows build of Node.js.
+      # With micromamba, .ci/run also installs kube-apiserver, etcd, Docker Compose, Deno and Bun.
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
       - name: Run all checks
         run: bash .ci/run
+
+  versions:
+    name: npm test on Node.js ${{ matrix.node }}
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        node: [20, 22, 26]
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: ${{ matrix.node }}
+      - run: npm ci
+      - run: npm test
 
   # The full tests need Linux, so these jobs run the commands that a new user tries first.
   platforms:

@@ -4,7 +4,7 @@ import { z } from 'zod'
 import { defineService, method, RpcError, type ShoalNode } from '../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
 import { isPromtoolMissing, Scrapes } from '../support/observability/fired-alerts.js'
-import { longerForRelease } from '../support/suite-size.js'
+import { itInReleaseSuite } from '../support/suite-size.js'
 
 const contractOf = (input: z.ZodType) =>
   defineService(
@@ -32,11 +32,6 @@ async function startProvider(charge: () => unknown = succeed, contract = Payment
   node.metrics()
   await net.run(node.provide(contract, { charge }))
   return node
-}
-
-/** Defines a variant of another test. Variants run only for a release, because each takes about half a second. */
-function itForRelease(title: string, test: () => Promise<void>): void {
-  if (longerForRelease(0, 1) === 1) it(title, test)
 }
 
 const charge = (): Promise<unknown> => web.stub(Payments).charge(5)
@@ -84,7 +79,7 @@ describe.skipIf(isPromtoolMissing)('an alert fires', () => {
     expect(await alertsOf()).toContain(ERROR_RATE)
   })
 
-  itForRelease('when a handler throws between typed errors', async () => {
+  itInReleaseSuite('when a handler throws between typed errors', async () => {
     let calls = 0
     await startProvider(() => (calls++ % 3 === 0 ? fail() : decline()))
     expect(await alertsOf()).toContain(ERROR_RATE)
@@ -107,11 +102,11 @@ describe.skipIf(isPromtoolMissing)('an alert fires', () => {
     expect(await alertsOf()).toContain(NODE_FAILS)
   })
 
-  itForRelease('when a service has never had an instance', async () => {
+  itInReleaseSuite('when a service has never had an instance', async () => {
     expect(await alertsOf()).toEqual(['ShoalHighErrorRate _OTHER'])
   })
 
-  itForRelease('when the only instance has crashed', async () => {
+  itInReleaseSuite('when the only instance has crashed', async () => {
     const provider = await startProvider()
     await net.run(charge())
     net.crash(provider)
@@ -128,7 +123,7 @@ describe.skipIf(isPromtoolMissing)('an alert fires', () => {
     expect(await alertsOf()).toContain(ERROR_RATE)
   })
 
-  itForRelease('when one-way calls do not match the schema', async () => {
+  itInReleaseSuite('when one-way calls do not match the schema', async () => {
     await startProvider()
     const alerts = await alertsOf(() => web.callCb('payments', 'charge', ['5'], { oneWay: true }))
     expect(alerts).toEqual([NODE_FAILS, 'ShoalOneWayCallsLost'])
@@ -152,7 +147,7 @@ describe.skipIf(isPromtoolMissing)('an alert fires', () => {
     expect(await alertsOf()).toEqual(expect.arrayContaining([ERROR_RATE, 'ShoalPeerUnreachable']))
   })
 
-  itForRelease('when the link to one of two instances is cut, although calls succeed', async () => {
+  itInReleaseSuite('when the link to one of two instances is cut, although calls succeed', async () => {
     const [provider] = [await startProvider(), await startProvider()]
     await net.settled()
     net.cut(web, provider)
@@ -204,7 +199,7 @@ describe.skipIf(isPromtoolMissing)('no alert fires', () => {
     expect(await alertsOf(() => Promise.all([charge(), web.callCb('payments', 'charge', [5])]))).toEqual([])
   })
 
-  itForRelease('for a method that is always cancelled', async () => {
+  itInReleaseSuite('for a method that is always cancelled', async () => {
     await startProvider(() => net.sleep(1_000))
     expect(await alertsOf(chargeAndCancel)).toEqual([])
   })

@@ -1,4 +1,4 @@
 import { codecsAgree } from '../support/rpc/codec-agreement.js'
 import { longerForRelease } from '../support/suite-size.js'
 
-codecsAgree(longerForRelease(8, 20))
+codecsAgree(longerForRelease(1, 20))

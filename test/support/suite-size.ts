@@ -29,6 +29,11 @@ export function itInFullSuite(title: string, test: () => void | Promise<void>): 
   if (IS_FULL_SUITE) it(title, test)
 }
 
+/** Defines a test that exists only in `npm run test:release`. */
+export function itInReleaseSuite(title: string, test: () => void | Promise<void>, timeoutMs?: number): void {
+  if (IS_RELEASE_SUITE) it(title, test, timeoutMs)
+}
+
 /**
  * The seed of a randomized test. `SEED=N` chooses it. Otherwise it is new in each run of `npm run test:release`, and
  * fixed in the other suites, because such tests also assert that their random input has reached each case.

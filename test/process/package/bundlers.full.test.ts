@@ -14,6 +14,7 @@ import { type Plugin, rollup } from 'rollup'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import webpack from 'webpack'
 import { BuiltPackage } from '../../support/package/built-package.js'
+import { IS_RELEASE_SUITE } from '../../support/suite-size.js'
 
 interface Job {
   readonly entry: string
@@ -70,9 +71,12 @@ beforeAll(async () => {
 
 afterAll(() => built?.remove())
 
-const COMBINATIONS = Object.entries(BUNDLERS).flatMap(([name, bundle]) =>
-  (['esm', 'cjs'] as const).map((format) => ({ name, bundle, format })),
-)
+const COMBINATIONS = Object.entries(BUNDLERS)
+  .flatMap(
+    ([name, bundle]) => (['esm', 'cjs'] as const).map((format) => ({ name, bundle, format })),
+    // The other bundlers take about 20 s for each bundle.
+  )
+  .filter(({ name }) => IS_RELEASE_SUITE || name === 'esbuild')
 
 describe.for(COMBINATIONS)('a bundle by $name as $format', ({ bundle, format }) => {
   /** Returns what the bundled program prints. */

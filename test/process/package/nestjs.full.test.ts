@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { afterEach, expect, it } from 'vitest'
+import { IS_RELEASE_SUITE } from '../../support/suite-size.js'
 
 const ROOT = resolve(import.meta.dirname, '../../..')
 const EXAMPLE = join(ROOT, 'examples/nestjs')
@@ -25,28 +26,32 @@ async function run(cwd: string, command: string, ...args: string[]): Promise<str
   return stdout
 }
 
-it.each([11, 12])('answers every request with Nest %i while one instance of each service is killed', async (major) => {
-  project = await mkdtemp(join(tmpdir(), 'shoal-nest-'))
-  const packed = await run(ROOT, 'npm', 'pack', '--silent', '--ignore-scripts', '--pack-destination', project)
-  await writeFile(join(project, 'package.json'), '{ "type": "module" }')
-  const nest = ['common', 'core', 'microservices', 'platform-express'].map((name) => `@nestjs/${name}@${major}`)
-  const others = ['reflect-metadata@0.2', 'rxjs@7', '@types/node@20']
-  const quiet = ['--no-audit', '--no-fund', '--prefer-offline']
-  await run(project, 'npm', 'install', ...quiet, `./${packed.trim()}`, ...nest, ...others)
+// The other tests of the transport use Nest 12.
+it.each(IS_RELEASE_SUITE ? [11, 12] : [11])(
+  'answers every request with Nest %i while one instance of each service is killed',
+  async (major) => {
+    project = await mkdtemp(join(tmpdir(), 'shoal-nest-'))
+    const packed = await run(ROOT, 'npm', 'pack', '--silent', '--ignore-scripts', '--pack-destination', project)
+    await writeFile(join(project, 'package.json'), '{ "type": "module" }')
+    const nest = ['common', 'core', 'microservices', 'platform-express'].map((name) => `@nestjs/${name}@${major}`)
+    const others = ['reflect-metadata@0.2', 'rxjs@7', '@types/node@20']
+    const quiet = ['--no-audit', '--no-fund', '--prefer-offline']
+    await run(project, 'npm', 'install', ...quiet, `./${packed.trim()}`, ...nest, ...others)
 
-  const files = (await readdir(EXAMPLE)).filter((name) => name.endsWith('.ts'))
-  for (const name of files) {
-    const text = await readFile(join(EXAMPLE, name), 'utf8')
-    const source = text
-      .replaceAll('../../src/index.js', 'shoal')
-      .replaceAll('../../src/nestjs/index.js', 'shoal/nestjs')
-    await writeFile(join(project, name), source)
-  }
-  await run(project, join(ROOT, 'node_modules/.bin/tsc'), ...OPTIONS.split(' '), ...files)
-  const output = await run(project, 'node', 'demo.js')
-  process.stdout.write(`Nest ${major}: ${output}`)
-  expect(output).toContain(' 0 failed')
+    const files = (await readdir(EXAMPLE)).filter((name) => name.endsWith('.ts'))
+    for (const name of files) {
+      const text = await readFile(join(EXAMPLE, name), 'utf8')
+      const source = text
+        .replaceAll('../../src/index.js', 'shoal')
+        .replaceAll('../../src/nestjs/index.js', 'shoal/nestjs')
+      await writeFile(join(project, name), source)
+    }
+    await run(project, join(ROOT, 'node_modules/.bin/tsc'), ...OPTIONS.split(' '), ...files)
+    const output = await run(project, 'node', 'demo.js')
+    process.stdout.write(`Nest ${major}: ${output}`)
+    expect(output).toContain(' 0 failed')
 
-  const server = "new (require('shoal/nestjs').ShoalServer)({ node: {} })"
-  await run(project, 'node', '--input-type=commonjs', '--eval', server)
-})
+    const server = "new (require('shoal/nestjs').ShoalServer)({ node: {} })"
+    await run(project, 'node', '--input-type=commonjs', '--eval', server)
+  },
+)

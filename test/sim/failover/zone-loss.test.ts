@@ -25,7 +25,7 @@ describe('an application that loses a zone', () => {
     expect(result.withoutWorkerMs).toBeLessThan(8_000)
   })
 
-  for (const seed of seeds(longerForRelease(4, 60), 0))
+  for (const seed of seeds(longerForRelease(1, 60), 0))
     it(`keeps its guarantees with seed ${seed}`, async () => {
       const plan = { ...planZoneLoss(seed), disturbances: {} }
       expect(problemsOf({ plan, result: await simulateZoneLoss(plan) })).toEqual([])
@@ -99,7 +99,7 @@ describe('the failure detector', () => {
   it.each(cases<{ nodes: number; lost: number }>([{ nodes: 24, lost: 8 }], [{ nodes: 12, lost: 2 }]))(
     'declares none of the other members dead after a short partition of $lost of $nodes',
     ({ nodes, lost }) => {
-      for (const seed of seeds(40)) {
+      for (const seed of seeds(longerForRelease(10, 40))) {
         const { cluster, zone } = startCluster(nodes, lost, seed)
         const names = new Set(zone.map((index) => cluster.nameOf(index)))
         const deaths: string[] = []

@@ -2,11 +2,11 @@
 import { spawn } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
-import { longerForRelease } from '../../support/suite-size.js'
+import { itInReleaseSuite, longerForRelease } from '../../support/suite-size.js'
 
 const CHAOS_SEEDS = longerForRelease(1, 20)
-const SWARM_SEEDS = longerForRelease(100, 1_000)
-const SPLIT_SEEDS = longerForRelease(1, 5)
+const SWARM_SEEDS = longerForRelease(30, 1_000)
+const SPLIT_SEEDS = 5
 
 /** Runs the simulator's command line, and returns the end of its output for use in a failure message. */
 function run(...options: string[]): Promise<{ code: number | null; tail: string }> {
@@ -34,11 +34,15 @@ it(`8 nodes keep every invariant under any mixture of faults and converge afterw
   expect(code, tail).toBe(0)
 }, 1_800_000)
 
-it(`two halves of 100 nodes that were partitioned for five minutes converge within 10 s (seeds 1 to ${SPLIT_SEEDS})`, async () => {
-  const { code, tail } = await run('--scenario', 'split', '--nodes', '100', '--seeds', `${SPLIT_SEEDS}`)
-  console.log(tail)
-  expect(code, tail).toBe(0)
-}, 2_400_000)
+itInReleaseSuite(
+  `two halves of 100 nodes that were partitioned for five minutes converge within 10 s (seeds 1 to ${SPLIT_SEEDS})`,
+  async () => {
+    const { code, tail } = await run('--scenario', 'split', '--nodes', '100', '--seeds', `${SPLIT_SEEDS}`)
+    console.log(tail)
+    expect(code, tail).toBe(0)
+  },
+  2_400_000,
+)
 
 it('the command fails, with a reason, for a scenario that does not exist', async () => {
   const { code, tail } = await run('--scenario', 'none')

@@ -8,7 +8,7 @@ import { seededRandom } from '../../../src/base/random.js'
 import { isShoalError, type ShoalNode } from '../../../src/index.js'
 import { cronCoordinator } from '../../../src/once/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { seeds } from '../../support/suite-size.js'
+import { longerForRelease, seeds } from '../../support/suite-size.js'
 import { assertBothKinds, type ChooseDefaults, defaultsChooser, noNodes } from '../defaults-choice.js'
 
 /** The time that `cronCoordinator` has for a decision. */
@@ -114,51 +114,54 @@ function problemOf(id: string, decisions: readonly Decision[], reports: CronClus
 const started = noNodes()
 afterAll(() => assertBothKinds(started))
 
-it.each(seeds(12))('seed %d: runs each scheduled time once while processes are killed or stalled', async (seed) => {
-  await using net = createTestNetwork({ seed, latencyMs: 1, jitterMs: 2 })
-  const random = seededRandom(seed)
-  const cluster = new CronCluster(
-    net,
-    defaultsChooser(seed, (kind) => started[kind]++),
-  )
-  const { running } = cluster
-  const untilMidDecision = (): Promise<void> => net.advance(2_000 - (net.now() % 1_000) + DECISION_MS * random())
-  for (let count = seed % 12 === 0 ? 20 : 5; count > 0; count--) await cluster.start()
-  await net.advance(3_000)
-  cluster.isScheduling = true
+it.each(seeds(longerForRelease(4, 12)))(
+  'seed %d: runs each scheduled time once while processes are killed or stalled',
+  async (seed) => {
+    await using net = createTestNetwork({ seed, latencyMs: 1, jitterMs: 2 })
+    const random = seededRandom(seed)
+    const cluster = new CronCluster(
+      net,
+      defaultsChooser(seed, (kind) => started[kind]++),
+    )
+    const { running } = cluster
+    const untilMidDecision = (): Promise<void> => net.advance(2_000 - (net.now() % 1_000) + DECISION_MS * random())
+    for (let count = seed % 12 === 0 ? 20 : 5; count > 0; count--) await cluster.start()
+    await net.advance(3_000)
+    cluster.isScheduling = true
 
-  for (let kills = 0; kills < 5; kills++) {
-    await untilMidDecision()
-    cluster.killOldest()
-    await cluster.start()
-    await net.settled()
-  }
-  for (const states of [['suspect', 'dead'], ['dead']]) {
-    const [oldest, observer] = running as [ShoalNode, ShoalNode]
-    await untilMidDecision()
-    await cluster.stall([oldest], async () => {
-      await net.until(() =>
-        observer.members().some(({ name, state }) => name === oldest.name && states.includes(state)),
-      )
-      await net.advance(2_000)
+    for (let kills = 0; kills < 5; kills++) {
+      await untilMidDecision()
+      cluster.killOldest()
+      await cluster.start()
+      await net.settled()
+    }
+    for (const states of [['suspect', 'dead'], ['dead']]) {
+      const [oldest, observer] = running as [ShoalNode, ShoalNode]
+      await untilMidDecision()
+      await cluster.stall([oldest], async () => {
+        await net.until(() =>
+          observer.members().some(({ name, state }) => name === oldest.name && states.includes(state)),
+        )
+        await net.advance(2_000)
+      })
+      await net.settled()
+    }
+    // A busy machine stalls one of its processes, or all of them.
+    for (let stalls = 0; stalls < 6; stalls++) {
+      await untilMidDecision()
+      const nodes = stalls % 2 === 0 ? running : [running[Math.floor(random() * running.length)]!]
+      await cluster.stall(nodes, () => net.advance(6_000 * random()))
+      await net.advance(DEADLINE_MS)
+    }
+    cluster.isScheduling = false
+    await net.advance(2 * DEADLINE_MS)
+
+    const problems = [...cluster.decisions].flatMap(([id, decisions]) => {
+      const problem = problemOf(id, decisions, cluster.reports)
+      const history = decisions.map(({ node, ...decision }) => `${node.name} ${JSON.stringify(decision)}`)
+      return problem === undefined ? [] : [`${id} ${problem}: ${history.join(', ')}`]
     })
-    await net.settled()
-  }
-  // A busy machine stalls one of its processes, or all of them.
-  for (let stalls = 0; stalls < 6; stalls++) {
-    await untilMidDecision()
-    const nodes = stalls % 2 === 0 ? running : [running[Math.floor(random() * running.length)]!]
-    await cluster.stall(nodes, () => net.advance(6_000 * random()))
-    await net.advance(DEADLINE_MS)
-  }
-  cluster.isScheduling = false
-  await net.advance(2 * DEADLINE_MS)
-
-  const problems = [...cluster.decisions].flatMap(([id, decisions]) => {
-    const problem = problemOf(id, decisions, cluster.reports)
-    const history = decisions.map(({ node, ...decision }) => `${node.name} ${JSON.stringify(decision)}`)
-    return problem === undefined ? [] : [`${id} ${problem}: ${history.join(', ')}`]
-  })
-  expect(problems).toEqual([])
-  expect(cluster.decisions.size).toBeGreaterThan(50)
-})
+    expect(problems).toEqual([])
+    expect(cluster.decisions.size).toBeGreaterThan(50)
+  },
+)

@@ -1,15 +1,29 @@
 /**
- * Ends a test run with one plain line, `N passed, N failed, N skipped`, that any tool can parse. The line is written
- * when the process exits, so that it follows the output of the other reporters.
+ * Ends a test run with a table of times and one plain line, `N passed, N failed, N skipped`, that any tool can parse. Both
+ * are written when the process exits, so that they follow the output of the other reporters.
  */
 import type { Reporter, SerializedError, TestModule } from 'vitest/node'
+import { type FileTime, timeTable } from './time-table.js'
 
 export default class PlainReporter implements Reporter {
-  #line: string | undefined
+  readonly #startTimes = new Map<TestModule['id'], number>()
+  #files: FileTime[] = []
+  #summary: string | undefined
+
+  onTestModuleQueued({ id }: TestModule): void {
+    this.#startTimes.set(id, performance.now())
+  }
+
+  onTestModuleEnd({ id, project, moduleId }: TestModule): void {
+    const endedAt = performance.now()
+    this.#files.push({ group: project.name, path: moduleId, startedAt: this.#startTimes.get(id) ?? endedAt, endedAt })
+  }
 
   onTestRunEnd(modules: readonly TestModule[], errors: readonly SerializedError[]): void {
-    if (this.#line === undefined) process.once('exit', () => process.stdout.write(`\n${this.#line}\n`))
-    this.#line = closingLine(modules, errors)
+    if (this.#summary === undefined) process.once('exit', () => process.stdout.write(`\n${this.#summary}\n`))
+    const table = this.#files.length > 1 ? `${timeTable(this.#files)}\n\n` : ''
+    this.#summary = table + closingLine(modules, errors)
+    this.#files = []
   }
 }
 

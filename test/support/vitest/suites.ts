@@ -66,11 +66,22 @@ export const ALONE: string[] = [
 ]
 
 /**
- * These files run only in `npm run test:release`. The full suite has smaller scenarios of the same simulations, and only
- * a release uses these benchmark tools.
+ * `npm run test:full` leaves these files to `npm run test:release`. A file without `.full` in its name still runs its
+ * quick cases in `npm test`. Do not list the only test of a promise or of a guarantee of the manual.
  */
 export const RELEASE_ONLY: string[] = [
-  'test/sim/membership/thousand.full.test.ts',
+  // Other tests run the same scenarios at a smaller size.
+  'test/sim/membership/{large,thousand}.full.test.ts',
+  'test/sim/*/{debug-profile,mass-start,workload-shedding}.test.ts',
+  'test/integration/*/{node-signals,rpc-flood}.full.test.ts',
+  'test/process/*/{example-shop,rolling-restart,rpc-counts,shop-map}.full.test.ts',
+  // These long runs check how well a mechanism is tuned, or look for slow leaks.
   'test/sim/known-weaknesses.full.test.ts',
+  'test/sim/workloads/weights.full.test.ts',
+  'test/unit/{client/heap,events/backlog-growth}.full.test.ts',
+  'test/process/memory/{logins,native-memory}.full.test.ts',
+  // Wine is a large installation for one file.
+  'test/process/package/wine.full.test.ts',
+  // Only a release uses these benchmark tools.
   'bench/test/{compare,growth,overload,peer-suite,regressions,unique-documents}.full.test.ts',
 ]
