@@ -6,8 +6,9 @@ import type { Instance } from '../../registry/index.js'
 import { CliError } from '../cli-error.js'
 import { groupsOf } from '../consumer-groups.js'
 import { groupBy } from '../doctor/finding.js'
+import { describeMeta } from '../instance-meta.js'
 import type { Screen } from '../screen.js'
-import { formatDuration, formatNames, jsonLine, printTable, sanitize } from '../text.js'
+import { formatDuration, formatNames, jsonLine, printTable, sanitize, truncate } from '../text.js'
 import type { ListingOptions } from './members.js'
 
 /** Throws a CliError if `name` has no running instance. */
@@ -19,24 +20,29 @@ export function showServices(
   const instances = client.instances().filter(({ service }) => name === undefined || service === name)
   if (json) screen.print(jsonLine(instances.map(describeWithGroups)))
   else if (instances.length > 0) {
-    const hasWeights = instances.some(({ weight }) => weight !== 1)
-    const weightColumn = (cell: string): string[] => (hasWeights ? [cell] : [])
-    const rows = instances.map((instance) => {
-      const { service, node, version, status, statusAt, address, methods, reason } = instance
-      const offers = [...methods, ...(reason === undefined ? [] : [`(${reason})`])].join(' ')
-      const weight = weightColumn(String(instance.weight))
-      return [service, node, version, status, ...weight, formatDuration(now - statusAt), address, offers]
-    })
-    printTable(
-      screen,
-      [['SERVICE', 'NODE', 'VERSION', 'STATUS', ...weightColumn('WEIGHT'), 'SINCE', 'CALLS', 'METHODS'], ...rows],
-      screen.columns(),
-    )
+    printInstances(screen, instances, now, name !== undefined && instances.some((each) => describeMeta(each) !== '{}'))
     if (name === undefined) printGroups(screen, instances)
   }
   if (instances.some(({ status }) => status === 'running')) return
   if (name === undefined) screen.note('no node provides a service')
   else throw new CliError('failed', `no instance of '${name}' is running${otherServicesHint(name, client)}`)
+}
+
+/** `meta` is the last column, so that the others keep their positions. A terminal wraps it instead of cutting it off. */
+function printInstances(screen: Screen, instances: readonly Instance[], now: number, showsMeta: boolean): void {
+  const hasWeights = instances.some(({ weight }) => weight !== 1)
+  const weightColumn = (cell: string): string[] => (hasWeights ? [cell] : [])
+  const rows = instances.map((instance) => {
+    const { service, node, version, status, statusAt, address, methods, reason } = instance
+    const offers = [...methods, ...(reason === undefined ? [] : [`(${reason})`])].join(' ')
+    const weight = weightColumn(String(instance.weight))
+    const cells = [service, node, version, status, ...weight, formatDuration(now - statusAt), address]
+    if (!showsMeta) return [...cells, offers]
+    return [...cells, truncate(offers, screen.columns() / 2), describeMeta(instance) ?? '(not received)']
+  })
+  const header = ['SERVICE', 'NODE', 'VERSION', 'STATUS', ...weightColumn('WEIGHT'), 'SINCE', 'CALLS', 'METHODS']
+  if (showsMeta) printTable(screen, [[...header, 'META'], ...rows])
+  else printTable(screen, [header, ...rows], screen.columns())
 }
 
 function printGroups(screen: Screen, instances: readonly Instance[]): void {

@@ -27,9 +27,24 @@ export function noInstances(call: Call, directory: Directory, now: number): RpcE
   }
   const cause =
     selection.nodes === undefined ? (unlistedInstances(name, directory) ?? directory.whyAlone?.()) : undefined
-  const message =
-    ofVersions ?? `${missing(name, selection)}; ${cause ?? directory.whyMissing?.(name) ?? suggestedFix(selection)}`
-  return new RpcError('NO_INSTANCES', message, { executed: 'no' })
+  const causes = [rejectedByWhere(name, selection, directory, now), cause].filter((each) => each !== undefined)
+  const advice = causes.join('; ') || (directory.whyMissing?.(name) ?? suggestedFix(selection))
+  return new RpcError('NO_INSTANCES', ofVersions ?? `${missing(name, selection)}; ${advice}`, { executed: 'no' })
+}
+
+/** Counts the instances that pass all other filters. Their `meta` may contain secrets, so only the CLI shows it. */
+function rejectedByWhere(service: string, selection: Selection, directory: Directory, now: number): string | undefined {
+  if (selection.where === undefined) return undefined
+  // A policy is left out, because listing the instances would advance its rotation.
+  const { length } = directory.candidates(
+    service,
+    undefined,
+    { ...selection, where: () => true, policy: undefined },
+    now,
+  )
+  if (length === 0) return undefined
+  const count = length === 1 ? '1 instance' : `all ${length} instances`
+  return `'where' rejected ${count}; run 'shoal services ${service}' to see the meta of each instance`
 }
 
 /** A filter may throw for an instance whose large `meta` has not arrived yet. That error must not end the retries. */

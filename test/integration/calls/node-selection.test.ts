@@ -89,6 +89,11 @@ describe('a call', () => {
     )
     expect(await why('who', { nodes: ['ghost', 'phantom'] })).toMatch(/none of the nodes 'ghost', 'phantom'.*members/)
     expect(await why('who', { nodes: ['b'], version: '^9' })).toMatch(/with a version in '\^9' is known on 'b'/)
+    expect(await why('who', { where: () => false })).toBe(
+      "who.am: no running instance of 'who' that 'where' accepts is known; 'where' rejected all 3 instances; " +
+        "run 'shoal services who' to see the meta of each instance",
+    )
+    expect(await why('who', { nodes: ['b', 'ghost'], where: () => false })).toContain("'where' rejected 1 instance;")
     expect(await why('who', { nodes: [] })).toMatch(/'nodes' is empty/)
   })
 

@@ -4,7 +4,7 @@ import { showServices } from '../../../src/cli/commands/services.js'
 import type { Screen } from '../../../src/cli/screen.js'
 import type { ClusterClient } from '../../../src/client/cluster-client.js'
 
-function show(weights: readonly number[], json = false): string[] {
+function show(changes: readonly object[], { json = false, name = undefined as string | undefined } = {}): string[] {
   const common = {
     service: 'users',
     version: '1.0.0',
@@ -12,22 +12,50 @@ function show(weights: readonly number[], json = false): string[] {
     statusAt: 0,
     address: 'h:1',
     methods: ['get'],
+    weight: 1,
+    meta: {},
   }
-  const instances = weights.map((weight, index) => ({ ...common, node: `n${index}`, weight }))
+  const instances = changes.map((own, index) => ({ ...common, node: `n${index}`, ...own }))
   const lines: string[] = []
-  const screen = { print: (text: string) => lines.push(...text.trimEnd().split('\n')), columns: () => 200 }
+  const screen = { print: (text: string) => lines.push(...text.trimEnd().split('\n')), columns: () => 80 }
   const client = { instances: () => instances }
-  showServices(client as unknown as ClusterClient, screen as unknown as Screen, { json, now: 0, name: undefined })
+  showServices(client as unknown as ClusterClient, screen as unknown as Screen, { json, now: 0, name })
   return lines
 }
 
+const weighted = (...weights: number[]) => weights.map((weight) => ({ weight }))
+
 describe('shoal services', () => {
   test('has a WEIGHT column only if an instance has a weight other than 1', () => {
-    expect(show([1, 1]).join()).not.toContain('WEIGHT')
-    expect(show([1, 0, 0.25]).map((line) => line.split(/ +/)[4])).toEqual(['WEIGHT', '1', '0', '0.25'])
+    expect(show(weighted(1, 1)).join()).not.toContain('WEIGHT')
+    expect(show(weighted(1, 0, 0.25)).map((line) => line.split(/ +/)[4])).toEqual(['WEIGHT', '1', '0', '0.25'])
   })
 
   test('includes every weight in JSON', () => {
-    expect(JSON.parse(show([1, 0], true).join(''))).toMatchObject([{ weight: 1 }, { weight: 0 }])
+    expect(JSON.parse(show(weighted(1, 0), { json: true }).join(''))).toMatchObject([{ weight: 1 }, { weight: 0 }])
+  })
+
+  const metaColumn = (...changes: object[]): string[] => {
+    const lines = show(changes, { name: 'users' })
+    return lines.slice(1).map((line) => line.slice(lines[0]?.indexOf('META')))
+  }
+
+  test('shows the meta of each instance of a named service, and marks a meta that has not arrived', () => {
+    expect(metaColumn({ meta: { os: 'linux' } }, {}, { metaPending: true })).toEqual([
+      '{"os":"linux"}',
+      '{}',
+      '(not received)',
+    ])
+  })
+
+  test('shortens a long meta, and escapes its control characters', () => {
+    expect(metaColumn({ meta: { a: 'x'.repeat(500) } }, { meta: { a: '\u001b[2J\u202e\n' } })).toEqual([
+      `{"a":"${'x'.repeat(93)}…`,
+      String.raw`{"a":"\u001b[2J\u202e\n"}`,
+    ])
+  })
+
+  test('has no META column without a name, or if no instance has a meta', () => {
+    expect([...show([{ meta: { os: 'linux' } }]), ...show([{}], { name: 'users' })].join()).not.toContain('META')
   })
 })
