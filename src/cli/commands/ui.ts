@@ -127,7 +127,8 @@ function groupsOf(
       const others = instances.flatMap(({ node, status }) =>
         status === 'lost' ? { node, status, mark: 'bad' as const } : [],
       )
-      return { name, others, lastError: problems.lastError(id, now), restarts: restarts.join('; ') || undefined }
+      const error = { lastError: problems.lastError(id, now), isErrorOld: problems.isErrorOld(id, now) }
+      return { name, others, ...error, restarts: restarts.join('; ') || undefined }
     })
 }
 
@@ -252,6 +253,7 @@ function servicesOf(state: ClusterState, { vertices }: ServiceMapView): ServiceV
       versions: [...new Set((own.length > 0 ? own : lost).flatMap(({ version }) => version ?? []))],
       mark: isFailing ? 'bad' : isDown || hasProblems || isCause || restarted.length > 0 ? 'odd' : 'good',
       lastError: problems.lastError(name, now),
+      isErrorOld: problems.isErrorOld(name, now),
       restarts: restarted.map(({ node }) => `${node}: ${restarts.get(node)}`).join('; ') || undefined,
     }
   })

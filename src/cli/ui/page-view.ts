@@ -15,7 +15,7 @@ export interface PageView {
   readonly nodes: readonly NodeView[]
   /** The application's services come before shoal's own. Each group is sorted with the most severe first. */
   readonly services: readonly ServiceView[]
-  readonly groups?: readonly Pick<ServiceView, 'name' | 'others' | 'lastError' | 'restarts'>[]
+  readonly groups?: readonly Pick<ServiceView, 'name' | 'others' | 'lastError' | 'isErrorOld' | 'restarts'>[]
   /** The incoming calls of all nodes. */
   readonly trend: Trend
   /** The changes since the command started, newest first. */
@@ -83,6 +83,8 @@ export interface ServiceView {
   /** Descriptions of the last error and of the restarts of its nodes, if there were any in the last 15 minutes. */
   readonly lastError?: string | undefined
   readonly restarts?: string | undefined
+  /** Whether the last error happened before the period that the map covers. */
+  readonly isErrorOld?: boolean | undefined
 }
 
 export interface EventView {

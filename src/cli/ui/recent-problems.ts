@@ -14,6 +14,10 @@ const ENTRIES_MAX = 500
 const HANDLER_CODES = ['REMOTE', 'DEADLINE_EXCEEDED']
 /** A gateway forwards the bad input of its users, so INVALID_ARGUMENT replaces another error only after this time. */
 const INVALID_DELAY_MS = 30_000
+/** The map covers ten seconds, and the report with an error arrives up to a few seconds later. */
+const CURRENT_MS = 15_000
+/** Nodes name a subscriber like a method of `shoal.events`. The other names are real methods of that service. */
+const SUBSCRIBER = /^shoal\.events\.(?!(?:deliver|adopt|canAdopt|awaitTurn) )(\S+)/
 
 export class RecentProblems {
   readonly #errors = new Map<string, { readonly at: number; readonly rank: number; readonly text: string }>()
@@ -28,7 +32,8 @@ export class RecentProblems {
     // A caller without the contract cannot distinguish a typed error from a failure of the handler.
     for (const { service, code, message, agoMs } of [...ofHandlers, ...made.filter(({ code }) => code !== 'REMOTE')]) {
       const at = now - agoMs
-      const error = { at, rank: code === 'INVALID_ARGUMENT' ? at - INVALID_DELAY_MS : at, text: `${code}: ${message}` }
+      const text = `${code}: ${message.replace(SUBSCRIBER, "the subscriber of '$1'")}`
+      const error = { at, rank: code === 'INVALID_ARGUMENT' ? at - INVALID_DELAY_MS : at, text }
       if (error.rank >= (this.#errors.get(service) ?? error).rank) this.#errors.set(service, error)
       // All event handlers count as one service, and the message of a failure begins with the pattern of its handler.
       const hasFailed = (pattern: string): boolean => message.startsWith(`${EVENTS_SERVICE}.${pattern} `)
@@ -42,6 +47,11 @@ export class RecentProblems {
     const error = this.#errors.get(service)
     if (error === undefined || now - error.at >= RECENT_MS) return undefined
     return `last error ${formatDuration(now - error.at)} ago, ${error.text}`
+  }
+
+  isErrorOld(service: string, now: number): boolean | undefined {
+    const error = this.#errors.get(service)
+    return error && now - error.at >= CURRENT_MS
   }
 
   /** Describes the crashes that were followed by a new process under the same name. */

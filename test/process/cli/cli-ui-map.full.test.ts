@@ -13,7 +13,7 @@ const HEALTHY = mapOf(
   [WEB, CART, STOCK, MAIL].map((id) => vertexOf(id)),
   [edgeOf(WEB, CART), edgeOf(CART, STOCK), edgeOf(CART, MAIL)],
 )
-const canary = { node: 'stock-9', status: 'running', version: '2.0.0', weight: 5, zone: 'b', meta: null, isCause: true }
+const canary = { node: 'stock-9', status: 'running', version: '2.0.0', weight: 5, zone: 'b', meta: '{}', isCause: true }
 const TROUBLED = mapOf(
   [
     vertexOf(WEB),
@@ -131,6 +131,62 @@ describe.skipIf(Browser.isMissing())('the service map with fixture data, in Chro
     expect(await texts('#findings button')).toEqual(['Earlier: stock had errors', 'Earlier: cart had errors'])
     await all(card(CART), 'each.click()')
     expect(await texts('#last-error')).toEqual([`cart: ${ERROR}`])
+  })
+
+  it('does not explain a current problem by an old error', async () => {
+    const old = ['cart', 'stock', 'search'].map((name) => ({ ...withError(name), isErrorOld: true }))
+    await show(mapOf([...TROUBLED.vertices, vertexOf('service:search')], TROUBLED.edges), old)
+    expect(await texts('#findings button, #last-error')).toEqual(['Cause: stock get(): own work takes 700 ms', ''])
+    expect(await texts('#services .cause')).toEqual(['', 'get(): own work takes 700 ms', ''])
+    await show(HEALTHY, old)
+    expect(await texts('#last-error')).toEqual([`stock: ${ERROR}`])
+  })
+
+  it('names the problems of nodes above a map whose services are healthy', async () => {
+    await show(HEALTHY, [], pageOf({ rows: [rowNamed('a')] }))
+    expect(await texts('#map-summary')).toEqual(['No service is slow or failing.'])
+    const rows = [rowNamed('a'), rowNamed('b', { p99Ms: 3_000 }), rowNamed('c', {}, 'suspect')]
+    await show(HEALTHY, [], pageOf({ rows }))
+    expect(await texts('#map-summary')).toEqual(['2 nodes with problems: c (suspect), b (p99 3000 ms).'])
+  })
+
+  it('shows running and waiting calls, and calls a service idle only if it has neither', async () => {
+    const stats = trafficOf(0, 0)
+    const unfinished = { running: 4, oldestMs: 185_000, waiting: 110 }
+    const methods = [{ name: 'get', stats, unfinished, isCause: false }]
+    const vertices = [
+      vertexOf(MAIL, { stats, unfinished: { running: 0, oldestMs: null, waiting: 7 } }),
+      vertexOf(CART, { stats }),
+      vertexOf(STOCK, { stats, unfinished, methods }),
+    ]
+    await show(mapOf(vertices, []))
+    expect(await texts('.vertex')).toEqual([
+      'mail 0/s group, 2 members 7 waiting',
+      'cart idle 2 instances',
+      'stock 0/s 2 instances 4 running (3 min), 110 waiting',
+    ])
+    await all(card(STOCK), 'each.click()')
+    expect(await texts('#methods :is(.running, .oldest, .waiting)')).toEqual(['4', '3 min', '110'])
+  })
+
+  it('shows the meta of each instance as text, and marks a meta that has not arrived', async () => {
+    const metas = ['{"os":"<img src=x>"}', null]
+    const instances = metas.map((meta, index) => ({ ...canary, node: `stock-${index}`, stats: null, meta }))
+    await show(mapOf([vertexOf(STOCK, { instances })], []))
+    await all(card(STOCK), 'each.click()')
+    expect(await all('#instances .meta', 'each.checkVisibility() && each.textContent')).toEqual([
+      metas[0],
+      'not received',
+    ])
+  })
+
+  it.each([99_999, 999_000_000])('draws no chart over a label at %i calls per second', async (callsPerSecond) => {
+    await show(HEALTHY, [], pageOf({ rows: [rowNamed('payments-7d9f8c6b5-ur56q', { callsPerSecond })] }))
+    const textBox = '((range) => (range.selectNodeContents(each), range.getBoundingClientRect().toJSON()))(new Range())'
+    const labels = await all<Box>('#totals :is(dt, .value), #nodes :is(.state, .troubles, .calls)', textBox)
+    const charts = await boxes('.trend')
+    expect(charts.filter(({ left, right }) => right - left > 50)).toHaveLength(2)
+    expect(overlapping([...charts, ...labels]).filter((box) => charts.includes(box))).toEqual([])
   })
 
   it('keeps the labels of crossing edges apart, and shows the label of the failing edge', async () => {

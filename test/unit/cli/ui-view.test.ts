@@ -85,6 +85,26 @@ it("keeps a service's failure as its last error when a user then sends invalid i
   expect(problems.lastError('users', 60_000)).toContain('INVALID_ARGUMENT')
 })
 
+it('marks an error as old once the map no longer covers it', () => {
+  const problems = new RecentProblems()
+  const served = [{ service: 'users', node: 'api-1', message: 'why', code: 'REMOTE', agoMs: 0 }]
+  problems.handleReport({ served, made: [] } as unknown as NodeReport, 0)
+  const isOldAt = (now: number) =>
+    pageOf({ problems, instances: [instanceAt('api-1', 'users')], now }).services[0]?.isErrorOld
+  expect([isOldAt(10_000), isOldAt(20_000)]).toEqual([false, true])
+})
+
+it('names a subscriber that timed out by its pattern, in the last error of its group', () => {
+  const problems = new RecentProblems()
+  const message = 'shoal.events.order.* did not answer before its deadline'
+  const served = [{ service: 'shoal.events', node: 'mail-1', message, code: 'DEADLINE_EXCEEDED', agoMs: 0 }]
+  const groups = [{ group: 'mail', members: 1, events: ['order.*'] }]
+  problems.handleReport({ served, made: [], groups } as unknown as NodeReport, 0)
+  expect(problems.lastError('group:mail', 0)).toBe(
+    "last error 0s ago, DEADLINE_EXCEEDED: the subscriber of 'order.*' did not answer before its deadline",
+  )
+})
+
 it('highlights a death for 15 minutes, and a service without instances for longer', () => {
   const known = afterDeath()
   const { nodes, services } = pageOf({ ...known, now: 30_000 })

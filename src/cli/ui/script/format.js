@@ -47,6 +47,12 @@ export function formatTime(ms) {
   return ms < 1_000 ? `${formatBrief(ms)} ms` : `${formatBrief(ms / 1_000)} s`
 }
 
+/** Formats the age of a call, which can be hours. @param {number | null | undefined} ms */
+export function formatAge(ms) {
+  if (ms === null || ms === undefined || ms < 120_000) return formatTime(ms)
+  return ms < 7_200_000 ? `${Math.floor(ms / 60_000)} min` : `${Math.floor(ms / 3_600_000)} h`
+}
+
 /** @param {number | undefined} perSecond */
 export function formatRate(perSecond) {
   return perSecond === undefined ? '–' : `${formatBrief(perSecond)}/s`

@@ -4,13 +4,13 @@
  * @import { MapInstance, MapMethod, MapVertex } from '../../service-map/service-map-view.js'
  * @import { Item } from './lists.js'
  */
-import { formatCount, formatGauge, formatRate, formatTime } from './format.js'
+import { formatAge, formatCount, formatGauge, formatNumber, formatRate, formatTime } from './format.js'
 import { byId, drawList, setAttribute, setText } from './lists.js'
-import { KINDS, markOf, reasonOf } from './map-labels.js'
+import { KINDS, markOf, reasonOf, unfinishedOf } from './map-labels.js'
 
 const INSTANCE_TITLES = { service: 'Instance', group: 'Member', process: 'Replica' }
 
-/** @param {MapMethod} row @returns {Item} */
+/** @param {Omit<MapMethod, 'unfinished'>} row @returns {Item} */
 function rowItem({ name, stats, isCause }) {
   return {
     key: name,
@@ -28,13 +28,28 @@ function rowItem({ name, stats, isCause }) {
   }
 }
 
+/** @param {MapMethod} method @returns {Item} */
+function methodItem(method) {
+  const item = rowItem(method)
+  const { running, oldestMs, waiting } = method.unfinished ?? {}
+  const unfinished = { running: formatNumber(running), oldest: formatAge(oldestMs), waiting: formatNumber(waiting) }
+  return { ...item, texts: { ...item.texts, ...unfinished } }
+}
+
 /** @param {MapInstance} instance @returns {Item} */
-function instanceItem({ node, status, version, weight, zone, stats, isCause }) {
+function instanceItem({ node, status, version, weight, zone, meta, stats, isCause }) {
   const item = rowItem({ name: node, stats, isCause })
   return {
     ...item,
     marks: { status: status === 'lost' ? 'bad' : undefined },
-    texts: { ...item.texts, status, version: version ?? '–', weight: String(weight ?? '–'), zone: zone ?? '–' },
+    texts: {
+      ...item.texts,
+      status,
+      version: version ?? '–',
+      weight: String(weight ?? '–'),
+      zone: zone ?? '–',
+      meta: meta ?? (status === 'lost' ? '–' : 'not received'),
+    },
   }
 }
 
@@ -46,12 +61,14 @@ export function drawDetails(vertex) {
   const { kind, name, verdict, methods, instances, backlog } = vertex
   setAttribute(panel, 'data-kind', kind)
   setAttribute(panel, 'data-mark', markOf(vertex))
+  const hasMeta = instances.some(({ status, meta }) => status !== 'lost' && meta !== '{}')
+  panel.classList.toggle('has-meta', kind === 'service' && hasMeta)
   setText(byId('details-name'), name)
   const members = `, ${formatCount(instances.length, 'member')}, backlog of ${formatCount(backlog ?? 0, 'event')}`
-  setText(byId('details-kind'), KINDS[kind] + (kind === 'group' ? members : ''))
+  setText(byId('details-kind'), [KINDS[kind] + (kind === 'group' ? members : ''), ...unfinishedOf(vertex)].join(', '))
   setText(byId('details-verdict'), reasonOf(vertex) || verdict)
   setText(byId('methods-title'), kind === 'group' ? 'Event' : 'Method')
   setText(byId('instances-title'), INSTANCE_TITLES[kind])
-  drawList('methods', methods.map(rowItem))
+  drawList('methods', methods.map(methodItem))
   drawList('instances', instances.map(instanceItem))
 }

@@ -6,7 +6,7 @@
  * @import { Item } from './lists.js'
  * @import { Edge } from './map-memory.js'
  */
-import { formatCount, formatGauge, formatNumber, formatRate, formatTime, shortName } from './format.js'
+import { formatAge, formatCount, formatGauge, formatNumber, formatRate, formatTime, shortName } from './format.js'
 
 /** @type {Readonly<Record<Verdict, Mark>>} */
 const VERDICT_MARKS = { healthy: 'good', waiting: 'odd', cause: 'bad', absent: 'bad' }
@@ -14,6 +14,9 @@ const BADGES = { healthy: '', waiting: 'waiting', cause: 'cause', absent: 'down'
 export const KINDS = { service: 'service', group: 'consumer group', process: 'process' }
 const INSTANCE_NOUNS = { service: 'instance', group: 'member', process: 'replica' }
 export const FINDINGS_MAX = 3
+const NODES_NAMED_MAX = 3
+/** Younger calls come and go between two views, so a card with traffic leaves them out. */
+const LONG_CALL_MS = 1_000
 
 /** @param {MapVertex} vertex @returns {Mark} */
 export function markOf({ verdict, isOnlySlow }) {
@@ -39,23 +42,39 @@ export function reasonOf({ kind, reason, methods }) {
   return method === undefined ? reason : `${method.name}(): ${reason}`
 }
 
+/** Describes the running calls with the age of the oldest, and the waiting calls. @param {MapVertex} vertex */
+export function unfinishedOf({ unfinished }) {
+  const { running = 0, oldestMs, waiting = 0 } = unfinished ?? {}
+  const started = running > 0 ? [`${formatNumber(running)} running (${formatAge(oldestMs)})`] : []
+  return waiting > 0 ? [...started, `${formatNumber(waiting)} waiting`] : started
+}
+
 /** @param {TrafficStats} stats */
 export function unsuccessfulPercent({ failedPercent, refusedPercent }) {
   return Math.min(100, failedPercent + refusedPercent)
 }
 
+/** The last lines of a card that has no reason. @param {MapVertex} vertex */
+function noteOf(vertex) {
+  const { kind, stats, instances, unfinished } = vertex
+  const running = instances.filter(({ status }) => status === 'running').length
+  const all = formatCount(instances.length, INSTANCE_NOUNS[kind])
+  const count = kind === 'service' && running < instances.length ? `${running} of ${all} running` : all
+  const isBrief = Boolean(stats?.perSecond) && !unfinished?.waiting && (unfinished?.oldestMs ?? 0) < LONG_CALL_MS
+  const calls = isBrief ? '' : unfinishedOf(vertex).join(', ')
+  return `${kind === 'service' ? count : `${kind}, ${count}`}\n${calls}`.trim()
+}
+
 /** @param {MapVertex} vertex @param {PageView} view @returns {Item} */
 export function cardItem(vertex, view) {
-  const { id, kind, name, verdict, stats, instances, backlog } = vertex
+  const { id, kind, name, verdict, stats, backlog } = vertex
   const lost = lostNodes(vertex, view).length
   const crash = lost > 0 ? `${lost} lost` : serviceOf(id, view)?.restarts === undefined ? '' : 'restarted'
   const isIdle = stats === null || stats.perSecond === 0
   const failed = isIdle ? 0 : unsuccessfulPercent(stats)
   const queued = backlog ? `backlog ${formatNumber(backlog)}` : ''
-  const running = instances.filter(({ status }) => status === 'running').length
-  const all = formatCount(instances.length, INSTANCE_NOUNS[kind])
-  const count = kind === 'service' && running < instances.length ? `${running} of ${all} running` : all
-  const note = reasonOf(vertex) || (kind === 'service' ? count : `${kind}, ${count}`)
+  const note = reasonOf(vertex) || noteOf(vertex)
+  const noRate = unfinishedOf(vertex).length === 0 && verdict === 'healthy' ? 'idle' : formatRate(0)
   return {
     key: id,
     mark: markOf(vertex),
@@ -66,7 +85,7 @@ export function cardItem(vertex, view) {
       name,
       reason: note,
       badge: vertex.isOnlySlow ? 'slow' : BADGES[verdict] || crash,
-      rate: queued || (isIdle ? (stats === null ? 'no stats' : 'idle') : formatRate(stats.perSecond)),
+      rate: queued || (isIdle ? (stats === null ? 'no stats' : noRate) : formatRate(stats.perSecond)),
       failed: isIdle || queued ? '' : formatGauge('failed', failed),
       latency: isIdle || stats.p99Ms === null ? '' : formatTime(stats.p99Ms),
     },
@@ -88,7 +107,26 @@ export function edgeLabelItem({ id, stats, names }) {
   }
 }
 
-/** Lists failures, then crashes, then slowness, and then earlier errors. @param {PageView} view @returns {Item[]} */
+/** @param {PageView} view */
+function hasIncident({ map }) {
+  return map.vertices.some(({ verdict }) => verdict !== 'healthy')
+}
+
+/**
+ * Returns the last error of the first of these vertices that has one. An old error does not explain an incident.
+ * @param {readonly string[]} ids @param {PageView} view
+ */
+export function lastErrorOf(ids, view) {
+  const failed = ids
+    .map((id) => serviceOf(id, view))
+    .find((service) => service?.lastError !== undefined && !(service.isErrorOld && hasIncident(view)))
+  return failed === undefined ? '' : `${failed.name}: ${failed.lastError}`
+}
+
+/**
+ * Lists failures, then crashes, and then slowness. Earlier errors follow only if every vertex is healthy.
+ * @param {PageView} view @returns {Item[]}
+ */
 export function findingItems(view) {
   const { vertices, edges } = view.map
   const findings = vertices.flatMap((vertex) => {
@@ -102,21 +140,36 @@ export function findingItems(view) {
     if (markOf(vertex) === 'bad') return item(0, 'bad', 'Cause:', reasonOf(vertex))
     if (warning !== undefined) return item(1, 'odd', 'Warning:', warning)
     if (vertex.isOnlySlow) return item(2, 'odd', 'Slow:', reasonOf(vertex))
-    if (vertex.verdict !== 'healthy' || serviceOf(id, view)?.lastError === undefined) return []
+    if (hasIncident(view) || serviceOf(id, view)?.lastError === undefined) return []
     const mayBePassedOn = edges.some(({ from, to }) => from === id && serviceOf(to, view)?.lastError !== undefined)
     return item(mayBePassedOn ? 4 : 3, 'off', 'Earlier:', 'had errors')
   })
   return findings.sort((a, b) => a.rank - b.rank || a.causeRank - b.causeRank)
 }
 
-/** Summarizes what the findings leave out. @param {ServiceMapView} map */
-export function summaryOf({ vertices, edges }) {
+/** Summarizes what the findings leave out. @param {PageView} view */
+export function summaryOf(view) {
+  const { vertices, edges } = view.map
   const causes = vertices.filter(({ verdict }) => VERDICT_MARKS[verdict] === 'bad').length
   const waiting = vertices.filter(({ verdict }) => verdict === 'waiting').length
   if (vertices.length === 0) return 'No services are running.'
-  if (causes + waiting === 0) return edges.length === 0 ? 'No calls were reported.' : 'No service is slow or failing.'
+  if (causes + waiting === 0)
+    return nodeProblemsOf(view) ?? (edges.length === 0 ? 'No calls were reported.' : 'No service is slow or failing.')
   const more = causes > FINDINGS_MAX ? [formatCount(causes - FINDINGS_MAX, 'more cause')] : []
   return [...more, ...(waiting > 0 ? [`${waiting} only waiting`] : [])].join(', ')
+}
+
+/** Names the nodes that are marked with problems, and the worst problem of each. @param {PageView} view */
+function nodeProblemsOf({ nodes }) {
+  const problems = nodes
+    .filter(({ mark }) => mark === 'bad' || mark === 'odd')
+    .map(({ name, state, troubles }) => {
+      const words = [...(state === 'alive' ? [] : [state]), ...troubles.slice(0, 1)]
+      return `${shortName(name)} (${words.join(', ')})`
+    })
+  if (problems.length === 0) return undefined
+  const more = problems.length > NODES_NAMED_MAX ? ` and ${problems.length - NODES_NAMED_MAX} more` : ''
+  return `${formatCount(problems.length, 'node')} with problems: ${problems.slice(0, NODES_NAMED_MAX).join(', ')}${more}.`
 }
 
 /** Names the nodes whose memory is nearly exhausted, which no card shows. @param {PageView} view */

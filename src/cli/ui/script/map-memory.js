@@ -42,6 +42,7 @@ export function withIdleParts(map, now) {
     methods: [],
     instances: [],
     backlog: null,
+    unfinished: null,
   }))
   const ids = new Set(vertices.map(({ id }) => id))
   const edges = merge(seenEdges, map.edges, now, (edge) => ({ ...edge, stats: null, isAffected: false }))

@@ -13,8 +13,8 @@ import {
   FINDINGS_MAX,
   findingItems,
   gapsOf,
+  lastErrorOf,
   memoryWarningOf,
-  serviceOf,
   summaryOf,
 } from './map-labels.js'
 import { curveOf, fitted, freeBoxOn, layOut } from './map-layout.js'
@@ -55,10 +55,9 @@ function draw() {
   const findings = findingItems(view)
   drawList('findings', findings.slice(0, FINDINGS_MAX))
   const subjects = selected === undefined ? findings.map(({ key }) => key) : [selected]
-  const failed = subjects.map((id) => serviceOf(id, view)).find((service) => service?.lastError !== undefined)
-  setText(byId('last-error'), failed === undefined ? '' : `${failed.name}: ${failed.lastError}`)
+  setText(byId('last-error'), lastErrorOf(subjects, view))
   for (const finding of byId('findings').querySelectorAll('button')) finding.tabIndex = 0
-  setText(byId('map-summary'), summaryOf(view.map))
+  setText(byId('map-summary'), summaryOf(view))
   setText(byId('memory-warning'), memoryWarningOf(view))
   setText(byId('map-gaps'), gapsOf(view.map))
   drawDetails(graph.vertices.find(({ id }) => id === selected))

@@ -56,7 +56,7 @@ function draw() {
     ),
     { isExpanded: expanded.nodes, isFiltered },
   )
-  drawServices(shownServices, { isExpanded: expanded.services, isFiltered })
+  drawServices(shownServices, view.map, { isExpanded: expanded.services, isFiltered })
   drawList('events', events.filter(({ name, node, what }) => matches([name, node, what])).map(eventItem))
 }
 

@@ -1,14 +1,17 @@
 /**
  * Draws the list of services, with the nodes on which each service runs.
  *
- * @import { Mark, ServiceView } from '../page-view.js'
+ * @import { Mark, PageView, ServiceView } from '../page-view.js'
  * @import { Item } from './lists.js'
  */
 import { shortName } from './format.js'
 import { byId, drawList, setAttribute, setText } from './lists.js'
+import { reasonOf } from './map-labels.js'
 
-/** @param {ServiceView} service @returns {Item} */
-function serviceItem({ name, mark, versions, running, others, lastError = '', restarts = '' }) {
+/** @param {ServiceView} service @param {PageView['map']} map @returns {Item} */
+function serviceItem({ name, mark, versions, running, others, lastError = '', restarts = '' }, { vertices }) {
+  // The current problem comes before the last error, which may be old and unrelated.
+  const cause = vertices.find(({ id, verdict }) => id === `service:${name}` && verdict === 'cause')
   const all = new Set([...running, ...others.map(({ node }) => node)]).size
   /** @param {Mark} wanted */
   const linesFor = (wanted) => {
@@ -27,6 +30,7 @@ function serviceItem({ name, mark, versions, running, others, lastError = '', re
       name,
       versions: versions.join(', '),
       state: running.length === 0 ? 'not running' : share,
+      cause: cause === undefined ? '' : reasonOf(cause),
       missing: linesFor('bad').join('\n'),
       ailing: [...linesFor('odd'), restarts].join('\n').trim(),
       history: lastError,
@@ -38,13 +42,17 @@ function serviceItem({ name, mark, versions, running, others, lastError = '', re
 /**
  * Folds shoal's own services below those of the application. The fold shows whether any of them has a problem.
  * @param {readonly ServiceView[]} services The services that match the filter.
+ * @param {PageView['map']} map
  * @param {{ isExpanded: boolean, isFiltered: boolean }} state
  */
-export function drawServices(services, { isExpanded, isFiltered }) {
+export function drawServices(services, map, { isExpanded, isFiltered }) {
   const own = services.filter(({ isBuiltIn }) => !isBuiltIn)
   const builtIn = services.filter(({ isBuiltIn }) => isBuiltIn)
   const isOpen = isExpanded || (isFiltered && own.length === 0)
-  drawList('services', (isOpen ? services : own).map(serviceItem))
+  drawList(
+    'services',
+    (isOpen ? services : own).map((service) => serviceItem(service, map)),
+  )
   setText(byId('services-count'), `${own.length}`)
   const unhealthy = builtIn.filter(({ mark }) => mark === 'bad' || mark === 'odd')
   const fold = byId('services-fold')
