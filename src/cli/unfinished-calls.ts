@@ -17,7 +17,7 @@ export interface UnfinishedSum extends Pick<UnfinishedCalls, 'kind' | 'name' | '
   readonly method: string
   /** The code whose calls are waiting. */
   readonly callers: readonly { readonly node: string; readonly from: Party }[]
-  /** Set if all slots of an instance are taken while callers wait, or while events without a group are dropped. */
+  /** Set if all slots of an instance are taken while callers wait, or while events are dropped. */
   readonly full: FullSlots | undefined
 }
 
@@ -90,13 +90,14 @@ function sumByMethod(all: readonly NodeRow[]): UnfinishedSum[] {
   return groupBy(all, methodOf).map((rows) => {
     const fullRows = rows.filter(({ fullLimit }) => fullLimit !== null)
     const isServiceLimit = fullRows.some(({ fullLimit }) => fullLimit === 'service')
+    const hasFreeMember = rows[0].kind === 'group' && nodesOf(rows).length > nodesOf(fullRows).length
     const full: FullSlots = {
       nodes: nodesOf(fullRows),
       stuckNodes: nodesOf(fullRows.filter(isStuck)),
       isStuck: fullRows.every(isStuck),
       isServiceLimit,
       waiting: isServiceLimit ? allWaiting : sumOf(rows, 'waiting'),
-      dropped: sumOf(fullRows, 'dropped'),
+      dropped: hasFreeMember ? 0 : sumOf(fullRows, 'dropped'),
       quietMs: fullRows.reduce((least, { quietMs }) => Math.min(least, quietMs ?? 0), Number.MAX_SAFE_INTEGER),
       slowestMs: maxOf(rows, 'slowestMs'),
     }

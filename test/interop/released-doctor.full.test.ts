@@ -1,4 +1,5 @@
 /** `shoal doctor` in clusters with released versions, whose reports lack the optional fields. */
+import { once } from 'node:events'
 import { expect, it, onTestFinished } from 'vitest'
 import { createNode } from '../../src/index.js'
 import { doctorFindings } from '../support/cli/run-doctor.js'
@@ -18,3 +19,21 @@ for (const { name: release } of RELEASES) {
     expect(calls).toMatchObject([{ ok: false, text: expect.stringMatching(/3 of 3 calls of 'users' .*'old'/) }])
   })
 }
+
+it.skipIf(!isInHistory('1.4.0'))('names a full method whose caller runs 1.4.0', { timeout: 90_000 }, async () => {
+  const options = { cluster: 'shop', bind: '127.0.0.1:0' }
+  const worker = await createNode({ ...options, name: 'worker', seeds: [] })
+  onTestFinished(() => worker.close())
+  const old = await (await importRelease('1.4.0')).createNode({ ...options, name: 'old', seeds: [worker.address] })
+  onTestFinished(() => old.close())
+  const done = new AbortController()
+  onTestFinished(() => done.abort())
+  await worker.provide('builds', { run: () => once(done.signal, 'abort').then(() => 1) }, { maxInFlight: 1 })
+  await old.waitForServices(['builds'])
+  for (const _ of [1, 2, 3]) old.callCb('builds', 'run', [], { timeout: 90_000 }).catch(() => {})
+  // The worker sees a waiting call only while the caller offers it, and not between two offers.
+  const findNote = async () => (await doctorFindings(worker.address)).find(({ text }) => text.includes('no free slot'))
+  await expect
+    .poll(findNote, { timeout: 60_000 })
+    .toMatchObject({ remark: true, text: expect.stringMatching(/^'builds.run' .* on 'worker' \(1 running/) })
+})

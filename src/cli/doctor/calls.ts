@@ -6,6 +6,7 @@ import { isBuiltIn } from '../../base/names.js'
 import { type Claim, passed } from './coverage.js'
 import { failingCallProblems } from './failing-calls.js'
 import { type Finding, formatSpan, groupBy, type Problem, quoteNames, toFindings } from './finding.js'
+import { fullSlotProblems } from './full-slots.js'
 import { type CallFailure, isCallFailure, isTlsFailure, type Probe, reportOf, type Snapshot } from './snapshot.js'
 
 /** These error codes come from the node itself, so they prove that it is reachable. */
@@ -63,7 +64,11 @@ export function callFindings(snapshot: Snapshot): Finding[] {
   const problems = unreachable.flatMap((each) => unreachableProblem(each, snapshot) ?? [])
   const ok = passed(snapshot, claimOf(snapshot))
   return [
-    ...toFindings('calls', [...problems, ...failingCallProblems(snapshot), ...missingStatsNotes(failures)], ok),
+    ...toFindings(
+      'calls',
+      [...problems, ...fullSlotProblems(snapshot), ...failingCallProblems(snapshot), ...missingStatsNotes(failures)],
+      ok,
+    ),
     ...toFindings('calls', itemTimeoutNotes(snapshot), undefined),
     ...toFindings('certificates', certificateProblems(snapshot, unreachable), undefined),
   ]

@@ -21,7 +21,7 @@ export interface UnfinishedCalls {
   readonly waiting: number
   /** The code on this node that made the waiting calls. Absent for events, and for calls queued at their callee. */
   readonly from?: Party | undefined
-  /** The events that a subscriber without a group has dropped since a handler last returned. */
+  /** The events that a full subscriber has refused since a handler last returned. Other members may have taken them. */
   readonly dropped: number
   /** The limit whose slots are all taken: that of the method or subscriber, or that of the whole service. */
   readonly fullLimit: 'own' | 'service' | null
@@ -59,8 +59,9 @@ export function unfinishedCalls({ clock, rpc, events }: UnfinishedSources): Unfi
   for (const { service, method, parent } of rpc.queuedCalls()) {
     if (!isBuiltIn(service)) rowOf({ kind: 'service', name: service, method, from: callerOf(parent) }).waiting++
   }
-  for (const { group, held, queued } of events.groups())
-    if (held + queued > 0) rowOf({ kind: 'group', name: group, method: '' }).waiting += held + queued
+  // An idle member has a row too, which shows that the events that other members refuse are not lost.
+  for (const { group, held, queued, running } of events.groups())
+    if (held + queued > 0 || running === 0) rowOf({ kind: 'group', name: group, method: '' }).waiting += held + queued
   return [...rows.values()]
     .sort((a, b) => Number(b.fullLimit !== null) - Number(a.fullLimit !== null) || b.waiting - a.waiting)
     .slice(0, TRAFFIC_ROWS_MAX)
@@ -87,7 +88,7 @@ function addRunning(row: Row, call: IncomingCall, now: number): void {
   if (finished === undefined) return
   row.quietMs = quietMs === null || mayTakeAnyTime(call) ? null : Math.min(quietMs, ageMs, now - finished.lastAt)
   if (finished.hasSucceeded) row.slowestMs = Math.max(row.slowestMs ?? 0, finished.slowestMs)
-  if (row.kind === 'pattern') row.dropped = Math.max(row.dropped, finished.refusedSince)
+  row.dropped = Math.max(row.dropped, finished.refusedSince)
 }
 
 function fullLimitOf({ source: { subscriber }, methodLoad, provided }: IncomingCall): Row['fullLimit'] {

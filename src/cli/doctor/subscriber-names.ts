@@ -1,0 +1,17 @@
+/** Nodes run event handlers as methods of a built-in service. `doctor` names the subscriber instead of that service. */
+import type { NodeReport } from '../../node/diagnostics/report.js'
+import { quoteNames } from './finding.js'
+
+/** The excluded methods belong to the service itself. */
+const HANDLER_NAME = /\bshoal\.events\.(?!(?:deliver|awaitTurn|releaseTurn|canAdopt|adopt)(?![^\s,:]))([^\s,]+)/
+
+/** Rewrites a message from the node that sent `report`. */
+export function nameSubscriber(message: string, report: NodeReport | undefined): string {
+  const groups = report?.groups ?? []
+  return message.replace(HANDLER_NAME, (_, pattern: string) => {
+    const names = groups
+      .filter(({ members, events }) => members > 0 && events.includes(pattern))
+      .map(({ group }) => group)
+    return `a subscriber of '${pattern}'${names.length === 0 ? '' : ` (subscribed groups: ${quoteNames(names)})`}`
+  })
+}
