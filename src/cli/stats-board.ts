@@ -19,6 +19,7 @@ import {
   updateTrials,
 } from './service-map/traffic-samples.js'
 import { pluralize } from './text.js'
+import { tryParseUnfinished } from './unfinished-calls.js'
 
 /** A node with its latest stats, or with the reason why there are none. */
 export interface NodeRow {
@@ -216,7 +217,8 @@ export class StatsBoard {
         const spanMs = Math.max(INTERVAL_MS, at - subscription.updatedAt)
         if (stats !== undefined)
           subscription.samples = [...subscription.samples, { at, spanMs, stats }].slice(-SAMPLES_MAX)
-        const traffic = tryParseTraffic(Object(response).traffic, this.#trafficShare())
+        const unfinished = tryParseUnfinished(Object(response).unfinished)
+        const traffic = tryParseTraffic(Object(response).traffic, this.#trafficShare(), unfinished)
         if (traffic !== undefined) subscription.traffic = [...subscription.traffic, { ...traffic, at }]
         this.#trimTraffic(subscription, at)
         subscription.trials = updateTrials(subscription.trials, traffic?.rows ?? [], at)

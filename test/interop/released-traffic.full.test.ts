@@ -1,5 +1,8 @@
 /** The traffic in the stats stream, in clusters with released versions, on real sockets. */
-import { afterEach, describe, expect, it } from 'vitest'
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { serviceMapOf } from '../../src/cli/service-map/service-map.js'
+import { StatsBoard } from '../../src/cli/stats-board.js'
+import type { ClusterClient } from '../../src/client/cluster-client.js'
 import type { ShoalNode } from '../../src/index.js'
 import * as current from '../../src/index.js'
 import { NODE_MODULE, type NodeStats } from '../../src/node/diagnostics/stats-service.js'
@@ -59,4 +62,32 @@ describe('the traffic of a node', () => {
       expect(edges).toMatchObject([{ from: front, to: { kind: 'service', name: 'old' }, count: 1, failed: 1 }])
     })
   }
+})
+
+it.skipIf(!isInHistory('1.4.0'))('the service map counts running calls only on nodes after 1.4.0', async () => {
+  const node = await start(current, 'current')
+  const released = await start(await importRelease('1.4.0'), 'released', node)
+  const stop = new AbortController()
+  onTestFinished(() => stop.abort())
+  const hold = vi.fn(() => new Promise<void>((resolve) => stop.signal.addEventListener('abort', () => resolve())))
+  await released.provide('old', { get() {}, hold: () => hold() })
+  await node.provide('front', { hold: () => node.callCb('old', 'hold', [], { timeout: 60_000 }) })
+  await Promise.all([node.waitForServices(['old']), released.waitForServices(['front'])])
+  released.callCb('front', 'hold', [], { timeout: 60_000 }).catch(() => {})
+  await vi.waitFor(() => expect(hold).toHaveBeenCalled(), 20_000)
+
+  const members = node.members()
+  const client = { members, live: members, rpc: async () => node }
+  const board = await StatsBoard.open(client as unknown as ClusterClient, stop.signal)
+  const instances = ['front', 'old'].flatMap((service) => node.getInstances(service))
+  await vi.waitFor(async () => {
+    await node.callCb('old', 'get', [])
+    const { vertices, nodesWithoutTraffic } = serviceMapOf({ members, instances, rows: board.rows() })
+    expect(nodesWithoutTraffic).toBe(0)
+    expect(vertices.filter(({ kind }) => kind === 'service')).toMatchObject([
+      { name: 'front', verdict: 'healthy', unfinished: { running: 1, waiting: 0 } },
+      { name: 'old', verdict: 'healthy', unfinished: null, stats: { meanMs: expect.any(Number) } },
+    ])
+  }, 20_000)
+  stop.abort()
 })

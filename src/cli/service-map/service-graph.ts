@@ -7,6 +7,7 @@ import { isBuiltIn } from '../../base/names.js'
 import { patternProblem } from '../../events/event-name.js'
 import { NO_GROUP, PatternTree } from '../../events/subscriptions/pattern-tree.js'
 import type { Party } from '../../node/diagnostics/traffic.js'
+import type { UnfinishedCalls } from '../../node/diagnostics/unfinished-calls.js'
 import type { Instance } from '../../registry/index.js'
 import { groupsOf } from '../consumer-groups.js'
 import { describeMeta } from '../instance-meta.js'
@@ -25,6 +26,8 @@ export interface Vertex {
   readonly methods: Set<string>
   /** The rows of the handled calls or events. */
   readonly served: Measured[]
+  /** The running and waiting calls or events. For a process, these are the events of its subscribers. */
+  readonly unfinished: Unfinished[]
   readonly incoming: Edge[]
   readonly outgoing: Edge[]
   backlog: number
@@ -32,6 +35,9 @@ export interface Vertex {
   /** Why a publisher regards the waiting events of a group as at risk. */
   backlogProblem?: string
 }
+
+/** A row of the latest sample of a node. */
+export type Unfinished = UnfinishedCalls & { readonly node: string }
 
 interface VertexInstance {
   readonly status: string
@@ -46,6 +52,8 @@ export interface Edge {
   readonly to: Vertex
   /** The rows that the callers report. */
   readonly measured: Measured[]
+  /** The calls that wait at the callers. They may be older than all of `measured`. */
+  readonly waiting: Unfinished[]
 }
 
 export interface ServiceGraph {
@@ -77,6 +85,7 @@ export function graphOf(
   for (const each of measured) if (each.row.from === undefined) builder.addServed(each)
   const exists = ({ row }: Measured): boolean => builder.vertices.has(`${row.to.kind}:${row.to.name}`)
   for (const each of [...measured.filter(exists), ...measured.filter((each) => !exists(each))]) builder.addCalls(each)
+  for (const row of living) builder.addUnfinished(row)
   for (const { name } of living) builder.addReplica(name)
   return {
     vertices: [...builder.vertices.values()],
@@ -84,6 +93,17 @@ export function graphOf(
     nodes: new Map(rows.map((row) => [row.name, row])),
     isTruncated: builder.isTruncated || living.some(({ traffic }) => traffic?.some(({ isTruncated }) => isTruncated)),
   }
+}
+
+/** Returns the methods or events that are sent along an edge. */
+export function namesOf({ measured, waiting }: Edge): string[] {
+  return [...new Set([...measured.map(({ row }) => row), ...waiting].map(({ method }) => method))]
+}
+
+/** Returns the method or the pattern of a row. It is '' for the waiting events of a group with several patterns. */
+export function methodOf({ methods }: Vertex, { kind, name, method }: Unfinished): string {
+  if (kind === 'pattern') return name
+  return method === '' && methods.size === 1 ? ([...methods][0] ?? '') : method
 }
 
 export function measuredOf({ name, traffic = [] }: Pick<NodeRow, 'name' | 'traffic'>): Measured[] {
@@ -122,6 +142,7 @@ class GraphBuilder {
       instances: new Map(),
       methods: new Set(),
       served: [],
+      unfinished: [],
       incoming: [],
       outgoing: [],
       backlog: 0,
@@ -169,13 +190,18 @@ class GraphBuilder {
     if (from === undefined || isBuiltIn(to.kind === 'service' ? to.name : method)) return
     const names = to.kind === 'process' ? this.#listenersOf(method) : [to.name]
     for (const name of new Set(names)) {
-      const isProcess = from.kind === 'process' || isBuiltIn(from.name)
       const callee = this.vertex(to.kind, name)
-      if (callee === undefined) continue
-      const caller = isProcess
-        ? this.vertex('process', this.#processOf(measured.node))
-        : this.vertex(from.kind, from.name)
-      if (caller !== undefined && caller !== callee) this.#edge(caller, callee)?.measured.push(measured)
+      if (callee !== undefined) this.#edge(from, measured.node, callee)?.measured.push(measured)
+    }
+  }
+
+  addUnfinished({ name: node, traffic = [] }: NodeRow): void {
+    for (const row of traffic.at(-1)?.unfinished ?? []) {
+      const { kind, name, from } = row
+      if (isBuiltIn(name)) continue
+      const vertex = kind === 'pattern' ? this.vertex('process', this.#processOf(node)) : this.vertex(kind, name)
+      vertex?.unfinished.push({ ...row, node })
+      if (vertex !== undefined && from !== undefined) this.#edge(from, node, vertex)?.waiting.push({ ...row, node })
     }
   }
 
@@ -183,11 +209,14 @@ class GraphBuilder {
     this.vertices.get(`process:${this.#processOf(node)}`)?.instances.set(node, RUNNING)
   }
 
-  #edge(from: Vertex, to: Vertex): Edge | undefined {
+  #edge({ kind, name }: Party, node: string, to: Vertex): Edge | undefined {
+    const isProcess = kind === 'process' || isBuiltIn(name)
+    const from = isProcess ? this.vertex('process', this.#processOf(node)) : this.vertex(kind, name)
+    if (from === undefined || from === to) return undefined
     const id = JSON.stringify([from.id, to.id])
     const known = this.edges.get(id)
     if (known !== undefined || !this.#hasRoom(this.edges, EDGES_MAX)) return known
-    const edge: Edge = { id, from, to, measured: [] }
+    const edge: Edge = { id, from, to, measured: [], waiting: [] }
     this.edges.set(id, edge)
     from.outgoing.push(edge)
     to.incoming.push(edge)

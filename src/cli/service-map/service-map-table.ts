@@ -1,7 +1,7 @@
 /** Formats the service map for `top --by service` and `top --by method`. */
 
-import { formatNumber, formatTable, pluralize, sanitize, truncate } from '../text.js'
-import type { MapVertex, ServiceMapView, TrafficStats, Verdict } from './service-map-view.js'
+import { formatNumber, formatTable, pluralize, sanitize, truncate, widthOf } from '../text.js'
+import type { MapVertex, ServiceMapView, TrafficStats, UnfinishedStats, Verdict } from './service-map-view.js'
 
 export interface Line {
   readonly text: string
@@ -15,6 +15,7 @@ interface MethodRow {
   readonly service: string
   readonly method: string
   readonly stats: TrafficStats | null
+  readonly unfinished: UnfinishedStats | null
   readonly isCause: boolean
   readonly isOnlySlow: boolean | undefined
 }
@@ -32,28 +33,70 @@ const COLUMNS: readonly (readonly [keyof TrafficStats, string])[] = [
   ['p99Ms', 'P99ms'],
   ['ownMs', 'OWNms'],
 ]
+const COUNT_HEADERS = ['RUNNING', 'OLDESTs', 'WAITING']
+/** A narrow terminal leaves out these columns, so that it has room for the reason. */
+const OPTIONAL_HEADERS = ['NODES', 'P50ms', 'BACKLOG']
 
 /** Renders the table within this width and height. Failing causes come first, then slow ones, and then the busiest rows. */
 export function renderMapTable(map: ServiceMapView, by: RowKind, columns: number, height: number): Line[] {
   const nameOf = (name: string): string => (Number.isFinite(columns) ? truncate(sanitize(name), NAME_WIDTH_MAX) : name)
   const numberOf = (value: number | null = null): string => (value === null ? '' : formatNumber(value))
   const numbersOf = (stats: TrafficStats | null): string[] => COLUMNS.map(([key]) => numberOf(stats?.[key]))
-  const serviceRow = ({ name, kind, verdict, instances, stats, backlog, reason, isOnlySlow }: MapVertex) => {
+  const countsOf = (unfinished: UnfinishedStats | null): string[] => {
+    const { running, oldestMs = null, waiting } = unfinished ?? {}
+    return [running, oldestMs === null ? null : oldestMs / 1_000, waiting].map((value) => numberOf(value))
+  }
+  const serviceRow = ({
+    name,
+    kind,
+    verdict,
+    instances,
+    stats,
+    backlog,
+    unfinished,
+    reason,
+    isOnlySlow,
+  }: MapVertex) => {
     const running = String(instances.filter(({ status }) => status === 'running').length)
-    const cells = [nameOf(name), kind, verdict, running, ...numbersOf(stats), numberOf(backlog), reason]
+    const cells = [
+      nameOf(name),
+      kind,
+      verdict,
+      running,
+      ...numbersOf(stats),
+      numberOf(backlog),
+      ...countsOf(unfinished),
+      reason,
+    ]
     return { cells, style: STYLES[isOnlySlow ? 'waiting' : verdict] }
   }
-  const methodRow = ({ service, method, kind, isCause, isOnlySlow, stats }: MethodRow) => ({
-    cells: [nameOf(service), nameOf(method), kind, isCause ? 'cause' : '', ...numbersOf(stats)],
+  const methodRow = ({ service, method, kind, isCause, isOnlySlow, stats, unfinished }: MethodRow) => ({
+    cells: [
+      nameOf(service),
+      nameOf(method),
+      kind,
+      isCause ? 'cause' : '',
+      ...numbersOf(stats),
+      ...countsOf(unfinished),
+    ],
     style: isCause ? STYLES[isOnlySlow ? 'waiting' : 'cause'] : undefined,
   })
   const headers = COLUMNS.map(([, header]) => header)
   const [header, all] =
     by === 'service'
-      ? [['NAME', 'KIND', 'STATE', 'NODES', ...headers, 'BACKLOG', 'REASON'], sortedVertices(map).map(serviceRow)]
-      : [['NAME', 'METHOD', 'KIND', 'STATE', ...headers], sortedMethods(map).map(methodRow)]
+      ? [
+          ['NAME', 'KIND', 'STATE', 'NODES', ...headers, 'BACKLOG', ...COUNT_HEADERS, 'REASON'],
+          sortedVertices(map).map(serviceRow),
+        ]
+      : [['NAME', 'METHOD', 'KIND', 'STATE', ...headers, ...COUNT_HEADERS], sortedMethods(map).map(methodRow)]
   const shown = all.length + 1 <= height ? all : all.slice(0, Math.max(0, height - 2))
-  const lines = formatTable([header, ...shown.map(({ cells }) => cells)], columns)
+  const table = [header, ...shown.map(({ cells }) => cells)]
+  const isNarrow = formatTable(table).some((line) => widthOf(line) > columns)
+  const isKept = (_: string, index: number): boolean => !isNarrow || !OPTIONAL_HEADERS.includes(header[index] ?? '')
+  const lines = formatTable(
+    table.map((cells) => cells.filter(isKept)),
+    columns,
+  )
   const rest = all.length - shown.length
   return [
     ...lines.map((text, index): Line => ({ text, style: index === 0 ? 'bold' : shown[index - 1]?.style })),
@@ -83,11 +126,12 @@ function sortedVertices({ vertices }: ServiceMapView): MapVertex[] {
 function sortedMethods(map: ServiceMapView): MethodRow[] {
   return sortedVertices(map)
     .flatMap(({ kind, name: service, methods, isOnlySlow }) =>
-      methods.map(({ name: method, stats, isCause }) => ({
+      methods.map(({ name: method, stats, unfinished, isCause }) => ({
         kind,
         service,
         method,
         stats,
+        unfinished,
         isCause,
         isOnlySlow: isCause ? isOnlySlow : undefined,
       })),

@@ -29,13 +29,16 @@ export interface MapVertex {
   readonly reason: string
   /** The handled calls or events, or the outgoing calls of a process. It is `null` if no instance reports traffic. */
   readonly stats: TrafficStats | null
-  /** The methods of a service or the events of a group: first the one that `reason` describes, and then by name. */
+  /** The methods or subscription patterns: first the one that `reason` describes, and then by name. */
   readonly methods: readonly MapMethod[]
   /** The instances of a service, the members of a group or the replicas of a process, sorted by node. */
   readonly instances: readonly MapInstance[]
   /** The number of events that wait for a group, or `null` for the other kinds. */
   readonly backlog: number | null
-  /** The sum of all methods. It is `null` if no node reports running or waiting calls. */
+  /**
+   * The sum of all methods. For a process, it counts the running handlers of its subscribers and its own calls that
+   * wait. It is `null` if no node reports it. Nodes of earlier versions are not counted.
+   */
   readonly unfinished: UnfinishedStats | null
 }
 

@@ -4,6 +4,7 @@
  */
 
 import { type GroupBacklog, type Party, TRAFFIC_ROWS_MAX } from '../../node/diagnostics/traffic.js'
+import type { UnfinishedCalls } from '../../node/diagnostics/unfinished-calls.js'
 import { clip } from '../doctor/responses.js'
 
 /** The fields have the meaning that they have in `ServedTraffic` and `EdgeTraffic`, but durations include uploads. */
@@ -34,6 +35,8 @@ export interface TrafficSample {
   readonly forMs: number
   readonly rows: readonly TrafficRow[]
   readonly groups: readonly Backlog[]
+  /** Undefined if the node's version does not report them. */
+  readonly unfinished?: readonly UnfinishedCalls[] | undefined
   /** Whether the node or this process left something out. */
   readonly isTruncated: boolean
   /** The approximate memory that the sample takes. */
@@ -64,10 +67,14 @@ const ROW_BYTES = 400
 const NO_DURATIONS: FlatDurations = { sumMs: 0, buckets: [] }
 
 /**
- * Returns undefined if the value is not traffic. If the sample exceeds `bytesMax`, it keeps the largest backlogs, and
- * then the rows with the most failures and the most time.
+ * Returns undefined if the value is not traffic. If the sample exceeds `bytesMax`, it keeps the largest backlogs, then
+ * the unfinished calls, and then the rows with the most failures and the most time.
  */
-export function tryParseTraffic(value: unknown, bytesMax: number): TrafficSample | undefined {
+export function tryParseTraffic(
+  value: unknown,
+  bytesMax: number,
+  unfinished?: readonly UnfinishedCalls[],
+): TrafficSample | undefined {
   const { forMs, served, edges, groups, omitted } = fieldsOf(value)
   if (!isMs(forMs) || forMs < 1 || !Array.isArray(served) || !Array.isArray(edges) || !Array.isArray(groups))
     return undefined
@@ -83,10 +90,15 @@ export function tryParseTraffic(value: unknown, bytesMax: number): TrafficSample
     return true
   }
   const keptGroups = backlogs.filter(({ group, problem = '' }) => fits(ROW_BYTES / 4 + 2 * (group + problem).length))
+  const keptUnfinished = unfinished?.filter(({ name, method, from }) =>
+    fits(ROW_BYTES / 2 + 2 * (name + method + (from?.name ?? '')).length),
+  )
   const keptRows = rows.filter((row) => fits(bytesOf(row)))
   const isTruncated =
-    omitted !== 0 || keptRows.length + keptGroups.length < served.length + edges.length + groups.length
-  return { forMs, rows: keptRows, groups: keptGroups, isTruncated, bytes }
+    omitted !== 0 ||
+    keptUnfinished?.length !== unfinished?.length ||
+    keptRows.length + keptGroups.length < served.length + edges.length + groups.length
+  return { forMs, rows: keptRows, groups: keptGroups, unfinished: keptUnfinished, isTruncated, bytes }
 }
 
 /** Returns the newest samples that fit into `bytesMax`, so that a very large cluster gets a shorter window. */

@@ -7,7 +7,7 @@ import { tryParseReport, tryParseStats } from '../../../src/cli/doctor/responses
 import type { Probe } from '../../../src/cli/doctor/snapshot.js'
 import { serviceMapOf } from '../../../src/cli/service-map/service-map.js'
 import { mapJson } from '../../../src/cli/service-map/service-map-table.js'
-import type { MapVertex } from '../../../src/cli/service-map/service-map-view.js'
+import type { MapVertex, ServiceMapView } from '../../../src/cli/service-map/service-map-view.js'
 import { TRAFFIC_BYTES_MAX, tryParseTraffic } from '../../../src/cli/service-map/traffic-samples.js'
 import { StatsBoard } from '../../../src/cli/stats-board.js'
 import type { ClusterClient } from '../../../src/client/cluster-client.js'
@@ -27,8 +27,19 @@ const UNSIMULATED = ['access', 'clocks', 'memory', 'loops', 'descriptors']
 
 const instancesOf = (node: ShoalNode) => node.getServices().seen.flatMap((service) => node.getInstances(service))
 
-/** Watches for three seconds, as `shoal top --by service` does, and reads the first row. */
 export async function askMap(net: TestNetwork, observer: ShoalNode): Promise<FirstCause | undefined> {
+  return firstCauseOf(await watchMap(net, observer))
+}
+
+/** Reads the first row of `shoal top --by service`. */
+export function firstCauseOf(map: ServiceMapView): FirstCause | undefined {
+  const [first] = (mapJson(map, 'service') as { services: MapVertex[] }).services
+  if (first?.verdict !== 'cause' && first?.verdict !== 'absent') return undefined
+  return { name: first.name, isFailing: !first.isOnlySlow, text: `${first.name}: ${first.reason}` }
+}
+
+/** By default it watches for three seconds, as `shoal top --by service` does. */
+export async function watchMap(net: TestNetwork, observer: ShoalNode, forMs = 3_200): Promise<ServiceMapView> {
   const client = {
     get members() {
       return observer.members()
@@ -43,11 +54,8 @@ export async function askMap(net: TestNetwork, observer: ShoalNode): Promise<Fir
   Object.assign(systemClock, { monotonicMs: () => net.now() })
   try {
     const board = await StatsBoard.open(client as unknown as ClusterClient, stop.signal)
-    for (let step = 0; step < 16; step++) await net.advance(200).then(() => board.rows())
-    const map = serviceMapOf({ members: client.members, instances: instancesOf(observer), rows: board.rows() })
-    const [first] = (mapJson(map, 'service') as { services: MapVertex[] }).services
-    if (first?.verdict !== 'cause' && first?.verdict !== 'absent') return undefined
-    return { name: first.name, isFailing: !first.isOnlySlow, text: `${first.name}: ${first.reason}` }
+    for (let ms = 0; ms < forMs; ms += 200) await net.advance(200).then(() => board.rows())
+    return serviceMapOf({ members: client.members, instances: instancesOf(observer), rows: board.rows() })
   } finally {
     stop.abort()
     Object.assign(systemClock, { monotonicMs })

@@ -94,7 +94,10 @@ describe('the service map', () => {
     const files = uploading({ latency: durations(20, 9_000), own: durations(20, ownMs) })
     const edges = [edge(PROCESS, service('files'), 0, { latency: durations(0, 0) })]
     const map = mapOf([files, reporting('web', { edges })], 'files')
-    expect(verdictsOf(map)).toEqual(['web healthy', verdict])
+    expect(verdictsOf(map)).toEqual([
+      verdict.includes('cause') ? 'web waiting waits for files' : 'web healthy',
+      verdict,
+    ])
     expect(map.vertices[1]?.stats).toMatchObject({ meanMs: 9_000, ownMs })
   })
 
