@@ -91,7 +91,7 @@ const VALUE_MAX = 1e15
 const REQUIRED_FIELDS = ['at', 'callsPerSecond', 'refusedPerSecond', 'inFlight', 'loopLagMs'] as const
 const OPTIONAL_FIELDS: readonly (keyof NodeStats)[] = [
   ...(['p50Ms', 'p99Ms', 'failedPerSecond', 'madePerSecond', 'madeFailedPerSecond'] as const),
-  ...(['madeP50Ms', 'madeP99Ms', 'loopBusy', 'memoryBytes', 'memoryUsed'] as const),
+  ...(['madeP50Ms', 'madeP99Ms', 'loopBusy', 'memoryBytes', 'memoryUsed', 'madeStreamsFailedPerSecond'] as const),
 ]
 
 export class StatsBoard {

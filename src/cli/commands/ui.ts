@@ -187,7 +187,7 @@ function baseViewOf(member: Member, row: NodeRow | undefined): NodeView {
     tags: Object.entries(tags).map(([tag, value]) => `${tag}=${value}`),
     trend: trendOf([row?.samples ?? []], (stats) => [
       stats.callsPerSecond + (stats.madePerSecond ?? 0),
-      (stats.failedPerSecond ?? 0) + (stats.madeFailedPerSecond ?? 0),
+      (stats.failedPerSecond ?? 0) + (stats.madeFailedPerSecond ?? 0) + (stats.madeStreamsFailedPerSecond ?? 0),
     ]),
   }
 }

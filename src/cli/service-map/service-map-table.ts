@@ -25,7 +25,7 @@ const STYLES = { absent: 'red', cause: 'red', waiting: 'yellow', healthy: undefi
 /** On a terminal, longer names are truncated, so that they do not push the numbers off the screen. */
 const NAME_WIDTH_MAX = 28
 /** Scripts address columns by position, so the order must not change. */
-const COLUMNS: readonly (readonly [keyof TrafficStats, string])[] = [
+const COLUMNS: readonly (readonly [Exclude<keyof TrafficStats, 'withoutUploads'>, string])[] = [
   ['perSecond', 'CALLS/S'],
   ['failedPercent', 'FAIL%'],
   ['refusedPercent', 'REFUSED%'],
@@ -107,7 +107,14 @@ export function renderMapTable(map: ServiceMapView, by: RowKind, columns: number
 export function mapJson(map: ServiceMapView, by: RowKind): object {
   const { edges, nodesWithoutTraffic, isTruncated } = map
   const rows = by === 'service' ? { services: sortedVertices(map), edges } : { methods: sortedMethods(map) }
-  return { ...rows, nodesWithoutTraffic, isTruncated }
+  return JSON.parse(JSON.stringify({ ...rows, nodesWithoutTraffic, isTruncated }, separateUploads))
+}
+
+/** Scripts rely on durations that leave out uploads, so the durations of all calls have a separate field. */
+function separateUploads(key: string, value: TrafficStats | null): unknown {
+  if (key !== 'stats' || value?.withoutUploads === undefined) return value
+  const { withoutUploads, meanMs, p50Ms, p99Ms, ownMs, ...rates } = value
+  return { ...rates, ...withoutUploads, withUploads: { meanMs, p50Ms, p99Ms, ownMs } }
 }
 
 /** Explains what the map lacks. Returns undefined if it is complete. */

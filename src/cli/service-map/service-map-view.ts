@@ -70,6 +70,8 @@ export interface TrafficStats {
   readonly p99Ms: number | null
   /** The part of `meanMs` that was not spent waiting for shoal calls. It is `null` for edges and processes. */
   readonly ownMs: number | null
+  /** Present if the four durations include uploads. */
+  readonly withoutUploads?: Pick<TrafficStats, 'meanMs' | 'p50Ms' | 'p99Ms' | 'ownMs'>
 }
 
 export interface MapMethod {

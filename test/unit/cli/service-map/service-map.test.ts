@@ -6,7 +6,7 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { processNames } from '../../../../src/cli/service-map/process-names.js'
 import { serviceMapOf } from '../../../../src/cli/service-map/service-map.js'
-import { renderMapTable } from '../../../../src/cli/service-map/service-map-table.js'
+import { mapJson, renderMapTable } from '../../../../src/cli/service-map/service-map-table.js'
 import type { ServiceMapView } from '../../../../src/cli/service-map/service-map-view.js'
 import {
   newestWithin,
@@ -88,17 +88,21 @@ describe('the service map', () => {
     })
 
   it.each([
-    [2_000, 'files cause own work takes 2000 ms'],
-    [5, 'files healthy'],
-  ])('judges long uploads by their own time of %i ms', (ownMs, verdict) => {
+    [2_000, ['web waiting waits for files', 'files cause own work takes 2000 ms']],
+    [5, ['web healthy', 'files healthy']],
+  ])('judges long uploads by their own time of %i ms', (ownMs, verdicts) => {
     const files = uploading({ latency: durations(20, 9_000), own: durations(20, ownMs) })
     const edges = [edge(PROCESS, service('files'), 0, { latency: durations(0, 0) })]
     const map = mapOf([files, reporting('web', { edges })], 'files')
-    expect(verdictsOf(map)).toEqual([
-      verdict.includes('cause') ? 'web waiting waits for files' : 'web healthy',
-      verdict,
-    ])
+    expect(verdictsOf(map)).toEqual(verdicts)
     expect(map.vertices[1]?.stats).toMatchObject({ meanMs: 9_000, ownMs })
+  })
+
+  it('has a separate JSON field for the durations that include uploads', () => {
+    const uploads = { latency: durations(20, 1_000), own: durations(20, 100) }
+    const map = mapOf([reporting('files', { served: [served(service('files'), 10, 4, { uploads })] })], 'files')
+    const stats = { perSecond: 10, meanMs: 10, ownMs: 4, withUploads: { meanMs: 505, ownMs: 52 } }
+    expect(mapJson(map, 'service')).toMatchObject({ services: [{ stats, instances: [{ stats }] }] })
   })
 
   it('ignores invalid durations of uploads, and keeps their row', () => {
