@@ -10,11 +10,10 @@ import { isFailure } from './api/call-counters.js'
 import { isAsyncIterable } from './api/user-streams.js'
 import type { Call, EndCallWithResult, NodeResult } from './calls/call.js'
 import type { CallInstrumentation, CallWatcher } from './calls/call-instrumentation.js'
-import { CallWaits, isCallersMistake } from './serving/call-waits.js'
+import { CallWaits, hasUpload, isCallersMistake } from './serving/call-waits.js'
 import { activeCall } from './serving/current-call.js'
 import type { IncomingCall } from './serving/incoming-call.js'
 import type { InstrumentedServices } from './serving/instrumented-services.js'
-import { ReceivedItems, type WaitWatcher } from './streams/received-items.js'
 
 /** A call of a method without load shedding that takes longer than this is taken for a long poll. */
 const LONG_POLL_MS = 1_000
@@ -75,7 +74,7 @@ export class CallWatch implements CallWatcher {
     this.#outgoing.watcher = this
     this.#incoming.onStart = (call) => {
       call.waits = new CallWaits()
-      for (const arg of call.args) if (arg instanceof ReceivedItems) arg.waitWatcher = this.#watchUpload(call.waits)
+      call.waits.trackUpload(call.args, this.#now)
       this.#handlers.set(call, this.#now())
     }
     const stopServed = this.#incoming.listen((ms, call, error) => this.#handled(ms, call as IncomingCall, error))
@@ -97,7 +96,7 @@ export class CallWatch implements CallWatcher {
       if (ms <= RUNNING_MS || output !== undefined) continue
       const isTimed = state === 'running' && !isOpenEnded(call, ms)
       const ownMs = Math.max(0, ms - (waits?.totalMs(now, true) ?? 0))
-      const isUpload = hasUpload(call)
+      const isUpload = hasUpload(call.args)
       listener.handled({ service, group, method, outcome: 'running', ms: isTimed ? ms : undefined, ownMs, isUpload })
     }
     for (const [call, { from, startedAt }] of this.#calls) {
@@ -155,18 +154,6 @@ export class CallWatch implements CallWatcher {
     )
   }
 
-  /**
-   * A handler that waits for data has caught up with its caller, so its work on the earlier chunks overlapped with the
-   * transfer. Each wait therefore counts from the first one. Otherwise the own time would grow with the size of a file.
-   */
-  #watchUpload(waits: CallWaits): WaitWatcher {
-    let firstWaitAt: number | undefined
-    return (read) => {
-      firstWaitAt ??= this.#now()
-      return waits.track(read, this.#now, firstWaitAt)
-    }
-  }
-
   #handled(ms: number, call: IncomingCall, error: RpcError | undefined): void {
     this.#handlers.delete(call)
     // The names in a call to an unknown service or method are arbitrary, so such a call belongs to no handler.
@@ -177,7 +164,7 @@ export class CallWatch implements CallWatcher {
     const outcome = outcomeOf(call, error, waitedMs > ms / 2)
     const ownMs = ms - waitedMs
     const isTimed = waits !== undefined && outcome !== 'refused' && !isOpenEnded(call, ms)
-    const isUpload = hasUpload(call)
+    const isUpload = hasUpload(call.args)
     this.#listener?.handled({ service, group, method, outcome, code, ms: isTimed ? ms : undefined, ownMs, isUpload })
   }
 }
@@ -194,13 +181,9 @@ function outcomeOf(call: IncomingCall, error: RpcError | undefined, hasMostlyWai
   return call.waits?.hasPassedOnError === true ? 'passed-on' : failed
 }
 
-function hasUpload(call: IncomingCall): boolean {
-  return call.args.some((arg) => arg instanceof ReceivedItems)
-}
-
 /** Whether the duration of a call says nothing about its handler's speed, as for a returned stream or a long poll. */
 function isOpenEnded(call: IncomingCall, ms: number): boolean {
-  if (call.isUntimedStream(ms) || (!hasUpload(call) && call.args.some(isAsyncIterable))) return true
+  if (call.isUntimedStream(ms) || (!hasUpload(call.args) && call.args.some(isAsyncIterable))) return true
   return ms > LONG_POLL_MS && (call.watchesDrain || call.provided?.neverShed?.has(call.method) === true)
 }
 

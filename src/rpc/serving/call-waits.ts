@@ -6,6 +6,7 @@
  * evidently not awaited, so it does not count. A call that ends earlier counts as awaited.
  */
 import { isRpcError } from '../../base/errors.js'
+import { ReceivedItems, type WaitWatcher } from '../streams/received-items.js'
 
 /** Bounds the periods that are kept for merging with a call that is still in flight. */
 const PERIODS_MAX = 64
@@ -52,6 +53,11 @@ export class CallWaits {
     return answer.finally(() => this.end(wait, now()))
   }
 
+  /** Counts the time in which the handler waits for the data of an upload among its arguments. */
+  trackUpload(args: readonly unknown[], now: () => number): void {
+    for (const arg of args) if (arg instanceof ReceivedItems) arg.waitWatcher = this.#newUploadWatcher(now)
+  }
+
   recordFailure(error: unknown, now: number): void {
     this.#lastFailure = { error, at: now }
   }
@@ -68,6 +74,18 @@ export class CallWaits {
     const since = oldest?.startedAt ?? now
     const last = this.#periods.findLast(({ from }) => from < since)
     return endOf(last) + now - Math.max(since, last?.to ?? since)
+  }
+
+  /**
+   * A handler that waits for data has caught up with its caller, so its work on the earlier chunks overlapped with the
+   * transfer. Each wait therefore counts from the first one. Otherwise the own time would grow with the size of a file.
+   */
+  #newUploadWatcher(now: () => number): WaitWatcher {
+    let firstWaitAt: number | undefined
+    return (read) => {
+      firstWaitAt ??= now()
+      return this.track(read, now, firstWaitAt)
+    }
   }
 
   /** Adds a period that ends now, and merges it with the periods that it overlaps. */
@@ -92,6 +110,10 @@ export class CallWaits {
     }
     return false
   }
+}
+
+export function hasUpload(args: readonly unknown[]): boolean {
+  return args.some((arg) => arg instanceof ReceivedItems)
 }
 
 /** Whether a call was rejected for its arguments, which is not a failure of the service that was called. */
