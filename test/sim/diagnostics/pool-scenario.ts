@@ -115,11 +115,11 @@ export async function simulatePool(seed: number): Promise<PoolIncident> {
   const isBatch = fault.startsWith('long') || fault === 'endless feeds'
   if (isBatch) for (let left = 8 * runners * maxInFlight; left > 0; left--) web.stub(Api).submit().catch(ignore)
   if (!isBatch || random() < 0.5)
-    void repeat(isBatch ? between(1_000, 4_000) : between(200, 500), () => web.stub(Api).submit())
+    void repeat(isBatch ? between(1_000, 4_000) : between(300, 600), () => web.stub(Api).submit())
   void repeat(700, () => web.stub(Api).status())
   await net.advance(2_000)
   isInjected = true
-  await net.advance(isUpload ? 4_000 : between(15_000, 35_000))
+  await net.advance(isUpload ? 4_000 : between(12_000, isBatch ? 35_000 : 15_000))
 
   const map = firstCauseOf(await watchMap(net, observer, random() < 0.7 ? undefined : 12_000))
   const doctor = await askDoctor(net, observer, () => nodes, ['builds', 'indexer', 'api'])
