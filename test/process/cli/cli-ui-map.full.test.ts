@@ -138,6 +138,7 @@ describe.skipIf(Browser.isMissing())('the service map with fixture data, in Chro
     await show(mapOf([...TROUBLED.vertices, vertexOf('service:search')], TROUBLED.edges), old)
     expect(await texts('#findings button, #last-error')).toEqual(['Cause: stock get(): own work takes 700 ms', ''])
     expect(await texts('#services .cause')).toEqual(['', 'get(): own work takes 700 ms', ''])
+    expect(await texts('#services .history')).toEqual([ERROR, '', ERROR])
     await show(HEALTHY, old)
     expect(await texts('#last-error')).toEqual([`stock: ${ERROR}`])
   })
@@ -167,6 +168,19 @@ describe.skipIf(Browser.isMissing())('the service map with fixture data, in Chro
     ])
     await all(card(STOCK), 'each.click()')
     expect(await texts('#methods :is(.running, .oldest, .waiting)')).toEqual(['4', '3 min', '110'])
+  })
+
+  it('does not count the refusals of a busy pool as failures until its callers fail', async () => {
+    const unfinished = { running: 10, oldestMs: 9_000, waiting: 0 }
+    const vertices = [
+      vertexOf(CART, { verdict: 'waiting', reason: 'waits for stock', unfinished }),
+      vertexOf(STOCK, { verdict: 'cause', isOnlySlow: true, stats: { ...trafficOf(20, 700), refusedPercent: 96 } }),
+    ]
+    await show(mapOf(vertices, [edgeOf(CART, STOCK)]))
+    expect(await texts(`${card(STOCK)} .failed, #failed .value`)).toEqual(['0%', '0%'])
+    expect(await texts(`${card(CART)} .reason`)).toEqual(['waits for stock 10 running (9 s)'])
+    await show(mapOf(vertices, [edgeOf(CART, STOCK, { stats: trafficOf(20, 700, 30) })]))
+    expect(await texts(`${card(STOCK)} .failed, #failed .value`)).toEqual(['96%', '96%'])
   })
 
   it('shows the meta of each instance as text, and marks a meta that has not arrived', async () => {

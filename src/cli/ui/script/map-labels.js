@@ -50,19 +50,33 @@ export function unfinishedOf({ unfinished }) {
 }
 
 /** @param {TrafficStats} stats */
-export function unsuccessfulPercent({ failedPercent, refusedPercent }) {
+function unsuccessfulPercent({ failedPercent, refusedPercent }) {
   return Math.min(100, failedPercent + refusedPercent)
 }
 
-/** The last lines of a card that has no reason. @param {MapVertex} vertex */
+/**
+ * A full pool refuses calls that then wait at their callers. Such refusals are not failures while no caller fails.
+ * @param {MapVertex} vertex @param {ServiceMapView} map
+ */
+export function failedPercentOf(vertex, { edges }) {
+  const { id, stats, unfinished } = vertex
+  if (stats === null) return 0
+  const incoming = edges.filter(({ to }) => to === id)
+  const callersSucceed = incoming.length > 0 && incoming.every((edge) => unsuccessfulPercent(edge.stats) === 0)
+  const isQueueing = callersSucceed && (markOf(vertex) !== 'bad' || Boolean(unfinished?.waiting))
+  return isQueueing ? stats.failedPercent : unsuccessfulPercent(stats)
+}
+
+/** The last lines of a card. The reason of a cause needs both lines. @param {MapVertex} vertex */
 function noteOf(vertex) {
-  const { kind, stats, instances, unfinished } = vertex
+  const { kind, verdict, reason, stats, instances, unfinished } = vertex
+  if (VERDICT_MARKS[verdict] === 'bad') return reasonOf(vertex)
   const running = instances.filter(({ status }) => status === 'running').length
   const all = formatCount(instances.length, INSTANCE_NOUNS[kind])
   const count = kind === 'service' && running < instances.length ? `${running} of ${all} running` : all
   const isBrief = Boolean(stats?.perSecond) && !unfinished?.waiting && (unfinished?.oldestMs ?? 0) < LONG_CALL_MS
   const calls = isBrief ? '' : unfinishedOf(vertex).join(', ')
-  return `${kind === 'service' ? count : `${kind}, ${count}`}\n${calls}`.trim()
+  return [reason || (kind === 'service' ? count : `${kind}, ${count}`), calls].join('\n').trim()
 }
 
 /** @param {MapVertex} vertex @param {PageView} view @returns {Item} */
@@ -71,9 +85,9 @@ export function cardItem(vertex, view) {
   const lost = lostNodes(vertex, view).length
   const crash = lost > 0 ? `${lost} lost` : serviceOf(id, view)?.restarts === undefined ? '' : 'restarted'
   const isIdle = stats === null || stats.perSecond === 0
-  const failed = isIdle ? 0 : unsuccessfulPercent(stats)
+  const failed = isIdle ? 0 : failedPercentOf(vertex, view.map)
   const queued = backlog ? `backlog ${formatNumber(backlog)}` : ''
-  const note = reasonOf(vertex) || noteOf(vertex)
+  const note = noteOf(vertex)
   const noRate = unfinishedOf(vertex).length === 0 && verdict === 'healthy' ? 'idle' : formatRate(0)
   return {
     key: id,

@@ -9,9 +9,11 @@ import { byId, drawList, setAttribute, setText } from './lists.js'
 import { reasonOf } from './map-labels.js'
 
 /** @param {ServiceView} service @param {PageView['map']} map @returns {Item} */
-function serviceItem({ name, mark, versions, running, others, lastError = '', restarts = '' }, { vertices }) {
-  // The current problem comes before the last error, which may be old and unrelated.
+function serviceItem(service, { vertices }) {
+  const { name, mark, versions, running, others, isErrorOld, restarts = '' } = service
   const cause = vertices.find(({ id, verdict }) => id === `service:${name}` && verdict === 'cause')
+  // Below a current failure, an old error would read as its explanation.
+  const lastError = cause !== undefined && !cause.isOnlySlow && isErrorOld ? '' : (service.lastError ?? '')
   const all = new Set([...running, ...others.map(({ node }) => node)]).size
   /** @param {Mark} wanted */
   const linesFor = (wanted) => {

@@ -5,7 +5,7 @@
  */
 import { formatGauge, formatNumber, formatTime, PERCENT_GAUGES, shortName } from './format.js'
 import { byId, drawTrend, setAttribute, setText } from './lists.js'
-import { markOf, unsuccessfulPercent } from './map-labels.js'
+import { failedPercentOf, markOf } from './map-labels.js'
 
 /** @param {string} id @param {{ value: string, note: string, mark?: Mark | undefined }} total */
 function drawTotal(id, { value, note, mark }) {
@@ -18,13 +18,13 @@ function drawTotal(id, { value, note, mark }) {
  * Returns the values that the cards show for a gauge.
  * @param {Gauge} gauge @param {PageView['map']} map @returns {{ name: string, value: number, mark: Mark | undefined }[]}
  */
-function cardValues(gauge, { vertices }) {
-  return vertices.flatMap((vertex) => {
+function cardValues(gauge, map) {
+  return map.vertices.flatMap((vertex) => {
     const { name, stats, backlog, verdict } = vertex
     if (stats === null || stats.perSecond === 0) return []
     const mark = verdict === 'healthy' ? undefined : markOf(vertex)
     if (gauge === 'p99' && stats.p99Ms !== null) return { name, value: stats.p99Ms, mark }
-    const value = unsuccessfulPercent(stats)
+    const value = failedPercentOf(vertex, map)
     return gauge === 'failed' && !backlog ? { name, value, mark: value >= 1 ? 'bad' : undefined } : []
   })
 }
