@@ -55,7 +55,7 @@ export class CallWaits {
 
   /** Counts the time in which the handler waits for the data of an upload among its arguments. */
   trackUpload(args: readonly unknown[], now: () => number): void {
-    for (const arg of args) if (arg instanceof ReceivedItems) arg.waitWatcher = this.#newUploadWatcher(now)
+    for (const arg of args) if (arg instanceof ReceivedItems) arg.watchWaits(this.#newUploadWatcher(now))
   }
 
   recordFailure(error: unknown, now: number): void {

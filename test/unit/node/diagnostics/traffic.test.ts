@@ -174,6 +174,13 @@ describe.each(['remote', 'local'])('a %s upload', (kind) => {
     expect(uploads?.own.sumMs).toBeCloseTo(1_000, -2)
   })
 
+  it('can be passed to structuredClone while it is timed, as an audit log does with all arguments', async () => {
+    await net.run(api.provide('audit', { save: (...args: unknown[]) => structuredClone(args).length }))
+    const caller = kind === 'local' ? api : web
+    const { traffic } = await statsOf(api, () => caller.callCb('audit', 'save', [chunks(1, 0)]))
+    expect(traffic.served).toMatchObject([{ count: 1, failed: 0 }])
+  })
+
   it('has own time if its handler is slower than its caller', async () => {
     const { uploads } = await uploadRow(chunks(10, 0), { eachMs: 200 })
     expect(uploads?.own.sumMs).toBeCloseTo(2_000, -2)
