@@ -25,7 +25,7 @@ export interface FullSlots {
   readonly nodes: readonly string[]
   /** Those of `nodes` on which nothing has finished for too long. */
   readonly stuckNodes: readonly string[]
-  /** Whether all of `nodes` are stuck. Otherwise the waiting calls still advance. */
+  /** Whether all of `nodes` are stuck, and every instance reports. Otherwise the waiting calls may still advance. */
   readonly isStuck: boolean
   readonly isServiceLimit: boolean
   /** The calls that wait for these slots. For the limit of a service, they include the calls of its other methods. */
@@ -36,7 +36,8 @@ export interface FullSlots {
   readonly slowestMs: number | null
 }
 
-type NodeRow = UnfinishedCalls & { readonly node: string }
+/** A row with the node that reported it. */
+export type Unfinished = UnfinishedCalls & { readonly node: string }
 
 const ROW_SHAPE = {
   kind: '',
@@ -64,28 +65,31 @@ export function tryParseUnfinished(value: unknown): UnfinishedCalls[] | undefine
   })
 }
 
-/** Returns the stuck methods first, then the full ones. */
+/**
+ * Returns the stuck methods first, then the full ones. `hasUnreported` says whether a service or group also runs on a
+ * node that does not report its unfinished calls. Such a node may be doing the work, so nothing is known to be stuck.
+ */
 export function sumUnfinished(
-  nodes: readonly { readonly name: string; readonly unfinished?: readonly UnfinishedCalls[] | undefined }[],
+  all: readonly Unfinished[],
+  hasUnreported: (row: Unfinished) => boolean,
 ): UnfinishedSum[] {
-  const all = nodes.flatMap(({ name, unfinished = [] }) => unfinished.map((row) => ({ ...row, node: name })))
   const rankOf = ({ full }: UnfinishedSum): number => (full === undefined ? 2 : Number(!full.isStuck))
   return groupBy(all, ({ kind, name }) => `${kind} ${name}`)
-    .flatMap(sumByMethod)
+    .flatMap((rows) => sumByMethod(rows, rows[0].kind !== 'pattern' && hasUnreported(rows[0])))
     .sort((a, b) => rankOf(a) - rankOf(b))
 }
 
 /** Takes the rows of one service, group or pattern. */
-function sumByMethod(all: readonly NodeRow[]): UnfinishedSum[] {
-  const methodOf = ({ kind, method }: NodeRow): string => (kind === 'service' ? method : '')
+function sumByMethod(all: readonly Unfinished[], hasUnreported: boolean): UnfinishedSum[] {
+  const methodOf = ({ kind, method }: Unfinished): string => (kind === 'service' ? method : '')
   const slowest = new Map(
     groupBy(all, ({ method }) => method).map((rows) => [rows[0].method, maxOf(rows, 'slowestMs')]),
   )
-  const isOverdue = ({ method, quietMs }: NodeRow): boolean =>
+  const isOverdue = ({ method, quietMs }: Unfinished): boolean =>
     quietMs !== null && quietMs >= Math.max(STUCK_MS, STUCK_FACTOR * (slowest.get(method) ?? Number.POSITIVE_INFINITY))
   // The limit of a service is not stuck while another of its methods may still free a slot.
   const advancing = new Set(all.filter((row) => row.quietMs !== null && !isOverdue(row)).map(({ node }) => node))
-  const isStuck = (row: NodeRow): boolean => isOverdue(row) && (row.fullLimit === 'own' || !advancing.has(row.node))
+  const isStuck = (row: Unfinished): boolean => isOverdue(row) && (row.fullLimit === 'own' || !advancing.has(row.node))
   const allWaiting = sumOf(all, 'waiting')
   return groupBy(all, methodOf).map((rows) => {
     const fullRows = rows.filter(({ fullLimit }) => fullLimit !== null)
@@ -94,10 +98,10 @@ function sumByMethod(all: readonly NodeRow[]): UnfinishedSum[] {
     const full: FullSlots = {
       nodes: nodesOf(fullRows),
       stuckNodes: nodesOf(fullRows.filter(isStuck)),
-      isStuck: fullRows.every(isStuck),
+      isStuck: !hasUnreported && fullRows.every(isStuck),
       isServiceLimit,
       waiting: isServiceLimit ? allWaiting : sumOf(rows, 'waiting'),
-      dropped: hasFreeMember ? 0 : sumOf(fullRows, 'dropped'),
+      dropped: hasFreeMember || hasUnreported ? 0 : sumOf(fullRows, 'dropped'),
       quietMs: fullRows.reduce((least, { quietMs }) => Math.min(least, quietMs ?? 0), Number.MAX_SAFE_INTEGER),
       slowestMs: maxOf(rows, 'slowestMs'),
     }
@@ -118,15 +122,15 @@ function oneOf<const Value>(value: unknown, ...allowed: Value[]): Value | undefi
   return allowed.find((each) => each === value)
 }
 
-function nodesOf(rows: readonly NodeRow[]): string[] {
+function nodesOf(rows: readonly Unfinished[]): string[] {
   return [...new Set(rows.map(({ node }) => node))]
 }
 
-function sumOf(rows: readonly NodeRow[], name: 'running' | 'waiting' | 'dropped'): number {
+function sumOf(rows: readonly Unfinished[], name: 'running' | 'waiting' | 'dropped'): number {
   return rows.reduce((sum, row) => sum + row[name], 0)
 }
 
-function maxOf(rows: readonly NodeRow[], name: 'oldestMs' | 'slowestMs'): number | null {
+function maxOf(rows: readonly Unfinished[], name: 'oldestMs' | 'slowestMs'): number | null {
   const values = rows.flatMap((row) => row[name] ?? [])
   return values.length === 0 ? null : Math.max(...values)
 }

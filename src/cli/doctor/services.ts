@@ -7,9 +7,9 @@ import { isBuiltIn } from '../../base/names.js'
 import type { LostInstance } from '../../node/diagnostics/death-log.js'
 import { RECENT_MS } from '../../node/diagnostics/retention.js'
 import type { Instance } from '../../registry/index.js'
+import { clip } from '../response-shape.js'
 import type { Suggest } from '../suggestion.js'
 import { type Finding, formatSpan, groupBy, type Problem, quoteNames, toFindings } from './finding.js'
-import { clip } from './responses.js'
 import type { Snapshot } from './snapshot.js'
 
 /** A service that has been starting for longer than this counts as down. */

@@ -7,12 +7,12 @@ import { isBuiltIn } from '../../base/names.js'
 import { patternProblem } from '../../events/event-name.js'
 import { NO_GROUP, PatternTree } from '../../events/subscriptions/pattern-tree.js'
 import type { Party } from '../../node/diagnostics/traffic.js'
-import type { UnfinishedCalls } from '../../node/diagnostics/unfinished-calls.js'
 import type { Instance } from '../../registry/index.js'
 import { groupsOf } from '../consumer-groups.js'
 import { describeMeta } from '../instance-meta.js'
 import type { LostInstance } from '../lost-instances.js'
 import type { NodeRow } from '../stats-board.js'
+import type { Unfinished } from '../unfinished-calls.js'
 import { processNames } from './process-names.js'
 import { hasEnded, type Measured } from './traffic-summary.js'
 
@@ -35,9 +35,6 @@ export interface Vertex {
   /** Why a publisher regards the waiting events of a group as at risk. */
   backlogProblem?: string
 }
-
-/** A row of the latest sample of a node. */
-export type Unfinished = UnfinishedCalls & { readonly node: string }
 
 interface VertexInstance {
   readonly status: string
@@ -104,6 +101,10 @@ export function namesOf({ measured, waiting }: Edge): string[] {
 export function methodOf({ methods }: Vertex, { kind, name, method }: Unfinished): string {
   if (kind === 'pattern') return name
   return method === '' && methods.size === 1 ? ([...methods][0] ?? '') : method
+}
+
+export function reportsUnfinished(row: NodeRow | undefined): boolean {
+  return row?.traffic?.at(-1)?.unfinished !== undefined
 }
 
 export function measuredOf({ name, traffic = [] }: Pick<NodeRow, 'name' | 'traffic'>): Measured[] {

@@ -5,7 +5,7 @@
 
 import { type GroupBacklog, type Party, TRAFFIC_ROWS_MAX } from '../../node/diagnostics/traffic.js'
 import type { UnfinishedCalls } from '../../node/diagnostics/unfinished-calls.js'
-import { clip } from '../doctor/responses.js'
+import { clip } from '../response-shape.js'
 
 /** The fields have the meaning that they have in `ServedTraffic` and `EdgeTraffic`, but durations include uploads. */
 export interface TrafficRow {

@@ -1,5 +1,5 @@
 /** Tests what `doctor` says about methods and subscribers whose concurrency slots are all taken. */
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { nameSubscriber } from '../../../../src/cli/doctor/subscriber-names.js'
 import { tryParseUnfinished } from '../../../../src/cli/unfinished-calls.js'
 import { currentCall, defineService, method, type ShoalNode, stream } from '../../../../src/index.js'
@@ -55,11 +55,18 @@ async function startPool(net: TestNetwork, { limit = 'method', names = ['worker'
     (await runChecks(net, ...(nodes.length > 0 ? nodes : [web, ...workers]))).filter((line) =>
       /no free slot/.test(line),
     )
-  return { Builds, web, worker: workers[0] as ShoalNode, builds: web.stub(Builds), check }
+  return { Builds, web, worker: workers[0] as ShoalNode, workers, builds: web.stub(Builds), check }
 }
 
 function start(count: number, call: () => PromiseLike<unknown>): void {
   for (let index = 0; index < count; index++) call().then(ignore, ignore)
+}
+
+/** Makes the node report to `runChecks` as an earlier version does. */
+function omitUnfinished(node: ShoalNode): void {
+  const call = node.call.bind(node) as (...args: unknown[]) => Promise<object>
+  const withoutField = async (...args: unknown[]) => ({ ...(await call(...args)), unfinished: undefined })
+  vi.spyOn(node, 'call').mockImplementation(withoutField as never)
 }
 
 describe('a method whose slots are all taken', () => {
@@ -156,6 +163,18 @@ describe('a method whose slots are all taken', () => {
     expect(await check()).toEqual(lines("^note .*4 running.*seems to be stuck on 'hung'\\."))
   })
 
+  it('is not stuck while an instance of an earlier version may be doing the work', async () => {
+    await using net = createTestNetwork()
+    const { web, builds, workers, check } = await startPool(net, { names: ['new', 'old'] })
+    await net.run(builds.$with({ nodes: ['new'] }).run(20))
+    start(9, () => builds.run(HOUR))
+    await net.advance(15_000)
+    omitUnfinished(web)
+    expect(await check()).toEqual(lines('^FAIL'))
+    omitUnfinished(workers[1] as ShoalNode)
+    expect(await check()).toEqual(lines("^note .*seems to be stuck on 'new'"))
+  })
+
   it('is stuck if the callers send no report', async () => {
     await using net = createTestNetwork()
     const { builds, worker, check } = await startPool(net)
@@ -226,20 +245,24 @@ describe('a hung subscriber', () => {
     expect(found).toEqual(lines("^note calls: the group 'mailer' has no free slot"))
   })
 
-  it('causes no failure while another member of its group takes the events', async () => {
-    await using net = createTestNetwork()
-    const [busy, idle] = [await net.node({ name: 'busy' }), await net.node({ name: 'idle' })]
-    const options = { group: 'mailer', maxInFlight: 1, timeout: HOUR }
-    for (const node of [busy, idle]) await node.subscribe('orders.*', (ms) => work(node, ms as number), options)
-    await net.settled()
-    for (const ms of [20, HOUR, 20]) {
-      await net.run(busy.publish('orders.placed', ms, { localFirst: true }))
-      await net.advance(100)
-    }
-    await net.advance(15_000)
-    expect(busy.inspect().events.refused).toBe(1)
-    expect(await runChecks(net, busy, idle)).toEqual([])
-  })
+  it.each(['this', 'an earlier'])(
+    'causes no failure while a member of %s version takes the events',
+    async (version) => {
+      await using net = createTestNetwork()
+      const [busy, idle] = [await net.node({ name: 'busy' }), await net.node({ name: 'idle' })]
+      const options = { group: 'mailer', maxInFlight: 1, timeout: HOUR }
+      for (const node of [busy, idle]) await node.subscribe('orders.*', (ms) => work(node, ms as number), options)
+      await net.settled()
+      for (const ms of [20, HOUR, 20]) {
+        await net.run(busy.publish('orders.placed', ms, { localFirst: true }))
+        await net.advance(100)
+      }
+      await net.advance(15_000)
+      expect(busy.inspect().events.refused).toBe(1)
+      if (version !== 'this') omitUnfinished(idle)
+      expect(await runChecks(net, busy, idle)).toEqual([])
+    },
+  )
 
   it('is named by its pattern and group when it times out', async () => {
     await using net = createTestNetwork()

@@ -110,6 +110,20 @@ describe('the service map', () => {
     expect(map.vertices[0]?.stats).toMatchObject({ perSecond: 10, meanMs: null })
   })
 
+  it.each([
+    ['reports its unfinished calls', [], '2 calls stuck for 20s; 5 waiting'],
+    ['runs an earlier version', undefined, '2 calls running at the concurrency limit; 5 waiting'],
+  ])('judges a full instance while another instance %s', (_, others, reason) => {
+    const counts = { running: 2, waiting: 5, dropped: 0, oldestMs: 20_000, quietMs: 20_000, slowestMs: 20 }
+    const full = { kind: 'service', name: 'builds', method: 'run', fullLimit: 'own', ...counts } as const
+    const rows = [
+      { ...rowNamed('a'), traffic: [{ ...sampleOf({}), unfinished: [full] }] },
+      { ...rowNamed('b'), traffic: [{ ...sampleOf({}), unfinished: others }] },
+    ]
+    const instances = rows.map(({ name }) => ({ ...instanceAt('builds', 'builds'), node: name }))
+    expect(serviceMapOf({ members: [], rows, instances }).vertices).toMatchObject([{ name: 'builds', reason }])
+  })
+
   it('draws events for subscribers without a group to their processes', () => {
     const publisher = reporting('web', { edges: [edge(PROCESS, PROCESS, 1, { method: 'price.changed' })] })
     const listening = (node: string, method: string) => reporting(node, { served: [served(PROCESS, 1, 1, { method })] })
