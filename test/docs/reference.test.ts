@@ -255,10 +255,12 @@ describe('the error reference', () => {
 it('the page on stability counts the breaks that the upgrade steps list', () => {
   const summary = section('docs/stability.md', '### Known breaks')
   let total = 0
-  for (const versions of matches(read('docs/upgrading.md'), /^### Breaks in (.+)$/gm)) {
-    const [_header, ...breaks] = rows(section('docs/upgrading.md', `### Breaks in ${versions}`))
-    expect(summary).toContain(`[${breaks.length} in ${versions}]`)
-    total += breaks.length
+  for (const page of ['docs/upgrading.md', 'docs/upgrading-from-older-versions.md']) {
+    for (const versions of matches(read(page), /^### Breaks in (.+)$/gm)) {
+      const [_header, ...breaks] = rows(section(page, `### Breaks in ${versions}`))
+      expect(summary).toContain(`[${breaks.length} in ${versions}]`)
+      total += breaks.length
+    }
   }
   expect(summary).toContain(` ${total} known changes`)
 })

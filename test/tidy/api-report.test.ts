@@ -27,7 +27,7 @@ it('the public types refer to no internal class', () => {
   expect(classes.sort()).toEqual(Object.values(PUBLIC_CLASSES).flat().sort())
 })
 
-it('the manual uses deprecated names only on the pages about upgrading and former names', () => {
+it('the manual uses deprecated names only on the pages about upgrading', () => {
   const declarations = Array.from(REPORT.matchAll(DECLARATION), ([, comment = '', name = '']) => ({ comment, name }))
   const current = new Set(
     declarations.filter(({ comment }) => !comment.includes('@deprecated')).map(({ name }) => name),
@@ -35,7 +35,7 @@ it('the manual uses deprecated names only on the pages about upgrading and forme
   // A name that is also a word, such as `begin`, cannot be told from prose.
   const deprecated = declarations.map(({ name }) => name).filter((name) => !current.has(name) && /.[A-Z]/.test(name))
   expect(deprecated).toEqual(expect.arrayContaining(['atLeast', 'createEdge', 'shutDown']))
-  const pages = manualPages().filter((page) => !/upgrading|former-names/.test(page))
+  const pages = manualPages().filter((page) => !page.includes('upgrading'))
   const uses = pages.flatMap((page) => {
     const words = new Set(readFileSync(page, 'utf8').split(/\W+/))
     return deprecated.filter((name) => words.has(name)).map((name) => `${page}: ${name}`)

@@ -1,6 +1,6 @@
 /**
  * The only differences that the simulation accepts. Apart from shoal's own headers, an entry must be a corrected result,
- * a remaining break that `docs/upgrading.md` names, or an effect of the limit on low-priority calls. A corrected result
+ * a remaining break that the upgrade steps name, or an effect of the limit on low-priority calls. A corrected result
  * needs an entry only if a generated program shows it as a difference.
  */
 import { HINT_HEADERS } from '../../../src/rpc/serving/current-call.js'

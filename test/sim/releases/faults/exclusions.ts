@@ -1,6 +1,6 @@
 /**
  * The only differences that the simulation accepts under faults. Each is a corrected result, or a break that
- * `docs/upgrading.md` names. An exclusion excuses only certain calls, and all other calls are still compared.
+ * the upgrade steps name. An exclusion excuses only certain calls, and all other calls are still compared.
  */
 import type { Method } from '../../dependencies/program.js'
 import type { CallOutcome, FaultProgram } from './program.js'
