@@ -49,6 +49,10 @@ function ratio(row: string): Cell[] {
   return withRanges([`peers / Ratios / ${row} / ratio`], twoDecimals)
 }
 
+function throughputRatio(table: string, name: string): Cell[] {
+  return ratio(`${table}: ${throughput.title}, against ${name}`)
+}
+
 function nestRatio(load: string): Cell[] {
   return [undefined, ...withRanges([`nestjs / .* against .* / ${load} / CPU time`], twoDecimals)]
 }
@@ -89,6 +93,9 @@ const TABLES: Readonly<Record<Page, Tables>> = {
     },
     'Production profile': {
       'Calls per second, 64 in flight': README_PEERS.map((name) => medianOf(peer(production.table, name, throughput))),
+      "shoal's throughput relative to each system, round by round": README_PEERS.map((name) =>
+        name === 'shoal' ? undefined : throughputRatio(production.table, name)[0],
+      ),
       'Median latency, one call at a time (µs)': README_PEERS.map((name) =>
         medianOf(peer(production.table, name, median)),
       ),
@@ -112,11 +119,9 @@ const TABLES: Readonly<Record<Page, Tables>> = {
     'Production profile': rowsOf(PRODUCTION_PEERS, (name) =>
       withRanges([throughput, median, p99].map((column) => peer(production.table, name, column))),
     ),
-    "shoal's throughput, relative to": rowsOf(ALTERNATIVES, (name) =>
-      ratio(`${production.table}: ${throughput.title}, against ${name}`),
-    ),
+    "shoal's throughput, relative to": rowsOf(ALTERNATIVES, (name) => throughputRatio(production.table, name)),
     "shoal's throughput in 256 MiB, relative to": rowsOf(ALTERNATIVES, (name) =>
-      ratio(`${container.table}: ${throughput.title}, against ${name}`),
+      throughputRatio(container.table, name),
     ),
     'Resident memory of the server (MiB)': rowsOf({ shoal: 'shoal', ...ALTERNATIVES }, (name) =>
       withRanges([peer(production.table, name, memory)]),

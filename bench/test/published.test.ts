@@ -22,10 +22,15 @@ const CONVERGENCE = MEMBER_PEERS.flatMap((row, i) =>
     return { suite: 'peers', table: 'Time until all 30 know', row, column, unit: 'ms', better: 'lower', values: [i] }
   }),
 )
-const FIGURES = [...CALLS, ...CONVERGENCE]
+const RATIOS = ['Moleculer', 'NATS', 'grpc-js', 'HTTP'].map((name, i): Metric => {
+  const row = `Production profile: 64 in flight, against ${name}`
+  return { suite: 'peers', table: 'Ratios', row, column: 'ratio', unit: '', better: 'higher', values: [i + 2] }
+})
+const FIGURES = [...CALLS, ...RATIOS, ...CONVERGENCE]
 const PAGE = `| Production profile | shoal | NATS | Moleculer | HTTP (undici) | grpc-js |
 |---|--:|--:|--:|--:|--:|
 | Calls per second, 64 in flight | 0 | 0 | 0 | 0 | 0 |
+| shoal's throughput relative to each system, round by round | 1 | 0 | 0 | 0 | 0 |
 | Median latency, one call at a time (µs) | 0 | 0 | 0 | 0 | 0 |
 | p99 latency (µs) | 0 | 0 | 0 | 0 | 0 |
 
@@ -55,8 +60,9 @@ it('the published copy keeps all samples and the versions, but no text that can 
 
 it("the README's tables get the rounded median of each peer in that peer's column", () => {
   const lines = withCurrentTables('README.md', PAGE, benchResult({ figures: FIGURES })).split('\n')
-  expect(lines.slice(2, 6)).toEqual([
+  expect(lines.slice(2, 7)).toEqual([
     '| Calls per second, 64 in flight | 1,230 | 3,700 | 2,470 | 6,170 | 4,940 |',
+    "| shoal's throughput relative to each system, round by round | 1 | 3.00 | 2.00 | 5.00 | 4.00 |",
     '| Median latency, one call at a time (µs) | 123 | 370 | 247 | 617 | 494 |',
     '| p99 latency (µs) | 12 | 37 | 25 | 62 | 49 |',
     '',
