@@ -8,6 +8,8 @@ import { loadShoal } from './load.mjs'
 
 const { createNode, currentCall, defineService, method } = await loadShoal()
 const cluster = process.env.BENCH_SHOAL_CLUSTER
+// `regressions` leaves this variable unset, because releases before 1.5 reject the option.
+const defaults = process.env.BENCH_SHOAL_DEFAULTS ? { defaults: process.env.BENCH_SHOAL_DEFAULTS } : {}
 let caller
 let provided = false
 
@@ -21,7 +23,7 @@ function place(order) {
 
 async function startNode(name, seeds) {
   const encryption = isProduction ? { keys: [sharedKey().toString('base64')] } : {}
-  const node = await createNode({ name, cluster, bind: '127.0.0.1:0', seeds, ...encryption })
+  const node = await createNode({ name, cluster, bind: '127.0.0.1:0', seeds, ...defaults, ...encryption })
   // A node times its calls from the first use of `metrics()`.
   if (isProduction) node.metrics()
   return node
