@@ -15,6 +15,7 @@ import type { Context } from './control-client.js'
 import { withEnvFiles } from './env-file.js'
 import type { Screen } from './screen.js'
 import {
+  flagOption,
   type ParsedOptions,
   parseTimeout,
   rawOption,
@@ -308,7 +309,7 @@ function defineCommands(cli: CAC, { argv, env, screen, settingsOf, withClient }:
       if (target === undefined) {
         rejectLoadOptions(parsed)
         const calls = parseCount('calls', parsed['calls'] ?? 200)
-        const joinEnv = String(parsed['join']) === 'true' ? env() : undefined
+        const joinEnv = flagOption('join', parsed) ? env() : undefined
         const { bench } = await import('./commands/bench.js')
         return withClient(parsed, (client, settings) => bench(client, screen, { ...settings, calls, joinEnv }))
       }
@@ -406,7 +407,7 @@ function defineOperationalCommands(cli: CAC, { argv, env, screen, settingsOf, wi
     .action(async (first: string | undefined, second: string | undefined, parsed: ParsedOptions) => {
       const target = parseTarget(first, second, parsed)
       const { service } = target
-      const all = String(parsed['all']) === 'true'
+      const all = flagOption('all', parsed)
       if (all && service !== undefined)
         throw new CliError('usage', `--all drains the whole node; remove either --all or the service '${service}'`)
       const { waitMs, requestOptions } = splitTimeout(parsed, 30)
@@ -433,9 +434,12 @@ function defineOperationalCommands(cli: CAC, { argv, env, screen, settingsOf, wi
     .action(async (subcommand: string, parsed: ParsedOptions) => {
       if (subcommand !== 'list' && subcommand !== 'rotate')
         throw new CliError('usage', 'unknown subcommand: use keys list or keys rotate')
-      const isSet = (flag: string): boolean => String(parsed[flag]) === 'true'
       const newKeys = listFrom(env(), 'SHOAL_NEW_KEY') ?? []
-      const options = { newKeys, keepsOld: isSet('keepOld'), ignoresDead: isSet('ignoreDead') }
+      const options = {
+        newKeys,
+        keepsOld: flagOption('keepOld', parsed),
+        ignoresDead: flagOption('ignoreDead', parsed),
+      }
       const { listKeys, rotateKeys } = await import('./commands/keys.js')
       return (subcommand === 'list' ? listKeys : rotateKeys)(resolveSettings(parsed, argv, env()), screen, options)
     })
@@ -455,8 +459,9 @@ interface Target {
   readonly pid: number | undefined
 }
 
-function parseTarget(first: string | undefined, second: string | undefined, { local, pid }: ParsedOptions): Target {
-  if (String(local) !== 'true') {
+function parseTarget(first: string | undefined, second: string | undefined, parsed: ParsedOptions): Target {
+  const { pid } = parsed
+  if (!flagOption('local', parsed)) {
     if (pid !== undefined) throw new CliError('usage', '--pid chooses among the nodes on this machine: add --local')
     if (first === undefined) throw new CliError('usage', 'name a node, or pass --local for the node on this machine')
     return { node: first, service: second, pid }

@@ -69,7 +69,7 @@ export function resolveSettings(parsed: ParsedOptions, argv: readonly string[], 
     tls: tls && { ...tls, ...peerChecksFrom(env) },
     headers: parseHeaders([...(settingFrom(env, 'SHOAL_HEADERS')?.split('\n') ?? []), ...rawValues('header', argv)]),
     operatorToken: listFrom(env, 'SHOAL_OPERATOR_TOKENS')?.[0],
-    json: parsed['json'] === true,
+    json: flagOption('json', parsed),
     suggest: suggestFor(argv),
   }
 }
@@ -108,6 +108,11 @@ export function rawOption(option: string, parsed: ParsedOptions, argv: readonly 
   if (value === undefined || typeof value === 'string') return value
   if (typeof value !== 'number') throw new CliError('usage', `--${option} takes one value`)
   return rawValues(option, argv).find((text) => text.trim() !== '')
+}
+
+/** Whether a flag without a value is set. For a name with a hyphen, such as `--keep-old`, the parser returns a string. */
+export function flagOption(option: string, parsed: ParsedOptions): boolean {
+  return String(parsed[option]) === 'true'
 }
 
 /** Returns every value of a repeatable option, as it was typed. */

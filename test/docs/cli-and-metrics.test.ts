@@ -1,38 +1,12 @@
 /** The reference pages list every metric, every command and every option of a command. */
 import { readFileSync } from 'node:fs'
-import { describe, expect, it, vi } from 'vitest'
-import { runCommand } from '../../src/cli/command-line.js'
+import { describe, expect, it } from 'vitest'
 import { INSTRUMENTS, type Instrument, prometheusName } from '../../src/metrics/instruments.js'
-import { recordingScreen } from '../support/cli/recording-screen.js'
+import { entriesOf, flagsOf, helpOf, optionsInHelp } from '../support/cli/help.js'
 import { projectFiles } from '../support/project-files.js'
 
 const read = (page: string): string => readFileSync(new URL(`../../docs/reference/${page}`, import.meta.url), 'utf8')
 
-/** The output of `shoal [command] --help`. The parser prints it to the console. */
-async function helpOf(...command: string[]): Promise<string> {
-  const printed: string[] = []
-  const spies = (['log', 'info'] as const).map((level) =>
-    vi.spyOn(console, level).mockImplementation((text) => void printed.push(text)),
-  )
-  try {
-    await runCommand([...command, '--help'], {}, recordingScreen())
-  } finally {
-    for (const spy of spies) spy.mockRestore()
-  }
-  return printed.join('\n')
-}
-
-/** The first column of a section of the help. */
-function entriesOf(help: string, title: string): string[] {
-  const section = help.split('\n\n').find((text) => text.startsWith(`${title}:\n`)) ?? ''
-  return section
-    .split('\n')
-    .slice(1)
-    .map((line) => line.trim().split('  ')[0] ?? '')
-}
-
-const flagsOf = (text: string): string[] => text.match(/--[a-z-]+/g) ?? []
-const optionsInHelp = (help: string): string[] => entriesOf(help, 'Options').flatMap(flagsOf)
 /** The options in the first column of the tables of a section. */
 const optionsInPage = (section: string): string[] => (section.match(/^\| `--[^|]*/gm) ?? []).flatMap(flagsOf)
 

@@ -1,7 +1,7 @@
 /** Parses the options of a load test. */
 import { CliError } from '../cli-error.js'
 import { parseCall } from '../commands/call.js'
-import type { ParsedOptions } from '../settings.js'
+import { flagOption, type ParsedOptions } from '../settings.js'
 import { type ArgumentSource, readArguments } from './load-arguments.js'
 
 export interface LoadOptions {
@@ -65,7 +65,7 @@ export function parseLoadOptions(
     durationMs: 1_000 * (parseNumber('duration', parsed) ?? defaultDuration),
     maxP99Ms: parseNumber('maxP99', parsed),
     maxFailedPercent: parseNumber('maxFailed', parsed) ?? 0,
-    force: String(parsed['force']) === 'true',
+    force: flagOption('force', parsed),
   }
 }
 

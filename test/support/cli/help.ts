@@ -1,0 +1,30 @@
+/** Reads the commands and options of the CLI from its help. */
+import { vi } from 'vitest'
+import { runCommand } from '../../../src/cli/command-line.js'
+import { recordingScreen } from './recording-screen.js'
+
+/** The output of `shoal [command] --help`. The parser prints it to the console. */
+export async function helpOf(...command: string[]): Promise<string> {
+  const printed: string[] = []
+  const spies = (['log', 'info'] as const).map((level) =>
+    vi.spyOn(console, level).mockImplementation((text) => void printed.push(text)),
+  )
+  try {
+    await runCommand([...command, '--help'], {}, recordingScreen())
+  } finally {
+    for (const spy of spies) spy.mockRestore()
+  }
+  return printed.join('\n')
+}
+
+/** The first column of a section of the help. */
+export function entriesOf(help: string, title: string): string[] {
+  const section = help.split('\n\n').find((text) => text.startsWith(`${title}:\n`)) ?? ''
+  return section
+    .split('\n')
+    .slice(1)
+    .map((line) => line.trim().split('  ')[0] ?? '')
+}
+
+export const flagsOf = (text: string): string[] => text.match(/--[a-z\d-]+/g) ?? []
+export const optionsInHelp = (help: string): string[] => entriesOf(help, 'Options').flatMap(flagsOf)
