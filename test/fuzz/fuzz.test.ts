@@ -8,7 +8,6 @@ import { Tally } from './tally.js'
 const SEED = Number(process.env['SEED'] ?? 1)
 const INPUTS = BATCH_INPUTS
 
-// memberlist-parity 23: TestReadRemoteState_Limits, TestReadUserMsg_Limit, TestHandleConn_*
 it(`a running member handles ${INPUTS} malformed inputs without throwing or exceeding its limits (SEED=${SEED})`, () => {
   const tally = new Tally()
   for (let batch = 0; batch < INPUTS / BATCH_INPUTS; batch++) {

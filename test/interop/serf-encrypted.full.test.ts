@@ -88,7 +88,6 @@ describe.skipIf(missing !== undefined).each([16, 32])(
       }
     })
 
-    // memberlist-parity 52: TestSerf_InstallKey, _UseKey, _RemoveKey, _ListKeys
     it('stays a member while the agents and the node rotate the key', async () => {
       const before = events.length
       const commands: Promise<string>[] = []

@@ -1,7 +1,4 @@
-/**
- * Checks behaviours of memberlist with the values of memberlist's own tests, where no other test uses them. A marker
- * such as `memberlist-parity 12` names a row of memberlist-parity.md and the matching tests of memberlist.
- */
+/** Checks behaviours of memberlist with the values of memberlist's own tests, where no other test uses them. */
 import { expect, it } from 'vitest'
 import { utf8Encode } from '../../src/base/bytes.js'
 import { SwimHarness } from '../support/membership/swim-harness.js'
@@ -10,7 +7,6 @@ const typesOf = (h: SwimHarness, name: string): string[] =>
   h.events.filter(({ member }) => member.name === name).map(({ type }) => type)
 
 // TestSuspicion_Timer_ZeroK and _Immediate.
-// memberlist-parity 2: TestSuspicion_Timer, _ZeroK, _Immediate
 it('a confirmation that makes a suspicion overdue leaves the suspect one probe interval, and causes one dead event', () => {
   const h = SwimHarness.among('a', 'b', 'c', 'd', 'e')
   h.answering.delete('b')
@@ -28,7 +24,6 @@ it('a confirmation that makes a suspicion overdue leaves the suspect one probe i
 })
 
 // TestMemberList_AliveNode_Refute.
-// memberlist-parity 25: TestMemberList_AliveNode_Refute
 it('a newer alive message about this node with other metadata is refuted with a higher incarnation', () => {
   const h = SwimHarness.among('a')
   h.receive('a', h.alive('me', 110, { meta: utf8Encode('not mine') }))
@@ -40,7 +35,6 @@ it('a newer alive message about this node with other metadata is refuted with a 
 })
 
 // TestSerf_eventsFailed, eventsLeave and Reap.
-// memberlist-parity 43: TestSerf_eventsFailed, _eventsLeave, _eventsJoin
 it.each([
   { words: 'fails', end: 'dead', events: ['join', 'suspect', 'dead', 'reap'] },
   { words: 'leaves', end: 'left', events: ['join', 'leave', 'reap'] },
@@ -57,7 +51,6 @@ it.each([
 })
 
 // TestSerf_joinLeaveJoin and TestSerf_leaveRejoinDifferentRole.
-// memberlist-parity 45: TestSerf_joinLeaveJoin, _leaveRejoinDifferentRole
 it('a member that left and rejoins with other tags has the new tags', () => {
   const h = SwimHarness.among('a')
   h.receive('b', h.alive('b', 1, { meta: utf8Encode('web') }))
@@ -69,7 +62,6 @@ it('a member that left and rejoins with other tags has the new tags', () => {
 })
 
 // TestSerf_eventsLeave_avoidInfiniteLeaveRebroadcast.
-// memberlist-parity 46: TestSerf_eventsLeave_avoidInfiniteLeaveRebroadcast
 it('a leave message that is repeated, stale or about an unknown member is not gossiped', () => {
   const h = SwimHarness.among('a', 'b', 'c')
   h.receive('b', h.dead('b', 1, 'b'))

@@ -51,7 +51,6 @@ it('a suspicion does not raise the incarnation of the suspected member', () => {
 })
 
 // SWIM 4.1: updates are piggybacked on pings and acks.
-// memberlist-parity 20: TestSendMsg_Piggyback
 it('an update is piggybacked on an ack', () => {
   const h = new SwimHarness({ config: { ...CONFIG, burstPacketsPerSecond: 0 } })
   h.settleWith('a', 'b')

@@ -27,7 +27,6 @@ async function provideWho(...providers: readonly ShoalNode[]): Promise<void> {
 }
 
 describe('choosing an instance', () => {
-  // Malla: call_cb/4, cb/4
   it('a call goes to the local instance first, to another when the local one is not available', async () => {
     const [a, b] = await nodes.startAll('a', 'b')
     await provideWho(b)
@@ -52,7 +51,6 @@ describe('choosing an instance', () => {
     expect([...answers].sort()).toEqual(['b', 'c'])
   })
 
-  // Malla: call_cb_all/4, cb_all_sync/4
   it('callCbAll calls every instance and returns a separate result for each, the local one first', async () => {
     const [a, b, c] = await nodes.startAll('a', 'b', 'c')
     await provideWho(a, b)
@@ -73,7 +71,6 @@ describe('choosing an instance', () => {
 })
 
 describe('stubs', () => {
-  // Malla: call/2, virtual module
   it('a typed stub calls local and remote instances alike, with values that JSON does not have', async () => {
     const [a, b] = await nodes.startAll('a', 'b')
     const born = new Date(1_000)
@@ -96,7 +93,6 @@ describe('stubs', () => {
     expect(awaited).toBe(users)
   })
 
-  // Malla: remote/4
   it('remote() and an existing stub wait for a service that appears later', async () => {
     const [a, b] = await nodes.startAll('a', 'b')
     const retry = { retryDelay: 20, retries: { unavailable: 1_000 } }
@@ -114,7 +110,6 @@ describe('stubs', () => {
 })
 
 describe('exposed modules', () => {
-  // Malla: call/4
   it('are called by node name, by service or on the service of the current call, and are never advertised', async () => {
     const [a, b] = await nodes.startAll('a', 'b')
     const math = (node: ShoalNode) => ({ add: (x: number, y: number) => `${x + y} by ${node.name}` })
@@ -132,7 +127,6 @@ describe('exposed modules', () => {
 })
 
 describe('the call context', () => {
-  // Malla: get_service_meta/1, Malla.Tracer
   it('has the caller, the headers and the remaining time, and nested calls inherit headers and deadline', async () => {
     const [a, b, c] = await nodes.startAll('a', 'b', 'c')
     const inner = () => {

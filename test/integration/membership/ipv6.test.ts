@@ -26,7 +26,6 @@ function newCluster(): MembershipCluster {
 }
 
 describe.skipIf(missing !== undefined)('over IPv6', () => {
-  // memberlist-parity 42: TestMemberlist_conflictDelegate, _PingDelegate, _Join_IPv6, _ResolveAddr_TCP_First
   it('three nodes discover and call each other, and show their addresses in brackets', async () => {
     const nodes = newNodes()
     const all: ShoalNode[] = []

@@ -138,7 +138,6 @@ it('with requireSeed, a node whose only seed is itself fails with that reason', 
   })
 })
 
-// Malla: connect
 it('SHOAL_SEEDS accepts a comma-separated list of seeds in any notation', async () => {
   const a = await createNode({ cluster: 'env', bind: '127.0.0.1:0' })
   process.env['SHOAL_SEEDS'] = ` 127.0.0.1:1, dns://${a.address} `

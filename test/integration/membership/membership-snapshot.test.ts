@@ -71,7 +71,6 @@ it('the snapshot lists the live members, and is not rewritten unless they change
   expect(await readdir(folder)).toEqual(['members.json'])
 })
 
-// memberlist-parity 48: TestSerf_SnapshotRecovery, _Leave_SnapshotRecovery, TestSnapshotter_*
 it('a restarted node rejoins through its snapshot alone, which satisfies requireSeed', async ({
   scene: { folder, path },
 }) => {

@@ -15,7 +15,6 @@ afterEach(async () => {
   await Promise.all(clusters.splice(0).map((cluster) => cluster.closeAll()))
 })
 
-// memberlist-parity 41: TestMemberlist_Leave, _Join_DeadNode, _JoinShutdown
 it('a node that leaves is listed as left by all members, and never as dead', async () => {
   const [a, b, c, d] = await newCluster().form('a', 'b', 'c', 'd')
   expect(await d!.membership.leave(20_000)).toEqual({ told: true })
@@ -24,7 +23,6 @@ it('a node that leaves is listed as left by all members, and never as dead', asy
   expect(a!.events.filter(({ member }) => member.name === 'd').map(({ type }) => type)).not.toContain('dead')
 })
 
-// memberlist-parity 40: TestMemberlist_delegateMeta_Update, _UserData, _SendTo
 it('a tag change reaches all members', async () => {
   const nodes = await newCluster().form('a', 'b', 'c')
   nodes[1]!.membership.setTags({ role: 'db', zone: 'eu-1' })
@@ -46,7 +44,6 @@ it('oversized tags are rejected and the old tags are kept', async () => {
   expect(a.membership.member('a')?.tags).toEqual({ role: 'web' })
 })
 
-// memberlist-parity 37: TestMemberlist_Join_with_Labels, _and_Encryption
 it.each([
   ['shop', 'office'],
   ['shop', ''],

@@ -13,7 +13,6 @@ function isListed(node: ShoalNode, service: string): boolean {
 }
 
 describe('the start hook', () => {
-  // Malla: start_link/1
   it('finishes before the service is listed or takes a call, and before provide resolves', async () => {
     const [a, b] = await nodes.startAll('a', 'b')
     const { opened, open } = gate()
@@ -295,7 +294,6 @@ function failOnSecond(tries: number): void {
 }
 
 describe('pause', () => {
-  // Malla: get_status/0, get_service_info/0
   it('has the status pausing while calls run, and paused afterwards', async () => {
     const [a, b] = await nodes.startAll('a', 'b')
     const call = gate()
@@ -336,7 +334,6 @@ describe('pause', () => {
 describe('a health check', () => {
   const quick = { interval: 40, timeout: 30, failures: 2, successes: 2, delay: 0 }
 
-  // Malla: is_live?/0, is_ready?/0
   it('delists the service everywhere after consecutive failures, and relists it after recovery', async () => {
     const [a, b] = await nodes.startAll('a', 'b')
     let answer: unknown = true
@@ -433,7 +430,6 @@ describe('a health check', () => {
 })
 
 describe('the health endpoint', () => {
-  // Malla: Malla.Plugins.Httpd.Lifecycle
   it('answers 200 or 503 for /live and /ready, with the services, and 404 elsewhere', async () => {
     const a = await nodes.start('a', { health: { bind: '127.0.0.1:0' } })
     const ask = async (path: string): Promise<readonly [number, unknown]> => {

@@ -9,7 +9,6 @@ const nodes = new TestNodes()
 afterEach(() => nodes.close())
 
 describe('a meta of almost a megabyte', () => {
-  // Malla: reconfigure/1
   it('reaches every node, including late joiners, and each hash always comes with the same meta', async () => {
     const [a, b] = await nodes.startAll('a', 'b')
     const seen: RegistryEvent[] = []

@@ -14,7 +14,6 @@ const nodes = new TestNodes()
 afterEach(() => nodes.close())
 
 describe('discovery', () => {
-  // Malla: get_instances/1, metadata
   it('an instance is frozen and has exactly the documented fields, local or not', async () => {
     const [a, b] = await nodes.startAll('a', 'b')
     const before = Date.now()
@@ -42,7 +41,6 @@ describe('discovery', () => {
     }
   })
 
-  // Malla: get_nodes/1
   it('lists the local node first, the rest in changing order, and nothing for an unknown service', async () => {
     const all = await nodes.startAll('a', 'b', 'c', 'd')
     for (const node of all) await node.provide('users', { get: () => node.name })
@@ -59,7 +57,6 @@ describe('discovery', () => {
     expect(all[0].getInstances('nothing')).toEqual([])
   })
 
-  // Malla: get_services/0
   it('getServices returns the running services and all services ever seen', async () => {
     const [a, b] = await nodes.startAll('a', 'b')
     const users = await b.provide('users', { get: () => 1 })
@@ -96,7 +93,6 @@ describe('discovery', () => {
 })
 
 describe('waitForServices', () => {
-  // Malla: wait_for_services/2
   it('resolves once every service has the minimum number of instances', async () => {
     const [a, b, c] = await nodes.startAll('a', 'b', 'c')
     let waited = false
@@ -130,7 +126,6 @@ describe('waitForServices', () => {
 })
 
 describe('watch', () => {
-  // Malla: service_status_changed
   it('yields the current instances as up, then each change, and ends when its signal is aborted', async () => {
     const [a, b] = await nodes.startAll('a', 'b')
     await a.provide('users', { get: () => 1 })
@@ -150,7 +145,6 @@ describe('watch', () => {
 })
 
 describe('a registration', () => {
-  // Malla: set_admin_status
   it('that is paused is delisted and refuses calls with its reason, until it is resumed', async () => {
     const [a, b] = await nodes.startAll('a', 'b')
     const registration = await b.provide('users', { get: () => 1 })
@@ -171,7 +165,6 @@ describe('a registration', () => {
     expect(await a.callCb('users', 'get', [])).toBe(1)
   })
 
-  // Malla: drain/0
   it('that drains is delisted, refuses new calls and waits for the running one', async () => {
     const [a, b] = await nodes.startAll('a', 'b')
     const held = gate<string>()
@@ -193,7 +186,6 @@ describe('a registration', () => {
     await a.waitForServices(['users'])
   })
 
-  // Malla: stop/0
   it('that was stopped is gone everywhere, lets its running call finish, and its name can be provided again', async () => {
     const [a, b] = await nodes.startAll('a', 'b')
     const held = gate<string>()

@@ -98,7 +98,6 @@ describe('options', () => {
     await Promise.all([a.close(), b.close()])
   })
 
-  // Malla: cluster
   it('nodes with different cluster names cannot join each other', async () => {
     const here = await nodes.start('here')
     const there = await nodes.start('there', { cluster: `${nodes.cluster}-other` })
@@ -147,7 +146,6 @@ describe('joining', () => {
     expect(await late.callCb('orders', 'list', [])).toEqual([])
   })
 
-  // Malla: connect/1
   it('join returns a result for each address, and rejects an invalid address', async () => {
     const [a] = await nodes.startAll('a')
     const b = await nodes.start('b', { seeds: [] })

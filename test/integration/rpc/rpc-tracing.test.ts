@@ -52,7 +52,6 @@ function listen(onStart: (trace: CallTrace) => void = () => {}): {
   return { seen, traces }
 }
 
-// Malla: event/2
 it('a call is published on both sides, with its caller, its nodes and its result', async () => {
   await b.provide('users', { get: async (id: string) => `user ${id}` })
   await a.waitForServices(['users'])

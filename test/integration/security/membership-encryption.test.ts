@@ -44,7 +44,6 @@ const strangers: readonly [string, Options, Options, string][] = [
   ['no key', { keys: [KEY_A] }, {}, 'this node has no keys'],
   ['a key that the cluster lacks', {}, { keys: [KEY_A] }, 'does not encrypt'],
 ]
-// memberlist-parity 22: TestGossip_MismatchedKeys
 it.each(strangers)(
   'a node with %s cannot join in either direction, and the error gives the reason',
   async (_, one, other, message) => {
@@ -63,7 +62,6 @@ it.each(strangers)(
   },
 )
 
-// memberlist-parity 38: TestMemberlist_EncryptedGossipTransition
 it('a plaintext cluster can be migrated to encryption in three rolling restarts without losing a member', async () => {
   const cluster = newCluster()
   const nodes = await form(cluster, {}, {}, {})
@@ -95,7 +93,6 @@ it('a plaintext cluster can be migrated to encryption in three rolling restarts 
   for (const node of nodes) expect(node.events.filter(({ type }) => type === 'dead')).toEqual([])
 })
 
-// memberlist-parity 52: TestSerf_InstallKey, _UseKey, _RemoveKey, _ListKeys
 it('keys can be rotated in a running cluster without any member being suspected', async () => {
   const keys = [KEY_A]
   const nodes = await form(newCluster(), { keys }, { keys }, { keys })

@@ -35,7 +35,6 @@ it('a node that restarts before its failure is detected is listed with only its 
   await answersEveryone()
 })
 
-// memberlist-parity 44: TestSerf_reconnect, _sameIP
 it('a node that restarts after it was declared dead is listed with its services again', async () => {
   await restarting.kill()
   await processes.untilAll('both watchers see it dead', watchers, ({ members, services }) => {
@@ -48,7 +47,6 @@ it('a node that restarts after it was declared dead is listed with its services 
   await answersEveryone()
 })
 
-// memberlist-parity 45: TestSerf_joinLeaveJoin, _leaveRejoinDifferentRole
 it('a node that restarts after it left is listed with its services again', async () => {
   await restarting.request('leave')
   await processes.untilAll('both watchers see that it left', watchers, ({ members, services }) => {

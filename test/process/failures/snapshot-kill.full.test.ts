@@ -22,7 +22,6 @@ beforeAll(async () => {
 
 afterAll(() => owner.stop())
 
-// memberlist-parity 48: TestSerf_SnapshotRecovery, _Leave_SnapshotRecovery, TestSnapshotter_*
 it(`killed ${KILLS} times at random moments of a write loop, the file always is one of the written states`, async () => {
   const path = join(owner.createFolder(), 'members.json')
   const random = seededRandom(7)

@@ -2,14 +2,14 @@
  * Compares heap snapshots while members, connections, calls, streams and subscriptions come and go.
  *
  * The test does not see native memory, real sockets, TLS, or objects that only a pending timeout holds. It skips
- * compiled code and the bounded collections that `test/leaks/churn-program.ts` lists. The soak test measures whole
+ * compiled code and the bounded collections that `churn-program.ts` lists. The soak test measures whole
  * processes.
  */
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { ProcessOwner } from '../../../harness/process.js'
-import type { PhaseResult } from '../../leaks/churn-program.js'
+import type { PhaseResult } from '../../support/observability/churn-program.js'
 
 const BYTES_PER_ROUND_MAX = 50
 const TIMEOUT_MS = 600_000
@@ -20,7 +20,7 @@ let clean: PhaseResult
 let leaking: PhaseResult
 
 beforeAll(async () => {
-  const program = await owner.bundle('test/leaks/churn-program.ts')
+  const program = await owner.bundle('test/support/observability/churn-program.ts')
   const { stdout } = await promisify(execFile)(process.execPath, [program], { timeout: TIMEOUT_MS })
   const lines = stdout.trim().split('\n')
   ;[warmUp, clean, leaking] = lines.map((line) => JSON.parse(line))

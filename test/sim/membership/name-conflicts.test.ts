@@ -99,7 +99,6 @@ describe.each(LOSSES)('with %f of the packets lost', (lossRate) => {
     }
   })
 
-  // memberlist-parity 49: TestSerf_NameResolution
   it('the older of two nodes with the same name keeps the name when a partition heals', () => {
     for (const seed of SEEDS) {
       const { cluster, nodes } = startCluster(seed, 8)

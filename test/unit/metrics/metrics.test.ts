@@ -234,7 +234,6 @@ describe('the Prometheus output', () => {
     expect([...names].sort()).toEqual(['group-0', 'group-late', 'user.0', 'user.late'])
   })
 
-  // Malla: metric/4
   it('tracks members, instances and gossip traffic before and after a crash', async () => {
     const { api, web } = await twoNodes()
     web.on('fault', () => {})

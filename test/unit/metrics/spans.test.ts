@@ -26,7 +26,6 @@ afterEach(async () => {
 const start = (name: string): Promise<ShoalNode> => net.node({ name, tracer })
 
 describe('OpenTelemetry spans', () => {
-  // Malla: Malla.Tracer
   it('a call through three nodes is one trace that includes the spans of handlers', async () => {
     const [web, orders, stock] = await Promise.all([start('web'), start('orders'), start('stock')])
     await net.run(stock.provide('stock', { take: () => net.sleep(5) }))

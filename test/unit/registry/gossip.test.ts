@@ -27,7 +27,6 @@ function held(registry: Registry, node: string): string[] {
 }
 
 describe('a change', () => {
-  // Malla: update_service_info_global
   test('is applied and forwarded the first time, and a duplicate is dropped as stale', () => {
     const [a, b] = newCluster('a', 'b') as [Registry, Registry]
     provideRunning(a, 'users')

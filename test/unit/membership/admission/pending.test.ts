@@ -128,7 +128,6 @@ it('the number of pending verdicts is bounded, and excess updates are counted as
   expect(h.swim.stats().drops['verdicts-full']).toBe(10)
 })
 
-// memberlist-parity 39: TestMemberlist_Join_Cancel, _Cancel_Passive
 it('a peer whose merge is refused every few seconds is reported only rarely', () => {
   const h = asking({ merges: true })
   for (let tries = 0; tries < 720; tries++) {

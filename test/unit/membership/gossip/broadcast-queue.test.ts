@@ -7,7 +7,6 @@ const bytes = (length: number, fill = 1): Uint8Array => new Uint8Array(length).f
 const relayed = (key: string, payload: Uint8Array) => ({ key, bytes: payload, own: false })
 const fills = (taken: readonly Uint8Array[]): number[] => taken.map((part) => part[0]!)
 
-// memberlist-parity 14: TestTransmitLimited_*
 it('a newer broadcast replaces an older one with the same key and resets the transmit count', () => {
   const queue = new BroadcastQueue(10)
   queue.add(relayed('a', bytes(10, 1)))

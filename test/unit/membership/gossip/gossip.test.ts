@@ -185,7 +185,6 @@ it('a node sends the dead message to its only peer, so that the peer can refute 
   expect(h.sent('dead')).toContainEqual({ at: expect.any(Number), to: h.at('a'), message: h.dead('a', 1, 'me') })
 })
 
-// memberlist-parity 51: TestSerf_Query*, _userEvent_oldMessage, _sameClock
 it('a fresh user message is relayed, a stale one is not', () => {
   const { h, payload } = mixed(['a', 'b', 'c'], [])
   h.receive('a', user('k:1'))
@@ -198,7 +197,6 @@ it('a fresh user message is relayed, a stale one is not', () => {
   expect(h.sent('user')).toEqual([])
 })
 
-// memberlist-parity 40: TestMemberlist_delegateMeta_Update, _UserData, _SendTo
 it('a user message over TCP is handled like one by gossip, and its stream is closed', () => {
   const { h, payload } = mixed(['a', 'b', 'c'], [])
   expect(h.request('a', user('k:1'))).toBeUndefined()
@@ -260,8 +258,6 @@ it('the broadcast queue is bounded', () => {
   expect(h.swim.stats().queued).toMatchObject({ rumours: 20, dropped: 80 })
 })
 
-// memberlist-parity 7: TestMoveDeadNodes
-// memberlist-parity 36: TestMemberlist_GossipToDead
 it('gossip goes to recently dead members, but not to members that left or have been dead for long', () => {
   const h = new SwimHarness({ config: { ...QUIET, gossipToTheDeadMs: 5_000 } })
   h.settleWith('a', 'dead', 'gone')

@@ -78,7 +78,6 @@ describe('the encrypted test vectors', () => {
 })
 
 describe('an encrypted packet', () => {
-  // memberlist-parity 11: TestEncryptDecrypt_V0, _V1, TestPKCS7
   test.each([KEY_A, KEY_B, KEY_C])('starts with the label and decrypts with the same key', (key) => {
     const envelope = encryptedEnvelope('shop', key)
     const packet = envelope.wrapPacket(ping)
@@ -160,7 +159,6 @@ describe('during a migration to encryption', () => {
   const sending = new Envelope('shop', encryptionWith([KEY_A], { verifyIncoming: false }))
   const strict = encryptedEnvelope('shop', KEY_A)
 
-  // memberlist-parity 38: TestMemberlist_EncryptedGossipTransition
   test('each stage can communicate with the previous and the next stage', () => {
     for (const [from, to] of [
       [plain, listening],
@@ -271,7 +269,6 @@ describe('the error reply', () => {
   })
 })
 
-// memberlist-parity 12: TestKeyring_*
 test('a keyring change applies from the next packet on', () => {
   const ring = new Keyring([KEY_A])
   const envelope = new Envelope('', { cipher: new GossipCipher(ring), verifyIncoming: true, verifyOutgoing: true })

@@ -30,7 +30,6 @@ function answerByTcp(h: SwimHarness): void {
   h.advance(asked.timeoutMs)
 }
 
-// memberlist-parity 42: TestMemberlist_conflictDelegate, _PingDelegate, _Join_IPv6, _ResolveAddr_TCP_First
 it('one member is probed in each interval, and an ack within the timeout updates its round-trip time', () => {
   const h = clusterOf()
   h.advance(20_000)
@@ -53,7 +52,6 @@ it('a probe includes the address of its sender for the ack', () => {
   expect(probe.to).toBe(h.at('b'))
 })
 
-// memberlist-parity 31: TestMemberList_ProbeNode_Suspect
 it('a ping that times out is followed by three indirect pings and a TCP ping', () => {
   const h = withUnresponsiveB()
   const probe = h.untilProbeOf('b')
@@ -90,7 +88,6 @@ it('an unresponsive member is suspected at the end of the probe, and the suspici
   expect(h.eventNames()).toEqual(['suspect b'])
 })
 
-// memberlist-parity 33: TestMemberList_ProbeNode_FallbackTCP, _OldProtocol
 it('a member that answers only over TCP is not suspected, and blocked UDP is reported', () => {
   const h = withUnresponsiveB()
   const start = h.now
@@ -206,7 +203,6 @@ it('repeated urgent probes of some members do not starve the regular probe round
   expect(probed).toContain('d')
 })
 
-// memberlist-parity 18: TestTCPPing
 it('a TCP ping fails if the reply is missing, is not an ack, or has the wrong sequence number', () => {
   for (const reply of [
     { type: 'ack', seqNo: 999_999, payload: new Uint8Array(0) } as const,
@@ -246,7 +242,6 @@ it('an ack that is late or has an unknown sequence number is ignored', () => {
   expect(h.state('b')).toBe('suspect')
 })
 
-// memberlist-parity 34: TestMemberList_ProbeNode_Awareness_*
 it('each missing nack raises the health score by one, and received nacks do not', () => {
   for (const nacks of [3, 2, 0]) {
     const h = withUnresponsiveB()
@@ -302,7 +297,6 @@ it('probeSoon probes a member immediately, and does not cause a suspicion by its
   expect(h.state('c')).toBe('alive')
 })
 
-// memberlist-parity 35: TestMemberList_ProbeNode_Buddy
 it('a ping to a suspect carries the suspicion and nothing else', () => {
   const h = clusterOf()
   h.receive('a', h.suspect('b', 1, 'a'))

@@ -32,7 +32,6 @@ it('a ping with an IPv4-mapped source is answered at the IPv4 address', () => {
   expect(h.sent('ack').map(({ to }) => to)).toEqual(['10.1.2.3:99'])
 })
 
-// memberlist-parity 16: TestHandlePing_WrongNode
 it('a ping for another node is dropped and counted', () => {
   const h = new SwimHarness()
   h.receive('a', ping('somebody-else', 1))
@@ -40,14 +39,12 @@ it('a ping for another node is dropped and counted', () => {
   expect(h.swim.stats().drops).toEqual({ 'wrong-name': 1 })
 })
 
-// memberlist-parity 15: TestHandleCompoundPing
 it('three pings in one packet get three acks, even if a ping has no node name', () => {
   const h = new SwimHarness()
   h.receive('a', ping('me', 1), ping('', 2), ping('me', 3))
   expect(h.sent('ack').map(({ message }) => message.seqNo)).toEqual([1, 2, 3])
 })
 
-// memberlist-parity 18: TestTCPPing
 it('a TCP ping is answered on its stream, unless it is for another node', () => {
   const h = new SwimHarness()
   expect(decodeStream(h.request('a', ping('me', 9)))).toEqual({ type: 'ack', seqNo: 9, payload: EMPTY_BYTES })
@@ -62,7 +59,6 @@ it('a stream that starts with an ack or an error is closed and counted', () => {
   expect(h.swim.stats().drops['unexpected-stream']).toBe(2)
 })
 
-// memberlist-parity 17: TestHandleIndirectPing
 it('an indirect ping is relayed with a new sequence number, and the ack is forwarded with the original number', () => {
   const h = new SwimHarness()
   h.receive('a', indirectPing(500, true, h.source('a')))

@@ -2,7 +2,6 @@ import { expect, it } from 'vitest'
 import { PINGS_MAX } from '../../../../src/membership/probe/user-ping.js'
 import { SwimHarness } from '../../../support/membership/swim-harness.js'
 
-// memberlist-parity 42: TestMemberlist_conflictDelegate, _PingDelegate, _Join_IPv6, _ResolveAddr_TCP_First
 it('a user ping reports its round-trip time and updates the rtt of the member', () => {
   const h = SwimHarness.among('a', 'b')
   h.answering.clear()

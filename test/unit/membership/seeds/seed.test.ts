@@ -95,7 +95,6 @@ it.each([
   expect((failure as Error).message).toContain(words)
 })
 
-// memberlist-parity 42: TestMemberlist_conflictDelegate, _PingDelegate, _Join_IPv6, _ResolveAddr_TCP_First
 it('resolves a name to all its IPv4 and IPv6 addresses, and takes the ports from SRV records', async () => {
   const resolver = new TestResolver()
     .host('pods', '10.0.0.1', 'fd00::1')

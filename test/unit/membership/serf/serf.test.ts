@@ -159,7 +159,6 @@ it('the join intent is sent once, with the first Lamport time received from an a
   expect(kinds(h)).toEqual(['join me 7', 'leave me 8', 'leave me 9'])
 })
 
-// memberlist-parity 47: TestSerf_leaveIntent_*, _joinIntent_*
 it('every received intent advances the Lamport clock', () => {
   const h = amongAgents('a', 'b')
   pushPull(h, 'a', stateOf(7))

@@ -65,7 +65,6 @@ it('a full table rejects new members', () => {
   expect(members.add(entry('more'))).toBe(true)
 })
 
-// memberlist-parity 8: TestKRandomNodes
 it('pick returns distinct members that pass the filter, up to the requested number', () => {
   const members = tableOf(10)
   for (let i = 0; i < 200; i++) {

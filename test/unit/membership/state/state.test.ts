@@ -3,7 +3,6 @@ import { utf8Encode } from '../../../../src/base/bytes.js'
 import { INCARNATION_MAX } from '../../../../src/membership/state/precedence.js'
 import { SwimHarness } from '../../../support/membership/swim-harness.js'
 
-// memberlist-parity 24: TestMemberList_AliveNode_NewNode, _SuspectNode, _Idempotent, _ChangeMeta
 it('the first alive message for a member causes one join event and is gossiped', () => {
   const h = new SwimHarness()
   h.receive('a', h.alive('a'))
@@ -37,7 +36,6 @@ it('a member object is a frozen snapshot that later changes do not affect', () =
   expect(h.state('a')).toBe('suspect')
 })
 
-// memberlist-parity 27: TestMemberList_SuspectNode, _NoNode, _DoubleSuspect, _OldSuspect, _Refute
 it('an unconfirmed suspect is declared dead after the maximum suspicion timeout', () => {
   const h = SwimHarness.among('a', 'b', 'c', 'd') // `b` answers the probes of this node, which would otherwise confirm the suspicion.
   h.receive('a', h.suspect('b', 1, 'a'))
@@ -49,7 +47,6 @@ it('an unconfirmed suspect is declared dead after the maximum suspicion timeout'
   expect(h.eventNames()).toEqual(['suspect b', 'dead b'])
 })
 
-// memberlist-parity 32: TestMemberList_ProbeNode_Suspect_Dogpile
 it.each([0, 2_500])('in a cluster of three, a suspicion lasts the minimum timeout plus a stall of %i ms', (stallMs) => {
   const h = SwimHarness.among('a', 'b')
   h.answering.delete('b')
@@ -115,7 +112,6 @@ it('an alive message about this node with its incarnation but other content is r
   expect(h.swim.member('me')?.incarnation).toBe(102)
 })
 
-// memberlist-parity 42: TestMemberlist_conflictDelegate, _PingDelegate, _Join_IPv6, _ResolveAddr_TCP_First
 it('the name of this node at another address is a conflict, and is neither refuted nor gossiped', () => {
   const h = SwimHarness.among('a')
   h.receive('a', h.alive('me', 500, { addr: Uint8Array.of(10, 9, 9, 9) }))
@@ -136,7 +132,6 @@ it('a dead member is revived only by a higher incarnation', () => {
   expect(h.eventNames()).toEqual(['dead b', 'join b'])
 })
 
-// memberlist-parity 28: TestMemberList_DeadNode, _NoNode, _Left, _Double, _OldDead, _AliveReplay, _Refute
 it('a member that declares itself dead has left, left never becomes dead, and dead becomes left only by its own message', () => {
   const h = SwimHarness.among('a', 'b')
   h.receive('a', h.dead('a', 1, 'a'))
@@ -177,7 +172,6 @@ it('a dead member can rejoin at another address only after the reclaim time', ()
   expect(h.swim.member('b')).toMatchObject({ state: 'alive', address: '10.0.0.3:9999' })
 })
 
-// memberlist-parity 26: TestMemberList_AliveNode_Conflict
 it.each(['alive', 'suspect'])('a member that is %s keeps its address if another address claims its name', (state) => {
   const h = SwimHarness.among('a', 'b')
   if (state === 'suspect') h.receive('a', h.suspect('b', 1, 'a'))
@@ -212,7 +206,6 @@ it('an incarnation near the end of its range is neither applied nor relayed nor 
   expect(h.swim.member('b')?.incarnation).toBe(mad - 1)
 })
 
-// memberlist-parity 50: TestSerf_Reap, _perNodeReconnectTimeout, RemoveFailedNode, _prune
 it('dead and left members are removed after reapAfterMs, with a reap event', () => {
   const h = new SwimHarness({ config: { reapAfterMs: 60_000, pushPullIntervalMs: 1e9 } })
   h.settleWith('a', 'b', 'c')

@@ -12,8 +12,6 @@ import { Suspicion, suspicionLimits, suspicionTotalMs } from '../../../../src/me
 
 const LAN = { suspicionMult: 4, suspicionMaxTimeoutMult: 6, probeIntervalMs: 1_000 }
 
-// memberlist-parity 1: TestSuspicion_remainingSuspicionTime
-// memberlist-parity 2: TestSuspicion_Timer, _ZeroK, _Immediate
 it.each([
   { minMs: 2_000, maxMs: 30_000, totals: [30_000, 16_000, 7_810, 2_000, 2_000] },
   { minMs: 500, maxMs: 2_000, totals: [2_000, 1_250, 810, 500, 500] },
@@ -84,7 +82,6 @@ it.each([
   expect(Math.abs(found.maxMs - limits.maxMs)).toBeLessThanOrEqual(24)
 })
 
-// memberlist-parity 3: TestSuspicionTimeout
 it.each([
   [5, 1_000],
   [50, 1_698],
@@ -98,7 +95,6 @@ it.each([
   },
 )
 
-// memberlist-parity 4: TestRetransmitLimit
 it.each([
   [3, 0, 0],
   [3, 1, 3],
@@ -112,7 +108,6 @@ it.each([
   expect(retransmitLimit(mult, members)).toBe(limit)
 })
 
-// memberlist-parity 5: TestPushPullScale
 it.each([
   [1, 1],
   [32, 1],
@@ -125,7 +120,6 @@ it.each([
   expect(pushPullIntervalMs(30_000, members)).toBe(30_000 * factor)
 })
 
-// memberlist-parity 6: TestAwareness
 it('the health score stays between 0 and its maximum minus one, and scales timeouts by the score plus one', () => {
   const health = new Awareness(8)
   health.applyDelta(-1)

@@ -128,7 +128,6 @@ it('a second result for the same exchange is ignored', () => {
   expect(h.events).toEqual([])
 })
 
-// memberlist-parity 19: TestTCPPushPull
 it('a request is answered with the state from before the merge, and is then merged', () => {
   const { h } = shoalNode()
   h.receive('a', h.alive('a'), h.alive('b'), h.dead('b', 1, 'a'))
@@ -142,7 +141,6 @@ it('a request is answered with the state from before the merge, and is then merg
   expect(h.state('new')).toBe('alive')
 })
 
-// memberlist-parity 29: TestMemberList_MergeState
 it('a merge treats dead members as suspects, and accepts the states left and alive', () => {
   const { h } = shoalNode()
   h.receive('x', h.alive('a'), h.alive('b'), h.alive('c'), h.alive('d'), h.suspect('d', 1, 'x'))
@@ -183,7 +181,6 @@ it('a request whose user state has the shoal prefix is answered with the local u
   expect(payload.merged).toEqual(['their digest'])
 })
 
-// memberlist-parity 40: TestMemberlist_delegateMeta_Update, _UserData, _SendTo
 it('a joining node whose single record identifies it as a shoal node gets the full user state', () => {
   const { h } = shoalNode()
   const reply = decodePushPull(h.request('a', pushPull([h.pushNode('a', alive, 1, SHOAL_META)], EMPTY_BYTES, true)))

@@ -21,7 +21,6 @@ function withDeadAnd(memberlistOnly: boolean, dead: string, ...others: string[])
   return h
 }
 
-// memberlist-parity 50: TestSerf_Reap, _perNodeReconnectTimeout, RemoveFailedNode, _prune
 it('a node repeatedly tries to reconnect to a dead member over TCP, and does not report the failures', () => {
   const h = withDead('b', 'a')
   h.advanceUntil(() => toB(h).length > 0, 120_000)

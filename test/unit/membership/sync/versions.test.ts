@@ -30,7 +30,6 @@ it('a protocol version outside what all alive nodes understand is refused', () =
   expect(versionConflict([node('a', [1, 5, 2, 0, 0, 0]), node('b', [1, 3, 4, 0, 0, 0])])).toMatch(/'b'.*4.*\[1, 3\]/)
 })
 
-// memberlist-parity 30: TestVerifyProtocol
 it('a third node can cause a conflict in a compatible pair', () => {
   const a = node('a', [1, 3, 3, 0, 0, 0])
   const b = node('b', [1, 5, 3, 0, 0, 0])

@@ -7,7 +7,6 @@ import { hex, toHex } from '../../../support/membership/wire.js'
 
 const labels = ['shop', 'é', '\u{feff}x', 'x'.repeat(255)]
 
-// memberlist-parity 13: TestAddLabelHeaderToPacket, TestRemoveLabelHeaderFromPacket, …Stream
 test('the header is f4, the byte length and the text, and the empty label has no header', () => {
   expect(toHex(labelHeader('shop'))).toBe('f40473686f70')
   expect(toHex(labelHeader('é'))).toBe('f402c3a9')

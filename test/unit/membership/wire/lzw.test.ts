@@ -5,7 +5,6 @@ import { hex, toHex, vectors } from '../../../support/membership/wire.js'
 
 const seed = Number(process.env['SEED'] ?? 1)
 
-// memberlist-parity 10: TestCompressDecompressPayload, TestDecompressPayload_Limit
 test('decodes and encodes every Go test vector exactly', () => {
   expect(vectors.lzw.length).toBeGreaterThan(30)
   for (const [plain, packed] of vectors.lzw) {

@@ -40,7 +40,6 @@ describe('packet vectors', () => {
 })
 
 describe('a compound', () => {
-  // memberlist-parity 9: TestMakeCompoundMessages, TestDecodeCompoundMessage, _NumberOfPartsOverflow, _Trunc
   test('carries up to 255 messages in order', () => {
     const parts = Array.from({ length: COMPOUND_PARTS_MAX }, (_, seqNo) => encodeMessage({ type: 'nack', seqNo }))
     const { messages, drops } = decodePacket(encodeCompound(parts))
@@ -87,7 +86,6 @@ describe('a compound', () => {
 })
 
 describe('a checksum', () => {
-  // memberlist-parity 21: TestRawSendUdp_CRC, TestIngestPacket_CRC
   test('that does not match drops the packet', () => {
     const packet = withCrc(ping)
     for (let bit = 8; bit < packet.length * 8; bit++) {
@@ -131,7 +129,6 @@ describe('a compressed packet', () => {
     expect(decodePacket(packet).drops).toEqual(['too-deep'])
   })
 
-  // memberlist-parity 10: TestCompressDecompressPayload, TestDecompressPayload_Limit
   test('may inflate to 64 KiB and not beyond', () => {
     const user = (length: number): Uint8Array => concatBytes([hex('08'), new Uint8Array(length - 1)])
     expect(decodePacket(compressed(user(INFLATED_BYTES_MAX))).drops).toEqual([])

@@ -156,7 +156,6 @@ describe('limits', () => {
     ['an error text of 4 GiB', '0d 81 a54572726f72dbffffffff'],
     ['a map of 4 Gi entries', '06 dfffffffff'],
   ]
-  // memberlist-parity 23: TestReadRemoteState_Limits, TestReadUserMsg_Limit, TestHandleConn_*
   test.each(refused)('a stream that announces %s beyond the limit is dropped at once', (_, start) => {
     expect(once(start)).toEqual({ done: true, drop: 'too-large' })
   })
@@ -172,7 +171,6 @@ describe('limits', () => {
     }
   })
 
-  // memberlist-parity 10: TestCompressDecompressPayload, TestDecompressPayload_Limit
   test('apply to the decompressed size of a message', () => {
     const bomb = compressed(concatBytes([hex('08 81 aa557365724d73674c656ece00100000'), new Uint8Array(MiB)]))
     expect(bomb.length).toBeLessThan(50_000)

@@ -112,7 +112,6 @@ describe('membership decides which instances are listed:', () => {
 })
 
 describe('a service', () => {
-  // Malla: running status
   test('is listed only while its status is running', () => {
     const [a, b] = newCluster('a', 'b') as [Registry, Registry]
     a.provide({ service: 'users' }, 1)

@@ -106,7 +106,6 @@ describe('a result with a schema', () => {
 })
 
 describe('schemas and middleware', () => {
-  // Malla: service_cb_in/3
   it('node middleware runs first, then service middleware, then schema validation', async () => {
     const seen: string[] = []
     const layer = (name: string) => async (context: { args: readonly unknown[] }, next: () => Promise<unknown>) => {

@@ -208,7 +208,6 @@ describe('the methods of a stub', () => {
     expect([byContract()['remove'], byName({ declare: ['create'] })['get']]).toEqual([undefined, undefined])
   })
 
-  // Malla: precompile_stubs/0
   it('do not retry an unavailable service if they are declared, unless retries is set', async () => {
     const { byName, scripted } = setup({ a: failure('DRAINING', 'no', 'a'), b: failure('DRAINING', 'no', 'b') })
     const declare = ['create']

@@ -27,7 +27,6 @@ function setup(authorize: Authorize) {
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
 describe('the authorize hook', () => {
-  // Malla: authorize/3
   it.each([
     ['false', () => false, ''],
     ['a reason', () => 'not today', ': not today'],

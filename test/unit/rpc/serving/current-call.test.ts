@@ -15,12 +15,10 @@ function setup(get: (...args: never[]) => unknown) {
 }
 
 describe('currentCall', () => {
-  // Malla: get_service_id!/0
   it('is undefined outside a call', () => {
     expect(currentCall()).toBeUndefined()
   })
 
-  // Malla: get_service_id/0, get_service_name/1
   it('returns the call that the handler is serving, even after an await', async () => {
     const { clock, call } = setup(async () => {
       await null

@@ -53,7 +53,6 @@ it('the error explains why an inherited method is excluded, unless a contract ex
   expect(messageOf(['lookUp'])).toMatch(/has no method 'emit' in '[^']*'$/)
 })
 
-// Malla: defcb
 it('a contract may name inherited methods', () => {
   expect(callable(new Users(), ['listenerCount', 'emit'], ['listenerCount'])).toEqual(['listenerCount'])
 })

@@ -28,7 +28,6 @@ afterEach(() => {
 })
 
 describe('a local call', () => {
-  // Malla: local/3, local/2
   it('is served with its own node as the caller', async () => {
     const { call } = setup({ get: () => currentCall()?.caller })
     expect(await call()).toEqual({ node: 'n1', address: '127.0.0.1:9', verified: true, certificate: undefined })
