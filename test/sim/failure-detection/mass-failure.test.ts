@@ -1,4 +1,4 @@
-/** Most processes of a small cluster are killed at once, and the firewall faults that look similar to a survivor. */
+/** Most processes of a small cluster are killed or lose their hosts at once, and the firewall faults that look similar to a survivor. */
 import { describe, expect, it } from 'vitest'
 import { Cluster } from '../../../harness/sim/cluster.js'
 import { seeds } from '../../support/suite-size.js'
@@ -92,6 +92,23 @@ describe('when most processes are killed', () => {
       expect(areDeadToAll(cluster, killed), `seed ${seed}`).toBe(true)
       cluster.run(10_000)
       expect(falseDeaths, `seed ${seed}`).toEqual([])
+    }
+  })
+})
+
+describe('when most hosts are lost', () => {
+  it.each([
+    [6, 10, 15_000],
+    [8, 10, 15_000],
+    [4, 5, 65_000],
+    [9, 10, 101_000],
+  ])('the survivors declare %i of %i dead within %i ms', (count, nodes, limitMs) => {
+    for (const seed of SEEDS) {
+      const { cluster } = startCluster(nodes, seed)
+      const lost = cluster.running().slice(0, count)
+      for (const index of lost) cluster.crash(index)
+      cluster.run(limitMs)
+      expect(areDeadToAll(cluster, lost), `seed ${seed}`).toBe(true)
     }
   })
 })
