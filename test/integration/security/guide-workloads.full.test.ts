@@ -35,7 +35,7 @@ interface Recipe {
 
 const SPIFFE: Recipe = {
   name: 'SPIFFE',
-  blocks: { ts: 'caller: { workload }', yaml: 'SHOAL_TLS_VERIFY_NAME', sh: 'SHOAL_TLS_VERIFY_NAME' },
+  blocks: { ts: '// the publishers', yaml: 'SHOAL_TLS_VERIFY_NAME', sh: 'SHOAL_TLS_VERIFY_NAME' },
   altNames: (app) => ({ uris: [`spiffe://shop.example/ns/shop/sa/${app}`] }),
 }
 const WILDCARD: Recipe = {
