@@ -8,7 +8,7 @@
  * The rule has two signals:
  * - A mass start: many members with a recent boot time arrive in quick succession, and the cluster grows by them.
  *   A rolling deploy is not a mass start, because it stops old instances as soon as the new ones are ready.
- * - This node is slow: its timers fire late repeatedly, or the member list of a mass start arrives late.
+ * - This node is slow: its timers fire late repeatedly, or the member list of a mass start arrives late (`slowness.ts`).
  *
  * Either signal throttles gossip (`pace`). In a mass start of shoal nodes only, the mode becomes `bulk`: updates about
  * starting members are not relayed, and every node fetches the state instead (`bulk-sync.ts`). `redirect.ts` protects
@@ -25,6 +25,7 @@ import type { PushPuller } from '../sync/push-pull.js'
 import { type PushNodeState, type PushPull, WIRE_STATE } from '../wire/messages.js'
 import { BulkSync } from './bulk-sync.js'
 import { Redirect } from './redirect.js'
+import { SlownessDetector } from './slowness.js'
 
 // Detecting a mass start
 
@@ -67,24 +68,6 @@ const DISTURBING_STARTS = 4
 const LATE_STARTS_MAX = 3
 const LATE_START_GAP_MS = 1_500
 
-// Detecting that this node is slow
-
-/** A timer that fires later than this was delayed by other work. */
-const LATE_MS = 30
-/** Late timers within this time of each other count as one stall. */
-const SAME_STALL_MS = 100
-/** A second stall within this time means that the node cannot keep up. */
-const REPEATED_STALL_MS = 6_000
-/**
- * The node then counts as slow for this long. With less, a cluster that is overloaded by its own suspicions never
- * recovers.
- */
-const SLOW_MS = 30_000
-/** Packet loss also delays a member list, so a late list counts only this long unless a late timer confirms it. */
-const UNCONFIRMED_SLOW_MS = 1_000
-/** A smaller delay than `LATE_MS` is enough for that, because throttling has already reduced the load. */
-const CONFIRMING_LATE_MS = 5
-
 // Throttling
 
 /**
@@ -105,6 +88,7 @@ export class LoadControl implements Load {
   readonly #context: SwimContext
   readonly #state: State
   readonly #redirect: Redirect
+  readonly #slowness = new SlownessDetector()
   readonly #exemptions = new TokenBucket(EXEMPT_RATE, Number.NEGATIVE_INFINITY)
   /** The level of the leaky bucket of starts. */
   #starts = 0
@@ -115,10 +99,6 @@ export class LoadControl implements Load {
   #lastBurstAt = Number.NEGATIVE_INFINITY
   /** The last time at which there was evidence of a mass start. */
   #massStartAt = Number.NEGATIVE_INFINITY
-  #lastStallAt = Number.NEGATIVE_INFINITY
-  #slowUntil = Number.NEGATIVE_INFINITY
-  /** The value that `#slowUntil` gets if a late timer confirms the last late list. */
-  #slowUntilIfConfirmed = Number.NEGATIVE_INFINITY
 
   constructor(context: SwimContext, state: State, sync: PushPuller) {
     this.#context = context
@@ -149,7 +129,7 @@ export class LoadControl implements Load {
   }
 
   isSlow(now: number): boolean {
-    return now < this.#slowUntil
+    return this.#slowness.isSlow(now)
   }
 
   isLargeCluster(now: number): boolean {
@@ -219,12 +199,7 @@ export class LoadControl implements Load {
   }
 
   handleTimer(dueAt: number | undefined, now: number): void {
-    const lateMs = now - (dueAt ?? now)
-    if (lateMs > CONFIRMING_LATE_MS) this.#slowUntil = Math.max(this.#slowUntil, this.#slowUntilIfConfirmed)
-    if (lateMs > LATE_MS && now - this.#lastStallAt > SAME_STALL_MS) {
-      if (now - this.#lastStallAt < REPEATED_STALL_MS) this.#slowUntil = now + SLOW_MS
-      this.#lastStallAt = now
-    }
+    this.#slowness.handleTimer(now - (dueAt ?? now), now)
     const mode = this.mode(now)
     // In a mass start, a series of exchanges must replace the regular push/pull. An arrival usually starts the series,
     // but the mode also changes if this node becomes slow after the last arrival.
@@ -250,9 +225,7 @@ export class LoadControl implements Load {
       const isOver = gapMs > SETTLE_MS && !this.isSlow(now)
       this.#starts = Math.min(STARTS_MAX, (isOver ? 0 : drain(this.#starts, gapMs)) + 1)
       this.#lastStartAt = now
-      // A start that drags on is slow, so each further arrival renews the time in which a late list counts.
-      const renewedUntil = Math.min(this.#slowUntilIfConfirmed, now + UNCONFIRMED_SLOW_MS)
-      this.#slowUntil = Math.max(this.#slowUntil, renewedUntil)
+      this.#slowness.handleStartingMember(now)
       if (this.#hasTooManyStarts(now) || (this.isSlow(now) && this.#bootedWithMany(entry))) this.#massStartAt = now
     } else if (entry.incarnation >= 0) {
       // Known members are returning, as after a partition. Old members that are only new to this node are not counted
@@ -284,9 +257,7 @@ export class LoadControl implements Load {
     }
     if (!isLate || bootTimes.length < SLOW_MEMBERS) return
     this.#massStartAt = now
-    this.#slowUntilIfConfirmed = Math.max(this.#slowUntilIfConfirmed, now + tookMs + SETTLE_MS)
-    const isConfirmed = now - this.#lastStallAt < tookMs + REPEATED_STALL_MS
-    this.#slowUntil = Math.max(this.#slowUntil, isConfirmed ? this.#slowUntilIfConfirmed : now + UNCONFIRMED_SLOW_MS)
+    this.#slowness.handleLateList(tookMs, now + tookMs + SETTLE_MS, now)
   }
 
   /**
