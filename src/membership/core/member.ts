@@ -170,6 +170,11 @@ export function isShoalNode(entry: MemberEntry): boolean {
   return entry.tags[TAG_BOOT_ID] !== undefined
 }
 
+/** False for an entry that was just created, until a message about the member gives it an incarnation. */
+export function isKnown(entry: MemberEntry): boolean {
+  return entry.incarnation >= 0
+}
+
 export function isLive(entry: MemberEntry): boolean {
   return entry.state === 'alive' || entry.state === 'suspect'
 }

@@ -16,7 +16,7 @@
  * packets at several processor speeds.
  */
 import { TokenBucket } from '../../base/token-bucket.js'
-import { bootTimeOf, type MemberEntry } from '../core/member.js'
+import { bootTimeOf, isKnown, type MemberEntry } from '../core/member.js'
 import { SOURCE_FANOUT } from '../core/scaling.js'
 import type { SwimContext } from '../state/context.js'
 import { type Load, type LoadMode, NO_LOAD_CONTROL, type Pace } from '../state/extensions.js'
@@ -227,7 +227,7 @@ export class LoadControl implements Load {
       this.#lastStartAt = now
       this.#slowness.handleStartingMember(now)
       if (this.#hasTooManyStarts(now) || (this.isSlow(now) && this.#bootedWithMany(entry))) this.#massStartAt = now
-    } else if (entry.incarnation >= 0) {
+    } else if (isKnown(entry)) {
       // Known members are returning, as after a partition. Old members that are only new to this node are not counted
       // at all.
       if (this.isSlow(now)) this.#massStartAt = now

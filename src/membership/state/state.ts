@@ -20,6 +20,7 @@ import {
   bootTimeOf,
   changesTags,
   endpointOf,
+  isKnown,
   isLive,
   isSameAddress,
   isShoalNode,
@@ -339,7 +340,7 @@ export class State {
     const wasSuspect = entry.state === 'suspect'
     const isUpdated = !equalBytes(entry.meta, alive.meta) || !isSameAddress(entry, alive)
     const isSameBoot = bootIdOf(entry.meta) === bootIdOf(alive.meta)
-    if (entry.incarnation >= 0 && entry.state !== 'alive' && isSameBoot) this.#recoveredAt = now
+    if (isKnown(entry) && entry.state !== 'alive' && isSameBoot) this.#recoveredAt = now
     if (!wasLive || !isSameBoot) {
       entry.joinedAt = now
       entry.bootAt = bootTimeOf(alive.incarnation, wallOffsetMs, now)
@@ -377,7 +378,7 @@ export class State {
     this.#revision++
     this.suspicions.delete(entry.name)
     // A new entry has a negative incarnation and has not been counted yet.
-    if (entry.incarnation >= 0) this.#adjustCounts(entry, -1)
+    if (isKnown(entry)) this.#adjustCounts(entry, -1)
   }
 
   #enterState(entry: MemberEntry, state: MemberState, incarnation: number, now: number): void {
