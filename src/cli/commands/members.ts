@@ -3,7 +3,7 @@
 import type { ClusterClient } from '../../client/cluster-client.js'
 import type { Member } from '../../membership/index.js'
 import { TAG_BOOT_ID } from '../../membership/wire/tags.js'
-import { isBootId } from '../../registry/index.js'
+import { isBootId, timeOfBootId } from '../../registry/index.js'
 import { CliError } from '../cli-error.js'
 import { isLive } from '../doctor/snapshot.js'
 import type { Screen } from '../screen.js'
@@ -102,5 +102,5 @@ interface MemberSummary {
 /** Returns the node's start time in ms on its own wall clock, which is encoded in its boot ID. */
 export function startedAt({ tags }: Member): number | undefined {
   const bootId = tags[TAG_BOOT_ID]
-  return bootId !== undefined && isBootId(bootId) ? Number.parseInt(bootId.slice(0, 12), 16) : undefined
+  return bootId !== undefined && isBootId(bootId) ? timeOfBootId(bootId) : undefined
 }

@@ -7,7 +7,7 @@
 import { BoundedMap } from '../../base/bounded-map.js'
 import type { Clock } from '../../base/clock.js'
 import { type MemberEvent, type Membership, TAG_BOOT_ID } from '../../membership/index.js'
-import type { Registry, RegistryEvent } from '../../registry/index.js'
+import { type Registry, type RegistryEvent, timeOfBootId } from '../../registry/index.js'
 import { RECENT_MS } from './retention.js'
 
 /** The size limit of each table. The oldest entry is evicted first. */
@@ -76,7 +76,7 @@ export class DeathLog {
     if (type === 'reap' || state === 'dead' || state === 'left') this.#bootIds.delete(node)
     // If the same process comes back, it did not die. A restart under the same name keeps the death on record.
     if (type === 'reap' || (state !== 'dead' && this.#deaths.get(node)?.bootId === bootId)) this.#deaths.delete(node)
-    if (type === 'join') this.#recordStart(node, '', bootTimeOf(bootId))
+    if (type === 'join') this.#recordStart(node, '', timeOfBootId(bootId))
     if (type === 'leave') this.#starts.delete(node)
     if (type !== 'dead') return
     const others = this.#sources.membership.members().filter(({ state }) => state === 'alive' || state === 'suspect')
@@ -123,7 +123,7 @@ export class DeathLog {
     this.#bootIds.set(node, currentBootId)
     this.#crashes.delete(currentBootId)
     if (bootId === '' || bootId === currentBootId) return
-    const upMs = Math.max(0, this.#sources.clock.wallMs() - bootTimeOf(bootId) || 0)
+    const upMs = Math.max(0, this.#sources.clock.wallMs() - timeOfBootId(bootId) || 0)
     this.#crashes.set(bootId, { node, bootId, upMs, at: this.#sources.clock.monotonicMs() })
   }
 
@@ -142,9 +142,4 @@ export class DeathLog {
     const started = [...this.#starts.values()].filter((start) => start.service === service && start.wallAt > since)
     return 1 + Math.max(0, others - (isNew ? 0 : started.length))
   }
-}
-
-/** A boot ID starts with the boot time in twelve hexadecimal digits. Returns NaN for the empty string. */
-function bootTimeOf(bootId: string): number {
-  return Number.parseInt(bootId.slice(0, 12), 16)
 }

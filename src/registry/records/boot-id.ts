@@ -20,13 +20,18 @@ export function isBootId(text: string): boolean {
   return BOOT_ID.test(text)
 }
 
+/** Returns the start time in ms on the process's own wall clock, or NaN for the empty string. */
+export function timeOfBootId(bootId: string): number {
+  return Number.parseInt(bootId.slice(0, TIME_DIGITS), 16)
+}
+
 /**
  * Returns a boot ID that is greater than `seen`. A restarted node needs one if its clock was set back and the cluster
  * still knows its previous, higher ID. Returns `undefined` if `seen` is the highest possible ID, which can only be
  * forged.
  */
 export function raisedBootId(seen: string, random: Random): string | undefined {
-  const time = Number.parseInt(seen.slice(0, TIME_DIGITS), 16)
+  const time = timeOfBootId(seen)
   if (time < TIME_MAX) return makeBootId(time + 1, random)
   const low = Number.parseInt(seen.slice(TIME_DIGITS), 16)
   return low < 0xffff_ffff ? hex(TIME_MAX, TIME_DIGITS) + hex(low + 1, RANDOM_DIGITS) : undefined
