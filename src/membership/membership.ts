@@ -6,7 +6,7 @@
 import { formatHostPort, type HostPort, ipToBytes } from '../base/address.js'
 import { EMPTY_BYTES } from '../base/bytes.js'
 import type { Clock } from '../base/clock.js'
-import { ShoalError } from '../base/errors.js'
+import { ShoalError, unreachable } from '../base/errors.js'
 import type { Broadcast } from '../base/gossip-payload.js'
 import { DebugLog } from '../base/log.js'
 import { type Runtime, systemRuntime } from '../base/runtime.js'
@@ -16,7 +16,7 @@ import { hasHostName, isOwnAddress, reaches } from './advertise/resolve.js'
 import { type Bound, bindAll, DEFAULT_PORT } from './binding.js'
 import type { NameConflictState } from './conflict/name-conflict.js'
 import type { SwimConfig } from './core/config.js'
-import type { JoinFailure, JoinResult, Notice, Question, Report } from './core/effects.js'
+import type { JoinFailure, JoinResult, MemberEvent, Notice, Question, Report } from './core/effects.js'
 import type { Member } from './core/member.js'
 import { Driver } from './driver.js'
 import { broadcastBytesMax } from './gossip/gossip.js'
@@ -419,20 +419,40 @@ export class Membership {
   }
 
   #handleReport(report: Report): void {
-    if (report.type === 'event') {
-      const { name, address, busy } = report.event.member
-      log.write(this.name, `${report.event.type}: '${name}' at ${address}${busy ? ', busy' : ''}`)
-      this.#snapshot?.handleChange()
-      this.#seedRefresh.handleEvent(report.event.type, this.#clock.monotonicMs())
-      this.#seeds.handleEvent(report.event, this.#swim.stats().live <= 1)
-      this.#notify(report.event, this.#listeners.onEvent)
-    } else if (report.type === 'notice') {
-      if (!this.#advertised.explains(report.notice)) this.#notice(report.notice)
-    } else if (report.type === 'joined') this.#joins.settle(report, this.#livePeers().length, this.#clock.monotonicMs())
-    else if (report.type === 'left') for (const finish of this.#leaveWaiters) finish(true)
-    else if (report.type === 'pinged') this.#pings.settle(report.id, report.rttMs)
-    else if (report.type === 'probed') this.#onProbed?.(report.rttMs)
-    else this.#runAdmissionHook(report.id, report.question)
+    switch (report.type) {
+      case 'event':
+        this.#handleEvent(report.event)
+        break
+      case 'notice':
+        if (!this.#advertised.explains(report.notice)) this.#notice(report.notice)
+        break
+      case 'joined':
+        this.#joins.settle(report, this.#livePeers().length, this.#clock.monotonicMs())
+        break
+      case 'left':
+        for (const finish of this.#leaveWaiters) finish(true)
+        break
+      case 'pinged':
+        this.#pings.settle(report.id, report.rttMs)
+        break
+      case 'probed':
+        this.#onProbed?.(report.rttMs)
+        break
+      case 'judge':
+        this.#runAdmissionHook(report.id, report.question)
+        break
+      default:
+        unreachable(report)
+    }
+  }
+
+  #handleEvent(event: MemberEvent): void {
+    const { name, address, busy } = event.member
+    log.write(this.name, `${event.type}: '${name}' at ${address}${busy ? ', busy' : ''}`)
+    this.#snapshot?.handleChange()
+    this.#seedRefresh.handleEvent(event.type, this.#clock.monotonicMs())
+    this.#seeds.handleEvent(event, this.#swim.stats().live <= 1)
+    this.#notify(event, this.#listeners.onEvent)
   }
 
   #runAdmissionHook(id: number, question: Question): void {
