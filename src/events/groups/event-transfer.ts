@@ -164,7 +164,7 @@ export class EventTransfer {
         if (typeof rank !== 'number') return
         if (rank > best.rank) Object.assign(best, { node, rank })
         if (rank > 0) onAgreed()
-        else run.failures.set(node, FAILURES_MAX)
+        else exclude(run, node)
       }),
     )
     await Promise.race([answered, agreed])
@@ -186,7 +186,7 @@ export class EventTransfer {
     await Promise.all(Array.from({ length: PARALLEL_BATCHES_MAX }, sendBatches))
     this.#held.isPaused = false
     const hasNoRoom = refused.size >= REFUSED_GROUPS_MAX || (refused.size > 0 && offered().length === 0)
-    if (hasNoRoom) run.failures.set(node, FAILURES_MAX)
+    if (hasNoRoom) exclude(run, node)
   }
 
   *#batches(events: readonly HeldEntry[]): Generator<readonly HeldEntry[]> {
@@ -281,7 +281,7 @@ export class EventTransfer {
       const reply = await inEmptyContext(() => this.#parts.rpc.callCb(EVENTS_SERVICE, method, args(), options))
       run.timeouts.delete(node)
       if (Number.isSafeInteger(reply) && (reply as number) >= 0) return reply as number
-      run.failures.set(node, FAILURES_MAX)
+      exclude(run, node)
     } catch (error) {
       run.failures.set(node, (run.failures.get(node) ?? 0) + failuresOf(error))
       if (isRpcError(error, 'DEADLINE_EXCEEDED')) run.timeouts.set(node, (run.timeouts.get(node) ?? 0) + 1)
@@ -305,6 +305,11 @@ function halve(batch: readonly HeldEntry[]): [HeldEntry[], HeldEntry[]] {
 function haveSameHeaders(events: readonly HeldEntry[]): boolean {
   const headers = JSON.stringify(events[0]?.stored.headers)
   return events.every(({ stored }) => JSON.stringify(stored.headers) === headers)
+}
+
+/** The node is offered no more events in this hand-over. */
+function exclude({ failures }: Run, node: string): void {
+  failures.set(node, FAILURES_MAX)
 }
 
 function isCandidate({ failures, timeouts, timeoutsMax }: Run, node: string): boolean {
