@@ -10,7 +10,8 @@ import { EMPTY_BYTES } from '../../base/bytes.js'
 import type { Clock } from '../../base/clock.js'
 import { LinkedList } from '../../base/linked-list.js'
 import type { LoopShare } from '../serving/incoming-call.js'
-import type { ByteBudget, ReceiveSlabs } from '../wire/memory.js'
+import type { ByteBudget } from '../wire/memory.js'
+import type { ReceiveSlabs } from '../wire/slabs.js'
 import type { Flusher } from './flusher.js'
 
 /** The time per turn for all deferred work. It is also the time slice for fresh input if no connection is waiting. */

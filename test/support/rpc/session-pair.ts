@@ -17,7 +17,8 @@ import { ByteWriter } from '../../../src/rpc/wire/bytes.js'
 import { FrameKind, HEAD_BYTES } from '../../../src/rpc/wire/frame.js'
 import { encodeHello, encodeWelcome, NOTHING_PROVEN } from '../../../src/rpc/wire/hello.js'
 import { FRAME_BYTES_MAX, type RpcLimits, resolveRpcLimits } from '../../../src/rpc/wire/limits.js'
-import { Memory, Slabs } from '../../../src/rpc/wire/memory.js'
+import { Memory } from '../../../src/rpc/wire/memory.js'
+import { Slabs } from '../../../src/rpc/wire/slabs.js'
 import { type ArrivedCall, ScriptedServices } from './scripted-services.js'
 
 export interface StartedCall {

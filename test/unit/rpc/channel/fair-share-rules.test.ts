@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { DeferredInput, UNLIMITED_SHARE } from '../../../../src/rpc/channel/fair-share.js'
-import { ByteBudget, ReceiveSlabs } from '../../../../src/rpc/wire/memory.js'
+import { ByteBudget } from '../../../../src/rpc/wire/memory.js'
+import { ReceiveSlabs } from '../../../../src/rpc/wire/slabs.js'
 import { ManualEventLoop } from '../../../support/rpc/manual-event-loop.js'
 
 function openConnection() {

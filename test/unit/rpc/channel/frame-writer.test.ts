@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { type Flushable, Flusher } from '../../../../src/rpc/channel/flusher.js'
 import type { Link } from '../../../../src/rpc/channel/socket.js'
 import { FrameKind } from '../../../../src/rpc/wire/frame.js'
-import { Slabs } from '../../../../src/rpc/wire/memory.js'
+import { Slabs } from '../../../../src/rpc/wire/slabs.js'
 import { writerTo } from '../../../support/rpc/session-pair.js'
 
 class CountingFlusher extends Flusher {
