@@ -12,7 +12,8 @@ import type { Candidate, Directory, Rpc } from '../rpc/index.js'
 import { ForwardedNode } from './forwarded-node.js'
 import { type Inspect, inspect } from './inspect.js'
 import { LargeMeta } from './large-meta.js'
-import { type ClientSettings, createRegistry, fetchView, isLive, ownEntry, type SourcedView } from './view-source.js'
+import { isLive } from './live-member.js'
+import { type ClientSettings, createRegistry, fetchView, ownEntry, type SourcedView } from './view-source.js'
 
 type MemberUpdate = Pick<Member, 'name' | 'tags' | 'rpcAddress'> & { readonly state: Member['state'] | 'gone' }
 

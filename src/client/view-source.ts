@@ -12,6 +12,7 @@ import type { SeedSource } from '../membership/seeds/seed.js'
 import { type FoundSeeds, SeedLookup, type SeedLookupOptions } from '../membership/seeds/seed-lookup.js'
 import { Registry } from '../registry/index.js'
 import type { Directory, Rpc } from '../rpc/index.js'
+import { isLive } from './live-member.js'
 
 export interface ClientSettings {
   readonly runtime: Runtime
@@ -191,10 +192,6 @@ export function ownEntry(members: readonly Member[], address: string): Member | 
 
 function isAlone({ members }: MemberView): boolean {
   return members.filter(isLive).length <= 1
-}
-
-export function isLive({ state }: Member): boolean {
-  return state === 'alive' || state === 'suspect'
 }
 
 /** Creates a lookup for a process that is no member, and therefore has no address of its own. */

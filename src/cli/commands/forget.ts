@@ -3,10 +3,10 @@
  * that the member is not alive.
  */
 import { tryParseHostPort } from '../../base/address.js'
+import { isLive } from '../../client/live-member.js'
 import type { MemberState } from '../../membership/index.js'
 import { CliError } from '../cli-error.js'
 import { type Context, callControl, formatFailure, mapNodes, type NodeResult } from '../control-client.js'
-import { isLive } from '../doctor/snapshot.js'
 import { formatNames, jsonLine, pluralize, printTable, sanitize } from '../text.js'
 
 type StateResult = NodeResult<MemberState | null>

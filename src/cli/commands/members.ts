@@ -1,11 +1,11 @@
 /** The `members` command lists the nodes of the cluster. Other commands reuse its filter and its member summary. */
 
 import type { ClusterClient } from '../../client/cluster-client.js'
+import { isLive } from '../../client/live-member.js'
 import type { Member } from '../../membership/index.js'
 import { TAG_BOOT_ID } from '../../membership/wire/tags.js'
 import { isBootId, timeOfBootId } from '../../registry/index.js'
 import { CliError } from '../cli-error.js'
-import { isLive } from '../doctor/snapshot.js'
 import type { Screen } from '../screen.js'
 import { formatDuration, jsonLine, printTable, sanitize } from '../text.js'
 

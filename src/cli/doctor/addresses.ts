@@ -1,10 +1,11 @@
 /** The `seeds` and `addresses` checks of `doctor`: whether each seed and member answers over TCP, and if not, why. */
 import { tryParseHostPort } from '../../base/address.js'
 import { splitPortRange } from '../../base/port-range.js'
+import { isLive } from '../../client/live-member.js'
 import { passed } from './coverage.js'
 import { type Finding, type Problem, toFindings } from './finding.js'
 import { noDescriptorsMessage } from './processes.js'
-import { answerOf, isClosedEarly, isLive, lacksDescriptors, type Probe, type Snapshot } from './snapshot.js'
+import { answerOf, isClosedEarly, lacksDescriptors, type Probe, type Snapshot } from './snapshot.js'
 
 const LOCAL_NETWORK_PERMISSION =
   'macOS 15 and later also report this error (EHOSTUNREACH) if your terminal or editor may not use the local network: ' +

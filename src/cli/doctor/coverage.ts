@@ -2,8 +2,10 @@
  * Writes the line of a check that found no problem. The line speaks only for the nodes that the check has data from,
  * and names the other nodes, so that it cannot contradict what another check reports about them.
  */
+
+import { isLive } from '../../client/live-member.js'
 import { type Problem, quoteNames } from './finding.js'
-import { isLive, type Probe, type Snapshot } from './snapshot.js'
+import type { Probe, Snapshot } from './snapshot.js'
 
 export interface Claim {
   /** Whether the check has data from a node that answered. By default, it has data from all of them. */

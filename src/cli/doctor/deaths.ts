@@ -4,6 +4,7 @@
  */
 
 import { isBuiltIn } from '../../base/names.js'
+import { isLive } from '../../client/live-member.js'
 import type { Member } from '../../membership/index.js'
 import { TAG_BOOT_ID } from '../../membership/wire/tags.js'
 import type { Crash, Death } from '../../node/diagnostics/death-log.js'
@@ -12,7 +13,7 @@ import type { Suggest } from '../suggestion.js'
 import { passed } from './coverage.js'
 import { type Finding, formatSpan, groupBy, type Problem, quoteNames, toFindings } from './finding.js'
 import type { InstanceLoss } from './services.js'
-import { isLive, type Snapshot } from './snapshot.js'
+import type { Snapshot } from './snapshot.js'
 
 const LOOP_CRASHES = 3
 /** A supervisor may start the next process this long before the crash is detected. */

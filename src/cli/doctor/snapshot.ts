@@ -2,6 +2,7 @@
  * The input of the checks of `doctor`: the result of probing one address, and the cluster snapshot that combines all
  * probes.
  */
+import { isLive } from '../../client/live-member.js'
 import type { Member } from '../../membership/index.js'
 import { TAG_BOOT_ID } from '../../membership/wire/tags.js'
 import type { NodeReport } from '../../node/diagnostics/report.js'
@@ -213,8 +214,4 @@ export function isClosedEarly(reason: Probe['reason']): boolean {
 /** Whether a call failed because the TLS settings of the two sides do not match. */
 export function isTlsFailure({ code, reason = '' }: CallFailure): boolean {
   return code === 'UNREACHABLE' && (reason.startsWith('tls-') || reason === 'handshake-closed')
-}
-
-export function isLive({ state }: Member): boolean {
-  return state === 'alive' || state === 'suspect'
 }

@@ -2,11 +2,13 @@
  * The `names`, `views` and `zones` checks of `doctor`: duplicate names, disagreement about membership, and zones with
  * one node.
  */
+
+import { isLive } from '../../client/live-member.js'
 import { TAG_ZONE } from '../../membership/wire/tags.js'
 import { passed } from './coverage.js'
 import { hasReportedOtherKeys, KEYS_FIX } from './faults.js'
 import { type Finding, groupBy, type Problem, quoteNames, toFindings } from './finding.js'
-import { bootKey, isLive, type Probe, type Snapshot } from './snapshot.js'
+import { bootKey, type Probe, type Snapshot } from './snapshot.js'
 
 export function nameFindings(snapshot: Snapshot): Finding[] {
   const named = snapshot.answered.flatMap(({ own, address }) =>
