@@ -95,7 +95,8 @@ interface Mode {
  */
 function reduce(input: unknown, output: unknown, mode: Mode): unknown {
   if (input === output || !isObject(input) || ArrayBuffer.isView(input)) return input
-  if (!isObject(output) || (isDate(output) && !isPlain(input))) return unfiltered(input, mode.onUnfiltered)
+  if (!isObject(output) || (isDate(output) && !isPlainObjectOfAnyRealm(input)))
+    return unfiltered(input, mode.onUnfiltered)
   const inner = (value: unknown, parsed: unknown): unknown => reduce(value, parsed, mode)
   if (Array.isArray(input)) return Array.from(input, (item, at) => inner(item, output[at]))
   if (isSet(input) && isSet(output)) return new Set(inner([...input], [...output]) as unknown[])
@@ -107,11 +108,17 @@ function reduceFields(input: Record<string, unknown>, output: Record<string, unk
   const [given, listed] = [Object.keys(input), Object.keys(output)]
   const isListed = (key: string): boolean => Object.hasOwn(output, key)
   // The schema has only copied this instance, so its fields may be private.
-  if (!isPlain(input) && !isPlain(output) && given.every(isListed) && isIntact(input, output, mode)) return input
+  if (
+    !isPlainObjectOfAnyRealm(input) &&
+    !isPlainObjectOfAnyRealm(output) &&
+    given.every(isListed) &&
+    isIntact(input, output, mode)
+  )
+    return input
   const report = given.every(isListed) ? undefined : mode.onUnfiltered
   const keepsAll = mode.keepsRenamed && listed.some((key) => !(key in input))
   if (keepsAll) unfiltered(input, report)
-  if (keepsAll && !isPlain(input)) return input
+  if (keepsAll && !isPlainObjectOfAnyRealm(input)) return input
   // The fields of an entity may be getters of its class.
   const keys = [...new Set([...given, ...listed])].filter((key) => key in input && (keepsAll || isListed(key)))
   const copy = Object.fromEntries(keys.map((key) => [key, reduce(input[key], output[key], mode)]))
@@ -141,6 +148,6 @@ function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null
 }
 
-function isPlain(value: object): boolean {
+function isPlainObjectOfAnyRealm(value: object): boolean {
   return Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value) === null
 }

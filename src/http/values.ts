@@ -66,14 +66,14 @@ export function isExactNumber(text: string): boolean {
  */
 export function toJson(value: unknown): string {
   // A replacer makes `stringify` several times slower.
-  return (isPlain(value) ? JSON.stringify(value) : JSON.stringify(value, replace)) ?? 'null'
+  return (needsNoReplacer(value) ? JSON.stringify(value) : JSON.stringify(value, replace)) ?? 'null'
 }
 
-function isPlain(value: unknown): boolean {
+function needsNoReplacer(value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return typeof value !== 'bigint'
-  if (Array.isArray(value)) return value.every(isPlain)
+  if (Array.isArray(value)) return value.every(needsNoReplacer)
   if (value.constructor !== Object) return isDate(value)
-  for (const key in value) if (!isPlain((value as Record<string, unknown>)[key])) return false
+  for (const key in value) if (!needsNoReplacer((value as Record<string, unknown>)[key])) return false
   return true
 }
 

@@ -30,26 +30,27 @@ function dataOf(value: WithToJson): unknown {
     if (isSameData(next, copy, 0)) break
     copy = next
   }
-  if (!isPlain(first)) throw new Error('its toJSON() always returns another instance of its class: return plain data')
+  if (!hasObjectPrototype(first))
+    throw new Error('its toJSON() always returns another instance of its class: return plain data')
   const { toJSON: _, ...fields } = first
   return fields
 }
 
 function mayBeCopy(data: unknown, source: object): data is WithToJson {
   if (typeof data !== 'object' || data === null || data === source || !hasToJson(data)) return false
-  return isPlain(data) || Object.getPrototypeOf(data) === Object.getPrototypeOf(source)
+  return hasObjectPrototype(data) || Object.getPrototypeOf(data) === Object.getPrototypeOf(source)
 }
 
 /** Compares class instances by identity, because they may differ in their private fields. */
 function isSameData(a: unknown, b: unknown, depth: number): boolean {
   if (Object.is(a, b)) return true
-  if (depth === COMPARED_DEPTH_MAX || !([a, b].every(isPlain) || [a, b].every(Array.isArray))) return false
+  if (depth === COMPARED_DEPTH_MAX || !([a, b].every(hasObjectPrototype) || [a, b].every(Array.isArray))) return false
   const entries = Object.entries(a as object)
   if (entries.length !== Object.keys(b as object).length) return false
   return entries.every(([key, item]) => isSameData(item, Reflect.get(b as object, key), depth + 1))
 }
 
-function isPlain(value: unknown): boolean {
+function hasObjectPrototype(value: unknown): boolean {
   return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype
 }
 
