@@ -76,11 +76,13 @@ it('a method that times out on all the instances that its keys reach opens no ci
 
 it('the circuit of a hanging instance opens although the method throws errors on every instance', async () => {
   let calls = 0
-  const flaky = (_call: unknown, next: () => unknown): unknown => (++calls % 4 === 0 ? Promise.reject('flaky') : next())
+  let throwsErrors = true
+  const flaky = (_call: unknown, next: () => unknown): unknown =>
+    throwsErrors && ++calls % 4 === 0 ? Promise.reject('flaky') : next()
   await start('abc', { use: [flaky] })
   await repeat(60, 20, () => orders({ policy: 'round-robin' }).get())
   hangs = (instance) => instance === 'a'
-  calls = 0.5
+  throwsErrors = false
   await repeat(60, 50, () => orders({ policy: 'round-robin', timeout: 300 }).get())
   expect(web.inspect().rpc.circuits.ejected).toBe(1)
 })
