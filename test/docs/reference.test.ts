@@ -235,9 +235,9 @@ describe('the error reference', () => {
     expect(documented.sort()).toEqual(sorted([...direct, ...ofFaults]))
   })
 
-  it('is completed by the discovery guide, which has a row for every node event and every type of member event', () => {
+  it('is completed by the configuration reference, which has a row for every node event and every type of member event', () => {
     const expected = sorted([...namesOf('nodeEvents'), ...namesOf('memberEventTypes')])
-    expect(rowNames(section('docs/guide/discovery.md', '## Node events')).sort()).toEqual(expected)
+    expect(rowNames(section('docs/reference/configuration.md', '## Node events')).sort()).toEqual(expected)
   })
 
   it('is not contradicted by the values of `executed` in the tables of other pages', () => {
