@@ -102,10 +102,11 @@ function staysOpen(
     const socket = connect({ host: to.host, port: to.port, noDelay: true })
     open.add(socket)
     let isOpen = false
-    const timer = clock.setTimeout(() => {
+    const finish = (): void => {
       resolve(isOpen)
       socket.destroy()
-    }, ms)
+    }
+    const stopTimer = setStallAwareTimeout(clock, finish, ms)
     socket.on('connect', () => {
       isOpen = true
       socket.write(Uint8Array.of(MESSAGE_TYPE.label))
@@ -113,7 +114,7 @@ function staysOpen(
     socket.on('error', () => socket.destroy())
     socket.resume() // A paused socket would not emit `close`.
     socket.on('close', () => {
-      clock.clearTimer(timer)
+      stopTimer()
       open.delete(socket)
       resolve(false)
     })

@@ -1,11 +1,12 @@
 /** Both sides of a gossip stream when the peer is slow, closes early or exits. Runs in virtual time. */
 import { type Server, Socket } from 'node:net'
 import { afterEach, expect, it } from 'vitest'
+import type { Clock } from '../../../../src/base/clock.js'
 import { PAYLOAD_MAGIC } from '../../../../src/base/gossip-payload.js'
 import { seededRandom } from '../../../../src/base/random.js'
 import type { ExchangeResult } from '../../../../src/membership/core/swim-contract.js'
 import { Envelope } from '../../../../src/membership/net/envelope.js'
-import { exchangeOver } from '../../../../src/membership/net/stream-exchange.js'
+import { exchangeOver, joinOver } from '../../../../src/membership/net/stream-exchange.js'
 import { StreamTransport } from '../../../../src/membership/net/stream-transport.js'
 import { absentSeeds } from '../../../../src/membership/seeds/seed.js'
 import { encodeMessage, encodePushPull } from '../../../../src/membership/wire/encode.js'
@@ -141,6 +142,37 @@ it('a join that is aborted by close opens no further connection that would keep 
   await closed
   expect(await joined).toMatchObject({ ok: false })
   expect(connections).toBe(1)
+})
+
+it('a join recognizes another cluster although this process stalls while it opens the test connection', async () => {
+  const { pace, a, b } = newHosts()
+  await transportOn(a, pace)
+  let connections = 0
+  let stalledMs = 0
+  const clock: Clock = {
+    ...pace.clock,
+    monotonicMs: () => pace.now() + stalledMs,
+    setTimeout(callback, ms) {
+      if (connections !== 2 || stalledMs > 0) return pace.clock.setTimeout(callback, ms)
+      // After a stall, an expired timer runs before the events of the sockets.
+      return pace.clock.setTimeout(() => {
+        stalledMs = ms + 1_000
+        callback()
+      }, 0)
+    },
+  }
+  const connect: MemoryHost['connect'] = (options) => {
+    connections++
+    return b.connect(options)
+  }
+  const joined = joinOver(
+    connect,
+    { to: { host: a.address, port: 7_946 }, bytes: PING, expectReply: true, timeoutMs: TIMEOUT_MS },
+    { envelope: new Envelope('typo'), clock, onDrop: () => {}, open: new Set(), isClosed: () => false },
+  )
+  await pace.advance(TIMEOUT_MS)
+  expect(stalledMs).toBeGreaterThan(0)
+  expect(await joined).toMatchObject({ refused: true, error: expect.stringContaining("another 'cluster'") })
 })
 
 it('an exchange distinguishes a busy process, a proxy without a backend and a closed port', async () => {
