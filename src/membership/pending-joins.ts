@@ -25,14 +25,15 @@ export class PendingJoins {
   }
 
   /** Completes a join that the SWIM core has reported. `others` is the number of other live members. */
-  settle({ id, error, refused = false, isLate = false }: Joined, others: number, now: number): void {
+  settle({ id, error, refused = false, isLate = false, excluded }: Joined, others: number, now: number): void {
     const pending = this.#waiting.get(id)
     if (pending === undefined) return
     this.#waiting.delete(id)
-    if (error === undefined) this.status.handleAnswer(pending.to)
+    if (error === undefined || excluded) this.status.handleAnswer(pending.to)
     else if (refused) this.status.handleRefusal(pending.to, error, now)
     const isVacant = pending.mayBeVacant && !refused && !isLate
     if (error !== undefined && isVacant) pending.settle({ error, reason: 'no-other-node' })
+    else if (error !== undefined && excluded) pending.settle({ error, reason: 'no-other-node', excluded })
     else if (error !== undefined) pending.settle(isLate ? { error, reason: 'no-reply' } : { error })
     // A load balancer may lead back to this node, which joins nothing.
     else pending.settle(others === 0 ? { error: NO_OTHER_NODE, reason: 'no-other-node' } : undefined)

@@ -112,9 +112,14 @@ export class Roster {
         : `only ${grants} of the nodes that use shoal/once responded, but the quorum is ${quorum}`
     if (this.hasSeenPeer) return undefined
     const { health, membership } = this.#node.inspect()
+    const hasFailedSeed = membership.seeds.some(
+      ({ error, reason }) => error !== undefined && reason !== 'no-other-node',
+    )
+    // A node whose own `allow` list excludes its seeds is alone by configuration, even while it is not ready.
+    if (!hasFailedSeed && membership.seeds.some(({ excluded }) => excluded)) return undefined
     // `health.cluster` is present only while this node has not joined its cluster.
     if (health.cluster !== undefined) return health.cluster.why
-    return membership.seeds.some(({ error, reason }) => error !== undefined && reason !== 'no-other-node')
+    return hasFailedSeed
       ? 'this node is alone because its seeds do not respond; check the seeds, or set quorum: 1 to run without other nodes'
       : undefined
   }

@@ -154,10 +154,12 @@ export interface Joined {
   readonly refused?: boolean
   /** The peer accepted the connection, but has not replied in time. */
   readonly isLate?: boolean
+  /** @internal The peer has answered, but `allow` excludes every member that it knows. */
+  readonly excluded?: boolean
 }
 
 /** The part of a `JoinResult` that describes a failure. */
-export type JoinFailure = Pick<JoinResult, 'reason'> & { readonly error: string }
+export type JoinFailure = Pick<JoinResult, 'reason' | 'excluded'> & { readonly error: string }
 
 /** The result of trying to join the cluster through one seed address. */
 export interface JoinResult {
@@ -170,7 +172,9 @@ export interface JoinResult {
   /**
    * Identifies two failures that are often harmless, and is absent otherwise. `no-reply`: the seed accepted the
    * connection but has not replied yet. `no-other-node`: the seed led back to this node only, as a load balancer can,
-   * or is a vacant port of this node's own port range.
+   * is a vacant port of this node's own port range, or is `excluded`.
    */
   readonly reason?: 'no-reply' | 'no-other-node'
+  /** True if the seed has answered, but this node's `allow` list excludes every member that the seed knows. */
+  readonly excluded?: boolean
 }

@@ -175,8 +175,8 @@ export class SeedReports {
 }
 
 /** Returns true if the join failed although there may be another node behind the seed. */
-export function isFailure({ error, reason }: JoinResult): boolean {
-  return error !== undefined && reason !== 'no-other-node'
+export function isFailure({ error, reason, excluded }: JoinResult): boolean {
+  return excluded === true || (error !== undefined && reason !== 'no-other-node')
 }
 
 /** Returns true if the seed accepted the connection but did not reply. */

@@ -105,6 +105,23 @@ describe('runOnce', () => {
     expect(await net.run(runOnce(node, 'job', () => 1, { atLeast: 1 }))).toEqual({ ran: true, value: 1 })
   })
 
+  it.each([0, 20_000])('runs work after %i ms on a node whose allow list excludes its seed', async (afterMs) => {
+    const node = await start('a', { seeds: [await start('seed')], allow: ['192.168.0.0/16'] })
+    await net.advance(afterMs)
+    expect(await net.run(runOnce(node, 'job', () => 1))).toEqual({ ran: true, value: 1 })
+    let hasStarted = false
+    keepOne(node, 'worker', () => {
+      hasStarted = true
+    })
+    await net.until(() => hasStarted)
+  })
+
+  it.each([0, 20_000])('runs nothing after %i ms if one seed is excluded and another is down', async (afterMs) => {
+    const node = await start('a', { seeds: [await start('seed'), 'down'], allow: ['192.168.0.0/16'] })
+    await net.advance(afterMs)
+    expect(await net.run(runOnce(node, 'job', () => 1))).toMatchObject({ ran: false, reason: 'not-allowed' })
+  })
+
   it('aborts the signal when the node leaves, and makes leave wait for the work', async () => {
     const [a, b] = (await startAll('a', 'b')) as [ShoalNode, ShoalNode]
     await net.run(runOnce(b, 'first', () => {})) // from now on it takes part
