@@ -70,6 +70,15 @@ describe('a node', () => {
     expect(error).toMatchObject({ code: 'TOO_LARGE', executed, message: expect.stringContaining(remedy) })
     expect(tailReads).toBe(0)
   })
+
+  it('encodes arguments above the limit only once while it waits for its first connection', async () => {
+    let headReads = 0
+    const head = Object.defineProperty({}, 'page', { enumerable: true, get: () => ++headReads })
+    const client = await net.client()
+    const error = await net.run(rejection(client.stub<Reports>('reports').take([head, ...rows()])))
+    expect(error).toMatchObject({ code: 'TOO_LARGE' })
+    expect([headReads, tailReads]).toEqual([1, 0])
+  })
 })
 
 describe.each(['plain', 'bundled', 'records'] as const)('the default codec in the form %s', (form) => {
