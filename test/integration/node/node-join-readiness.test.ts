@@ -32,6 +32,8 @@ it.concurrent.for([
   const nodes = ownNodes(context)
   const seed = await nodes.start('seed', seedOptions)
   const node = await nodes.start('node', { health: HEALTH, ...options })
+  // The start waits only 3 s for the first join. A node that wrongly becomes ready also ends this wait.
+  await until('the join has a result', () => node.health().cluster?.why !== NO_SEED_ANSWERED)
   const answer = await fetch(`http://${node.healthAddress}/ready`)
   expect(answer.status).toBe(503)
   expect(await answer.json()).toMatchObject({
