@@ -1,12 +1,12 @@
-/** Nodes run event handlers as methods of a built-in service. `doctor` names the subscriber instead of that service. */
+/** Nodes run event handlers as methods of a built-in service. The CLI names the subscriber instead of that service. */
 import type { NodeReport } from '../../node/diagnostics/report.js'
 import { quoteNames } from './finding.js'
 
 /** The excluded methods belong to the service itself. */
 const HANDLER_NAME = /\bshoal\.events\.(?!(?:deliver|awaitTurn|releaseTurn|canAdopt|adopt)(?![^\s,:]))([^\s,]+)/
 
-/** Rewrites a message from the node that sent `report`. */
-export function nameSubscriber(message: string, report: NodeReport | undefined): string {
+/** Rewrites a message from a node. With the report of that node, the message also names the subscribed groups. */
+export function nameSubscriber(message: string, report?: NodeReport): string {
   const groups = report?.groups ?? []
   return message.replace(HANDLER_NAME, (_, pattern: string) => {
     const names = groups

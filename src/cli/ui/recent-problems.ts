@@ -7,6 +7,7 @@ import type { Member } from '../../membership/index.js'
 import { TAG_BOOT_ID } from '../../membership/wire/tags.js'
 import type { NodeReport } from '../../node/diagnostics/report.js'
 import { RECENT_MS } from '../../node/diagnostics/retention.js'
+import { nameSubscriber } from '../doctor/subscriber-names.js'
 import { formatDuration, pluralize } from '../text.js'
 
 const ENTRIES_MAX = 500
@@ -16,8 +17,6 @@ const HANDLER_CODES = ['REMOTE', 'DEADLINE_EXCEEDED']
 const INVALID_DELAY_MS = 30_000
 /** The map covers ten seconds, and the report with an error arrives up to a few seconds later. */
 const CURRENT_MS = 15_000
-/** Nodes name a subscriber like a method of `shoal.events`. The other names are real methods of that service. */
-const SUBSCRIBER = /^shoal\.events\.(?!(?:deliver|adopt|canAdopt|awaitTurn) )(\S+)/
 
 export class RecentProblems {
   readonly #errors = new Map<string, { readonly at: number; readonly rank: number; readonly text: string }>()
@@ -32,7 +31,7 @@ export class RecentProblems {
     // A caller without the contract cannot distinguish a typed error from a failure of the handler.
     for (const { service, code, message, agoMs } of [...ofHandlers, ...made.filter(({ code }) => code !== 'REMOTE')]) {
       const at = now - agoMs
-      const text = `${code}: ${message.replace(SUBSCRIBER, "the subscriber of '$1'")}`
+      const text = `${code}: ${nameSubscriber(message)}`
       const error = { at, rank: code === 'INVALID_ARGUMENT' ? at - INVALID_DELAY_MS : at, text }
       if (error.rank >= (this.#errors.get(service) ?? error).rank) this.#errors.set(service, error)
       // All event handlers count as one service, and the message of a failure begins with the pattern of its handler.

@@ -101,8 +101,16 @@ it('names a subscriber that timed out by its pattern, in the last error of its g
   const groups = [{ group: 'mail', members: 1, events: ['order.*'] }]
   problems.handleReport({ served, made: [], groups } as unknown as NodeReport, 0)
   expect(problems.lastError('group:mail', 0)).toBe(
-    "last error 0s ago, DEADLINE_EXCEEDED: the subscriber of 'order.*' did not answer before its deadline",
+    "last error 0s ago, DEADLINE_EXCEEDED: a subscriber of 'order.*' did not answer before its deadline",
   )
+})
+
+it('does not mistake a method of shoal.events for a subscriber', () => {
+  const problems = new RecentProblems()
+  const message = 'shoal.events.releaseTurn did not answer before its deadline'
+  const served = [{ service: 'shoal.events', node: 'mail-1', message, code: 'DEADLINE_EXCEEDED', agoMs: 0 }]
+  problems.handleReport({ served, made: [] } as unknown as NodeReport, 0)
+  expect(problems.lastError('shoal.events', 0)).toContain(message)
 })
 
 it('highlights a death for 15 minutes, and a service without instances for longer', () => {
