@@ -65,9 +65,15 @@ export function isForeign(stream: object): boolean {
 export function isFlowing(stream: NodeStream): boolean {
   if (stream.readableFlowing === true || stream.listeners('data').length > 0) return true
   if (!isForeign(stream)) return false
-  // Minipass has the first two properties, and streamx has the third.
-  const { flowing, paused, _readableState } = stream as { flowing?: unknown; paused?: unknown; _readableState?: object }
-  return flowing === true || paused === true || Reflect.get(_readableState ?? {}, 'pipeTo') != null
+  // Minipass has the first property, and streamx has the second.
+  const { flowing, _readableState } = stream as { flowing?: unknown; _readableState?: object }
+  return flowing === true || isPipedMinipass(stream) || Reflect.get(_readableState ?? {}, 'pipeTo') != null
+}
+
+/** No public API lists the destinations. Minipass keeps them in `pipes`, which is a symbol since version 4. */
+function isPipedMinipass(stream: object): boolean {
+  const key = Object.getOwnPropertySymbols(stream).find(({ description }) => description === 'pipes')
+  return Reflect.get(stream, key ?? 'pipes')?.length > 0
 }
 
 export function isPausedStreamx(stream: NodeStream): boolean {
