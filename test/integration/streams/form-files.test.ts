@@ -3,8 +3,9 @@ import { once } from 'node:events'
 import { createServer, type RequestListener } from 'node:http'
 import { createRequire } from 'node:module'
 import type { AddressInfo } from 'node:net'
-import type { Readable } from 'node:stream'
+import { PassThrough, type Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
+import { pipeline } from 'node:stream/promises'
 import multipart from '@fastify/multipart'
 import Fastify from 'fastify'
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
@@ -106,6 +107,20 @@ describe.each(['local', 'remote'])('a %s call', (location) => {
       expect(await post(listener, ['nothing', 'part', 'all'])).toBe(`nothing,part,${FILE_BYTES}`)
     },
   )
+
+  it.each(Object.entries(SERVERS))('fails a later read of a file that %s has partly discarded', async (_, serve) => {
+    const files = await connect()
+    const listener = await serve(async (name, file) => {
+      await files.put(name, file)
+      if (name === 'nothing') await cleanUp()
+      const read = name === 'nothing' ? pipeline(file, new PassThrough().resume()) : buffer(file)
+      return read.then(
+        () => 'a part',
+        (error) => error.code,
+      )
+    })
+    expect(await post(listener, ['nothing', 'part'])).toBe('INVALID_ARGUMENT,INVALID_ARGUMENT')
+  })
 
   it('leaves no part of a file for a fallback if its handler fails after reading a part', async () => {
     const files = await connect()
