@@ -110,7 +110,7 @@ describe('runOnce', () => {
     await net.advance(afterMs)
     expect(await net.run(runOnce(node, 'job', () => 1))).toEqual({ ran: true, value: 1 })
     let hasStarted = false
-    keepOne(node, 'worker', () => {
+    await keepOne(node, 'worker', () => {
       hasStarted = true
     })
     await net.until(() => hasStarted)
