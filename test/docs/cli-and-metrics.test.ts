@@ -53,7 +53,9 @@ describe('the CLI reference', () => {
     const global = optionsInHelp(help)
     for (const usage of entriesOf(help, 'Commands')) {
       const own = optionsInHelp(await helpOf(nameOf(usage))).filter((flag) => !global.includes(flag))
-      expect(optionsInPage(sectionOf(`shoal ${nameOf(usage)}`)).sort(), usage).toEqual(own.sort())
+      const heading = `shoal ${nameOf(usage)}`
+      const fix = `update the table under '${heading}' in docs/reference/cli.md`
+      expect.soft(optionsInPage(sectionOf(heading)).sort(), fix).toEqual(own.sort())
     }
   })
 })

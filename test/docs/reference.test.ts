@@ -119,7 +119,8 @@ describe('the configuration reference', () => {
   ])('has a row for every option of %s, and for no other option', (owner, heading) => {
     // `valueOf` only lets the type of `retries` accept a number.
     const names = namesOf(owner).filter((name) => name !== 'retries.valueOf')
-    expect(rowNames(section(CONFIGURATION, heading)).sort()).toEqual(names)
+    const fix = `update the tables under '${heading}' in ${CONFIGURATION}`
+    expect(rowNames(section(CONFIGURATION, heading)).sort(), fix).toEqual(names)
   })
 
   it.each<[keyof typeof TYPES, string]>([
