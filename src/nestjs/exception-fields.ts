@@ -54,6 +54,8 @@ function unpack(error: Partial<AnyError>): void {
   const { cause: _cause, data: _data, ...fields } = tryOrUndefined(() => JSON.parse(json)) ?? {}
   // So has a custom codec for the fields that it sends.
   for (const key of Object.keys(error)) delete fields[key]
+  // The exception's `toJSON` may have other values for the standard fields.
+  for (const key of ['name', 'message'] as const) if (key in fields) fields[key] = error[key] ?? fields[key]
   // An assignment to `__proto__` would replace the prototype of the error.
   Object.defineProperties(error, Object.getOwnPropertyDescriptors(fields))
 }

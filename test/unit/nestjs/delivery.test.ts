@@ -180,6 +180,13 @@ describe('an exception inside a response', () => {
     expect(errors[1].data).toEqual(new Date(5))
   })
 
+  it('keeps its name and message if its toJSON has others', async () => {
+    const toJSON = () => ({ name: 'ApiError', message: 'try again later', status: 409 })
+    await serveValue(() => [Object.assign(new ConflictException('sold out'), { toJSON })])
+    const [{ name, message, status }] = await ask(remote)
+    expect([name, message, status]).toEqual(['ConflictException', 'sold out', 409])
+  })
+
   it("keeps its fields inside a filter's error", async () => {
     await serveValue(() => throwError(() => ({ reason: new ConflictException() })))
     expect((await ask(remote)).reason.status).toBe(409)
