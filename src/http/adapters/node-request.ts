@@ -47,7 +47,8 @@ export function inboundOf(
 }
 
 function sharedBodyOf(incoming: IncomingMessage, payload: Readable, response: ServerResponse): SharedBody | undefined {
-  const discard = (): void => discardRejectedBody(incoming)
+  // A pipe that feeds a replaced payload would bring further chunks to the size limiter.
+  const discard = (): void => discardRejectedBody(payload === incoming ? incoming : incoming.unpipe())
   if (payload !== incoming) return new SharedBody(payload, undefined, response, discard)
   const isRead = incoming.readableEnded || (incoming.readableFlowing === true && incoming.readableDidRead)
   return isRead || !hasBody(incoming)
@@ -114,11 +115,16 @@ export function discardBodyAfter(response: ServerResponse, incoming: IncomingMes
 
 /**
  * A paused body would block the next request on its connection, and a client that reads only after it has sent
- * everything. The observers are removed first, because a size limiter would respond again to each chunk.
+ * everything. The `data` listeners are removed first, because a size limiter would respond again to each chunk.
+ * That includes the listeners of pipes, so their destinations get the rest from here. No public API lists them.
  */
 function discardRejectedBody(incoming: IncomingMessage): void {
-  incoming.unpipe().removeAllListeners('data')
-  discardUpToLimit(incoming, incoming.socket)
+  discardUpToLimit(incoming.removeAllListeners('data'), incoming.socket)
+  incoming.on('data', (chunk) => {
+    const { pipes = [] } = (incoming as { _readableState?: { pipes?: Writable[] } })._readableState ?? {}
+    for (const destination of [...pipes]) if (!destination.writableEnded) destination.write(chunk)
+  })
+  incoming.on('pause', () => incoming.resume()) // Node.js pauses a stream when its last destination closes.
 }
 
 /** Destroys `transport`, which is a socket or an HTTP/2 stream, if too many bytes arrive that nobody reads. */

@@ -6,10 +6,10 @@
  * `AHEAD_BYTES_MAX`, so a hook that waits for the end of a small body does not depend on the handler.
  *
  * The gateway ignores `pause`, so that a slow pipe cannot block a request. The exception is an observer that pauses at
- * a chunk and also responds, such as a size limiter. It has refused the body, so the gateway stops reading.
+ * a chunk and also responds with an error status, such as a size limiter. It has refused the body, so the gateway stops
+ * reading.
  */
 import type { ServerResponse } from 'node:http'
-import type { Writable } from 'node:stream'
 import { type BodyStream, bodyLost, streamOnDemand } from '../input/body-bytes.js'
 import { JSON_TYPE, MULTIPART_TYPE } from '../values.js'
 
@@ -49,8 +49,8 @@ export class SharedBody {
   #turn: 'scheduled' | 'running' | undefined
 
   /**
-   * Pauses a flowing source until `open` or `release`. `onRejected` is called if an observer has refused the body with an
-   * error status, and leaves it paused.
+   * Pauses a flowing source until `open` or `release`. `onRejected` is called if an observer has refused the body, and
+   * leaves it paused.
    */
   constructor(
     source: BodyStream,
@@ -137,12 +137,11 @@ export class SharedBody {
     this.#receivedBytes += bytes.length
   }
 
-  /** After an error status, the body is resumed only to discard it. Node.js does that itself for a small body. */
+  /** A refused body is resumed only to discard it. Node.js does that itself for a small body. */
   readonly #handleResume = (): void => {
     if (!this.#isRefused) return
     this.#isRefused = false
-    if (this.#response.statusCode >= 400 || this.#copy?.destroyed) this.release()
-    else this.#advance()
+    this.release()
   }
 
   /**
@@ -174,9 +173,8 @@ export class SharedBody {
     const pauseCount = this.#pauseCount
     const chunk: unknown = this.#source.read()
     const { headersSent, statusCode } = this.#response
-    if (this.#pauseCount > pauseCount && headersSent && !wasAnswered)
-      this.#isRefused = statusCode >= 400 || !hasFullPipe(this.#source)
-    if (this.#isRefused && statusCode >= 400) process.nextTick(() => this.#isRefused && this.#onRejected?.())
+    if (this.#pauseCount > pauseCount && headersSent && !wasAnswered) this.#isRefused = statusCode >= 400
+    if (this.#isRefused) process.nextTick(() => this.#isRefused && this.#onRejected?.())
     return chunk !== null
   }
 
@@ -193,10 +191,4 @@ export class SharedBody {
       this.release(bodyLost(this.#possibleLoss))
     else this.#copy?.push(chunk)
   }
-}
-
-/** A pipe pauses its source when the destination is full, which is no refusal. No public API lists the destinations. */
-function hasFullPipe(source: BodyStream): boolean {
-  const { pipes = [] } = (source as { _readableState?: { pipes?: Writable[] } })._readableState ?? {}
-  return pipes.some((destination) => destination.writableNeedDrain)
 }

@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { PassThrough, Readable } from 'node:stream'
+import { buffer } from 'node:stream/consumers'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import Fastify from 'fastify'
 import { Hono, type MiddlewareHandler } from 'hono'
@@ -47,6 +48,29 @@ it.each(sampleOf(HTTP2_ROWS, 7))(HTTP2_TITLE, (row) => checkHttp2(cluster, row))
 
 it.each(NODE_SERVERS)('%s keeps a connection usable after a size limiter has paused its body', async (server) => {
   expect(await sendRefusedTwice(cluster, server, 8_000_000)).toEqual(['413', '413'])
+})
+
+it.each(['node:http', 'Express', 'Fastify'] as const)('%s completes a piped copy of a refused body', async (server) => {
+  const [copy, log] = [new PassThrough(), new PassThrough()]
+  const mounted = await SERVERS[server](cluster.gateway(), (body, respond) => {
+    body.pipe(copy)
+    body.pipe(log, { end: false })
+    body.on('data', () => {
+      body.pause()
+      respond(413)
+    })
+  })
+  expect((await post(`${await servers.listen(mounted)}/files`)).status).toBe(413)
+  expect(checksumOf(await buffer(copy))).toBe(checksumOf(FILE))
+  expect(log.writableEnded).toBe(false)
+})
+
+it('keeps a connection usable if the copy of a refused body closes early', async () => {
+  const observe = (body: Readable): void => {
+    let count = 0
+    const copy: PassThrough = body.pipe(new PassThrough()).on('data', () => ++count === 10 && copy.destroy())
+  }
+  expect(await sendRefusedTwice(cluster, 'node:http', 8_000_000, observe)).toEqual(['413', '413'])
 })
 
 it('closes the connection of a refused body after it has discarded 16 MiB', async () => {

@@ -30,6 +30,10 @@ const ACTIONS: Record<string, Action> = {
     respond(202)
     setImmediate(() => body.resume())
   },
+  'pauses and acknowledges'(body, respond) {
+    body.pause()
+    respond(202)
+  },
   'acknowledges beside a stalled pipe': (_body, respond) => respond(202),
 }
 
@@ -77,8 +81,14 @@ export async function checkPausing(cluster: FileCluster, row: PausingRow): Promi
 }
 
 /** Sends two refused uploads on one connection before it reads. Returns the statuses, or the error of the socket. */
-export async function sendRefusedTwice(cluster: FileCluster, server: ServerName, size: number): Promise<unknown> {
+export async function sendRefusedTwice(
+  cluster: FileCluster,
+  server: ServerName,
+  size: number,
+  observe?: (body: Readable) => void,
+): Promise<unknown> {
   const mounted = await SERVERS[server](cluster.gateway({}, 'local'), (body, respond) => {
+    observe?.(body)
     body.on('data', () => ACTIONS['refuses']?.(body, respond))
   })
   const socket = connect(Number(new URL(await cluster.servers.listen(mounted)).port), '127.0.0.1').pause()
