@@ -122,6 +122,18 @@ describe.each(['local', 'remote'])('a %s call', (location) => {
     expect(await post(listener, ['nothing', 'part'])).toBe('INVALID_ARGUMENT,INVALID_ARGUMENT')
   })
 
+  it.each(Object.entries(SERVERS))('fails a later pipe of a file that %s has partly discarded', async (_, serve) => {
+    const files = await connect()
+    const listener = await serve(async (name, file) => {
+      await files.put(name, file)
+      return buffer(file.pipe(new PassThrough())).then(
+        () => 'a part',
+        (error) => error.code,
+      )
+    })
+    expect(await post(listener, ['nothing', 'part'])).toBe('INVALID_ARGUMENT,INVALID_ARGUMENT')
+  })
+
   it('leaves no part of a file for a fallback if its handler fails after reading a part', async () => {
     const files = await connect()
     const listener: RequestListener = (request, response) => {
