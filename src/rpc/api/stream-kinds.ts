@@ -21,7 +21,7 @@ export interface NodeStream extends EmittingStream {
   prependOnceListener(event: 'close', listener: () => void): this
   removeListener(event: 'readable', listener: () => void): this
   unshift(item: unknown, encoding?: string): unknown
-  destroy(): unknown
+  destroy(error?: Error): unknown
   resume(): unknown
   pause?(): unknown
 }

@@ -5,7 +5,7 @@ import { createRequire } from 'node:module'
 import type { AddressInfo } from 'node:net'
 import { PassThrough, type Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
-import { pipeline } from 'node:stream/promises'
+import { finished, pipeline } from 'node:stream/promises'
 import multipart from '@fastify/multipart'
 import Fastify from 'fastify'
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
@@ -79,13 +79,12 @@ async function put(name: string, chunks: AsyncIterable<Uint8Array>): Promise<str
   return name
 }
 
-async function post(listener: RequestListener, names: readonly string[]): Promise<string> {
+async function post(listener: RequestListener, names: readonly string[], size = FILE_BYTES): Promise<string> {
   const server = createServer(listener).listen(0, '127.0.0.1')
   onTestFinished(() => server.close().closeAllConnections())
   await once(server, 'listening')
   const body = new FormData()
-  for (const name of names)
-    body.append(name, new Blob([Buffer.alloc(name === 'fail' ? 20 * FILE_BYTES : FILE_BYTES)]), name)
+  for (const name of names) body.append(name, new Blob([Buffer.alloc(name === 'fail' ? 20 * size : size)]), name)
   const response = await fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}/`, { method: 'POST', body })
   return response.text()
 }
@@ -132,6 +131,19 @@ describe.each(['local', 'remote'])('a %s call', (location) => {
       )
     })
     expect(await post(listener, ['nothing', 'part'])).toBe('INVALID_ARGUMENT,INVALID_ARGUMENT')
+  })
+
+  it('lets a file finish if its handler stops at the last chunk', async () => {
+    const files = await connect()
+    const listener: RequestListener = async (request, response) => {
+      const parser = busboy({ headers: request.headers })
+      parser.on('file', async (name: string, file: Readable) => {
+        await files.put(name, file)
+        response.end(await finished(file).catch((error) => error.code))
+      })
+      parser.end(await buffer(request))
+    }
+    expect(await post(listener, ['part'], 100)).toBe('')
   })
 
   it('leaves no part of a file for a fallback if its handler fails after reading a part', async () => {
