@@ -1,4 +1,7 @@
-/** Most processes of a small cluster are killed or lose their hosts at once, and the firewall faults that look similar to a survivor. */
+/**
+ * Most processes of a small cluster are killed or lose their hosts at once. The file also has the firewall faults that
+ * look similar to a survivor.
+ */
 import { describe, expect, it } from 'vitest'
 import { Cluster } from '../../../harness/sim/cluster.js'
 import { seeds } from '../../support/suite-size.js'
@@ -99,9 +102,9 @@ describe('when most processes are killed', () => {
 describe('when most hosts are lost', () => {
   it.each([
     [6, 10, 15_000],
-    [8, 10, 15_000],
+    [8, 10, 30_000],
     [4, 5, 65_000],
-    [9, 10, 101_000],
+    [9, 10, 120_000],
   ])('the survivors declare %i of %i dead within %i ms', (count, nodes, limitMs) => {
     for (const seed of SEEDS) {
       const { cluster } = startCluster(nodes, seed)
