@@ -1,9 +1,9 @@
-/** Reads and runs the code blocks of the guides on security and certificates. */
+/** Reads and runs the code blocks of the pages on security and certificates. */
 import { readFileSync } from 'node:fs'
 import ts from 'typescript'
 
-const guides = ['security', 'certificates']
-  .map((page) => readFileSync(new URL(`../../../docs/guide/${page}.md`, import.meta.url), 'utf8'))
+const guides = ['guide/security', 'guide/certificates', 'reference/configuration']
+  .map((page) => readFileSync(new URL(`../../../docs/${page}.md`, import.meta.url), 'utf8'))
   .join('\n')
 
 /** Returns the first code block in this language that contains `text`. */
