@@ -4,8 +4,9 @@ import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
 import { itInReleaseSuite, longerForRelease } from '../../support/suite-size.js'
 
-const CHAOS_SEEDS = longerForRelease(1, 20)
-const SWARM_SEEDS = longerForRelease(30, 1_000)
+const CHAOS_SEEDS = 20
+/** With fewer than 100 seeds, some required transitions never occur. */
+const SWARM_SEEDS = longerForRelease(100, 1_000)
 const SPLIT_SEEDS = 5
 
 /** Runs the simulator's command line, and returns the end of its output for use in a failure message. */
@@ -23,10 +24,23 @@ function run(...options: string[]): Promise<{ code: number | null; tail: string 
   })
 }
 
-it(`100 nodes converge after random crashes, restarts and packet loss (seeds 1 to ${CHAOS_SEEDS})`, async () => {
-  const { code, tail } = await run('--scenario', 'chaos', '--nodes', '100', '--seeds', `${CHAOS_SEEDS}`, '--jobs', '2')
-  expect(code, tail).toBe(0)
-}, 2_400_000)
+itInReleaseSuite(
+  `100 nodes converge after random crashes, restarts and packet loss (seeds 1 to ${CHAOS_SEEDS})`,
+  async () => {
+    const { code, tail } = await run(
+      '--scenario',
+      'chaos',
+      '--nodes',
+      '100',
+      '--seeds',
+      `${CHAOS_SEEDS}`,
+      '--jobs',
+      '2',
+    )
+    expect(code, tail).toBe(0)
+  },
+  2_400_000,
+)
 
 it(`8 nodes keep every invariant under any mixture of faults and converge afterwards (seeds 1 to ${SWARM_SEEDS})`, async () => {
   const { code, tail } = await run('--seeds', `${SWARM_SEEDS}`)

@@ -57,7 +57,7 @@ export const MOSTLY_WAITING: string[] = [
   'test/interop/serf*.full.test.ts',
   'test/integration/*/{cli-keys,doctor-responses,http-stalled-client}.full.test.ts',
   'test/namespaces/{black-hole,delay,doctor,host-faults,laptop,one-way,partition}.full.test.ts',
-  'test/process/*/{blocking-reader,once,pm2,slow-seed}.full.test.ts',
+  'test/process/*/{blocking-reader,breakpoint,once,pm2,slow-seed}.full.test.ts',
 ]
 
 /** These files have real deadlines under a heavy load of their own, so each gets the machine to itself. */
@@ -72,14 +72,15 @@ export const ALONE: string[] = [
 export const RELEASE_ONLY: string[] = [
   // Other tests run the same scenarios at a smaller size.
   'test/sim/membership/{large,thousand}.full.test.ts',
-  'test/sim/*/{debug-profile,mass-start,workload-shedding}.test.ts',
+  'test/sim/*/{debug-profile,fast-deploy,mass-start,weaknesses,workload-shedding}.test.ts',
   'test/integration/*/{node-signals,rpc-flood}.full.test.ts',
-  'test/process/*/{example-shop,rolling-restart,rpc-counts,shop-map}.full.test.ts',
+  'test/process/*/{example-shop,kill-under-load,rolling-replacement,rolling-restart,rpc-counts,shop-map}.full.test.ts',
   // These long runs check how well a mechanism is tuned, or look for slow leaks.
   'test/sim/known-weaknesses.full.test.ts',
   'test/sim/workloads/weights.full.test.ts',
   'test/unit/{client/heap,events/backlog-growth}.full.test.ts',
-  'test/process/memory/{logins,native-memory}.full.test.ts',
+  'test/unit/rpc/serving/{load-shedding,short-queue}.full.test.ts',
+  'test/process/memory/{heap-leaks,logins,native-memory}.full.test.ts',
   // Wine is a large installation for one file.
   'test/process/package/wine.full.test.ts',
   // Only a release uses these benchmark tools.
