@@ -3,7 +3,15 @@
  * Node.js stream that has a `data` listener or a pipe, or whose child process has exited. The buffer never starts that
  * flow. `user-streams.ts` decides how long a buffer lives.
  */
-import { isFlowing, isForeign, isLines, isPausedStreamx, type Lines, type NodeStream } from './stream-kinds.js'
+import {
+  isAsyncMinipass,
+  isFlowing,
+  isForeign,
+  isLines,
+  isPausedStreamx,
+  type Lines,
+  type NodeStream,
+} from './stream-kinds.js'
 
 const BUFFER_BYTES_MAX = 2 ** 20
 const ITEM_BYTES_MIN = 16
@@ -22,6 +30,8 @@ export class EarlyItems {
   #isListening = false
   /** A pending read of a streamx iterator takes one more item after a pause. */
   #expectsItem = false
+  /** An asynchronous Minipass stream emits every item that was written before a pause. Those are already in memory. */
+  #expectsBurst = false
   #restoreUnshift: (() => void) | undefined
 
   /** `onFull` must pause or close the buffer. It is called again if the stream ignores the pause. */
@@ -59,6 +69,7 @@ export class EarlyItems {
     this.#bytes = 0
     this.#isPaused = false
     this.#expectsItem = false
+    this.#endBurst()
   }
 
   take(): unknown {
@@ -71,6 +82,8 @@ export class EarlyItems {
   pause(): void {
     this.#isPaused = true
     this.#expectsItem = this.isPermanent
+    this.#expectsBurst = isAsyncMinipass(this.#source)
+    if (this.#expectsBurst) this.#source.on('resume', this.#endBurst)
     if (this.isPermanent) this.#source.pause?.()
     else this.#source.on('readable', ignore)
   }
@@ -98,10 +111,16 @@ export class EarlyItems {
 
   #stopListening(): void {
     this.#isListening = false
+    this.#endBurst()
     this.#restoreUnshift?.()
     this.#restoreUnshift = undefined
     this.#stream.off('resume', this.#listen).off('newListener', this.#handleNewListener)
     this.#stream.off('data', this.#handleData).off('line', this.#handleLine)
+  }
+
+  readonly #endBurst = (): void => {
+    if (this.#expectsBurst) this.#source.off('resume', this.#endBurst)
+    this.#expectsBurst = false
   }
 
   readonly #listen = (): void => {
@@ -148,7 +167,7 @@ export class EarlyItems {
     if (!this.#hasLatestItem) return
     this.add(item)
     if (this.#expectsItem) this.#expectsItem = false
-    else if (this.#bytes > BUFFER_BYTES_MAX) this.#onFull()
+    else if (this.#bytes > BUFFER_BYTES_MAX && !this.#expectsBurst) this.#onFull()
   }
 
   readonly #handleLine = (line: unknown): void => {

@@ -76,6 +76,10 @@ function isPipedMinipass(stream: object): boolean {
   return Reflect.get(stream, key ?? 'pipes')?.length > 0
 }
 
+export function isAsyncMinipass(stream: NodeStream): boolean {
+  return isForeign(stream) && 'flowing' in stream && Reflect.get(stream, 'async') === true
+}
+
 export function isPausedStreamx(stream: NodeStream): boolean {
   return (stream.constructor as { isPaused?(stream: NodeStream): unknown } | undefined)?.isPaused?.(stream) === true
 }

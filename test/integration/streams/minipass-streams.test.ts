@@ -55,6 +55,38 @@ it('delivers all items of an asynchronous stream that is paused', async () => {
   expect(await read().all).toEqual(LINES)
 })
 
+it('delivers a burst of an asynchronous stream, which emits items that were written before a pause', async () => {
+  const log = new Minipass({ objectMode: true, async: true }).on('data', () => {})
+  const { lines, all } = (await connect(() => log))()
+  const burst = Array.from({ length: 3_000 }, (_, at) => at)
+  await until('the stream is read', () => log.listenerCount('end') > 0)
+  for (const line of burst) log.write(line)
+  await until('the call has the burst or has failed', () => Promise.race([all, lines.length === burst.length]))
+  log.end()
+  expect(await all).toEqual(burst)
+})
+
+it('fails the call if a pipe resumes an asynchronous stream while the buffer is full', async () => {
+  const log = new Minipass({ objectMode: true, async: true })
+  log.pipe(new Writable({ objectMode: true, highWaterMark: 1, write: (_line, _, done) => setImmediate(done) }))
+  const node = await nodes.start('a')
+  await node.provide(Builds, { log: () => log })
+  const lines = node.stub(Builds).log()[Symbol.asyncIterator]()
+  const first = lines.next()
+  await until('the stream is read', () => log.listenerCount('end') > 0)
+  log.write(0)
+  await first
+  for (let line = 1; line < 6_000; line++) {
+    log.write(line)
+    await new Promise(setImmediate)
+  }
+  log.end()
+  const readRest = async (): Promise<void> => {
+    while ((await lines.next()).done !== true);
+  }
+  await expect(readRest()).rejects.toThrow('kept flowing')
+})
+
 it('delivers all items of a stream that waits for its pipe to drain', async () => {
   const log = new Minipass({ objectMode: true })
   log.pipe(new Writable({ objectMode: true, highWaterMark: 2, write: (_line, _, done) => setImmediate(done) }))
