@@ -160,7 +160,6 @@ async function connect(given: ClientOptions, runtime: Runtime, env: Environment)
     },
     onFault: report,
     unref: true,
-    callsNodes: true,
     useOutgoing: [
       (call, next) => {
         tlsFiles?.check()

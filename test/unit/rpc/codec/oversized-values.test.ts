@@ -17,10 +17,10 @@ describe('a node', () => {
   let provider: ShoalNode
   let tailReads: number
 
-  /** Returns 40 MB of rows. Only an encoder that continues far beyond the limit reads the last row. */
-  function rows(): object[] {
+  /** Returns 20 kB per row. Only an encoder that continues far beyond the limit reads the last row. */
+  function rows(length = 2_000): object[] {
     const tail = Object.defineProperty({}, 'page', { enumerable: true, get: () => ++tailReads })
-    return [...Array.from({ length: 2_000 }, (_, id) => ({ id, at: new Date(id), page: PAGE })), tail]
+    return [...Array.from({ length }, (_, id) => ({ id, at: new Date(id), page: PAGE })), tail]
   }
 
   async function firstItem(node: ShoalNode): Promise<unknown> {
@@ -51,7 +51,11 @@ describe('a node', () => {
     ['arguments', () => caller.callCb('reports', 'take', [rows()]), 'no', 'use a stream'],
     [
       "a client's arguments",
-      async () => (await net.client()).stub<Reports>('reports').take(rows()),
+      async () => {
+        const reports = (await net.client()).stub<Reports>('reports')
+        await reports.take([])
+        return reports.take(rows())
+      },
       'no',
       'use a stream',
     ],
@@ -71,14 +75,20 @@ describe('a node', () => {
     expect(tailReads).toBe(0)
   })
 
-  it('encodes arguments above the limit only once while it waits for its first connection', async () => {
-    let headReads = 0
-    const head = Object.defineProperty({}, 'page', { enumerable: true, get: () => ++headReads })
-    const client = await net.client()
-    const error = await net.run(rejection(client.stub<Reports>('reports').take([head, ...rows()])))
-    expect(error).toMatchObject({ code: 'TOO_LARGE' })
-    expect([headReads, tailReads]).toEqual([1, 0])
-  })
+  it.each([
+    [2_000, 1],
+    [4_000, 0],
+  ])(
+    'encodes %i rows only once, and at most 64 MiB of them, while it waits for a connection',
+    async (length, tails) => {
+      let headReads = 0
+      const head = Object.defineProperty({}, 'page', { enumerable: true, get: () => ++headReads })
+      const client = await net.client()
+      const error = await net.run(rejection(client.stub<Reports>('reports').take([head, ...rows(length)])))
+      expect(error).toMatchObject({ code: 'TOO_LARGE', executed: 'no', message: expect.stringContaining('16842752') })
+      expect([headReads, tailReads]).toEqual([1, tails])
+    },
+  )
 })
 
 describe.each(['plain', 'bundled', 'records'] as const)('the default codec in the form %s', (form) => {
