@@ -30,7 +30,7 @@ export class EarlyItems {
   #isListening = false
   /** A pending read of a streamx iterator takes one more item after a pause. */
   #expectsItem = false
-  /** An asynchronous Minipass stream emits every item that was written before a pause. Those are already in memory. */
+  /** An asynchronous Minipass stream emits each item in a microtask, so a pause cannot stop the items already written. */
   #expectsBurst = false
   #restoreUnshift: (() => void) | undefined
 
@@ -69,7 +69,6 @@ export class EarlyItems {
     this.#bytes = 0
     this.#isPaused = false
     this.#expectsItem = false
-    this.#endBurst()
   }
 
   take(): unknown {
@@ -83,7 +82,7 @@ export class EarlyItems {
     this.#isPaused = true
     this.#expectsItem = this.isPermanent
     this.#expectsBurst = isAsyncMinipass(this.#source)
-    if (this.#expectsBurst) this.#source.on('resume', this.#endBurst)
+    if (this.#expectsBurst) queueMicrotask(this.#endBurst)
     if (this.isPermanent) this.#source.pause?.()
     else this.#source.on('readable', ignore)
   }
@@ -111,7 +110,6 @@ export class EarlyItems {
 
   #stopListening(): void {
     this.#isListening = false
-    this.#endBurst()
     this.#restoreUnshift?.()
     this.#restoreUnshift = undefined
     this.#stream.off('resume', this.#listen).off('newListener', this.#handleNewListener)
@@ -119,7 +117,6 @@ export class EarlyItems {
   }
 
   readonly #endBurst = (): void => {
-    if (this.#expectsBurst) this.#source.off('resume', this.#endBurst)
     this.#expectsBurst = false
   }
 

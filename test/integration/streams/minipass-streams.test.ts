@@ -66,26 +66,31 @@ it('delivers a burst of an asynchronous stream, which emits items that were writ
   expect(await all).toEqual(burst)
 })
 
-it('fails the call if a pipe resumes an asynchronous stream while the buffer is full', async () => {
-  const log = new Minipass({ objectMode: true, async: true })
-  log.pipe(new Writable({ objectMode: true, highWaterMark: 1, write: (_line, _, done) => setImmediate(done) }))
-  const node = await nodes.start('a')
-  await node.provide(Builds, { log: () => log })
-  const lines = node.stub(Builds).log()[Symbol.asyncIterator]()
-  const first = lines.next()
-  await until('the stream is read', () => log.listenerCount('end') > 0)
-  log.write(0)
-  await first
-  for (let line = 1; line < 6_000; line++) {
-    log.write(line)
-    await new Promise(setImmediate)
-  }
-  log.end()
-  const readRest = async (): Promise<void> => {
-    while ((await lines.next()).done !== true);
-  }
-  await expect(readRest()).rejects.toThrow('kept flowing')
-})
+it.each(['pipe', 'read'])(
+  'fails the call if %s keeps an asynchronous stream flowing past a full buffer',
+  async (other) => {
+    const log = new Minipass({ objectMode: true, async: true })
+    if (other === 'read') log.on('data', () => {})
+    else log.pipe(new Writable({ objectMode: true, highWaterMark: 1, write: (_line, _, done) => setImmediate(done) }))
+    const node = await nodes.start('a')
+    await node.provide(Builds, { log: () => log })
+    const lines = node.stub(Builds).log()[Symbol.asyncIterator]()
+    const first = lines.next()
+    await until('the stream is read', () => log.listenerCount('end') > 0)
+    log.write(0)
+    await first
+    for (let line = 1; line < 6_000; line++) {
+      log.write(line)
+      if (other === 'read') log.read()
+      await new Promise(setImmediate)
+    }
+    log.end()
+    const readRest = async (): Promise<void> => {
+      while ((await lines.next()).done !== true);
+    }
+    await expect(readRest()).rejects.toThrow('kept flowing')
+  },
+)
 
 it('delivers all items of a stream that waits for its pipe to drain', async () => {
   const log = new Minipass({ objectMode: true })
