@@ -4,7 +4,6 @@ import { z } from 'zod'
 import { defineService, method, RpcError, type ShoalNode } from '../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
 import { isPromtoolMissing, Scrapes } from '../support/observability/fired-alerts.js'
-import { itInReleaseSuite } from '../support/suite-size.js'
 
 const contractOf = (input: z.ZodType) =>
   defineService(
@@ -79,7 +78,7 @@ describe.skipIf(isPromtoolMissing)('an alert fires', () => {
     expect(await alertsOf()).toContain(ERROR_RATE)
   })
 
-  itInReleaseSuite('when a handler throws between typed errors', async () => {
+  it('when a handler throws between typed errors', async () => {
     let calls = 0
     await startProvider(() => (calls++ % 3 === 0 ? fail() : decline()))
     expect(await alertsOf()).toContain(ERROR_RATE)
@@ -102,11 +101,11 @@ describe.skipIf(isPromtoolMissing)('an alert fires', () => {
     expect(await alertsOf()).toContain(NODE_FAILS)
   })
 
-  itInReleaseSuite('when a service has never had an instance', async () => {
+  it('when a service has never had an instance', async () => {
     expect(await alertsOf()).toEqual(['ShoalHighErrorRate _OTHER'])
   })
 
-  itInReleaseSuite('when the only instance has crashed', async () => {
+  it('when the only instance has crashed', async () => {
     const provider = await startProvider()
     await net.run(charge())
     net.crash(provider)
@@ -123,7 +122,7 @@ describe.skipIf(isPromtoolMissing)('an alert fires', () => {
     expect(await alertsOf()).toContain(ERROR_RATE)
   })
 
-  itInReleaseSuite('when one-way calls do not match the schema', async () => {
+  it('when one-way calls do not match the schema', async () => {
     await startProvider()
     const alerts = await alertsOf(() => web.callCb('payments', 'charge', ['5'], { oneWay: true }))
     expect(alerts).toEqual([NODE_FAILS, 'ShoalOneWayCallsLost'])
@@ -147,7 +146,7 @@ describe.skipIf(isPromtoolMissing)('an alert fires', () => {
     expect(await alertsOf()).toEqual(expect.arrayContaining([ERROR_RATE, 'ShoalPeerUnreachable']))
   })
 
-  itInReleaseSuite('when the link to one of two instances is cut, although calls succeed', async () => {
+  it('when the link to one of two instances is cut, although calls succeed', async () => {
     const [provider] = [await startProvider(), await startProvider()]
     await net.settled()
     net.cut(web, provider)
@@ -199,7 +198,7 @@ describe.skipIf(isPromtoolMissing)('no alert fires', () => {
     expect(await alertsOf(() => Promise.all([charge(), web.callCb('payments', 'charge', [5])]))).toEqual([])
   })
 
-  itInReleaseSuite('for a method that is always cancelled', async () => {
+  it('for a method that is always cancelled', async () => {
     await startProvider(() => net.sleep(1_000))
     expect(await alertsOf(chargeAndCancel)).toEqual([])
   })

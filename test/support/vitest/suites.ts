@@ -72,10 +72,12 @@ export const ALONE: string[] = [
 export const RELEASE_ONLY: string[] = [
   // Other tests run the same scenarios at a smaller size.
   'test/sim/membership/{large,thousand}.full.test.ts',
+  'test/sim/membership/scenarios.test.ts',
   'test/sim/*/{debug-profile,fast-deploy,mass-start,weaknesses,workload-shedding}.test.ts',
   'test/integration/*/{node-signals,rpc-flood}.full.test.ts',
   'test/process/*/{example-shop,kill-under-load,rolling-replacement,rolling-restart,rpc-counts,shop-map}.full.test.ts',
   // These long runs check how well a mechanism is tuned, or look for slow leaks.
+  'test/interop/alerts.full.test.ts',
   'test/sim/known-weaknesses.full.test.ts',
   'test/sim/workloads/weights.full.test.ts',
   'test/unit/{client/heap,events/backlog-growth}.full.test.ts',
