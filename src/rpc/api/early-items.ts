@@ -82,7 +82,7 @@ export class EarlyItems {
     this.#isPaused = true
     this.#expectsItem = this.isPermanent
     this.#expectsBurst = isAsyncMinipass(this.#source)
-    if (this.#expectsBurst) queueMicrotask(this.#endBurst)
+    if (this.#expectsBurst) void Promise.resolve().then(this.#endBurst)
     if (this.isPermanent) this.#source.pause?.()
     else this.#source.on('readable', ignore)
   }
