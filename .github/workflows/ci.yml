@@ -30,7 +30,7 @@ jobs:
           persist-credentials: false
       - name: Trust the checkout, which belongs to another user than the container's root
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      # With micromamba, .ci/run also installs kube-apiserver, etcd, Docker Compose, Deno and Bun.
+      # With micromamba, .ci/run also installs kube-apiserver, etcd and Docker Compose.
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none

@@ -1,11 +1,11 @@
 /** Runs the first seeds of the deploy simulation of events. `npm run sim -- events 1 2000` runs a range of seeds. */
 import { afterAll, expect, it } from 'vitest'
-import { IS_FULL_SUITE, seeds } from '../../support/suite-size.js'
+import { IS_FULL_SUITE, longerForRelease, seeds } from '../../support/suite-size.js'
 import { type DeployCounts, noCounts, simulateDeploys } from './events-deploy-scenario.js'
 
 const totals = noCounts()
 
-it.each(seeds(60, 2))(
+it.each(seeds(longerForRelease(30, 60), 2))(
   'loses no event with retries in rolling deploys (seed %d)',
   { timeout: 120_000 },
   async (seed) => {

@@ -43,7 +43,7 @@ describe('a caller that calls right after a pause', () => {
 })
 
 describe('after a pause, calls, streams, one-way calls and events go through within 2 s', () => {
-  const plans = seeds(PHASES.length * ROLES.length * longerForRelease(2, 10)).map(planPause)
+  const plans = seeds(PHASES.length * ROLES.length * longerForRelease(1, 10)).map(planPause)
   for (const plan of plans) it(describePlan(plan), async () => expect(await simulatePause(plan)).toEqual([]))
 
   it('the simulation fails if the connection does not reach the phase', async () => {

@@ -5,10 +5,13 @@
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
 
 const SLOW_FOLDERS = /\/test\/(sim|fuzz|property|process)\//
+const SLOW_FILES = /\/(released-programs|loss)\.full\.test\.ts$/
+
+const rank = ({ moduleId }: TestSpecification): number =>
+  SLOW_FOLDERS.test(moduleId) || SLOW_FILES.test(moduleId) ? 0 : 1
 
 export default class FileOrder extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const rank = ({ moduleId }: TestSpecification): number => (SLOW_FOLDERS.test(moduleId) ? 0 : 1)
     return files.toSorted((a, b) => rank(a) - rank(b) || (a.moduleId < b.moduleId ? -1 : 1))
   }
 }

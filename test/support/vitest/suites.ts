@@ -66,8 +66,8 @@ export const ALONE: string[] = [
 ]
 
 /**
- * `npm run test:full` leaves these files to `npm run test:release`. A file without `.full` in its name still runs its
- * quick cases in `npm test`. Do not list the only test of a promise or of a guarantee of the manual.
+ * `npm run test:full` leaves these files to `npm run test:release`. A file that matches `FAST` and has no `.full` in its
+ * name still runs its quick cases in `npm test`. Do not list the only test of a promise or of a guarantee of the manual.
  */
 export const RELEASE_ONLY: string[] = [
   // Other tests run the same scenarios at a smaller size.
@@ -76,15 +76,22 @@ export const RELEASE_ONLY: string[] = [
   'test/sim/*/{debug-profile,fast-deploy,mass-start,weaknesses,workload-shedding}.test.ts',
   'test/integration/*/{node-signals,rpc-flood}.full.test.ts',
   'test/process/*/{example-shop,kill-under-load,rolling-replacement,rolling-restart,rpc-counts,shop-map}.full.test.ts',
+  'test/process/package/nestjs.full.test.ts',
   // These long runs check how well a mechanism is tuned, or look for slow leaks.
   'test/interop/alerts.full.test.ts',
   'test/sim/known-weaknesses.full.test.ts',
+  'test/sim/diagnostics/{incidents.full,service-map,udp-blocked}.test.ts',
+  'test/unit/{cli/doctor/incidents,rpc/channel/fragment-window}.test.ts',
   'test/sim/workloads/weights.full.test.ts',
   'test/unit/{client/heap,events/backlog-growth}.full.test.ts',
   'test/unit/rpc/serving/{load-shedding,short-queue}.full.test.ts',
   'test/process/memory/{heap-leaks,logins,native-memory}.full.test.ts',
-  // Wine is a large installation for one file.
-  'test/process/package/wine.full.test.ts',
+  'test/process/memory/add-on-retention.test.ts',
+  // These files check the wording of compiler errors, and the CLI with unusual outputs.
+  'test/process/package/contracts-package.full.test.ts',
+  'test/process/cli/cli-closed-output.test.ts',
+  // Wine, Deno and Bun are large installations for two files.
+  'test/process/package/{runtimes,wine}.full.test.ts',
   // Only a release uses these benchmark tools.
   'bench/test/{compare,growth,overload,peer-suite,regressions,unique-documents}.full.test.ts',
 ]
