@@ -43,8 +43,8 @@ interface Contestant {
   readonly callee: LineProcess
 }
 
-/** The warm-up proceeds in steps of one second. */
-const WARMUP_STEPS_MAX = 40
+/** The warm-up proceeds in steps of one second. On a slow machine, grpc-js can need more than 40 steps. */
+const WARMUP_STEPS_MAX = 80
 /** Each turn begins with calls that are not measured, which refill the CPU caches and the socket buffers. */
 const SETTLE_MS = 100
 

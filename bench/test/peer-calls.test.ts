@@ -51,7 +51,7 @@ it('every peer warms up again immediately before its first turn, and before no l
 it('a peer that is too slow to finish its warm-up causes a warning, but no failure', async () => {
   const { misses, warnings } = await compare({ slow: { calls: 10 } })
   expect(misses).toEqual([])
-  expect(warnings).toEqual([expect.stringContaining('slow made only 400 of 20000 warm-up calls')])
+  expect(warnings).toEqual([expect.stringContaining('slow made only 800 of 20000 warm-up calls')])
 })
 
 it('the CPU time of a call is the sum of caller and callee, without the calls that precede the turn', async () => {
