@@ -14,6 +14,8 @@ const logger = { info() {}, warn() {}, error() {}, debug() {} }
 afterEach(() => {
   vi.unstubAllEnvs()
   for (const task of cron.getTasks().values()) (task as { forkProcess?: { kill(): void } }).forkProcess?.kill()
+  // Later files can share this process, and `destroy()` of a task would wait for an answer from its dead child process.
+  cron.getTasks().clear()
 })
 
 it('records the outcome of a background task, even if its child process is killed', async () => {
