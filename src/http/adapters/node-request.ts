@@ -5,7 +5,8 @@ import type { Readable, Writable } from 'node:stream'
 import { type Inbound, ORIGIN } from './inbound.js'
 import { type Kept, withKeptBody } from './kept-body.js'
 import { requestOf } from './lazy-request.js'
-import { SharedBody } from './shared-body.js'
+import { ignoreFurtherResponses } from './node-response.js'
+import { type Observer, SharedBody } from './shared-body.js'
 
 /**
  * Closing a connection with unread bytes resets it, and the client may lose the response. The client gets this long to
@@ -47,8 +48,7 @@ export function inboundOf(
 }
 
 function sharedBodyOf(incoming: IncomingMessage, payload: Readable, response: ServerResponse): SharedBody | undefined {
-  // A pipe that feeds a replaced payload would bring further chunks to the size limiter.
-  const discard = (): void => discardRejectedBody(payload === incoming ? incoming : incoming.unpipe())
+  const discard = (observers: readonly Observer[]): void => discardRejectedBody(incoming, payload, response, observers)
   if (payload !== incoming) return new SharedBody(payload, undefined, response, discard)
   const isRead = incoming.readableEnded || (incoming.readableFlowing === true && incoming.readableDidRead)
   return isRead || !hasBody(incoming)
@@ -99,7 +99,10 @@ export function discardBodyAfter(response: ServerResponse, incoming: IncomingMes
   if (stream !== undefined) {
     stream.once('finish', () => {
       shared?.release()
-      for (const body of new Set([incoming, shared?.source ?? incoming])) discardUpToLimit(body, stream)
+      for (const body of new Set([incoming, shared?.source ?? incoming])) {
+        if (body.listenerCount('data') === 0) limitDiscardedBytes(body, stream)
+        process.nextTick(() => body.resume())
+      }
     })
     return
   }
@@ -115,22 +118,26 @@ export function discardBodyAfter(response: ServerResponse, incoming: IncomingMes
 
 /**
  * A paused body would block the next request on its connection, and a client that reads only after it has sent
- * everything. The `data` listeners are removed first, because a size limiter would respond again to each chunk.
- * That includes the listeners of pipes, so their destinations get the rest from here. No public API lists them.
+ * everything, so the rest is read. A size limiter can respond again to each chunk. A single observer must be that
+ * limiter, and is removed. Among several observers the limiter is unknown, and an audit needs the rest, so all stay.
  */
-function discardRejectedBody(incoming: IncomingMessage): void {
-  discardUpToLimit(incoming.removeAllListeners('data'), incoming.socket)
-  incoming.on('data', (chunk) => {
-    const { pipes = [] } = (incoming as { _readableState?: { pipes?: Writable[] } })._readableState ?? {}
-    for (const destination of [...pipes]) if (!destination.writableEnded) destination.write(chunk)
-  })
-  incoming.on('pause', () => incoming.resume()) // Node.js pauses a stream when its last destination closes.
+function discardRejectedBody(
+  incoming: IncomingMessage,
+  payload: Readable,
+  response: ServerResponse,
+  [first, ...others]: readonly Observer[],
+): void {
+  if (first !== undefined && others.length === 0) payload.off('data', first)
+  ignoreFurtherResponses(response)
+  for (const body of new Set([incoming, payload])) {
+    limitDiscardedBytes(body, incoming.socket)
+    body.on('pause', () => body.resume())
+    process.nextTick(() => body.resume())
+  }
 }
 
-/** Destroys `transport`, which is a socket or an HTTP/2 stream, if too many bytes arrive that nobody reads. */
-function discardUpToLimit(body: Readable, transport: Writable): void {
-  process.nextTick(() => body.resume())
-  if (body.listenerCount('data') > 0) return
+/** Destroys `transport`, which is a socket or an HTTP/2 stream, if too many bytes arrive that no handler reads. */
+function limitDiscardedBytes(body: Readable, transport: Writable): void {
   let bytes = 0
   body.on('data', ({ length = 0 }) => {
     bytes += length

@@ -24,6 +24,9 @@ const READ_AHEAD = `middleware read the request body more than ${QUEUED_BYTES_MA
 const DECODED =
   'setEncoding has replaced bytes of the request body that are not valid text; do not call it on the request'
 
+/** A `data` listener of middleware or of a pipe. */
+export type Observer = (chunk: unknown) => void
+type RejectionListener = (observers: readonly Observer[]) => void
 type ResponseState = Pick<ServerResponse, 'headersSent' | 'statusCode'>
 const NO_RESPONSE: ResponseState = { headersSent: false, statusCode: 200 }
 
@@ -32,7 +35,7 @@ export class SharedBody {
   readonly #response: ResponseState
   readonly #contentLength: string | undefined
   readonly #wasFlowing: boolean
-  readonly #onRejected: (() => void) | undefined
+  readonly #onRejected: RejectionListener | undefined
   readonly #queue: (Buffer | string)[] = []
   #queuedBytes = 0
   #copy: BodyStream | undefined
@@ -50,13 +53,13 @@ export class SharedBody {
 
   /**
    * Pauses a flowing source until `open` or `release`. `onRejected` is called if an observer has refused the body, and
-   * leaves it paused.
+   * leaves it paused. It receives all observers of the refused chunk.
    */
   constructor(
     source: BodyStream,
     contentLength?: string,
     response: ResponseState = NO_RESPONSE,
-    onRejected?: () => void,
+    onRejected?: RejectionListener,
   ) {
     this.#onRejected = onRejected
     this.#source = source
@@ -171,10 +174,11 @@ export class SharedBody {
   #read(): boolean {
     const wasAnswered = this.#response.headersSent
     const pauseCount = this.#pauseCount
+    const observers = this.#source.listeners('data').filter((listener) => listener !== this.#handleData) as Observer[]
     const chunk: unknown = this.#source.read()
     const { headersSent, statusCode } = this.#response
     if (this.#pauseCount > pauseCount && headersSent && !wasAnswered) this.#isRefused = statusCode >= 400
-    if (this.#isRefused) process.nextTick(() => this.#isRefused && this.#onRejected?.())
+    if (this.#isRefused) process.nextTick(() => this.#isRefused && this.#onRejected?.(observers))
     return chunk !== null
   }
 

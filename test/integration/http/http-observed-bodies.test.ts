@@ -50,7 +50,7 @@ it.each(NODE_SERVERS)('%s keeps a connection usable after a size limiter has pau
   expect(await sendRefusedTwice(cluster, server, 8_000_000)).toEqual(['413', '413'])
 })
 
-it.each(['node:http', 'Express', 'Fastify'] as const)('%s completes a piped copy of a refused body', async (server) => {
+it.each(NODE_SERVERS)('%s completes a piped copy of a refused body', async (server) => {
   const [copy, log] = [new PassThrough(), new PassThrough()]
   const mounted = await SERVERS[server](cluster.gateway(), (body, respond) => {
     body.pipe(copy)
@@ -63,6 +63,25 @@ it.each(['node:http', 'Express', 'Fastify'] as const)('%s completes a piped copy
   expect((await post(`${await servers.listen(mounted)}/files`)).status).toBe(413)
   expect(checksumOf(await buffer(copy))).toBe(checksumOf(FILE))
   expect(log.writableEnded).toBe(false)
+})
+
+describe.each(['on', 'once'] as const)('beside a size limiter that listens with %s', (listen) => {
+  it.each(NODE_SERVERS)('%s gives a data listener the whole refused body', async (server) => {
+    const audit = new PassThrough()
+    const mounted = await SERVERS[server](cluster.gateway(), (body, respond) => {
+      body[listen]('data', () => {
+        body.pause()
+        respond(413)
+      })
+      body.on('data', (chunk) => audit.write(chunk)).on('end', () => audit.end())
+    })
+    expect((await post(`${await servers.listen(mounted)}/files`)).status).toBe(413)
+    expect(checksumOf(await buffer(audit))).toBe(checksumOf(FILE))
+  })
+})
+
+it.each(NODE_SERVERS)('%s sends one response if a limiter beside another listener responds again', async (server) => {
+  expect(await sendRefusedTwice(cluster, server, 8_000_000, (body) => body.on('data', ignore))).toEqual(['413', '413'])
 })
 
 it('keeps a connection usable if the copy of a refused body closes early', async () => {
