@@ -145,6 +145,7 @@ export function replyThroughFastify(target: FastifyReply, replied: Promise<Reply
   replied
     .then(async (given) => {
       const reply = 'arrayBuffer' in given ? await replyOfResponse(given) : given
+      if (inbound.shared?.isRefused) return void reply.cancel?.() // A hook has responded.
       // An `onSend` hook may wait for the end of the body, which only a streamed reply can still need.
       if (reply.chunks === undefined && inbound.shared?.isObserved) inbound.shared.release()
       discardBodyAfter(target.raw, incoming, inbound)

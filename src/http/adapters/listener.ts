@@ -43,6 +43,7 @@ export function listenerOf(handle: RequestHandler): Listener {
     const write = (reply: Reply | Response): void => {
       try {
         if ('arrayBuffer' in reply) return void replyOfResponse(reply).then(write, abort)
+        if (inbound.shared?.isRefused) return void reply.cancel?.() // Middleware has responded.
         discardBodyAfter(response, incoming, inbound)
         send(response, reply, inbound)?.catch(abort)
       } catch (error) {

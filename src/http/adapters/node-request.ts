@@ -5,15 +5,14 @@ import type { Readable, Writable } from 'node:stream'
 import { type Inbound, ORIGIN } from './inbound.js'
 import { type Kept, withKeptBody } from './kept-body.js'
 import { requestOf } from './lazy-request.js'
-import { ignoreFurtherResponses } from './node-response.js'
-import { type Observer, SharedBody } from './shared-body.js'
+import { discardRefusedBody, onDiscardLimit } from './refused-body.js'
+import { SharedBody } from './shared-body.js'
 
 /**
  * Closing a connection with unread bytes resets it, and the client may lose the response. The client gets this long to
  * read the response first.
  */
 const LINGER_MS = 1_000
-const DISCARDED_BYTES_MAX = 16 * 1_048_576
 const EXPRESS_FIX = 'mount the gateway before the body parser'
 const FASTIFY_FIX = 'use app.register(gateway.fastify), and do not read the body in a hook'
 
@@ -48,7 +47,7 @@ export function inboundOf(
 }
 
 function sharedBodyOf(incoming: IncomingMessage, payload: Readable, response: ServerResponse): SharedBody | undefined {
-  const discard = (observers: readonly Observer[]): void => discardRejectedBody(incoming, payload, response, observers)
+  const discard = (): void => discardRefusedBody(incoming, payload, response)
   if (payload !== incoming) return new SharedBody(payload, undefined, response, discard)
   const isRead = incoming.readableEnded || (incoming.readableFlowing === true && incoming.readableDidRead)
   return isRead || !hasBody(incoming)
@@ -92,7 +91,7 @@ function newSignal(socket: Socket): AbortSignal {
  */
 export function discardBodyAfter(response: ServerResponse, incoming: IncomingMessage, { shared }: Inbound): void {
   if (shared !== undefined) response.once('finish', () => shared.release())
-  if (incoming.readableEnded || !hasBody(incoming) || shared?.isRefused) return
+  if (incoming.readableEnded || !hasBody(incoming)) return
   // An HTTP/2 response emits `finish` only when the request has ended too, but its stream does not wait for that. An open
   // stream does not delay the other requests of its connection, so a slow client or an observer may finish.
   const stream = incoming.httpVersionMajor > 1 ? (response as { stream?: Writable }).stream : undefined
@@ -100,7 +99,7 @@ export function discardBodyAfter(response: ServerResponse, incoming: IncomingMes
     stream.once('finish', () => {
       shared?.release()
       for (const body of new Set([incoming, shared?.source ?? incoming])) {
-        if (body.listenerCount('data') === 0) limitDiscardedBytes(body, stream)
+        if (body.listenerCount('data') === 0) onDiscardLimit(body, () => stream.destroy())
         process.nextTick(() => body.resume())
       }
     })
@@ -113,34 +112,5 @@ export function discardBodyAfter(response: ServerResponse, incoming: IncomingMes
     if (incoming.unpipe().complete !== false) return
     const timer = setTimeout(() => incoming.complete || incoming.socket.destroy(), LINGER_MS).unref()
     incoming.once('close', () => clearTimeout(timer))
-  })
-}
-
-/**
- * A paused body would block the next request on its connection, and a client that reads only after it has sent
- * everything, so the rest is read. A size limiter can respond again to each chunk. A single observer must be that
- * limiter, and is removed. Among several observers the limiter is unknown, and an audit needs the rest, so all stay.
- */
-function discardRejectedBody(
-  incoming: IncomingMessage,
-  payload: Readable,
-  response: ServerResponse,
-  [first, ...others]: readonly Observer[],
-): void {
-  if (first !== undefined && others.length === 0) payload.off('data', first)
-  ignoreFurtherResponses(response)
-  for (const body of new Set([incoming, payload])) {
-    limitDiscardedBytes(body, incoming.socket)
-    body.on('pause', () => body.resume())
-    process.nextTick(() => body.resume())
-  }
-}
-
-/** Destroys `transport`, which is a socket or an HTTP/2 stream, if too many bytes arrive that no handler reads. */
-function limitDiscardedBytes(body: Readable, transport: Writable): void {
-  let bytes = 0
-  body.on('data', ({ length = 0 }) => {
-    bytes += length
-    if (bytes > DISCARDED_BYTES_MAX) transport.destroy()
   })
 }

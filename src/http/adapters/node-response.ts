@@ -71,10 +71,3 @@ export function abortResponse({ httpVersion, socket }: IncomingMessage, response
   }
   response.destroy(httpVersion === '2.0' ? error : undefined)
 }
-
-/** Once the headers are sent, these methods throw and a second `end` emits an error. Either would crash the process. */
-export function ignoreFurtherResponses(response: ServerResponse): void {
-  for (const name of ['writeHead', 'setHeader', 'setHeaders', 'appendHeader', 'removeHeader'] as const)
-    response[name] = () => response
-  response.on('error', () => {})
-}

@@ -24,9 +24,6 @@ const READ_AHEAD = `middleware read the request body more than ${QUEUED_BYTES_MA
 const DECODED =
   'setEncoding has replaced bytes of the request body that are not valid text; do not call it on the request'
 
-/** A `data` listener of middleware or of a pipe. */
-export type Observer = (chunk: unknown) => void
-type RejectionListener = (observers: readonly Observer[]) => void
 type ResponseState = Pick<ServerResponse, 'headersSent' | 'statusCode'>
 const NO_RESPONSE: ResponseState = { headersSent: false, statusCode: 200 }
 
@@ -35,7 +32,7 @@ export class SharedBody {
   readonly #response: ResponseState
   readonly #contentLength: string | undefined
   readonly #wasFlowing: boolean
-  readonly #onRejected: RejectionListener | undefined
+  readonly #onRefused: (() => void) | undefined
   readonly #queue: (Buffer | string)[] = []
   #queuedBytes = 0
   #copy: BodyStream | undefined
@@ -46,22 +43,20 @@ export class SharedBody {
   /** Why bytes may be lost. The read then fails at its end, unless the body has its declared length. */
   #possibleLoss: string | undefined
   #pauseCount = 0
+  #isPaused = false
   #isRefused = false
   #isUpload = false
   /** The gateway's turn to read, if it shares the body with middleware that calls `read`. */
   #turn: 'scheduled' | 'running' | undefined
 
-  /**
-   * Pauses a flowing source until `open` or `release`. `onRejected` is called if an observer has refused the body, and
-   * leaves it paused. It receives all observers of the refused chunk.
-   */
+  /** Pauses a flowing source until `open` or `release`. `onRefused` is called if an observer has refused the body. */
   constructor(
     source: BodyStream,
     contentLength?: string,
     response: ResponseState = NO_RESPONSE,
-    onRejected?: RejectionListener,
+    onRefused?: () => void,
   ) {
-    this.#onRejected = onRejected
+    this.#onRefused = onRefused
     this.#source = source
     this.#response = response
     this.#contentLength = contentLength
@@ -101,16 +96,16 @@ export class SharedBody {
     })
     // Unlike `pause`, a `readable` listener also stops the flow when a pipe calls `resume`.
     for (const event of ['readable', 'end', 'close', 'error']) source.on(event, this.#advance)
-    source.on('data', this.#handleData).on('resume', this.#handleResume)
+    source.on('data', this.#handleData)
     // No event reports a pause while there is a `readable` listener.
     const { pause, resume } = source
     source.pause = () => {
       this.#pauseCount++
+      this.#isPaused = true
       return pause.call(source)
     }
-    // Node.js 24 emits no `resume` for a body that has already ended.
     source.resume = () => {
-      if (this.#isRefused && source.readableEnded) process.nextTick(this.#handleResume)
+      this.#isPaused = false
       return resume.call(source)
     }
     return this.#copy
@@ -119,7 +114,6 @@ export class SharedBody {
   /** Leaves the rest of the body to its observers. A read of the gateway that has not finished fails. */
   release(error?: Error): void {
     this.#copy?.destroy(error)
-    if (this.#isRefused) return // Removing the `readable` listener would resume the body.
     if (this.#copy !== undefined) this.#source.off('data', this.#handleData).off('readable', this.#advance)
     this.#copy = undefined
     this.#queue.length = 0
@@ -140,11 +134,12 @@ export class SharedBody {
     this.#receivedBytes += bytes.length
   }
 
-  /** A refused body is resumed only to discard it. Node.js does that itself for a small body. */
-  readonly #handleResume = (): void => {
-    if (!this.#isRefused) return
-    this.#isRefused = false
+  /** A single observer must have paused the body itself, so it gets no more. Among several, the limiter is unknown. */
+  #finishRefusal(listeners: readonly unknown[]): void {
+    const observers = listeners.filter((listener) => listener !== this.#handleData)
+    if (this.#isPaused && observers.length === 1) this.#source.off('data', observers[0] as () => void)
     this.release()
+    this.#onRefused?.()
   }
 
   /**
@@ -174,11 +169,11 @@ export class SharedBody {
   #read(): boolean {
     const wasAnswered = this.#response.headersSent
     const pauseCount = this.#pauseCount
-    const observers = this.#source.listeners('data').filter((listener) => listener !== this.#handleData) as Observer[]
+    const listeners = this.#source.listeners('data')
     const chunk: unknown = this.#source.read()
     const { headersSent, statusCode } = this.#response
     if (this.#pauseCount > pauseCount && headersSent && !wasAnswered) this.#isRefused = statusCode >= 400
-    if (this.#isRefused) process.nextTick(() => this.#isRefused && this.#onRejected?.(observers))
+    if (this.#isRefused) process.nextTick(() => this.#finishRefusal(listeners))
     return chunk !== null
   }
 

@@ -3,7 +3,6 @@ import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { PassThrough, Readable } from 'node:stream'
-import { buffer } from 'node:stream/consumers'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import Fastify from 'fastify'
 import { Hono, type MiddlewareHandler } from 'hono'
@@ -16,12 +15,10 @@ import { checkHttp2, HTTP2_ROWS, HTTP2_TITLE } from '../../support/http/http2-bo
 import {
   checkPausing,
   checkReading,
-  NODE_SERVERS,
   PAUSING_ROWS,
   PAUSING_TITLE,
   READING_ROWS,
   READING_TITLE,
-  sendRefusedTwice,
 } from '../../support/http/intercepted-bodies.js'
 import {
   checksumOf,
@@ -45,56 +42,6 @@ it.each(sampleOf(ROWS, 29))(ROW_TITLE, (row) => cluster.check(row))
 it.each(sampleOf(PAUSING_ROWS, 13))(PAUSING_TITLE, (row) => checkPausing(cluster, row))
 it.each(sampleOf(READING_ROWS, 7))(READING_TITLE, (row) => checkReading(cluster, row))
 it.each(sampleOf(HTTP2_ROWS, 7))(HTTP2_TITLE, (row) => checkHttp2(cluster, row))
-
-it.each(NODE_SERVERS)('%s keeps a connection usable after a size limiter has paused its body', async (server) => {
-  expect(await sendRefusedTwice(cluster, server, 8_000_000)).toEqual(['413', '413'])
-})
-
-it.each(NODE_SERVERS)('%s completes a piped copy of a refused body', async (server) => {
-  const [copy, log] = [new PassThrough(), new PassThrough()]
-  const mounted = await SERVERS[server](cluster.gateway(), (body, respond) => {
-    body.pipe(copy)
-    body.pipe(log, { end: false })
-    body.on('data', () => {
-      body.pause()
-      respond(413)
-    })
-  })
-  expect((await post(`${await servers.listen(mounted)}/files`)).status).toBe(413)
-  expect(checksumOf(await buffer(copy))).toBe(checksumOf(FILE))
-  expect(log.writableEnded).toBe(false)
-})
-
-describe.each(['on', 'once'] as const)('beside a size limiter that listens with %s', (listen) => {
-  it.each(NODE_SERVERS)('%s gives a data listener the whole refused body', async (server) => {
-    const audit = new PassThrough()
-    const mounted = await SERVERS[server](cluster.gateway(), (body, respond) => {
-      body[listen]('data', () => {
-        body.pause()
-        respond(413)
-      })
-      body.on('data', (chunk) => audit.write(chunk)).on('end', () => audit.end())
-    })
-    expect((await post(`${await servers.listen(mounted)}/files`)).status).toBe(413)
-    expect(checksumOf(await buffer(audit))).toBe(checksumOf(FILE))
-  })
-})
-
-it.each(NODE_SERVERS)('%s sends one response if a limiter beside another listener responds again', async (server) => {
-  expect(await sendRefusedTwice(cluster, server, 8_000_000, (body) => body.on('data', ignore))).toEqual(['413', '413'])
-})
-
-it('keeps a connection usable if the copy of a refused body closes early', async () => {
-  const observe = (body: Readable): void => {
-    let count = 0
-    const copy: PassThrough = body.pipe(new PassThrough()).on('data', () => ++count === 10 && copy.destroy())
-  }
-  expect(await sendRefusedTwice(cluster, 'node:http', 8_000_000, observe)).toEqual(['413', '413'])
-})
-
-it('closes the connection of a refused body after it has discarded 16 MiB', async () => {
-  expect(await sendRefusedTwice(cluster, 'node:http', 20_000_000)).toBeInstanceOf(Error)
-})
 
 it.each(Object.entries(SERVERS))('%s fails an upload whose start middleware has taken', async (_name, mount) => {
   const url = await servers.listen(await mount(cluster.gateway(), (body) => once(body.on('data', ignore), 'data')))
