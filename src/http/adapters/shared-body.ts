@@ -134,9 +134,12 @@ export class SharedBody {
     this.#receivedBytes += bytes.length
   }
 
-  /** A single observer must have paused the body itself, so it gets no more. Among several, the limiter is unknown. */
+  /**
+   * A single `data` listener must have paused the body itself, so it gets no further chunks. Among several, the limiter
+   * is unknown. An `end` listener counts as another observer, because it would take a part of the body for the whole.
+   */
   #finishRefusal(listeners: readonly unknown[]): void {
-    const observers = listeners.filter((listener) => listener !== this.#handleData)
+    const observers = listeners.filter((listener) => listener !== this.#handleData && listener !== this.#advance)
     if (this.#isPaused && observers.length === 1) this.#source.off('data', observers[0] as () => void)
     this.release()
     this.#onRefused?.()
@@ -169,7 +172,7 @@ export class SharedBody {
   #read(): boolean {
     const wasAnswered = this.#response.headersSent
     const pauseCount = this.#pauseCount
-    const listeners = this.#source.listeners('data')
+    const listeners = [...this.#source.listeners('data'), ...this.#source.listeners('end')]
     const chunk: unknown = this.#source.read()
     const { headersSent, statusCode } = this.#response
     if (this.#pauseCount > pauseCount && headersSent && !wasAnswered) this.#isRefused = statusCode >= 400

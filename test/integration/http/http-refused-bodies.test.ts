@@ -105,10 +105,24 @@ it('lets a limiter resume the body, and finish its response after the last chunk
       response.writeHead(413)
       request.resume()
     })
-    request.on('end', () => response.end(`${bytes} bytes are too many`))
+    request.on('close', () => response.end(`${bytes} bytes are too many`))
     listener(request, response)
   })
   expect(await (await post(`${url}/files`, Buffer.alloc(8_000_000))).text()).toBe('8000000 bytes are too many')
+})
+
+it.each(NODE_SERVERS)('%s gives the whole body to a limiter that uses its chunks at the end', async (server) => {
+  const copy = new PassThrough()
+  const mounted = await SERVERS[server](cluster.gateway(), (body, respond) => {
+    body.on('end', () => copy.end())
+    body.on('data', (chunk) => {
+      copy.write(chunk)
+      body.pause()
+      respond(413)
+    })
+  })
+  expect((await post(`${await servers.listen(mounted)}/files`)).status).toBe(413)
+  expect(checksumOf(await buffer(copy))).toBe(checksumOf(FILE))
 })
 
 it('stops decompressing a refused body after 16 MiB', async () => {

@@ -8,6 +8,7 @@ export const FULL_ONLY = '{test,bench/test}/**/*.full.test.ts'
 /** The few files with real sockets and processes that run in the fast suite. */
 export const SMOKE: string[] = [
   'test/integration/*/{membership,node,node-calls,rpc-executed,rpc-peer-certificates,http-gateway,http-observed-bodies}.test.ts',
+  'test/integration/http/http-refused-bodies.test.ts',
   'test/process/package/installed-package.test.ts',
   'test/integration/streams/stream-integrity.test.ts',
 ]
