@@ -78,6 +78,15 @@ export const RELEASES: readonly Release[] = [
     hasWeights: true,
     reportsTraffic: true,
   },
+  {
+    name: '1.5.0',
+    commit: 'aafd9a10',
+    hasEvents: true,
+    servesInspect: true,
+    knowsLimits: true,
+    hasWeights: true,
+    reportsTraffic: true,
+  },
 ]
 
 export const LATEST_RELEASE: string = RELEASES.at(-1)?.name ?? ''
