@@ -8,8 +8,6 @@ import { isLive, type MemberEntry } from '../core/member.js'
 
 /** How long the departure of a member counts as recent. */
 export const RECENT_DEPARTURE_MS = 600_000
-/** In a larger table `pick` may return fewer members than asked for, as long as it finds one. */
-const WALK_ALL_MAX = 64
 /**
  * The maximum number of members that are ranked for one eviction, so that a list of many new names cannot block the
  * event loop.
@@ -148,9 +146,7 @@ export class MemberTable {
     return targets
   }
 
-  /**
-   * Returns up to `count` distinct random members that pass `accepts`. The result is empty only if no member passes.
-   */
+  /** Returns `count` distinct random members that pass `accepts`, or all of them if there are fewer. */
   pick(count: number, accepts: (entry: MemberEntry) => boolean): MemberEntry[] {
     const total = this.#probeList.length
     const picked: MemberEntry[] = []
@@ -160,7 +156,7 @@ export class MemberTable {
       const entry = this.#probeList[randomInt(this.#random, total)]
       if (entry !== undefined && !picked.includes(entry) && accepts(entry)) picked.push(entry)
     }
-    if (picked.length >= count || (picked.length > 0 && total > WALK_ALL_MAX)) return picked
+    if (picked.length >= count) return picked
     const start = randomInt(this.#random, total)
     for (let i = 0; i < total && picked.length < count; i++) {
       const entry = this.#probeList[(start + i) % total]

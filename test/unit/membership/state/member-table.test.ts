@@ -77,6 +77,12 @@ it('pick returns distinct members that pass the filter, up to the requested numb
   expect(members.pick(3, () => false)).toEqual([])
 })
 
+it('pick returns the requested number of live members when most members of a large table have left', () => {
+  const members = tableOf(7)
+  for (let i = 0; i < 72; i++) members.add(entry(`left${i}`, 'left'))
+  for (let i = 0; i < 200; i++) expect(new Set(members.pick(3, ({ state }) => state === 'alive')).size).toBe(3)
+})
+
 it('members of equal rank are evicted in turn, and a member of infinite rank is never evicted', () => {
   const members = tableOf(4, 1, 4)
   const rankOf = ({ name }: MemberEntry): number => (name === 'm0' ? Number.POSITIVE_INFINITY : 1)
