@@ -165,3 +165,52 @@ it('a node whose name was taken while it was partitioned keeps the name when the
     expect(cluster.runUntil(agrees(cluster), 60_000), `seed ${seed}`).toBeDefined()
   }
 })
+
+describe('when only a survivor has the old entries of nodes that use the same names at new addresses', () => {
+  /** Removes three nodes, and starts their successors once the survivor has declared the three nodes dead. */
+  function replaceNodes(cluster: NamedCluster, remove: (old: NamedProcess[]) => void) {
+    const old = cluster.startNodes(3)
+    const seedList = [old[0]!]
+    const survivor = cluster.start('survivor', { host: 50, seeds: seedList })
+    cluster.run(10_000)
+    remove(old)
+    expect(cluster.runUntil(() => survivor.node.liveCount === 1, 120_000)).toBeGreaterThan(0)
+    seedList[0] = cluster.start('n0', { host: 90 })
+    const others = [1, 2].map((i) => cluster.start(`n${i}`, { host: 90 + i, seeds: seedList }))
+    return { old, successors: [seedList[0], ...others] }
+  }
+
+  it('the survivor accepts a restarted seed and its members long before deadNodeReclaimMs', () => {
+    for (const seed of SEEDS) {
+      const cluster = new NamedCluster(seed)
+      const { successors } = replaceNodes(cluster, (old) => {
+        for (const each of old) cluster.crash(each, false)
+      })
+      expect(cluster.runUntil(agrees(cluster), 60_000), `seed ${seed}`).toBeLessThan(10_000)
+      cluster.run(20_000)
+      expect(successors.map(({ ended }) => ended)).toEqual([false, false, false])
+    }
+  })
+
+  it('older nodes that were only partitioned from the survivor keep their names', () => {
+    for (const seed of SEEDS) {
+      const cluster = new NamedCluster(seed)
+      let heal = (): void => {}
+      const { old, successors } = replaceNodes(cluster, (side) => {
+        heal = cluster.partition(side)
+      })
+      cluster.run(20_000)
+      heal()
+      cluster.run(90_000)
+      expect(
+        old.map(({ ended }) => ended),
+        `seed ${seed}`,
+      ).toEqual([false, false, false])
+      expect(
+        successors.map(({ ended }) => ended),
+        `seed ${seed}`,
+      ).toEqual([true, true, true])
+      expect(cluster.runUntil(agrees(cluster), 90_000), `seed ${seed}`).toBeDefined()
+    }
+  })
+})
