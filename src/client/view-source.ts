@@ -217,5 +217,15 @@ export function createRegistry(
   const sha256 = (bytes: Uint8Array): string =>
     builtinModule('node:crypto').createHash('sha256').update(bytes).digest('hex')
   const { random } = runtime
-  return new Registry({ node, bootId, rpcAddress: '', random, sha256, zone, pending, fetchesMeta: false })
+  return new Registry({
+    node,
+    bootId,
+    rpcAddress: '',
+    random,
+    sha256,
+    zone,
+    pending,
+    fetchesMeta: false,
+    hasRandomFirstTurn: true,
+  })
 }

@@ -30,11 +30,15 @@ export class InstanceSelector {
   readonly shortlists: ShortlistCache
   readonly #view: ClusterView
   readonly #context: SelectionContext
-  readonly #roundRobin = new RoundRobinCounters()
+  readonly #roundRobin: RoundRobinCounters
 
-  constructor(view: ClusterView, options: Pick<RegistryOptions, 'node' | 'random' | 'pending' | 'rttMs'>) {
+  constructor(
+    view: ClusterView,
+    options: Pick<RegistryOptions, 'node' | 'random' | 'pending' | 'rttMs' | 'hasRandomFirstTurn'>,
+  ) {
     const { node, random, pending = () => 0, rttMs = () => undefined } = options
     this.#view = view
+    this.#roundRobin = new RoundRobinCounters(options.hasRandomFirstTurn === true ? random : undefined)
     this.shortlists = new ShortlistCache(view)
     this.#context = {
       random,

@@ -40,7 +40,7 @@ export interface SelectionContext {
   readonly random: Random
   /** Nodes that membership suspects. */
   readonly suspects: ReadonlySet<string>
-  /** Returns the next `round-robin` counter value, starting at 0. `name` identifies the service and the method. */
+  /** Returns the next `round-robin` counter value. `name` identifies the service and the method. */
   readonly turn: (name: string, subset?: number) => number
   /** Returns the number of this node's in-flight calls to the given node. */
   readonly pending: (node: string) => number
@@ -325,6 +325,8 @@ export function rendezvousWeight(keyHash: number, node: string): number {
 
 /** When this many methods have counters, all counters are reset. */
 const METHODS_MAX = 16_384
+/** This is far above any number of instances, so that each instance is about equally likely to come first. */
+const FIRST_TURN_MAX = 2 ** 24
 
 /**
  * Counts the `round-robin` calls of each method, and of each subset of its instances that a filter selects. With a shared
@@ -332,13 +334,23 @@ const METHODS_MAX = 16_384
  */
 export class RoundRobinCounters {
   readonly #counts = new Map<string, number>()
+  readonly #random: Random | undefined
+
+  /** With `random`, each method starts at a random instance. Otherwise it starts at the first instance. */
+  constructor(random?: Random) {
+    this.#random = random
+  }
 
   next(method: string, subset?: number): number {
     const name = subset === undefined ? method : `${method} ${subset}`
     // New subsets start at successive positions, so that a filter whose result keeps changing favours no instance.
-    const turn = this.#counts.get(name) ?? (subset === undefined ? 0 : this.next(`${method} subsets`))
+    const turn = this.#counts.get(name) ?? (subset === undefined ? this.#firstTurn() : this.next(`${method} subsets`))
     if (this.#counts.size >= METHODS_MAX && !this.#counts.has(name)) this.#counts.clear()
     this.#counts.set(name, (turn + 1) % Number.MAX_SAFE_INTEGER)
     return turn
+  }
+
+  #firstTurn(): number {
+    return this.#random === undefined ? 0 : randomInt(this.#random, FIRST_TURN_MAX)
   }
 }
