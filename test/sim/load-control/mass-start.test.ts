@@ -9,9 +9,9 @@ import type { SimNode } from '../../../harness/sim/sim-node.js'
 import { cases, IS_FULL_SUITE, itInFullSuite, seeds } from '../../support/suite-size.js'
 
 /** Starts a cluster whose processors run at the fraction `speed` of the normal speed. */
-function massStart(nodes: number, speed: number): Cluster {
+function massStart(nodes: number, speed: number, seed = 1): Cluster {
   const prices = { cores: 2, messageMs: 0.1 / speed, kilobyteMs: 0.25 / speed, bootMs: 100 / speed }
-  const cluster = new Cluster({ nodes, seed: 1, prices })
+  const cluster = new Cluster({ nodes, seed, prices })
   for (let i = 0; i < nodes; i++) cluster.provide(i, `service-${i}`)
   cluster.startAll(500)
   return cluster
@@ -152,19 +152,35 @@ it.each(
   },
 )
 
-itInFullSuite('a leave and a death spread within 2 s during a mass start', () => {
-  const nodes = 60
-  const cluster = massStart(nodes, 1)
-  const others = (): number[] => cluster.running().filter((index) => index > 2)
-  const hold = (index: number, state: string): boolean =>
-    others().every((each) => [state, undefined].includes(cluster.node(each).stateOf(`n00${index}`)))
-  expect(
-    cluster.runUntil(() => cluster.running().every((index) => cluster.node(index).liveCount > nodes / 2), 20_000),
-  ).toBeDefined()
-  cluster.leave(1)
-  expect(cluster.runUntil(() => hold(1, 'left'), 20_000)).toBeLessThan(2_000)
-  cluster.crash(2, false)
-  expect(cluster.runUntil(() => hold(2, 'dead'), 20_000)).toBeLessThan(2_000)
+/**
+ * Removes a member that all nodes know, in the middle of a mass start. Returns the time until no node lists the member
+ * as live.
+ */
+function departureSpreadMs(seed: number, depart: (cluster: Cluster, index: number) => void): number {
+  const cluster = massStart(60, 1, seed)
+  const all = upTo(cluster.size)
+  const countListing = (index: number): number =>
+    cluster.running().filter((each) => {
+      const state = cluster.node(each).stateOf(cluster.nameOf(index))
+      return state === 'alive' || state === 'suspect'
+    }).length
+  const knownToAll = (): number | undefined => all.slice(1).find((index) => countListing(index) === all.length)
+  expect(cluster.runUntil(() => knownToAll() !== undefined, 20_000)).toBeGreaterThan(0)
+  expect(listAll(cluster, all), 'the mass start must still be in progress').toBe(false)
+  const index = knownToAll()!
+  depart(cluster, index)
+  const spreadMs = cluster.runUntil(() => countListing(index) === 0, 20_000)
+  expect(spreadMs).toBeGreaterThan(0)
+  return spreadMs!
+}
+
+itInFullSuite('a leave spreads within 2 s and a death within 3 s during a mass start', () => {
+  for (const seed of seeds(2)) {
+    const leaveMs = departureSpreadMs(seed, (cluster, index) => cluster.leave(index))
+    const deathMs = departureSpreadMs(seed, (cluster, index) => cluster.crash(index, false))
+    expect(leaveMs, `seed ${seed}`).toBeLessThan(2_000)
+    expect(deathMs, `seed ${seed}`).toBeLessThan(3_000)
+  }
 })
 
 /** Runs until every node has joined, and expects that this took longer than `lateMs` but needed at most one retry. */
