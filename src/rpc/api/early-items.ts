@@ -5,6 +5,7 @@
  */
 import {
   isAsyncMinipass,
+  isDiscardingMinipass,
   isFlowing,
   isForeign,
   isLines,
@@ -32,6 +33,11 @@ export class EarlyItems {
   #expectsItem = false
   /** An asynchronous Minipass stream emits each item in a microtask, so a pause cannot stop the items already written. */
   #expectsBurst = false
+  /**
+   * A Minipass stream that was resumed without a reader emits no items, unless a listener is added with `on`. Removing
+   * that listener stops the stream, so `close` must resume it.
+   */
+  #wasDiscarding = false
   #restoreUnshift: (() => void) | undefined
 
   /** `onFull` must pause or close the buffer. It is called again if the stream ignores the pause. */
@@ -102,8 +108,9 @@ export class EarlyItems {
   /** Stops buffering, and lets a paused stream flow again. */
   close(): void {
     this.#stopListening()
-    if (!this.#isPaused) return
+    if (!this.#isPaused && !this.#wasDiscarding) return
     this.#isPaused = false
+    this.#wasDiscarding = false
     this.#source.removeListener('readable', ignore) // In readable-stream 3, `off` would leave the stream paused.
     if (this.#stream.closed !== true) this.#source.resume?.()
   }
@@ -123,7 +130,9 @@ export class EarlyItems {
   readonly #listen = (): void => {
     this.#stopListening()
     const mustStayPaused = isPausedStreamx(this.#source)
-    this.#stream.prependListener('data', this.#handleData) // Unlike `on`, this resumes only a streamx stream.
+    this.#wasDiscarding = isDiscardingMinipass(this.#source)
+    if (this.#wasDiscarding) this.#stream.on('data', this.#handleData)
+    else this.#stream.prependListener('data', this.#handleData) // Unlike `on`, this resumes only a streamx stream.
     if (mustStayPaused) this.#source.pause?.()
     this.#isListening = true
     if ('unshift' in this.#source) this.#watchUnshift()

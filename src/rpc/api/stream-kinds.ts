@@ -76,6 +76,12 @@ function isPipedMinipass(stream: object): boolean {
   return Reflect.get(stream, key ?? 'pipes')?.length > 0
 }
 
+/** True for a Minipass stream that was resumed without a reader, as `tar` does with each entry that it lists. */
+export function isDiscardingMinipass(stream: NodeStream): boolean {
+  if (!isForeign(stream) || Reflect.get(stream, 'flowing') !== true) return false
+  return stream.listeners('data').length === 0 && !isPipedMinipass(stream)
+}
+
 export function isAsyncMinipass(stream: NodeStream): boolean {
   return isForeign(stream) && 'flowing' in stream && Reflect.get(stream, 'async') === true
 }
