@@ -15,6 +15,9 @@ export type BodySource = BodyStream | Uint8Array
 
 export const NO_BYTES: Buffer = Buffer.alloc(0)
 const CHANGES = ['readable', 'end', 'close']
+/** A framework can deliver a whole body as one chunk. A larger chunk would not fit into one item of a remote stream. */
+const CHUNK_BYTES_MAX = 16 * 2 ** 20
+const SLICE_BYTES = 2 ** 20
 
 export function tooLarge({ bytesMax }: BodyLimits): Problem {
   return new Problem(413, 'TOO_LARGE', { detail: `the body must not be larger than ${bytesMax} bytes` })
@@ -98,7 +101,7 @@ export function readAll(body: BodySource, limits: BodyLimits): Promise<Buffer> {
  */
 export async function* chunksOf(body: BodySource, limits: BodyLimits): AsyncGenerator<Buffer> {
   if (body instanceof Uint8Array) {
-    if (body.length > 0) yield await readAll(body, limits)
+    if (body.length > 0) yield* slicesOf(await readAll(body, limits))
     return
   }
   body.on('error', () => {}) // an error also destroys the stream, which the loop reports
@@ -108,8 +111,15 @@ export async function* chunksOf(body: BodySource, limits: BodyLimits): AsyncGene
     size += chunk?.length ?? 0
     if (size > limits.bytesMax) throw tooLarge(limits)
     if (chunk === null) await waitForChange(body, limits)
-    else yield chunk
+    else yield* slicesOf(chunk)
   }
+}
+
+/** Splits an oversized chunk without copying it. A stream with an encoding returns text, which is not split. */
+function* slicesOf(chunk: Buffer): Generator<Buffer> {
+  if (chunk instanceof Uint8Array && chunk.length > CHUNK_BYTES_MAX)
+    for (let at = 0; at < chunk.length; at += SLICE_BYTES) yield chunk.subarray(at, at + SLICE_BYTES)
+  else yield chunk
 }
 
 function waitForChange(body: Readable, limits: BodyLimits): Promise<void> {
