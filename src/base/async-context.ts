@@ -30,8 +30,13 @@ export function inEmptyContext<T>(work: () => T): T {
   return outsideCalls(captureContext)(work)
 }
 
-/** The symbols under which Node.js keeps the stores of a resource, before and since version 24. */
-const STORE_SYMBOLS: readonly unknown[] = ['kResourceStore', 'context_frame']
+/** The symbols under which Node.js keeps the stores of a resource. They depend on its version and its flags. */
+const STORE_SYMBOLS: readonly unknown[] = ['kResourceStore', 'kAsyncLocalStorageContext', 'context_frame']
+
+/** Whether the context in which the package was loaded may hold a store. If not, `outsideCalls` has none either. */
+export const wasLoadedWithStores: boolean = Object.getOwnPropertySymbols(outside).some(
+  (key) => STORE_SYMBOLS.includes(key.description) && Reflect.get(outside, key) !== undefined,
+)
 
 /** No public API leaves all stores at once. On a runtime without these symbols, this resource is like `outside`. */
 const withoutStores = new AsyncResource('shoal')

@@ -5,7 +5,7 @@
  */
 
 const SET_1_5 = {
-  /** A local handler or subscriber starts in an empty async context, as a remote one does. */
+  /** A handler or subscriber inherits neither the async context of a local caller nor that of shoal's import. */
   isolatesLocalCalls: true,
   /** A second loop over an upload throws, and a stream that one call has begun to read fails a second call. */
   readsUploadsOnce: true,
