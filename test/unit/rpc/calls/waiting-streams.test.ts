@@ -62,6 +62,41 @@ itInFullSuite('emits one fault a minute once a stream has waited 10 s for the st
   await Promise.all(open.map((stream) => stream.return()))
 })
 
+/** Takes the only slot of a service with one stream, and opens a second stream. */
+async function queueStream(options: { timeout: number; itemTimeout?: number }) {
+  const web = await start(1)
+  const faults: Error[] = []
+  web.on('fault', (fault) => faults.push(fault))
+  const watch = () => web.streamCb('shop', 'watch', [], options)
+  const first = watch()
+  await net.run(first.next())
+  const waiting = watch().next()
+  waiting.catch(() => {})
+  return { faults, freeSlot: () => net.run(first.return().then(() => waiting)) }
+}
+
+it('emits one fault a minute once a stream without a timeout has waited 10 s for a slot, and keeps the stream queued', async () => {
+  const { faults, freeSlot } = await queueStream({ timeout: Number.POSITIVE_INFINITY })
+  await net.advance(9_900)
+  expect(faults).toEqual([])
+  await net.advance(2_100)
+  const message = expect.stringMatching(/no concurrency slot is free.*add instances of 'shop'/)
+  expect(faults).toMatchObject([{ code: 'OVERLOADED', reason: 'stream-limit', message }])
+  await net.advance(65_000)
+  expect(faults).toHaveLength(2)
+  expect(await freeSlot()).toEqual({ done: false, value: 'item' })
+})
+
+it.each([
+  ['timeout', { timeout: 3_600_000 }],
+  ['itemTimeout', { timeout: Number.POSITIVE_INFINITY, itemTimeout: 3_600_000 }],
+])('emits no fault while a stream with a finite %s waits for a slot', async (_name, options) => {
+  const { faults, freeSlot } = await queueStream(options)
+  await net.advance(30_000)
+  expect(await freeSlot()).toEqual({ done: false, value: 'item' })
+  expect(faults).toEqual([])
+})
+
 it.each(['calls', 'streams'])('shares the slots of a service that is saturated with %s', async (kind) => {
   const web = await start(2)
   const save = (hasStream: boolean) => web.callCb('shop', 'save', hasStream ? [oneItem()] : [])
