@@ -11,7 +11,7 @@ export class FinishedCalls {
   slowestMs = 0
   lastAt: number = Number.NEGATIVE_INFINITY
   /** A call that fails or is cancelled may end early, so only a success shows how long the work takes. */
-  hasSucceeded = false
+  successes = 0
   /** The events that a subscriber has refused at its concurrency limit since a handler last returned. */
   refusedSince = 0
 

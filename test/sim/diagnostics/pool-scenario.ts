@@ -117,7 +117,8 @@ export async function simulatePool(seed: number): Promise<PoolIncident> {
   if (!isBatch || random() < 0.5)
     void repeat(isBatch ? between(1_000, 4_000) : between(300, 600), () => web.stub(Api).submit())
   void repeat(700, () => web.stub(Api).status())
-  await net.advance(2_000)
+  // A pool can be stuck only after one of its runners has had three successes.
+  await net.advance(fault.startsWith('hung') ? 5_000 : 2_000)
   isInjected = true
   await net.advance(isUpload ? 4_000 : between(12_000, isBatch ? 35_000 : 15_000))
 

@@ -62,6 +62,11 @@ function start(count: number, call: () => PromiseLike<unknown>): void {
   for (let index = 0; index < count; index++) call().then(ignore, ignore)
 }
 
+/** Makes three calls, because a method cannot be stuck before its third success. */
+async function warmUp(net: TestNetwork, call: () => Promise<unknown>): Promise<void> {
+  for (let index = 0; index < 3; index++) await net.run(call())
+}
+
 /** Makes the node report to `runChecks` as an earlier version does. */
 function omitUnfinished(node: ShoalNode): void {
   const call = node.call.bind(node) as (...args: unknown[]) => Promise<object>
@@ -74,7 +79,7 @@ describe('a method whose slots are all taken', () => {
     await using net = createTestNetwork()
     const pool = await startPool(net)
     const builds = pool[caller].stub(pool.Builds)
-    await net.run(builds.run(20))
+    await warmUp(net, () => builds.run(20))
     await net.advance(20_000)
     start(2, () => builds.run(HOUR))
     await net.advance(1_000)
@@ -90,10 +95,37 @@ describe('a method whose slots are all taken', () => {
     )
   })
 
+  it.each([1, 2])('is not stuck with long jobs if its number of successful calls is only %i', async (count) => {
+    await using net = createTestNetwork()
+    const { builds, check } = await startPool(net)
+    for (let index = 0; index < count; index++) await net.run(builds.run(5))
+    start(5, () => builds.run(120_000))
+    await net.advance(16_000)
+    expect(await check()).toEqual(lines('^note .*normal for long-running work'))
+  })
+
+  it('counts the first item and the end of a stream as one success', async () => {
+    await using net = createTestNetwork()
+    const { web, worker, check } = await startPool(net)
+    async function* rows(ms: number) {
+      await net.sleep(ms)
+      yield 'a row'
+    }
+    await worker.provide('reports', { rows }, { maxInFlight: 2 })
+    await net.settled()
+    const read = async (ms: number) => {
+      for await (const row of web.streamCb('reports', 'rows', [ms], { timeout: HOUR })) expect(row).toBe('a row')
+    }
+    for (const ms of [5, 5]) await net.run(read(ms))
+    start(3, () => read(120_000))
+    await net.advance(16_000)
+    expect(await check()).toEqual(lines('^note'))
+  })
+
   it('is stuck only after ten times its slowest call', async () => {
     await using net = createTestNetwork()
     const { builds, check } = await startPool(net)
-    for (const ms of [3_000, 20]) await net.run(builds.run(ms))
+    for (const ms of [3_000, 20, 20]) await net.run(builds.run(ms))
     start(3, () => builds.run(HOUR))
     await net.advance(29_000)
     expect(await check()).toEqual(lines('^note'))
@@ -104,8 +136,8 @@ describe('a method whose slots are all taken', () => {
   it('is not stuck if its only finished calls failed or were cancelled', async () => {
     await using net = createTestNetwork()
     const { builds, check } = await startPool(net)
-    await net.run(builds.run('throw').catch(ignore))
-    await net.run(builds.$with({ timeout: 50 }).run('until-cancelled').catch(ignore))
+    await warmUp(net, () => builds.run('throw').catch(ignore))
+    await warmUp(net, () => builds.$with({ timeout: 50 }).run('until-cancelled').catch(ignore))
     await net.advance(100)
     start(3, () => builds.run(HOUR))
     await net.advance(15_000)
@@ -119,7 +151,7 @@ describe('a method whose slots are all taken', () => {
   ] as const)('%s', async (_, what, expected) => {
     await using net = createTestNetwork()
     const { builds, check } = await startPool(net)
-    await net.run(builds.run(20))
+    await warmUp(net, () => builds.run(20))
     start(1, () => builds.$with({ timeout: 2_000 }).run(what))
     await net.advance(14_000)
     start(3, () => builds.run(HOUR))
@@ -133,10 +165,15 @@ describe('a method whose slots are all taken', () => {
     async function* file() {
       yield 'a chunk'
     }
-    await net.run(builds.run(20))
+    await warmUp(net, () => builds.run(20))
     if (kind === 'long polls') start(3, () => builds.run('long-poll'))
     else if (kind === 'uploads') start(3, () => builds.run(HOUR, file()))
-    else start(3, () => builds.logs(0).next())
+    else {
+      await warmUp(net, async () => {
+        for await (const _line of builds.logs(0)) break
+      })
+      start(3, () => builds.logs(0).next())
+    }
     await net.advance(15_000)
     expect(await check()).toEqual(lines('^note'))
   })
@@ -144,10 +181,12 @@ describe('a method whose slots are all taken', () => {
   it('is stuck if its streams send no first item', async () => {
     await using net = createTestNetwork()
     const { builds, check } = await startPool(net)
-    const first = builds.logs(20)
-    await net.run(first.next())
-    await net.advance(5_000)
-    await net.run(first.return())
+    await warmUp(net, async () => {
+      const logs = builds.logs(20)
+      await logs.next()
+      await net.sleep(5_000)
+      await logs.return()
+    })
     start(3, () => builds.logs(HOUR).next())
     await net.advance(15_000)
     expect(await check()).toEqual(lines("^FAIL calls: 'builds.logs'"))
@@ -156,7 +195,7 @@ describe('a method whose slots are all taken', () => {
   it('causes a note that names a stuck instance while another full instance advances', async () => {
     await using net = createTestNetwork()
     const { builds, check } = await startPool(net, { names: ['hung', 'busy'] })
-    await net.run(builds.$with({ nodes: ['hung'] }).run(20))
+    await warmUp(net, () => builds.$with({ nodes: ['hung'] }).run(20))
     start(2, () => builds.$with({ nodes: ['hung'] }).run(HOUR))
     start(50, () => builds.run(1_000))
     await net.advance(15_500)
@@ -166,7 +205,7 @@ describe('a method whose slots are all taken', () => {
   it('is not stuck while an instance of an earlier version may be doing the work', async () => {
     await using net = createTestNetwork()
     const { web, builds, workers, check } = await startPool(net, { names: ['new', 'old'] })
-    await net.run(builds.$with({ nodes: ['new'] }).run(20))
+    await warmUp(net, () => builds.$with({ nodes: ['new'] }).run(20))
     start(9, () => builds.run(HOUR))
     await net.advance(15_000)
     omitUnfinished(web)
@@ -178,7 +217,7 @@ describe('a method whose slots are all taken', () => {
   it('is stuck if the callers send no report', async () => {
     await using net = createTestNetwork()
     const { builds, worker, check } = await startPool(net)
-    await net.run(builds.run(20))
+    await warmUp(net, () => builds.run(20))
     start(9, () => builds.run(HOUR))
     await net.advance(15_000)
     expect(await check(worker)).toEqual(lines('^FAIL .* 1 waiting'))
@@ -188,7 +227,7 @@ describe('a method whose slots are all taken', () => {
     await using net = createTestNetwork()
     const { web, builds, check } = await startPool(net)
     await web.provide('api', { build: (ms: number) => builds.run(ms) }, { maxInFlight: 4 })
-    await net.run(web.callCb('api', 'build', [20]))
+    await warmUp(net, () => web.callCb('api', 'build', [20]))
     start(6, () => web.callCb('api', 'build', [HOUR], { timeout: HOUR }))
     await net.advance(15_000)
     expect(await check()).toEqual(lines("^FAIL calls: 'builds.run'", "^FAIL calls: 'api.build'"))
@@ -199,7 +238,7 @@ describe('a service whose slots are all taken', () => {
   it('names the method that holds the slots, and counts the waiting calls of other methods', async () => {
     await using net = createTestNetwork()
     const { builds, check } = await startPool(net, { limit: 'service' })
-    await net.run(builds.run(20))
+    await warmUp(net, () => builds.run(20))
     start(2, () => builds.run(HOUR))
     start(3, () => builds.lint(20))
     await net.advance(15_000)
@@ -209,7 +248,7 @@ describe('a service whose slots are all taken', () => {
   it('is not stuck while a long job of another method may free a slot', async () => {
     await using net = createTestNetwork()
     const { builds, check } = await startPool(net, { limit: 'service' })
-    await net.run(builds.lint(20))
+    await warmUp(net, () => builds.lint(20))
     start(1, () => builds.lint(HOUR))
     start(3, () => builds.run(HOUR))
     await net.advance(15_000)
@@ -223,8 +262,7 @@ describe('a hung subscriber', () => {
     for (const node of [web, worker]) node.on('fault', ignore)
     await worker.subscribe('orders.*', (ms) => work(worker, ms as number), { maxInFlight: 2, ...options })
     await net.settled()
-    await net.run(web.publish('orders.placed', firstMs))
-    await net.advance(100)
+    await warmUp(net, () => web.publish('orders.placed', firstMs).then(() => net.sleep(100)))
     start(5, () => web.publish('orders.placed', HOUR))
     await net.advance(15_000)
     return runChecks(net, web, worker)
@@ -253,7 +291,7 @@ describe('a hung subscriber', () => {
       const options = { group: 'mailer', maxInFlight: 1, timeout: HOUR }
       for (const node of [busy, idle]) await node.subscribe('orders.*', (ms) => work(node, ms as number), options)
       await net.settled()
-      for (const ms of [20, HOUR, 20]) {
+      for (const ms of [20, 20, 20, HOUR, 20]) {
         await net.run(busy.publish('orders.placed', ms, { localFirst: true }))
         await net.advance(100)
       }

@@ -21,7 +21,8 @@ async function startPool(net: TestNetwork, limits: { api: number; builds: number
   const send = (count: number, ms: number): void => {
     for (let left = count; left > 0; left--) web.callCb('api', 'submit', [ms], LONG).catch(ignore)
   }
-  send(1, 10)
+  // A method cannot be stuck before its third success.
+  send(3, 10)
   await net.advance(100)
   return { web, send }
 }
