@@ -281,7 +281,8 @@ function defineCommands(cli: CAC, { argv, env, screen, settingsOf, withClient }:
       if (by !== 'node' && by !== 'service' && by !== 'method')
         throw new CliError('usage', `--by must be node, service or method, got '${String(by)}'`)
       const { top } = await import('./commands/top.js')
-      return withClient(parsed, (client, { json }) => top(client, screen, json, { ...filter, by }))
+      const timeoutMs = parsed['timeout'] === undefined ? undefined : parseTimeout(parsed['timeout'])
+      return withClient(parsed, (client, { json }) => top(client, screen, json, { ...filter, by, timeoutMs }))
     })
   cli.command('ui', 'Serve a live dashboard of the cluster for your browser').action(async (parsed: ParsedOptions) => {
     const { ui } = await import('./commands/ui.js')

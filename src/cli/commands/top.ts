@@ -14,12 +14,22 @@ import { serviceMapOf } from '../service-map/service-map.js'
 import { type Line, mapJson, mapNotice, renderMapTable } from '../service-map/service-map-table.js'
 import type { ServiceMapView } from '../service-map/service-map-view.js'
 import { type NodeRow, StatsBoard, skippedNotice } from '../stats-board.js'
-import { alignRight, formatDuration, formatNumber, jsonLine, padTo, sanitize, truncate, widthOf } from '../text.js'
+import {
+  alignRight,
+  formatDuration,
+  formatNames,
+  formatNumber,
+  jsonLine,
+  padTo,
+  sanitize,
+  truncate,
+  widthOf,
+} from '../text.js'
 import type { Gauge } from '../ui/page-view.js'
 import { type MemberFilter, resolveFilter } from './members.js'
 
 const REFRESH_MS = 1_000
-/** How long the one-off table waits for stats after it has asked the last node. Later stats are not shown. */
+/** How long the one-off table waits for stats after it has asked the last node, unless `--timeout` is longer. */
 const FIRST_STATS_TIMEOUT_MS = 2_500
 /** The one-off table by service or method covers this many seconds, because one second has too few calls for a verdict. */
 const TRAFFIC_SAMPLES = 3
@@ -59,25 +69,35 @@ const STYLES = { bad: 'red', odd: 'yellow', off: undefined, good: undefined } as
 
 type RowKind = 'node' | 'service' | 'method'
 
+interface TopOptions extends MemberFilter {
+  readonly by?: RowKind
+  /** The value of `--timeout`, if the user has passed it. */
+  readonly timeoutMs?: number | undefined
+}
+
 /** Throws a CliError for an invalid filter. */
 export async function top(
   client: ClusterClient,
   screen: Screen,
   json: boolean,
-  { by = 'node', ...filter }: MemberFilter & { readonly by?: RowKind },
+  { by = 'node', timeoutMs, ...filter }: TopOptions,
 ): Promise<void> {
   const board = await StatsBoard.open(client, screen.signal, {
     isWanted: resolveFilter(filter),
     traffic: by !== 'node',
   })
   if (screen.isTerminal && !json) return runInteractive(screen, client, board, by)
-  const timeoutMs = FIRST_STATS_TIMEOUT_MS + (by === 'node' ? 0 : TRAFFIC_SAMPLES * REFRESH_MS)
-  const isOverdue = (): boolean => systemClock.monotonicMs() >= board.lastStartedAt + timeoutMs
+  const waitMs = Math.max(FIRST_STATS_TIMEOUT_MS, timeoutMs ?? 0) + (by === 'node' ? 0 : TRAFFIC_SAMPLES * REFRESH_MS)
+  const isOverdue = (): boolean => systemClock.monotonicMs() >= board.lastStartedAt + waitMs
+  const isAwaited = (row: NodeRow): boolean => isWaiting(row) || (timeoutMs !== undefined && isLate(row))
   let rows = board.rows()
-  while (rows.some(isWaiting) && !isOverdue() && !screen.signal.aborted) {
+  while (rows.some(isAwaited) && !isOverdue() && !screen.signal.aborted) {
     await pause(50)
     rows = board.rows()
   }
+  const late = rows.filter(isLate).map(({ name }) => name)
+  if (late.length > 0)
+    screen.note(sanitize(`the stats of ${formatNames(late)} did not arrive in time: to wait longer, raise --timeout`))
   const notice = skippedNotice(rows)
   if (notice !== undefined) screen.note(notice)
   if (by === 'node') {
@@ -215,6 +235,11 @@ function sorted(rows: readonly NodeRow[]): AssessedRow[] {
   return rows
     .map((row) => ({ ...row, ...assessNode(row) }))
     .sort((a, b) => a.rank - b.rank || Math.round(b.load) - Math.round(a.load) || (a.name < b.name ? -1 : 1))
+}
+
+/** Whether a live node has sent neither current stats nor an error. */
+function isLate({ state, stats, missing = 'SILENT' }: NodeRow): boolean {
+  return state !== 'dead' && stats === undefined && missing === 'SILENT'
 }
 
 function isWaiting({ state, stats, missing, traffic }: NodeRow): boolean {

@@ -4,7 +4,7 @@ import { createNode, type NodeOptions, type ShoalNode } from '../../../src/index
 import { NODE_MODULE } from '../../../src/node/diagnostics/stats-service.js'
 import { recordingScreen } from '../../support/cli/recording-screen.js'
 import { eventually, runCli } from '../../support/cli/run-cli.js'
-import { until } from '../../support/until.js'
+import { gate, holdsFor, until } from '../../support/until.js'
 
 const nodes: ShoalNode[] = []
 
@@ -60,6 +60,22 @@ it('top shows the stats of each node, and marks a node that refuses the request'
     expect(screen.printed).toContainEqual(expect.stringMatching(/^shy +refuses( +-){9}$/))
     expect(screen.printed).toContainEqual(expect.stringMatching(/^api-1 +\w+ +[1-9][\d.]*( +[\d.]+){8}$/))
   })
+})
+
+it('a piped top waits for the stats of a slow node if --timeout allows it', async () => {
+  const [request, permission] = [gate(), gate<boolean>()]
+  const authorize: NodeOptions['authorize'] = ({ service }) => {
+    if (service !== NODE_MODULE) return true
+    request.open()
+    return permission.opened
+  }
+  const screen = recordingScreen()
+  const running = runCli(['top', '--json', '--timeout', '100'], envOf(await start('slow', { authorize })), screen)
+  await request.opened
+  await holdsFor('the command waits longer than its default', 3_000, () => screen.printed.length === 0)
+  permission.open(true)
+  await running
+  expect(JSON.parse(screen.printed.join('')).nodes).toMatchObject([{ figures: { inFlight: expect.any(Number) } }])
 })
 
 it('bench measures the latency of each node without running a handler', async () => {
