@@ -177,11 +177,12 @@ describe('the compose file', () => {
     expect(dockerfile).toMatch(/^CMD \["node", "server\.js"\]$/m)
   })
 
-  // `config` only reads the file, so it needs no Docker engine.
+  // `config` only reads the file, so it needs no Docker engine. Compose 1 lacks `config --format`.
   const [compose, ...prefix] =
-    [['docker-compose'], ['docker', 'compose']].find(
-      ([command = '', ...args]) => spawnSync(command, [...args, 'version']).status === 0,
-    ) ?? []
+    [['docker', 'compose'], ['docker-compose']].find(([command = '', ...args]) => {
+      const { status, stdout } = spawnSync(command, [...args, 'version', '--short'], { encoding: 'utf8' })
+      return status === 0 && !stdout.startsWith('1.')
+    }) ?? []
   it.skipIf(compose === undefined)('is accepted by Docker Compose, but only with the secrets', () => {
     const args = [
       ...prefix,
