@@ -23,6 +23,7 @@ const REPEATED_SIGNAL_MS = 1_000
 async function main(args: readonly string[]): Promise<number> {
   if (args[0] === 'regressions') return regressions(args.slice(1))
   const command = parseCommandLine(args, SUITE_NAMES, () => [DEFAULT_SUITE])
+  if (command.do === 'run') removeClusterVariables()
   switch (command.do) {
     case 'help':
       return print(helpText(), 0)
@@ -48,6 +49,11 @@ async function main(args: readonly string[]): Promise<number> {
   }
 }
 
+/** Exported `SHOAL_*` variables describe the user's own cluster, so a cluster that a benchmark starts must ignore them. */
+function removeClusterVariables(): void {
+  for (const name of Object.keys(process.env)) if (name.startsWith('SHOAL_')) delete process.env[name]
+}
+
 async function run(suites: readonly Suite[], options: BenchOptions, asJson: boolean): Promise<number> {
   removeStaleFolders()
   const owner = new ProcessOwner()
@@ -71,6 +77,7 @@ async function run(suites: readonly Suite[], options: BenchOptions, asJson: bool
 }
 
 async function regressions(args: readonly string[]): Promise<number> {
+  removeClusterVariables()
   removeStaleFolders()
   const owner = new ProcessOwner()
   process.on('exit', () => owner.release())

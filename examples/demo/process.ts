@@ -18,7 +18,13 @@ export class DemoProcess {
   constructor(name: string) {
     this.name = name
     const file = join(import.meta.dirname, 'worker.ts')
-    this.#child = fork(file, { execArgv: ['--import', 'tsx'], stdio: ['ignore', 'inherit', 'inherit', 'ipc'] })
+    // Exported `SHOAL_*` variables describe the user's own cluster, so the demo's nodes must not inherit them.
+    const inherited = Object.entries(process.env).filter(([variable]) => !variable.startsWith('SHOAL_'))
+    this.#child = fork(file, {
+      env: Object.fromEntries(inherited),
+      execArgv: ['--import', 'tsx'],
+      stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
+    })
     this.#child.on('message', (report: Report) => {
       if (report.kind === 'member') this.memberReports.push(report)
       for (const listener of [...this.#onReport]) listener(report)

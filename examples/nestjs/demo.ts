@@ -18,7 +18,9 @@ process.once('exit', () => {
 
 /** Starts an application. Resolves when it is ready, with its gossip address or, for the gateway, its URL. */
 async function start(name: string, seeds = ''): Promise<{ readonly child: ChildProcess; readonly address: string }> {
-  const env = { ...process.env, SHOAL_BIND: '127.0.0.1:0', SHOAL_SEEDS: seeds, PORT: '0' }
+  // Exported `SHOAL_*` variables describe the user's own cluster, so the demo's nodes must not inherit them.
+  const inherited = Object.entries(process.env).filter(([variable]) => !variable.startsWith('SHOAL_'))
+  const env = { ...Object.fromEntries(inherited), SHOAL_BIND: '127.0.0.1:0', SHOAL_SEEDS: seeds, PORT: '0' }
   const child = fork(join(import.meta.dirname, name + extname(import.meta.filename)), { env })
   processes.push(child)
   const ended = once(child, 'exit').then(() => Promise.reject(new Error(`${name} exited before it was ready`)))
