@@ -1,18 +1,14 @@
 /**
  * Installs the packages of a fresh clone before `npm test`, the demos and the benchmarks. It prints only to stderr, so
  * that `npm run -s bench -- --json` prints only JSON. This file is plain JavaScript because it runs before `tsx` exists.
+ * The scripts of `package.json` run this file themselves, because `ignore-scripts=true` skips hooks such as `pretest`.
  */
 import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import { npmScript } from './npm-script.mjs'
 
 const ROOT = join(import.meta.dirname, '..')
-
-/**
- * npm writes the first file last, so an interrupted installation lacks it. The second one is missing after an
- * installation without the development dependencies.
- */
-const INSTALLED = ['node_modules/.package-lock.json', 'node_modules/tsx']
 
 /**
  * `--include=dev` overrides `NODE_ENV=production`. `--ignore-scripts` skips the build, because the demos and the
@@ -20,11 +16,20 @@ const INSTALLED = ['node_modules/.package-lock.json', 'node_modules/tsx']
  */
 const INSTALL = ['ci', '--include=dev', '--ignore-scripts', '--no-audit', '--no-fund']
 
-if (!INSTALLED.every((path) => existsSync(join(ROOT, path)))) {
-  // Windows can start the command `npm` only through a shell, so Node.js runs npm's own script.
-  const npm = process.env['npm_execpath']
+const npm = npmScript()
+const script = process.env['npm_lifecycle_event'] ?? 'test'
+
+/** `tsx` is missing after an installation without the development dependencies. */
+const required = ['node_modules/tsx']
+// Only npm writes this file. npm writes it last, so an interrupted installation lacks it. The demos and the benchmarks
+// accept the packages of pnpm and Yarn, but the tests need npm's folder layout and the `overrides` of `package.json`.
+if (npm !== undefined || script === 'test') required.push('node_modules/.package-lock.json')
+
+if (!required.every((path) => existsSync(join(ROOT, path)))) {
   if (npm === undefined) {
-    console.error('Run this script through npm, as in `npm test` or `npm run demo`.')
+    console.error(
+      `This clone needs npm to install its packages. Run \`npm run ${script}\`, which runs \`npm ci\` first.`,
+    )
     process.exit(2)
   }
   console.error('Installing the packages of this clone with `npm ci`. This happens only once.')

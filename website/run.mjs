@@ -5,6 +5,7 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { npmScript } from '../scripts/npm-script.mjs'
 
 const WEBSITE = import.meta.dirname
 const ROOT = join(WEBSITE, '..')
@@ -31,7 +32,7 @@ function installWebsite(npm) {
   writeFileSync(installed, lock)
 }
 
-const npm = process.env['npm_execpath']
+const npm = npmScript()
 if (npm === undefined) {
   console.error('Run this script through npm: `npm run docs` or `npm run docs:build`.')
   process.exit(2)

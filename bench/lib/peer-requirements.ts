@@ -78,7 +78,7 @@ async function prepareNpm({ folder, packages }: NonNullable<PeerRequirements['np
 
 function installedVersion(name: string): string {
   const { version } = readJson(resolve(PEERS_FOLDER, '../../node_modules', name, 'package.json'))
-  if (version === undefined) throw new Error(`the package ${name} is not installed; run npm ci`)
+  if (version === undefined) throw new Error(`the package ${name} is not installed; run npm ci --include=dev`)
   return `${name} ${version}`
 }
 

@@ -2,7 +2,7 @@
 FROM node:24-slim
 WORKDIR /app
 COPY package.json package-lock.json tsconfig.json ./
-RUN npm ci --ignore-scripts
+RUN npm ci --include=dev --ignore-scripts
 COPY src src
 COPY examples/deploy examples/deploy
 # Compile the programs now, because a TypeScript loader would take memory in every container.

@@ -15,7 +15,7 @@ import { BuiltPackage } from '../support/package/built-package.js'
 const ROOT = resolve(import.meta.dirname, '../..')
 const PAGE = 'docs/guide/databases.md'
 const LIBRARIES = join(import.meta.dirname, 'node_modules')
-const MISSING = existsSync(LIBRARIES) ? POSTGRES_MISSING : 'needs `npm ci --prefix test/databases`'
+const MISSING = existsSync(LIBRARIES) ? POSTGRES_MISSING : 'needs `npm ci --prefix test/databases --include=dev`'
 
 let built: BuiltPackage
 let compilation: { status: number | null; stdout: string }

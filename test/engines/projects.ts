@@ -44,7 +44,7 @@ export function writeProjects(folder: string): void {
 
   // In the guest, `npm ci` works offline from a cache in the base image. For that, lock files must have the URLs.
   const lock = 'npm install --package-lock-only --omit-lockfile-registry-resolved=false --ignore-scripts --no-audit'
-  const fillCache = 'npm ci --ignore-scripts --no-audit --no-update-notifier --cache ../base-image/npm'
+  const fillCache = 'npm ci --include=dev --ignore-scripts --no-audit --no-update-notifier --cache ../base-image/npm'
   write('base-image/Dockerfile', 'FROM node-base\nCOPY npm /root/.npm\n')
   run('shop', `${lock} ./shoal-*.tgz && ${fillCache} && cp -r node_modules/shoal/examples/deploy/kubernetes ../k8s`)
   run('repository', `${lock} && ${fillCache} && rm -r node_modules`)

@@ -153,7 +153,7 @@ describe.skipIf(!RELEASE_NAMES.every(isInHistory))('programs for released versio
     it('compiles the code of its manual and its examples', async ({ skip }) => {
       const cwd = folderOf(release)
       const lacksLibraries = existsSync(join(cwd, 'docs/guide/databases.md')) && !existsSync(DATABASE_LIBRARIES)
-      skip(lacksLibraries, 'needs `npm ci --prefix test/databases`')
+      skip(lacksLibraries, 'needs `npm ci --prefix test/databases --include=dev`')
       await writeFile(join(cwd, 'wrong.mts'), "import { createNode } from 'shoal'\ncreateNode({ clutter: 'shop' })")
       const compiler = join(ROOT, 'node_modules/tsc/bin/tsc')
       const { stdout } = await run(process.execPath, [compiler, '--pretty', 'false'], { cwd }).catch((error) => error)

@@ -48,7 +48,8 @@ const STEPS: Readonly<Record<string, (rest: string) => Promise<unknown> | undefi
       await cp(join(ROOT, from), join(image, to.endsWith('/') ? join(to, from) : to), { recursive: true, filter })
   },
   RUN: async (rest) => {
-    if (rest === 'npm ci --ignore-scripts') await symlink(join(ROOT, 'node_modules'), join(image, 'node_modules'))
+    if (rest === 'npm ci --include=dev --ignore-scripts')
+      await symlink(join(ROOT, 'node_modules'), join(image, 'node_modules'))
     else await promisify(execFile)('sh', ['-c', rest], { cwd: image })
   },
   CMD: async (rest) => {

@@ -18,7 +18,7 @@ const START_MS = 240_000
 /** The reason to skip a test of the example, or undefined if the example can run. */
 export const shopMissing: string | undefined = existsSync(join(EXAMPLE, 'node_modules/@electric-sql/pglite'))
   ? undefined
-  : 'needs `npm ci --ignore-scripts` in examples/shop'
+  : 'needs `npm ci --include=dev --ignore-scripts` in examples/shop'
 
 /** The arguments of `shoal publish` that start each drill, and those that end it. */
 export const DRILLS = {
