@@ -1,8 +1,12 @@
 import { defineConfig, type ViteUserConfig } from 'vitest/config'
 import { browserScript } from './scripts/plugins/text-imports.js'
+import { resetEnvironment } from './test/support/vitest/environment.js'
 import { fastImports } from './test/support/vitest/fast-imports.js'
 import FileOrder from './test/support/vitest/file-order.js'
 import { FAST, FULL_ONLY } from './test/support/vitest/suites.js'
+import { workerCount } from './test/support/vitest/worker-count.js'
+
+resetEnvironment()
 
 /** The fast suite: tests in virtual time, and a smoke set with real sockets and processes. */
 const config: ViteUserConfig = defineConfig({
@@ -18,11 +22,13 @@ const config: ViteUserConfig = defineConfig({
     pool: 'forks',
     // `finished-calls.test.ts` needs this flag from the start, because V8 keeps the decisions that earlier files caused.
     execArgv: ['--no-allocation-site-pretenuring'],
-    maxWorkers: 2,
+    maxWorkers: workerCount(),
     // These limits only guard against hanging. No test passes or fails by its speed.
     testTimeout: 120_000,
     hookTimeout: 120_000,
-    reporters: ['default', './test/support/vitest/plain-reporter.ts'],
+    setupFiles: ['./test/support/vitest/capture-warnings.ts', './test/support/vitest/defaults-mode.ts'],
+    // The reporter `minimal` prints only failing tests, with their output.
+    reporters: ['minimal', './test/support/vitest/progress-reporter.ts', './test/support/vitest/plain-reporter.ts'],
   },
 })
 export default config

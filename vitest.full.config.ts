@@ -1,5 +1,6 @@
 import { defineConfig, type TestProjectInlineConfiguration, type ViteUserConfig } from 'vitest/config'
 import { browserScript } from './scripts/plugins/text-imports.js'
+import { resetEnvironment } from './test/support/vitest/environment.js'
 import { fastImports } from './test/support/vitest/fast-imports.js'
 import FileOrder from './test/support/vitest/file-order.js'
 import {
@@ -13,6 +14,8 @@ import {
   RELEASE_ONLY,
   SMOKE,
 } from './test/support/vitest/suites.js'
+
+resetEnvironment()
 
 const IS_RELEASE = process.env['npm_lifecycle_event'] === 'test:release' || process.env['RELEASE_SUITE'] === '1'
 
@@ -55,6 +58,7 @@ const config: ViteUserConfig = defineConfig({
     // By default Vitest replaces style sheets with empty ones.
     css: true,
     pool: 'forks',
+    setupFiles: ['./test/support/vitest/defaults-mode.ts'],
     testTimeout: 600_000,
     hookTimeout: 300_000,
     reporters: ['default', './test/support/vitest/plain-reporter.ts'],

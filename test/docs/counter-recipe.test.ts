@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { transformSync } from 'esbuild'
 import { expect, it, onTestFinished } from 'vitest'
 import { defineService, method } from '../../src/index.js'
-import { createTestNetwork } from '../../src/testing/index.js'
+import { createTestNetwork } from '../support/nodes/test-network.js'
 
 it('the counter keeps the visits that arrive while its node shuts down', async () => {
   const guide = readFileSync(new URL('../../docs/guide/extending.md', import.meta.url), 'utf8')

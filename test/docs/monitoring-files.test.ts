@@ -7,7 +7,7 @@ import { z } from 'zod'
 import { defineService, method } from '../../src/index.js'
 import { INSTRUMENTS, prometheusName } from '../../src/metrics/instruments.js'
 import { runOnce } from '../../src/once/index.js'
-import { createTestNetwork } from '../../src/testing/index.js'
+import { createTestNetwork } from '../support/nodes/test-network.js'
 import { parseMetrics } from '../support/observability/prometheus.js'
 
 interface Rule {

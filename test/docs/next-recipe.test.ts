@@ -5,8 +5,8 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
 import { createGateway } from '../../src/http/index.js'
 import { defineService, method } from '../../src/index.js'
-import { createTestNetwork } from '../../src/testing/index.js'
 import { codeBlocks } from '../support/docs/code-blocks.js'
+import { createTestNetwork } from '../support/nodes/test-network.js'
 
 const PAGE = readFileSync(new URL('../../docs/guide/http.md', import.meta.url), 'utf8')
 const RECIPE = codeBlocks('', PAGE).find(({ code }) => code.startsWith('// app/api/'))!.code

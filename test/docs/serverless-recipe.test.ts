@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs'
 import { compileFunction } from 'node:vm'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { defineService, method } from '../../src/index.js'
-import { createTestNetwork, type TestClientOptions } from '../../src/testing/index.js'
 import { codeBlocks } from '../support/docs/code-blocks.js'
+import { createTestNetwork, type TestClientOptions } from '../support/nodes/test-network.js'
 
 const PAGE = readFileSync(new URL('../../docs/guide/clients.md', import.meta.url), 'utf8')
 const RECIPE = codeBlocks('', PAGE).find(({ code }) => code.startsWith('// handler.ts'))!.code

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { transformSync } from 'esbuild'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { currentCall, defineService, isRpcError, method, stream } from '../../src/index.js'
-import { createTestNetwork } from '../../src/testing/index.js'
+import { createTestNetwork } from '../support/nodes/test-network.js'
 
 const guide = readFileSync(new URL('../../docs/guide/load-balancing.md', import.meta.url), 'utf8')
 const start = guide.indexOf('const Cache')

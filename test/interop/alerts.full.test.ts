@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { defineService, method, RpcError, type ShoalNode } from '../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
+import { createTestNetwork, type TestNetwork } from '../support/nodes/test-network.js'
 import { isPromtoolMissing, Scrapes } from '../support/observability/fired-alerts.js'
 
 const contractOf = (input: z.ZodType) =>

@@ -1,7 +1,7 @@
 /** What a client has in common with a node besides stubs: `waitForServices`, `logger` and the debug profile. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { defineService, type Logger, method, type ShoalNode } from '../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
+import { createTestNetwork, type TestNetwork, WITHOUT_DEFAULTS } from '../support/nodes/test-network.js'
 
 const METHODS = { pay: method<[], string>() }
 const Bank = defineService('bank', { version: '1.0.0' }, METHODS)
@@ -66,7 +66,7 @@ describe.each([
     await expect(net.run(client.waitForServices([NextBank]))).rejects.toThrow('1.0.0')
   })
 
-  it('logs a service once, a call to another major version, and an outage once', async () => {
+  it('logs a service once, a call to another major version, and an outage once', WITHOUT_DEFAULTS, async () => {
     await a.provide(Bank, impl)
     const { logger, lines } = recordingLogger()
     const client = await net.client({ ...route, name: 'script', logger })

@@ -18,7 +18,7 @@ import {
   stream,
 } from '../../../src/index.js'
 import { cronCoordinator, keepOne, runOnce } from '../../../src/once/index.js'
-import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.js'
+import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../support/nodes/test-network.js'
 import { placesThatTakeFunctions } from '../../support/package/user-functions.js'
 
 /** `never` fits every signature. */

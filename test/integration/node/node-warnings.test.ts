@@ -3,7 +3,7 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { CertificateAuthority } from '../../../harness/certificates.js'
 import { createNode, defineService, method, ShoalError } from '../../../src/index.js'
 import { warnOfFault } from '../../../src/node/logging/fault-warnings.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
 import { until } from '../../support/until.js'
 
 let net: TestNetwork

@@ -1,7 +1,7 @@
 /** A consumer group whose `authorize` hook denies a single event, in virtual time. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import type { ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { createTestNetwork, type TestNetwork, WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
 
 let net: TestNetwork
 let shop: ShoalNode
@@ -30,13 +30,17 @@ beforeEach(async () => {
 })
 afterEach(() => net.close())
 
-it('reports a group that a denied event blocks, and turns the waiting events into dead letters', async () => {
-  await net.advance(65_000)
-  expect(faults).toMatchObject([{ code: 'GROUP_BEHIND', message: expect.stringContaining('UNAUTHORIZED') }])
-  await net.advance(240_000)
-  expect(handled).toEqual([])
-  expect(deadLetterReasons).toEqual(['no-member', 'no-member'])
-})
+it(
+  'reports a group that a denied event blocks, and turns the waiting events into dead letters',
+  WITHOUT_DEFAULTS,
+  async () => {
+    await net.advance(65_000)
+    expect(faults).toMatchObject([{ code: 'GROUP_BEHIND', message: expect.stringContaining('UNAUTHORIZED') }])
+    await net.advance(240_000)
+    expect(handled).toEqual([])
+    expect(deadLetterReasons).toEqual(['no-member', 'no-member'])
+  },
+)
 
 it('delivers all waiting events once the hook allows the denied event', async () => {
   isSuspended = false

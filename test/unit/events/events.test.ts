@@ -5,7 +5,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { currentCall, defineService, event, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { createTestNetwork, type TestNetwork, WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
 import { rejection } from '../../support/nodes/test-nodes.js'
 
 let net: TestNetwork
@@ -181,7 +181,7 @@ describe('a handler', () => {
     expect(faults).toEqual(["shoal.events.tick on 'b' failed: no luck"])
   })
 
-  it('runs inside the middleware of its node', async () => {
+  it('runs inside the middleware of its node', WITHOUT_DEFAULTS, async () => {
     const seen: string[] = []
     const d = await net.node({
       name: 'd',
@@ -339,7 +339,7 @@ describe('a subscription', () => {
     }
   })
 
-  it('can be stopped after its node has left or closed, even if a handler hangs', async () => {
+  it('can be stopped after its node has left or closed, even if a handler hangs', WITHOUT_DEFAULTS, async () => {
     const hanging = await b.subscribe('tick', () => new Promise(() => {}), { timeout: 3_600_000 })
     const idle = await b.subscribe('tock', logAs('b'))
     await net.settled()

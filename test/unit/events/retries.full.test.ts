@@ -1,7 +1,7 @@
 /** Redelivery to consumer groups with `retries`: the cases that need thousands of events or many virtual minutes. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { EventDelivery, ShoalNode, SubscribeOptions } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
 import { rejection } from '../../support/nodes/test-nodes.js'
 
 const MAILER: SubscribeOptions = { group: 'mailer', retries: 3 }

@@ -1,7 +1,7 @@
 /** Redelivery to consumer groups with `retries`, in virtual time: each event is handled even if single members fail. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { EventDelivery, ShoalNode, SubscribeOptions } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
 import { rejection } from '../../support/nodes/test-nodes.js'
 import { cases, itInFullSuite } from '../../support/suite-size.js'
 

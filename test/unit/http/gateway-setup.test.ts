@@ -4,7 +4,7 @@ import { z } from 'zod'
 import { createGateway } from '../../../src/http/index.js'
 import { defineService, isShoalError, method, type ShoalNode } from '../../../src/index.js'
 import { ShoalServer } from '../../../src/nestjs/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { createTestNetwork, type TestNetwork, WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
 
 const VERSION = { version: '1.0.0' }
 const Shop = defineService('shop', VERSION, {
@@ -32,7 +32,7 @@ describe('a route with a schema', () => {
     ['has no contract', 1, (provider) => provider.provide('shop', handlers)],
     ['is a Nest server with a version', 1, provideWithNest],
     ['has the contract', 0, (provider) => provider.provide(Shop, handlers)],
-  ])('whose provider starts later and %s causes %i fault(s)', async (_name, count, provide) => {
+  ])('whose provider starts later and %s causes %i fault(s)', WITHOUT_DEFAULTS, async (_name, count, provide) => {
     const faults: Error[] = []
     node.on('fault', (fault) => isShoalError(fault, 'CONTRACT_MISMATCH') && faults.push(fault))
     const gateway = createGateway(node, [Shop])

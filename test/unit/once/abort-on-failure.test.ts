@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import type { ShoalNode } from '../../../src/index.js'
 import { keepOne, type WorkContext } from '../../../src/once/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { createTestNetwork, type TestNetwork, WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
 
 let net: TestNetwork
 let node: ShoalNode
@@ -24,14 +24,18 @@ async function work({ signal }: WorkContext): Promise<void> {
   if (attempt > 3) await node.clock.sleep(1_000_000, { signal })
 }
 
-it.each([true, false])('with abortOnFailure: %s, that option decides whether failures abort', async (isSet) => {
-  const worker = await keepOne(node, 'relay', work, isSet ? { abortOnFailure: true } : {})
-  await net.until(() => signals.length === 4)
-  expect(signals.map(({ aborted }) => aborted)).toEqual([isSet, isSet, isSet, false])
-  expect(faults.map((message) => message.includes('abortOnFailure'))).toEqual([!isSet, !isSet, !isSet])
-  await net.run(worker.stop())
-  expect(signals[3]?.reason.message).toContain('the worker was stopped')
-})
+it.each([true, false])(
+  'with abortOnFailure: %s, that option decides whether failures abort',
+  WITHOUT_DEFAULTS,
+  async (isSet) => {
+    const worker = await keepOne(node, 'relay', work, isSet ? { abortOnFailure: true } : {})
+    await net.until(() => signals.length === 4)
+    expect(signals.map(({ aborted }) => aborted)).toEqual([isSet, isSet, isSet, false])
+    expect(faults.map((message) => message.includes('abortOnFailure'))).toEqual([!isSet, !isSet, !isSet])
+    await net.run(worker.stop())
+    expect(signals[3]?.reason.message).toContain('the worker was stopped')
+  },
+)
 
 it('a failure is reported even if an abort listener stops the worker', async () => {
   const stopOnAbort = ({ signal }: WorkContext): void => signal.addEventListener('abort', () => void worker.stop())

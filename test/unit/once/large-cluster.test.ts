@@ -4,7 +4,7 @@ import { randomInt, seededRandom } from '../../../src/base/random.js'
 import { cronCoordinator, keepOne, runOnce, type Worker } from '../../../src/once/index.js'
 import { LeaseTable } from '../../../src/once/lease-table.js'
 import { Roster } from '../../../src/once/roster.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
 import { FakeCluster } from './fake-cluster.js'
 
 let net: TestNetwork
@@ -123,6 +123,7 @@ describe('the standbys of a worker', () => {
 
   it.each([5, 200])('take over at once after a crash, and within a second after stop (%d nodes)', async (size) => {
     const { starts, workers } = await startWorkers(size)
+    expect(starts).toEqual(['n1'])
     cluster.setState('n1', 'dead')
     await net.until(() => starts.length === 2, { timeout: 50 })
     await net.advance(2_000)

@@ -8,7 +8,12 @@ import { cronCoordinator, keepOne, runOnce, type WorkContext, type Worker } from
 import { JOBS_MAX, JobLog } from '../../../src/once/job-log.js'
 import { ID_LENGTH_MAX, type Lease } from '../../../src/once/lease.js'
 import { LEASES_MAX, LeaseTable } from '../../../src/once/lease-table.js'
-import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.js'
+import {
+  createTestNetwork,
+  type TestNetwork,
+  type TestNodeOptions,
+  WITHOUT_DEFAULTS,
+} from '../../support/nodes/test-network.js'
 import { parseMetrics, sampleValue } from '../../support/observability/prometheus.js'
 import { WorkerLog } from './worker-log.js'
 
@@ -122,7 +127,7 @@ describe('runOnce', () => {
     expect(await net.run(runOnce(node, 'job', () => 1))).toMatchObject({ ran: false, reason: 'not-allowed' })
   })
 
-  it('aborts the signal when the node leaves, and makes leave wait for the work', async () => {
+  it('aborts the signal when the node leaves, and makes leave wait for the work', WITHOUT_DEFAULTS, async () => {
     const [a, b] = (await startAll('a', 'b')) as [ShoalNode, ShoalNode]
     await net.run(runOnce(b, 'first', () => {})) // from now on it takes part
     let reason: unknown
@@ -250,24 +255,28 @@ describe('keepOne', () => {
     expect(warnings).toEqual([])
   })
 
-  it('restarts work that returns or throws with exponential backoff, and emits a fault each time', async () => {
-    const node = await start('a')
-    const at: number[] = []
-    const work = (): void => {
-      at.push(Math.round(net.now() / 1_000))
-      if (at.length > 1) throw new Error('no mail server')
-    }
-    const worker = await keepOne(node, 'outbox', work)
-    await net.until(() => at.length === 5)
-    expect(at.slice(1).map((time, index) => time - (at[index] ?? 0))).toEqual([1, 2, 4, 8])
-    expect(faults.slice(0, 2)).toEqual([
-      "the work of keepOne 'outbox' returned; restarting it in 1000 ms. To stop what a failed attempt leaves running, set the option 'abortOnFailure'",
-      "the work of keepOne 'outbox' failed: no mail server; restarting it in 2000 ms. To stop what a failed attempt leaves running, set the option 'abortOnFailure'",
-    ])
-    await net.run(worker.stop())
-    await net.advance(60_000)
-    expect(at).toHaveLength(5)
-  })
+  it(
+    'restarts work that returns or throws with exponential backoff, and emits a fault each time',
+    WITHOUT_DEFAULTS,
+    async () => {
+      const node = await start('a')
+      const at: number[] = []
+      const work = (): void => {
+        at.push(Math.round(net.now() / 1_000))
+        if (at.length > 1) throw new Error('no mail server')
+      }
+      const worker = await keepOne(node, 'outbox', work)
+      await net.until(() => at.length === 5)
+      expect(at.slice(1).map((time, index) => time - (at[index] ?? 0))).toEqual([1, 2, 4, 8])
+      expect(faults.slice(0, 2)).toEqual([
+        "the work of keepOne 'outbox' returned; restarting it in 1000 ms. To stop what a failed attempt leaves running, set the option 'abortOnFailure'",
+        "the work of keepOne 'outbox' failed: no mail server; restarting it in 2000 ms. To stop what a failed attempt leaves running, set the option 'abortOnFailure'",
+      ])
+      await net.run(worker.stop())
+      await net.advance(60_000)
+      expect(at).toHaveLength(5)
+    },
+  )
 })
 
 it('cronCoordinator lets one node run a task, and remembers its key after the task has completed', async () => {

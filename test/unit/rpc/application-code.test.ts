@@ -3,7 +3,7 @@ import fastify from 'fastify'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { createGateway } from '../../../src/http/index.js'
 import { currentCall, defineService, method, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { createTestNetwork, type TestNetwork, WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
 
 const Shop = defineService(
   'shop',
@@ -78,7 +78,7 @@ describe.each(['use', 'useOutgoing'])('middleware in %s', (option) => {
     await next()
   }
 
-  it('is named in one warning when it drops results that a caller waits for', async () => {
+  it('is named in one warning when it drops results that a caller waits for', WITHOUT_DEFAULTS, async () => {
     await start({ [option]: [pass, timing, pass] })
     await net.run(web.stub(Shop).echo())
     await net.run(web.stub(Shop, { oneWay: true }).echo(1))

@@ -2,7 +2,7 @@
 import { PassThrough, Readable } from 'node:stream'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { defineService, type Middleware, method, stream } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { createTestNetwork, type TestNetwork, WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
 
 const Orders = defineService(
   'orders',
@@ -65,7 +65,7 @@ describe('middleware that catches the failure of a stream', () => {
     expect(await read([])).toEqual([])
   })
 
-  it('ends the stream normally with an empty value, a primitive or a writable stream', async () => {
+  it('ends the stream normally with an empty value, a primitive or a writable stream', WITHOUT_DEFAULTS, async () => {
     const logger = new PassThrough()
     const values = [undefined, null, [], 'logged', logger, new WritableStream()]
     const { read, dropped } = await start((_call, next) => next().catch(() => values.pop()))
@@ -82,7 +82,7 @@ describe('middleware that does not await next()', () => {
   it.each([
     ['saved', [fault]],
     [undefined, []],
-  ])('is reported only if it drops a result: %s', async (result, faults) => {
+  ])('is reported only if it drops a result: %s', WITHOUT_DEFAULTS, async (result, faults) => {
     const { orders, dropped, finish } = await start(correct, hasty, correct)
     await net.run(orders.echo(result))
     finish()
@@ -90,7 +90,7 @@ describe('middleware that does not await next()', () => {
     expect(dropped).toEqual(faults)
   })
 
-  it('is reported if it cuts off a stream', async () => {
+  it('is reported if it cuts off a stream', WITHOUT_DEFAULTS, async () => {
     const { read, dropped } = await start(correct, hasty, correct)
     await read([1])
     expect(dropped).toEqual([fault])

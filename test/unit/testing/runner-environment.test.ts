@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { runInNewContext } from 'node:vm'
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { SnapshotFile } from '../../../src/membership/seeds/snapshot-file.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
 
 let net: TestNetwork
 beforeEach(() => {

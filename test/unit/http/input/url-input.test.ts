@@ -7,9 +7,9 @@ import qs from 'qs'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import type { StandardSchemaV1 } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 import { startEcho } from '../../../support/http/http-echo.js'
 import { json } from '../../../support/http/http-shop.js'
+import { createTestNetwork, type TestNetwork, WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
 
 let net: TestNetwork
 beforeEach(() => {
@@ -86,7 +86,7 @@ describe('query strings', () => {
     expect(await (await routeWith('GET /', Search.strict()))('/?_=1')).toEqual(refusal('Unrecognized key'))
   })
 
-  it('a query that would be misread is refused with its cause', async () => {
+  it('a query that would be misread is refused with its cause', WITHOUT_DEFAULTS, async () => {
     const ask = await routeWith('DELETE /', Search)
     for (const [query, cause] of [
       ['filter[totl][gte]=1', "'filter[totl]' is unknown; the known keys are: tags, total"],

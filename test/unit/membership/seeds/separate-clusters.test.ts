@@ -1,7 +1,7 @@
 /** Nodes that share a seed list merge into one cluster after any partition. Runs in virtual time. */
-import { afterEach, it } from 'vitest'
+import { afterEach, expect, it } from 'vitest'
 import type { ShoalNode } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
 
 const WITHIN_MS = 20_000
 
@@ -25,6 +25,7 @@ async function untilOne(net: TestNetwork, nodes: readonly ShoalNode[]): Promise<
     .map(({ name }) => name)
     .sort()
     .join()
+  expect(nodes.map(namesSeenBy)).not.toContain(all)
   await net.until(() => nodes.every((node) => namesSeenBy(node) === all), { timeout: WITHIN_MS })
 }
 
@@ -84,7 +85,5 @@ it('an isolated node rejoins even if every member that it knew was replaced', as
   for (const name of old) net.crash(name)
   await net.advance(30_000)
   net.heal()
-  await net.until(() => [a, f].every((node) => node.members().filter((each) => each.state === 'alive').length === 2), {
-    timeout: WITHIN_MS,
-  })
+  await untilOne(net, [a, f])
 })

@@ -5,7 +5,7 @@ import { createGateway } from '../../../../src/http/index.js'
 import { createClient, defineService, method } from '../../../../src/index.js'
 import { resolveOptions } from '../../../../src/node/options/resolve-options.js'
 import { Rpc } from '../../../../src/rpc/index.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
+import { createTestNetwork, WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
 import { TestNodes } from '../../../support/nodes/test-nodes.js'
 
 const Vault = defineService('vault', { version: '1.0.0' }, { read: method<[], string>({ http: 'GET /read' }) })
@@ -133,7 +133,7 @@ it('a node applies inherited middleware, but ignores an inherited profile and a 
   expect([resolved.use, resolved.profile, resolved.allow]).toEqual([use, undefined, undefined])
 })
 
-it('a test node applies an inherited authorize, and warns of inherited middleware', async () => {
+it('a test node applies an inherited authorize, and warns of inherited middleware', WITHOUT_DEFAULTS, async () => {
   const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   onTestFinished(() => warn.mockRestore())
   await using net = createTestNetwork()

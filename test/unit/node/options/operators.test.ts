@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { NodeOptions, ShoalNode } from '../../../../src/index.js'
 import type { Environment } from '../../../../src/node/options/environment.js'
 import { resolveOptions } from '../../../../src/node/options/resolve-options.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { createTestNetwork, type TestNetwork, WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
 
 const TOKEN = 'operator-token-0123456789'
 const REFUSED = { code: 'UNAUTHORIZED', executed: 'no' }
@@ -58,7 +58,7 @@ describe('a call to shoal.node', () => {
     await expect(control('resume')).rejects.toMatchObject(REFUSED)
   })
 
-  it('is allowed for any caller by default', async () => {
+  it('is allowed for any caller by default', WITHOUT_DEFAULTS, async () => {
     await start({})
     expect(await control('drain')).toMatchObject({ drained: true })
   })
@@ -67,7 +67,7 @@ describe('a call to shoal.node', () => {
     ['anyone', {}],
     ['authorize', { authorize: (): boolean => true }],
     ['operators', { authorize: (): boolean => true, operators: {} }],
-  ])('for the report says that access depends on %s', async (access, options) => {
+  ])('for the report says that access depends on %s', WITHOUT_DEFAULTS, async (access, options) => {
     await start(options)
     expect(await control('report')).toMatchObject({ control: access })
   })

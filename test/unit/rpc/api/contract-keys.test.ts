@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest'
 import { z } from 'zod'
 import { createEdge } from '../../../../src/http/index.js'
 import { defineService, method, type ShoalNode, stream } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
 
 const Email = z.object({ email: z.string().toLowerCase() })
 const Users = defineService(

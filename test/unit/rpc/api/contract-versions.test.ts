@@ -1,7 +1,7 @@
 /** Which versions of a service the calls of a contract reach. */
 import { afterEach, describe, expect, it } from 'vitest'
 import { defineService, method, type ShoalNode, stream } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { createTestNetwork, type TestNetwork, WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
 import { rejection } from '../../../support/nodes/test-nodes.js'
 
 const contract = (version: string) =>
@@ -72,7 +72,7 @@ describe("with versions: 'major'", () => {
 })
 
 describe('without the option versions', () => {
-  it('a contract reaches all versions, and one fault reports each kind of mismatch', async () => {
+  it('a contract reaches all versions, and one fault reports each kind of mismatch', WITHOUT_DEFAULTS, async () => {
     const { web, faults } = await scene()
     expect(await reached(web, V1)).toEqual(['1.4.0', '2.0.0'])
     await reached(web, V2)

@@ -2,9 +2,9 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
 import { defineService, method, type ShoalNode } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 import { stopWatchingAttempts, watchAttempts } from '../../../sim/app/app-rollout-attempts.js'
 import { lines, runChecks } from '../../../support/cli/doctor-simulation.js'
+import { createTestNetwork, type TestNetwork, WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
 
 const contract = (version: string, versions?: 'compatible') =>
   defineService('users', { version, versions }, { get: method<[id: string], string>({ idempotent: true }) })
@@ -54,6 +54,7 @@ it.each([
   ['compatible', 'slow', []],
 ] as const)(
   'a hedge to an instance that changed its version during the call (%s)',
+  WITHOUT_DEFAULTS,
   async (versions, answer, faults) => {
     await using net = createTestNetwork()
     const [web, b] = [await start(net, 'web'), await start(net, 'b')]
@@ -92,7 +93,7 @@ it("with versions: 'compatible' in the contract, a rollback fails only the newer
 describe('shoal doctor', () => {
   const MISMATCH = "'web' called 'users' with version 1.0.0 of its contract, but 2.0.0 runs on 'a'"
 
-  it('gives the two contract versions as the cause of rejected calls', async () => {
+  it('gives the two contract versions as the cause of rejected calls', WITHOUT_DEFAULTS, async () => {
     await using net = createTestNetwork()
     const [web, a] = [await start(net, 'web'), await start(net, 'a')]
     const current = defineService('users', { version: '2.0.0' }, { get: method({ input: z.number() }) })
@@ -104,19 +105,23 @@ describe('shoal doctor', () => {
     )
   })
 
-  it.each(['the calls stop', 'the provider is rolled back'])('notes calls that succeed, until %s', async (end) => {
-    await using net = createTestNetwork()
-    const [web, a] = [await start(net, 'web'), await start(net, 'a')]
-    const registration = await provide(a.node, '2.0.0')
-    for (let calls = 0; calls < 3; calls++) {
-      await net.advance(40_000)
-      await net.run(web.node.stub(contract('1.0.0')).get('1'))
-    }
-    expect(await runChecks(net, web.node, a.node)).toEqual(lines(`note versions: ${MISMATCH}`))
-    if (end === 'the calls stop') await net.advance(61_000)
-    else await net.run(registration.stop().then(() => provide(a.node, '1.0.0')))
-    expect(await runChecks(net, web.node, a.node)).toEqual([])
-  })
+  it.each(['the calls stop', 'the provider is rolled back'])(
+    'notes calls that succeed, until %s',
+    WITHOUT_DEFAULTS,
+    async (end) => {
+      await using net = createTestNetwork()
+      const [web, a] = [await start(net, 'web'), await start(net, 'a')]
+      const registration = await provide(a.node, '2.0.0')
+      for (let calls = 0; calls < 3; calls++) {
+        await net.advance(40_000)
+        await net.run(web.node.stub(contract('1.0.0')).get('1'))
+      }
+      expect(await runChecks(net, web.node, a.node)).toEqual(lines(`note versions: ${MISMATCH}`))
+      if (end === 'the calls stop') await net.advance(61_000)
+      else await net.run(registration.stop().then(() => provide(a.node, '1.0.0')))
+      expect(await runChecks(net, web.node, a.node)).toEqual([])
+    },
+  )
 
   it('says nothing about a provider with a newer minor version', async () => {
     await using net = createTestNetwork()

@@ -1,7 +1,7 @@
 /** Whether a call is repeated when the caller and the providers disagree about `idempotent`. */
 import { afterEach, describe, expect, it } from 'vitest'
 import { defineService, method, type ShoalNode, type StubOptions } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { createTestNetwork, type TestNetwork, WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
 
 const contract = (idempotent: boolean) =>
   defineService('payments', { version: '1.0.0' }, { charge: method<[], string>({ idempotent }) })
@@ -67,7 +67,7 @@ describe.each(['crash', 'pause', 'hedge'] as const)(
       expect(runs).toEqual([0, 3])
     })
 
-    it('is repeated on providers without a contract', async () => {
+    it('is repeated on providers without a contract', WITHOUT_DEFAULTS, async () => {
       expect((await charge(['no contract', 'no contract', 'no contract'], event)).runs).toHaveLength(2)
     })
 

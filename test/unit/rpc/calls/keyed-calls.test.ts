@@ -1,7 +1,7 @@
 /** Calls with a `key`: every node routes a key to the same instance, as long as that instance responds. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { defineService, method, RpcError, type ShoalNode } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { createTestNetwork, type TestNetwork, WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
 
 const KEY = 'customer-7'
 let net: TestNetwork
@@ -42,7 +42,7 @@ it('every node routes a key to the same instance, even a node that provides the 
   for (const node of [...callers, ...shops]) expect(await add(node)).toBe(owner.name)
 })
 
-it('a contract that prefers the local instance does not move a key', async () => {
+it('a contract that prefers the local instance does not move a key', WITHOUT_DEFAULTS, async () => {
   const Carts = defineService('carts', { version: '1.0.0', localFirst: true }, { add: method<[], string>() })
   for (const node of shops) expect(await node.callCb(Carts, 'add', [], { key: KEY })).toBe(owner.name)
 })

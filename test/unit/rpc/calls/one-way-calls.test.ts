@@ -1,7 +1,7 @@
 /** The call option `oneWay`, on every calling function, and its conflicts with other options. */
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { type CallOptions, defineService, method, type ShoalNode, stream } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { createTestNetwork, type TestNetwork, WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
 import { rejection } from '../../../support/rpc/rpc-fakes.js'
 
 const Audit = defineService(
@@ -81,7 +81,7 @@ describe('timeout: 0', () => {
     ['a stub without a contract', () => web.stub<{ record(entry: string): void }>('audit', zero).record('a'), ofStub],
     ['a stub with all: true', () => web.stub(Audit, { all: true, ...zero }).record('a'), ofStub],
     ['the contract', () => web.stub(Audit).notify('a'), 'audit.notify has timeout: 0 in its contract'],
-  ])('in %s warns once, names oneWay, and still makes the calls', async (_, call, source) => {
+  ])('in %s warns once, names oneWay, and still makes the calls', WITHOUT_DEFAULTS, async (_, call, source) => {
     await call()
     await call()
     await net.advance(100)

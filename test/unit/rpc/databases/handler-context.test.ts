@@ -3,7 +3,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { Readable } from 'node:stream'
 import { describe, expect, it } from 'vitest'
 import { currentCall, defineService, detached, stream } from '../../../../src/index.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
+import { createTestNetwork, WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
 
 /** Records the tenant each time that it is started. */
 class Query {
@@ -61,7 +61,7 @@ describe.each(['local', 'remote'])('a %s handler', (placement) => {
     expect(query.tenants).toEqual(['north'])
   })
 
-  it('passes the store of enterWith neither to its caller nor to a later call', async () => {
+  it('passes the store of enterWith neither to its caller nor to a later call', WITHOUT_DEFAULTS, async () => {
     const store = new AsyncLocalStorage<string>()
     await using cluster = await start(() => {
       const inherited = store.getStore()

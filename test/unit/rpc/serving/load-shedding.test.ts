@@ -1,7 +1,7 @@
 /** Adaptive load shedding for handlers that queue for a resource, and limits of single methods. In virtual time. */
 import { afterEach, describe, expect, it } from 'vitest'
 import { defineService, method, type NodeOptions, type ShoalNode } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
 import { rejection } from '../../../support/nodes/test-nodes.js'
 import { goodput, type OpenLoad, pool, sendLoad, shareOf } from '../../../support/rpc/overload-scene.js'
 

@@ -1,7 +1,7 @@
 /** A node stops a service and provides another version while a call to the first version is on its way. */
 import { expect, it } from 'vitest'
 import { defineService, method } from '../../../../src/index.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
+import { createTestNetwork, WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
 
 function refunds(version: string, idempotent: boolean, versions?: 'compatible') {
   return defineService('refunds', { version, versions }, { refund: method<[], string>({ idempotent }) })
@@ -19,7 +19,7 @@ it.each([
   ['refuses a repeatable call if it is not idempotent', refunds('1.0.0', true), refunds('1.0.1', false), REFUSED],
   ['runs a call that it fits', refunds('1.1.0', true, 'compatible'), refunds('1.2.0', true), 'replacement'],
   ['runs a call that needs no version', refunds('1.1.0', false), refunds('1.0.0', false), 'replacement'],
-])('the replacement %s', async (_name, first, second, expected) => {
+])('the replacement %s', WITHOUT_DEFAULTS, async (_name, first, second, expected) => {
   await using net = createTestNetwork({ seed: 1, latencyMs: 5 })
   const [provider, caller] = [await net.node(), await net.node()]
   const registration = await provider.provide(first, { refund: () => 'first' })

@@ -1,7 +1,7 @@
 /** A provider ends the streams of a client that is gone, and keeps those of callers that are only slow or paused. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { type Client, currentCall, defineService, stream } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../../src/testing/index.js'
+import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../support/nodes/test-network.js'
 
 const Feed = defineService(
   'feed',
@@ -44,6 +44,7 @@ it.each([100, 600_000])('ends a stream with an item every %i ms within a minute 
   await open(client, ms)
   net.partition([client])
   net.crash(client)
+  expect(signal.aborted).toBe(false)
   await net.until(() => signal.aborted, { timeout: 60_000 })
 })
 
