@@ -10,6 +10,8 @@ import { parse } from './response-shape.js'
 /** A full method is stuck if nothing has finished for this long, and for this multiple of its slowest finished call. */
 const STUCK_MS = 10_000
 const STUCK_FACTOR = 10
+/** Fewer successes, such as one warm-up call, do not show how long the calls of a method usually take. */
+const SUCCESSES_MIN = 3
 
 /** The unfinished calls of one method, consumer group or ungrouped pattern in the whole cluster. */
 export interface UnfinishedSum extends Pick<UnfinishedCalls, 'kind' | 'name' | 'running' | 'oldestMs' | 'waiting'> {
@@ -49,6 +51,7 @@ const ROW_SHAPE = {
   dropped: 0,
   quietMs: null,
   slowestMs: null,
+  successes: null,
 }
 
 /** Drops invalid rows. Returns undefined if the value is not a list, because earlier versions send none. */
@@ -83,7 +86,9 @@ export function sumUnfinished(
 function sumByMethod(all: readonly Unfinished[], hasUnreported: boolean): UnfinishedSum[] {
   const methodOf = ({ kind, method }: Unfinished): string => (kind === 'service' ? method : '')
   const slowest = new Map(
-    groupBy(all, ({ method }) => method).map((rows) => [rows[0].method, maxOf(rows, 'slowestMs')]),
+    groupBy(all, ({ method }) => method)
+      .filter((rows) => rows.some(hasEnoughSuccesses))
+      .map((rows) => [rows[0].method, maxOf(rows, 'slowestMs')]),
   )
   const isOverdue = ({ method, quietMs }: Unfinished): boolean =>
     quietMs !== null && quietMs >= Math.max(STUCK_MS, STUCK_FACTOR * (slowest.get(method) ?? Number.POSITIVE_INFINITY))
@@ -116,6 +121,11 @@ function sumByMethod(all: readonly Unfinished[], hasUnreported: boolean): Unfini
       full: fullRows.length > 0 && full.waiting + full.dropped > 0 ? full : undefined,
     }
   })
+}
+
+/** A node of an earlier version reports no count, so one success is enough for such a node. */
+function hasEnoughSuccesses({ slowestMs, successes }: Unfinished): boolean {
+  return slowestMs !== null && (successes ?? SUCCESSES_MIN) >= SUCCESSES_MIN
 }
 
 function oneOf<const Value>(value: unknown, ...allowed: Value[]): Value | undefined {

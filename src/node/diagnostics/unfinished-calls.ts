@@ -27,8 +27,10 @@ export interface UnfinishedCalls {
   readonly fullLimit: 'own' | 'service' | null
   /** The time in which no call has started or finished. It is `null` if a running call may take any time. */
   readonly quietMs: number | null
-  /** The slowest finished call since the service started, or `null` until `SUCCESSES_MIN` calls have succeeded. */
+  /** The slowest finished call since the service started, or `null` if no call has succeeded. */
   readonly slowestMs: number | null
+  /** The number of successful calls. It is set together with `slowestMs`, but earlier versions omit it. */
+  readonly successes?: number | null
 }
 
 interface UnfinishedSources {
@@ -40,8 +42,6 @@ interface UnfinishedSources {
 type Target = Pick<UnfinishedCalls, 'kind' | 'name' | 'method' | 'from'>
 type Row = { -readonly [Name in keyof UnfinishedCalls]: UnfinishedCalls[Name] }
 
-/** Fewer successes, such as one warm-up call, do not show how long the calls of a method usually take. */
-const SUCCESSES_MIN = 3
 const NO_CALLS = { running: 0, oldestMs: null, waiting: 0, dropped: 0, fullLimit: null, quietMs: null, slowestMs: null }
 
 /** Returns at most `TRAFFIC_ROWS_MAX` rows, with full limits and waiting calls first. */
@@ -89,7 +89,10 @@ function addRunning(row: Row, call: IncomingCall, now: number): void {
   row.fullLimit ??= fullLimitOf(call)
   if (finished === undefined) return
   row.quietMs = quietMs === null || mayTakeAnyTime(call) ? null : Math.min(quietMs, ageMs, now - finished.lastAt)
-  if (finished.successes >= SUCCESSES_MIN) row.slowestMs = Math.max(row.slowestMs ?? 0, finished.slowestMs)
+  if (finished.successes > 0) {
+    row.slowestMs = Math.max(row.slowestMs ?? 0, finished.slowestMs)
+    row.successes = Math.max(row.successes ?? 0, finished.successes)
+  }
   row.dropped = Math.max(row.dropped, finished.refusedSince)
 }
 

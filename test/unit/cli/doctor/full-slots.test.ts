@@ -104,6 +104,18 @@ describe('a method whose slots are all taken', () => {
     expect(await check()).toEqual(lines('^note .*normal for long-running work'))
   })
 
+  it('counts the slowest call of an instance that has only one success', async () => {
+    await using net = createTestNetwork()
+    const { builds, check } = await startPool(net, { names: ['quick', 'slow'] })
+    await warmUp(net, () => builds.$with({ nodes: ['quick'] }).run(5))
+    await net.run(builds.$with({ nodes: ['slow'] }).run(3_000))
+    start(9, () => builds.run(HOUR))
+    await net.advance(29_000)
+    expect(await check()).toEqual(lines('^note .*normal for long-running work'))
+    await net.advance(2_000)
+    expect(await check()).toEqual(lines('^FAIL .*took 3 s'))
+  })
+
   it('counts the first item and the end of a stream as one success', async () => {
     await using net = createTestNetwork()
     const { web, worker, check } = await startPool(net)
