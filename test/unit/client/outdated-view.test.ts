@@ -258,6 +258,17 @@ test('only a filter that reads it fails on large metadata that the provider refu
   expect(await who(client, { where: ({ node }) => node === 'a' })).toBe('a')
 })
 
+test('a call fails without waiting for its deadline if a refreshed view still lacks the metadata for its filter', async () => {
+  const authorize: TestNodeOptions['authorize'] = ({ service }) => service === 'shop'
+  const { registration } = await start('a', { meta: { role: 'primary' } }, { authorize })
+  const client = await net.client()
+  registration.setMeta({ role: 'demoted', SHARDS })
+  await net.advance(11_000)
+  const startedAt = net.now()
+  expect(await who(client, { ...withRole('primary'), timeout: 1_000 })).toBe('NO_INSTANCES')
+  expect(net.now() - startedAt).toBeLessThan(500)
+})
+
 test('a client with via does not send an operation for another node to the forwarded node', async () => {
   await start('a')
   const client = await net.client({ via: 'a' })

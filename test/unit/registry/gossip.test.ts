@@ -242,6 +242,15 @@ describe('push/pull', () => {
     expect(recordSetsOf(joiner)).toEqual(recordSetsOf(seed))
   })
 
+  test('does not transfer records again that arrived before membership reported their node', () => {
+    const [a, b] = [newRegistry('a'), newRegistry('b')]
+    provideRunning(a, 'users')
+    const reply = () => decodeMessage(a.localState(b.localState(undefined)))
+    expect(reply()).toMatchObject({ sets: [{ node: 'a' }] })
+    b.handleMessage(takeBroadcast(a))
+    expect(reply()).toMatchObject({ sets: [] })
+  })
+
   test('answers an empty or invalid digest with all records', () => {
     const [a, b] = newCluster('a', 'b') as [Registry, Registry]
     provideRunning(a, 'users')

@@ -135,6 +135,28 @@ describe('a node that lacks a revision', () => {
     expect(takeEvents(b)).toEqual([])
   })
 
+  test('still asks a holder after thousands of other owners have died during their fetches', () => {
+    const { b } = announced()
+    for (let i = 0; i < 5_000; i++) {
+      const node = `crashed-${i}`
+      b.handleMember(member(node))
+      b.handleMessage(encodeMessage({ kind: 'announce', node, bootId: BOOT_1, rev: 1, holder: node }))
+      b.handleMember(member(node, { state: 'dead' }))
+    }
+    b.handleTick()
+    b.drain()
+    b.handleMessage(heldBy('c'))
+    expect(takeEvents(b)).toEqual(['sync c'])
+  })
+
+  test('neither forwards a repeated announcement without a holder nor starts another push/pull', () => {
+    const { b } = announced()
+    b.handleMessage(heldBy(undefined))
+    b.drain()
+    expect(b.handleMessage(heldBy(undefined)).fresh).toBe(false)
+    expect(takeEvents(b)).toEqual([])
+  })
+
   test('forwards an announcement of an older version, and starts a full push/pull with the owner', () => {
     const { b } = announced()
     expect(b.handleMessage(heldBy(undefined)).fresh).toBe(true)

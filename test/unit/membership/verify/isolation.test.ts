@@ -70,6 +70,16 @@ it.each(['ack', 'nack'] as const)('one %s since the last two probes is enough to
   expect(new Set(h.sent('dead').map(({ message }) => message.node))).toEqual(new Set(deadMembers(h)))
 })
 
+it('a reply over TCP ends the isolation, although no UDP reply arrives', () => {
+  const h = isolatedNode()
+  h.advanceUntil(() => h.swim.isUnanswered, 60_000)
+  h.clear()
+  h.advanceUntil(() => h.exchanges.length > 0, 60_000)
+  expect(h.swim.isUnanswered).toBe(true)
+  h.answer(h.exchanges[0]!, { type: 'ack', seqNo: h.sent('ping').at(-1)!.message.seqNo, payload: EMPTY_BYTES })
+  expect(h.swim.isUnanswered).toBe(false)
+})
+
 function deadMembers(h: SwimHarness): string[] {
   return PEERS.filter((name) => h.state(name) === 'dead')
 }

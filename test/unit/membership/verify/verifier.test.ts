@@ -330,6 +330,33 @@ it('after a long local stall, a member is verified again instead of being judged
   expect(h.events).toEqual([])
 })
 
+function withBusyB(): SwimHarness {
+  const h = withUnresponsiveB()
+  while (h.state('b') === 'alive') runFor(h, 10, { door: 'accepted' })
+  expect(h.swim.member('b')).toMatchObject({ state: 'suspect', busy: true })
+  h.clear()
+  return h
+}
+
+it('a local stall does not count toward the time for which a member may be busy', () => {
+  const h = withBusyB()
+  const { busyMs } = h.config
+  h.now += busyMs
+  h.swim.handleStall(busyMs)
+  runFor(h, busyMs / 2, { door: 'accepted' })
+  expect(h.state('b')).toBe('suspect')
+  runFor(h, busyMs, { door: 'accepted' })
+  expect(h.state('b')).toBe('dead')
+})
+
+it('a busy member is verified with a pause of several seconds between rounds', () => {
+  const h = withBusyB()
+  runFor(h, 20_000, { door: 'accepted', held: [] })
+  const sentAt = h.packets.filter(({ to }) => h.nameAt(to) === 'b').map(({ at }) => at)
+  const gapsMs = sentAt.slice(1).map((at, index) => at - sentAt[index]!)
+  expect(Math.max(...gapsMs)).toBeGreaterThan(2_000)
+})
+
 /** `c` declares `b` dead just after `d` has refuted a suspicion, as when a partition heals. */
 function withDoubtedVerdict(): SwimHarness {
   const h = withUnresponsiveB()

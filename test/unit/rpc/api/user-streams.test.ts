@@ -246,3 +246,26 @@ it('a chunk that the caller inspects and puts back before a retry arrives once',
   await new Promise((resolve) => body.once('data', (chunk) => resolve(body.pause().unshift(chunk))))
   expect(await net.run(node.callCb('files', 'put', [body]))).toBe('abc')
 })
+
+it('closes a stream argument only once when the reader of the result stream stops early', async () => {
+  const [reader, shop] = [await net.node(), await net.node()]
+  async function* echo(rows: AsyncIterable<string>) {
+    yield* rows
+  }
+  await shop.provide('shop', { echo })
+  await net.settled()
+  let closeCount = 0
+  const cursor: AsyncIterableIterator<string> = {
+    [Symbol.asyncIterator]: () => cursor,
+    next: () => net.sleep(10).then(() => ({ done: false, value: 'row' })),
+    async return() {
+      closeCount++
+      return { done: true, value: undefined }
+    },
+  }
+  const rows = reader.streamCb('shop', 'echo', [cursor])
+  await net.run(rows.next())
+  await net.run(rows.return())
+  await net.advance(1_000)
+  expect(closeCount).toBe(1)
+})

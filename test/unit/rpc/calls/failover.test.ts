@@ -70,6 +70,13 @@ describe('a call that failed on one instance', () => {
     expect(scripted.tried).toEqual(['a'])
   })
 
+  it('does not run again on the local instance if the remote handler threw, even if it is idempotent', async () => {
+    const instances = [candidate('a'), candidate('local', true)]
+    const { call, scripted } = callingUsers({ a: failure('REMOTE', 'yes', 'a'), local: 'from local' }, { instances })
+    expect(await rejection(call({ idempotent: true }))).toMatchObject({ code: 'REMOTE', node: 'a' })
+    expect(scripted.tried).toEqual(['a'])
+  })
+
   it.each(['DEADLINE_EXCEEDED', 'UNREACHABLE'] as const)(
     'includes the earlier refusals in its message if the last attempt ended in %s',
     async (code) => {
@@ -364,6 +371,16 @@ describe('a hedged call', () => {
       await result
     }
     expect(scripted.tried.join('')).toBe('ababababab' + 'b')
+  })
+
+  it('replaces a refused second attempt while the local instance is still running', async () => {
+    const instances = [candidate('local', true), candidate('a'), candidate('b')]
+    const script = { local: never, a: failure('DRAINING', 'no', 'a'), b: 'from b' }
+    const { call, scripted } = callingUsers(script, { instances })
+    const result = call({ idempotent: true, hedge: 50 })
+    await vi.advanceTimersByTimeAsync(50)
+    expect(scripted.tried).toEqual(['local', 'a', 'b'])
+    expect(await result).toBe('from b')
   })
 
   it('starts its second attempt in the async context of the caller, because the next instance may be local', async () => {

@@ -286,3 +286,16 @@ describe('with several instances', () => {
     await net.run(Promise.all(running))
   })
 })
+
+it('forgets the durations of a finished burst, even if a call waited first for the service and then for its method', async () => {
+  const [web, shop] = (await scene('web', 'shop')) as [ShoalNode, ShoalNode]
+  const sleep = (ms: number) => net.sleep(ms)
+  await shop.provide('one', { get: sleep, build: sleep }, { maxInFlight: 2, methods: { build: { maxInFlight: 1 } } })
+  await net.settled()
+  const call = (method: string, ms: number, timeout = 30_000) => web.callCb('one', method, [ms], { timeout })
+  const slowCalls = [call('build', 6_000), ...numbers(4).map(() => call('get', 1_000))]
+  await net.advance(500)
+  await net.run(Promise.all([...slowCalls, call('build', 10)]))
+  const quickCalls = await net.run(Promise.allSettled(numbers(10).map(() => call('get', 10, 500))))
+  expect(quickCalls.map(({ status }) => status)).toEqual(Array(10).fill('fulfilled'))
+})

@@ -109,3 +109,19 @@ it.each(['calls', 'streams'])('shares the slots of a service that is saturated w
   expect(net.now()).toBeLessThan(endAt - 800)
   await net.run(Promise.all(load))
 })
+
+it('starts a burst of streams as calls free their slots, although further calls are queued', async () => {
+  const web = await start(2)
+  let isLoaded = true
+  const load = Array.from({ length: 10 }, async () => {
+    while (isLoaded) await web.callCb('shop', 'save', [])
+  })
+  await net.advance(200)
+  const startedAt = net.now()
+  await net.run(Promise.all(Array.from({ length: 20 }, () => web.callCb('shop', 'save', [oneItem()]))))
+  const elapsedMs = net.now() - startedAt
+  isLoaded = false
+  await net.run(Promise.all(load))
+  // With one of the two slots, 20 streams of 10 ms each need a little over 200 ms.
+  expect(elapsedMs).toBeLessThan(300)
+})
