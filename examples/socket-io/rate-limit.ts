@@ -13,7 +13,7 @@ import { defineService, method, type ShoalNode } from '../../src/index.js'
 
 const ChatLimit = defineService(
   'chat-limit',
-  { version: '1.0.0' },
+  { version: '1.0.0', versions: 'major' }, // old and new servers send a user to the same node during a deploy
   {
     allow: method<[user: string], boolean>({ key: (user) => user }),
   },

@@ -35,7 +35,7 @@ export class ClusterClient {
 
   /** The view is empty until the first `refresh`. */
   constructor(settings: ClientSettings) {
-    const { cluster, keys, via, zone, runtime, versions = 'any' } = settings
+    const { cluster, keys, via, zone, runtime, versions = 'any', isCompatibleByDefault } = settings
     this.bootId = makeBootId(runtime.clock.wallMs(), runtime.random)
     this.#settings = settings
     this.gossip = new GossipClient(cluster, keys, runtime)
@@ -47,7 +47,7 @@ export class ClusterClient {
     const onFault = settings.onFault ?? warnOfFault
     this.directory =
       this.forwarded?.directory(onFault) ??
-      this.largeMeta.applyTo(directoryOf(this.#registry, { versions, zone }, onFault))
+      this.largeMeta.applyTo(directoryOf(this.#registry, { versions, isCompatibleByDefault, zone }, onFault))
   }
 
   get members(): readonly Member[] {

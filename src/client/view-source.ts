@@ -26,6 +26,8 @@ export interface ClientSettings {
   readonly isRecentOnly?: boolean
   readonly zone?: string | undefined
   readonly versions?: 'any' | 'major' | 'compatible'
+  /** Whether `versions` is `'compatible'` only because of `defaults`. */
+  readonly isCompatibleByDefault?: boolean | undefined
   /** Returns the number of calls in flight at a node. */
   readonly pending?: ((node: string) => number) | undefined
   /** Receives the faults about versions. Default: process warnings. */

@@ -10,7 +10,7 @@ import { fnv1a } from '../../base/fnv.js'
 import { ignoreRejection } from '../../base/promises.js'
 import { type Random, randomInt, shuffle } from '../../base/random.js'
 import type { SelectionPolicy } from '../../base/service-types.js'
-import { isCompatible } from '../../base/versions.js'
+import { isCompatible, isSameMajor } from '../../base/versions.js'
 import type { Instance } from '../records/record.js'
 
 /** A caller's filters and ordering preferences. */
@@ -189,6 +189,14 @@ export function matches(instance: Instance, { version, major, compatibleWith, wh
   if (compatibleWith !== undefined && !isCompatible(instance.version, compatibleWith)) return false
   if (version !== undefined && !satisfies(instance.version, version)) return false
   return where === undefined || isAccepted(instance, where)
+}
+
+/** Whether only its older minor version keeps an instance from serving the method. The user's filter is not run. */
+export function isSkippedAsOlder(instance: Instance, { compatibleWith, method, inZone }: SelectionWish): boolean {
+  const { version, weight, methods } = instance
+  if (compatibleWith === undefined || version === compatibleWith || method === undefined) return false
+  const isOlder = !isCompatible(version, compatibleWith) && isSameMajor(version, compatibleWith)
+  return isOlder && weight > 0 && methods.includes(method) && matches(instance, { inZone })
 }
 
 /** Runs the user's filter. Throws INVALID_ARGUMENT if the filter throws or is async. */

@@ -6,7 +6,7 @@ import { defineService, method, type NodeOptions, stream } from '../../../../src
 import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
 import { rejection } from '../../../support/nodes/test-nodes.js'
 
-const contract = (version: string, versions?: 'compatible') =>
+const contract = (version: string, versions?: NodeOptions['versions']) =>
   defineService(
     'users',
     { version, versions },
@@ -147,6 +147,19 @@ it("callCbAll names the needed major version if versions: 'major' excludes a nam
   expect(results).toMatchObject([{ error: { message: expect.stringMatching(/major version 2,.*1\.0\.0/) } }])
 })
 
-it('names the only value of `versions` that a contract accepts', () => {
-  expect(() => contract('1.0.0', 'any' as never)).toThrow("versions must be 'compatible', got 'any'")
+describe.each(['any', 'major', 'compatible'] as const)("on a node with versions: '%s'", (versions) => {
+  it.each([
+    ['1.1.0', 'major', ['1.0.0', '1.1.0']],
+    ['v1.1.0', 'major', ['1.0.0', '1.1.0']],
+    ['0.2.0', 'major', ['0.1.0']],
+    ['1.1.0', 'any', ['0.1.0', '1.0.0', '1.1.0', '2.0.0']],
+  ] as const)("a contract %s with versions: '%s' reaches %j without a fault", async (version, own, expected) => {
+    const { reached, faults } = await scene(['0.1.0', '1.0.0', '1.1.0', '2.0.0'], { versions })
+    expect(await reached(contract(version, own))).toEqual(expected)
+    expect(faults).toEqual([])
+  })
+})
+
+it('names the values of `versions` that a contract accepts', () => {
+  expect(() => contract('1.0.0', 'all' as never)).toThrow(/versions must be .*'any'.*'major'.*'compatible', got 'all'/)
 })
