@@ -83,6 +83,7 @@ export const DOCUMENTS: readonly Measurement[] = DOCUMENT_KINDS.map((what) =>
 export const MEASUREMENTS: readonly Measurement[] = [
   ...inBothBuilds(calls('production', { what: 'order', profile: 'production', turnCalls: 800, warmupTurns: 25 })),
   ...inBothBuilds(calls('minimal', { what: 'small', turnCalls: 8_000, warmupTurns: 8 })),
+  calls('keyed', { what: 'small', program: 'keyed.mjs', turnCalls: 6_000, warmupTurns: 8 }),
   calls('narrow-rows', { what: 'rows', turnCalls: 600, warmupTurns: 10 }),
   ...inBothBuilds(calls('local', { what: 'localRate', inFlight: 1, turnCalls: 40_000, warmupTurns: 5 })),
   ...inBothBuilds(calls('event', { what: 'small', program: 'events.mjs', turnCalls: 3_000, warmupTurns: 10 })),

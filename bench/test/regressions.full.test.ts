@@ -6,7 +6,7 @@ import { runRegressions } from '../regressions/command.js'
 import type { Ratios } from '../regressions/ratios.js'
 
 const COMMIT = '229a40d'
-const NAMES = ['production', 'narrow-rows', 'event', 'local-commonjs', 'join']
+const NAMES = ['production', 'keyed', 'narrow-rows', 'event', 'local-commonjs', 'join']
 
 it.skipIf(!isInHistory(COMMIT))('measures the working tree against an earlier release', async () => {
   const owner = new ProcessOwner()
