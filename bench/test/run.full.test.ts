@@ -1,12 +1,13 @@
 /** Tests the benchmark command in a real process. */
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { readdir, readFile } from 'node:fs/promises'
+import { readdir, readFile, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { resolve } from 'node:path'
+import { join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { promisify } from 'node:util'
 import { expect, it, onTestFinished, vi } from 'vitest'
+import { ProcessOwner } from '../../harness/process.js'
 import { createNode } from '../../src/index.js'
 import { type Result, tablesOf } from '../report/result.js'
 import { summaryOf } from '../report/summary.js'
@@ -142,6 +143,25 @@ it('a method after --seeds runs the load test of the shoal command', async () =>
   const { code, stdout } = await bench(...words, '--force')
   expect([code, ids]).toEqual([0, [7, 7]])
   expect(JSON.parse(stdout)).toMatchObject({ calls: 2, instances: [{ node: 'api', calls: 2 }] })
+})
+
+it('a load test routes its calls by the routingKey of a TypeScript script', async () => {
+  const common = { cluster: 'shop', bind: '127.0.0.1:0' }
+  await using first = await createNode(common)
+  await using second = await createNode({ ...common, seeds: [first.address] })
+  const reachedOwner: boolean[] = []
+  for (const node of [first, second])
+    await node.provide('rooms', {
+      read: (key: string) => reachedOwner.push(first.getNodes('rooms', { key })[0] === node.name),
+    })
+  await first.waitForServices(['rooms'], { min: 2 })
+  const owner = new ProcessOwner()
+  onTestFinished(() => owner.stop())
+  const script = join(owner.createFolder(), 'rooms.ts')
+  await writeFile(script, 'export default (n: number) => [String(n)]; export const routingKey = (room: string) => room')
+  const words = `--seeds ${first.address} --cluster shop rooms.read --force --rate 100 --duration 0.2`.split(' ')
+  const { code } = await bench(...words, '--script', script)
+  expect([code, reachedOwner]).toEqual([0, Array(20).fill(true)])
 })
 
 it('measures a running encrypted cluster without executing any service method', async () => {

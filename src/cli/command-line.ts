@@ -317,7 +317,10 @@ function defineCommands(cli: CAC, { argv, env, screen, settingsOf, withClient }:
       const options = parseLoadOptions(String(target), values.map(String), parsed, rawOption('file', parsed, argv))
       const script = rawOption('script', parsed, argv)
       const { importArguments } = await import('./load/load-arguments.js')
-      const argumentsOf = script === undefined ? options.argumentsOf : await importArguments(script)
+      const argumentsOf =
+        script === undefined
+          ? options.argumentsOf
+          : await importArguments(script, (text) => screen.note(`warning: ${text}`))
       const { loadTest } = await import('./load/load-test.js')
       return withClient(parsed, (client, settings) => {
         const callTimeoutMs = parsed['timeout'] === undefined ? undefined : settings.timeoutMs

@@ -5,12 +5,15 @@ import { serialize } from 'node:v8'
 import { tryOrUndefined } from '../../base/errors.js'
 import { describe, messageOf } from '../../base/names.js'
 import { decodeText, readBytes } from '../../node/options/setting-file.js'
+import { keyText } from '../../rpc/index.js'
 import { CliError } from '../cli-error.js'
 import { parseValue } from '../commands/call.js'
 import { jsonLine } from '../text.js'
 
 export interface Arguments {
   readonly values: readonly unknown[]
+  /** The affinity key, if a script exports `routingKey`. */
+  readonly key?: string | undefined
   /** The approximate size of the arguments in bytes. */
   readonly size: number
   /** Where the arguments come from, unless that is the command line. */
@@ -60,19 +63,27 @@ function parseLine(bytes: Buffer, origin: string): Arguments | undefined {
 }
 
 /** Throws a CliError if the module cannot be used. The source throws a CliError if the script fails for a call. */
-export async function importArguments(script: string): Promise<ArgumentSource> {
+export async function importArguments(script: string, warn: (text: string) => void): Promise<ArgumentSource> {
   const example = 'as in: export default (n) => [n]'
-  const { default: exported } = await import(pathToFileURL(script).href).catch((error: unknown) => {
+  const { default: exported, ...named } = await import(pathToFileURL(script).href).catch((error: unknown) => {
     throw new CliError('usage', `cannot load ${script}: ${messageOf(error)}`)
   })
   // TypeScript compiles `export default` to `exports.default` for CommonJS.
   const create = typeof exported === 'function' ? exported : exported?.default
   if (typeof create !== 'function')
     throw new CliError('usage', `the default export of ${script} must be a function, ${example}`)
+  // Node.js does not detect every named export of a CommonJS module.
+  const routingKey: unknown = named.routingKey ?? exported.routingKey
+  const keyOf = typeof routingKey === 'function' ? routingKey : undefined
+  if (routingKey !== undefined && keyOf === undefined)
+    warn(`the routingKey of ${script} is ignored: export a function, as in: export const routingKey = (id) => id`)
   return (call) => {
     const origin = `call ${call} of ${script}`
     const values: unknown = explained(origin, () => create(call), 'failed')
-    if (Array.isArray(values)) return { values, size: explained(origin, () => sizeOf(values)), origin }
+    if (Array.isArray(values)) {
+      const key = explained(`routingKey failed for ${origin}`, () => keyText(keyOf?.(...values)), 'failed')
+      return { values, key, size: explained(origin, () => sizeOf(values)), origin }
+    }
     if (values instanceof Promise) values.catch(() => {}) // A rejection must not hide the following error.
     const got = values instanceof Promise ? 'a promise' : describe(values)
     throw new CliError('usage', `${origin} returned ${got}, but must return an array of arguments, ${example}`)

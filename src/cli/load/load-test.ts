@@ -120,10 +120,12 @@ function providersOf(view: ClusterClient, { service, method, force }: LoadOption
   throw new CliError('failed', `${problem}, so a load test may change data: to run it anyway, add --force`)
 }
 
+type MethodFor = (key: string | undefined) => (...args: readonly unknown[]) => Promise<unknown>
+
 /** A client that also returns the node of each call. */
 class Caller {
   readonly #client: Client
-  readonly #method: (...args: readonly unknown[]) => Promise<unknown>
+  readonly #methodFor: MethodFor
   /** The trace of the call that has started last. */
   #trace: CallTrace | undefined
   readonly #onStart = (trace: unknown): void => {
@@ -140,19 +142,20 @@ class Caller {
       systemRuntime,
       {},
     )
-    return new Caller(client, client.stub(target.service, callOptions)[target.method] as never)
+    const stub = client.stub(target.service, callOptions)
+    return new Caller(client, (key) => (key === undefined ? stub : stub.$with({ key }))[target.method] as never)
   }
 
-  private constructor(client: Client, method: (...args: readonly unknown[]) => Promise<unknown>) {
+  private constructor(client: Client, methodFor: MethodFor) {
     this.#client = client
-    this.#method = method
+    this.#methodFor = methodFor
     subscribe(CALL_STARTS, this.#onStart)
   }
 
-  call({ values, origin = 'the call' }: Arguments): SentCall {
+  call({ values, key, origin = 'the call' }: Arguments): SentCall {
     this.#trace = undefined
     try {
-      const answer = this.#method(...values)
+      const answer = this.#methodFor(key)(...values)
       return { answer, nodes: (this.#trace as CallTrace | undefined)?.nodes ?? [] }
     } catch (error) {
       if (!(error instanceof RangeError)) throw error

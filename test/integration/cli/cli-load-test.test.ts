@@ -155,6 +155,34 @@ it('a script gets the number of each call, counting the warm-up', async () => {
 })
 
 it.each([
+  ['ids.mjs', 'export default (n) => [String(n)]; export const routingKey = (id) => BigInt(id)'],
+  ['ids.cjs', 'module.exports = Object.assign((n) => [String(n)], { routingKey: (id) => id })'],
+  ['compiled.cjs', 'exports.default = (n) => [String(n)]; exports.routingKey = (id) => id'],
+])('the routingKey of %s sends each call to the instance that owns its key', async (name, source) => {
+  const seed = await provider('api-1')
+  await provider('api-2')
+  await cluster.shoal([
+    ...'bench users.get --rate 200 --duration 0.1 --script'.split(' '),
+    await fileWith(source, name),
+  ])
+  expect(calls).toHaveLength(20)
+  expect(calls.map(({ node }) => node)).toEqual(calls.map(({ id }) => seed.getNodes(Users, { key: id })[0]))
+})
+
+it.each([
+  ['() => null', false],
+  ['"orders.created"', true],
+])('a script whose routingKey is %s runs, with a warning unless that is a function', async (source, warns) => {
+  await provider('api')
+  const script = await fileWith(`export default () => ["a"]; export const routingKey = ${source}`, 'ids.mjs')
+  const { code, err } = await cluster.shoal(['bench', 'users.get', '--duration', '0.1', '--script', script])
+  expect([code, calls.length, /warning: the routingKey .* is ignored/.test(err)]).toEqual([0, 1, warns])
+})
+
+it.each([
+  ['() => ["a"]; export const routingKey = (id) => id.room.name', 1, /routingKey failed for call 0 of /],
+  ['() => ["a"]; export const routingKey = async (id) => id', 1, /routingKey failed .* got a promise/],
+  ['() => [""]; export const routingKey = (id) => id', 1, /call 0 of .*key.* must be a string of 1 to/],
   ['(n) => { if (n > 1) throw new Error("no IDs left"); return ["a"] }', 1, /call 2 of .*: no IDs left/],
   ['async () => { throw new Error() }', 2, /returned a promise/],
   ['() => Array(1_000_000).fill(0)', 2, /has 1000000 arguments/],
