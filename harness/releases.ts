@@ -141,7 +141,8 @@ export async function bundleWorkingTree(entryPoints: readonly string[], folder: 
 
 async function bundleSource(entryPoints: readonly string[], folder: string): Promise<string> {
   await symlink(join(ROOT, 'node_modules'), join(folder, 'node_modules'), 'junction')
-  await writeFile(join(folder, 'all.ts'), entryPoints.map((path) => `export * from './${path}/index.js'\n`).join(''))
+  const files = entryPoints.map((path) => (path.endsWith('.js') ? path : `${path}/index.js`))
+  await writeFile(join(folder, 'all.ts'), files.map((file) => `export * from './${file}'\n`).join(''))
   await build({
     config: false,
     entry: { shoal: join(folder, 'all.ts') },

@@ -46,6 +46,7 @@ const ROW_SHAPE = {
   name: '',
   method: '',
   running: 0,
+  busiestKeyCalls: null,
   oldestMs: null,
   waiting: 0,
   dropped: 0,

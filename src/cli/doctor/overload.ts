@@ -1,4 +1,5 @@
-/** Explains the calls that a service refuses because of overload, for the `calls` check of `doctor`. */
+/** Explains the calls that a service refuses because of overload, or that time out, for the `calls` check of `doctor`. */
+import { describeHotKey, findHotKey } from '../hot-key.js'
 import { type Measured, summarize } from '../service-map/traffic-summary.js'
 import { groupBy, percent, quoteNames } from './finding.js'
 import { servedCalls, slowMethods } from './latency.js'
@@ -28,13 +29,19 @@ function isLoadFailure(code: string): boolean {
 }
 
 /** Returns the probable cause with its fix, or undefined if there is no evidence for any cause. */
-export function overloadCause(service: string, snapshot: Snapshot): string | undefined {
-  return (
-    missingInstances(service, snapshot) ??
-    dominantClient(service, snapshot) ??
-    starvedLoop(service, snapshot) ??
-    slowHandler(service, snapshot)
-  )
+export function overloadCause(
+  service: string,
+  failingNodes: readonly string[],
+  snapshot: Snapshot,
+): string | undefined {
+  const known =
+    missingInstances(service, snapshot) ?? dominantClient(service, snapshot) ?? starvedLoop(service, snapshot)
+  return hotKey(service, failingNodes, snapshot, known) ?? known ?? slowHandler(service, snapshot)
+}
+
+/** Like `overloadCause`, for calls that time out. */
+export function timeoutCause(service: string, failingNodes: readonly string[], snapshot: Snapshot): string | undefined {
+  return hotKey(service, failingNodes, snapshot) ?? slowMethods(servedCalls(snapshot, service))[0]
 }
 
 /** Describes the busiest event loop, the handler times and the largest callers, as far as they were measured. */
@@ -56,6 +63,23 @@ export function overloadMeasurements(service: string, snapshot: Snapshot): strin
     .filter(([caller]) => caller !== '')
     .map(([caller, share]) => `'${caller}' makes ${percent(share)} of the calls`)
   return [...loops.slice(0, 1), ...times.slice(0, LISTED_MAX), ...callers.slice(0, LISTED_MAX)]
+}
+
+/** The calls of a popular key pile up in any slowdown, so a `known` cause or a slow dependency is named first. */
+function hotKey(
+  service: string,
+  failingNodes: readonly string[],
+  snapshot: Snapshot,
+  known?: string,
+): string | undefined {
+  const unfinished = snapshot.reports
+    .flatMap(({ name, report }) => report.unfinished?.map((row) => ({ ...row, node: name })) ?? [])
+    .filter(({ kind, name }) => kind === 'service' && name === service)
+  const hot = findHotKey(unfinished, methodsOf(service, snapshot).flat(), failingNodes)
+  if (hot === undefined) return undefined
+  const text = `${describeHotKey(hot)} of '${service}.${hot.method}' on '${hot.node}'. All calls with one affinity key go to the same instance, so limit or speed up those calls, or split the key`
+  const first = known ?? slowMethods(servedCalls(snapshot, service).filter(({ row }) => row.to.name !== service))[0]
+  return first === undefined ? text : `${first}. In addition, ${text}`
 }
 
 function missingInstances(service: string, snapshot: Snapshot): string | undefined {

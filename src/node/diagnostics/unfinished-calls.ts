@@ -16,6 +16,8 @@ export interface UnfinishedCalls {
   /** For a group, the pattern of the running handlers. It is '' for waiting events, and for the kind `pattern`. */
   readonly method: string
   readonly running: number
+  /** The most running calls that share an affinity key. A key may be personal data, so only this count is reported. */
+  readonly busiestKeyCalls?: number | null
   readonly oldestMs: number | null
   /** The calls or events that are queued on this node. */
   readonly waiting: number
@@ -41,6 +43,8 @@ interface UnfinishedSources {
 
 type Target = Pick<UnfinishedCalls, 'kind' | 'name' | 'method' | 'from'>
 type Row = { -readonly [Name in keyof UnfinishedCalls]: UnfinishedCalls[Name] }
+/** The running calls of each row, by the hash of their affinity key. */
+type KeyCounts = Map<Row, Map<number, number>>
 
 const NO_CALLS = { running: 0, oldestMs: null, waiting: 0, dropped: 0, fullLimit: null, quietMs: null, slowestMs: null }
 
@@ -53,10 +57,15 @@ export function unfinishedCalls({ clock, rpc, events }: UnfinishedSources): Unfi
     if (!rows.has(key)) rows.set(key, { ...target, ...NO_CALLS })
     return rows.get(key) as Row
   }
+  const keyCounts: KeyCounts = new Map()
   for (const call of rpc.incomingCalls()) {
     if (call.group === undefined && isBuiltIn(call.service)) continue
     if (call.waiting?.slot !== undefined) rowOf(targetOf(call)).waiting++
-    else if (call.provided !== undefined) addRunning(rowOf(targetOf(call)), call, now)
+    else if (call.provided !== undefined) {
+      const row = rowOf(targetOf(call))
+      addRunning(row, call, now)
+      countKey(row, call, keyCounts)
+    }
   }
   for (const { service, method, parent } of rpc.queuedCalls()) {
     if (!isBuiltIn(service)) rowOf({ kind: 'service', name: service, method, from: callerOf(parent) }).waiting++
@@ -94,6 +103,15 @@ function addRunning(row: Row, call: IncomingCall, now: number): void {
     row.successes = Math.max(row.successes ?? 0, finished.successes)
   }
   row.dropped = Math.max(row.dropped, finished.refusedSince)
+}
+
+/** Streams and long polls do not count, because many readers of one key are normal. */
+function countKey(row: Row, { keyHash, output, watchesDrain }: IncomingCall, keyCounts: KeyCounts): void {
+  if (keyHash === undefined || output !== undefined || watchesDrain) return
+  const counts = keyCounts.get(row) ?? new Map<number, number>()
+  const count = (counts.get(keyHash) ?? 0) + 1
+  keyCounts.set(row, counts.set(keyHash, count))
+  row.busiestKeyCalls = Math.max(row.busiestKeyCalls ?? 0, count)
 }
 
 function fullLimitOf({ source: { subscriber }, methodLoad, provided }: IncomingCall): Row['fullLimit'] {

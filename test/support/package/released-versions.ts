@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { basename, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { bundleRelease, commitOf } from '../../../harness/releases.js'
+import type * as responses from '../../../src/cli/doctor/responses.js'
 import type * as http from '../../../src/http/index.js'
 import type * as current from '../../../src/index.js'
 import type * as nestjs from '../../../src/nestjs/index.js'
@@ -47,6 +48,11 @@ export function importReleaseWithGateway(release: string): Promise<Shoal & Pick<
 /** Like `importRelease`, with `shoal/nestjs` in the same bundle. The first release does not have that add-on. */
 export function importReleaseWithNest(release: string): Promise<Shoal & typeof nestjs> {
   return importEntryPoints(release, ['src', 'src/nestjs'])
+}
+
+/** Imports the code with which the CLI of a release reads the responses of nodes. */
+export function importReleasedResponses(release: string): Promise<typeof responses> {
+  return importEntryPoints(release, ['src/cli/doctor/responses.js'])
 }
 
 async function importEntryPoints<Exports>(release: string, entryPoints: readonly string[]): Promise<Exports> {
