@@ -87,6 +87,7 @@ export const SIMULATIONS: readonly Simulation[] = [
       '--cache FILE': 'Reuse the results without load shedding.',
       '--batches': 'Run low-priority batches, and report each priority.',
       '--length N': 'With --batches, make each batch N times as long.',
+      '--keys': 'Run workloads with affinity keys, and compare them with 1.5.0.',
     },
   },
   {
