@@ -30,7 +30,7 @@ const CLIENT_METHOD = `
 
 /** Edits the extracted source of a commit. Does nothing if its test network already has clients. */
 export async function addTestClients(sourceFolder: string): Promise<void> {
-  if ((await readFile(join(sourceFolder, TEST_NETWORK), 'utf8')).includes('async client(')) return
+  if ((await readFile(join(sourceFolder, TEST_NETWORK), 'utf8')).includes(' client(options')) return
 
   async function edit(path: string, text: string, replacement: string, imports: string): Promise<void> {
     const source = await readFile(join(sourceFolder, path), 'utf8')
