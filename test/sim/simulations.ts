@@ -87,8 +87,14 @@ export const SIMULATIONS: readonly Simulation[] = [
       '--cache FILE': 'Reuse the results without load shedding.',
       '--batches': 'Run low-priority batches, and report each priority.',
       '--length N': 'With --batches, make each batch N times as long.',
-      '--keys': 'Run workloads with affinity keys, and compare them with 1.5.0.',
     },
+  },
+  {
+    name: 'hot-keys',
+    file: 'workloads/workload-key-seeds.ts',
+    summary: 'Load shedding of calls with affinity keys',
+    runsFromSource: true,
+    options: { '--all': 'List every workload.' },
   },
   {
     name: 'zones',

@@ -6,7 +6,7 @@
  * `--all` prints every workload. `--cache FILE` keeps the results of the runs without load shedding in a file. Delete
  * the file after a change that can affect those runs. `--basic` leaves out impatient callers and long surges.
  * `--batches` runs workloads with low-priority batches instead (`workload-batch-report.ts`), and `--length 10` makes
- * those batches ten times as long. `--keys` runs workloads with affinity keys instead (`workload-key-report.ts`).
+ * those batches ten times as long.
  *
  * Under a lasting overload, shedding keeps the median latency low, but the slowest tenth of the answers can still take
  * most of their timeout.
@@ -14,7 +14,6 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import { judgeBatches } from './workload-batch-report.js'
-import { judgeKeys } from './workload-key-report.js'
 import { generateVariedWorkload, generateWorkload } from './workload-plan.js'
 import { countEach, describeTally, describeWorkload, dimensionsOf, timeline } from './workload-report.js'
 import { runWorkload } from './workload-run.js'
@@ -27,7 +26,6 @@ const { values, positionals } = parseArgs({
     all: { type: 'boolean' },
     cache: { type: 'string' },
     batches: { type: 'boolean' },
-    keys: { type: 'boolean' },
     length: { type: 'string', default: '1' },
   },
   allowPositionals: true,
@@ -35,8 +33,6 @@ const { values, positionals } = parseArgs({
 const [from = 1, to = from] = positionals.map(Number)
 if (!Number.isInteger(from) || !Number.isInteger(to) || to < from)
   throw new Error(`expected a first and a last seed, such as 1 100, got ${positionals.join(' ')}`)
-
-if (values.keys === true) process.exit((await judgeKeys(from, to, values.all === true || from === to)) ? 0 : 1)
 
 if (values.batches === true) {
   const length = Number(values.length)

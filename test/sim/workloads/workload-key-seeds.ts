@@ -1,5 +1,8 @@
-/** Compares workloads with affinity keys on the working tree and on a release whose load shedding ignores keys. */
-import { isDeepStrictEqual } from 'node:util'
+/**
+ * Compares workloads with affinity keys on the working tree and on a release whose load shedding ignores keys:
+ * `npm run sim -- hot-keys 1 300`. It prints the harmed workloads and the totals, and exits with 1 if it misses a target.
+ */
+import { isDeepStrictEqual, parseArgs } from 'node:util'
 import { importBuild } from '../releases/builds.js'
 import { generateKeyWorkload, KEY_PATTERNS } from './workload-key-plan.js'
 import { HOT_KEY, type KeyResult, runKeyWorkload } from './workload-key-run.js'
@@ -15,8 +18,15 @@ const UNKEYED_INTERVAL = 6
 const countServed = (results: readonly KeyResult[]): number => results.filter(({ error }) => !error).length
 const percent = (share: number): string => `${(100 * share).toFixed(2)} %`
 
+Error.stackTraceLimit = 0 // Stack traces would only slow the simulation down.
+const { values, positionals } = parseArgs({ options: { all: { type: 'boolean' } }, allowPositionals: true })
+const [first = 1, last = first] = positionals.map(Number)
+if (!Number.isInteger(first) || !Number.isInteger(last) || last < first)
+  throw new Error(`expected a first and a last seed, such as 1 300, got ${positionals.join(' ')}`)
+process.exitCode = (await judgeKeys(first, last, values.all === true || first === last)) ? 0 : 1
+
 /** Prints the results, and returns whether they meet the targets. */
-export async function judgeKeys(from: number, to: number, printsAll: boolean): Promise<boolean> {
+async function judgeKeys(from: number, to: number, printsAll: boolean): Promise<boolean> {
   const createCurrent = (await importBuild()).shoal.createTestNetwork
   const createBaseline = (await importBuild(BASELINE)).shoal.createTestNetwork
   const runs: { pattern: string; current: KeyResult[]; baseline: KeyResult[]; loss: number }[] = []
