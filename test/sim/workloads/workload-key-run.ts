@@ -7,6 +7,10 @@ import { DISTRIBUTIONS, describeFailure, Pool } from './workload-run.js'
 export const HOT_KEY = 'hot'
 const DURATION_MS = 30_000
 
+interface Rooms {
+  edit(key: string, ms: number): Promise<void>
+}
+
 export interface KeyResult {
   readonly key: string
   readonly tookMs: number
@@ -27,10 +31,10 @@ export async function runKeyWorkload(
   const intervalMs = ((pattern === 'bursts' ? burstCalls : 1) * latencyMs) / (utilization * slots)
   const call = async (key: string): Promise<KeyResult> => {
     const startedAt = net.now()
-    const args = [key, latencyMs * DISTRIBUTIONS[distribution](random)]
+    const ms = latencyMs * DISTRIBUTIONS[distribution](random)
     const options = { timeout: timeoutMs, key: sendsKeys ? key : undefined }
-    const caller = callers[randomInt(random, callers.length)]!
-    const error = await caller.callCb('rooms', 'edit', args, options).then(() => undefined, describeFailure)
+    const rooms = callers[randomInt(random, callers.length)]!.stub<Rooms>('rooms', options)
+    const error = await rooms.edit(key, ms).then(() => undefined, describeFailure)
     return { key, tookMs: net.now() - startedAt, error }
   }
   const calls: Promise<KeyResult>[] = []
@@ -42,10 +46,7 @@ export async function runKeyWorkload(
 }
 
 /** Starts the instance, and returns its callers. */
-async function deploy(
-  net: TestNetwork,
-  { pattern, slots, callers }: KeyWorkload,
-): Promise<Pick<ShoalNode, 'callCb'>[]> {
+async function deploy(net: TestNetwork, { pattern, slots, callers }: KeyWorkload): Promise<Pick<ShoalNode, 'stub'>[]> {
   // Handlers that outlive their calls are expected, and would print a warning.
   const startNode = async (): Promise<ShoalNode> => (await net.node()).on('fault', () => {})
   const pools = new Map<string, Pool>()

@@ -51,7 +51,7 @@ function callee(hello: Partial<Hello> = {}) {
     })
   const greet = (): void => send(FrameKind.hello, 0, (writer) => encodeHello(writer, { ...HELLO, ...hello }))
   greet()
-  return { session, seen, counters, request, greet }
+  return { session, seen, counters, request, greet, send }
 }
 
 /** Builds headers without the validation that a real caller applies. */
@@ -119,6 +119,15 @@ describe('a remote caller', () => {
   ])('is disconnected before any handler runs if it sends %s', (_what, entries) => {
     const { session, seen, counters, request } = callee()
     request({ headers: headersOf(entries) })
+    expect([session.state, counters.get('bad-request'), seen]).toEqual(['failed', 1, []])
+  })
+
+  it('is disconnected before any handler runs if it truncates the hash of a key', () => {
+    const { session, seen, counters, send } = callee()
+    send(FrameKind.request, 1, (writer) => {
+      encodeRequestHead(writer, { cast: false, ttlMs: 1_000, methodId: 0, names: NAMES, headers: {}, keyHash: 7 })
+      writer.length--
+    })
     expect([session.state, counters.get('bad-request'), seen]).toEqual(['failed', 1, []])
   })
 

@@ -49,6 +49,7 @@ const request: RequestHead = {
   methodId: 3,
   names: { service: 'users', method: 'get' },
   headers: { traceparent: '00-ab', x: '' },
+  keyHash: 0xffff_ffff,
 }
 
 const cases = {
