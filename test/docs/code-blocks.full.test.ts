@@ -24,6 +24,7 @@ const ENTRY_POINTS = {
   'shoal/http': 'src/http/index.ts',
   'shoal/nestjs': 'src/nestjs/index.ts',
   'shoal/once': 'src/once/index.ts',
+  'shoal/keyed': 'src/keyed/index.ts',
   'shoal/socket.io': 'src/socket-io/index.ts',
   'shoal/swim': 'src/swim/index.ts',
   'shoal/testing': 'src/testing/index.ts',

@@ -1,0 +1,165 @@
+/**
+ * The keys that are in memory. The table evicts unused keys, and drops the keys that move to another instance. Its timer
+ * and its listener exist only while it has keys, so a `keyedState` needs no closing.
+ */
+import { inIsolatedContext } from '../base/async-context.js'
+import { LinkedList, type ListNode } from '../base/linked-list.js'
+import type { Contract, ShoalNode } from '../index.js'
+import { Entry, type EntryContext } from './entry.js'
+import { closedError } from './errors.js'
+import type { Limits } from './options.js'
+import type { Store } from './store.js'
+
+const TICK_MS = 250
+/** An unused key is evicted after this time, or after `maxAge` if that is longer. */
+const UNUSED_MS = 60_000
+/** Routing a key ranks all instances. One turn of the event loop handles at most this many keys and instances. */
+const TURN_MAX = { keys: 100, instances: 5_000 } as const
+
+interface Slot<State, Key extends string | number> {
+  readonly entry: Entry<State, Key>
+  readonly list: LinkedList<Slot<State, Key>>
+  usedAt: number
+}
+
+export class EntryTable<State, Key extends string | number> {
+  readonly #node: ShoalNode
+  readonly #service: Contract
+  readonly #context: EntryContext<State, Key>
+  /** Each slot is also in one of the two lists. */
+  readonly #slots = new Map<string, ListNode<Slot<State, Key>>>()
+  readonly #inUse = new LinkedList<Slot<State, Key>>()
+  /** The least recently used key comes first. */
+  readonly #unused = new LinkedList<Slot<State, Key>>()
+  #phase: 'empty' | 'running' | 'closed' = 'empty'
+  /** The nodes and weights of the instances at the latest `service` event. */
+  #instances: string | undefined
+  #needsRouting = false
+  #isRouting = false
+
+  constructor(node: ShoalNode, service: Contract, store: Store<State, Key>, limits: Limits) {
+    this.#node = node
+    this.#service = service
+    this.#context = {
+      service: service.name,
+      clock: node.clock,
+      store,
+      limits,
+      onUseChange: (entry) => this.#refile(entry),
+    }
+  }
+
+  /** Returns the entry of a key, to which the caller must pass a request at once. Throws CLOSED. */
+  open(key: Key, now: number = this.#node.clock.now()): Entry<State, Key> {
+    const slot = this.#slots.get(String(key))
+    if (slot !== undefined) {
+      slot.value.usedAt = now
+      slot.value.list.moveToEnd(slot)
+      return slot.value.entry
+    }
+    if (this.#phase === 'closed') throw closedError()
+    const entry = new Entry(key, this.#isFirstChoice(key), this.#context)
+    this.#add(entry, this.#inUse)
+    if (this.#phase === 'empty') void inIsolatedContext(() => this.#run())
+    return entry
+  }
+
+  stats(): Record<'keys' | 'queued' | 'feeds', number> {
+    const stats = { keys: this.#slots.size, queued: 0, feeds: 0 }
+    for (const { value } of this.#inUse) {
+      stats.queued += value.entry.updates.size
+      stats.feeds += value.entry.watchers.size
+    }
+    return stats
+  }
+
+  /** Moves an entry to the list in which it belongs, or evicts it. */
+  #refile(entry: Entry<State, Key>): void {
+    const slot = this.#slots.get(String(entry.key))
+    if (slot?.value.entry !== entry) return
+    const list = entry.isInUse ? this.#inUse : this.#unused
+    if (!entry.isInUse && !entry.isFirstChoice) this.#remove(slot)
+    else if (list !== slot.value.list) {
+      slot.value.list.remove(slot)
+      this.#add(entry, list)
+      this.#evict()
+    }
+  }
+
+  #add(entry: Entry<State, Key>, list: LinkedList<Slot<State, Key>>): void {
+    this.#slots.set(String(entry.key), list.add({ entry, list, usedAt: this.#node.clock.now() }))
+  }
+
+  #remove(slot: ListNode<Slot<State, Key>>): void {
+    slot.value.list.remove(slot)
+    this.#slots.delete(String(slot.value.entry.key))
+  }
+
+  #evict(): void {
+    const { maxKeys, maxAge } = this.#context.limits
+    const expiredBefore = this.#node.clock.now() - Math.max(UNUSED_MS, maxAge)
+    for (const slot of this.#unused) {
+      if (this.#unused.size <= maxKeys && slot.value.usedAt >= expiredBefore) return
+      this.#remove(slot)
+    }
+  }
+
+  async #run(): Promise<void> {
+    this.#phase = 'running'
+    this.#instances = undefined
+    this.#node.on('service', this.#handleService)
+    while (this.#phase === 'running') {
+      if (await this.#node.clock.sleep(TICK_MS)) this.#tick()
+      else this.#close()
+    }
+    this.#node.off('service', this.#handleService)
+  }
+
+  #tick(): void {
+    const now = this.#node.clock.now()
+    for (const { value } of this.#inUse) value.entry.handleTick(now)
+    this.#evict()
+    if (this.#slots.size === 0) this.#phase = 'empty'
+  }
+
+  #close(): void {
+    this.#phase = 'closed'
+    for (const slot of this.#slots.values()) {
+      this.#remove(slot)
+      slot.value.entry.close()
+    }
+  }
+
+  readonly #handleService = ({ type, instance }: { type: string; instance: { service: string } }): void => {
+    if (instance.service !== this.#service.name) return
+    const instances = this.#node
+      .getInstances(this.#service, { key: 0 })
+      .map(({ node, weight }) => [node, weight])
+      .join()
+    // Frequent updates of `meta` move no key.
+    if (type === 'update' && instances === this.#instances) return
+    this.#instances = instances
+    this.#needsRouting = true
+    if (!this.#isRouting) void inIsolatedContext(() => this.#routeKeys())
+  }
+
+  /** Checks the first choice of every key, and starts again if the instances have changed in the meantime. */
+  async #routeKeys(): Promise<void> {
+    this.#isRouting = true
+    while (this.#needsRouting) {
+      this.#needsRouting = false
+      const instances = this.#node.getNodes(this.#service).length
+      const keysPerTurn = Math.min(TURN_MAX.keys, Math.ceil(TURN_MAX.instances / instances))
+      for (const [index, name] of [...this.#slots.keys()].entries()) {
+        const entry = this.#slots.get(name)?.value.entry
+        entry?.handleRouting(this.#isFirstChoice(entry.key))
+        if ((index + 1) % keysPerTurn === 0) await this.#node.clock.sleep(0)
+      }
+    }
+    this.#isRouting = false
+  }
+
+  #isFirstChoice(key: Key): boolean {
+    return this.#node.getNodes(this.#service, { key })[0] === this.#node.name
+  }
+}

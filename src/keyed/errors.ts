@@ -1,0 +1,30 @@
+/** The errors with which reads, updates and feeds fail. They never name the key, which can be personal data. */
+import { RpcError, ShoalError } from '../base/errors.js'
+import { messageOf } from '../base/names.js'
+
+type FailureCode = 'OVERLOADED' | 'UNAVAILABLE' | 'DEADLINE_EXCEEDED' | 'CANCELLED' | 'CONNECTION_LOST'
+
+/**
+ * The error names the service, so a handler that throws it has failed, as after a nested call. Without the service, it
+ * would count as a refusal, and the caller would send a busy key to a second instance.
+ */
+export function keyFailure(service: string, code: FailureCode, what: string, cause?: unknown): RpcError {
+  const message = `a key of '${service}' ${what}${cause === undefined ? '' : `: ${messageOf(cause)}`}`
+  const executed = code === 'CONNECTION_LOST' ? 'maybe' : 'no'
+  return new RpcError(code, message, { executed, service, method: 'keyedState', cause })
+}
+
+/** Keys move in every deploy. The error has no stack trace, so the node does not log it as a bug of the handler. */
+export function movedError(service: string): RpcError {
+  const error = keyFailure(
+    service,
+    'UNAVAILABLE',
+    'is not served by this node: call the feed again with its routing key',
+  )
+  error.stack = String(error)
+  return error
+}
+
+export function closedError(): ShoalError {
+  return new ShoalError('CLOSED', 'keyed state cannot be used after its node has closed')
+}

@@ -1,0 +1,94 @@
+/** One call of `update`: runs its change, possibly several times, and settles its promise. */
+import { captureContext, type InContext } from '../base/async-context.js'
+import { invalidInput } from '../base/errors.js'
+import { ignoreRejection, isThenable } from '../base/promises.js'
+import { currentCall } from '../index.js'
+import { frozenCopy } from './plain-data.js'
+
+export type Change<State> = (state: State | undefined) => State
+
+/** When a request arrived or a query began. `order` is exact even if the clock has not advanced. */
+export interface Moment {
+  readonly at: number
+  readonly order: number
+}
+
+export interface Waiter<Value> {
+  readonly arrival: Moment
+  readonly resolve: (value: Value) => void
+  readonly reject: (error: unknown) => void
+}
+
+/**
+ * Whether the cancellation of a call drops its waiting update. An attempt that has failed over should not take effect
+ * later. But a call with several updates, or a call that cleans up after its cancellation, should not stop halfway.
+ */
+const dropsUpdate = new WeakMap<AbortSignal, boolean>()
+let isInChange = false
+
+export function assertOutsideChange(): void {
+  if (isInChange)
+    throw invalidInput('update was called inside a change, which can run several times; await the first update instead')
+}
+
+export class Update<State> {
+  readonly arrival: Moment
+  /** Whether the latest run of the change returned a new state. */
+  needsSave = false
+  /** The error of a save that contained this change, while that save may have committed or may still commit. */
+  doubt: Error | undefined
+  readonly #change: Change<State>
+  readonly #waiter: Waiter<State>
+  readonly #inCallerContext: InContext = captureContext()
+  readonly #signal = currentCall()?.signal
+  #outcome: { readonly state: State } | { readonly error: unknown } = { error: undefined }
+
+  constructor(change: Change<State>, waiter: Waiter<State>) {
+    this.arrival = waiter.arrival
+    this.#change = change
+    this.#waiter = waiter
+    if (this.#signal) dropsUpdate.set(this.#signal, !this.#signal.aborted && !dropsUpdate.has(this.#signal))
+  }
+
+  get isCancelled(): boolean {
+    return this.#signal?.aborted === true && dropsUpdate.get(this.#signal) === true
+  }
+
+  /** Runs the change, and returns the state for the next update. The caller learns the outcome only in `settle`. */
+  apply(before: State | undefined): State | undefined {
+    const change = this.#change
+    isInChange = true
+    try {
+      const state = checkedState(this.#inCallerContext(() => change(before)))
+      this.#outcome = { state }
+      this.needsSave = !Object.is(state, before)
+      return state
+    } catch (error) {
+      this.#outcome = { error }
+      this.needsSave = false
+      return before
+    } finally {
+      isInChange = false
+    }
+  }
+
+  /** Answers with the outcome of the latest `apply`. */
+  settle(): void {
+    if (this.doubt !== undefined) this.fail(this.doubt)
+    else if ('error' in this.#outcome) this.fail(this.#outcome.error)
+    else this.#waiter.resolve(this.#outcome.state)
+  }
+
+  /** A doubt replaces any other error, because those errors promise that nothing was saved. */
+  fail(error: unknown): void {
+    this.#waiter.reject(this.doubt ?? error)
+  }
+}
+
+function checkedState<State>(result: State): State {
+  if (result === undefined)
+    throw invalidInput('a change returned undefined; return the next state, throw to reject the update, or store null')
+  if (isThenable(ignoreRejection(result)))
+    throw invalidInput('a change returned a promise, but must be synchronous; await other work before or after update')
+  return frozenCopy(result)
+}
