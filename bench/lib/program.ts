@@ -7,6 +7,7 @@ export type ProgramName =
   | 'overload-worker'
   | 'socket-io-worker'
   | 'nestjs-worker'
+  | 'keyed-worker'
   | 'sizing-worker'
   | 'library'
 

@@ -7,6 +7,7 @@ import { convergenceSuite } from './convergence.js'
 import { eventsSuite } from './events.js'
 import { gatewaySuite } from './gateway.js'
 import { growthSuite } from './growth.js'
+import { keyedSuite } from './keyed.js'
 import { massStartSuite } from './mass-start.js'
 import { nestjsSuite } from './nestjs.js'
 import { overloadSuite } from './overload.js'
@@ -31,6 +32,7 @@ const ALL: readonly Suite[] = [
   gatewaySuite,
   socketIoSuite,
   nestjsSuite,
+  keyedSuite,
   growthSuite,
   massStartSuite,
   sizingSuite,
@@ -64,7 +66,7 @@ const USERS: readonly (readonly [flags: readonly string[], suites: readonly stri
   [['jobs'], [...SIMULATED, 'balance', 'overload']],
   [['pairs'], ['peers', 'gateway', 'nestjs']],
   [['sub', 'full'], []],
-  [['check'], ['peers', 'nestjs', 'balance', 'overload']],
+  [['check'], ['peers', 'nestjs', 'keyed', 'balance', 'overload']],
   [['system', 'handler', 'load', 'callers', 'instances', 'callers-from', 'instances-from'], ['overload']],
   [['event', 'quota', 'discovery', 'speed'], ['mass-start']],
   [['only', 'with', 'seconds', 'unpinned', 'install'], ['peers']],

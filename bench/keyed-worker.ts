@@ -1,0 +1,195 @@
+/** The worker program of the `keyed` suite. It runs either a server or its caller. A server needs `--expose-gc`. */
+import { createRequire } from 'node:module'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Pool, PoolClient } from 'pg'
+import { serveRequests } from '../harness/serve-requests.js'
+import { createNode, defineService, method } from '../src/index.js'
+import { type KeyedState, keyedState, type Stored } from '../src/keyed/index.js'
+
+export type Handler = 'keyedState' | 'Map' | 'asyncMap' | 'stateless'
+
+export interface Workload {
+  readonly keys: number
+  /** Every nth call is an update. By default, all calls are reads. */
+  readonly updateEvery?: number
+  /** By default, each call picks a random key. */
+  readonly usesKeysOnce?: boolean
+}
+
+interface Turn {
+  readonly calls: number
+  readonly perSecond: number
+  readonly updates: Record<string, number>
+}
+
+interface Document {
+  readonly count: number
+}
+
+const IN_FLIGHT = 64
+const POOL_SIZE = 10
+const contract = (name: string, routing: { key?: (key: string) => string }) =>
+  defineService(
+    name,
+    { version: '1.0.0' },
+    { get: method<[key: string], Document | undefined>(routing), add: method<[key: string], number>(routing) },
+  )
+const SERVICES = {
+  keyedState: contract('keyed', { key: (key) => key }),
+  Map: contract('map', { key: (key) => key }),
+  asyncMap: contract('async-map', { key: (key) => key }),
+  stateless: contract('stateless', {}),
+}
+
+const node = await createNode({
+  cluster: 'keyed-bench',
+  bind: '127.0.0.1:0',
+  defaults: '1.5',
+  seeds: process.argv.slice(2),
+})
+let cached: KeyedState<Document>
+let keys: string[]
+let secondInstance: { stop(): Promise<unknown> }
+let stopMonitor: () => number
+
+const keysOf = (length: number, prefix = ''): string[] => Array.from({ length }, (_, index) => `${prefix}${index}`)
+const incremented = (document?: Document): Document => ({ ...document, count: (document?.count ?? 0) + 1 })
+
+function provideKeyed(documents: KeyedState<Document>) {
+  return node.provide(SERVICES.keyedState, {
+    get: (key) => documents.get(key),
+    add: async (key) => (await documents.update(key, incremented)).count,
+  })
+}
+
+function withoutDatabase(maxKeys: number): KeyedState<Document> {
+  const load = () => ({ state: { count: 0 }, version: 1 })
+  return keyedState(node, SERVICES.keyedState, { load, save: () => true, maxAge: Number.POSITIVE_INFINITY, maxKeys })
+}
+
+function heapBytes(): number {
+  for (let i = 0; i < 4; i++) globalThis.gc?.()
+  return process.memoryUsage().heapUsed
+}
+
+const handlers = {
+  address: (): string => node.address,
+  cpuUsage: (): NodeJS.CpuUsage => process.cpuUsage(),
+
+  /** Provides `keyedState` and `stateless`. The suite inserts all rows in advance. */
+  async serveDatabase(connectionString: string, table: string): Promise<void> {
+    // pg requires modules at run time, which fails in an ESM bundle.
+    const pg: typeof import('pg') = createRequire(import.meta.url)('pg')
+    const pool = new pg.Pool({ connectionString, max: POOL_SIZE })
+    const statements = {
+      read: `SELECT state FROM ${table} WHERE id = $1`,
+      lock: `SELECT state FROM ${table} WHERE id = $1 FOR UPDATE`,
+      write: `UPDATE ${table} SET state = $2 WHERE id = $1`,
+      load: `SELECT state, version FROM ${table} WHERE id = $1`,
+      save: `UPDATE ${table} SET state = $2, version = $3 WHERE id = $1 AND version = $3 - 1`,
+    }
+    const query = (client: Pool | PoolClient, name: keyof typeof statements, ...values: unknown[]) =>
+      client.query<Stored<Document>>({ name, text: statements[name], values })
+    await provideKeyed(
+      keyedState<Document>(node, SERVICES.keyedState, {
+        load: async (key) => (await query(pool, 'load', key)).rows[0],
+        save: async (key, { state, version }) => (await query(pool, 'save', key, state, version)).rowCount,
+      }),
+    )
+    await node.provide(SERVICES.stateless, {
+      get: async (key) => (await query(pool, 'read', key)).rows[0]?.state,
+      async add(key) {
+        const client = await pool.connect()
+        try {
+          await client.query('BEGIN')
+          const next = incremented((await query(client, 'lock', key)).rows[0]?.state)
+          await query(client, 'write', key, next)
+          await client.query('COMMIT')
+          client.release()
+          return next.count
+        } catch (error) {
+          client.release(true) // Closing the connection rolls the transaction back.
+          throw error
+        }
+      },
+    })
+  },
+
+  /** Provides `keyedState`, `Map` and `asyncMap` with all keys in memory. Returns the heap bytes of `keyedState`. */
+  async serveMemory(count: number): Promise<number> {
+    keys = keysOf(count)
+    const map = new Map(keys.map((key) => [key, { count: 0 }]))
+    await node.provide(SERVICES.Map, { get: (key) => map.get(key), add: () => 0 })
+    await node.provide(SERVICES.asyncMap, { get: async (key) => map.get(key), add: () => 0 })
+    cached = withoutDatabase(count)
+    await provideKeyed(cached)
+    // Without a warm-up, compiled code would count as the memory of the keys.
+    const warmUp = withoutDatabase(0)
+    for (let i = 0; i < 10_000; i++) await warmUp.get(`${i}`)
+    const before = heapBytes()
+    await handlers.loadKeys()
+    return heapBytes() - before
+  },
+
+  async loadKeys(): Promise<void> {
+    while (node.getNodes(SERVICES.keyedState).length > 1) await sleep(5)
+    for (const key of keys) await cached.get(key)
+    if (cached.stats().keys !== keys.length) throw new Error(`only ${cached.stats().keys} keys are in memory`)
+  },
+
+  /** Makes calls for about `ms`, and counts the acknowledged updates of each key. */
+  async send(handler: Handler, workload: Workload, ms: number, prefix: string): Promise<Turn> {
+    await node.waitForServices([SERVICES[handler]])
+    const stub = node.stub(SERVICES[handler])
+    const { updateEvery, usesKeysOnce } = workload
+    const names = keysOf(workload.keys, prefix)
+    const updates: Record<string, number> = {}
+    const startedAt = performance.now()
+    let calls = 0
+    const loop = async (): Promise<void> => {
+      do {
+        const key = names[usesKeysOnce ? calls : Math.floor(Math.random() * names.length)]
+        if (key === undefined) return
+        calls++
+        if (updateEvery !== undefined && calls % updateEvery === 0) {
+          await stub.add(key)
+          updates[key] = (updates[key] ?? 0) + 1
+        } else if ((await stub.get(key)) === undefined) throw new Error(`the key ${key} has no state`)
+      } while (performance.now() - startedAt < ms)
+    }
+    await Promise.all(Array.from({ length: IN_FLIGHT }, loop))
+    return { calls, perSecond: (1_000 * calls) / (performance.now() - startedAt), updates }
+  },
+
+  /** Starts a second instance in the caller, and returns how many of the keys stay with the server. */
+  async startInstance(count: number): Promise<number> {
+    secondInstance = await provideKeyed(withoutDatabase(0))
+    return keysOf(count).filter((key) => node.getNodes(SERVICES.keyedState, { key })[0] !== node.name).length
+  },
+
+  stopInstance: async (): Promise<void> => void (await secondInstance.stop()),
+
+  monitorEventLoop(): void {
+    let [lastAt, longestMs] = [performance.now(), 0]
+    const tick = (): number => {
+      longestMs = Math.max(longestMs, performance.now() - lastAt)
+      lastAt = performance.now()
+      return longestMs
+    }
+    const timer = setInterval(tick, 1)
+    stopMonitor = () => {
+      clearInterval(timer)
+      return tick()
+    }
+  },
+
+  /** Waits until all moved keys are dropped, and returns the longest block since `monitorEventLoop`. */
+  async longestBlockMs(remainingKeys: number): Promise<number> {
+    while (cached.stats().keys > remainingKeys) await sleep(5)
+    return stopMonitor()
+  },
+}
+
+export type KeyedRequests = typeof handlers
+
+serveRequests(handlers)

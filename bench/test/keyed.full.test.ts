@@ -1,0 +1,39 @@
+/** Runs the benchmark suite `keyed` briefly, on real processes. Nothing here depends on speed. */
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { ProcessOwner } from '../../harness/process.js'
+import { freshDatabase, POSTGRES_MISSING, queryRows } from '../../test/support/docs/postgres.js'
+import { parseCommandLine } from '../lib/options.js'
+import { runSuites } from '../lib/run-suites.js'
+import { type Result, tablesOf } from '../report/result.js'
+import { keyedSuite } from '../suites/keyed.js'
+
+async function run(url: string): Promise<Result> {
+  vi.stubEnv('DATABASE_URL', url)
+  onTestFinished(() => void vi.unstubAllEnvs())
+  const command = parseCommandLine(['keyed', '--quick', '--repeats', '1'], ['keyed'], () => [])
+  if (command.do !== 'run') throw new Error('the command line asks for no run')
+  const owner = new ProcessOwner()
+  onTestFinished(() => owner.stop())
+  const result = await runSuites([keyedSuite], command.options, owner, new AbortController().signal)
+  expect(result.misses).toEqual([])
+  expect(result.figures.filter(({ values: [value = 0] }) => !(value > 0 && Number.isFinite(value)))).toEqual([])
+  return result
+}
+
+it('the keyed suite measures keys in memory without DATABASE_URL, and says what is missing', async () => {
+  const { figures, suites } = await run('')
+  const titles = tablesOf(figures, 'keyed').map(({ title }) => title)
+  expect(titles).toEqual(['Warm get, 64 in flight', 'Ten times the keys', 'A second instance starts'])
+  expect(suites[0]?.notes.join()).toContain('NOT MEASURED: set DATABASE_URL')
+})
+
+it('the keyed suite compares both handlers on PostgreSQL, prints its settings and drops the table', async ({
+  skip,
+}) => {
+  if (POSTGRES_MISSING !== undefined) skip(POSTGRES_MISSING)
+  const url = await freshDatabase()
+  const { figures, suites } = await run(url)
+  expect(figures.filter(({ column }) => column === 'stateless')).toHaveLength(3)
+  expect(suites[0]?.notes.join()).toMatch(/fsync = (on|off), synchronous_commit = \w+/)
+  expect(await queryRows(url, 'SELECT relname FROM pg_stat_user_tables')).toEqual([])
+})
