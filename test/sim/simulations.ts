@@ -51,6 +51,7 @@ export const SIMULATIONS: readonly Simulation[] = [
     options: { '--bursts': 'Add bursts of events, and limit the bandwidth of each connection.' },
   },
   { name: 'incidents', file: 'diagnostics/incident-seeds.ts', summary: 'Diagnoses of the service map and doctor' },
+  { name: 'keyed', file: 'keyed/seeds.ts', summary: 'Updates, reads and feeds of shoal/keyed' },
   { name: 'losses', file: 'events/losses-seeds.ts', summary: 'The counters of lost events and one-way calls' },
   { name: 'once', file: 'once/once-seeds.ts', summary: 'Jobs and workers of shoal/once' },
   {

@@ -1,0 +1,61 @@
+/** The faults and outcomes that a sweep must produce. Without them, the checkers would pass and prove little. */
+import { NODE_KINDS } from '../defaults-choice.js'
+
+export const CLUSTER_FAULTS = [
+  'scale up',
+  'scale down',
+  'deploy',
+  'kill',
+  'freeze',
+  'partition',
+  'link cut',
+  'packet loss',
+] as const
+export type ClusterFault = (typeof CLUSTER_FAULTS)[number]
+
+/** These faults are counted once for each query that they affect. */
+export const DATABASE_FAULTS = ['database down', 'hung query', 'lost reply', 'delayed save', 'locked row'] as const
+export type DatabaseFault = (typeof DATABASE_FAULTS)[number]
+
+const REQUIRED = [
+  ...NODE_KINDS,
+  ...CLUSTER_FAULTS,
+  ...DATABASE_FAULTS,
+  'hot key',
+  'refused save',
+  'late commit',
+  'conflict',
+  'shared save',
+  'saved after a failed save',
+  'call ran twice',
+  'call failed, not executed',
+  'update: updated',
+  'update: rejected',
+  'update: unchanged',
+  'update: OVERLOADED',
+  'update: UNAVAILABLE',
+  'update: DEADLINE_EXCEEDED',
+  'update: CANCELLED',
+  'update: CONNECTION_LOST',
+  'in doubt, stored',
+  'in doubt, not stored',
+  'get: read',
+  'get: UNAVAILABLE',
+  'read with maxAge 0',
+  'stale read',
+  'feed value',
+  'viewer changed node',
+]
+
+export class Counters {
+  readonly totals: Record<string, number> = {}
+
+  add(name: string): void {
+    this.totals[name] = (this.totals[name] ?? 0) + 1
+  }
+
+  /** The required faults and outcomes that have never occurred. */
+  missing(): string[] {
+    return REQUIRED.filter((name) => this.totals[name] === undefined)
+  }
+}

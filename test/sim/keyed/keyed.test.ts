@@ -1,0 +1,22 @@
+/** A few seeds of the `shoal/keyed` simulation. `npm run sim -- keyed 1 1000` runs more. */
+import { expect, it } from 'vitest'
+import { itInFullSuite, longerForRelease } from '../../support/suite-size.js'
+import { Counters } from './counters.js'
+import { simulateKeyed } from './scenario.js'
+
+async function sweep(lastSeed: number): Promise<Counters> {
+  const counters = new Counters()
+  for (let seed = 1; seed <= lastSeed; seed++)
+    expect(await simulateKeyed(seed, counters), `npm run sim -- keyed ${seed}`).toEqual([])
+  return counters
+}
+
+it('keeps the guarantees of keyed state while saves conflict and fail', async () => {
+  const { totals } = await sweep(3)
+  for (const name of ['conflict', 'shared save', 'in doubt, stored', 'update: rejected', 'viewer changed node'])
+    expect(totals[name], name).toBeGreaterThan(0)
+})
+
+itInFullSuite('keeps the guarantees of keyed state under every kind of fault', async () => {
+  expect((await sweep(longerForRelease(30, 100))).missing()).toEqual([])
+})
