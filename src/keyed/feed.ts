@@ -1,5 +1,6 @@
 /** One call of `watch`. A feed buffers nothing: whenever its reader asks, it yields the latest saved state. */
 import { isDeepStrictEqual } from 'node:util'
+import type { AbortWatch } from '../base/abort-watch.js'
 import { currentCall, type NodeClock } from '../index.js'
 import type { Entry, Watcher } from './entry.js'
 import { movedError } from './errors.js'
@@ -8,6 +9,8 @@ interface FeedOptions<State, Key extends string | number> {
   readonly service: string
   readonly clock: NodeClock
   readonly signal: AbortSignal | undefined
+  /** Shared by all feeds, because Node.js can warn of a leak if a signal has more than ten listeners. */
+  readonly aborts: AbortWatch<() => void>
   /** Called at the first read, so that a feed which nobody reads holds nothing. */
   readonly openEntry: () => Entry<State, Key>
 }
@@ -82,8 +85,8 @@ export class Feed<State, Key extends string | number> implements Watcher {
   #failOnAbort(signal: AbortSignal | undefined, errorOf: () => unknown): void {
     if (signal === undefined || this.#end !== undefined) return
     const fail = (): void => this.fail(errorOf())
-    signal.addEventListener('abort', fail)
-    this.#cleanups.push(() => signal.removeEventListener('abort', fail))
+    this.#options.aborts.add(signal, fail)
+    this.#cleanups.push(() => this.#options.aborts.remove(signal, fail))
     if (signal.aborted) fail()
   }
 

@@ -1,4 +1,5 @@
 /** The public API of `shoal/keyed`. It checks the arguments, and passes each request to the entry of its key. */
+import { AbortWatch } from '../base/abort-watch.js'
 import { abortSignal, callable, checkOptions, checkValue, mustBe, waitLimit } from '../base/options.js'
 import type { Contract, ShoalNode } from '../index.js'
 import { EntryTable } from './entry-table.js'
@@ -72,6 +73,7 @@ export function keyedState<State, Key extends string | number = string>(
   const { name } = checkValue('service', service, serviceRule)
   const store = new Store(options, name, clock, limits.timeout)
   const table = new EntryTable(node, service, store, limits)
+  const aborts = new AbortWatch<() => void>((fail) => fail())
   let refused = 0
 
   async function enqueue(key: Key, change: Change<State>): Promise<State> {
@@ -99,7 +101,7 @@ export function keyedState<State, Key extends string | number = string>(
     watch(key, given = {}) {
       checkValue('key', key, keyRule)
       const { signal } = checkOptions('watch', given, { signal: abortSignal })
-      return new Feed({ service: name, clock, signal, openEntry: () => table.open(key) }).values()
+      return new Feed({ service: name, clock, signal, aborts, openEntry: () => table.open(key) }).values()
     },
     stats: () => ({ ...table.stats(), ...store.counts, refused }),
   }
