@@ -1,7 +1,8 @@
 /** One call of `watch`. A feed buffers nothing: whenever its reader asks, it yields the latest saved state. */
 import { isDeepStrictEqual } from 'node:util'
 import type { AbortWatch } from '../base/abort-watch.js'
-import { currentCall, type NodeClock } from '../index.js'
+import type { NodeClock } from '../index.js'
+import { currentCall } from '../rpc/public.js'
 import type { Entry, Watcher } from './entry.js'
 import { movedError } from './errors.js'
 

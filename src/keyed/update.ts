@@ -2,7 +2,7 @@
 import { captureContext, type InContext } from '../base/async-context.js'
 import { invalidInput } from '../base/errors.js'
 import { ignoreRejection, isThenable } from '../base/promises.js'
-import { currentCall } from '../index.js'
+import { currentCall } from '../rpc/public.js'
 import { frozenCopy } from './plain-data.js'
 
 export type Change<State> = (state: State | undefined) => State
