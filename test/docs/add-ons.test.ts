@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
 import { createGateway, setResponse } from '../../src/http/index.js'
 import { defineService, method, type ShoalNode } from '../../src/index.js'
+import { keyedState } from '../../src/keyed/index.js'
 import { ShoalClient, ShoalServer } from '../../src/nestjs/index.js'
 import { cronCoordinator, keepOne, runOnce } from '../../src/once/index.js'
 import { createAdapter } from '../../src/socket-io/index.js'
@@ -37,6 +38,7 @@ async function acceptedOptions(passUnknownOption: () => unknown): Promise<string
 
 describe('the reference of the add-ons', () => {
   it.each<[string, () => unknown]>([
+    ['keyedState', () => keyedState(NO_NODE, UNKNOWN, UNKNOWN)],
     ['runOnce', () => runOnce(NO_NODE, 'id', () => {}, UNKNOWN)],
     ['cronCoordinator', () => cronCoordinator(NO_NODE, UNKNOWN)],
     ['keepOne', () => keepOne(NO_NODE, 'name', () => {}, UNKNOWN)],

@@ -1,0 +1,85 @@
+/** Runs the recipes of the guide "State by key", and the recipe for unsaved state in "Load balancing". Virtual time. */
+import { expect, it } from 'vitest'
+import { z } from 'zod'
+import { createGateway } from '../../src/http/index.js'
+import { defineService, isRpcError, method } from '../../src/index.js'
+import { append, KeyedScene, Lists } from '../support/add-ons/keyed-scene.js'
+import { runRecipe } from '../support/docs/recipe.js'
+
+const KEYS = Array.from({ length: 12 }, (_, index) => `room-${index}`)
+const down = (): Promise<never> => Promise.reject(new Error('down'))
+
+it('readers follow their keys through a join, a shutdown and a crash, and stop with their node', async () => {
+  const follow = runRecipe('keyed-state', 'async function* follow', 'follow', { isRpcError })
+  const scene = new KeyedScene()
+  const { net } = scene
+  const [web, first] = [await net.node(), await scene.startServer()]
+  const latest: unknown[] = []
+  const readers = KEYS.map(async (key, index) => {
+    for await (const list of follow(web, () => web.stub(Lists).watch(key))) latest[index] = list?.at(-1)
+  })
+  const expectReadersToReceive = async (item: string): Promise<void> => {
+    await net.settled()
+    for (const key of KEYS) await net.run(web.stub(Lists).add(key, item))
+    await net.advance(600)
+    expect(latest).toEqual(KEYS.map(() => item))
+  }
+  await expectReadersToReceive('at the start')
+  const [second] = [await scene.startServer(), await scene.startServer()]
+  await expectReadersToReceive('after a join')
+  await net.run(first.node.shutdown())
+  await expectReadersToReceive('after a shutdown')
+  net.crash(second.node)
+  await expectReadersToReceive('after a crash')
+  await net.run(Promise.all([web.close(), ...readers]))
+})
+
+it.each([
+  ['the queue is full', { maxQueued: 1, save: () => new Promise<never>(() => {}) }, 'try again', 429],
+  ['the load fails', { load: down }, 'try again', 503],
+  ['the save fails', { save: down }, 'may have been saved', 502],
+  ['the change throws', { load: () => ({ state: null as never, version: 1 }) }, 'the handler or the change threw', 500],
+])('a caller and an HTTP client learn the outcome if %s', async (_cause, options, outcome, status) => {
+  const outcomeOf = runRecipe('keyed-state', 'function outcomeOf', 'outcomeOf')
+  const bid = runRecipe('keyed-state', 'const bid = ', 'bid', { method, z })
+  const Auction = defineService('auction', { version: '1.0.0' }, { bid })
+  const scene = new KeyedScene()
+  const { net } = scene
+  const { node, lists } = await scene.startServer(options)
+  await node.provide(Auction, { bid: () => lists.update('lamp', append(1)) } as never)
+  const web = await net.node()
+  lists.update('lamp', append(0)).catch(() => {})
+  expect(await net.run(web.stub(Lists).add('lamp', 1).catch(outcomeOf))).toBe(outcome)
+  const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"price":1}' }
+  const response = createGateway(web, [Auction]).fetch(new Request('http://localhost/lots/lamp/bids', init))
+  expect((await net.run(response)).status).toBe(status)
+})
+
+it('a payment that runs on two nodes is paid once, and a rejected payment stays rejected', async () => {
+  const pay = runRecipe('keyed-state', 'type Wallet', 'pay')
+  const scene = new KeyedScene()
+  const servers = [await scene.startServer(), await scene.startServer()]
+  const payOnBoth = (id: string) => scene.net.run(Promise.all(servers.map(({ lists }) => pay(lists, 'ada', id, 30))))
+  expect(await payOnBoth('early')).toEqual([false, false])
+  scene.write('ada', { ...scene.rows.get('ada')?.state, balance: 100 } as never)
+  expect(await payOnBoth('early')).toEqual([false, false])
+  expect(await payOnBoth('late')).toEqual([true, true])
+  expect(scene.rows.get('ada')?.state).toMatchObject({ balance: 70 })
+})
+
+it('the recipe for unsaved state forgets the keys that move away and return', async () => {
+  const { net } = new KeyedScene()
+  const [Typing, provideTyping] = runRecipe('load-balancing', 'const Typing', '[Typing, provideTyping]', {
+    defineService,
+    method,
+  })
+  const [first, second] = [await net.node(), await net.node()]
+  await provideTyping(first)
+  for (const key of KEYS) await net.run(first.callCb(Typing, 'set', [key, 'Ada']))
+  await provideTyping(second)
+  await net.settled()
+  const expected = KEYS.map((key) => (first.getNodes(Typing, { key })[0] === first.name ? 'Ada' : undefined))
+  expect(new Set(expected).size).toBe(2)
+  await net.run(second.shutdown())
+  expect(await net.run(Promise.all(KEYS.map((key) => first.callCb(Typing, 'get', [key]))))).toEqual(expected)
+})

@@ -1,0 +1,18 @@
+/** Evaluates a code block of a guide, so that a test runs what readers copy. */
+import { readFileSync } from 'node:fs'
+import { transformSync } from 'esbuild'
+
+/** Returns the text from `start` to the end of its code block. */
+export function recipeText(guide: string, start: string): string {
+  const page = readFileSync(new URL(`../../../docs/guide/${guide}.md`, import.meta.url), 'utf8')
+  const from = page.indexOf(start)
+  if (from === -1) throw new Error(`${guide}.md does not contain '${start}'`)
+  return page.slice(from, page.indexOf('```', from))
+}
+
+/** Runs that text with the variables of `scope`, and returns the value of the expression `result`. */
+// biome-ignore lint/suspicious/noExplicitAny: another test checks the types of the code blocks
+export function runRecipe(guide: string, start: string, result: string, scope: object = {}): any {
+  const { code } = transformSync(recipeText(guide, start), { loader: 'ts' })
+  return new Function(...Object.keys(scope), `${code}; return ${result}`)(...Object.values(scope))
+}

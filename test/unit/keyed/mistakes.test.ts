@@ -1,0 +1,89 @@
+/** `shoal/keyed` answers each mistake of its user with the value and the remedy. Virtual time. */
+import { runInNewContext } from 'node:vm'
+import { beforeEach, expect, it } from 'vitest'
+import { keyedState } from '../../../src/keyed/index.js'
+import { append, KeyedScene, type List, Lists } from '../../support/add-ons/keyed-scene.js'
+
+let scene: KeyedScene
+let net: KeyedScene['net']
+beforeEach(() => {
+  scene = new KeyedScene()
+  net = scene.net
+})
+
+const circular: Record<string, unknown> = {}
+circular['parent'] = circular
+
+it.each<[string, object, string]>([
+  ['no save', { save: undefined }, 'save must be a function, got undefined'],
+  ['a misspelt name', { maxage: 1 }, "Did you mean 'maxAge'?"],
+  ['a duration as text', { maxAge: '2s' }, "maxAge must be 0 or more ms, or Infinity for no limit, got '2s'"],
+  ['an empty queue', { maxQueued: 0 }, 'maxQueued must be a whole number from 1, got 0'],
+])('refuses options with %s', async (_mistake, options, message) => {
+  await expect(scene.startServer(options)).rejects.toThrow(message)
+})
+
+it('refuses a wrong node, service, key or change', async () => {
+  const { node, lists } = await scene.startServer()
+  const options = { load: scene.load, save: scene.save }
+  expect(() => keyedState(Promise.resolve(node) as never, Lists, options)).toThrow('await createNode()')
+  expect(() => keyedState(node, 'lists' as never, options)).toThrow("got 'lists'; pass the result of defineService()")
+  await expect(lists.get(Number.NaN)).rejects.toThrow('key must be a string or a finite number, got NaN')
+  await expect(lists.update('k', [] as never)).rejects.toThrow('change must be a function, got an array')
+  expect(() => lists.watch(undefined as never)).toThrow('got undefined; pass the routing key')
+  expect(lists.stats().keys).toBe(0)
+})
+
+it.each<[string, (list: unknown[]) => unknown, string]>([
+  ['mutates the state', (list) => list.push(1), 'not extensible'],
+  ['returns nothing', () => {}, 'throw to reject the update, or store null'],
+  ['is async', () => Promise.reject(new Error('unhandled')), 'must be synchronous'],
+  ['stores a Date', () => [{ at: new Date() }], 'state.0.at is an instance of Date; convert it'],
+  ['stores a function', () => [1, () => {}], 'state.1 is a function'],
+  ['stores a cycle', () => [circular], 'state.0.parent is a circular reference'],
+])('a change that %s fails alone', async (_mistake, change, message) => {
+  const { lists } = await scene.startServer()
+  const updates = [append('a'), change as never, append('b')].map((each) => lists.update('k', each))
+  const [, wrong] = await net.run(Promise.allSettled(updates))
+  expect(wrong).toMatchObject({ reason: { message: expect.stringContaining(message) } })
+  expect(scene.rows.get('k')?.state).toEqual(['a', 'b'])
+})
+
+it('a change that calls update fails, and stores nothing', async () => {
+  const { lists } = await scene.startServer()
+  const change = (): List => [void lists.update('other', append('a'))]
+  await expect(net.run(lists.update('k', change))).rejects.toThrow('update was called inside a change')
+  expect(lists.stats()).toMatchObject({ keys: 1, saves: 0 })
+})
+
+it.each<[string, object, string]>([
+  ['load returns all rows', { load: () => [] }, "load returned an array without 'state'; return one row"],
+  ['the version is a string', { load: () => ({ state: [], version: '1' }) }, "got '1'; convert it with Number("],
+  ['save returns null', { save: () => null }, 'save returned null; return 1 or true'],
+  ['save writes two rows', { save: () => 2 }, 'save returned 2'],
+  ['save cannot insert', { save: () => 0n }, 'save must insert the row'],
+  ['save never matches', { save: () => false, load: () => ({ state: [], version: 4 }) }, 'returned version 4 again'],
+])('updates fail without a retry if %s', async (_mistake, options, message) => {
+  const { lists } = await scene.startServer(options)
+  const results = await net.run(Promise.allSettled(['a', 'b'].map((item) => lists.update('k', append(item)))))
+  expect(results).toMatchObject(Array(2).fill({ reason: { message: expect.stringContaining(message) } }))
+  expect(lists.stats().saves).toBeLessThanOrEqual(1)
+})
+
+it('a version that decreases fails once, so that a restored backup works', async () => {
+  const { lists } = await scene.startServer()
+  for (const item of ['a', 'b']) await net.run(lists.update('k', append(item)))
+  scene.rows.set('k', { state: ['a'], version: 1 })
+  await expect(net.run(lists.update('k', append('c')))).rejects.toThrow('load returned version 1 after version 2')
+  expect(await net.run(lists.update('k', append('c')))).toEqual(['a', 'c'])
+})
+
+it("freezes a copy of a caller's objects, and shares the parts that a change keeps", async () => {
+  const { lists } = await scene.startServer()
+  const tags = runInNewContext('({ new: true })')
+  const item = Object.freeze({ ...JSON.parse('{"__proto__":1}'), tags, sameTags: tags })
+  const [copy] = await net.run(lists.update('k', append(item)))
+  expect(JSON.stringify(copy)).toBe(JSON.stringify(item))
+  expect([Object.isFrozen(tags), Object.isFrozen((copy as typeof item).tags)]).toEqual([false, true])
+  expect((await net.run(lists.update('k', append('b'))))[0]).toBe(copy)
+})
