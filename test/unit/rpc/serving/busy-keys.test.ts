@@ -14,6 +14,29 @@ it('a flood of new keys is quiet only until the average falls below four calls p
   expect(admitted).toBe(33)
 })
 
+it('a surge of quiet keys does not make the admitted calls of a hot key time out', async () => {
+  await using net = createTestNetwork()
+  const node = (await net.node()).on('fault', () => {})
+  let lock = Promise.resolve()
+  const edit = (key: string): Promise<void> => (key === 'hot' ? (lock = lock.then(() => net.sleep(100))) : net.sleep(100))
+  await node.provide('rooms', { edit })
+  const call = (key: string): Promise<string> =>
+    node.callCb('rooms', 'edit', [key], { key, timeout: 3_000 }).then(
+      () => 'ok',
+      ({ code }) => code,
+    )
+  const hot: Promise<string>[] = []
+  for (let tick = 0; tick < 600; tick++) {
+    hot.push(call('hot'))
+    if (tick % 5 === 0) void call(`idle-${tick}`)
+    if (tick >= 300) for (const name of ['a', 'b', 'c']) void call(`${name}-${tick}`)
+    await net.advance(50)
+  }
+  const duringSurge = (await net.run(Promise.all(hot))).slice(300)
+  expect(duringSurge.filter((code) => code === 'DEADLINE_EXCEEDED').length).toBeLessThan(10)
+  expect(duringSurge.filter((code) => code === 'ok').length).toBeGreaterThan(130)
+})
+
 it('a key is forgotten when its calls have succeeded, failed, timed out or begun to stream', async () => {
   await using net = createTestNetwork({ latencyMs: 1 })
   const [server, web] = [await net.node(), await net.node()]
