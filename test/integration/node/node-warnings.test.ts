@@ -3,7 +3,7 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { CertificateAuthority } from '../../../harness/certificates.js'
 import { createNode, defineService, method, ShoalError } from '../../../src/index.js'
 import { warnOfFault } from '../../../src/node/logging/fault-warnings.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork, WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
 import { until } from '../../support/until.js'
 
 let net: TestNetwork
@@ -22,7 +22,7 @@ afterEach(async () => {
   vi.unstubAllEnvs()
 })
 
-it('warns once if a contract reaches another major version', async () => {
+it('warns once if a contract reaches another major version', WITHOUT_DEFAULTS, async () => {
   const [web, shop] = [await net.node({ name: 'web' }), await net.node({ name: 'shop' })]
   await shop.provide('users', { get: () => 'Ada' }, { version: '1.0.0' })
   await net.settled()
