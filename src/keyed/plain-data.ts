@@ -9,7 +9,7 @@ const deeplyFrozen = new WeakSet<object>()
  * because it can belong to a local caller. Throws INVALID_ARGUMENT for anything but plain data.
  */
 export function frozenCopy<State>(state: State): State {
-  const ancestors = new Set<object>()
+  const ancestors: object[] = []
   const path: (string | number)[] = []
   const refusal = (problem: string): Error => invalidInput(`state must be plain data, but ${path.join('.')} ${problem}`)
 
@@ -17,24 +17,26 @@ export function frozenCopy<State>(state: State): State {
     if (isImmutable(value)) return value
     path.push(name)
     if (typeof value !== 'object' || value === null) throw refusal(`is a ${typeof value}; remove it`)
-    if (ancestors.has(value)) throw refusal('is a circular reference; store an ID instead')
-    ancestors.add(value)
+    if (ancestors.includes(value)) throw refusal('is a circular reference; store an ID instead')
+    ancestors.push(value)
     const result = Object.freeze(copyChildren(value))
     deeplyFrozen.add(result)
-    ancestors.delete(value)
+    ancestors.pop()
     path.pop()
     return result
   }
 
   function copyChildren(value: object): object {
-    if (Array.isArray(value)) return Array.from(value, copy)
+    if (Array.isArray(value)) return [...value].map(copy)
     // This test also accepts the plain objects of another realm, as under Jest.
     const prototype = Object.getPrototypeOf(value)
     if (prototype !== null && Object.getPrototypeOf(prototype) !== null) {
       const remedy = 'convert it to a plain object, an array, a string or a number'
       throw refusal(`is an instance of ${prototype.constructor?.name}; ${remedy}`)
     }
-    return Object.fromEntries(Object.entries(value).map(([name, child]) => [name, copy(child, name)]))
+    const fields: Record<string, unknown> = { ...value }
+    for (const name of Object.keys(fields)) fields[name] = copy(fields[name], name)
+    return fields
   }
 
   return copy(state, 'state') as State

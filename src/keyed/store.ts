@@ -1,6 +1,7 @@
 /** Runs the user's `load` and `save` with a time limit, and checks what they return. */
 import { inIsolatedContext } from '../base/async-context.js'
 import { invalidInput } from '../base/errors.js'
+import { LightSignal } from '../base/light-signal.js'
 import { describe } from '../base/names.js'
 import type { NodeClock } from '../index.js'
 import { closedError, keyFailure } from './errors.js'
@@ -75,13 +76,13 @@ export class Store<State, Key extends string | number> {
 
   /** A query serves many calls, so it must not inherit the deadline or the transaction of one of them. */
   #run<Result>(query: () => Result | PromiseLike<Result>): Promise<Result> {
-    const timer = new AbortController()
+    const timer = new LightSignal()
     return new Promise<Result>((resolve, reject) => {
-      void this.#clock.sleep(this.#timeoutMs, { signal: timer.signal }).then((hasElapsed) => {
+      void this.#clock.sleep(this.#timeoutMs, { signal: timer.asAbortSignal() }).then((hasElapsed) => {
         if (hasElapsed) reject(new Error(`the query did not finish within the timeout of ${this.#timeoutMs} ms`))
-        else if (!timer.signal.aborted) reject(closedError())
+        else if (!timer.aborted) reject(closedError())
       })
       inIsolatedContext(async () => query()).then(resolve, reject)
-    }).finally(() => timer.abort('finished')) // The default reason would capture a stack trace.
+    }).finally(() => timer.abort())
   }
 }

@@ -1,6 +1,6 @@
 /** Reads, feeds and the eviction of keys in `shoal/keyed`. Virtual time. */
 import { getEventListeners } from 'node:events'
-import { beforeEach, describe, expect, it } from 'vitest'
+import { beforeEach, describe, expect, it, vi } from 'vitest'
 import { append, KeyedScene, Lists, outcomeOf } from '../../support/add-ons/keyed-scene.js'
 
 let scene: KeyedScene
@@ -136,7 +136,7 @@ describe('a feed', () => {
 
 it('evicts the least recently used keys above maxKeys, and all unused keys after a minute', async () => {
   const { node, lists } = await scene.startServer({ maxKeys: 2 })
-  const listeners = node.listenerCount('service')
+  const [on, off] = [vi.spyOn(node, 'on'), vi.spyOn(node, 'off')]
   const feed = lists.watch('watched')
   await net.run(feed.next())
   for (const key of ['a', 'b', 'a', 'c', 'a']) await net.run(lists.get(key))
@@ -145,12 +145,12 @@ it('evicts the least recently used keys above maxKeys, and all unused keys after
   expect(lists.stats().keys).toBe(1)
   await feed.return()
   await net.advance(61_000)
-  expect([lists.stats().keys, node.listenerCount('service')]).toEqual([0, listeners])
+  expect([lists.stats().keys, off.mock.calls]).toEqual([0, [on.mock.calls[0]]])
 })
 
 it('a node that closes answers every request, and keeps no timer, listener or state', async () => {
   const { node, lists } = await scene.startServer({ save: () => new Promise(() => {}) })
-  const listeners = node.listenerCount('service')
+  const [on, off] = [vi.spyOn(node, 'on'), vi.spyOn(node, 'off')]
   const feed = lists.watch('watched')
   await net.run(Promise.all([feed.next(), lists.get('unused')]))
   const saving = [lists.update('k', append('a')), lists.update('k', append('b'))]
@@ -163,7 +163,7 @@ it('a node that closes answers every request, and keeps no timer, listener or st
   expect(await net.run(Promise.all(outcomes))).toEqual([maybe, maybe, 'CLOSED', 'CLOSED', 'CLOSED'])
   expect(await scene.outcomes([lists.get('unused')])).toEqual(['CLOSED'])
   expect(lists.stats()).toMatchObject({ keys: 0, queued: 0, feeds: 0, loads: 3, saves: 1 })
-  expect([node.listenerCount('service'), net.stats().pending]).toEqual([listeners, 0])
+  expect([off.mock.calls, net.stats().pending]).toEqual([[on.mock.calls[0]], 0])
 })
 
 it('runs no query if it is first used after its node has closed', async () => {
