@@ -160,7 +160,8 @@ it('a node that closes answers every request, and keeps no timer, listener or st
   )
   await net.run(node.close())
   const maybe = 'CONNECTION_LOST/maybe'
-  expect(await net.run(Promise.all(outcomes))).toEqual([maybe, maybe, 'CLOSED', 'CLOSED', 'CLOSED'])
+  // The service stops first, so the feed sees its key move.
+  expect(await net.run(Promise.all(outcomes))).toEqual([maybe, maybe, 'CLOSED', 'CLOSED', 'UNAVAILABLE/no'])
   expect(await scene.outcomes([lists.get('unused')])).toEqual(['CLOSED'])
   expect(lists.stats()).toMatchObject({ keys: 0, queued: 0, feeds: 0, loads: 3, saves: 1 })
   expect([off.mock.calls, net.stats().pending]).toEqual([[on.mock.calls[0]], 0])
