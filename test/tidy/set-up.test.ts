@@ -78,6 +78,6 @@ describe.each(['pnpm.cjs', 'yarn.js'])('under %s', (manager) => {
 it('the tests, the demos and the benchmarks run the set-up without a hook, and installing shoal never runs it', () => {
   const { scripts } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
   const users = Object.keys(scripts).filter((name) => scripts[name].includes('scripts/set-up.mjs'))
-  expect(users.sort()).toEqual(['bench', 'demo', 'demo:nestjs', 'test'])
+  expect(users.sort()).toEqual(['bench', 'demo', 'demo:auction', 'demo:nestjs', 'test'])
   for (const name of users) expect(scripts[name]).toMatch(/^node scripts\/set-up\.mjs && /)
 })

@@ -63,7 +63,7 @@ export const MOSTLY_WAITING: string[] = [
 
 /** These files have real deadlines under a heavy load of their own, so each gets the machine to itself. */
 export const ALONE: string[] = [
-  'test/process/*/{example-shop,gateway-restart,shop-map,shop-postgres,stopped-under-load}.full.test.ts',
+  'test/process/*/{auction,example-shop,gateway-restart,shop-map,shop-postgres,stopped-under-load}.full.test.ts',
 ]
 
 /**

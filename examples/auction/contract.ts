@@ -1,0 +1,52 @@
+/** The contract that the auction processes and the gateway share. In your own project, import from 'shoal'. */
+import { z } from 'zod'
+import {
+  type Contract,
+  defineService,
+  type ListedError,
+  type Method,
+  method,
+  type Stream,
+  stream,
+} from '../../src/index.js'
+
+export const LOTS = ['anchor', 'compass', 'lantern', 'sextant', 'spyglass', 'wheel'] as const
+
+/** The bidder chooses `id`, which makes a bid safe to send again. */
+export type Bid = { id: string; bidder: string; price: number }
+/** The stored state of a lot. The last bid is the highest. */
+export type Lot = { bids: Bid[] }
+export type LotView = Lot & { servedBy: string }
+type LotKey = { lot: (typeof LOTS)[number] }
+
+const lotKey = z.object({ lot: z.enum(LOTS) })
+const bid = z.object({
+  id: z.uuid(),
+  // A jsonb column cannot store a null character or half of a surrogate pair.
+  bidder: z.string().regex(/^[^\p{Cc}\p{Cs}]{1,40}$/u, 'A name needs 1 to 40 printable characters.'),
+  price: z.int().min(1).max(1_000_000_000),
+})
+const lotView = z.object({ bids: z.array(bid), servedBy: z.string() })
+/** All calls for one lot go to the same process. */
+const key = ({ lot }: LotKey): string => lot
+
+// The type is written out only because this repository compiles with `isolatedDeclarations`.
+export const Auction: Contract<
+  { get: Method<[LotKey], LotView>; bid: Method<[LotKey & Bid], void>; watch: Stream<[LotKey], LotView> },
+  Record<never, never>,
+  { BID_REJECTED: ListedError<{ highest: number }> }
+> = defineService(
+  'auction',
+  { version: '1.0.0', errors: { BID_REJECTED: z.object({ highest: z.int() }) } },
+  {
+    get: method({ http: 'GET /lots/:lot', key, input: lotKey, output: lotView }),
+    bid: method({
+      http: { route: 'POST /lots/:lot/bids', errors: { BID_REJECTED: 409 } },
+      key,
+      idempotent: true,
+      input: lotKey.extend(bid.shape),
+      output: z.void(),
+    }),
+    watch: stream({ http: 'GET /lots/:lot/feed', key, timeout: Infinity, input: lotKey, output: lotView }),
+  },
+)

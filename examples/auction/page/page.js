@@ -1,0 +1,85 @@
+/**
+ * Shows the bids of the selected lot through an EventSource, and polls the overview of all lots. A browser opens only six
+ * HTTP/1.1 connections to a server across all tabs, so a feed for each lot would leave no connection for placing a bid.
+ */
+const find = (selector) => document.querySelector(selector)
+const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms))
+const dollars = (price) => `$${price.toLocaleString('en-US')}`
+const { bidder, price } = find('form').elements
+
+/** `append` inserts strings as text, so a bidder's name never becomes HTML. */
+function element(tag, ...children) {
+  const created = document.createElement(tag)
+  created.append(...children)
+  return created
+}
+
+const lots = await (await fetch('lots')).json()
+const selected = lots.find((lot) => location.search === `?${lot}`) ?? lots[0]
+
+function showSummary(parent, { bids, servedBy }) {
+  parent.querySelector('strong').textContent = dollars(bids.at(-1)?.price ?? 0)
+  parent.querySelector('mark').textContent = servedBy
+  parent.style.setProperty('--hue', 75 + servedBy.split('-')[1] * 137)
+}
+
+async function poll(lot, card) {
+  for (;;) {
+    const view = await fetch(`lots/${lot}`)
+      .then((response) => response.json())
+      .catch(() => ({}))
+    if (view.bids) showSummary(card, view)
+    await sleep(1_000)
+  }
+}
+
+function watch(lot, card) {
+  card.setAttribute('aria-current', 'page')
+  find('#lot').textContent = lot
+  const feed = new EventSource(`lots/${lot}/feed`)
+  // Each event has the whole lot, so the page misses nothing while it reconnects.
+  feed.onmessage = ({ data }) => {
+    const view = JSON.parse(data)
+    for (const parent of [card, find('main')]) showSummary(parent, view)
+    const rows = view.bids.map((bid) => element('li', element('bdi', bid.bidder), element('b', dollars(bid.price))))
+    find('ol').replaceChildren(...rows.reverse())
+    find('#connection').textContent = '● Live'
+    price.placeholder = (view.bids.at(-1)?.price ?? 0) + 10
+  }
+  feed.onerror = () => find('#connection').replaceChildren('○ Reconnecting…')
+  // A page in the back/forward cache must not keep its connection.
+  addEventListener('pagehide', () => feed.close())
+  addEventListener('pageshow', ({ persisted }) => persisted && location.reload())
+}
+
+/** After a network error or a 5xx status, the bid may have been saved. Sending it again with the same ID is safe. */
+async function placeBid(bid) {
+  const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(bid) }
+  for (;;) {
+    const response = await fetch(`lots/${selected}/bids`, request).catch(() => undefined)
+    if (response?.ok) return `Your bid of ${dollars(bid.price)} was accepted.`
+    if (response?.status < 500) {
+      const problem = await response.json()
+      return problem.issues?.[0].message ?? problem.detail ?? problem.title
+    }
+    await sleep(1_000)
+  }
+}
+
+find('form').onsubmit = async (event) => {
+  event.preventDefault()
+  find('button').disabled = true
+  find('output').value = 'Sending…'
+  const bid = { id: crypto.randomUUID(), bidder: bidder.value, price: Number(price.value || price.placeholder) }
+  find('output').value = await placeBid(bid)
+  find('button').disabled = false
+  price.value = ''
+}
+
+for (const lot of lots) {
+  const card = element('a', element('h2', lot), element('strong', '–'), element('mark', '…'))
+  card.href = `?${lot}`
+  find('nav').append(card)
+  if (lot === selected) watch(lot, card)
+  else void poll(lot, card)
+}

@@ -1,0 +1,143 @@
+/** Runs `examples/auction` with its embedded database, and in Chromium with a PostgreSQL server. */
+import { randomUUID } from 'node:crypto'
+import { isDeepStrictEqual } from 'node:util'
+import { expect, it, onTestFinished } from 'vitest'
+import { type Bid, LOTS } from '../../../examples/auction/contract.js'
+import { Browser } from '../../support/cli/browser.js'
+import { type RunningAuction, startAuction } from '../../support/docs/example-auction.js'
+import { freshDatabase, POSTGRES_MISSING, queryRows } from '../../support/docs/postgres.js'
+import { pause } from '../../support/until.js'
+
+/** The lot that the page selects at first. */
+const LOT = LOTS[0]
+const MARKUP = '<img src=x> & <b>Ada</b>'
+
+const bidOf = (price: number, bidder = 'Ada'): Bid => ({ id: randomUUID(), bidder, price })
+
+async function killServerOfLot(auction: RunningAuction): Promise<void> {
+  const { servedBy } = await auction.get(LOT)
+  auction.type(`kill ${servedBy}`)
+  await auction.untilPrinted(`${servedBy} was killed by SIGKILL`)
+}
+
+/** Bids on a lot all the time. Each round sends two competing bids, and sends each of them twice at once. */
+function startBidding(auction: RunningAuction, lot: string) {
+  const accepted: Bid[] = []
+  let isStopped = false
+
+  async function place(bid: Bid): Promise<void> {
+    const statuses = await Promise.all([auction.bid(lot, bid), auction.bid(lot, bid)])
+    expect(['204,204', '409,409']).toContain(statuses.join())
+    if (statuses[0] === 204) accepted.push(bid)
+  }
+
+  async function run(): Promise<void> {
+    for (let price = 100; !isStopped; price++) {
+      await Promise.all([place(bidOf(price, 'Ada')), place(bidOf(price, 'Grace'))])
+      // The growing pause keeps the lot below its limit of bids, however slowly the processes start.
+      await pause(50 + 2 * accepted.length)
+    }
+  }
+
+  const running = run()
+  running.catch(() => {}) // Both methods report a failure.
+  return {
+    untilMoreBids() {
+      const target = accepted.length + 3
+      return Promise.race([running, auction.until(`${lot} has more bids`, () => accepted.length >= target)])
+    },
+    async stop() {
+      isStopped = true
+      await running
+      return accepted
+    },
+  }
+}
+
+async function openPage(auction: RunningAuction) {
+  const browser = await Browser.open(auction.url)
+  onTestFinished(() => browser.close())
+  const texts = async (selector: string) =>
+    (await browser.read(`Array.from(document.querySelectorAll('${selector}'), (each) => each.textContent)`)) as string[]
+  // Reading can fail while the page is still loading.
+  const untilShown = (selector: string, expected: string[]) =>
+    auction.until(`'${selector}' shows ${expected}`, async () =>
+      isDeepStrictEqual(await texts(selector).catch(() => undefined), expected),
+    )
+  await untilShown('#connection', ['● Live'])
+  await browser.read('window.isFirstLoad = true')
+  return {
+    browser,
+    texts,
+    untilShown,
+    async bid(bidder: string, price: number, answer: string) {
+      await browser.read(`document.forms[0].bidder.value = ${JSON.stringify(bidder)}
+        document.forms[0].price.value = ${price}
+        document.querySelector('button').click()`)
+      await untilShown('output', [answer])
+    },
+  }
+}
+
+it('the auction with the embedded database ignores exported variables, checks bids and keeps them through a kill', async () => {
+  const auction = await startAuction('')
+  await auction.until('a bot has bid', async () => (await auction.get(LOT)).bids.length > 0)
+  const bid = bidOf(1_000_000)
+  expect(await auction.bid(LOT, bid)).toBe(204)
+  for (const invalid of [bidOf(1.5), ...['', 'a\0', '\ud800'].map((name) => bidOf(2_000_000, name))]) {
+    expect(await auction.bid(LOT, invalid)).toBe(400)
+  }
+  expect(await auction.bid('unknown', bid)).toBe(400)
+
+  auction.type('kill gateway')
+  await auction.untilPrinted("No auction process is named 'gateway'")
+  await killServerOfLot(auction)
+  expect(await auction.bid(LOT, bidOf(bid.price))).toBe(409)
+  expect(await auction.bid(LOT, bid)).toBe(204)
+  const copies = await auction.until('the bid is listed', async () => {
+    const found = (await auction.get(LOT)).bids.filter(({ id }) => id === bid.id)
+    return found.length > 0 && found
+  })
+  expect(copies).toEqual([bid])
+  expect(await auction.quit()).toBe(0)
+})
+
+it.skipIf(POSTGRES_MISSING ?? Browser.isMissing())(
+  'the auction stores each accepted bid once through a kill and a rolling deploy, and two open pages show those bids',
+  async () => {
+    const url = await freshDatabase()
+    const storedBids = async (lot: string): Promise<Bid[]> =>
+      JSON.parse((await queryRows(url, `SELECT state FROM auction_lots WHERE id = '${lot}'`))[0]!).bids
+    const auction = await startAuction(url, '--no-bots')
+    const pages = [await openPage(auction), await openPage(auction)] as const
+    await pages[0].bid(MARKUP, 50, 'Your bid of $50 was accepted.')
+    await pages[1].bid('Grace', 50, 'Bid more than $50.')
+    await pages[1].bid('Grace\t', 60, 'A name needs 1 to 40 printable characters.')
+
+    const bidders = LOTS.slice(0, 3).map((lot) => startBidding(auction, lot))
+    const untilMoreBids = () => Promise.all(bidders.map((each) => each.untilMoreBids()))
+    await untilMoreBids()
+    await killServerOfLot(auction)
+    await untilMoreBids()
+    auction.type('deploy')
+    await auction.untilPrinted('The deploy has finished')
+    await untilMoreBids()
+    const accepted = await Promise.all(bidders.map((each) => each.stop()))
+    await pages[1].bid('Grace', 5_000, 'Your bid of $5,000 was accepted.')
+
+    accepted[0]!.unshift({ id: expect.any(String), bidder: MARKUP, price: 50 })
+    accepted[0]!.push({ id: expect.any(String), bidder: 'Grace', price: 5_000 })
+    expect(await Promise.all(LOTS.slice(0, 3).map(storedBids))).toEqual(accepted)
+
+    const rows = accepted[0]!.map(({ bidder, price }) => `${bidder}$${price.toLocaleString('en-US')}`).reverse()
+    for (const page of pages) {
+      await page.untilShown('li', rows)
+      await auction.until('the page shows a new process for each lot', async () => {
+        const names = await page.texts('nav mark')
+        return names.filter((name) => /^auction-[456]$/.test(name)).length === LOTS.length
+      })
+      expect(await page.browser.read('window.isFirstLoad')).toBe(true)
+    }
+    expect(await auction.quit()).toBe(0)
+  },
+)
