@@ -36,10 +36,10 @@ describe.each(['the network', 'this process'])('the error of a call through %s',
   const from = (): ShoalNode => (way === 'this process' ? shop : web)
   const timeout = 200
 
-  it.each(['get', 'list', 'slow', 'none'])(
+  // A local call of `list` succeeds, because its result is passed by reference.
+  it.each(way === 'this process' ? ['get', 'slow', 'none'] : ['get', 'list', 'slow', 'none'])(
     'to %s names the service and method, and has the awaiting code in its stack',
     async (method) => {
-      if (way === 'this process' && method === 'list') return // objects are passed by reference
       const calls = [
         async function byCallCb() {
           return await from().callCb('users', method, [], { timeout })
