@@ -19,7 +19,7 @@ export function movedError(service: string): RpcError {
   const error = keyFailure(
     service,
     'UNAVAILABLE',
-    'is not served by this node: call the feed again with its routing key',
+    'is not served by this node, so watch it again. If this error persists, give the method the same routing key that it passes to watch',
   )
   error.stack = String(error)
   return error

@@ -1,5 +1,5 @@
 /** The options of `keyedState`, and their defaults. */
-import { callable, checkOptions, checkValue, integer, msAboveZero, waitLimit } from '../base/options.js'
+import { callable, checkOptions, checkValue, integer, msAboveZero, type Rules, waitLimit } from '../base/options.js'
 
 /** The row of one key in your database. */
 export interface Stored<State> {
@@ -42,16 +42,21 @@ export interface Limits {
   readonly timeout: number
 }
 
+const RULES: Rules<KeyedStateOptions<unknown>> = {
+  load: callable,
+  save: callable,
+  maxAge: waitLimit,
+  maxKeys: integer(0),
+  maxQueued: integer(1),
+  timeout: msAboveZero(),
+}
+
 /** Checks all options, and returns the limits among them. Throws INVALID_ARGUMENT. */
 export function resolveLimits<State, Key extends string | number>(options: KeyedStateOptions<State, Key>): Limits {
-  checkOptions('keyedState', options, {
-    load: callable,
-    save: callable,
-    maxAge: waitLimit,
-    maxKeys: integer(0),
-    maxQueued: integer(1),
-    timeout: msAboveZero(),
-  })
+  // A class with the methods `load` and `save` has fields of its own, such as a connection pool.
+  const isInstance = typeof options?.load === 'function' && Object.getPrototypeOf(options) !== Object.prototype
+  const known = (): object => Object.fromEntries(Object.keys(RULES).map((name) => [name, Reflect.get(options, name)]))
+  checkOptions('keyedState', isInstance ? known() : options, RULES)
   for (const required of ['load', 'save'] as const) checkValue(required, options[required], callable)
   const { maxAge = 2_000, maxKeys = 10_000, maxQueued = 1_000, timeout = 5_000 } = options
   return { maxAge, maxKeys, maxQueued, timeout }

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { z } from 'zod'
 import { createGateway } from '../../src/http/index.js'
-import { defineService, isRpcError, method } from '../../src/index.js'
+import { defineService, isRpcError, method, stream } from '../../src/index.js'
 import { append, KeyedScene, Lists } from '../support/add-ons/keyed-scene.js'
 import { runRecipe } from '../support/docs/recipe.js'
 
@@ -38,7 +38,7 @@ it.each([
   ['the queue is full', { maxQueued: 1, save: () => new Promise<never>(() => {}) }, 'try again', 429],
   ['the load fails', { load: down }, 'try again', 503],
   ['the save fails', { save: down }, 'may have been saved', 502],
-  ['the change throws', { load: () => ({ state: null as never, version: 1 }) }, 'the handler or the change threw', 500],
+  ['the change throws', { load: () => ({ state: null as never, version: 1 }) }, 'rejected, or a bug', 500],
 ])('a caller and an HTTP client learn the outcome if %s', async (_cause, options, outcome, status) => {
   const outcomeOf = runRecipe('keyed-state', 'function outcomeOf', 'outcomeOf')
   const bid = runRecipe('keyed-state', 'const bid = ', 'bid', { method, z })
@@ -53,6 +53,21 @@ it.each([
   const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"price":1}' }
   const response = createGateway(web, [Auction]).fetch(new Request('http://localhost/lots/lamp/bids', init))
   expect((await net.run(response)).status).toBe(status)
+})
+
+it('the feed of the gateway omits private fields, and lets an EventSource reconnect after a drain', async () => {
+  const watch = runRecipe('keyed-state', 'const watch = ', 'watch', { stream, z })
+  const Auction = defineService('auction', { version: '1.0.0' }, { watch })
+  const scene = new KeyedScene()
+  const { net } = scene
+  const { node, lists } = await scene.startServer()
+  scene.write('lamp', { price: 5, secret: 'hidden' } as never)
+  const registration = await node.provide(Auction, { watch: () => lists.watch('lamp') } as never)
+  const headers = { accept: 'text/event-stream', 'cache-control': 'no-cache', pragma: 'no-cache' }
+  const request = new Request('http://localhost/lots/lamp/feed', { headers })
+  const text = (await net.run(createGateway(await net.node(), [Auction]).fetch(request))).text()
+  await net.run(registration.stop(), { timeout: 4_000 })
+  expect(await net.run(text)).toMatch(/data: \{"price":5\}\n\nevent: error\ndata: /)
 })
 
 it('a payment that runs on two nodes is paid once, and a rejected payment stays rejected', async () => {

@@ -359,6 +359,8 @@ const SCENARIOS: Record<string, Scenario> = {
 const EXEMPT: Record<string, string> = {
   'CloseOnSignalOptions.afterClose': 'It needs a signal, so the tests of signals cover it in a process.',
   'CloseOnSignalOptions.drainEventStreams': 'It needs a signal, so web-server-responses.test.ts covers it.',
+  'KeyedStateOptions.load': 'The tests in unit/keyed cover it.',
+  'KeyedStateOptions.save': 'The tests in unit/keyed cover it.',
   'ObservableLike.addCallback': 'shoal never calls it.',
   ...Object.fromEntries(
     ['decodePart', 'decodedBytes', 'forEarlier', 'giveAway', 'takeBack'].map((name) => [

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 const REPORT = readFileSync(new URL('../../api/shoal.api.md', import.meta.url), 'utf8').replace(/^ *\/\/.*\n/gm, '')
 
 /** The entry points for applications. The other three export the layers of which a node is built. */
-const ENTRY_POINTS = ['shoal', 'http', 'nestjs', 'once', 'socketIo', 'swim', 'testing']
+const ENTRY_POINTS = ['shoal', 'http', 'keyed', 'nestjs', 'once', 'socketIo', 'swim', 'testing']
 
 /** Exported types with function members that shoal implements, and the application only calls. */
 const IMPLEMENTED_BY_SHOAL = new Set([
@@ -13,6 +13,7 @@ const IMPLEMENTED_BY_SHOAL = new Set([
   'Client',
   'ContextLike',
   'Gateway',
+  'KeyedState',
   'KeyringControl',
   'NodeClock',
   'OutgoingContext',

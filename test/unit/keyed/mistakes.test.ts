@@ -23,6 +23,18 @@ it.each<[string, object, string]>([
   await expect(scene.startServer(options)).rejects.toThrow(message)
 })
 
+it('accepts an instance of a class with its own fields as the options', async () => {
+  class ListStore {
+    readonly database = scene
+    readonly save = scene.save
+    load(key: string) {
+      return this.database.load(key)
+    }
+  }
+  const lists = keyedState<List>(await net.node(), Lists, new ListStore())
+  expect(await net.run(lists.update('k', append('a')))).toEqual(['a'])
+})
+
 it('refuses a wrong node, service, key or change', async () => {
   const { node, lists } = await scene.startServer()
   const options = { load: scene.load, save: scene.save }
