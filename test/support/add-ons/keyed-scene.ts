@@ -1,13 +1,24 @@
 /** A test network whose nodes share a database with compare-and-set, for the tests of `shoal/keyed`. */
 import { onTestFinished } from 'vitest'
-import { defineService, method, type Registration, type ShoalNode, stream } from '../../../src/index.js'
+import {
+  type Contract,
+  defineService,
+  type Method,
+  method,
+  type Registration,
+  type ShoalNode,
+  type Stream,
+  stream,
+} from '../../../src/index.js'
 import { type KeyedState, type KeyedStateOptions, keyedState, type Stored } from '../../../src/keyed/index.js'
 import { createTestNetwork, type TestNetwork } from '../nodes/test-network.js'
 
 export type List = readonly unknown[]
 type Options = KeyedStateOptions<List, string | number>
 
-export const Lists = defineService(
+type Add = Method<[id: string, item: unknown], List>
+
+export const Lists: Contract<{ add: Add; put: Add; watch: Stream<[id: string], List | undefined> }> = defineService(
   'lists',
   { version: '1.0.0', versions: 'major' },
   {
