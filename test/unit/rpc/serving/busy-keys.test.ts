@@ -18,7 +18,11 @@ it('a surge of quiet keys does not make the admitted calls of a hot key time out
   await using net = createTestNetwork()
   const node = (await net.node()).on('fault', () => {})
   let lock = Promise.resolve()
-  const edit = (key: string): Promise<void> => (key === 'hot' ? (lock = lock.then(() => net.sleep(100))) : net.sleep(100))
+  const edit = (key: string): Promise<void> => {
+    if (key !== 'hot') return net.sleep(100)
+    lock = lock.then(() => net.sleep(100))
+    return lock
+  }
   await node.provide('rooms', { edit })
   const call = (key: string): Promise<string> =>
     node.callCb('rooms', 'edit', [key], { key, timeout: 3_000 }).then(
