@@ -1,7 +1,7 @@
 /** Runs the benchmark suite `keyed` briefly, on real processes. Nothing here depends on speed. */
+import pg from 'pg'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { ProcessOwner } from '../../harness/process.js'
-import { freshDatabase, POSTGRES_MISSING, queryRows } from '../../test/support/docs/postgres.js'
 import { parseCommandLine } from '../lib/options.js'
 import { runSuites } from '../lib/run-suites.js'
 import { type Result, tablesOf } from '../report/result.js'
@@ -30,10 +30,14 @@ it('the keyed suite measures keys in memory without DATABASE_URL, and says what 
 it('the keyed suite compares both handlers on PostgreSQL, prints its settings and drops the table', async ({
   skip,
 }) => {
-  if (POSTGRES_MISSING !== undefined) skip(POSTGRES_MISSING)
-  const url = await freshDatabase()
+  const url = process.env['TEST_DATABASE_URL'] ?? ''
+  if (url === '') skip('needs a PostgreSQL server in TEST_DATABASE_URL')
+  const database = new pg.Pool({ connectionString: url })
+  onTestFinished(() => database.end())
+  const listTables = async () => (await database.query('SELECT relname FROM pg_stat_user_tables ORDER BY 1')).rows
+  const tables = await listTables()
   const { figures, suites } = await run(url)
   expect(figures.filter(({ column }) => column === 'stateless')).toHaveLength(3)
   expect(suites[0]?.notes.join()).toMatch(/fsync = (on|off), synchronous_commit = \w+/)
-  expect(await queryRows(url, 'SELECT relname FROM pg_stat_user_tables')).toEqual([])
+  expect(await listTables()).toEqual(tables)
 })

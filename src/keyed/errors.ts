@@ -1,4 +1,4 @@
-/** The errors with which reads, updates and feeds fail. They never name the key, which can be personal data. */
+/** The errors with which reads, updates and feeds fail. They do not add the key, which can be personal data. */
 import { RpcError, ShoalError } from '../base/errors.js'
 import { messageOf } from '../base/names.js'
 
