@@ -52,7 +52,8 @@ describe.each([
   })
 
   it('keeps its calls if it answers with errors that the contract lists', async () => {
-    const Shop = defineService('shop', { version: '1.0.0', errors: { SOLD_OUT: z.undefined() } }, { get: method() })
+    const errors = { SOLD_OUT: z.undefined() }
+    const Shop = defineService('shop', { version: '1.0.0', versions: 'any', errors }, { get: method() })
     await using shop = await cluster(instances)
     const served: string[] = []
     shop.work = (node) => {
