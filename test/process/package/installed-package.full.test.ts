@@ -85,6 +85,7 @@ export const members = swim.members()
   'shop.mts': `import { createServer } from 'node:http'
 import { createNode, defineService, event, method } from 'shoal'
 import { createGateway } from 'shoal/http'
+import { keyedState } from 'shoal/keyed'
 import { ShoalClient, ShoalServer } from 'shoal/nestjs'
 import { runOnce } from 'shoal/once'
 import { createAdapter } from 'shoal/socket.io'
@@ -102,6 +103,8 @@ await node.publish(Orders.events.placed, { id: '42' })
 export const report = await runOnce(node, 'report:1', () => node.stub(Orders).total({ id: '42' }))
 // @ts-expect-error The ID must be a string.
 await node.stub(Orders).total({ id: 42 })
+export const totals = keyedState<number>(node, Orders, { load: () => undefined, save: async () => 1 })
+export const feed = totals.watch('42')
 export const gateway = createGateway(node, [Orders])
 createServer(gateway.listener)
 export const adapter = createAdapter(node)
