@@ -55,6 +55,8 @@ export interface Sample {
 
 export interface Evidence {
   readonly journals: readonly Journal[]
+  /** The IDs of the keyed updates that the database has at the end of the run. */
+  readonly savedUpdates: readonly string[]
   /** The faults that were injected, and from which the cluster recovered. */
   readonly faults: readonly Fault[]
   /** The samples of each long-lived process. */
@@ -77,15 +79,20 @@ export interface Check {
   readonly violations: readonly string[]
 }
 
-/** Joins the entries of all journals by the ID of their operation. */
-export function operationsOf(journals: readonly Journal[]): Operation[] {
+/**
+ * Joins the entries of all journals by the ID of their operation. A keyed update counts as executed once for each time
+ * that it is in the database, so a lost or repeated update breaks the same rules as a lost or repeated call.
+ */
+export function operationsOf(journals: readonly Journal[], savedUpdates: readonly string[]): Operation[] {
+  const entries = savedUpdates.map((id): TimedEntry => ({ type: 'executed', id, at: 0 }))
+  const database: Journal = { process: 'the database', version: 'current', entries }
   const byId = new Map<string, Operation>()
   for (const caller of journals) {
     for (const entry of caller.entries) {
       if (entry.type === 'started') byId.set(entry.id, { id: entry.id, kind: entry.kind, caller, executors: [] })
     }
   }
-  for (const journal of journals) {
+  for (const journal of [...journals, database]) {
     for (const entry of journal.entries) {
       if (entry.type !== 'executed' && entry.type !== 'answered') continue
       const operation = byId.get(entry.id)
@@ -97,8 +104,8 @@ export function operationsOf(journals: readonly Journal[]): Operation[] {
   return [...byId.values()]
 }
 
-export function check({ journals, faults, samples, minutes }: Evidence): Check[] {
-  const operations = operationsOf(journals)
+export function check({ journals, savedUpdates, faults, samples, minutes }: Evidence): Check[] {
+  const operations = operationsOf(journals, savedUpdates)
   const finished = new Set(journals.filter(({ entries }) => entries.some(({ type }) => type === 'finished')))
   return [
     ...checkOperations(operations, finished),

@@ -32,7 +32,7 @@ interface ClusterParts {
   readonly network: SoakNetwork
   readonly program: string
   readonly libraries: Record<Version, string>
-  /** The folder for the journals. */
+  /** The folder for the journals and the database. */
   readonly folder: string
   readonly random: Random
   /** Without certificates, the shared key also protects the calls. */
@@ -72,6 +72,7 @@ export class Cluster {
       library: libraries[version],
       options: hasDefaults ? { defaults: '1.5' } : {},
       journal: join(folder, `${id}.ndjson`),
+      databaseFolder: folder,
       host: network.address(host),
       hosts: HOSTS.map((each) => network.address(each)),
       key: this.#key,

@@ -21,6 +21,9 @@ export const MAY_REPEAT = {
   logout: false,
   'user event': false,
   job: false,
+  'keyed update': false,
+  'keyed read': true,
+  'keyed feed': false,
   'HTTP request': false,
 } as const
 
@@ -52,6 +55,8 @@ export type Entry =
   | { readonly type: 'joined'; readonly node: string }
   /** The node's counter of lost events has grown by `count`. */
   | { readonly type: 'lost'; readonly count: number }
+  /** A save of keyed state has found that another writer was first. */
+  | { readonly type: 'conflict' }
   /** The process has begun a graceful shutdown, which ends its subscriptions. */
   | { readonly type: 'leaving' }
   /** The process has stopped its traffic and has waited for all answers. A killed process has no such entry. */

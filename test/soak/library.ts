@@ -1,4 +1,5 @@
-/** The part of shoal that the soak uses. The previous release has the same exports, so one program runs on both. */
+/** The part of shoal that the soak uses. One program runs on this version and on the previous release. */
 export { createEdge } from '../../src/http/index.js'
 export { createClient, createNode, defineService, isRpcError, method, RpcError, stream } from '../../src/index.js'
+export { keyedState } from '../../src/keyed/index.js'
 export { runOnce } from '../../src/once/index.js'

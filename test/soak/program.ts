@@ -9,6 +9,7 @@ import { seededRandom } from '../../src/base/random.js'
 import type { NodeOptions, RpcNodeOptions, Subscription } from '../../src/index.js'
 import { privateBytes } from '../../src/node/diagnostics/process-usage.js'
 import type { Sample } from './checker.js'
+import { Database } from './database.js'
 import { type Answer, type Kind, openJournal } from './journal.js'
 import type * as Library from './library.js'
 import { HTTP_PORT, startWorkload } from './workload.js'
@@ -20,9 +21,10 @@ export interface Settings {
   readonly name: string
   /** The path of the bundle of shoal that this process runs. */
   readonly library: string
-  /** The option `defaults` of the node and its clients. The previous version does not know the option. */
+  /** The option `defaults` of the node and its clients. */
   readonly options: Pick<NodeOptions, 'defaults'>
   readonly journal: string
+  readonly databaseFolder: string
   readonly host: string
   readonly hosts: readonly string[]
   readonly key: string
@@ -65,6 +67,9 @@ const TRAFFIC: Record<Exclude<Kind, 'logout' | 'user event'>, number> = {
   'retried event': 0.7,
   login: 0.08,
   job: 0.15,
+  'keyed update': 0.4,
+  'keyed read': 0.1,
+  'keyed feed': 0.1,
   'HTTP request': 0.7,
 }
 /** Under overload, this many slow operations are added in each tick. That is about twice the capacity of the services. */
@@ -97,7 +102,8 @@ node.metrics()
 const rpc = settings.clientTls === undefined ? {} : { tls: settings.clientTls }
 const client = { ...shared, name: `${settings.id}-client`, rpc }
 const processId = settings.id
-const workload = startWorkload({ shoal, node, client, processId, write, random, hosts, perform, isLongLived })
+const database = new Database(settings.databaseFolder)
+const workload = startWorkload({ shoal, node, client, processId, write, database, random, hosts, perform, isLongLived })
 createServer((await workload).gateway).listen(HTTP_PORT, host)
 
 const traffic = setInterval(() => {

@@ -15,8 +15,11 @@ import { KINDS } from './journal.js'
 const EXAMPLES_MAX = 5
 const COLUMNS = ['started', 'executions', 'succeeded', "'no'", "'maybe'", "'yes'", 'unanswered']
 
-export function report({ journals, faults, samples, minutes }: Evidence, checks: readonly Check[]): string {
-  const operations = operationsOf(journals)
+export function report(
+  { journals, savedUpdates, faults, samples, minutes }: Evidence,
+  checks: readonly Check[],
+): string {
+  const operations = operationsOf(journals, savedUpdates)
   const entries = journals.flatMap((journal) => journal.entries)
   const rows = KINDS.map((kind) => {
     const ofKind = operations.filter((operation) => operation.kind === kind)
@@ -38,6 +41,7 @@ export function report({ journals, faults, samples, minutes }: Evidence, checks:
     `Warnings of the nodes: ${tally(entries.flatMap((entry) => (entry.type === 'warning' ? [entry.code] : [])))}`,
     `Job IDs that ran on a second node (not judged, because jobs are best effort): ${jobs.length - new Set(jobs).size}`,
     `New subscriptions that received the event of their next call (current version only): ${logins.filter(({ event }) => event.executors.length > 0).length} of ${logins.length}`,
+    `Saves of keyed state that met another writer: ${entries.filter(({ type }) => type === 'conflict').length}`,
     `Longest runOnce: ${[...jobDurations(journals).values()].reduce((a, b) => Math.max(a, b), 0)} ms`,
     ...Object.entries(samples).flatMap(([name, ofProcess]) => sampleLines(name, ofProcess)),
     ...(minutes >= HEAP_MINUTES

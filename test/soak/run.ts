@@ -12,6 +12,7 @@ import { pause } from '../support/until.js'
 import { Certificates } from './certificates.js'
 import { check, type Evidence, FAULTS, type Fault, MIB, type Sample } from './checker.js'
 import { Cluster, HOSTS, LONG_LIVED, REPLACEABLE } from './cluster.js'
+import { Database } from './database.js'
 import { deploy, INJECT } from './faults.js'
 import { readJournal } from './journal.js'
 import { LINK, SoakNetwork } from './network.js'
@@ -78,7 +79,8 @@ const journals = cluster.processes
     hasDefaults,
     entries: readJournal(journal),
   }))
-const evidence: Evidence = { journals, faults, samples, minutes }
+const savedUpdates = new Database(folder).savedUpdates()
+const evidence: Evidence = { journals, savedUpdates, faults, samples, minutes }
 const checks = [
   ...check(evidence),
   { rule: 'No process crashed, and the cluster recovered from every fault', violations: interruptions },

@@ -5,7 +5,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { realisticServices } from '../../harness/realistic-services.js'
 import type { Random } from '../../src/base/random.js'
 import type { ClientOptions, ShoalNode } from '../../src/index.js'
+import type { Database } from './database.js'
 import { type Answer, type Kind, NO_SUBSCRIBER, type Write } from './journal.js'
+import { startKeyedWorkload } from './keyed-workload.js'
 import type * as Library from './library.js'
 import { Sessions } from './sessions.js'
 
@@ -20,7 +22,7 @@ export interface Task {
   readonly waitMs: number
   /** A document of about 2 KB, so that most messages take several packets. */
   readonly order: object
-  /** Only a user event has a topic. */
+  /** The topic of a user event, or the key of an update that a feed waits for. */
   readonly topic?: string | undefined
 }
 
@@ -29,12 +31,13 @@ export interface Workload {
   readonly operations: Record<Kind, (task: Task) => Promise<Answer>>
 }
 
-interface WorkloadParts {
+export interface WorkloadParts {
   readonly shoal: typeof Library
   readonly node: ShoalNode
   readonly client: ClientOptions
   readonly processId: string
   readonly write: Write
+  readonly database: Database
   readonly random: Random
   /** The addresses of all hosts. */
   readonly hosts: readonly string[]
@@ -135,6 +138,7 @@ export async function startWorkload(parts: WorkloadParts): Promise<Workload> {
   return {
     gateway: shoal.createEdge(node, [Ledger]).listener,
     operations: {
+      ...(await startKeyedWorkload(parts)),
       call: async (task) => compare(await ledger.$with(callOptions(task)).charge(task), task.id),
       'nested call': async (task) => compare(await ledger.relay(task), task.id),
       'pooled call': async (task) => compare(await pool.query(task), task.id),

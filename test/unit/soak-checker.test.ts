@@ -45,7 +45,7 @@ function evidenceOf(stories: readonly Story[]): Evidence {
     { process: 'new', version: 'current', entries: [...entries.new, { at: 0, type: 'finished' }] },
     { process: 'killed', version: 'current', hasDefaults: true, entries: entries.killed },
   ]
-  return { journals, faults: FAULTS, samples: { new: samplesOf([1, 1, 1]) }, minutes: 30 }
+  return { journals, savedUpdates: [], faults: FAULTS, samples: { new: samplesOf([1, 1, 1]) }, minutes: 30 }
 }
 
 function samplesOf(heapsMib: readonly number[], privateMib: readonly number[] = []): Sample[] {
@@ -87,6 +87,17 @@ describe('the soak checker', () => {
     ['an event that a killed publisher still held', { kind: 'retried event', from: 'killed', ranOn: [], answer: OK }],
   ])('accepts %s', (_, story) => {
     expect(failuresOf(evidenceOf([story, ...HEALTHY]))).toEqual([])
+  })
+
+  it.each<[string, Answer, string[], RegExp[]]>([
+    ['is saved once', OK, ['#0'], []],
+    ['is saved although its reply was lost', LOST, ['#0'], []],
+    ['is missing after its success', OK, [], [/Everything ran/]],
+    ['is saved twice', OK, ['#0', '#0'], [/ran twice/]],
+    ['is saved although it was refused', REFUSED, ['#0'], [/'no'/]],
+  ])('judges a keyed update that %s', (_, answer, savedUpdates, rules) => {
+    const evidence = evidenceOf([{ kind: 'keyed update', ranOn: [], answer }, ...HEALTHY])
+    expect(failuresOf({ ...evidence, savedUpdates })).toEqual(rules.map((rule) => expect.stringMatching(rule)))
   })
 
   it.each([
