@@ -14,8 +14,9 @@ export function frozenCopy<State>(state: State): State {
   const refusal = (problem: string): Error => invalidInput(`state must be plain data, but ${path.join('.')} ${problem}`)
 
   function copy(value: unknown, name: string | number): unknown {
-    if (isImmutable(value)) return value
+    if (isFrozenData(value)) return value
     path.push(name)
+    if (typeof value === 'number') throw refusal(`is ${value}, which JSON stores as null; use a finite number`)
     if (typeof value !== 'object' || value === null) throw refusal(`is a ${typeof value}; remove it`)
     if (ancestors.includes(value)) throw refusal('is a circular reference; store an ID instead')
     ancestors.push(value)
@@ -42,7 +43,8 @@ export function frozenCopy<State>(state: State): State {
   return copy(state, 'state') as State
 }
 
-function isImmutable(value: unknown): boolean {
+function isFrozenData(value: unknown): boolean {
+  if (typeof value === 'number') return Number.isFinite(value)
   if (typeof value === 'object') return value === null || deeplyFrozen.has(value)
   return typeof value !== 'function' && typeof value !== 'symbol'
 }

@@ -51,6 +51,8 @@ it.each<[string, (list: unknown[]) => unknown, string]>([
   ['returns nothing', () => {}, 'throw to reject the update, or store null'],
   ['is async', () => Promise.reject(new Error('unhandled')), 'must be synchronous'],
   ['stores a Date', () => [{ at: new Date() }], 'state.0.at is an instance of Date; convert it'],
+  ['stores NaN', () => [{ balance: Number('ten') }], 'state.0.balance is NaN, which JSON stores as null'],
+  ['divides by zero', () => [1 / 0], 'state.0 is Infinity'],
   ['stores a function', () => [1, () => {}], 'state.1 is a function'],
   ['stores a cycle', () => [circular], 'state.0.parent is a circular reference'],
 ])('a change that %s fails alone', async (_mistake, change, message) => {
