@@ -7,7 +7,7 @@ export class UpdateQueue<State> {
   #batch: Update<State>[] = []
   /** How many updates at the head of the queue belonged to the latest failed save. */
   #suspects = 0
-  /** Whether a save with a single change has failed since the latest successful save. */
+  /** Whether a save with a single change has failed since a save succeeded or the queue was empty. */
   #hasFailedAlone = false
 
   get size(): number {
@@ -19,6 +19,7 @@ export class UpdateQueue<State> {
   }
 
   add(update: Update<State>): void {
+    if (this.size === 0) this.#hasFailedAlone = false
     this.#waiting.push(update)
   }
 

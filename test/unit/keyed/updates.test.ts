@@ -112,6 +112,15 @@ describe('a failed save', () => {
     expect(scene.rows.get('k')?.state).toEqual(range(20).filter((item) => item !== bad))
   })
 
+  it('does not fail other updates when its refused change is sent again', async () => {
+    const { lists } = await scene.startServer({
+      save: (key, next, previous) =>
+        next.state.includes(0) ? Promise.reject(new Error('constraint')) : scene.save(key, next, previous),
+    })
+    expect(await scene.outcomes([lists.update('k', append(0))])).toEqual([MAYBE])
+    expect(await scene.outcomes(range(3).map((item) => lists.update('k', append(item))))).toEqual([MAYBE, 'ok', 'ok'])
+  })
+
   it.each([0, 7])('that commits %i ms later is not applied again', async (delayMs) => {
     const { lists } = await scene.startServer({
       save(...args) {
