@@ -73,20 +73,39 @@ export async function importArguments(script: string, warn: (text: string) => vo
   if (typeof create !== 'function')
     throw new CliError('usage', `the default export of ${script} must be a function, ${example}`)
   // Node.js does not detect every named export of a CommonJS module.
-  const routingKey: unknown = named.routingKey ?? exported.routingKey
-  const keyOf = typeof routingKey === 'function' ? routingKey : undefined
-  if (routingKey !== undefined && keyOf === undefined)
-    warn(`the routingKey of ${script} is ignored: export a function, as in: export const routingKey = (id) => id`)
+  const keyOf = keySource(named.routingKey ?? exported.routingKey, script, warn)
   return (call) => {
     const origin = `call ${call} of ${script}`
     const values: unknown = explained(origin, () => create(call), 'failed')
-    if (Array.isArray(values)) {
-      const key = explained(`routingKey failed for ${origin}`, () => keyText(keyOf?.(...values)), 'failed')
-      return { values, key, size: explained(origin, () => sizeOf(values)), origin }
-    }
+    if (Array.isArray(values))
+      return { values, key: keyOf(values, origin), size: explained(origin, () => sizeOf(values)), origin }
     if (values instanceof Promise) values.catch(() => {}) // A rejection must not hide the following error.
     const got = values instanceof Promise ? 'a promise' : describe(values)
     throw new CliError('usage', `${origin} returned ${got}, but must return an array of arguments, ${example}`)
+  }
+}
+
+type KeySource = (values: readonly unknown[], origin: string) => string | undefined
+
+/** A script may export `routingKey` for another purpose, so an unusable export causes only a warning. */
+function keySource(routingKey: unknown, script: string, warn: (text: string) => void): KeySource {
+  if (typeof routingKey !== 'function') {
+    if (routingKey !== undefined)
+      warn(`the routingKey of ${script} is ignored: export a function, as in: export const routingKey = (id) => id`)
+    return () => undefined
+  }
+  let hasWarned = false
+  return (values, origin) => {
+    try {
+      const key = keyText(routingKey(...values))
+      if (key === '') throw new Error('the key must not be an empty string')
+      return key
+    } catch (error) {
+      if (!hasWarned)
+        warn(`routingKey failed for ${origin}, so such calls have no affinity: ${messageOf(error, String(error))}`)
+      hasWarned = true
+      return undefined
+    }
   }
 }
 

@@ -170,19 +170,20 @@ it.each([
 })
 
 it.each([
-  ['() => null', false],
-  ['"orders.created"', true],
-])('a script whose routingKey is %s runs, with a warning unless that is a function', async (source, warns) => {
+  ['() => null', []],
+  ['"orders.created"', [/is ignored: export a function/]],
+  ['(id) => id.room.name', [/failed for call 0 of .*Cannot read/]],
+  ['async (id) => id', [/got a promise/]],
+  ['() => ""', [/an empty string/]],
+])('a script whose routingKey is %s sends its calls, and warns at most once', async (source, warnings) => {
   await provider('api')
   const script = await fileWith(`export default () => ["a"]; export const routingKey = ${source}`, 'ids.mjs')
-  const { code, err } = await cluster.shoal(['bench', 'users.get', '--duration', '0.1', '--script', script])
-  expect([code, calls.length, /warning: the routingKey .* is ignored/.test(err)]).toEqual([0, 1, warns])
+  const { code, err } = await cluster.shoal([...'bench users.get --rate 30 --duration 0.1 --script'.split(' '), script])
+  expect([code, calls.length]).toEqual([0, 3])
+  expect(err.match(/warning: .*routingKey.*/g) ?? []).toEqual(warnings.map((text) => expect.stringMatching(text)))
 })
 
 it.each([
-  ['() => ["a"]; export const routingKey = (id) => id.room.name', 1, /routingKey failed for call 0 of /],
-  ['() => ["a"]; export const routingKey = async (id) => id', 1, /routingKey failed .* got a promise/],
-  ['() => [""]; export const routingKey = (id) => id', 1, /call 0 of .*key.* must be a string of 1 to/],
   ['(n) => { if (n > 1) throw new Error("no IDs left"); return ["a"] }', 1, /call 2 of .*: no IDs left/],
   ['async () => { throw new Error() }', 2, /returned a promise/],
   ['() => Array(1_000_000).fill(0)', 2, /has 1000000 arguments/],
