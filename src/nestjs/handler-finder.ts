@@ -3,6 +3,7 @@
  * event handler, so the methods of stopped services are remembered. A call can then wait for the right service while
  * that service restarts.
  */
+import { BoundedMap } from '../base/bounded-map.js'
 import type { Instance, ShoalNode } from '../index.js'
 import { eventServiceOf, methodFor, type PatternTarget, streamMethodOf, targetOf } from './pattern.js'
 
@@ -18,17 +19,14 @@ export const STOPPED_SERVICES_MAX = 1_000
 export class HandlerFinder {
   readonly #defaultService: string
   /** By service, the instance that has stopped last. Oldest first. */
-  readonly #stopped = new Map<string, Pick<Instance, 'methods'>>()
+  readonly #stopped = new BoundedMap<string, Pick<Instance, 'methods'>>(STOPPED_SERVICES_MAX)
 
   constructor(defaultService: string) {
     this.#defaultService = defaultService
   }
 
   handleDown({ service, methods }: Instance): void {
-    this.#stopped.delete(service)
     this.#stopped.set(service, { methods })
-    const [oldest = service] = this.#stopped.keys()
-    if (this.#stopped.size > STOPPED_SERVICES_MAX) this.#stopped.delete(oldest)
   }
 
   /** Running instances take precedence over stopped services. Only `send` looks for event handlers and stopped services. */

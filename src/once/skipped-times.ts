@@ -2,6 +2,7 @@
  * Reports a run that keeps the lock of a `noOverlap` task for so long that scheduled times are skipped. The run's own
  * node knows of every skipped time. Because its event loop may be blocked, the nodes that find the lock taken count too.
  */
+import { BoundedMap } from '../base/bounded-map.js'
 import { createFault } from '../base/faults.js'
 import type { ShoalNode } from '../index.js'
 import type { JobLog } from './job-log.js'
@@ -24,7 +25,7 @@ export class SkippedTimes {
   readonly #node: ShoalNode
   readonly #log: JobLog
   /** By the name of the task. */
-  readonly #streaks = new Map<string, Streak>()
+  readonly #streaks = new BoundedMap<string, Streak>(TASKS_MAX)
 
   constructor(node: ShoalNode, log: JobLog) {
     this.#node = node
@@ -46,9 +47,7 @@ export class SkippedTimes {
   handleLocked(task: string, key: string, owner: string, run: string): void {
     let streak = this.#streaks.get(task)
     if (streak?.run !== run) streak = { run, times: 1, lastKey: key, reportAt: SKIPS_BEFORE_REPORT }
-    this.#streaks.delete(task) // so that the first entry is always the one that was used least recently
     this.#streaks.set(task, streak)
-    if (this.#streaks.size > TASKS_MAX) this.#streaks.delete(this.#streaks.keys().next().value as string)
     if (streak.times < streak.reportAt) return
     streak.reportAt = 2 * streak.times
     this.#log.countMissed(key)

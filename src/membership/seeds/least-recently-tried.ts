@@ -1,6 +1,7 @@
 /**
  * Orders seeds from least to most recently tried, so that in a long list every seed is tried before any is tried twice.
  */
+import { BoundedMap } from '../../base/bounded-map.js'
 import { type Random, shuffle } from '../../base/random.js'
 
 /** Beyond this many keys, the least recently tried one is forgotten. */
@@ -8,7 +9,7 @@ const REMEMBERED_MAX = 16_384
 
 export class LeastRecentlyTried {
   readonly #random: Random
-  readonly #last = new Map<string, number>()
+  readonly #last = new BoundedMap<string, number>(REMEMBERED_MAX)
   #count = 0
 
   constructor(random: Random) {
@@ -27,9 +28,6 @@ export class LeastRecentlyTried {
   }
 
   markTried(key: string): void {
-    this.#last.delete(key)
     this.#last.set(key, ++this.#count)
-    const [oldest] = this.#last.keys()
-    if (this.#last.size > REMEMBERED_MAX && oldest !== undefined) this.#last.delete(oldest)
   }
 }

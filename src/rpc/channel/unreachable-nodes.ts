@@ -3,6 +3,7 @@
  * it answers again. While calls keep asking about the node, it is pinged or dialled in the background, so no call has
  * to serve as a trial.
  */
+import { BoundedMap } from '../../base/bounded-map.js'
 import type { PeerTarget } from './peer.js'
 
 /** The time before the first background check. It doubles with each check. */
@@ -29,7 +30,7 @@ export class UnreachableNodes {
   /** How often a node has become unreachable. */
   total = 0
   readonly #check: (target: PeerTarget) => void
-  readonly #nodes = new Map<string, Entry>()
+  readonly #nodes = new BoundedMap<string, Entry>(NODES_MAX)
 
   /** `check` contacts a node in the background. Call `delete` if the node answers. */
   constructor(check: (target: PeerTarget) => void) {
@@ -52,9 +53,6 @@ export class UnreachableNodes {
   add({ node, bootId }: Run, now: number): void {
     if (this.#nodes.get(node)?.bootId === bootId) return
     this.total++
-    this.#nodes.delete(node)
-    const [oldest] = this.#nodes.keys()
-    if (this.#nodes.size >= NODES_MAX && oldest !== undefined) this.#nodes.delete(oldest)
     this.#nodes.set(node, { bootId, backoffMs: CHECK_MS, checkAt: now + CHECK_MS })
   }
 
