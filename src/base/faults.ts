@@ -17,20 +17,29 @@ export function createFault<Code extends keyof FaultReasons>(
 
 export const FAULT_INTERVAL_MS = 60_000
 
-/** Allows one fault a minute for each key, and counts the occurrences in between. */
+interface FaultLimits {
+  readonly intervalMs?: number
+  /** Beyond this many keys, the key that was reported longest ago is forgotten. */
+  readonly capacity?: number
+}
+
+/** Allows one fault per interval for each key, and counts the occurrences in between. */
 export class FaultLimiter {
   readonly #now: () => number
-  readonly #reports = new BoundedMap<string, { readonly at: number; unreported: number }>(1_000)
+  readonly #intervalMs: number
+  readonly #reports: BoundedMap<string, { readonly at: number; unreported: number }>
 
-  constructor(now: () => number) {
+  constructor(now: () => number, { intervalMs = FAULT_INTERVAL_MS, capacity = 1_000 }: FaultLimits = {}) {
     this.#now = now
+    this.#intervalMs = intervalMs
+    this.#reports = new BoundedMap(capacity)
   }
 
   /** If a fault is due, returns the number of occurrences since the previous fault, including this one. */
   add(key: string): number | undefined {
     const last = this.#reports.get(key) ?? { at: Number.NEGATIVE_INFINITY, unreported: 0 }
     last.unreported++
-    if (this.#now() - last.at < FAULT_INTERVAL_MS) return undefined
+    if (this.#now() - last.at < this.#intervalMs) return undefined
     this.#reports.set(key, { at: this.#now(), unreported: 0 })
     return last.unreported
   }

@@ -3,16 +3,12 @@
  * they like, so each kind of failure of each route has its own rate limit.
  */
 import { ShoalError } from '../base/errors.js'
+import { FaultLimiter } from '../base/faults.js'
 import type { ShoalNode } from '../index.js'
 import type { Route } from './routes.js'
 
-const INTERVAL_MS = 10_000
-
-interface RateLimit {
-  reportedAt: number
-  /** The failures since `reportedAt` that were not reported. */
-  skipped: number
-}
+/** The routes and kinds already bound the number of keys. */
+const RATE_LIMIT = { intervalMs: 10_000, capacity: Number.POSITIVE_INFINITY }
 
 /**
  * `kind` selects the rate limit, and must come from a bounded set, such as statuses and error codes. `what` continues a
@@ -21,17 +17,11 @@ interface RateLimit {
 export type ReportFault = (route: Route, kind: string, what: string, cause?: unknown) => void
 
 export function createFaultReporter(node: ShoalNode): ReportFault {
-  const limits = new Map<string, RateLimit>()
+  const limiter = new FaultLimiter(() => node.clock.now(), RATE_LIMIT)
   return (route, kind, what, cause) => {
-    const key = `${route.route} ${kind}`
-    const now = node.clock.now()
-    const limit = limits.get(key)
-    if (limit !== undefined && now - limit.reportedAt < INTERVAL_MS) {
-      limit.skipped++
-      return
-    }
-    limits.set(key, { reportedAt: now, skipped: 0 })
-    const more = limit?.skipped ? ` (and ${limit.skipped} more since the last report)` : ''
+    const count = limiter.add(`${route.route} ${kind}`)
+    if (count === undefined) return
+    const more = count > 1 ? ` (and ${count - 1} more since the last report)` : ''
     node.report(new ShoalError('REQUEST_FAILED', `'${route.route}' ${what}${more}`, { cause, reason: route.name }))
   }
 }
