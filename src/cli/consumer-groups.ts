@@ -1,8 +1,9 @@
 /** Reads the consumer groups from the subscription lists that nodes announce. */
+
+import { splitBy } from '../base/group-by.js'
 import { EVENTS_SERVICE, parseSubscriptions } from '../events/subscriptions/announcement.js'
 import { NO_GROUP } from '../events/subscriptions/pattern-tree.js'
 import type { Instance } from '../registry/index.js'
-import { groupBy } from './doctor/finding.js'
 
 interface GroupMembership {
   readonly group: string
@@ -14,7 +15,7 @@ interface GroupMembership {
 export function groupsOf({ service, meta }: Instance): GroupMembership[] {
   if (service !== EVENTS_SERVICE) return []
   const grouped = parseSubscriptions({ ...meta }).subscriptions.filter(({ group }) => group !== NO_GROUP)
-  return groupBy(grouped, ({ group }) => group).map((entries) => ({
+  return splitBy(grouped, ({ group }) => group).map((entries) => ({
     group: entries[0].group,
     events: entries.map(({ pattern }) => pattern),
   }))

@@ -1,5 +1,6 @@
 /** Decides whether one affinity key explains the overload of a service. Both `doctor` and the service map use this rule. */
-import { groupBy } from './doctor/finding.js'
+
+import { splitBy } from '../base/group-by.js'
 import { isSignificant, type Measured, summarize } from './service-map/traffic-summary.js'
 import type { Unfinished } from './unfinished-calls.js'
 
@@ -17,13 +18,13 @@ export function findHotKey(
   failingNodes: readonly string[] = [],
 ): Unfinished | undefined {
   const idOf = (node: string, method: string): string => `${node}\0${method}`
-  const failing = groupBy(served, ({ node, row }) => idOf(node, row.method)).filter(failsUnderLoad)
+  const failing = splitBy(served, ({ node, row }) => idOf(node, row.method)).filter(failsUnderLoad)
   const failingIds = new Set(failing.map(([{ node, row }]) => idOf(node, row.method)))
   const overloaded = unfinished.filter(
     ({ node, method, fullLimit }) => fullLimit !== null || failingIds.has(idOf(node, method)),
   )
   // The methods of an instance may share a limit or a pool, so the calls of all its overloaded methods count.
-  const hot = groupBy(overloaded, ({ node }) => node).flatMap((rows) => {
+  const hot = splitBy(overloaded, ({ node }) => node).flatMap((rows) => {
     const running = rows.reduce((sum, row) => sum + row.running, 0)
     return rows.filter((row) => keyCallsOf(row) >= HOT_KEY_CALLS_MIN && 2 * keyCallsOf(row) > running)
   })

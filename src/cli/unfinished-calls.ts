@@ -2,9 +2,10 @@
  * Validates the unfinished calls that nodes report, sums them over the cluster, and decides whether a method is stuck.
  * Both `doctor` and the service map use this rule.
  */
+
+import { splitBy } from '../base/group-by.js'
 import { type Party, TRAFFIC_ROWS_MAX } from '../node/diagnostics/traffic.js'
 import type { UnfinishedCalls } from '../node/diagnostics/unfinished-calls.js'
-import { groupBy } from './doctor/finding.js'
 import { parse } from './response-shape.js'
 
 /** A full method is stuck if nothing has finished for this long, and for this multiple of its slowest finished call. */
@@ -78,7 +79,7 @@ export function sumUnfinished(
   hasUnreported: (row: Unfinished) => boolean,
 ): UnfinishedSum[] {
   const rankOf = ({ full }: UnfinishedSum): number => (full === undefined ? 2 : Number(!full.isStuck))
-  return groupBy(all, ({ kind, name }) => `${kind} ${name}`)
+  return splitBy(all, ({ kind, name }) => `${kind} ${name}`)
     .flatMap((rows) => sumByMethod(rows, rows[0].kind !== 'pattern' && hasUnreported(rows[0])))
     .sort((a, b) => rankOf(a) - rankOf(b))
 }
@@ -87,7 +88,7 @@ export function sumUnfinished(
 function sumByMethod(all: readonly Unfinished[], hasUnreported: boolean): UnfinishedSum[] {
   const methodOf = ({ kind, method }: Unfinished): string => (kind === 'service' ? method : '')
   const slowest = new Map(
-    groupBy(all, ({ method }) => method)
+    splitBy(all, ({ method }) => method)
       .filter((rows) => rows.some(hasEnoughSuccesses))
       .map((rows) => [rows[0].method, maxOf(rows, 'slowestMs')]),
   )
@@ -97,7 +98,7 @@ function sumByMethod(all: readonly Unfinished[], hasUnreported: boolean): Unfini
   const advancing = new Set(all.filter((row) => row.quietMs !== null && !isOverdue(row)).map(({ node }) => node))
   const isStuck = (row: Unfinished): boolean => isOverdue(row) && (row.fullLimit === 'own' || !advancing.has(row.node))
   const allWaiting = sumOf(all, 'waiting')
-  return groupBy(all, methodOf).map((rows) => {
+  return splitBy(all, methodOf).map((rows) => {
     const fullRows = rows.filter(({ fullLimit }) => fullLimit !== null)
     const isServiceLimit = fullRows.some(({ fullLimit }) => fullLimit === 'service')
     const hasFreeMember = rows[0].kind === 'group' && nodesOf(rows).length > nodesOf(fullRows).length

@@ -3,11 +3,11 @@
  * runs, so their answers are merged.
  */
 
+import { splitBy } from '../../base/group-by.js'
 import type { ClusterClient } from '../../client/cluster-client.js'
 import { type JobStatus, type LastRun, noOutcomes } from '../../once/job-log.js'
 import { ONCE_SERVICE, OUTCOMES } from '../../once/lease.js'
 import { CliError } from '../cli-error.js'
-import { groupBy } from '../doctor/finding.js'
 import type { Screen } from '../screen.js'
 import { formatDuration, jsonLine, printTable, sanitize } from '../text.js'
 import type { ListingOptions } from './members.js'
@@ -45,7 +45,7 @@ function formatRow({ job, last, missed, lastSuccessAt, outcomes }: Required<JobS
 
 /** Merges the answers of all nodes into one status per job. Drops invalid values, and fills in what older nodes omit. */
 export function mergeJobs(reported: readonly unknown[], now: number): Required<JobStatus>[] {
-  const byJob = groupBy(reported.filter(isJobStatus), ({ job }) => job)
+  const byJob = splitBy(reported.filter(isJobStatus), ({ job }) => job)
   return byJob.map((reports) => mergeJob(reports[0].job, reports, now)).sort((a, b) => (a.job < b.job ? -1 : 1))
 }
 

@@ -1,11 +1,11 @@
 /** The `services` command lists the service instances and consumer groups of the cluster as tables or as JSON. */
 
+import { splitBy } from '../../base/group-by.js'
 import type { ClusterClient } from '../../client/cluster-client.js'
 import { EVENTS_SERVICE } from '../../events/subscriptions/announcement.js'
 import type { Instance } from '../../registry/index.js'
 import { CliError } from '../cli-error.js'
 import { groupsOf } from '../consumer-groups.js'
-import { groupBy } from '../doctor/finding.js'
 import { describeMeta } from '../instance-meta.js'
 import type { Screen } from '../screen.js'
 import { formatDuration, formatNames, jsonLine, printTable, sanitize, truncate } from '../text.js'
@@ -47,7 +47,7 @@ function printInstances(screen: Screen, instances: readonly Instance[], now: num
 
 function printGroups(screen: Screen, instances: readonly Instance[]): void {
   const members = instances.flatMap((instance) => groupsOf(instance).map((each) => ({ ...each, node: instance.node })))
-  const rows = groupBy(members, ({ group }) => group)
+  const rows = splitBy(members, ({ group }) => group)
     .sort(([a], [b]) => (a.group < b.group ? -1 : 1))
     .map((own) => [
       own[0].group,

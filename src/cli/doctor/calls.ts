@@ -2,10 +2,12 @@
  * The `calls` and `certificates` checks of `doctor`: whether each node accepts calls, and whether certificates are
  * about to expire.
  */
+
+import { splitBy } from '../../base/group-by.js'
 import { isBuiltIn } from '../../base/names.js'
 import { type Claim, passed } from './coverage.js'
 import { failingCallProblems } from './failing-calls.js'
-import { type Finding, formatSpan, groupBy, type Problem, quoteNames, toFindings } from './finding.js'
+import { type Finding, formatSpan, type Problem, quoteNames, toFindings } from './finding.js'
 import { fullSlotProblems } from './full-slots.js'
 import { type CallFailure, isCallFailure, isTlsFailure, type Probe, reportOf, type Snapshot } from './snapshot.js'
 
@@ -115,7 +117,7 @@ function itemTimeoutNotes({ reports }: Snapshot): Problem[] {
     .flatMap(({ report }) => report.itemTimeouts ?? [])
     .filter(({ service }) => !isBuiltIn(service))
     .sort((a, b) => a.agoMs - b.agoMs)
-  return groupBy(timeouts, ({ service }) => service).map(([{ service, node, agoMs, message }]) => ({
+  return splitBy(timeouts, ({ service }) => service).map(([{ service, node, agoMs, message }]) => ({
     text: `a stream of '${service}'${node && ` on '${node}'`} last timed out ${formatSpan(agoMs)} ago: ${message}`,
     remark: true,
   }))
@@ -141,7 +143,7 @@ function expiringOf({ answered, reports }: Snapshot): { name: string; part: stri
 
 function certificateProblems(snapshot: Snapshot, unreachable: readonly NodeFailure[]): Problem[] {
   const expiring = expiringOf(snapshot).sort((a, b) => a.endsAt - b.endsAt)
-  const ending = groupBy(expiring, ({ part, endsAt }) => `${part} ${endsAt}`).map((group) => {
+  const ending = splitBy(expiring, ({ part, endsAt }) => `${part} ${endsAt}`).map((group) => {
     const [{ part, endsAt }] = group
     const span = formatSpan(Math.abs(endsAt - snapshot.at))
     const when = endsAt > snapshot.at ? `expires in ${span}` : `expired ${span} ago`

@@ -3,6 +3,7 @@
  * one. A crash loop is a failure even while the process is running.
  */
 
+import { splitBy } from '../../base/group-by.js'
 import { isBuiltIn } from '../../base/names.js'
 import { isLive } from '../../client/live-member.js'
 import type { Member } from '../../membership/index.js'
@@ -11,7 +12,7 @@ import type { Crash, Death } from '../../node/diagnostics/death-log.js'
 import { RECENT_MS } from '../../node/diagnostics/retention.js'
 import type { Suggest } from '../suggestion.js'
 import { passed } from './coverage.js'
-import { type Finding, formatSpan, groupBy, type Problem, quoteNames, toFindings } from './finding.js'
+import { type Finding, formatSpan, type Problem, quoteNames, toFindings } from './finding.js'
 import type { InstanceLoss } from './services.js'
 import type { Snapshot } from './snapshot.js'
 
@@ -23,7 +24,7 @@ const ADDRESS_HINT =
   ". No node ever reached it at that address: if it is running, set its 'advertise' option to an address that other nodes can reach"
 
 export function deathFindings(snapshot: Snapshot, lost: readonly InstanceLoss[], suggest: Suggest): Finding[] {
-  const reported = groupBy(
+  const reported = splitBy(
     snapshot.reports.flatMap(({ report }) => report.deaths),
     ({ node }) => node,
   )
@@ -49,11 +50,11 @@ export function deathFindings(snapshot: Snapshot, lost: readonly InstanceLoss[],
 /** Finds crash loops, and restarts that no node saw as a death. A process may get a new name with each restart. */
 function restartProblems({ reports, members }: Snapshot, lost: readonly InstanceLoss[], dead: Set<string>): Problem[] {
   const reported = reports.flatMap(({ report }) => report.crashes ?? []).filter(({ node }) => members.has(node))
-  const crashes = groupBy(reported, ({ bootId }) => bootId).map(([crash]) => crash)
+  const crashes = splitBy(reported, ({ bootId }) => bootId).map(([crash]) => crash)
   const roleOf = ({ node }: Crash): string =>
     lost.find((each) => each.node === node && !isBuiltIn(each.service))?.service ?? node
   crashes.sort((a, b) => a.agoMs - b.agoMs)
-  return groupBy(crashes, roleOf).flatMap(([latest, ...earlier]): Problem | [] => {
+  return splitBy(crashes, roleOf).flatMap(([latest, ...earlier]): Problem | [] => {
     // The processes of a loop ran one after another, whereas the processes that one deploy kills ran side by side.
     const loop: [Crash, ...Crash[]] = [latest]
     for (const crash of earlier)

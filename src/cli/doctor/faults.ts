@@ -1,5 +1,7 @@
 /** The `faults` check of `doctor` repeats what the nodes have noticed themselves. It reports only notes. */
-import { type Finding, formatSpan, groupBy, quoteNames, toFindings } from './finding.js'
+
+import { splitBy } from '../../base/group-by.js'
+import { type Finding, formatSpan, quoteNames, toFindings } from './finding.js'
 import { type Probe, reportOf, type Snapshot } from './snapshot.js'
 
 /** Other checks describe these faults in more detail. */
@@ -18,7 +20,7 @@ export function faultFindings({ reports }: Snapshot): Finding[] {
     .flatMap(({ name, report }) => report.faults?.map((each) => ({ ...each, name })) ?? [])
     .filter(({ code }) => !COVERED_CODES.has(code))
     .sort((a, b) => a.agoMs - b.agoMs)
-  const notes = groupBy(faults, ({ code }) => code).map((group) => {
+  const notes = splitBy(faults, ({ code }) => code).map((group) => {
     const [{ code, text, agoMs }] = group
     const reported = `${quoteNames(group.map(({ name }) => name))} reported ${code}, most recently ${formatSpan(agoMs)} ago`
     return { text: `${reported}: ${text || 'see the log'}`, remark: true }

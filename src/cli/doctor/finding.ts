@@ -1,4 +1,5 @@
 /** The findings that `doctor` prints, and the formatting helpers that its checks share. */
+import { splitBy } from '../../base/group-by.js'
 
 /** The names of the checks, in output order. */
 export type Check =
@@ -65,7 +66,7 @@ export function confirmFindings(first: readonly Finding[], second: readonly Find
 /** Puts all failures first, groups the findings by check, and shortens long groups. */
 export function limitFindings(findings: readonly Finding[]): Finding[] {
   const failuresFirst = findings.toSorted((a, b) => Number(a.ok) - Number(b.ok))
-  return groupBy(failuresFirst, ({ check, ok }) => `${check} ${ok}`).flatMap((alike) => {
+  return splitBy(failuresFirst, ({ check, ok }) => `${check} ${ok}`).flatMap((alike) => {
     const [next, ...rest] = alike.slice(SHOWN_MAX)
     if (next === undefined || rest.length === 0) return alike
     return [...alike.slice(0, SHOWN_MAX), { ...next, text: `and ${rest.length + 1} more like these` }]
@@ -87,14 +88,4 @@ export function formatSpan(ms: number): string {
 
 export function percent(share: number): string {
   return share < 0.01 ? 'under 1 %' : `${Math.round(100 * Math.min(1, share))} %`
-}
-
-export function groupBy<Item>(items: readonly Item[], keyOf: (item: Item) => string): [Item, ...Item[]][] {
-  const groups = new Map<string, [Item, ...Item[]]>()
-  for (const item of items) {
-    const group = groups.get(keyOf(item))
-    if (group === undefined) groups.set(keyOf(item), [item])
-    else group.push(item)
-  }
-  return [...groups.values()]
 }

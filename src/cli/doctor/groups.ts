@@ -1,7 +1,9 @@
 /** The `groups` check of `doctor` finds events that wait for a consumer group. */
+
+import { splitBy } from '../../base/group-by.js'
 import { pluralize } from '../text.js'
 import { passed } from './coverage.js'
-import { type Finding, formatSpan, groupBy, type Problem, quoteNames, toFindings } from './finding.js'
+import { type Finding, formatSpan, type Problem, quoteNames, toFindings } from './finding.js'
 import { reportOf, type Snapshot } from './snapshot.js'
 
 /** A smaller backlog is normal between two deliveries. */
@@ -13,7 +15,7 @@ export function groupFindings(snapshot: Snapshot): Finding[] {
   )
   if (backlogs.length === 0) return []
   const stranded = backlogs.filter(({ heldWithoutMember }) => heldWithoutMember > 0)
-  const problems = groupBy(stranded, ({ group }) => group).map((held): Problem => {
+  const problems = splitBy(stranded, ({ group }) => group).map((held): Problem => {
     const { group } = held[0]
     const count = held.reduce((sum, { heldWithoutMember }) => sum + heldWithoutMember, 0)
     const events = quoteNames([...new Set(held.flatMap((each) => each.events))])
@@ -29,7 +31,7 @@ export function groupFindings(snapshot: Snapshot): Finding[] {
   const waiting = backlogs.filter(
     ({ group, held, queued }) => held + queued > 0 && !stranded.some((each) => each.group === group),
   )
-  const behind = groupBy(waiting, ({ group }) => group).flatMap((held): Problem | [] => {
+  const behind = splitBy(waiting, ({ group }) => group).flatMap((held): Problem | [] => {
     const { group } = held[0]
     const count = held.reduce((sum, each) => sum + each.held + each.queued, 0)
     const waits = `the group '${group}' has ${pluralize(count, 'waiting event')} on ${quoteNames(held.map(({ name }) => name))}`

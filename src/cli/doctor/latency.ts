@@ -2,10 +2,12 @@
  * The `latency` check of `doctor` names the methods whose own work is slow, as opposed to those that wait for them. It
  * reports only notes, because a method may be slow by design.
  */
+
+import { splitBy } from '../../base/group-by.js'
 import { isBuiltIn } from '../../base/names.js'
 import { measuredOf } from '../service-map/service-graph.js'
 import { type Measured, slowMsOf, summarize } from '../service-map/traffic-summary.js'
-import { type Finding, groupBy, quoteNames, toFindings } from './finding.js'
+import { type Finding, quoteNames, toFindings } from './finding.js'
 import { isCallFailure, type Probe, type Snapshot } from './snapshot.js'
 
 /** Whether it is worth the time to measure the calls of this node by method. */
@@ -38,9 +40,9 @@ export function servedCalls({ answered }: Snapshot, caller?: string): Measured[]
 /** Describes each method whose own work is slow on some instance. */
 export function slowMethods(served: readonly Measured[]): string[] {
   const nameOf = ({ row }: Measured): string => `${row.to.name}.${row.method}`
-  const byInstance = groupBy(served, (each) => `${each.node}\0${nameOf(each)}`)
+  const byInstance = splitBy(served, (each) => `${each.node}\0${nameOf(each)}`)
   const slow = byInstance.filter((measured) => slowMsOf(summarize(measured).own) !== undefined).flat()
-  return groupBy(slow, nameOf).map((measured) => {
+  return splitBy(slow, nameOf).map((measured) => {
     const { own } = summarize(measured)
     const ms = `${own?.isLowerBound ? 'at least ' : ''}${Math.round(slowMsOf(own) ?? 0)}`
     const where = quoteNames([...new Set(measured.map(({ node }) => node))])

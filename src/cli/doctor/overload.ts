@@ -1,7 +1,9 @@
 /** Explains the calls that a service refuses because of overload, or that time out, for the `calls` check of `doctor`. */
+
+import { splitBy } from '../../base/group-by.js'
 import { describeHotKey, findHotKey } from '../hot-key.js'
 import { type Measured, summarize } from '../service-map/traffic-summary.js'
-import { groupBy, percent, quoteNames } from './finding.js'
+import { percent, quoteNames } from './finding.js'
 import { servedCalls, slowMethods } from './latency.js'
 import { lostInstances } from './services.js'
 import type { Snapshot } from './snapshot.js'
@@ -123,7 +125,7 @@ function slowHandler(service: string, snapshot: Snapshot): string | undefined {
 
 function methodsOf(service: string, snapshot: Snapshot): [Measured, ...Measured[]][] {
   const served = servedCalls(snapshot).filter(({ row }) => row.to.name === service)
-  return groupBy(served, ({ row }) => row.method)
+  return splitBy(served, ({ row }) => row.method)
 }
 
 function refusingNodes(service: string, { reports }: Snapshot): Snapshot['reports'] {

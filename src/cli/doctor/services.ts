@@ -3,13 +3,14 @@
  * An instance that was stopped deliberately produces only a note.
  */
 
+import { splitBy } from '../../base/group-by.js'
 import { isBuiltIn } from '../../base/names.js'
 import type { LostInstance } from '../../node/diagnostics/death-log.js'
 import { RECENT_MS } from '../../node/diagnostics/retention.js'
 import type { Instance } from '../../registry/index.js'
 import { clip } from '../response-shape.js'
 import type { Suggest } from '../suggestion.js'
-import { type Finding, formatSpan, groupBy, type Problem, quoteNames, toFindings } from './finding.js'
+import { type Finding, formatSpan, type Problem, quoteNames, toFindings } from './finding.js'
 import type { Snapshot } from './snapshot.js'
 
 /** A service that has been starting for longer than this counts as down. */
@@ -25,7 +26,7 @@ export interface InstanceLoss extends LostInstance {
  * is omitted once that node has been removed from the member lists, for example by `shoal forget`.
  */
 export function lostInstances({ reports, instances, members }: Snapshot): InstanceLoss[] {
-  const reported = groupBy(
+  const reported = splitBy(
     reports.flatMap(({ report }) => report.lost),
     ({ service, node }) => `${service}\0${node}`,
   )
@@ -77,7 +78,7 @@ function isRunning({ status }: Instance): boolean {
 function failedInstanceProblems(listed: readonly Instance[]): Problem[] {
   const running = listed.filter(isRunning).length
   const rest = running === 0 ? 'no instance is running' : `${running} of ${listed.length} instances are running`
-  return groupBy(
+  return splitBy(
     listed.filter(({ status }) => status === 'failed'),
     ({ reason }) => reason ?? '',
   ).map((group) => {
@@ -125,10 +126,10 @@ function missingInstanceProblems(
   const idle = listed.filter((instance) => !isRunning(instance))
   const ended = lost.filter(({ node, hasDied }) => !hasDied && !listed.some((instance) => instance.node === node))
   const causes = [
-    ...groupBy(idle, ({ status }) => status).map(
+    ...splitBy(idle, ({ status }) => status).map(
       (group) => `it is ${group[0].status} on ${quoteNames(group.map(({ node }) => node))}${reasonSuffix(group[0])}`,
     ),
-    ...groupBy(ended, ({ node }) => String(members.get(node)?.state === 'left')).map((group) => {
+    ...splitBy(ended, ({ node }) => String(members.get(node)?.state === 'left')).map((group) => {
       const names = quoteNames(group.map(({ node }) => node))
       return members.get(group[0].node)?.state === 'left' ? `${names} left gracefully` : `it was stopped on ${names}`
     }),

@@ -2,6 +2,8 @@
  * The input of the checks of `doctor`: the result of probing one address, and the cluster snapshot that combines all
  * probes.
  */
+
+import { splitBy } from '../../base/group-by.js'
 import { isLive } from '../../client/live-member.js'
 import type { Member } from '../../membership/index.js'
 import { TAG_BOOT_ID } from '../../membership/wire/tags.js'
@@ -9,7 +11,6 @@ import type { NodeReport } from '../../node/diagnostics/report.js'
 import type { NodeStats } from '../../node/diagnostics/stats-service.js'
 import type { Instance } from '../../registry/index.js'
 import type { TrafficSample } from '../service-map/traffic-samples.js'
-import { groupBy } from './finding.js'
 
 /** The result of probing one address at which a node is expected. */
 export interface Probe {
@@ -162,7 +163,7 @@ export function reportOf({ report }: Probe): NodeReport | undefined {
 
 /** Keeps one probe per node, because a seed may be a second address of a listed member. */
 function distinct(answered: readonly Probe[]): Probe[] {
-  const nodes = groupBy(answered, ({ own, address }) => (own === undefined ? address : bootKey(own)))
+  const nodes = splitBy(answered, ({ own, address }) => (own === undefined ? address : bootKey(own)))
   return nodes.map((probes) => probes.findLast(({ own, address }) => address === own?.address) ?? probes[0])
 }
 

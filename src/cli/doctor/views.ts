@@ -3,18 +3,19 @@
  * one node.
  */
 
+import { splitBy } from '../../base/group-by.js'
 import { isLive } from '../../client/live-member.js'
 import { TAG_ZONE } from '../../membership/wire/tags.js'
 import { passed } from './coverage.js'
 import { hasReportedOtherKeys, KEYS_FIX } from './faults.js'
-import { type Finding, groupBy, type Problem, quoteNames, toFindings } from './finding.js'
+import { type Finding, type Problem, quoteNames, toFindings } from './finding.js'
 import { bootKey, type Probe, type Snapshot } from './snapshot.js'
 
 export function nameFindings(snapshot: Snapshot): Finding[] {
   const named = snapshot.answered.flatMap(({ own, address }) =>
     own === undefined ? [] : [{ name: own.name, address }],
   )
-  const problems = groupBy(named, ({ name }) => name)
+  const problems = splitBy(named, ({ name }) => name)
     .filter(({ length }) => length > 1)
     .map((duplicates) => ({
       text: `${duplicates.length} nodes are called '${duplicates[0].name}', at ${duplicates.map(({ address }) => address).join(' and ')}: give each node a unique 'name'`,
@@ -35,7 +36,7 @@ export function viewFindings(snapshot: Snapshot): Finding[] {
         .map((member) => [bootKey(member), member.name]),
     )
   const views = answered.filter(({ own }) => isSeen(own?.name ?? '')).map((probe) => ({ probe, seen: seenBy(probe) }))
-  const [largest, ...others] = groupBy(views, ({ seen }) => [...seen.keys()].sort().join('\n')).sort(
+  const [largest, ...others] = splitBy(views, ({ seen }) => [...seen.keys()].sort().join('\n')).sort(
     (a, b) => b.length - a.length,
   )
   const problems = others.flatMap((group) => (largest === undefined ? [] : [viewProblem(group, largest)]))
@@ -78,7 +79,7 @@ function namesOf(views: readonly View[]): string {
  */
 export function zoneFindings({ members }: Snapshot): Finding[] {
   const zoned = [...members.values()].filter(({ tags }) => tags[TAG_ZONE] !== undefined)
-  const zones = groupBy(zoned.filter(isLive), ({ tags }) => tags[TAG_ZONE] ?? '')
+  const zones = splitBy(zoned.filter(isLive), ({ tags }) => tags[TAG_ZONE] ?? '')
   const isShared = zones.some(({ length }) => length > 1)
   const problems = zones
     .filter(({ length }) => isShared && length === 1)

@@ -1,8 +1,9 @@
 /** Generates the OpenAPI 3.1 document for the routes of a gateway. */
 
 import { tryOrUndefined } from '../../base/errors.js'
+import { groupBy } from '../../base/group-by.js'
 import type { JsonSchema } from '../json-schema.js'
-import { groupBy, type Route } from '../routes.js'
+import type { Route } from '../routes.js'
 import { Components } from './components.js'
 import { requestOf } from './openapi-request.js'
 import { PROBLEM, responsesOf } from './openapi-responses.js'
