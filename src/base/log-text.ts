@@ -1,4 +1,5 @@
 /** Makes text from other nodes safe to print in a log or a terminal. */
+import { clip } from './names.js'
 
 /** A longer message or field is truncated to this many characters. */
 const TEXT_LENGTH_MAX = 4_000
@@ -7,8 +8,7 @@ const UNPRINTABLE = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu
 
 /** Shortens a text, and escapes the characters that could start a new line or control a terminal. */
 export function escapeLine(text: string): string {
-  const shortened = text.length > TEXT_LENGTH_MAX ? `${text.slice(0, TEXT_LENGTH_MAX)}…` : text
-  return shortened.replace(UNPRINTABLE, escapeCharacter)
+  return clip(text, TEXT_LENGTH_MAX).replace(UNPRINTABLE, escapeCharacter)
 }
 
 /** Keeps the line breaks, but indents every further line, so that no line can pass for a log record of its own. */

@@ -20,11 +20,16 @@ export function nameProblem(name: unknown): string | undefined {
   return bytes <= NAME_BYTES_MAX ? undefined : `must be at most ${NAME_BYTES_MAX} bytes of UTF-8, got ${bytes}`
 }
 
+/** Keeps the first `lengthMax` UTF-16 code units of a text, and appends an ellipsis if the text was longer. */
+export function clip(text: string, lengthMax: number): string {
+  return text.length > lengthMax ? `${text.slice(0, lengthMax)}…` : text
+}
+
 /** Formats any value briefly for an error message. Never throws. */
 export function describe(value: unknown): string {
   switch (typeof value) {
     case 'string':
-      return value.length > 40 ? `'${value.slice(0, 40)}…'` : `'${value}'`
+      return `'${clip(value, 40)}'`
     case 'number':
     case 'bigint':
     case 'boolean':

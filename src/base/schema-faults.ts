@@ -2,6 +2,7 @@
  * Normalizes the validation issues of a schema to plain data. Issues come from schema libraries and from other nodes,
  * so their number and size are limited.
  */
+import { clip } from './names.js'
 
 /** One validation issue that a schema reported. */
 export interface SchemaFault {
@@ -23,15 +24,18 @@ export function schemaFaults(issues: unknown): readonly SchemaFault[] {
   return issues.slice(0, FAULTS_MAX).flatMap((issue: unknown) => {
     if (typeof issue !== 'object' || issue === null) return []
     const { path, message } = issue as { readonly path?: unknown; readonly message?: unknown }
-    return { path: Array.isArray(path) ? path.slice(0, STEPS_MAX).map(stepOf) : [], message: clip(String(message)) }
+    return {
+      path: Array.isArray(path) ? path.slice(0, STEPS_MAX).map(stepOf) : [],
+      message: clipFaultText(String(message)),
+    }
   })
 }
 
 function stepOf(step: unknown): string | number {
   const key: unknown = typeof step === 'object' && step !== null ? (step as { readonly key?: unknown }).key : step
-  return typeof key === 'number' ? key : clip(String(key))
+  return typeof key === 'number' ? key : clipFaultText(String(key))
 }
 
-export function clip(text: string): string {
-  return text.length > TEXT_LENGTH_MAX ? `${text.slice(0, TEXT_LENGTH_MAX)}…` : text
+export function clipFaultText(text: string): string {
+  return clip(text, TEXT_LENGTH_MAX)
 }

@@ -1,10 +1,11 @@
 /** Copies the expected fields of a node's response, and bounds their size. */
+import { clip } from '../base/names.js'
 
 const TEXT_LENGTH_MAX = 400
 const ITEMS_MAX = 1_000
 
-export function clip(text: string): string {
-  return text.length > TEXT_LENGTH_MAX ? `${text.slice(0, TEXT_LENGTH_MAX)}…` : text
+export function clipResponseText(text: string): string {
+  return clip(text, TEXT_LENGTH_MAX)
 }
 
 /**
@@ -17,7 +18,7 @@ export function parse<Value>(shape: Value, value: unknown): Value | undefined {
   if (shape === null) return (parse(0, value) ?? null) as Value
   if (typeof value !== typeof shape || value === null) return undefined
   if (typeof value === 'number') return value >= 0 && value <= Number.MAX_SAFE_INTEGER ? (value as Value) : undefined
-  if (typeof value !== 'object') return (typeof value === 'string' ? clip(value) : value) as Value
+  if (typeof value !== 'object') return (typeof value === 'string' ? clipResponseText(value) : value) as Value
   if (Array.isArray(shape)) {
     const items = Array.isArray(value) ? value.slice(0, ITEMS_MAX).map((item) => parse(shape[0], item)) : [undefined]
     return items.includes(undefined) ? undefined : (items as Value)

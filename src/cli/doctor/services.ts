@@ -8,7 +8,7 @@ import { isBuiltIn } from '../../base/names.js'
 import type { LostInstance } from '../../node/diagnostics/death-log.js'
 import { RECENT_MS } from '../../node/diagnostics/retention.js'
 import type { Instance } from '../../registry/index.js'
-import { clip } from '../response-shape.js'
+import { clipResponseText } from '../response-shape.js'
 import type { Suggest } from '../suggestion.js'
 import { type Finding, formatSpan, type Problem, quoteNames, toFindings } from './finding.js'
 import type { Snapshot } from './snapshot.js'
@@ -85,7 +85,7 @@ function failedInstanceProblems(listed: readonly Instance[]): Problem[] {
     const [{ service, reason = 'no reason given' }] = group
     const fix = 'Fix the cause: the instance recovers automatically once its health check or start hook succeeds'
     return {
-      text: `'${service}' has failed on ${quoteNames(group.map(({ node }) => node))}, and ${rest}: ${clip(reason)}. ${fix}`,
+      text: `'${service}' has failed on ${quoteNames(group.map(({ node }) => node))}, and ${rest}: ${clipResponseText(reason)}. ${fix}`,
     }
   })
 }
@@ -143,5 +143,5 @@ function missingInstanceProblems(
 }
 
 function reasonSuffix({ reason }: Instance): string {
-  return reason === undefined || reason === '' ? '' : ` (${clip(reason)})`
+  return reason === undefined || reason === '' ? '' : ` (${clipResponseText(reason)})`
 }

@@ -5,7 +5,7 @@
 
 import { type GroupBacklog, type Party, TRAFFIC_ROWS_MAX } from '../../node/diagnostics/traffic.js'
 import type { UnfinishedCalls } from '../../node/diagnostics/unfinished-calls.js'
-import { clip } from '../response-shape.js'
+import { clipResponseText } from '../response-shape.js'
 
 /** The fields have the meaning that they have in `ServedTraffic` and `EdgeTraffic`, but durations include uploads. */
 export interface TrafficRow {
@@ -180,7 +180,7 @@ function tryParseBacklog({ group, members, held, heldWithoutMember, queued, prob
         held,
         heldWithoutMember,
         queued,
-        ...(typeof problem === 'string' && { problem: clip(problem) }),
+        ...(typeof problem === 'string' && { problem: clipResponseText(problem) }),
       }
     : undefined
 }

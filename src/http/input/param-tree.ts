@@ -2,6 +2,7 @@
  * The parameters of a request as a tree, which records only what the client wrote. Whether `a[0]` is a list item or an
  * object key, and whether a comma separates items, depends on the schema and is decided by the converter.
  */
+import { clip } from '../../base/names.js'
 
 /** Text, the plain data of an uploaded file, or a `JsonPart`. */
 export type ParamValue = string | object
@@ -83,5 +84,5 @@ export function tryPathObjectOf({ name, parts }: Param): Param | undefined {
 
 /** Quotes text from the client for an error message. */
 export function quote(text: string): string {
-  return `'${text.slice(0, QUOTED_LENGTH_MAX)}${text.length > QUOTED_LENGTH_MAX ? '…' : ''}'`
+  return `'${clip(text, QUOTED_LENGTH_MAX)}'`
 }

@@ -2,6 +2,7 @@
 
 import { addressProblem, type HostPort, hostProblem, tryParseHostPort } from '../../base/address.js'
 import { invalidOption } from '../../base/errors.js'
+import { clip } from '../../base/names.js'
 import { splitPortRange } from '../../base/port-range.js'
 import type { JoinResult } from '../core/effects.js'
 import { JOIN_TIMEOUT_MS } from '../core/swim-contract.js'
@@ -116,7 +117,7 @@ export function seedProblems(seeds: readonly (string | SeedSource)[], defaultPor
 export function displayName(seed: unknown): string {
   if (typeof seed === 'function') return `function ${seed.name === '' ? '(no name)' : seed.name.slice(0, SHOWN_MAX)}`
   if (typeof seed !== 'string') return `(${seed === null ? 'null' : typeof seed})`
-  return seed.length > SHOWN_MAX ? `${seed.slice(0, SHOWN_MAX)}…` : seed
+  return clip(seed, SHOWN_MAX)
 }
 
 /**

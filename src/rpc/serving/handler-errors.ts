@@ -5,7 +5,7 @@
 import { failedCallOf } from '../../base/error-codes.js'
 import { isRpcError, isUserMadeRpcError, type RemoteFailure, tryOrUndefined } from '../../base/errors.js'
 import { errorSchemaOf } from '../../base/listed-fields.js'
-import { describe, substituteMessage } from '../../base/names.js'
+import { clip, describe, substituteMessage } from '../../base/names.js'
 import { runSchemaSync } from '../../base/run-schema.js'
 
 const TEXT_LENGTH_MAX = 8_192
@@ -28,7 +28,7 @@ export function remoteFailure(thrown: unknown, withStack: boolean): RemoteFailur
   return {
     name,
     message,
-    ...(typeof code === 'number' ? { code } : typeof code === 'string' ? { code: clip(code) } : undefined),
+    ...(typeof code === 'number' ? { code } : typeof code === 'string' ? { code: clipErrorText(code) } : undefined),
     ...(data === undefined ? undefined : { data }),
     ...(stack === undefined ? undefined : { stack }),
     ...nestedCall,
@@ -38,7 +38,7 @@ export function remoteFailure(thrown: unknown, withStack: boolean): RemoteFailur
 /** Says why a handler failed. The text is never empty, even if the message of the error is. */
 export function failureText(thrown: unknown): string {
   const message = tryText(thrown, 'message') ?? remoteFailure(thrown, false).message
-  return message || clip(tryOrUndefined(() => substituteMessage(Object(thrown))) ?? 'Error')
+  return message || clipErrorText(tryOrUndefined(() => substituteMessage(Object(thrown))) ?? 'Error')
 }
 
 function allowsNull(thrown: object): boolean {
@@ -48,7 +48,7 @@ function allowsNull(thrown: object): boolean {
 }
 
 function ofNonError(thrown: unknown): RemoteFailure {
-  const message = typeof thrown === 'string' ? clip(thrown) : `a handler threw ${describe(thrown)}`
+  const message = typeof thrown === 'string' ? clipErrorText(thrown) : `a handler threw ${describe(thrown)}`
   if (thrown === undefined || typeof thrown === 'function' || typeof thrown === 'symbol') {
     return { name: 'Error', message }
   }
@@ -69,7 +69,7 @@ export function tryRefusal(thrown: unknown): { readonly code: 'UNAVAILABLE'; rea
     const { code, service, node, message } = thrown
     if (service !== undefined || node !== undefined) return undefined
     const isRefusal = code === 'UNAVAILABLE' || code === 'OVERLOADED'
-    return isRefusal ? { code: 'UNAVAILABLE', why: clip(String(message)) } : undefined
+    return isRefusal ? { code: 'UNAVAILABLE', why: clipErrorText(String(message)) } : undefined
   })
 }
 
@@ -92,9 +92,9 @@ function tryRead(from: object, key: string): unknown {
 /** Returns a property if it is a string, truncated to the length limit. Never throws. */
 export function tryText(from: unknown, key: string): string | undefined {
   const value = typeof from === 'object' && from !== null ? tryRead(from, key) : undefined
-  return typeof value === 'string' ? clip(value) : undefined
+  return typeof value === 'string' ? clipErrorText(value) : undefined
 }
 
-function clip(text: string): string {
-  return text.length > TEXT_LENGTH_MAX ? `${text.slice(0, TEXT_LENGTH_MAX)}…` : text
+function clipErrorText(text: string): string {
+  return clip(text, TEXT_LENGTH_MAX)
 }

@@ -1,0 +1,7 @@
+import { expect, it } from 'vitest'
+import { clip } from '../../../src/base/names.js'
+
+it('clips only a text above the limit, and does not count the ellipsis', () => {
+  expect(clip('abc', 3)).toBe('abc')
+  expect(clip('abcd', 3)).toBe('abc…')
+})
