@@ -2,12 +2,10 @@
 
 import { splitBy } from '../../base/group-by.js'
 import { pluralize } from '../text.js'
+import { BACKLOG_MIN } from '../thresholds.js'
 import { passed } from './coverage.js'
 import { type Finding, formatSpan, type Problem, quoteNames, toFindings } from './finding.js'
 import { reportOf, type Snapshot } from './snapshot.js'
-
-/** A smaller backlog is normal between two deliveries. */
-const BACKLOG_MIN = 10
 
 export function groupFindings(snapshot: Snapshot): Finding[] {
   const backlogs = snapshot.reports.flatMap(

@@ -1,5 +1,6 @@
 /** Adds up traffic rows from any number of nodes and seconds, and compares the totals with thresholds. */
 import { Percentiles } from '../../node/diagnostics/percentiles.js'
+import { FAILING_SHARE } from '../thresholds.js'
 import type { TrafficRow } from './traffic-samples.js'
 
 /** A row with the node that reported it. */
@@ -40,7 +41,6 @@ const SLOW_TAIL_MS = 250
 const SLOW_MEDIAN_MS = 500
 /** Fewer calls than this may be chance, such as one pause of the garbage collector. */
 export const CALLS_MIN = 3
-const FAILING_SHARE = 0.05
 
 export function summarize(measured: readonly Measured[]): Summary {
   const sum = (read: (each: Measured) => number): number => measured.reduce((total, each) => total + read(each), 0)
