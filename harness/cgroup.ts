@@ -1,16 +1,15 @@
-/** Runs processes under the memory and CPU limits of a container. It needs root, and version 1 of Linux's cgroups. */
+/** Runs processes under the memory limit of a container. It needs root, and version 1 of Linux's cgroups. */
 import { accessSync, constants, mkdtempSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { tryOrUndefined } from '../src/base/errors.js'
 
 /** Moves the shell into the cgroup, and replaces the shell by the command. */
 const ENTER = 'echo $$ > "$0/cgroup.procs" && exec "$@"'
-const CPU_PERIOD_US = 100_000
 
-export const CGROUPS_NEEDED = 'A real limit needs root, and the memory and CPU controllers of cgroups version 1.'
+export const CGROUPS_NEEDED = 'A real limit needs root, and the memory controller of cgroups version 1.'
 
 export function hasCgroups(): boolean {
-  return ['memory', 'cpu'].every((controller) => ownCgroup(controller) !== undefined)
+  return ownCgroup('memory') !== undefined
 }
 
 /** Creates cgroups below those of this process, so that the limits of this process still apply. */
@@ -20,11 +19,6 @@ export class Cgroups {
   /** Returns the words to put before a command. Each call creates a cgroup. */
   withMemory(mib: number): string[] {
     return this.#create('memory', 'memory.limit_in_bytes', mib * 2 ** 20)
-  }
-
-  /** Like `withMemory`. A limit of 100 is the `100m` of a manifest. */
-  withCpu(millicores: number): string[] {
-    return this.#create('cpu', 'cpu.cfs_quota_us', (CPU_PERIOD_US * millicores) / 1_000)
   }
 
   /** Removes the cgroups whose processes have exited. */

@@ -13,11 +13,9 @@ import type * as once from '../../../src/once/index.js'
 import type * as socketIo from '../../../src/socket-io/index.js'
 
 export {
-  bundleRelease,
   commitOf,
   isInHistory,
   RELEASES,
-  type Release,
   releasesSince,
 } from '../../../harness/releases.js'
 
