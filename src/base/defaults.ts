@@ -59,6 +59,7 @@ export type Behaviors = { readonly [Name in keyof typeof SET_1_5]?: boolean }
 /** The values of the option `defaults`. */
 export type Defaults = '1.5'
 
+/** The sets, oldest first. Not every release adds a set. */
 export const DEFAULTS: Readonly<Record<Defaults, Behaviors>> = { '1.5': Object.freeze(SET_1_5) }
 
 export function behaviorsOf(defaults: Defaults | undefined): Behaviors {

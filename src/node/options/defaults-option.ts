@@ -14,7 +14,11 @@ const METHODS = ['seeds', 'authorize', 'admitMember', 'admitMerge']
 const KNOWN = Object.keys(DEFAULTS)
 
 export const defaultsRule: Rule = ownOnly(
-  mustBe(`a string that this release of shoal knows ('${KNOWN.join("', '")}')`, isKnown),
+  mustBe(
+    `a string that this release of shoal knows ('${KNOWN.join("', '")}')`,
+    isKnown,
+    `'${KNOWN.at(-1)}' is the newest set of defaults`,
+  ),
 )
 
 function isKnown(value: unknown): value is Defaults {

@@ -54,6 +54,13 @@ describe('the option defaults', () => {
     await expect(net.client(options)).rejects.toThrow(message)
   })
 
+  it('names the newest set when it refuses the version of a release that adds no set', async () => {
+    await using net = createTestNetwork()
+    await expect(net.node({ defaults: '1.6' } as never)).rejects.toThrow(
+      "got '1.6'; '1.5' is the newest set of defaults",
+    )
+  })
+
   it('is suggested for a misspelled name', async () => {
     await using net = createTestNetwork()
     await expect(net.node({ default: '1.5' } as never)).rejects.toThrow("Did you mean 'defaults'?")
