@@ -1,5 +1,4 @@
 /** Reads the consumer groups from the subscription lists that nodes announce. */
-
 import { splitBy } from '../base/group-by.js'
 import { EVENTS_SERVICE, parseSubscriptions } from '../events/subscriptions/announcement.js'
 import { NO_GROUP } from '../events/subscriptions/pattern-tree.js'

@@ -1,5 +1,4 @@
 /** Decides whether one affinity key explains the overload of a service. Both `doctor` and the service map use this rule. */
-
 import { splitBy } from '../base/group-by.js'
 import { isSignificant, type Measured, summarize } from './service-map/traffic-summary.js'
 import type { Unfinished } from './unfinished-calls.js'

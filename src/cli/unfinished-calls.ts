@@ -2,7 +2,6 @@
  * Validates the unfinished calls that nodes report, sums them over the cluster, and decides whether a method is stuck.
  * Both `doctor` and the service map use this rule.
  */
-
 import { splitBy } from '../base/group-by.js'
 import { type Party, TRAFFIC_ROWS_MAX } from '../node/diagnostics/traffic.js'
 import type { UnfinishedCalls } from '../node/diagnostics/unfinished-calls.js'

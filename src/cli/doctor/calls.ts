@@ -2,7 +2,6 @@
  * The `calls` and `certificates` checks of `doctor`: whether each node accepts calls, and whether certificates are
  * about to expire.
  */
-
 import { splitBy } from '../../base/group-by.js'
 import { isBuiltIn } from '../../base/names.js'
 import { type Claim, passed } from './coverage.js'

@@ -1,5 +1,4 @@
 /** The `faults` check of `doctor` repeats what the nodes have noticed themselves. It reports only notes. */
-
 import { splitBy } from '../../base/group-by.js'
 import { type Finding, formatSpan, quoteNames, toFindings } from './finding.js'
 import { type Probe, reportOf, type Snapshot } from './snapshot.js'

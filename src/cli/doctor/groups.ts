@@ -1,5 +1,4 @@
 /** The `groups` check of `doctor` finds events that wait for a consumer group. */
-
 import { splitBy } from '../../base/group-by.js'
 import { pluralize } from '../text.js'
 import { BACKLOG_MIN } from '../thresholds.js'

@@ -2,7 +2,6 @@
  * The `latency` check of `doctor` names the methods whose own work is slow, as opposed to those that wait for them. It
  * reports only notes, because a method may be slow by design.
  */
-
 import { splitBy } from '../../base/group-by.js'
 import { isBuiltIn } from '../../base/names.js'
 import { measuredOf } from '../service-map/service-graph.js'

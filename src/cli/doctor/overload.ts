@@ -1,5 +1,4 @@
 /** Explains the calls that a service refuses because of overload, or that time out, for the `calls` check of `doctor`. */
-
 import { splitBy } from '../../base/group-by.js'
 import { describeHotKey, findHotKey } from '../hot-key.js'
 import { type Measured, summarize } from '../service-map/traffic-summary.js'

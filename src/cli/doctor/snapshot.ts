@@ -2,7 +2,6 @@
  * The input of the checks of `doctor`: the result of probing one address, and the cluster snapshot that combines all
  * probes.
  */
-
 import { splitBy } from '../../base/group-by.js'
 import { isLive } from '../../client/live-member.js'
 import type { Member } from '../../membership/index.js'
