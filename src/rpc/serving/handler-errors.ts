@@ -16,7 +16,7 @@ export function remoteFailure(thrown: unknown, withStack: boolean): RemoteFailur
   // If the handler let the error of a nested call escape, the caller gets what the original handler threw.
   const original = tryOrUndefined(() => (isRpcError(thrown) ? thrown.remote : undefined)) ?? thrown
   const name = tryText(original, 'name') ?? 'Error'
-  const message = tryText(original, 'message') ?? `a handler threw ${describe(original)}`
+  const message = tryText(original, 'message') ?? placeholderMessage(original)
   const code = tryRead(original, 'code')
   // The innermost call is named by the `remote` of an error, which a handler may also throw itself, or else by the error.
   const nestedCall = tryOrUndefined(() => 'name' in original && (failedCallOf(original) ?? failedCallOf(thrown)))
@@ -47,8 +47,13 @@ function allowsNull(thrown: object): boolean {
   return result !== undefined && !result.issues
 }
 
+/** `detailOf` in `http/responses/problem.ts` recognizes this message by "a handler threw ", so that phrase must stay. */
+function placeholderMessage(thrown: unknown): string {
+  return `a handler threw ${describe(thrown)}`
+}
+
 function ofNonError(thrown: unknown): RemoteFailure {
-  const message = typeof thrown === 'string' ? clipErrorText(thrown) : `a handler threw ${describe(thrown)}`
+  const message = typeof thrown === 'string' ? clipErrorText(thrown) : placeholderMessage(thrown)
   if (thrown === undefined || typeof thrown === 'function' || typeof thrown === 'symbol') {
     return { name: 'Error', message }
   }

@@ -171,6 +171,7 @@ export class HandlerRunner {
     const remote = remoteFailure(thrown, exposeStacks === true)
     if (data !== undefined) Object.assign(remote, { data })
     const why = failureText(thrown)
+    // `cli/ui/recent-problems.ts` finds a failing event handler by the name at the start of the message.
     const message = `${nameOf(call)} on '${node}' failed: ${why}`
     const executed = isCutOffByStopHook(call, thrown, remote) ? 'maybe' : 'yes'
     const make = (cause?: unknown, reason?: FaultReasons['REMOTE']): RpcError =>
