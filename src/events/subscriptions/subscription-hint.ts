@@ -15,7 +15,7 @@ export interface SubscriptionHint {
   readonly version: number
 }
 
-/** The second header has the hints of all nodes in a chain of calls. Released versions replace the hint in the first. */
+/** The second header has the hints of all nodes in a chain of calls. Older nodes replace the hint in the first. */
 const [NEWEST_HEADER, ALL_HEADER] = HINT_HEADERS
 /** An endless chain of events must not fill the headers. The oldest lists are the most likely to have spread. */
 const HINTS_MAX = 16

@@ -141,7 +141,7 @@ function statusOf(error: RpcError, route: Route, caller: string): number {
 }
 
 /**
- * Released nodes send no `reason`. Their message ends with the caller's name and the string that `authorize` returned.
+ * Older nodes send no `reason`. Their message ends with the caller's name and the string that `authorize` returned.
  */
 function reasonFromReleasedNode({ message }: RpcError, caller: string): string | undefined {
   return message.split(` to '${caller}': `)[1]

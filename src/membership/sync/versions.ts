@@ -32,7 +32,8 @@ export function distinctVersions(
 
 /**
  * Every node, in any state, must use a version that all live nodes understand. Returns a description of the first node
- * that does not. Nodes without versions are skipped, as in memberlist.
+ * that does not. Nodes without versions are skipped. memberlist skips them only when it computes the range, and then
+ * checks them as version 0.
  */
 export function versionConflict(nodes: readonly Versioned[]): string | undefined {
   const known = nodes.filter((node) => node.vsn.length === 6)

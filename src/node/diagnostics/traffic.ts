@@ -1,6 +1,6 @@
 /**
  * The traffic of one node by service, method and consumer group. A reader of the stats stream asks for it with
- * `figures(intervalMs, { traffic: true })`, and finds it in the field `traffic` of each item. Released versions ignore
+ * `figures(intervalMs, { traffic: true })`, and finds it in the field `traffic` of each item. Older nodes ignore
  * the request. The field names are part of the wire protocol.
  *
  * Calls that are still running after a second have separate rows, with counts of 0 and the durations so far.

@@ -115,7 +115,7 @@ const DISCONNECT_POLL_MS = 200
  *
  * @example
  * ```ts
- * const node = await createNode({ cluster: 'shop' })
+ * const node = await createNode({ defaults: '1.5', cluster: 'shop', bind: '127.0.0.1:7946' })
  * closeOnSignal(node, { drain: 10_000 })
  * ```
  */

@@ -23,7 +23,9 @@ import { workloadOf } from './workload.js'
  *
  * @example
  * ```ts
+ * // The keys that encrypt gossip come from SHOAL_KEYS.
  * const node = await createNode({
+ *   defaults: '1.5',
  *   name: 'api-1',
  *   rpc: { tls: { cert: readFileSync('api-1.pem'), key: readFileSync('api-1-key.pem'), ca: readFileSync('ca.pem') } },
  * })

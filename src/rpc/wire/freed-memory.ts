@@ -4,8 +4,7 @@
 export const LONG_BYTES = 16_384
 /**
  * Just below the largest block that raises glibc's thresholds, which is 32 MiB including its header. glibc then keeps
- * up to 64 MiB of freed memory. In measurements, a value of 64 KiB took 84 µs instead of 296, and one of 16 MiB 37 ms
- * instead of 93.
+ * up to 64 MiB of freed memory.
  */
 const BLOCK_BYTES = 33_488_896
 

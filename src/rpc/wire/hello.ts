@@ -110,7 +110,7 @@ export function helloMismatch(hello: Hello, self: RpcIdentity, codec: string): R
       `protocol version: ${supported}, the caller supports ${hello.protocolMin} to ${hello.protocolMax}`,
     )
   }
-  // Released clients read the name from this text, so its wording is part of the wire protocol.
+  // Older clients read the name from this text, so its wording is part of the wire protocol.
   if (hello.expectedNode !== node)
     return refusal(
       hello.expectedNode === '' ? 'name-query' : 'wrong-node',

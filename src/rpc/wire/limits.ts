@@ -120,8 +120,7 @@ export const REPLY_FLUSH_BYTES = 8_192
 export const SWEEP_MS = 25
 /**
  * How often pending calls are checked while no deadline is near. A shorter interval would cost latency: a timer that is
- * due before the kernel's next tick makes it reprogram the core's clock, and for the next 1 to 2 ms one call in four
- * takes 10 to 15 µs longer.
+ * due before the kernel's next tick makes it reprogram the core's clock, which slows the calls that follow.
  */
 export const SLOW_SWEEP_MS = 250
 /** How often idle connections are checked. */
