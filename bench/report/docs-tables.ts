@@ -53,8 +53,8 @@ function throughputRatio(table: string, name: string): Cell[] {
   return ratio(`${table}: ${throughput.title}, against ${name}`)
 }
 
-function nestRatio(load: string): Cell[] {
-  return [undefined, ...withRanges([`nestjs / .* against .* / ${load} / CPU time`], twoDecimals)]
+function nestRatio(load: string, column = 'CPU time'): Cell[] {
+  return [undefined, ...withRanges([`nestjs / .* against .* / ${load} / ${column}`], twoDecimals)]
 }
 
 function convergence(name: string, title: string): string {
@@ -70,7 +70,6 @@ const ALTERNATIVES = {
   'JSON over TLS': 'JSON over TLS',
 }
 const PRODUCTION_PEERS = { shoal: 'shoal', ...ALTERNATIVES, 'Raw TCP': 'raw TCP' }
-const README_PEERS = ['shoal', 'NATS', 'Moleculer', 'HTTP', 'grpc-js']
 const MEMBER_PEERS = {
   shoal: 'shoal, lan',
   memberlist: 'memberlist, LAN',
@@ -90,16 +89,6 @@ const TABLES: Readonly<Record<Page, Tables>> = {
       'A node joins (ms)': README_MEMBER_PEERS.map((name) => medianOf(convergence(name, 'join'))),
       'A node leaves (ms)': README_MEMBER_PEERS.map((name) => medianOf(convergence(name, 'leave'))),
       'A process is killed (ms)': README_MEMBER_PEERS.map((name) => medianOf(convergence(name, 'kill'))),
-    },
-    'Production profile': {
-      'Calls per second, 64 in flight': README_PEERS.map((name) => medianOf(peer(production.table, name, throughput))),
-      "shoal's throughput relative to each system, round by round": README_PEERS.map((name) =>
-        name === 'shoal' ? undefined : throughputRatio(production.table, name)[0],
-      ),
-      'Median latency, one call at a time (µs)': README_PEERS.map((name) =>
-        medianOf(peer(production.table, name, median)),
-      ),
-      'p99 latency (µs)': README_PEERS.map((name) => medianOf(peer(production.table, name, p99))),
     },
   },
   'docs/benchmarks.md': {
@@ -136,6 +125,7 @@ const TABLES: Readonly<Record<Page, Tables>> = {
       'Median latency beside 16 MiB values': [undefined, ...ratio('small call beside 16 MiB, .*')],
       'CPU time of `shoal/nestjs`, one call at a time': nestRatio('one at a time'),
       'CPU time of `shoal/nestjs`, 64 in flight': nestRatio('64 in flight'),
+      'Elapsed time of `shoal/nestjs`, 64 in flight': nestRatio('64 in flight', 'elapsed time'),
       'CPU time of a gateway `GET`': [undefined, ...withRanges(['gateway / .* / GET / ratio'], twoDecimals)],
       'CPU time of a gateway `GET` with `headers`': [
         undefined,
