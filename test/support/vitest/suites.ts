@@ -72,10 +72,11 @@ export const ALONE: string[] = [
  */
 export const RELEASE_ONLY: string[] = [
   // Other tests run the same scenarios at a smaller size.
-  'test/sim/membership/{large,thousand}.full.test.ts',
+  'test/sim/membership/{large,sweep,thousand}.full.test.ts',
   'test/sim/membership/scenarios.test.ts',
-  'test/sim/*/{debug-profile,fast-deploy,mass-start,weaknesses,workload-shedding}.test.ts',
-  'test/integration/*/{node-signals,rpc-flood}.full.test.ts',
+  'test/sim/*/{debug-profile,fast-deploy,mass-start,weaknesses,workload-shedding,zone-loss}.test.ts',
+  'test/{fuzz/fuzz,property/rpc-codec}.full.test.ts',
+  'test/integration/*/{http-observed-bodies,node-signals,rpc-flood,stream-integrity}.full.test.ts',
   'test/process/*/{example-shop,kill-under-load,rolling-replacement,rolling-restart,rpc-counts,shop-map}.full.test.ts',
   'test/process/package/nestjs.full.test.ts',
   // These long runs check how well a mechanism is tuned, or look for slow leaks.
@@ -94,5 +95,5 @@ export const RELEASE_ONLY: string[] = [
   // Wine, Deno and Bun are large installations for two files.
   'test/process/package/{runtimes,wine}.full.test.ts',
   // Only a release uses these benchmark tools.
-  'bench/test/{compare,growth,overload,peer-suite,regressions,unique-documents}.full.test.ts',
+  'bench/test/{compare,growth,keyed,overload,peer-suite,regressions,unique-documents}.full.test.ts',
 ]
