@@ -343,8 +343,9 @@ const FIRST_TURN_MAX = 2 ** 24
 export class RoundRobinCounters {
   readonly #counts = new Map<string, number>()
   readonly #random: Random | undefined
+  #first: number | undefined
 
-  /** With `random`, each method starts at a random instance. Otherwise it starts at the first instance. */
+  /** With `random`, all methods start at the same random instance. Otherwise they start at the first instance. */
   constructor(random?: Random) {
     this.#random = random
   }
@@ -359,6 +360,7 @@ export class RoundRobinCounters {
   }
 
   #firstTurn(): number {
-    return this.#random === undefined ? 0 : randomInt(this.#random, FIRST_TURN_MAX)
+    this.#first ??= this.#random === undefined ? 0 : randomInt(this.#random, FIRST_TURN_MAX)
+    return this.#first
   }
 }

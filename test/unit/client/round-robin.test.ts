@@ -3,7 +3,11 @@ import { afterEach, beforeEach, expect, it } from 'vitest'
 import { type Client, defineService, method, type StubOptions } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
 
-const Reports = defineService('reports', { version: '1.0.0', policy: 'round-robin' }, { who: method<[], string>() })
+const Reports = defineService(
+  'reports',
+  { version: '1.0.0', policy: 'round-robin' },
+  { who: method<[], string>(), where: method<[], string>() },
+)
 const NAMES = ['a', 'b', 'c']
 let net: TestNetwork
 
@@ -11,7 +15,7 @@ beforeEach(async () => {
   net = createTestNetwork()
   for (const name of NAMES) {
     const node = await net.node({ name })
-    await net.run(node.provide(Reports, { who: () => name }))
+    await net.run(node.provide(Reports, { who: () => name, where: () => name }))
   }
   await net.settled()
 })
@@ -35,6 +39,13 @@ it.each<[string, StubOptions]>([
     await net.run(client.close())
   }
   expect([...orders].sort()).toEqual(['abca', 'bcab', 'cabc'])
+})
+
+it('all methods of a client start at the same instance', async () => {
+  for (let i = 0; i < 10; i++) {
+    const reports = (await net.client()).stub(Reports)
+    expect(await net.run(reports.where())).toBe(await net.run(reports.who()))
+  }
 })
 
 it('every new node starts at the first instance by name', async () => {
