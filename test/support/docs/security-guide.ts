@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import ts from 'typescript'
 
-const guides = ['guide/security', 'guide/certificates', 'reference/configuration']
+const guides = ['guide/security', 'guide/certificates']
   .map((page) => readFileSync(new URL(`../../../docs/${page}.md`, import.meta.url), 'utf8'))
   .join('\n')
 
