@@ -24,6 +24,7 @@ declare module 'fastify' {
 }
 
 const express = createRequire(import.meta.url)('express') // Express ships without types.
+const express4 = createRequire(import.meta.url)('express-4')
 const order = z.object({ item: z.string(), sizes: z.array(z.int()), to: z.object({ city: z.string() }) })
 const Desk = defineService(
   'desk',
@@ -302,16 +303,21 @@ describe('Express', () => {
   it.each<[string, Middleware]>([
     ['has read the whole body', (request, _response, next) => request.resume().once('end', next)],
     ['has read a part of the body', (request, _response, next) => request.once('data', () => next())],
-    [
-      'has read the body behind a parser of Express 4 that skipped it',
-      (request, _response, next) =>
-        Object.assign(request, { body: {}, param() {} })
-          .resume()
-          .once('end', next),
-    ],
   ])('if middleware %s without keeping it, the fault names the cause', async (_what, middleware) => {
     const outcome = await outcomeOf(await behind(middleware), '/orders', post(JSON_TYPE, JSON.stringify(ORDER)))
     expect(outcome).toMatch(/^500 .*the request body was read before it reached the gateway/)
+  })
+
+  it('in Express 4, a parsed body arrives, but the empty object of a parser that skipped the body does not', async () => {
+    const discard: Middleware = (request, _response, next) =>
+      request.readable ? request.resume().once('end', next) : next()
+    const url = await servers.listen(
+      express4().use(express4.urlencoded({ extended: true }), discard, gateway().listener),
+    )
+    const send: Send = (path, init) => fetch(url + path, init)
+    expect(await outcomeOf(send, '/orders', post(FORM_TYPE, FORM))).toEqual(ORDER)
+    const skipped = await outcomeOf(send, '/orders', post(JSON_TYPE, JSON.stringify(ORDER)))
+    expect(skipped).toMatch(/^500 .*the request body was read before it reached the gateway/)
   })
 
   it.each([

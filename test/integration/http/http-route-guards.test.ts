@@ -14,6 +14,7 @@ import { WebServers } from '../../support/http/http-shop.js'
 import { TestNodes } from '../../support/nodes/test-nodes.js'
 
 const express = createRequire(import.meta.url)('express') // Express ships without types.
+const express4 = createRequire(import.meta.url)('express-4')
 /** Literal segments come before parameters, because Hono and Express try routes in this order. */
 const PATHS = ['/', '/orders', '/orders/export', '/orders/:id', '/orders/:id/refund']
 const Orders = defineService(
@@ -186,11 +187,7 @@ it('a trailing slash is accepted by listener and fetch on their own, and under a
 })
 
 it('a doubled slash that Express 4 removes after the mount path reaches no handler', async () => {
-  const likeExpress4 = (incoming: { url: string }, _response: unknown, next: () => void): void => {
-    Object.assign(incoming, { url: incoming.url.replace(/^\/\//, '/'), param() {} })
-    next()
-  }
-  const send = await clientOf(express().use('/api', express.Router().use(likeExpress4, gateway().listener)))
+  const send = await clientOf(express4().use('/api', express4.Router().use(gateway().listener)))
   expect([await send('/api/orders'), await send('/api//orders')]).toEqual([204, 404])
 })
 
