@@ -4,6 +4,9 @@ on:
   push:
     branches: [main]
   pull_request:
+  # Internals of Node.js can change in a minor release, so the workflow also runs every Monday.
+  schedule:
+    - cron: '17 4 * * 1'
 
 permissions:
   contents: read
@@ -53,8 +56,19 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: ${{ matrix.node }}
+          check-latest: true
       - run: npm ci
       - run: npm test
+      # docs/contributing/internals.md says what each of these files covers.
+      - name: Test the uses of internals that npm test leaves out
+        run: >-
+          npx vitest run --config vitest.full.config.ts
+          test/integration/http/web-server-responses.test.ts
+          test/integration/rpc/accepted-sockets.test.ts
+          test/integration/streams/form-files.test.ts
+          test/process/calls/import-context.test.ts
+          test/process/shutdown/nest-shutdown.test.ts
+          test/process/stalls/blocking-reader.full.test.ts
 
   # The full tests need Linux, so these jobs run the commands that a new user tries first.
   platforms:
@@ -77,6 +91,7 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 24
+          check-latest: true
       - run: npm ci
       - run: npm run demo
       - run: npm test

@@ -8,6 +8,7 @@ it('rejects invalid arguments with exit code 2 and a hint, without contacting th
     [['member'], "unknown command 'member'"],
     [['members', '--sed', 'x'], 'Unknown option'],
     [['members', 'x'], 'Unused args'],
+    [['keys', 'rotate', 'x'], 'never from arguments'],
     [['members', '--timeout', 'soon'], 'number of seconds'],
     [['members', '--cert', 'a.pem'], 'must be used together'],
     [['call'], 'missing required args'],

@@ -1,4 +1,5 @@
 import { format } from 'node:util'
+import Fastify from 'fastify'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { type LogFields, type Logger, ShoalError } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
@@ -121,12 +122,17 @@ it('escapes line breaks, terminal codes and format specifiers in text from anoth
   expect(logger.of('fault')[0]?.fields['stack']).toMatch(/^Error: b\n {4}ERROR forged\\u001b/)
 })
 
-it.each([
-  ['pino', Symbol.for('pino.serializers')],
-  ['bunyan', 'addSerializers'],
-])('passes the fields first to %s', async (_name, marker) => {
+it('passes the fields first to pino, which Fastify uses as its logger', async () => {
+  const lines: unknown[] = []
+  const { log } = Fastify({ logger: { level: 'error', stream: { write: (line) => lines.push(JSON.parse(line)) } } })
+  const node = await net.node({ logger: log })
+  node.report(new Error('broken'))
+  expect(lines).toMatchObject([{ event: 'fault', msg: 'broken' }])
+})
+
+it('passes the fields first to a logger that looks like bunyan', async () => {
   const error = vi.fn()
-  const node = await net.node({ logger: Object.assign(logger, { [marker]: {}, error }) })
+  const node = await net.node({ logger: Object.assign(logger, { addSerializers: {}, error }) })
   node.report(new Error('broken'))
   expect(error.mock.calls).toEqual([[expect.objectContaining({ event: 'fault' }), 'broken']])
 })
