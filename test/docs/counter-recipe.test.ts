@@ -1,16 +1,12 @@
 /** Runs the counter of the guide "Extending shoal" under load. Virtual time. */
-import { readFileSync } from 'node:fs'
-import { transformSync } from 'esbuild'
 import { expect, it, onTestFinished } from 'vitest'
 import { defineService, method } from '../../src/index.js'
+import { recipeText, runCode } from '../support/docs/recipe.js'
 import { createTestNetwork } from '../support/nodes/test-network.js'
 
 it('the counter keeps the visits that arrive while its node shuts down', async () => {
-  const guide = readFileSync(new URL('../../docs/guide/extending.md', import.meta.url), 'utf8')
-  const { code } = transformSync(guide.slice(guide.indexOf('const Visits'), guide.indexOf('const net')), {
-    loader: 'ts',
-  })
-  const countVisits = new Function('defineService', 'method', `${code}; return countVisits`)(defineService, method)
+  const [recipe = ''] = recipeText('extending', 'const Visits').split('const net')
+  const countVisits = runCode(recipe, 'countVisits', { defineService, method })
   const net = createTestNetwork({ defaults: '1.5', seed: 1, latencyMs: 2 })
   onTestFinished(() => net.close())
   const [leaving, staying, web] = [await net.node(), await net.node(), await net.node()]

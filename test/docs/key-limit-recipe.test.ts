@@ -1,15 +1,12 @@
 /** Runs the limit for each key of the guide on overload, in the situations that load shedding cannot help. Virtual time. */
-import { readFileSync } from 'node:fs'
-import { transformSync } from 'esbuild'
 import { expect, it } from 'vitest'
 import { z } from 'zod'
 import { defineService, method } from '../../src/index.js'
 import { Pool } from '../sim/workloads/workload-run.js'
+import { recipeText, runCode } from '../support/docs/recipe.js'
 import { createTestNetwork } from '../support/nodes/test-network.js'
 
-const guide = readFileSync(new URL('../../docs/guide/overload.md', import.meta.url), 'utf8')
-const { code } = transformSync(guide.slice(guide.indexOf('const Rooms')).split('```')[0]!, { loader: 'ts' })
-const provideRooms = new Function('{ defineService, method, z, node, applyEdit }', `return (async () => { ${code} })()`)
+const RECIPE = `async function provideRooms() { ${recipeText('overload', 'const Rooms')} }`
 
 it.each([
   ['its waiting calls hold connections', 20, 1],
@@ -20,7 +17,7 @@ it.each([
   const [pool, lock] = [new Pool(connections), new Pool(1)]
   const query = (): Promise<void> => net.sleep(50)
   const applyEdit = (room: string): Promise<void> => pool.use(() => (room === 'hot' ? lock.use(query) : query()))
-  await net.run(provideRooms({ defineService, method, z, node, applyEdit }))
+  await net.run(runCode(RECIPE, 'provideRooms()', { defineService, method, z, node, applyEdit }))
   await net.settled()
   const edit = (key: string): Promise<string> =>
     web.callCb('rooms', 'edit', [key, 'text'], { key, timeout: 1_000 }).then(

@@ -1,15 +1,12 @@
 /** The Next.js route module of the guide, loaded as Next.js loads it: during the build, and again after each edit. */
-import { readFileSync } from 'node:fs'
-import { compileFunction } from 'node:vm'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
 import { createGateway } from '../../src/http/index.js'
 import { defineService, method } from '../../src/index.js'
-import { codeBlocks } from '../support/docs/code-blocks.js'
+import { recipeText, runCode } from '../support/docs/recipe.js'
 import { createTestNetwork } from '../support/nodes/test-network.js'
 
-const PAGE = readFileSync(new URL('../../docs/guide/http.md', import.meta.url), 'utf8')
-const RECIPE = codeBlocks('', PAGE).find(({ code }) => code.startsWith('// app/api/'))!.code
+const RECIPE = recipeText('http', '// app/api/')
 
 /** Returns a function that loads the module again. All its copies share one `globalThis`, as in one server process. */
 async function setUp() {
@@ -21,10 +18,7 @@ async function setUp() {
   const createNode = vi.fn(async () => node)
   const scope = { createNode, createGateway, defineService, method, z, globalThis: {} }
   const load = (source = RECIPE): ((path: string) => Promise<unknown>) => {
-    const script = source
-      .replace(/^(import|export) .*/gm, '')
-      .replace(/ as \{.*|: (Gateway \| undefined|Request|Promise<Response>)/g, '')
-    const handle = compileFunction(`${script}; return handle`, Object.keys(scope))(...Object.values(scope))
+    const handle = runCode(source, 'handle', scope)
     return async (path) => (await handle(new Request(`http://shop.test${path}`))).json()
   }
   return { createNode, load }

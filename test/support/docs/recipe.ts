@@ -10,9 +10,16 @@ export function recipeText(guide: string, start: string): string {
   return page.slice(from, page.indexOf('```', from))
 }
 
-/** Runs that text with the variables of `scope`, and returns the value of the expression `result`. */
 // biome-ignore lint/suspicious/noExplicitAny: another test checks the types of the code blocks
-export function runRecipe(guide: string, start: string, result: string, scope: object = {}): any {
-  const { code } = transformSync(recipeText(guide, start), { loader: 'ts' })
+type Unchecked = any
+
+/** Runs TypeScript with the variables of `scope` in place of its imports. Returns the value of the expression `result`. */
+export function runCode(text: string, result: string, scope: object = {}): Unchecked {
+  const { code } = transformSync(text.replace(/^import .*|^export (\{.*)?/gm, ''), { loader: 'ts' })
   return new Function(...Object.keys(scope), `${code}; return ${result}`)(...Object.values(scope))
+}
+
+/** Like `runCode`, for the text that `recipeText` returns. */
+export function runRecipe(guide: string, start: string, result: string, scope: object = {}): Unchecked {
+  return runCode(recipeText(guide, start), result, scope)
 }
