@@ -6,7 +6,8 @@ import { importBuild } from '../releases/builds.js'
 import { compare, invalidComparisons, missedTargets } from './checker.js'
 import { RECOMMENDED, runSeed } from './sweep.js'
 
-// Version 1.1.0 fails calls in both of these seeds. Choose new seeds if the generator changes.
+// The first seed hedges calls to a healthy service beside the sick service. The second seed deploys a service during
+// long idempotent calls. Choose new seeds if the generator changes.
 const HEDGING_SEED = 4
 const DEPLOY_SEED = 29
 

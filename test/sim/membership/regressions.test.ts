@@ -1,6 +1,6 @@
 /**
- * Protocol bugs that the simulator found, each with the seeds that exposed it. A seed reproduces a bug only while
- * nothing else changes the course of its run, so the rules that a single state machine can break also have tests in
+ * Rare sequences of restarts, stalls and delayed messages, each with seeds that are chosen to produce it. Any change to
+ * the protocol can alter the course of a seed, so the rules that a single state machine can break also have tests in
  * `test/unit/membership/events.test.ts`.
  */
 import { describe, expect, it } from 'vitest'

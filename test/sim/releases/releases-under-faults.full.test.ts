@@ -9,7 +9,7 @@ import { type Build, importBuild } from './builds.js'
 import { FaultSweep } from './faults/sweep.js'
 import { describeRegression } from './sweep.js'
 
-/** Programs that 1.1.0 ran better than 1.2.0. Choose new seeds if a generator changes. */
+/** Programs that 1.1.0 runs better than 1.2.0. Choose new seeds if a generator changes. */
 const REGRESSIONS = [
   { seed: 39, title: 'failed (restart)', cause: 'a check that cannot call its instance' },
   { seed: 33, title: 'failed (rolling deploy)', cause: 'a long wait for several successes' },
