@@ -1,49 +1,15 @@
 /** Redelivery to consumer groups with `retries`, in virtual time: each event is handled even if single members fail. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import type { EventDelivery, ShoalNode, SubscribeOptions } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import type { ShoalNode } from '../../../src/index.js'
 import { rejection } from '../../support/nodes/test-nodes.js'
 import { cases, itInFullSuite } from '../../support/suite-size.js'
+import { attempts, b, c, counts, faults, MAILER, mailer, net, shop, startShop } from './retries-scene.js'
 
-const MAILER: SubscribeOptions = { group: 'mailer', retries: 3 }
-
-let net: TestNetwork
-let shop: ShoalNode
-let b: ShoalNode
-let c: ShoalNode
-let faults: string[]
-let attempts: { node: string; order: unknown; at: number; delivery: EventDelivery }[]
-
-beforeEach(async () => {
-  net = createTestNetwork()
-  shop = await net.node({ name: 'shop' })
-  b = await net.node({ name: 'b' })
-  c = await net.node({ name: 'c' })
-  faults = []
-  attempts = []
-  shop.on('fault', ({ message }) => faults.push(message))
-})
+beforeEach(startShop)
 afterEach(() => net.close())
-
-/** Subscribes a mailer that logs each attempt. */
-async function mailer(node: ShoalNode, send: () => unknown = () => {}, options = MAILER): Promise<void> {
-  const { name } = node
-  const handle = (order: unknown, _event: string, delivery: EventDelivery): unknown => {
-    attempts.push({ node: name, order, at: net.now(), delivery })
-    return send()
-  }
-  await node.subscribe('order.placed', handle, options)
-}
 
 function fail(): never {
   throw new Error('no mail server')
-}
-
-/** Returns how many times each order was delivered to a mailer. */
-function counts(): number[] {
-  const count = new Map<unknown, number>()
-  for (const { order } of attempts) count.set(order, (count.get(order) ?? 0) + 1)
-  return [...count.values()]
 }
 
 describe('an event that a member of a group has not handled', () => {
@@ -95,7 +61,7 @@ describe('an event that a member of a group has not handled', () => {
     await net.run(b.close())
     expect(await net.run(shop.publish('order.placed', 2))).toBe(1)
     await net.advance(60_000)
-    attempts = []
+    attempts.length = 0
     await mailer(c)
     await net.advance(5_000)
     expect(attempts.map(({ order }) => order).sort()).toEqual([1, 2])

@@ -2,24 +2,11 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { ShoalNode } from '../../../src/index.js'
 import { keepOne, runOnce, type WorkContext } from '../../../src/once/index.js'
-import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../support/nodes/test-network.js'
+import { faults, net, start, startAll, startNetwork } from './once-scene.js'
 import { WorkerLog } from './worker-log.js'
 
-let net: TestNetwork
-let faults: string[]
-beforeEach(() => {
-  net = createTestNetwork({ latencyMs: 1 })
-  faults = []
-})
+beforeEach(() => startNetwork())
 afterEach(() => net.close())
-
-async function start(name: string, options: Omit<TestNodeOptions, 'name'> = {}): Promise<ShoalNode> {
-  const node = await net.node({ name, ...options })
-  node.on('fault', ({ message }) => faults.push(message))
-  return node
-}
-
-const startAll = (...names: string[]): Promise<ShoalNode[]> => Promise.all(names.map((name) => start(name)))
 
 describe('runOnce', () => {
   it('remembers an ID through two rolling deploys of all processes', async () => {

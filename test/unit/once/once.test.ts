@@ -8,30 +8,13 @@ import { cronCoordinator, keepOne, runOnce, type WorkContext, type Worker } from
 import { JOBS_MAX, JobLog } from '../../../src/once/job-log.js'
 import { ID_LENGTH_MAX, type Lease } from '../../../src/once/lease.js'
 import { LEASES_MAX, LeaseTable } from '../../../src/once/lease-table.js'
-import {
-  createTestNetwork,
-  type TestNetwork,
-  type TestNodeOptions,
-  WITHOUT_DEFAULTS,
-} from '../../support/nodes/test-network.js'
+import { WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
 import { parseMetrics, sampleValue } from '../../support/observability/prometheus.js'
+import { faults, net, start, startAll, startNetwork } from './once-scene.js'
 import { WorkerLog } from './worker-log.js'
 
-let net: TestNetwork
-let faults: string[]
-beforeEach(() => {
-  net = createTestNetwork({ latencyMs: 1 })
-  faults = []
-})
+beforeEach(() => startNetwork())
 afterEach(() => net.close())
-
-async function start(name: string, options: Omit<TestNodeOptions, 'name'> = {}): Promise<ShoalNode> {
-  const node = await net.node({ name, ...options })
-  node.on('fault', ({ message }) => faults.push(message))
-  return node
-}
-
-const startAll = (...names: string[]): Promise<ShoalNode[]> => Promise.all(names.map((name) => start(name)))
 
 describe('runOnce', () => {
   it('runs an ID on one node only, and runs it again only after remember has expired', async () => {
@@ -192,7 +175,7 @@ describe('keepOne', () => {
     'stops on a partitioned node before it starts on another node, with profile %s and seed %d',
     async (profile, seed) => {
       await net.close()
-      net = createTestNetwork({ latencyMs: 1, seed })
+      startNetwork({ seed })
       const nodes = await Promise.all(['a', 'b', 'c', 'd', 'e'].map((name) => net.node({ name, profile })))
       const history = new WorkerLog(net)
       for (const node of nodes) await net.run(keepOne(node, 'outbox', history.on(node)))

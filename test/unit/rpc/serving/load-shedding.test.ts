@@ -1,35 +1,11 @@
 /** Adaptive load shedding for handlers that queue for a resource, and limits of single methods. In virtual time. */
 import { afterEach, describe, expect, it } from 'vitest'
-import { defineService, method, type NodeOptions, type ShoalNode } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
+import { defineService, method } from '../../../../src/index.js'
 import { rejection } from '../../../support/nodes/test-nodes.js'
-import { goodput, type OpenLoad, pool, sendLoad, shareOf } from '../../../support/rpc/overload-scene.js'
+import { goodput, sendLoad, shareOf } from '../../../support/rpc/overload-scene.js'
+import { callers, net, provide, run, send, shedCount, shop, smallPool, start, web } from './load-shedding-scene.js'
 
-let net: TestNetwork
-let shop: ShoalNode
-let callers: ShoalNode[]
-let web: ShoalNode
 afterEach(() => net.close())
-
-async function start(callerCount = 2, options: Pick<NodeOptions, 'loadShedding'> = {}): Promise<void> {
-  net = createTestNetwork({ latencyMs: 1 })
-  shop = await net.node({ name: 'shop', ...options })
-  shop.on('fault', () => {})
-  callers = []
-  for (let index = 0; index < callerCount; index++) callers.push(await net.node({ name: `web-${index}` }))
-  web = callers[0] as ShoalNode
-}
-
-async function provide(methods: object): Promise<void> {
-  await net.run(shop.provide('shop', methods))
-  await net.settled()
-}
-
-const run = <Result>(work: Promise<Result>): Promise<Result> => net.run(work, { timeout: 600_000 })
-const send = (load: OpenLoad, from = callers) => run(sendLoad(net, from, { timeout: 1_500, ...load }))
-const shedCount = (): number | undefined => shop.inspect().rpc.handlers.shedByService['shop']
-/** Two connections that are held for 50 ms: 40 calls a second. */
-const smallPool = (obeysSignal = false) => pool(net, 2, () => 50, obeysSignal)
 
 describe('a service whose handlers wait for a pool with a capacity of 40 calls a second', () => {
   it.each([{ load: 3, callerCount: 2, obeysSignal: true }])(
