@@ -3,7 +3,7 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { formatHostPort } from '../../../src/base/address.js'
 import type { CallErrorCode, Executed, RpcError } from '../../../src/base/errors.js'
 import { type Candidate, currentCall, type Provided, Rpc, type RpcOptions } from '../../../src/rpc/index.js'
-import { rejection } from '../../support/rpc/rpc-fakes.js'
+import { rpcErrorOf } from '../../support/rpc/rpc-fakes.js'
 import { gate } from '../../support/until.js'
 
 const opened: { close(): unknown }[] = []
@@ -74,16 +74,16 @@ const overloaded: Make = async (caller) => {
   void caller.callCb('users', 'wait', []).catch(() => {})
   // On a busy machine the deadline can pass during another attempt, which gives `maybe`, so the call is repeated.
   for (;;) {
-    const error = await rejection(caller.callCb('users', 'get', [], { timeout: 400 }))
+    const error = await rpcErrorOf(caller.callCb('users', 'get', [], { timeout: 400 }))
     if (error.code !== 'DEADLINE_EXCEEDED') throw error
   }
 }
 /** Lets a call time out while its handler runs. If a busy machine did not start the handler in time, it tries again. */
 async function timingOut(caller: Parameters<Make>[0], method: string, hasStarted: () => boolean): Promise<RpcError> {
   for (let timeout = 60; ; timeout *= 2) {
-    const error = await rejection(caller.callCb('users', method, [], { timeout }))
+    const error = await rpcErrorOf(caller.callCb('users', method, [], { timeout }))
     // Requests are read in order, so this reply shows that the callee has seen the first request.
-    await rejection(caller.callCb('users', 'unknown', []))
+    await rpcErrorOf(caller.callCb('users', 'unknown', []))
     if (hasStarted()) return error
   }
 }
@@ -146,7 +146,7 @@ describe.each(['over the network', 'in the same process'])('executed %s', (where
       ...methods,
     }
     cluster.provide(callee, 'callee', all, provided)
-    const error = await rejection(make(caller))
+    const error = await rpcErrorOf(make(caller))
     expect(error).toMatchObject({ code, executed })
     expect(count).toBe(executed === 'no' ? 0 : 1)
   })
@@ -162,7 +162,7 @@ describe.each(['over the network', 'in the same process'])('executed %s', (where
       return never()
     }
     cluster.provide(callee, 'callee', { hang })
-    const failed = rejection(caller.callCb('users', 'hang', [], { signal: controller.signal }))
+    const failed = rpcErrorOf(caller.callCb('users', 'hang', [], { signal: controller.signal }))
     await started.opened
     controller.abort()
     expect(await failed).toMatchObject({ code: 'CANCELLED', executed: 'maybe' })
@@ -179,7 +179,7 @@ describe.each(['over the network', 'in the same process'])('executed %s', (where
     const get = async (): Promise<void> => {
       hasStarted = true
       await new Promise((resolve) => currentCall()?.signal.addEventListener('abort', resolve))
-      nested = await rejection(caller.callCb('users', 'count', []))
+      nested = await rpcErrorOf(caller.callCb('users', 'count', []))
       finished.open()
     }
     cluster.provide(callee, 'callee', { get, count: () => ++ran, connect: () => 1 })
@@ -197,7 +197,7 @@ describe.each(['over the network', 'in the same process'])('executed %s', (where
         throw Object.assign(new RangeError('too far'), { code: 'E_FAR', data: { by: 3 } })
       },
     })
-    const error = await rejection(caller.callCb('users', 'get', []))
+    const error = await rpcErrorOf(caller.callCb('users', 'get', []))
     expect(error.node).toBe('callee')
     expect(error.remote).toEqual({ name: 'RangeError', message: 'too far', code: 'E_FAR', data: { by: 3 } })
   })
@@ -212,7 +212,7 @@ describe.each(['over the network', 'in the same process'])('executed %s', (where
     }
     cluster.provide(callee, 'callee', { get })
     cluster.provide(second, 'second', { get })
-    const failed = await rejection(caller.remote('users', 'get', [], { idempotent: true, retryDelay: 1 }))
+    const failed = await rpcErrorOf(caller.remote('users', 'get', [], { idempotent: true, retryDelay: 1 }))
     expect(failed).toMatchObject({ code: 'REMOTE', executed: 'yes', remote: { code: 'NO_INSTANCES' } })
     expect(ran).toBe(1)
   })
@@ -252,10 +252,10 @@ describe('executed when the connection fails', () => {
       return 'x'.repeat(length)
     }
     cluster.provide(callee, 'callee', { get })
-    const unsent = await rejection(caller.callCb('users', 'get', ['x'.repeat(200_000)]))
+    const unsent = await rpcErrorOf(caller.callCb('users', 'get', ['x'.repeat(200_000)]))
     expect(unsent).toMatchObject({ code: 'TOO_LARGE', executed: 'no' })
     expect(ran).toBe(0)
-    const unanswered = await rejection(caller.callCb('users', 'get', [200_000]))
+    const unanswered = await rpcErrorOf(caller.callCb('users', 'get', [200_000]))
     expect(unanswered).toMatchObject({ code: 'TOO_LARGE', executed: 'yes' })
     expect(await caller.callCb('users', 'get', [3])).toBe('xxx')
     expect([ran, callee.stats().server.connections.length]).toEqual([2, 1])
@@ -286,7 +286,7 @@ describe('failover over the network', () => {
     })
     const result = caller.callCb('users', 'get', [], { idempotent })
     if (idempotent) expect(await result).toBe('from b')
-    else expect(await rejection(result)).toMatchObject({ code: 'CONNECTION_LOST', executed: 'maybe' })
+    else expect(await rpcErrorOf(result)).toMatchObject({ code: 'CONNECTION_LOST', executed: 'maybe' })
     expect(ran).toEqual(idempotent ? ['a', 'b'] : ['a'])
   })
 })

@@ -6,7 +6,7 @@ import { isTransportFailure } from '../../../src/rpc/api/call-failure.js'
 import { CertificateSecurity } from '../../../src/rpc/tls/certificate-security.js'
 import type { ChannelSecurity } from '../../../src/rpc/tls/channel-security.js'
 import { KeySecurity } from '../../../src/rpc/tls/key-security.js'
-import { rejection } from '../../support/rpc/rpc-fakes.js'
+import { rpcErrorOf } from '../../support/rpc/rpc-fakes.js'
 import { RpcTestbed, request } from '../../support/rpc/rpc-transport.js'
 import { until } from '../../support/until.js'
 
@@ -59,7 +59,7 @@ describe.each<[string, (name: string) => ChannelSecurity | undefined]>([
   it('an unanswered dial is replaced by a parallel one, and the callee reports no fault', async () => {
     const { callee, peers, candidate } = await setup((index) => index === 0)
     const call = request('echo', [1])
-    const first = await rejection(peers.attempt(candidate, call))
+    const first = await rpcErrorOf(peers.attempt(candidate, call))
     expect([first.code, first.executed, isTransportFailure(first)]).toEqual(['UNREACHABLE', 'no', true])
     // Retry as a call without another instance does. On a slow machine the second dial may time out as well.
     const retry = (): Promise<unknown> => peers.attempt(candidate, call).catch(() => undefined)

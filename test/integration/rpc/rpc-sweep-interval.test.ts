@@ -3,7 +3,7 @@ import { afterEach, expect, it } from 'vitest'
 import { type Clock, systemClock } from '../../../src/base/clock.js'
 import type { RpcServer } from '../../../src/rpc/channel/server.js'
 import type { RpcLimits } from '../../../src/rpc/wire/limits.js'
-import { rejection } from '../../support/rpc/rpc-fakes.js'
+import { rpcErrorOf } from '../../support/rpc/rpc-fakes.js'
 import { RpcTestbed, request, ScriptedDispatcher } from '../../support/rpc/rpc-transport.js'
 import { newServer, transportOf } from '../../support/rpc/transport.js'
 import { until } from '../../support/until.js'
@@ -45,7 +45,7 @@ it('a server sweeps once a second while it waits for nothing, even if calls are 
   const idleCount = intervals.length
   await peers.attempt(candidate, request('echo'))
   const controller = new AbortController()
-  const held = rejection(peers.attempt(candidate, request('hold', [], { signal: controller.signal })))
+  const held = rpcErrorOf(peers.attempt(candidate, request('hold', [], { signal: controller.signal })))
   await dispatcher.until(() => dispatcher.arrived.length === 3)
   controller.abort()
   await held
@@ -62,6 +62,6 @@ it('a server at its connection limit sweeps four times a second to find idle con
   await dispatcher.until(() => dispatcher.arrived.length === 1)
   await until('the server is idle', () => intervals.at(-1) === 1_000)
   intervals.length = 0
-  await rejection(testbed.caller().peers.attempt(candidate, request('echo')))
+  await rpcErrorOf(testbed.caller().peers.attempt(candidate, request('echo')))
   expect(intervals[0]).toBe(250)
 })

@@ -12,6 +12,7 @@ import { Calls, type CallsOptions } from '../../../src/rpc/calls/calls.js'
 import { UnreachableNodes } from '../../../src/rpc/channel/unreachable-nodes.js'
 import { runInCall } from '../../../src/rpc/serving/current-call.js'
 import { type CallSource, IncomingCall } from '../../../src/rpc/serving/incoming-call.js'
+import { rejection } from '../nodes/test-nodes.js'
 
 export function candidate(node: string, local = false, version?: string): Candidate {
   return { node, bootId: `boot-${node}`, address: `${node}:1`, local, version }
@@ -113,13 +114,10 @@ export class HandClock {
 }
 
 /** Returns the RpcError that the promise rejects with, and throws for any other outcome. */
-export async function rejection(promise: Promise<unknown>): Promise<RpcError> {
-  const value = await promise.then(
-    (resolved) => ({ resolved }),
-    (error: RpcError) => error,
-  )
-  if (value instanceof RpcError) return value
-  throw new Error(`expected an RpcError, got ${JSON.stringify(value)} ${String(value)}`)
+export async function rpcErrorOf(promise: Promise<unknown>): Promise<RpcError> {
+  const error = await rejection(promise)
+  if (error instanceof RpcError) return error
+  throw new Error(`expected an RpcError, got ${String(error)}`, { cause: error })
 }
 
 /** Creates a caller that uses the test's clock. */

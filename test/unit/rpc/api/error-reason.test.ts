@@ -11,7 +11,7 @@ import {
   remoteFailureFromPayload,
 } from '../../../../src/rpc/codec/remote-payload.js'
 import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
-import { rejection } from '../../../support/rpc/rpc-fakes.js'
+import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.js'
 
 describe.each(['local', 'remote'])('a %s call that authorize refuses', (where) => {
   let net: TestNetwork
@@ -23,7 +23,7 @@ describe.each(['local', 'remote'])('a %s call that authorize refuses', (where) =
     const caller = where === 'local' ? provider : await net.node({ name: 'web' })
     await provider.provide('users', { get: () => 1 })
     await net.settled()
-    return rejection(caller.remote('users', 'get', []))
+    return rpcErrorOf(caller.remote('users', 'get', []))
   }
 
   it('has the returned string as its reason, and keeps the phrase that released HTTP gateways look for', async () => {
@@ -53,7 +53,7 @@ it('a call that failed on several instances has the reason that its last attempt
   attempt.refuse('UNREACHABLE', 'no', 'the handshake failed', 'last')
   const history = new AttemptHistory({ service: 'users', method: 'get' })
   history.addAttempt('a', new RpcError('UNAUTHORIZED', 'not allowed', { executed: 'no', reason: 'first' }))
-  expect(history.finalError(history.addAttempt('b', await rejection(answer))).reason).toBe('last')
+  expect(history.finalError(history.addAttempt('b', await rpcErrorOf(answer))).reason).toBe('last')
 })
 
 describe('the payload with the details of an error', () => {

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { contractSchemas, defineService, type Method, method } from '../../../../src/rpc/api/contract.js'
 import type { SchemaIssue, SchemaResult, StandardSchemaV1 } from '../../../../src/rpc/api/schemas.js'
-import { rejection } from '../../../support/rpc/rpc-fakes.js'
+import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.js'
 import { type ServingOptions, serving } from '../../../support/rpc/serving.js'
 
 /** Creates a Standard Schema without a validation library. */
@@ -27,7 +27,7 @@ function setup(get: Method, impl: (...args: never[]) => unknown, options: Servin
 describe('arguments with a schema', () => {
   it('are rejected if there are more than input describes, and an optional argument may be omitted', async () => {
     const { call } = setup(method({ input: z.string().optional() }) as Method, (...args: unknown[]) => args)
-    expect(await rejection(call(['a', 'b']))).toMatchObject({ code: 'INVALID_ARGUMENT', executed: 'no' })
+    expect(await rpcErrorOf(call(['a', 'b']))).toMatchObject({ code: 'INVALID_ARGUMENT', executed: 'no' })
     expect(await call(['a'])).toEqual(['a'])
     expect(await call([])).toEqual([undefined])
   })
@@ -36,9 +36,9 @@ describe('arguments with a schema', () => {
     const get = method({ args: z.tuple([z.string(), z.coerce.number<string>()]) })
     const { call } = setup(get as Method, (...args: unknown[]) => args)
     expect(await call(['a', '2'])).toEqual(['a', 2])
-    expect((await rejection(call(['a', 'x']))).message).toMatch(/args\[1\]: /)
+    expect((await rpcErrorOf(call(['a', 'x']))).message).toMatch(/args\[1\]: /)
     for (const args of [[], ['a'], ['a', '2', 3]]) {
-      expect(await rejection(call(args))).toMatchObject({ code: 'INVALID_ARGUMENT', executed: 'no' })
+      expect(await rpcErrorOf(call(args))).toMatchObject({ code: 'INVALID_ARGUMENT', executed: 'no' })
     }
   })
 
@@ -48,7 +48,7 @@ describe('arguments with a schema', () => {
     )
     const { call, services } = setup(method({ input: later }) as Method, (value: string) => value)
     expect(await call(['ok'])).toEqual('checked')
-    expect(await rejection(call(['x']))).toMatchObject({ code: 'INVALID_ARGUMENT', executed: 'no' })
+    expect(await rpcErrorOf(call(['x']))).toMatchObject({ code: 'INVALID_ARGUMENT', executed: 'no' })
     expect(services.stats().inFlight).toBe(0)
   })
 
@@ -59,7 +59,7 @@ describe('arguments with a schema', () => {
     const call = setup(method({ input: slow }) as Method, () => ++ran).begin()
     call.end('cancelled')
     release({ value: 'x' })
-    await rejection(call.answer)
+    await rpcErrorOf(call.answer)
     expect(ran).toBe(0)
   })
 
@@ -68,14 +68,14 @@ describe('arguments with a schema', () => {
       message: 'm'.repeat(10_000),
       path: Array(100).fill('k'.repeat(999)),
     }))
-    const error = await rejection(setup(method({ input: issues(...many) }) as Method, () => 1).call([1]))
+    const error = await rpcErrorOf(setup(method({ input: issues(...many) }) as Method, () => 1).call([1]))
     expect(error.message.length).toBeLessThan(6_000)
     expect(error.message).toContain('and 45 more')
   })
 
   it('are named in the error for every kind of path segment', async () => {
     const odd = issues({ message: 'bad', path: [{ key: 'a' }, 0, Symbol('s'), 'b c'] }, { message: 'whole' })
-    const error = await rejection(setup(method({ input: odd }) as Method, () => 1).call([1]))
+    const error = await rpcErrorOf(setup(method({ input: odd }) as Method, () => 1).call([1]))
     expect(error.message).toContain('input.a[0]["Symbol(s)"]["b c"]: bad; input: whole')
   })
 
@@ -84,14 +84,14 @@ describe('arguments with a schema', () => {
       throw new RangeError('bug')
     })
     const { call } = setup(method({ input: broken }) as Method, () => 1)
-    expect(await rejection(call([1]))).toMatchObject({
+    expect(await rpcErrorOf(call([1]))).toMatchObject({
       code: 'REMOTE',
       executed: 'yes',
       remote: { name: 'RangeError' },
     })
     const noList = schema<unknown[], unknown[]>(() => ({ value: 'x' as never }))
     const listless = setup(method({ args: noList }) as Method, () => 1)
-    expect(await rejection(listless.call([1]))).toMatchObject({ code: 'REMOTE', remote: { name: 'TypeError' } })
+    expect(await rpcErrorOf(listless.call([1]))).toMatchObject({ code: 'REMOTE', remote: { name: 'TypeError' } })
   })
 })
 
@@ -126,7 +126,7 @@ describe('schemas and middleware', () => {
     services.expose('math', { one: () => 1 })
     expect(await call({ args: ['21'] })).toBe(42)
     expect(seen).toEqual(['node ["21"]', 'service ["21"]', 'service got 42', 'node got 42'])
-    expect(await rejection(call({ args: [5] }))).toMatchObject({ code: 'INVALID_ARGUMENT', executed: 'no' })
+    expect(await rpcErrorOf(call({ args: [5] }))).toMatchObject({ code: 'INVALID_ARGUMENT', executed: 'no' })
     seen.length = 0
     expect(await call({ service: 'math', method: 'one', args: [] })).toEqual(1)
     expect(seen).toEqual(['node []', 'node got 1'])
@@ -135,9 +135,9 @@ describe('schemas and middleware', () => {
   it('the refusal of a nested call reaches the caller as REMOTE', async () => {
     const inner = setup(method({ input: numeral }) as Method, () => 1)
     const outer = setup(method({ output: z.number() }) as Method, async () => {
-      throw await rejection(inner.call([5]))
+      throw await rpcErrorOf(inner.call([5]))
     })
-    expect(await rejection(outer.call([]))).toMatchObject({ code: 'REMOTE', executed: 'yes' })
+    expect(await rpcErrorOf(outer.call([]))).toMatchObject({ code: 'REMOTE', executed: 'yes' })
   })
 })
 
@@ -160,6 +160,6 @@ it.each([null, false, 0, ''])('a schema result with issues of %j counts as valid
 
 it('a schema failure without issues is reported with its own message', async () => {
   const input = schema<unknown>(() => ({ issues: [], message: 'must be a city' }) as never)
-  const error = await rejection(setup(method({ input }) as Method, () => 7).call([1]))
+  const error = await rpcErrorOf(setup(method({ input }) as Method, () => 7).call([1]))
   expect(error.message).toContain('must be a city')
 })

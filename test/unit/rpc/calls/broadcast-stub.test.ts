@@ -12,7 +12,7 @@ import {
   type ShoalNode,
 } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
-import { rejection } from '../../../support/rpc/rpc-fakes.js'
+import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.js'
 
 const Cache = defineService(
   'cache',
@@ -98,7 +98,7 @@ describe('a stub with all: true', () => {
 
   it('rejects a stream argument', async () => {
     async function* upload() {}
-    const error = await rejection(web.stub(Cache, { all: true }).evict(upload() as never))
+    const error = await rpcErrorOf(web.stub(Cache, { all: true }).evict(upload() as never))
     expect(error.message).toContain('a stub with all: true cannot send a stream argument')
   })
 

@@ -8,7 +8,7 @@ import {
   failure,
   HandClock,
   newCaller,
-  rejection,
+  rpcErrorOf,
   ScriptedAttempt,
 } from '../../../support/rpc/rpc-fakes.js'
 
@@ -52,7 +52,7 @@ describe('callCb', () => {
       callCb('users', 'get', [], { nodes: [] }),
       callCb('users', 'get', [], { nodes: ['x'] }),
     ])
-      expect(await rejection(rejected)).toMatchObject({ code: 'NO_INSTANCES', executed: 'no' })
+      expect(await rpcErrorOf(rejected)).toMatchObject({ code: 'NO_INSTANCES', executed: 'no' })
   })
 
   it('takes timeout and idempotent from the contract, unless the call options override them', async () => {
@@ -62,7 +62,7 @@ describe('callCb', () => {
     expect(await plain.callCb(Users, 'get', [])).toBe('again')
     expect(plain.scripted.requests[0]?.deadlineAt).toBe(2_000)
     const over = setup(script)
-    await rejection(over.callCb(Users, 'get', [], { idempotent: false, timeout: 50 }))
+    await rpcErrorOf(over.callCb(Users, 'get', [], { idempotent: false, timeout: 50 }))
     expect(over.scripted.requests.map((request) => request.deadlineAt)).toEqual([50])
   })
 
@@ -87,9 +87,9 @@ describe('callCb', () => {
   it('queues behind earlier calls without an attempt while all instances are at their concurrency limit', async () => {
     const overloaded = (node: string) => failure('OVERLOADED', 'no', node)
     const { callCb, caller, scripted } = setup({ a: overloaded('a'), b: overloaded('b'), c: overloaded('c') })
-    const first = rejection(callCb('users', 'get', []))
+    const first = rpcErrorOf(callCb('users', 'get', []))
     await new Promise(setImmediate)
-    const calls = [first, ...Array.from({ length: 999 }, () => rejection(callCb('users', 'get', [])))]
+    const calls = [first, ...Array.from({ length: 999 }, () => rpcErrorOf(callCb('users', 'get', [])))]
     expect(caller.stats().waitingForPlace).toBe(1_000)
     expect(scripted.tried).toEqual(['a', 'b', 'c'])
     caller.close()
@@ -99,7 +99,7 @@ describe('callCb', () => {
   it('repeats a call that may have run once for free, and further times only as the retry budget allows', async () => {
     const lost = (node: string) => failure('CONNECTION_LOST', 'maybe', node)
     const { callCb, scripted } = setup({ a: lost('a'), b: lost('b'), c: lost('c') })
-    for (let i = 0; i < 1_000; i++) await rejection(callCb('users', 'get', [], { idempotent: true }))
+    for (let i = 0; i < 1_000; i++) await rpcErrorOf(callCb('users', 'get', [], { idempotent: true }))
     expect(scripted.tried.length).toBeGreaterThanOrEqual(2_100)
     expect(scripted.tried.length).toBeLessThan(2_250)
   })
@@ -140,7 +140,7 @@ describe('a bad argument', () => {
     async (_what, args, message) => {
       const { callCb, callCbAll, call, scripted } = setup()
       for (const calling of [callCb, callCbAll, call]) {
-        const error = await rejection(calling(...(args as [never, never, never])))
+        const error = await rpcErrorOf(calling(...(args as [never, never, never])))
         expect(error).toMatchObject({ code: 'INVALID_ARGUMENT', executed: 'no' })
         expect(error.message).toMatch(message)
       }
@@ -150,7 +150,7 @@ describe('a bad argument', () => {
 
   it('a method that is not in the contract is rejected with a list of the available methods', async () => {
     const Users = defineService('users', { version: '1' }, { get: method(), save: method() })
-    const error = await rejection(setup().callCb(Users, 'nope', []))
+    const error = await rpcErrorOf(setup().callCb(Users, 'nope', []))
     expect(error).toMatchObject({ code: 'INVALID_ARGUMENT', executed: 'no' })
     expect(error.message).toContain('get, save')
   })
@@ -202,12 +202,12 @@ describe('call', () => {
     const { call, scripted } = setup({ a: failure('NOT_PROVIDED', 'no', 'a'), b: 3 })
     expect(await call('geometry', 'area', [], { service: 'users' })).toBe(3)
     expect(scripted.tried).toEqual(['a', 'b'])
-    const error = await rejection(call('geometry', 'area', [], { service: 'none' }))
+    const error = await rpcErrorOf(call('geometry', 'area', [], { service: 'none' }))
     expect(error.message).toContain(`geometry.area: no running instance of 'none' is known`)
   })
 
   it('without nodes or service rejects with SERVICE_ID_MISSING and suggests a fix', async () => {
-    const error = await rejection(setup().call('math', 'add', []))
+    const error = await rpcErrorOf(setup().call('math', 'add', []))
     expect(error).toMatchObject({ code: 'SERVICE_ID_MISSING', executed: 'no' })
     expect(error.message).toContain('pass the option nodes or service')
     expect(error.message).toContain("use stub('math').add(...) or callCb('math', 'add', args)")

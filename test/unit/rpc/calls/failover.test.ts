@@ -11,7 +11,7 @@ import {
   candidate,
   directoryOf,
   failure,
-  rejection,
+  rpcErrorOf,
   servedCall,
   serving,
   turns,
@@ -65,7 +65,7 @@ describe('a call that failed on one instance', () => {
     }
     const { code, executed } = row
     const message = expect.stringContaining(`${code} by a`) as string
-    const error = await rejection(result)
+    const error = await rpcErrorOf(result)
     expect(error).toMatchObject({ code, executed, node: 'a', attempts: [{ node: 'a', code, executed, message }] })
     expect(scripted.tried).toEqual(['a'])
   })
@@ -73,7 +73,7 @@ describe('a call that failed on one instance', () => {
   it('does not run again on the local instance if the remote handler threw, even if it is idempotent', async () => {
     const instances = [candidate('a'), candidate('local', true)]
     const { call, scripted } = callingUsers({ a: failure('REMOTE', 'yes', 'a'), local: 'from local' }, { instances })
-    expect(await rejection(call({ idempotent: true }))).toMatchObject({ code: 'REMOTE', node: 'a' })
+    expect(await rpcErrorOf(call({ idempotent: true }))).toMatchObject({ code: 'REMOTE', node: 'a' })
     expect(scripted.tried).toEqual(['a'])
   })
 
@@ -82,7 +82,7 @@ describe('a call that failed on one instance', () => {
     async (code) => {
       const refused = new RpcError('UNAUTHORIZED', "node 'a' does not allow it: expired", { executed: 'no', node: 'a' })
       const { call } = callingUsers({ a: refused, b: failure(code, 'no', 'b') })
-      const error = await rejection(call())
+      const error = await rpcErrorOf(call())
       expect(error).toMatchObject({ code, node: 'b', executed: 'no', attempts: [{ node: 'a' }, { node: 'b' }] })
       expect(error.message.match(/does not allow it: expired/g)).toHaveLength(1)
     },
@@ -94,7 +94,7 @@ describe('a call that failed on one instance', () => {
     const taken = callingUsers({ a: refusal, b: 'from b', c: 'from c' }, { instances })
     expect(await taken.call()).toBe('from c')
     const refused = callingUsers({ a: refusal, b: 'from b', c: failure('INVALID_ARGUMENT', 'no', 'c') }, { instances })
-    const error = await rejection(refused.call())
+    const error = await rpcErrorOf(refused.call())
     expect(error).toMatchObject({ code: 'INVALID_ARGUMENT', attempts: [{ node: 'a' }, { node: 'c' }] })
   })
 
@@ -102,7 +102,7 @@ describe('a call that failed on one instance', () => {
     const unsendable = new RpcError('INVALID_ARGUMENT', 'a function', { executed: 'no', node: 'a', cause: new Error() })
     const instances = [candidate('a', false, '2'), candidate('b', false, '1')]
     const { call, scripted } = callingUsers({ a: unsendable, b: 'from b' }, { instances })
-    expect(await rejection(call())).toMatchObject({ code: 'INVALID_ARGUMENT' })
+    expect(await rpcErrorOf(call())).toMatchObject({ code: 'INVALID_ARGUMENT' })
     expect(scripted.tried).toEqual(['a'])
   })
 
@@ -140,7 +140,7 @@ describe('a call that failed on one instance', () => {
     async (each, whole) => {
       const codes = { no: 'UNREACHABLE', maybe: 'CONNECTION_LOST', yes: 'REMOTE' } as const
       const [a, b, c] = each.map((executed, i) => failure(codes[executed], executed, 'abc'[i]))
-      const error = await rejection(callingUsers({ a, b, c }).call({ idempotent: true }))
+      const error = await rpcErrorOf(callingUsers({ a, b, c }).call({ idempotent: true }))
       expect(error).toMatchObject({ executed: whole, node: 'c', message: `users.get: ${c?.message}` })
       expect(error.attempts.map(({ node, executed }) => [node, executed])).toEqual(
         each.map((one, i) => ['abc'[i], one]),
@@ -157,7 +157,7 @@ describe('a call that failed on one instance', () => {
       return failure(code, executed, 'a')
     }
     const { call, scripted } = callingUsers({ a: late, b: 'too late' })
-    const error = await rejection(call({ idempotent: true, timeout: 1_000 }))
+    const error = await rpcErrorOf(call({ idempotent: true, timeout: 1_000 }))
     expect(error).toMatchObject({ code: 'DEADLINE_EXCEEDED', executed, node: 'a', attempts: [{ code }] })
     expect(scripted.tried).toEqual(['a'])
   })
@@ -171,7 +171,7 @@ describe('a call that failed on one instance', () => {
     }
     const { call, scripted } = callingUsers({ a: () => turns().then(refuse), b: 'never' })
     const served = serving(() => call({ signal: controller.signal }))
-    expect(await rejection(served.result)).toMatchObject({ code: 'CANCELLED', executed: 'no' })
+    expect(await rpcErrorOf(served.result)).toMatchObject({ code: 'CANCELLED', executed: 'no' })
     expect(scripted.tried).toEqual(['a'])
   })
 })
@@ -215,7 +215,7 @@ describe('an idempotent call whose callee is unresponsive', () => {
   it('never starts on a third instance after two were unresponsive', async () => {
     const [first, second] = [unresponsive('a'), unresponsive('b')]
     const { call, scripted } = callingUsers({ a: first.error, b: second.error, c: 'from c' })
-    const result = rejection(call({ idempotent: true }))
+    const result = rpcErrorOf(call({ idempotent: true }))
     await turns()
     first.fail(failure('CONNECTION_LOST', 'maybe', 'a'))
     await turns()
@@ -241,13 +241,13 @@ describe('an idempotent call whose callee is unresponsive', () => {
 
   it('fails as soon as the handler fails on either instance', async () => {
     const first = unresponsive('a')
-    const late = rejection(callingUsers({ a: first.error, b: never }).call({ idempotent: true }))
+    const late = rpcErrorOf(callingUsers({ a: first.error, b: never }).call({ idempotent: true }))
     await turns()
     first.fail(failure('REMOTE', 'yes', 'a'))
     expect(await late).toMatchObject({ code: 'REMOTE', executed: 'yes', node: 'a' })
     const other = unresponsive('a')
     const { call } = callingUsers({ a: other.error, b: failure('REMOTE', 'yes', 'b') })
-    expect(await rejection(call({ idempotent: true }))).toMatchObject({ code: 'REMOTE', executed: 'yes', node: 'b' })
+    expect(await rpcErrorOf(call({ idempotent: true }))).toMatchObject({ code: 'REMOTE', executed: 'yes', node: 'b' })
     expect(other.isCancelled()).toBe(true)
   })
 
@@ -299,7 +299,7 @@ describe('an idempotent call whose callee is unresponsive', () => {
     began.length = 0
     const blocks = fault === 'blocks each callee'
     if (!blocks) net.cut(nodes, 'caller')
-    const failed = rejection(caller.callCb('reports', 'make', [blocks], { nodes, idempotent, timeout: 60_000 }))
+    const failed = rpcErrorOf(caller.callCb('reports', 'make', [blocks], { nodes, idempotent, timeout: 60_000 }))
     await net.advance(61_000)
     expect(await failed).toMatchObject({ executed: 'maybe', attempts: begun.map((node) => ({ node })) })
     expect(began).toEqual(begun)
@@ -405,7 +405,7 @@ describe('a hedged call', () => {
     expect(tried).toEqual(['a', 'b', 'c'])
     await answer(2, failure('UNREACHABLE', 'no', 'c'))
     const attempts = [{ node: 'b' }, { node: 'a' }, { node: 'c' }]
-    expect(await rejection(result)).toMatchObject({ code: 'UNREACHABLE', executed: 'maybe', attempts })
+    expect(await rpcErrorOf(result)).toMatchObject({ code: 'UNREACHABLE', executed: 'maybe', attempts })
   })
 
   it('tries a third instance immediately if the second attempt is refused, because the first may hang', async () => {
@@ -426,7 +426,7 @@ describe('a hedged call', () => {
       expect(tries[0]?.signal?.aborted).toBe(true)
       await answer(0, failure('CANCELLED', 'maybe', 'a'))
       const attempts = [{ node: 'b' }, { node: 'a' }]
-      expect(await rejection(result)).toMatchObject({ code, executed: 'maybe', attempts })
+      expect(await rpcErrorOf(result)).toMatchObject({ code, executed: 'maybe', attempts })
     },
   )
 
@@ -450,7 +450,7 @@ describe('a hedged call', () => {
     abort('enough')
     expect(tries.map((each) => each.signal?.reason)).toEqual(['enough', 'enough'])
     for (const index of [0, 1]) await answer(index, failure('CANCELLED', 'maybe'))
-    expect(await rejection(result)).toMatchObject({ code: 'CANCELLED', executed: 'maybe' })
+    expect(await rpcErrorOf(result)).toMatchObject({ code: 'CANCELLED', executed: 'maybe' })
     expect(getEventListeners(signal, 'abort')).toEqual([])
   })
 })

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { type CallOptions, defineService, method, type ShoalNode, stream } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork, WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
-import { rejection } from '../../../support/rpc/rpc-fakes.js'
+import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.js'
 
 const Audit = defineService(
   'audit',
@@ -65,9 +65,9 @@ describe('oneWay: true', () => {
 
   it('is rejected for a streaming method and for a stream argument', async () => {
     const expected = { code: 'INVALID_ARGUMENT', message: expect.stringContaining('cannot be one-way') }
-    expect(await rejection(web.stub(Audit, oneWay).tail().next())).toMatchObject(expected)
+    expect(await rpcErrorOf(web.stub(Audit, oneWay).tail().next())).toMatchObject(expected)
     async function* upload() {}
-    expect(await rejection(web.callCb('audit', 'record', [upload()], oneWay))).toMatchObject(expected)
+    expect(await rpcErrorOf(web.callCb('audit', 'record', [upload()], oneWay))).toMatchObject(expected)
   })
 })
 
@@ -124,7 +124,7 @@ it.each<[CallOptions, string]>([
   [{ oneWay: false, timeout: 0 }, 'oneWay: false cannot be combined with timeout: 0'],
   [{ oneWay: 'yes' as never }, "oneWay must be true or false, got 'yes'"],
 ])('a call with the options %j is rejected without being sent', async (options, message) => {
-  const error = await rejection(web.stub(Audit).$with(options).record('login'))
+  const error = await rpcErrorOf(web.stub(Audit).$with(options).record('login'))
   expect(error).toMatchObject({ code: 'INVALID_ARGUMENT', executed: 'no', message: expect.stringContaining(message) })
   await net.advance(100)
   expect(entries).toEqual([])

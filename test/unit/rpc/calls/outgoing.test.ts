@@ -1,7 +1,7 @@
 import { getEventListeners } from 'node:events'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import type { OutgoingMiddleware } from '../../../../src/rpc/index.js'
-import { callingUsers, failure, rejection } from '../../../support/rpc/rpc-fakes.js'
+import { callingUsers, failure, rpcErrorOf } from '../../../support/rpc/rpc-fakes.js'
 
 const never = (): Promise<never> => new Promise(() => {})
 
@@ -66,7 +66,7 @@ describe('middleware around outgoing calls', () => {
     ['a', 'x'.repeat(20_000)],
   ])('cannot add the header %j', async (name, value) => {
     const { call, scripted } = setup([setting(name, value)])
-    expect(await rejection(call())).toMatchObject({ code: 'INVALID_ARGUMENT', executed: 'no' })
+    expect(await rpcErrorOf(call())).toMatchObject({ code: 'INVALID_ARGUMENT', executed: 'no' })
     expect(scripted.tried).toEqual([])
   })
 
@@ -77,7 +77,7 @@ describe('middleware around outgoing calls', () => {
         outgoing.setHeader('late', 'x')
       },
     ])
-    expect((await rejection(call())).message).toMatch(/set it before next/)
+    expect((await rpcErrorOf(call())).message).toMatch(/set it before next/)
   })
 
   it('can answer the call itself, reject with its own error, or replace the result', async () => {
@@ -91,7 +91,7 @@ describe('middleware around outgoing calls', () => {
 
   it('receives the error of the call, and can replace it with a result', async () => {
     const failed = failure('REMOTE', 'yes')
-    const passed = await rejection(setup([(_call, next) => next()], { a: failed }).call())
+    const passed = await rpcErrorOf(setup([(_call, next) => next()], { a: failed }).call())
     expect(passed).toMatchObject({ code: 'REMOTE', executed: 'yes', message: `users.get: ${failed.message}` })
     const fallback = setup([(_call, next) => next().catch(() => 'fallback')], { a: failed })
     expect(await fallback.call()).toBe('fallback')
@@ -114,7 +114,7 @@ describe('a call that is waiting in middleware', () => {
         return late
       },
     ])
-    const failed = rejection(call({ timeout: 500 }))
+    const failed = rpcErrorOf(call({ timeout: 500 }))
     await vi.advanceTimersByTimeAsync(510)
     expect(await failed).toMatchObject({ code: 'DEADLINE_EXCEEDED', executed: 'no' })
     await vi.advanceTimersByTimeAsync(300)
@@ -125,7 +125,7 @@ describe('a call that is waiting in middleware', () => {
   it('does not start if its signal is already aborted', async () => {
     let ran = 0
     const before = setup([() => ++ran]).call({ signal: AbortSignal.abort() })
-    expect(await rejection(before)).toMatchObject({ code: 'CANCELLED', executed: 'no' })
+    expect(await rpcErrorOf(before)).toMatchObject({ code: 'CANCELLED', executed: 'no' })
     expect(ran).toBe(0)
   })
 
@@ -139,7 +139,7 @@ describe('a call that is waiting in middleware', () => {
     const held = call({ signal, timeout: 5_000 })
     await vi.advanceTimersByTimeAsync(10)
     abort()
-    expect(await rejection(held)).toMatchObject({ code: 'CANCELLED', executed: 'yes' })
+    expect(await rpcErrorOf(held)).toMatchObject({ code: 'CANCELLED', executed: 'yes' })
     expect(getEventListeners(signal, 'abort')).toEqual([])
   })
 
@@ -156,7 +156,7 @@ describe('a call that is waiting in middleware', () => {
   ])('with the result of %s reports the same executed as that result', async (_what, script, options, executed) => {
     const { signal, abort } = abortable()
     const { call, callAll } = setup([(_call, next) => next().then(never)], script)
-    const held = rejection('timeout' in options ? call({ signal, ...options }) : callAll({ signal }))
+    const held = rpcErrorOf('timeout' in options ? call({ signal, ...options }) : callAll({ signal }))
     await vi.advanceTimersByTimeAsync(10)
     abort()
     expect(await held).toMatchObject({ code: 'CANCELLED', executed })
@@ -168,7 +168,7 @@ describe('a call that is waiting in middleware', () => {
     const { call } = setup([hanging], {
       a: () => new Promise((resolve) => signal.addEventListener('abort', () => resolve(failure('CANCELLED', 'maybe')))),
     })
-    const held = rejection(call({ signal, timeout: 60_000 }))
+    const held = rpcErrorOf(call({ signal, timeout: 60_000 }))
     abort()
     await vi.advanceTimersByTimeAsync(200)
     expect(await held).toMatchObject({ code: 'CANCELLED', executed: 'maybe' })
@@ -180,7 +180,7 @@ describe('a call that is waiting in middleware', () => {
     ['a lost connection', failure('CONNECTION_LOST', 'maybe'), 'maybe'],
   ])('fails at its deadline after %s, and reports the matching executed value', async (_what, answer, executed) => {
     const { call } = setup([(_call, next) => next().then(never, never)], { a: answer })
-    const failed = rejection(call({ timeout: 500 }))
+    const failed = rpcErrorOf(call({ timeout: 500 }))
     await vi.advanceTimersByTimeAsync(600)
     expect(await failed).toMatchObject({ code: 'DEADLINE_EXCEEDED', executed })
   })
@@ -209,12 +209,12 @@ describe('middleware around a stream', () => {
   it.each(['no', 'maybe', 'yes'] as const)('that swallows a failure still reports executed "%s"', async (executed) => {
     const hiding: OutgoingMiddleware = (_call, next) => next().catch(() => undefined)
     const { caller } = setup([hiding], { a: failure('REMOTE', executed) })
-    expect(await rejection(read(caller).next())).toMatchObject({ code: 'CANCELLED', executed })
+    expect(await rpcErrorOf(read(caller).next())).toMatchObject({ code: 'CANCELLED', executed })
   })
 
   it('that does not await next() reports executed maybe', async () => {
     const { caller } = setup([(_call, next) => void next()], { a: never })
-    expect(await rejection(read(caller).next())).toMatchObject({ code: 'CANCELLED', executed: 'maybe' })
+    expect(await rpcErrorOf(read(caller).next())).toMatchObject({ code: 'CANCELLED', executed: 'maybe' })
   })
 
   it('can return its own stream, which is also closed at the deadline', async () => {
@@ -229,7 +229,7 @@ describe('middleware around a stream', () => {
       }),
     }
     const { caller } = setup([() => items])
-    const waiting = rejection(read(caller, { timeout: 500 }).next())
+    const waiting = rpcErrorOf(read(caller, { timeout: 500 }).next())
     await vi.advanceTimersByTimeAsync(600)
     expect(await waiting).toMatchObject({ code: 'DEADLINE_EXCEEDED', executed: 'maybe' })
     expect([closed, vi.getTimerCount()]).toEqual([1, 0])

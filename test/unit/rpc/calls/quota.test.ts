@@ -3,7 +3,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
 import { defineService, type Middleware, method, RpcError, type StubOptions } from '../../../../src/index.js'
 import { createTestNetwork } from '../../../support/nodes/test-network.js'
-import { rejection } from '../../../support/rpc/rpc-fakes.js'
+import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.js'
 
 const Search = defineService(
   'search',
@@ -28,6 +28,6 @@ it.each<[string, number, () => Error, StubOptions]>([
   const web = await net.node({ name: 'web' })
   for (const name of ['a', 'b']) await (await net.node({ name })).provide(Search, { find: () => [] }, { use: [quota] })
   await net.settled()
-  await net.run(rejection(web.stub(Search, options).find('lamp')))
+  await net.run(rpcErrorOf(web.stub(Search, options).find('lamp')))
   expect(attempts).toBe(expected)
 })

@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import type { CallErrorCode, Executed } from '../../../../src/base/errors.js'
 import type { RemoteOptions } from '../../../../src/rpc/api/call-options.js'
 import type { CallRequest } from '../../../../src/rpc/api/call-request.js'
-import { callingUsers, candidate, failure, rejection, turns } from '../../../support/rpc/rpc-fakes.js'
+import { callingUsers, candidate, failure, rpcErrorOf, turns } from '../../../support/rpc/rpc-fakes.js'
 import { itInFullSuite } from '../../../support/suite-size.js'
 
 beforeEach(() => {
@@ -29,7 +29,7 @@ function setup(steps: readonly Step[], random = (): number => 1) {
   const { caller, remote } = callingUsers({ a }, { random })
   /** Makes a call, advances the clock by `ms`, and returns the error. */
   const failed = async (ms: number, options: RemoteOptions = {}) => {
-    const error = rejection(remote(options))
+    const error = rpcErrorOf(remote(options))
     await vi.advanceTimersByTimeAsync(ms)
     return error
   }
@@ -72,7 +72,7 @@ describe('remote', () => {
   ])('after %s charges retries to the retry budget: %s', async (code, isLimited) => {
     const { at, caller, remote } = setup([failure(code, 'no')])
     const options = { retryDelay: 1, retries: { unavailable: 1 } }
-    const calls = Array.from({ length: 500 }, () => rejection(remote(options)))
+    const calls = Array.from({ length: 500 }, () => rpcErrorOf(remote(options)))
     await vi.advanceTimersByTimeAsync(10)
     await Promise.all(calls)
     expect(at.length).toBe(isLimited ? 600 : 1_000)
@@ -81,10 +81,10 @@ describe('remote', () => {
 
   itInFullSuite('fails immediately if 10,000 calls are already in backoff', async () => {
     const { remote, caller } = setup([none])
-    const waiting = Array.from({ length: 10_000 }, () => rejection(remote()))
+    const waiting = Array.from({ length: 10_000 }, () => rpcErrorOf(remote()))
     await vi.advanceTimersByTimeAsync(10)
     expect(caller.stats().retryPauses).toBe(10_000)
-    expect(await rejection(remote())).toMatchObject({ code: 'NO_INSTANCES' })
+    expect(await rpcErrorOf(remote())).toMatchObject({ code: 'NO_INSTANCES' })
     caller.close()
     await Promise.all(waiting)
   })
@@ -151,7 +151,7 @@ describe('remote', () => {
     [{ retryDelay: 0 }, /retryDelay must be a number of ms from 1/],
     [{ retryDelay: FOREVER }, /got Infinity/],
   ])('refuses %j', async (options, message) => {
-    const error = await rejection(setup(['found']).remote(options))
+    const error = await rpcErrorOf(setup(['found']).remote(options))
     expect([error.code, error.message]).toEqual(['INVALID_ARGUMENT', expect.stringMatching(message)])
   })
 })
@@ -170,7 +170,7 @@ describe('a number as retries', () => {
   ])('%s', async (_, steps, options, rounds) => {
     const { at, caller } = setup(steps)
     const { get } = caller.stub('users', { retries: 3, ...options }) as { get(): Promise<unknown> }
-    const failed = rejection(get())
+    const failed = rpcErrorOf(get())
     await vi.advanceTimersByTimeAsync(15_000)
     expect([at.length, (await failed).attempts.length]).toEqual([rounds, rounds])
   })
@@ -186,7 +186,7 @@ describe('a call in backoff', () => {
   it('reports on cancellation whether an earlier round may have executed it', async () => {
     const controller = new AbortController()
     const { remote } = setup([lost])
-    const failed = rejection(remote({ signal: controller.signal, idempotent: true, retries: { error: 3 } }))
+    const failed = rpcErrorOf(remote({ signal: controller.signal, idempotent: true, retries: { error: 3 } }))
     await vi.advanceTimersByTimeAsync(500)
     controller.abort()
     expect(await failed).toMatchObject({ code: 'CANCELLED', executed: 'maybe', attempts: [{ code: lost.code }] })
@@ -208,7 +208,7 @@ describe('a call in backoff', () => {
 
   it('does not use up its retries on instances that appear and then refuse the call', async () => {
     const { at, remote, appear } = setup([none])
-    const failed = rejection(remote())
+    const failed = rpcErrorOf(remote())
     for (let i = 0; i < 20; i++) {
       await vi.advanceTimersByTimeAsync(10)
       appear()
@@ -246,7 +246,7 @@ it.each<[CallErrorCode, number]>([
   ['NO_METHOD', 1],
 ])('a round counts as unavailable only if every instance was unavailable: %s, then DRAINING', async (code, rounds) => {
   const { remote } = callingUsers({ a: failure(code, 'no'), b: failure('DRAINING', 'no') })
-  const failed = rejection(remote({ retryDelay: 1, retries: { unavailable: 1, error: 0 } }))
+  const failed = rpcErrorOf(remote({ retryDelay: 1, retries: { unavailable: 1, error: 0 } }))
   await vi.advanceTimersByTimeAsync(10)
   const { attempts } = await failed
   expect(attempts.slice(0, 2)).toMatchObject([{ code }, { code: 'DRAINING' }])
@@ -265,7 +265,7 @@ it.each([
     return failure('DRAINING', 'no')
   }
   const { caller } = callingUsers({ a })
-  const failed = rejection(caller.remote('users', 'get', [upload()], { retryDelay: 1, retries: 1 }))
+  const failed = rpcErrorOf(caller.remote('users', 'get', [upload()], { retryDelay: 1, retries: 1 }))
   await vi.advanceTimersByTimeAsync(10)
   expect((await failed).attempts.map(({ code }) => code)).toEqual(Array(rounds).fill('DRAINING'))
 })

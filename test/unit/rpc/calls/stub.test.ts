@@ -15,7 +15,7 @@ import {
   directoryOf,
   failure,
   newCaller,
-  rejection,
+  rpcErrorOf,
   ScriptedAttempt,
 } from '../../../support/rpc/rpc-fakes.js'
 
@@ -211,10 +211,10 @@ describe('the methods of a stub', () => {
   it('do not retry an unavailable service if they are declared, unless retries is set', async () => {
     const { byName, scripted } = setup({ a: failure('DRAINING', 'no', 'a'), b: failure('DRAINING', 'no', 'b') })
     const declare = ['create']
-    await rejection(byName({ declare })['create']?.(1) as Promise<unknown>)
+    await rpcErrorOf(byName({ declare })['create']?.(1) as Promise<unknown>)
     expect(scripted.tried).toHaveLength(2)
     const retrying = byName({ declare, retries: { unavailable: 1 }, retryDelay: 1, timeout: 1e6 })
-    await rejection(retrying['create']?.(1) as Promise<unknown>)
+    await rpcErrorOf(retrying['create']?.(1) as Promise<unknown>)
     expect(scripted.tried).toHaveLength(2 + 4)
   })
 

@@ -3,7 +3,7 @@ import { getEventListeners } from 'node:events'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import type { CallOptions } from '../../../../src/rpc/api/call-options.js'
 import type { Calls } from '../../../../src/rpc/calls/calls.js'
-import { callingUsers, failure, rejection, serving } from '../../../support/rpc/rpc-fakes.js'
+import { callingUsers, failure, rpcErrorOf, serving } from '../../../support/rpc/rpc-fakes.js'
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] })
@@ -43,7 +43,7 @@ describe.each(Object.entries(situations))('a call %s', (_where, waitingThere) =>
     const controller = new AbortController()
     const { signal } = controller
     const served = serving(() => make({ signal }))
-    const failed = rejection(served.result)
+    const failed = rpcErrorOf(served.result)
     await vi.advanceTimersByTimeAsync(5)
     if (who === 'its caller') controller.abort('changed my mind')
     else if (who === 'its node') caller.close()

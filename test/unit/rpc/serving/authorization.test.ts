@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { type Admission, type Authorize, currentCall } from '../../../../src/rpc/index.js'
-import { rejection } from '../../../support/rpc/rpc-fakes.js'
+import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.js'
 import { endOf, fakedClock, serving } from '../../../support/rpc/serving.js'
 
 interface Deferred<T> {
@@ -37,7 +37,7 @@ describe('the authorize hook', () => {
     const call = begin()
     await turn()
     expect(endOf(call)).toBe('UNAUTHORIZED no')
-    expect((await rejection(call.answer)).message).toBe(`node 'n1' does not allow users.get to 'web'${because}`)
+    expect((await rpcErrorOf(call.answer)).message).toBe(`node 'n1' does not allow users.get to 'web'${because}`)
     expect([ran, faults]).toEqual([[], []])
     expect(services.stats()).toMatchObject({ inFlight: 0, served: 0, refused: 1, unauthorized: 1, authorizeFailed: 0 })
   })
@@ -148,7 +148,7 @@ describe('the authorize hook', () => {
       { get: () => 1 },
       { authorize: () => new Promise(() => {}), clock: fakedClock },
     )
-    const error = await rejection(callLocally({ deadlineAt: performance.now() + 20 }))
+    const error = await rpcErrorOf(callLocally({ deadlineAt: performance.now() + 20 }))
     expect([error.code, error.executed]).toEqual(['DEADLINE_EXCEEDED', 'no'])
     close()
   })

@@ -1,7 +1,7 @@
 import { inspect } from 'node:util'
 import { describe, expect, it } from 'vitest'
 import { currentCall } from '../../../../src/rpc/index.js'
-import { candidate, directoryOf, newCaller, rejection, ScriptedAttempt } from '../../../support/rpc/rpc-fakes.js'
+import { candidate, directoryOf, newCaller, rpcErrorOf, ScriptedAttempt } from '../../../support/rpc/rpc-fakes.js'
 import { serving } from '../../../support/rpc/serving.js'
 
 /** Serves the handler `get`, and returns `nested`, which calls another service. */
@@ -110,7 +110,7 @@ describe('a nested call', () => {
   it('is not sent after the caller of its parent has reported an expired deadline', async () => {
     const parts = setup(async () => {
       await null
-      return rejection(parts.nested())
+      return rpcErrorOf(parts.nested())
     })
     const call = parts.begin({ endsAt: 500 })
     call.end('deadline')
@@ -121,7 +121,7 @@ describe('a nested call', () => {
   it.each(['cancelled', 'caller-lost'] as const)('made after its parent was %s is not sent', async (reason) => {
     const parts = setup(async () => {
       await null
-      return rejection(parts.nested())
+      return rpcErrorOf(parts.nested())
     })
     const call = parts.begin()
     call.end(reason)

@@ -1,10 +1,11 @@
 /** How values that handlers throw are reported to the caller and to the provider. */
 import { describe, expect, it } from 'vitest'
 import { RpcError } from '../../../../src/base/errors.js'
-import { rejection } from '../../../support/rpc/rpc-fakes.js'
+import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.js'
 import { serving } from '../../../support/rpc/serving.js'
 
-const failure = (thrown: unknown): Promise<RpcError> => rejection(serving({ get: () => Promise.reject(thrown) }).call())
+const failure = (thrown: unknown): Promise<RpcError> =>
+  rpcErrorOf(serving({ get: () => Promise.reject(thrown) }).call())
 
 describe('a value that a handler throws', () => {
   const nested = new RpcError('UNAVAILABLE', 'billing is paused', { executed: 'no', node: 'b' })
@@ -47,7 +48,7 @@ describe('a value that a handler throws', () => {
     }
     const { call, services } = serving({ now, rejects: () => Promise.reject(thrown), later })
     for (const method of ['now', 'rejects', 'later']) {
-      const error = await rejection(call({ method }))
+      const error = await rpcErrorOf(call({ method }))
       expect(error).toMatchObject({ code: 'REMOTE', executed: 'yes', node: 'n1', remote })
       expect(JSON.stringify(error.remote)).not.toContain('secret')
     }
@@ -64,14 +65,14 @@ describe('a value that a handler throws', () => {
         throw new Error('no')
       },
     })
-    expect(await rejection(serving({ get: () => trap }).call())).toMatchObject({ code: 'REMOTE', executed: 'yes' })
+    expect(await rpcErrorOf(serving({ get: () => trap }).call())).toMatchObject({ code: 'REMOTE', executed: 'yes' })
   })
 
   it('includes its stack only with exposeStacks', async () => {
     const methods = { get: () => Promise.reject(new Error('x')) }
-    expect((await rejection(serving(methods).call())).remote?.stack).toBeUndefined()
+    expect((await rpcErrorOf(serving(methods).call())).remote?.stack).toBeUndefined()
     const open = serving(methods, { exposeStacks: true })
-    expect((await rejection(open.call())).remote?.stack).toContain('handler-failures.test')
+    expect((await rpcErrorOf(open.call())).remote?.stack).toContain('handler-failures.test')
   })
 })
 
@@ -107,7 +108,7 @@ describe('a handler that fails at its deadline', () => {
       throw thrown
     }
     const { clock, call } = serving({ get })
-    const error = await rejection(call({ deadlineAt: 100 }))
+    const error = await rpcErrorOf(call({ deadlineAt: 100 }))
     expect(error).toMatchObject({ code: 'DEADLINE_EXCEEDED', executed: 'maybe', remote: undefined })
   })
 
@@ -133,7 +134,7 @@ describe('the provider', () => {
 
   it('reports a bug in a handler with its stack, once for each source location, but not deliberate errors', async () => {
     const { faults, call } = serving(methods)
-    for (const method of [...Object.keys(methods), ...Object.keys(methods)]) await rejection(call({ method }))
+    for (const method of [...Object.keys(methods), ...Object.keys(methods)]) await rpcErrorOf(call({ method }))
     expect(faults.map(({ message }) => message.split(' ')[0])).toEqual([
       'users.broken',
       'users.alsoBroken',
@@ -148,7 +149,7 @@ describe('the provider', () => {
       () => Promise.reject(Object.assign(new TypeError('x'), { stack: `TypeError: x\n    at m (file.js:${i}:1)` })),
     ])
     const { faults, call } = serving(Object.fromEntries(buggyMethods))
-    for (const [method] of buggyMethods) await rejection(call({ method: method as string }))
+    for (const [method] of buggyMethods) await rpcErrorOf(call({ method: method as string }))
     expect(faults).toHaveLength(100)
   })
 })

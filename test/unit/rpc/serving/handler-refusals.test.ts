@@ -5,7 +5,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { currentCall, RpcError, type ShoalNode } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
-import { rejection } from '../../../support/rpc/rpc-fakes.js'
+import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.js'
 
 const away = (code: 'UNAVAILABLE' | 'OVERLOADED' | 'UNAUTHORIZED' = 'UNAVAILABLE'): RpcError =>
   new RpcError(code, 'the database is away', { executed: 'no' })
@@ -75,7 +75,7 @@ describe('a handler that throws its own RpcError with executed no', () => {
     }
     const ran = await provide(answer, answer)
     for (const policy of ['round-robin', undefined]) {
-      for (let n = 0; n < 200; n++) await rejection(call(['blocked'], { policy }))
+      for (let n = 0; n < 200; n++) await rpcErrorOf(call(['blocked'], { policy }))
       ran.length = 0
       for (let n = 0; n < 40; n++) expect(await call(['modest'], { policy })).toBe('done')
       expect(Math.abs(ran.filter((name) => name === 'sick').length - 20)).toBeLessThan(10)
@@ -88,7 +88,7 @@ describe('a handler that throws its own RpcError with executed no', () => {
       () => Promise.reject(away()),
       () => Promise.reject(away()),
     )
-    const error = await rejection(call())
+    const error = await rpcErrorOf(call())
     expect(error).toMatchObject({ code: 'UNAVAILABLE', executed: 'no', service: 'shop', method: 'get' })
     expect(error.message).toContain('the database is away')
     expect(error.attempts).toHaveLength(2)
@@ -101,7 +101,7 @@ describe('a handler that throws its own RpcError with executed no', () => {
       return 'done'
     }
     await provide(answer, answer)
-    expect(await rejection(call(['greedy']))).toMatchObject({ code: 'UNAVAILABLE', attempts: { length: 2 } })
+    expect(await rpcErrorOf(call(['greedy']))).toMatchObject({ code: 'UNAVAILABLE', attempts: { length: 2 } })
     const retried = (web as ShoalNode).remote('shop', 'get', ['greedy'])
     await net.advance(10)
     expect(web?.inspect().rpc.waitingForPlace).toBe(0)
@@ -131,7 +131,7 @@ describe('a handler that throws its own RpcError with executed no', () => {
       () => Promise.reject(make()),
       () => Promise.reject(make()),
     )
-    expect(await rejection(call())).toMatchObject({ code: 'REMOTE', executed: 'yes', attempts: { length: 1 } })
+    expect(await rpcErrorOf(call())).toMatchObject({ code: 'REMOTE', executed: 'yes', attempts: { length: 1 } })
   })
 })
 
@@ -153,7 +153,7 @@ it('can also be a method of a class instance, or middleware', async () => {
   await well?.provide('shop', { get: () => 'done' })
   await web?.waitForServices(['shop'], { min: 3 })
   for (let n = 0; n < 6; n++) expect(await call()).toBe('done')
-  const error = await rejection(call([], { nodes: ['sick', 'third'] }))
+  const error = await rpcErrorOf(call([], { nodes: ['sick', 'third'] }))
   expect(error.attempts.map(({ node, executed }) => [node, executed])).toEqual([
     ['sick', 'no'],
     ['third', 'no'],
@@ -196,7 +196,7 @@ describe('a handler that has done its work and does not catch the error of a nes
     )
     await web?.waitForServices(['order', 'bank'])
     const [busy] = [_what.includes('saturated') ? shop.callCb('bank', 'wait', []).catch(() => {}) : undefined]
-    const placed = rejection((web as ShoalNode).callCb('order', 'place', []))
+    const placed = rpcErrorOf((web as ShoalNode).callCb('order', 'place', []))
     await net.advance(1_000)
     expect(await placed).toMatchObject({ code: 'REMOTE', executed: 'yes', remote: { message: expect.any(String) } })
     expect(worked).toBe(1)
@@ -227,7 +227,7 @@ describe('streams of a call that its handler refuses', () => {
       throw away()
     }
     await provide(readFirst as never, readFirst as never)
-    const error = await rejection(call([items()], { retry: true }))
+    const error = await rpcErrorOf(call([items()], { retry: true }))
     expect(error).toMatchObject({ code: 'UNAVAILABLE', attempts: { length: 1 } })
   })
 
@@ -253,6 +253,6 @@ describe('streams of a call that its handler refuses', () => {
     const read = async (): Promise<void> => {
       for await (const _ of (web as ShoalNode).streamCb('shop', 'get', []));
     }
-    expect(await rejection(read())).toMatchObject({ code: 'UNAVAILABLE', executed: 'yes' })
+    expect(await rpcErrorOf(read())).toMatchObject({ code: 'UNAVAILABLE', executed: 'yes' })
   })
 })

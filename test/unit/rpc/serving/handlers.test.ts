@@ -7,7 +7,7 @@ import type { StandardSchemaV1 } from '../../../../src/rpc/api/schemas.js'
 import type { Admission, Provided } from '../../../../src/rpc/index.js'
 import { CallerSlots } from '../../../../src/rpc/serving/capacity.js'
 import type { IncomingCall } from '../../../../src/rpc/serving/incoming-call.js'
-import { rejection } from '../../../support/rpc/rpc-fakes.js'
+import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.js'
 import { endOf, type Serving, serving } from '../../../support/rpc/serving.js'
 
 const never = (): Promise<never> => new Promise(() => {})
@@ -44,7 +44,7 @@ describe('a service refuses', () => {
     ],
   ])('%s: %s, and nothing runs', async (_what, code, text, call, provided) => {
     const { begin, services } = serving({ get: () => 'ran' }, { reason: () => 'maintenance', ...provided })
-    const error = await rejection(begin(call).answer)
+    const error = await rpcErrorOf(begin(call).answer)
     expect(error).toMatchObject({ code, executed: 'no', node: 'n1' })
     expect(error.message).toContain(text)
     expect(services.stats()).toMatchObject({ inFlight: 0, refused: 1, served: 0 })
@@ -115,7 +115,7 @@ describe('a service at its concurrency limit', () => {
   it('reserves its last slots for callers below their fair share, but lets a single caller use all', async () => {
     const { begin, ends } = holding(16)
     const [greedy, other] = [new CallerSlots(), new CallerSlots()]
-    const refused = async (places: CallerSlots): Promise<string> => (await rejection(begin({ places }).answer)).message
+    const refused = async (places: CallerSlots): Promise<string> => (await rpcErrorOf(begin({ places }).answer)).message
     for (let i = 0; i < 16; i++) begin({ places: greedy })
     expect(ends).toHaveLength(16)
     // The second caller counts from its first attempt, so freed slots are reserved for it.
@@ -192,7 +192,7 @@ describe('middleware', () => {
       const call = begin({ method, output: method === 'items' ? output : undefined })
       call.end('deadline')
       goOn()
-      await rejection(call.answer)
+      await rpcErrorOf(call.answer)
       expect(services.stats()).toMatchObject({ inFlight: 0, cancelledRunning: 0, ignoredCancel: 0 })
     }
     expect(ran).toEqual([])
@@ -203,7 +203,7 @@ describe('middleware', () => {
     const refuse = (): never => {
       throw Object.assign(new Error('no token'), { code: 'NO_METHOD' })
     }
-    const error = await rejection(serving({ get: () => ++ran }, { use: [refuse] }).call())
+    const error = await rpcErrorOf(serving({ get: () => ++ran }, { use: [refuse] }).call())
     expect(error).toMatchObject({ code: 'REMOTE', executed: 'yes', remote: { code: 'NO_METHOD' } })
     expect(ran).toBe(0)
   })

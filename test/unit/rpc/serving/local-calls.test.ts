@@ -3,7 +3,7 @@ import { getEventListeners } from 'node:events'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import type { CallRequest } from '../../../../src/rpc/api/call-request.js'
 import { currentCall } from '../../../../src/rpc/index.js'
-import { rejection } from '../../../support/rpc/rpc-fakes.js'
+import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.js'
 import { fakedClock, type Serving, serving } from '../../../support/rpc/serving.js'
 import { itInFullSuite } from '../../../support/suite-size.js'
 
@@ -50,7 +50,7 @@ describe('a local call', () => {
         return never()
       },
     })
-    const failed = rejection(call({ signal: controller.signal }))
+    const failed = rpcErrorOf(call({ signal: controller.signal }))
     await vi.advanceTimersByTimeAsync(999)
     expect(signal?.aborted).toBe(false)
     await vi.advanceTimersByTimeAsync(2)
@@ -65,7 +65,7 @@ describe('a local call', () => {
     const late: number[] = []
     const all = Array.from({ length: 200 }, (_, i) => {
       const deadlineAt = performance.now() + ((i * 37) % 200) + 1
-      return rejection(call({ deadlineAt })).then(() => late.push(performance.now() - deadlineAt))
+      return rpcErrorOf(call({ deadlineAt })).then(() => late.push(performance.now() - deadlineAt))
     })
     expect(vi.getTimerCount()).toBe(1)
     await vi.advanceTimersByTimeAsync(300)
@@ -95,10 +95,10 @@ describe('a local call', () => {
         return never()
       },
     })
-    const failed = rejection(call())
-    expect(await rejection(call({ method: 'stop' }))).toMatchObject({ code: 'CLOSED', executed: 'maybe' })
+    const failed = rpcErrorOf(call())
+    expect(await rpcErrorOf(call({ method: 'stop' }))).toMatchObject({ code: 'CLOSED', executed: 'maybe' })
     expect(await failed).toMatchObject({ code: 'CLOSED', executed: 'maybe' })
-    expect(await rejection(call())).toMatchObject({ code: 'CLOSED', executed: 'no' })
+    expect(await rpcErrorOf(call())).toMatchObject({ code: 'CLOSED', executed: 'no' })
     expect(vi.getTimerCount()).toBe(0)
   })
 })
@@ -129,26 +129,26 @@ describe('values of a local call', () => {
   it('are also copied in the data of an error with clone', async () => {
     const data = { list: [1], fn: undefined as unknown }
     const { call } = setup({ get: () => Promise.reject(Object.assign(new Error('x'), { code: 'E', data })) }, 'clone')
-    const error = await rejection(call())
+    const error = await rpcErrorOf(call())
     expect(error).toMatchObject({ code: 'REMOTE', executed: 'yes', remote: { message: 'x', code: 'E', data } })
     expect(error.remote?.data).not.toBe(data)
     for (const fn of [() => 1, Symbol('x')]) {
       const thrown = Object.assign(new Error('x'), { data: fn })
-      const refused = await rejection(setup({ get: () => Promise.reject(thrown) }, 'clone').call())
+      const refused = await rpcErrorOf(setup({ get: () => Promise.reject(thrown) }, 'clone').call())
       expect(refused.remote).toEqual({ name: 'Error', message: 'x' })
     }
     data.fn = () => 1
-    expect((await rejection(call())).remote).toEqual({ name: 'Error', message: 'x', code: 'E' })
+    expect((await rpcErrorOf(call())).remote).toEqual({ name: 'Error', message: 'x', code: 'E' })
   })
 
   it('fail with TOO_LARGE with clone if they exceed the frame size', async () => {
     const large = new Uint8Array(17_000_000)
-    expect(await rejection(setup(echo, 'clone').call({ args: [large] }))).toMatchObject({
+    expect(await rpcErrorOf(setup(echo, 'clone').call({ args: [large] }))).toMatchObject({
       code: 'TOO_LARGE',
       executed: 'no',
     })
     const { call } = setup({ get: () => large }, 'clone')
-    expect(await rejection(call())).toMatchObject({ code: 'TOO_LARGE', executed: 'yes' })
+    expect(await rpcErrorOf(call())).toMatchObject({ code: 'TOO_LARGE', executed: 'yes' })
   })
 })
 
@@ -168,7 +168,7 @@ describe('a local one-way call', () => {
   })
 
   it('rejects if it is refused, so that it can fail over to another instance', async () => {
-    expect(await rejection(setup({}).call({ cast: true }))).toMatchObject({ code: 'NO_METHOD', executed: 'no' })
+    expect(await rpcErrorOf(setup({}).call({ cast: true }))).toMatchObject({ code: 'NO_METHOD', executed: 'no' })
   })
 
   it('whose handler closes the node is cancelled', async () => {
