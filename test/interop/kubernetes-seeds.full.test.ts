@@ -3,9 +3,8 @@
  * have the loopback address and the port of a node in this process.
  */
 import { once } from 'node:events'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { CertificateAuthority } from '../../harness/certificates.js'
@@ -19,6 +18,7 @@ import { parseDeployFile } from '../support/docs/deployment-files.js'
 import { KubernetesApi, type KubernetesObject, kubernetesMissing } from '../support/network/kubernetes-api.js'
 import { v6Missing } from '../support/network/test-resolver.js'
 import { TestNodes } from '../support/nodes/test-nodes.js'
+import { temporaryFolder } from '../support/temporary-file.js'
 import { until } from '../support/until.js'
 
 const missing = kubernetesMissing()
@@ -42,7 +42,7 @@ describe.skipIf(missing !== undefined)('a k8s:// seed', () => {
   /** Each test runs as if in a pod of a new namespace, whose service account has no permissions yet. */
   beforeEach(async () => {
     namespace = `shop-${++namespaces}`
-    folder = mkdtempSync(join(tmpdir(), 'shoal-service-account-'))
+    folder = temporaryFolder()
     await api.createNamespace(namespace)
     await create(account)
     const tokens = `/api/v1/namespaces/${namespace}/serviceaccounts/${account.metadata.name}/token`
@@ -55,7 +55,6 @@ describe.skipIf(missing !== undefined)('a k8s:// seed', () => {
   afterEach(async () => {
     await nodes.close()
     vi.unstubAllEnvs()
-    rmSync(folder, { recursive: true })
   })
 
   async function create(manifest: KubernetesObject, inNamespace = namespace): Promise<void> {

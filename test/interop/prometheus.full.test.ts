@@ -1,11 +1,11 @@
 /** Checks the metrics of a node and the alert rules with Prometheus' `promtool`. */
 import { spawnSync } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { afterAll, describe, expect, it, onTestFinished } from 'vitest'
+import { afterAll, describe, expect, it } from 'vitest'
 import { TestNodes } from '../support/nodes/test-nodes.js'
+import { temporaryFolder } from '../support/temporary-file.js'
 
 const nodes = new TestNodes()
 afterAll(() => nodes.close())
@@ -40,8 +40,7 @@ describe.skipIf(isMissing)('promtool', () => {
       record: `panel_${at}`,
       expr: expr.replaceAll('$__rate_interval', '5m'),
     }))
-    const folder = mkdtempSync(join(tmpdir(), 'shoal-dashboard-'))
-    onTestFinished(() => rmSync(folder, { recursive: true }))
+    const folder = temporaryFolder()
     writeFileSync(join(folder, 'rules.json'), JSON.stringify({ groups: [{ name: 'dashboard', rules }] }))
     const { output, status } = promtool(['check', 'rules', join(folder, 'rules.json')])
     expect([output, status]).toEqual([expect.stringContaining(`${rules.length} rules found`), 0])

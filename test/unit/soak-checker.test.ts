@@ -1,11 +1,9 @@
 /** The checker of `npm run soak`, with journals that break each of its rules. The soak itself does not run in any suite. */
-import { appendFileSync, mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { describe, expect, it, onTestFinished } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { check, type Evidence, FAULTS, type Journal, MIB, type Sample } from '../soak/checker.js'
 import { type Answer, KINDS, type Kind, NO_SUBSCRIBER, readJournal, type TimedEntry } from '../soak/journal.js'
 import { report } from '../soak/report.js'
+import { temporaryFile } from '../support/temporary-file.js'
 
 type Name = 'old' | 'new' | 'killed'
 
@@ -218,8 +216,6 @@ it('the soak report shows the counts and the violations', () => {
 })
 
 it('a journal whose last write was cut off by a kill yields its complete entries', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'shoal-journal-'))
-  onTestFinished(() => rmSync(folder, { recursive: true }))
-  appendFileSync(join(folder, 'journal'), '{"type":"executed","id":"#1"}\n{"type":"exec')
-  expect(readJournal(join(folder, 'journal'))).toEqual([{ type: 'executed', id: '#1' }])
+  const journal = temporaryFile('{"type":"executed","id":"#1"}\n{"type":"exec')
+  expect(readJournal(journal)).toEqual([{ type: 'executed', id: '#1' }])
 })

@@ -1,6 +1,4 @@
 /** The transactional outbox of `docs/guide/outbox.md`, with a real SQLite table and nodes on loopback. */
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { ShoalNode } from '../../../src/index.js'
@@ -8,6 +6,7 @@ import { CliCluster } from '../../support/cli/cli-cluster.js'
 import { createShopDatabase, outboxRows, placeOrder, relaySource } from '../../support/docs/outbox-recipe.js'
 import { loadRelay } from '../../support/docs/outbox-relay.js'
 import { hasSqlite, type SqliteDatabase } from '../../support/docs/sqlite.js'
+import { temporaryFolder } from '../../support/temporary-file.js'
 import { gate, until } from '../../support/until.js'
 
 describe.skipIf(!hasSqlite())('the transactional outbox of the guide', () => {
@@ -16,13 +15,10 @@ describe.skipIf(!hasSqlite())('the transactional outbox of the guide', () => {
   let db: SqliteDatabase
 
   beforeEach(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'shoal-outbox-'))
+    folder = temporaryFolder()
     db = await createShopDatabase(join(folder, 'shop.db'))
   })
-  afterEach(async () => {
-    await cluster.close()
-    await rm(folder, { recursive: true, force: true, maxRetries: 5 })
-  })
+  afterEach(() => cluster.close())
 
   async function startRelay(name: string): Promise<ShoalNode> {
     const node = await cluster.start(name, { defaults: '1.5' })

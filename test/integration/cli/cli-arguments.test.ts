@@ -1,10 +1,10 @@
 /** Tests how the options and scripts of a command become calls. */
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { writeFile } from 'node:fs/promises'
 import { createRequire } from 'node:module'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, expect, it } from 'vitest'
 import { CliCluster } from '../../support/cli/cli-cluster.js'
+import { temporaryFolder } from '../../support/temporary-file.js'
 import { until } from '../../support/until.js'
 
 const cluster = new CliCluster()
@@ -59,8 +59,7 @@ it('wait accepts a fractional timeout', async () => {
 })
 
 it('a load test accepts a compiled CommonJS script that returns a Decimal', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'shoal-script-'))
-  onTestFinished(() => rm(folder, { recursive: true }))
+  const folder = temporaryFolder()
   const script = join(folder, 'prices.cjs')
   const decimal = JSON.stringify(createRequire(import.meta.url).resolve('decimal.js'))
   await writeFile(script, `const Decimal = require(${decimal}); exports.default = () => [new Decimal(1.5)]`)

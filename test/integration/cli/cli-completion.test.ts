@@ -1,10 +1,10 @@
 /** Runs the completion scripts in real shells, with a fake `shoal` executable that echoes its arguments. */
 import { spawnSync } from 'node:child_process'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it } from 'vitest'
 import { completionScript } from '../../../src/cli/commands/completion.js'
+import { temporaryFolder } from '../../support/temporary-file.js'
 
 /** For each shell, a command that prints the completions of the line in `$LINE`. */
 const ASK = {
@@ -17,8 +17,7 @@ for (const [shell, ask] of Object.entries(ASK)) {
   it.skipIf(spawnSync(shell, ['--version']).status !== 0)(
     `the ${shell} script passes all words to shoal, including the unfinished word`,
     () => {
-      const cwd = mkdtempSync(join(tmpdir(), 'shoal-completion-'))
-      onTestFinished(() => rmSync(cwd, { recursive: true, force: true }))
+      const cwd = temporaryFolder()
       writeFileSync(join(cwd, 'script'), completionScript(shell))
       writeFileSync(join(cwd, 'shoal'), '#!/bin/sh\necho "$3-$1-$2-$#"\n', { mode: 0o755 })
       const offered = (LINE: string): string => {

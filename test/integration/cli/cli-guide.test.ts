@@ -1,12 +1,12 @@
 /** Runs the examples of the CLI reference, exactly as written, against a cluster like the one that it describes. */
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { CertificateAuthority } from '../../../harness/certificates.js'
 import { createNode, type NodeOptions } from '../../../src/index.js'
 import { recordingScreen } from '../../support/cli/recording-screen.js'
 import { eventually, runCli } from '../../support/cli/run-cli.js'
+import { temporaryFolder } from '../../support/temporary-file.js'
 import { until } from '../../support/until.js'
 
 const PAGE = 'docs/reference/cli.md'
@@ -60,31 +60,27 @@ it('each example runs and prints the documented result', () =>
 it('top shows stats only to the operator whose certificate the authorize hook accepts', async () => {
   const authority = new CertificateAuthority()
   const [api, ops, guest] = ['api-1', 'ops', 'guest'].map((name) => authority.issue({ names: [name] }))
-  const folder = await mkdtemp(join(tmpdir(), 'shoal-operators-'))
+  const folder = temporaryFolder()
   const files = { 'ops.pem': ops?.cert, 'ops-key.pem': ops?.key, 'ca.pem': authority.ca }
   const others = { 'guest.pem': guest?.cert, 'guest-key.pem': guest?.key }
   const authorize: NodeOptions['authorize'] = ({ service, caller }) =>
     service !== 'shoal.node' || (caller.verified && caller.node === 'ops')
-  try {
-    for (const [name, text = ''] of Object.entries({ ...files, ...others })) await writeFile(join(folder, name), text)
-    const tls = { cert: api?.cert ?? '', key: api?.key ?? '', ca: authority.ca }
-    await withNode({ authorize, rpc: { tls } }, async (seed) => {
-      const words = (await commands()).find((each) => each.includes('--cert')) ?? []
-      const inFolder = words.map((word) => (word.endsWith('.pem') ? join(folder, word) : word))
-      await eventually(async () => {
-        expect((await run(inFolder, seed))[1]).toMatch(/^api-1 +alive +\d/)
-      })
-      await eventually(async () => {
-        const asked = recordingScreen()
-        await runCli(['doctor'], { SHOAL_SEEDS: seed, SHOAL_CLUSTER: 'shop' }, asked)
-        expect(asked.printed).toContainEqual(expect.stringMatching(/^ok +calls +not checked: .*certificate/))
-      })
-      const asGuest = inFolder.map((word) => word.replace(/ops(?=$|\.pem|-key\.pem)/, 'guest'))
-      await eventually(async () => {
-        expect((await run(asGuest, seed))[1]).toMatch(/^api-1 +refuses/)
-      })
+  for (const [name, text = ''] of Object.entries({ ...files, ...others })) await writeFile(join(folder, name), text)
+  const tls = { cert: api?.cert ?? '', key: api?.key ?? '', ca: authority.ca }
+  await withNode({ authorize, rpc: { tls } }, async (seed) => {
+    const words = (await commands()).find((each) => each.includes('--cert')) ?? []
+    const inFolder = words.map((word) => (word.endsWith('.pem') ? join(folder, word) : word))
+    await eventually(async () => {
+      expect((await run(inFolder, seed))[1]).toMatch(/^api-1 +alive +\d/)
     })
-  } finally {
-    await rm(folder, { recursive: true, force: true })
-  }
+    await eventually(async () => {
+      const asked = recordingScreen()
+      await runCli(['doctor'], { SHOAL_SEEDS: seed, SHOAL_CLUSTER: 'shop' }, asked)
+      expect(asked.printed).toContainEqual(expect.stringMatching(/^ok +calls +not checked: .*certificate/))
+    })
+    const asGuest = inFolder.map((word) => word.replace(/ops(?=$|\.pem|-key\.pem)/, 'guest'))
+    await eventually(async () => {
+      expect((await run(asGuest, seed))[1]).toMatch(/^api-1 +refuses/)
+    })
+  })
 })

@@ -1,7 +1,4 @@
 /** Tests `shoal bench` with a method and with `--join` against nodes on loopback. */
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
 import { CertificateAuthority } from '../../../harness/certificates.js'
@@ -9,6 +6,7 @@ import { readArguments } from '../../../src/cli/load/load-arguments.js'
 import { currentCall, defineService, method, type NodeOptions, type ShoalNode } from '../../../src/index.js'
 import { CliCluster } from '../../support/cli/cli-cluster.js'
 import { recordingScreen } from '../../support/cli/recording-screen.js'
+import { temporaryFile } from '../../support/temporary-file.js'
 import { until } from '../../support/until.js'
 
 const Users = defineService(
@@ -38,12 +36,7 @@ async function provider(name: string, options?: NodeOptions): Promise<ShoalNode>
   return node
 }
 
-async function fileWith(content: string | Buffer, name = 'arguments.ndjson'): Promise<string> {
-  const folder = await mkdtemp(join(tmpdir(), 'shoal-load-'))
-  onTestFinished(() => rm(folder, { recursive: true }))
-  await writeFile(join(folder, name), content)
-  return join(folder, name)
-}
+const fileWith = (content: string | Buffer, name = 'arguments.ndjson'): string => temporaryFile(content, name)
 
 it('reports for each instance the calls that its handler has seen, in an encrypted cluster', async () => {
   cluster.keys = [Buffer.alloc(32, 7).toString('base64')]
@@ -81,7 +74,7 @@ it.each(['utf8', 'utf16le'] as const)(
   'takes the arguments in turn from a %s file with a BOM, CRLF and empty lines',
   async (encoding) => {
     await provider('api')
-    const file = await fileWith(Buffer.from('\uFEFF["a"]\r\n\r\n  \r\n["broken"]\r\n', encoding))
+    const file = fileWith(Buffer.from('\uFEFF["a"]\r\n\r\n  \r\n["broken"]\r\n', encoding))
     const words = ['bench', 'users.get', '--file', file, '--rate', '40/s', '--duration', '0.1']
     const { code, out, err } = await cluster.shoal(words)
     expect(calls.map(({ id }) => id)).toEqual(['a', 'broken', 'a', 'broken'])
@@ -101,7 +94,7 @@ it.each([
   ['\n[7]', 1, /line 2 of .* was refused: INVALID_ARGUMENT/],
 ])('the file %j ends the run before any handler runs', async (content, code, message) => {
   await provider('api')
-  const outcome = await cluster.shoal(['bench', 'users.get', '--duration', '10m', '--file', await fileWith(content)])
+  const outcome = await cluster.shoal(['bench', 'users.get', '--duration', '10m', '--file', fileWith(content)])
   expect([outcome.code, outcome.err, calls]).toEqual([code, expect.stringMatching(message), []])
 })
 
@@ -127,7 +120,7 @@ it.each([
 
 it('a line that is refused in the middle of a run ends the run with a report', async () => {
   await provider('api')
-  const file = await fileWith('["a"]\n["b"]\n[7]')
+  const file = fileWith('["a"]\n["b"]\n[7]')
   const { code, out, err } = await cluster.shoal(['bench', 'users.get', '--file', file, '--concurrency', '1', '--json'])
   expect([code, JSON.parse(out).calls, err]).toEqual([1, 2, expect.stringMatching(/line 3 of .* was refused/)])
 })
@@ -141,14 +134,14 @@ it('says that it cannot test a method that returns a stream', async () => {
 
 it('reads a long file in turn, with a very long string and a replacement character', async () => {
   const texts = [...Array<string>(10_000).fill('a'), 'x'.repeat(10 * 2 ** 20), '\uFFFD"12345678901234567890']
-  const argumentsOf = readArguments(await fileWith(texts.map((text) => JSON.stringify([text])).join('\r')))
+  const argumentsOf = readArguments(fileWith(texts.map((text) => JSON.stringify([text])).join('\r')))
   expect(argumentsOf(10_001)).toMatchObject({ values: [texts[10_001]], origin: expect.stringMatching(/^line 10002/) })
   expect(argumentsOf(10_002).values).toEqual(['a'])
 })
 
 it('a script gets the number of each call, counting the warm-up', async () => {
   const { address } = await provider('api')
-  const script = await fileWith('export default (n) => [String(n)]', 'ids.mjs')
+  const script = fileWith('export default (n) => [String(n)]', 'ids.mjs')
   const words = `bench users.get --seeds ${address} --rate 20 --warmup 0.1 --duration 0.1 --json --script`.split(' ')
   const { out } = await cluster.shoal([...words, script], { SHOAL_SEEDS: undefined })
   expect([JSON.parse(out).succeeded.calls, calls.map(({ id }) => id)]).toEqual([2, ['0', '1', '2', '3']])
@@ -161,10 +154,7 @@ it.each([
 ])('the routingKey of %s sends each call to the instance that owns its key', async (name, source) => {
   const seed = await provider('api-1')
   await provider('api-2')
-  await cluster.shoal([
-    ...'bench users.get --rate 200 --duration 0.1 --script'.split(' '),
-    await fileWith(source, name),
-  ])
+  await cluster.shoal([...'bench users.get --rate 200 --duration 0.1 --script'.split(' '), fileWith(source, name)])
   expect(calls).toHaveLength(20)
   expect(calls.map(({ node }) => node)).toEqual(calls.map(({ id }) => seed.getNodes(Users, { key: id })[0]))
 })
@@ -177,7 +167,7 @@ it.each([
   ['() => ""', [/an empty string/]],
 ])('a script whose routingKey is %s sends its calls, and warns at most once', async (source, warnings) => {
   await provider('api')
-  const script = await fileWith(`export default () => ["a"]; export const routingKey = ${source}`, 'ids.mjs')
+  const script = fileWith(`export default () => ["a"]; export const routingKey = ${source}`, 'ids.mjs')
   const { code, err } = await cluster.shoal([...'bench users.get --rate 30 --duration 0.1 --script'.split(' '), script])
   expect([code, calls.length]).toEqual([0, 3])
   expect(err.match(/warning: .*routingKey.*/g) ?? []).toEqual(warnings.map((text) => expect.stringMatching(text)))
@@ -190,7 +180,7 @@ it.each([
   ['[]', 2, /must be a function/],
 ])('the script %s ends the run with the cause', async (source, code, message) => {
   await provider('api')
-  const script = await fileWith(`export default ${source}`, 'ids.mjs')
+  const script = fileWith(`export default ${source}`, 'ids.mjs')
   const outcome = await cluster.shoal(['bench', 'users.get', '--duration', '1h', '--script', script])
   expect(outcome).toMatchObject({ code, err: expect.stringMatching(message) })
 })
@@ -200,7 +190,7 @@ it.each([
   ['["broken"]', 1, 'No step held'],
 ])('a search with the arguments %j exits with %d', async (content, code, text) => {
   await provider('api')
-  const words = ['bench', 'users.get', '--rate', '1..10', '--duration', '1', '--file', await fileWith(content)]
+  const words = ['bench', 'users.get', '--rate', '1..10', '--duration', '1', '--file', fileWith(content)]
   expect(await cluster.shoal(words)).toMatchObject({ code, out: expect.stringContaining(text) })
 })
 
@@ -223,7 +213,7 @@ it.each(['bench --join --calls 1', 'bench users.get "42" --duration 0.1 --timeou
     onTestFinished(() => void vi.unstubAllEnvs())
     for (const part of ['cert', 'key', 'ca'] as const) {
       const variable = `SHOAL_TLS_${part.toUpperCase()}_FILE`
-      env[variable] = await fileWith(String(tls[part]))
+      env[variable] = fileWith(String(tls[part]))
       vi.stubEnv(variable, env[variable])
     }
     const { err } = await cluster.shoal(words, env)
@@ -262,7 +252,7 @@ it('the timeline shows the instances that crash and start, and Ctrl-C reports wh
 it('--join measures convergence beside a node whose variables it sees, and its probes count as no errors', async () => {
   const node = await provider('api', { health: { bind: '127.0.0.1:0' } })
   node.metrics()
-  const snapshot = await fileWith('')
+  const snapshot = fileWith('')
   const own = node.members()[0]!
   const env = {
     SHOAL_NAME: 'api',

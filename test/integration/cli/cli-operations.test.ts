@@ -1,13 +1,13 @@
 /** Tests the operational commands and the shared CLI options against nodes on loopback. */
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, expect, it, onTestFinished } from 'vitest'
+import { afterEach, expect, it } from 'vitest'
 import { CertificateAuthority } from '../../../harness/certificates.js'
 import { createNode, currentCall } from '../../../src/index.js'
 import { CliCluster } from '../../support/cli/cli-cluster.js'
 import { recordingScreen } from '../../support/cli/recording-screen.js'
 import { eventually } from '../../support/cli/run-cli.js'
+import { temporaryFolder } from '../../support/temporary-file.js'
 import { gate, until } from '../../support/until.js'
 
 const cluster = new CliCluster()
@@ -151,8 +151,7 @@ it('reads certificates from environment variables, and the variables from an --e
     rpc: { tls: { cert: own.cert, key: own.key, ca: issuer.ca } },
     authorize: ({ caller }) => caller.verified && caller.node === 'ops',
   })
-  const folder = await mkdtemp(join(tmpdir(), 'shoal-env-'))
-  onTestFinished(() => rm(folder, { recursive: true, force: true }))
+  const folder = temporaryFolder()
   const [file, ca] = [join(folder, '.env'), join(folder, 'ca.pem')]
   await writeFile(ca, issuer.ca)
   const lines = ['# for operators', `export SHOAL_SEEDS=${address}`, 'SHOAL_CLUSTER=overridden', 'SHOAL_CERT_NAME=ops']

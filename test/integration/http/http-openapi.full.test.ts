@@ -2,19 +2,19 @@
  * Checks the OpenAPI document with third-party tools, and runs one suite through a generated client, `fetch` and a
  * stub.
  */
-import { mkdtemp, rm, symlink, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { symlink, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { Validator } from '@seriousme/openapi-schema-validator'
 import openapiTS, { astToString } from 'openapi-typescript'
 import ts from 'typescript'
-import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, expect, it } from 'vitest'
 import { z } from 'zod'
 import { createEdge } from '../../../src/http/index.js'
 import { defineService, isRpcError, method, type RpcError, type ShoalNode } from '../../../src/index.js'
 import { json, Shop, shop, WebServers } from '../../support/http/http-shop.js'
 import { checkShop } from '../../support/http/http-suite.js'
 import { TestNodes } from '../../support/nodes/test-nodes.js'
+import { temporaryFolder } from '../../support/temporary-file.js'
 
 const INFO = { title: 'Shop', version: '1.2.0' }
 const nodes = new TestNodes()
@@ -108,8 +108,7 @@ export function clientOf(baseUrl: string) {
 `
 
 it('a client that is generated from the document compiles, and passes the suite', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'shoal-openapi-'))
-  onTestFinished(() => rm(folder, { recursive: true, force: true }))
+  const folder = temporaryFolder()
   await symlink(resolve(import.meta.dirname, '../../../node_modules'), join(folder, 'node_modules'))
   await writeFile(join(folder, 'shop.d.ts'), astToString(await openapiTS(JSON.stringify(await served()))))
   await writeFile(join(folder, 'client.mts'), CLIENT)

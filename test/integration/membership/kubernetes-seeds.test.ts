@@ -1,10 +1,9 @@
 /** Resolves `k8s://` seeds against a mock API server, for the certificates and replies that a real server rarely has. */
 import { once } from 'node:events'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import type { ServerResponse } from 'node:http'
 import { createServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import tls from 'node:tls'
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
@@ -12,6 +11,7 @@ import { CertificateAuthority, type Identity } from '../../../harness/certificat
 import { type Clock, systemClock, type Timer } from '../../../src/base/clock.js'
 import { SeedLookup } from '../../../src/membership/seeds/seed-lookup.js'
 import { TestResolver, v6Missing } from '../../support/network/test-resolver.js'
+import { temporaryFolder } from '../../support/temporary-file.js'
 import { until } from '../../support/until.js'
 
 const POD = '127.1.0.1'
@@ -66,7 +66,7 @@ async function startApi({ host = '127.0.0.1', ca = root.ca, identity, replies = 
     else reply(response)
   })
   await once(server.listen(0, host), 'listening')
-  const folder = mkdtempSync(join(tmpdir(), 'shoal-service-account-'))
+  const folder = temporaryFolder()
   for (const [name, text] of Object.entries({ token: 'token', namespace: 'shop', 'ca.crt': ca }))
     writeFileSync(join(folder, name), text)
   vi.stubEnv('KUBERNETES_SERVICE_HOST', host)
@@ -76,7 +76,6 @@ async function startApi({ host = '127.0.0.1', ca = root.ca, identity, replies = 
   onTestFinished(() => {
     lookup.close()
     server.close().closeAllConnections()
-    rmSync(folder, { recursive: true })
   })
   /** Resolves with the address of the pod, or with the error. */
   const find = async (selector = 'app=shop'): Promise<string | undefined> => {

@@ -1,14 +1,13 @@
 /** Workers that share one configuration with port ranges. */
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { createNode, type NodeOptions, type ShoalNode } from '../../../src/index.js'
 import { doctorFailures, doctorFindings } from '../../support/cli/run-doctor.js'
 import { freePortRange } from '../../support/network/free-ports.js'
 import { stateOf } from '../../support/nodes/test-nodes.js'
+import { temporaryFolder } from '../../support/temporary-file.js'
 import { until } from '../../support/until.js'
 
 const cluster = 'shop'
@@ -121,8 +120,7 @@ describe('seeds', () => {
   })
 
   it('workers can share a snapshot file', async () => {
-    const folder = await mkdtemp(join(tmpdir(), 'shoal-workers-'))
-    onTestFinished(() => rm(folder, { recursive: true, force: true }))
+    const folder = temporaryFolder()
     const other = await start({ bind: '127.0.0.1:0' })
     const options = { bind: (await freePortRange(2)).text, snapshot: join(folder, 'members.json') }
     const workers = await Promise.all([0, 1].map(() => start({ ...options, seeds: [other.address] })))

@@ -1,7 +1,6 @@
 /** Runs the security guide's recipes for Deployments as written: the variables, hooks, commands and renewal steps. */
 import { randomBytes, randomUUID, X509Certificate } from 'node:crypto'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { parse } from 'yaml'
@@ -24,6 +23,7 @@ import { recordingScreen } from '../../support/cli/recording-screen.js'
 import { runCli } from '../../support/cli/run-cli.js'
 import { findBlock, runBlock } from '../../support/docs/security-guide.js'
 import { importRelease, isInHistory } from '../../support/package/released-versions.js'
+import { temporaryFolder } from '../../support/temporary-file.js'
 import { gate, until } from '../../support/until.js'
 
 interface Recipe {
@@ -195,8 +195,7 @@ class Shop {
   }
 
   #mount(files: Variables): string {
-    const folder = mkdtempSync(join(tmpdir(), 'shoal-pod-'))
-    onTestFinished(() => rmSync(folder, { recursive: true }))
+    const folder = temporaryFolder()
     writeFiles(folder, files)
     return folder
   }

@@ -1,18 +1,13 @@
 /** Runs Vitest on small temporary suites to check the summary line that other tools parse. */
 import { spawnSync } from 'node:child_process'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { afterEach, expect, it } from 'vitest'
+import { expect, it } from 'vitest'
+import { temporaryFolder } from '../../support/temporary-file.js'
 
 const reporter = fileURLToPath(new URL('../../support/vitest/plain-reporter.ts', import.meta.url))
 const vitest = fileURLToPath(new URL('../../../node_modules/vitest/vitest.mjs', import.meta.url))
-const folders: string[] = []
-
-afterEach(() => {
-  for (const folder of folders.splice(0)) rmSync(folder, { recursive: true, force: true })
-})
 
 it('a passing run ends with the summary line and exits with zero', () => {
   const { lastLine, status } = run({ 'a.test.ts': "it('a', () => {})\nit.skip('b', () => {})" })
@@ -34,8 +29,7 @@ it('failed tests, load errors, failed hooks and unhandled errors are counted, an
 
 /** Runs these files with stdout and stderr merged, as they would be in a log. */
 function run(files: Readonly<Record<string, string>>): { lastLine: string | undefined; status: number | null } {
-  const folder = mkdtempSync(join(tmpdir(), 'shoal-reporter-'))
-  folders.push(folder)
+  const folder = temporaryFolder()
   for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text)
   const args = [
     'run',

@@ -2,13 +2,13 @@
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
-import { mkdtemp, open, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { open, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest'
 import type { ShoalNode } from '../../../src/index.js'
 import { CliCluster } from '../../support/cli/cli-cluster.js'
+import { temporaryFolder } from '../../support/temporary-file.js'
 
 const CLI = resolve(import.meta.dirname, '../../../dist/cli.js')
 const OLD_KEY = Buffer.alloc(32, 1).toString('base64')
@@ -33,13 +33,10 @@ beforeEach(async () => {
       for (;;) yield 1
     },
   })
-  cwd = await mkdtemp(join(tmpdir(), 'shoal-output-'))
+  cwd = temporaryFolder()
   env = { SHOAL_CLUSTER: 'shop', SHOAL_SEEDS: node.address, SHOAL_KEYS: OLD_KEY, SHOAL_NEW_KEY: NEW_KEY }
 })
-afterEach(async () => {
-  await cluster.close()
-  await rm(cwd, { recursive: true })
-})
+afterEach(() => cluster.close())
 
 /** Runs a command with a closed stderr. Its stdout is closed too, unless it is a file descriptor. */
 async function exitCodeOf(line: string, stdout: number | 'pipe' = 'pipe'): Promise<number> {

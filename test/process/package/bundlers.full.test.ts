@@ -3,18 +3,18 @@
  * in a folder where shoal is not installed.
  */
 import { execFile } from 'node:child_process'
-import { copyFile, mkdtemp, rm, symlink } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { copyFile, symlink } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import commonjs from '@rollup/plugin-commonjs'
 import { nodeResolve } from '@rollup/plugin-node-resolve'
 import { build } from 'esbuild'
 import { type Plugin, rollup } from 'rollup'
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import webpack from 'webpack'
 import { BuiltPackage } from '../../support/package/built-package.js'
 import { IS_RELEASE_SUITE } from '../../support/suite-size.js'
+import { temporaryFolder } from '../../support/temporary-file.js'
 
 interface Job {
   readonly entry: string
@@ -81,8 +81,7 @@ const COMBINATIONS = Object.entries(BUNDLERS)
 describe.for(COMBINATIONS)('a bundle by $name as $format', ({ bundle, format }) => {
   /** Returns what the bundled program prints. */
   async function run(program: string, options: Pick<Job, 'minify' | 'external'>): Promise<unknown> {
-    const folder = await mkdtemp(join(tmpdir(), 'shoal-bundle-'))
-    onTestFinished(() => rm(folder, { recursive: true, force: true }))
+    const folder = temporaryFolder()
     const file = format === 'esm' ? 'main.mjs' : 'main.cjs'
     await bundle({ entry: join(built.folder, program), folder, file, format, ...options })
     if (options.external.length > 0) await symlink(join(ROOT, 'node_modules'), join(folder, 'node_modules'))

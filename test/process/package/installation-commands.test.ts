@@ -1,10 +1,10 @@
 /** Runs the manual's commands that pack shoal. A small development dependency replaces the build tools. */
 import { exec } from 'node:child_process'
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it } from 'vitest'
+import { temporaryFolder } from '../../support/temporary-file.js'
 
 const read = (path: string): string => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8')
 
@@ -17,8 +17,7 @@ fs.appendFileSync('dist/index.js', 'built')
 it.each(['README.md', 'docs/guide/getting-started.md'])(
   'the commands of %s pack the built code with ignore-scripts=true and NODE_ENV=production',
   async (page) => {
-    const folder = mkdtempSync(join(tmpdir(), 'shoal-pack-'))
-    onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
+    const folder = temporaryFolder()
     const cwd = join(folder, 'shoal')
     mkdirSync(join(folder, 'shop'))
     mkdirSync(join(cwd, 'builder'), { recursive: true })

@@ -3,20 +3,16 @@
  * test:full` builds the package first.
  */
 import { execFile } from 'node:child_process'
-import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { readdir, readFile, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
-import { afterEach, expect, it } from 'vitest'
+import { expect, it } from 'vitest'
 import { IS_RELEASE_SUITE } from '../../support/suite-size.js'
+import { temporaryFolder } from '../../support/temporary-file.js'
 
 const ROOT = resolve(import.meta.dirname, '../../..')
 const EXAMPLE = join(ROOT, 'examples/nestjs')
 const OPTIONS = '--experimentalDecorators --strict --module nodenext --target es2022 --types node --skipLibCheck'
-
-let project = ''
-
-afterEach(() => rm(project, { recursive: true, force: true }))
 
 /** Returns the output of the command, or rejects with that output if the command fails. */
 async function run(cwd: string, command: string, ...args: string[]): Promise<string> {
@@ -30,7 +26,7 @@ async function run(cwd: string, command: string, ...args: string[]): Promise<str
 it.each(IS_RELEASE_SUITE ? [11, 12] : [11])(
   'answers every request with Nest %i while one instance of each service is killed',
   async (major) => {
-    project = await mkdtemp(join(tmpdir(), 'shoal-nest-'))
+    const project = temporaryFolder()
     const packed = await run(ROOT, 'npm', 'pack', '--silent', '--ignore-scripts', '--pack-destination', project)
     await writeFile(join(project, 'package.json'), '{ "type": "module" }')
     const nest = ['common', 'core', 'microservices', 'platform-express'].map((name) => `@nestjs/${name}@${major}`)

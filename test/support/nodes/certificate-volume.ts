@@ -1,10 +1,9 @@
 /** Certificate files for `SHOAL_TLS_*`, and a clock with which a test triggers the polls of those files. */
-import { mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { onTestFinished } from 'vitest'
 import type { Identity } from '../../../harness/certificates.js'
 import { type Clock, systemClock, type Timer } from '../../../src/base/clock.js'
+import { temporaryFolder } from '../temporary-file.js'
 
 const MINUTE_MS = 60_000
 
@@ -25,8 +24,7 @@ interface SkippingClock {
 
 /** A folder that is updated like the volume of a Kubernetes Secret, by replacing the symbolic link `..data`. */
 export function createVolume(files: Files): Volume {
-  const folder = mkdtempSync(join(tmpdir(), 'shoal-volume-'))
-  onTestFinished(() => rmSync(folder, { recursive: true }))
+  const folder = temporaryFolder()
   let version = 0
   const update = (next: Partial<Files>): void => {
     const data = join(folder, `..${++version}`)

@@ -1,11 +1,10 @@
 /** The environment of a test runner: its variables, and Jest's own global `Error` class. */
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { runInNewContext } from 'node:vm'
-import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
+import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { SnapshotFile } from '../../../src/membership/seeds/snapshot-file.js'
 import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { temporaryFolder } from '../../support/temporary-file.js'
 
 let net: TestNetwork
 beforeEach(() => {
@@ -46,8 +45,7 @@ test('node.report accepts an error from another realm', async () => {
 })
 
 test('a new snapshot file opens if the errors of node:fs come from another realm', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'shoal-'))
-  onTestFinished(() => rmSync(folder, { recursive: true }))
+  const folder = temporaryFolder()
   vi.stubGlobal('Error', runInNewContext('Error'))
   const file = await SnapshotFile.open(join(folder, 'members.json')).finally(() => vi.unstubAllGlobals())
   expect(file.problem).toBeUndefined()
