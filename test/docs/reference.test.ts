@@ -295,6 +295,7 @@ describe('the pages for contributors', () => {
     ['RELEASING.md', ''],
     ['test/README.md', ''],
     ['docs/contributing/architecture.md', ''],
+    ['docs/contributing/internals.md', ''],
     ['docs/contributing/wire-protocol.md', ''],
     ['src/membership/README.md', 'src/membership/'],
     ['src/registry/README.md', 'src/registry/'],
