@@ -56,10 +56,10 @@ export interface Requests {
 const TICK_MS = 400
 /** The average number of operations that start in each tick. Each login also causes a logout and two user events. */
 const TRAFFIC: Record<Exclude<Kind, 'logout' | 'user event'>, number> = {
-  call: 2,
+  call: 1.5,
   'nested call': 0.3,
   'pooled call': 0.5,
-  'idempotent call': 0.7,
+  'idempotent call': 0.5,
   'client call': 0.03,
   'server stream': 0.2,
   'client stream': 0.2,
