@@ -73,6 +73,7 @@ it('a change that calls update fails, and stores nothing', async () => {
 it.each<[string, object, string]>([
   ['load returns all rows', { load: () => [] }, "load returned an array without 'state'; return one row"],
   ['the version is a string', { load: () => ({ state: [], version: '1' }) }, "got '1'; convert it with Number("],
+  ['load returns a Date', { load: () => ({ state: [new Date()], version: 1 }) }, 'state.0 is an instance of Date'],
   ['save returns null', { save: () => null }, 'save returned null; return 1 or true'],
   ['save writes two rows', { save: () => 2 }, 'save returned 2'],
   ['save cannot insert', { save: () => 0n }, 'save must insert the row'],
