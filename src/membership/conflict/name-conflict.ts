@@ -42,8 +42,9 @@ interface Rival {
   /** The rival is the only node that this node has met so far. */
   isOnlyPeer: boolean
   /**
-   * The rival is known only from `sendPreviousEntry`. That message can free the name, but must not make this node yield,
-   * because its sender cannot reach the rival, and would be left with neither process.
+   * The rival is known only as the dead entry in a list of two, which `sendPreviousEntry` and the survivor of a pair
+   * send. Such a list can free the name, but does not make an accepted node yield, because its sender cannot reach the
+   * rival, and would be left with neither process.
    */
   isOnlyPreviousEntry: boolean
 }
