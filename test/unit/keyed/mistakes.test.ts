@@ -73,7 +73,6 @@ it('a change that calls update fails, and stores nothing', async () => {
 it.each<[string, object, string]>([
   ['load returns all rows', { load: () => [] }, "load returned an array without 'state'; return one row"],
   ['the version is a string', { load: () => ({ state: [], version: '1' }) }, "got '1'; convert it with Number("],
-  ['load returns a Date', { load: () => ({ state: [new Date()], version: 1 }) }, 'state.0 is an instance of Date'],
   ['save returns null', { save: () => null }, 'save returned null; return 1 or true'],
   ['save writes two rows', { save: () => 2 }, 'save returned 2'],
   ['save cannot insert', { save: () => 0n }, 'save must insert the row'],
@@ -83,6 +82,11 @@ it.each<[string, object, string]>([
   const results = await net.run(Promise.allSettled(['a', 'b'].map((item) => lists.update('k', append(item)))))
   expect(results).toMatchObject(Array(2).fill({ reason: { message: expect.stringContaining(message) } }))
   expect(lists.stats().saves).toBeLessThanOrEqual(1)
+})
+
+it('a read fails if load returns state that is not plain data', async () => {
+  const { lists } = await scene.startServer({ load: async () => ({ state: [new Date()], version: 1 }) })
+  await expect(net.run(lists.get('k'))).rejects.toThrow('state.0 is an instance of Date')
 })
 
 it('a version that decreases fails once, so that a restored backup works', async () => {
