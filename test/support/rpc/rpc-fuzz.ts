@@ -130,12 +130,18 @@ const welcomeBody = body((writer) =>
 )
 const errorBody = body((writer) => encodeErrorHead(writer, { code: 'REMOTE', executed: 'yes', message: 'x' }))
 
+/** Returns a known kind half of the time, because a random byte is rarely a known kind. */
+function randomKind(random: Random): number {
+  const known = Object.values(FrameKind)
+  return random() < 0.5 ? (known[randomInt(random, known.length)] ?? 0) : randomInt(random, 256)
+}
+
 /** Encodes frames in a plausible order, and occasionally corrupts the body, kind or length of one. */
 function damagedFrames(parts: readonly (readonly [kind: number, body: Uint8Array])[], random: Random): Uint8Array {
   return concatBytes(
     parts.map(([kind, bytes]) => {
       const body = random() < 0.25 ? mutated(bytes, random) : bytes
-      const frame = rawFrame(random() < 0.05 ? randomInt(random, 256) : kind, 1 + randomInt(random, 3), body)
+      const frame = rawFrame(random() < 0.05 ? randomKind(random) : kind, 1 + randomInt(random, 3), body)
       if (random() < 0.03) new DataView(frame.buffer, frame.byteOffset).setUint32(0, randomInt(random, 2 ** 32), true)
       return frame
     }),
