@@ -55,7 +55,6 @@ export function createPlainParts(context: SwimContext, options: SwimOptions, now
   const onList: PushPullParts['onList'] = (nodes, isJoinReply, at) => {
     state.handleList(nodes, isJoinReply, at)
     conflict.handleList(nodes, isJoinReply, at)
-    if (isJoinReply) reconnector.handleJoinReply(nodes, at)
   }
   const sync = new PushPuller(context, { state, admission, payload, onList }, firstExchangeAt)
   const reconnector = new Reconnector(context, state, sync, now)

@@ -41,12 +41,6 @@ interface Rival {
   isListed: boolean
   /** The rival is the only node that this node has met so far. */
   isOnlyPeer: boolean
-  /**
-   * The rival is known only as the dead entry in a list of two, which `sendPreviousEntry` and the survivor of a pair
-   * send. Such a list can free the name, but does not make an accepted node yield, because its sender cannot reach the
-   * rival, and would be left with neither process.
-   */
-  isOnlyPreviousEntry: boolean
 }
 
 type Phase =
@@ -144,14 +138,13 @@ export class NameConflict {
     } else if (isSameAddress(own, self.identity)) this.#standing = 'member'
     else if (own.state !== WIRE_STATE.left && (own.state !== WIRE_STATE.dead || config.deadNodeReclaimMs > 0)) {
       const isOnlyPeer = nodes.every(({ name }) => name === self.name)
-      const isOnlyPreviousEntry = !isJoinReply && nodes.length === 2 && own.state === WIRE_STATE.dead
-      this.#handleRival(own, { isListed: !isOnlyPeer, isOnlyPeer, isOnlyPreviousEntry }, now)
+      this.#handleRival(own, { isListed: !isOnlyPeer, isOnlyPeer }, now)
     }
   }
 
   /** Handles an `alive` message that has this node's name and another address. */
   handleClaim(alive: Alive, now: number): void {
-    this.#handleRival(alive, { isListed: false, isOnlyPeer: false, isOnlyPreviousEntry: false }, now)
+    this.#handleRival(alive, { isListed: false, isOnlyPeer: false }, now)
   }
 
   /** Returns true if the ping is this node's own challenge, which must not be answered. */
@@ -172,7 +165,7 @@ export class NameConflict {
     else if (phase.type === 'joining' && phase.until <= now) this.#resolve(phase.rival, false, now)
   }
 
-  #handleRival(claim: Claim, source: Omit<Rival, 'claim' | 'bootId'>, now: number): void {
+  #handleRival(claim: Claim, source: { readonly isListed: boolean; readonly isOnlyPeer: boolean }, now: number): void {
     if (this.#ownBootId() === undefined || this.#context.self.leaving) return
     const phase = this.#phase
     if (phase.type === 'idle') {
@@ -183,7 +176,6 @@ export class NameConflict {
     }
     if (phase.type === 'lost' || !isSameAddress(phase.rival.claim, claim)) return
     phase.rival.isListed ||= source.isListed
-    phase.rival.isOnlyPreviousEntry &&= source.isOnlyPreviousEntry
     if (claim.incarnation < phase.rival.claim.incarnation) return
     phase.rival.claim = claim
     phase.rival.bootId = bootIdOf(claim.meta)
@@ -214,7 +206,6 @@ export class NameConflict {
       if (this.#parts.sync.isJoining) this.#phase = { type: 'joining', rival, until: now + JOINING_CHECK_MS }
       else this.#lose(rival, now)
     } else if (rival.bootId === undefined || !this.#bootedAfter(rival)) this.#keep(rival, now)
-    else if (rival.isOnlyPreviousEntry) this.#keepUntilNextClaim(rival, now)
     else if (isRepeat || !this.#isAccepted) this.#lose(rival, now)
     else {
       this.#phase = { type: 'waiting', rival, until: now + CONFIRM_MS }
@@ -226,11 +217,6 @@ export class NameConflict {
     this.#settle('kept', rival, now)
     // This node's incarnation must exceed the rival's, or the rival's leave would apply to this node.
     if (rival.bootId !== undefined) this.#parts.local.skipIncarnation(rival.claim.incarnation, now)
-  }
-
-  #keepUntilNextClaim(rival: Rival, now: number): void {
-    this.#settle('kept', rival, now)
-    this.#cooldownUntil = Number.NEGATIVE_INFINITY
   }
 
   #lose(rival: Rival, now: number): void {

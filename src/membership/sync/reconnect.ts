@@ -1,5 +1,5 @@
 /**
- * Tries to reach nodes that are not live members, in four ways.
+ * Tries to reach nodes that are not live members, in three ways.
  *
  * 1. Dead members are retried by push/pull at a slow rate, as Serf's reconnect does. Without that, two sides of a
  *    network partition that have declared each other dead would never merge again.
@@ -7,21 +7,16 @@
  *    restarted node may know no other node, as is the case for the first seed, so the others must find it. An ack leads
  *    to a push/pull.
  * 3. An unknown node that pings this node is contacted. This node may have restarted unnoticed, with its seeds gone.
- * 4. If a seed lists a dead member as restarted at another address, the new process is sent the old entry. It needs that
- *    entry to free its name (`conflict/name-conflict.ts`), and seeds that have restarted too do not have the entry.
  *
  * `test/unit/membership/sync/reconnect.test.ts` and `departed-members.test.ts` cover the rates and limits.
  */
 import { formatHostPort, type HostPort, isSameEndpoint } from '../../base/address.js'
 import { BoundedMap } from '../../base/bounded-map.js'
-import { endpointOf, isSameAddress, type MemberEntry } from '../core/member.js'
+import type { MemberEntry } from '../core/member.js'
 import { NEVER, type Timer } from '../core/timers.js'
 import type { SwimContext } from '../state/context.js'
 import { RECENT_DEPARTURE_MS } from '../state/member-table.js'
-import { mayMove } from '../state/precedence.js'
 import type { State } from '../state/state.js'
-import { type PushNodeState, WIRE_STATE } from '../wire/messages.js'
-import { bootIdOf } from '../wire/tags.js'
 import type { PushPuller } from './push-pull.js'
 
 /** An address that is pinged because a node may appear there. */
@@ -72,8 +67,6 @@ export class Reconnector {
   readonly #state: State
   readonly #sync: PushPuller
   readonly #targets = new BoundedMap<string, Target>(TARGETS_MAX, (target) => this.#removeTarget(target))
-  /** When the entry of a dead member was last sent to the member's new process. */
-  readonly #entrySentAt = new WeakMap<MemberEntry, number>()
   #nextReconnectAt: number
   #unknown: { readonly name: string; readonly address: HostPort; readonly since: number } | undefined
   #unknownNotBefore = Number.NEGATIVE_INFINITY
@@ -123,19 +116,6 @@ export class Reconnector {
     // An introduction bypasses the `admitMerge` hook. A sender that is only searching connects after the ack anyway.
     if (!knowsThisNode && this.#sync.hasMergeHook) return
     this.#unknown ??= { name, address, since: now }
-  }
-
-  /** Contacts the restarted nodes in a seed's list whose new address this node still has to reject. */
-  handleJoinReply(nodes: readonly PushNodeState[], now: number): void {
-    const { config, members, self } = this.#context
-    if (config.deadNodeReclaimMs === 0 || self.leaving) return
-    for (const node of nodes) {
-      const entry = members.get(node.name)
-      if (entry?.state !== 'dead' || mayMove(entry, config.deadNodeReclaimMs, now)) continue
-      if (!hasRestartedElsewhere(entry, node)) continue
-      if (now - (this.#entrySentAt.get(entry) ?? Number.NEGATIVE_INFINITY) < RECONNECT_INTERVAL_MS) continue
-      if (this.#sync.sendPreviousEntry(endpointOf(node), entry)) this.#entrySentAt.set(entry, now)
-    }
   }
 
   /** The probability is chosen so that the whole cluster makes about one attempt per dead member in each interval. */
@@ -228,12 +208,4 @@ export class Reconnector {
     this.#unknownBackoffMs = Math.min(2 * this.#unknownBackoffMs, UNKNOWN_BACKOFF_MS_MAX)
     this.#sync.introduce(unknown.address)
   }
-}
-
-/** Whether `listed` is a later process of the member, and is alive at another address. Only shoal nodes have boot IDs. */
-function hasRestartedElsewhere(entry: MemberEntry, listed: PushNodeState): boolean {
-  if (listed.state !== WIRE_STATE.alive || isSameAddress(entry, listed)) return false
-  const previousBootId = bootIdOf(entry.meta)
-  const bootId = bootIdOf(listed.meta)
-  return previousBootId !== undefined && bootId !== undefined && bootId > previousBootId
 }

@@ -76,20 +76,3 @@ it('a restarted node backs off its reclaim attempts if an agent never frees the 
   expect(minutesWithAttempts.size).toBeGreaterThan(5)
   expect(minutesWithAttempts.size).toBeLessThan(20)
 })
-
-it.each([
-  ['keeps its name if only its previous entry shows', 2, ['kept']],
-  ['gives up its name if a member also lists', 0, ['lost']],
-] as const)('a replacement %s an older process that still answers', (_condition, laterState, outcomes) => {
-  const h = new SwimHarness({ tags: { _b: '9' } })
-  h.settleWith('survivor')
-  for (const state of [2, laterState] as const) {
-    const previous = { ...h.pushNode('me', state, 200, encodeTags({ _b: '1' })), addr: RIVAL }
-    h.request('survivor', listOf(h.pushNode('survivor', 0), previous))
-  }
-  for (let challenge = 0; challenge < 2; challenge++) {
-    h.ack('rival', h.sent('ping').findLast(({ to }) => to === '10.0.7.7:7946')!.message.seqNo)
-    h.advance(5_000)
-  }
-  expect(settled(h)).toEqual(outcomes)
-})
