@@ -87,6 +87,15 @@ export const RELEASES: readonly Release[] = [
     hasWeights: true,
     reportsTraffic: true,
   },
+  {
+    name: '1.6.0',
+    commit: 'bb23fa40',
+    hasEvents: true,
+    servesInspect: true,
+    knowsLimits: true,
+    hasWeights: true,
+    reportsTraffic: true,
+  },
 ]
 
 export const LATEST_RELEASE: string = RELEASES.at(-1)?.name ?? ''
