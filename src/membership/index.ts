@@ -1,13 +1,14 @@
 /** The membership module, as the other modules of shoal import it. A name that is added here is not published. */
 
 export { type FollowOptions, followAddress, type MaybeFound, untilFound } from './advertise/follow.js'
-export { isLocalAddress, isLoopback, isWildcard } from './advertise/interfaces.js'
+export { isLocalAddress, isLoopback, isWildcard, sourceAddressFor } from './advertise/interfaces.js'
 export {
   hasHostName,
   type ResolvedAddress,
   reaches,
   resolveAdvertise,
   resolveBind,
+  resolveNetwork,
   untilBindable,
 } from './advertise/resolve.js'
 export { broadcastRoom } from './binding.js'

@@ -3,7 +3,7 @@
  * on the registry or on RPC.
  */
 
-import { formatHostPort, type HostPort, ipToBytes } from '../base/address.js'
+import { formatHostPort, type HostPort, ipToBytes, tryParseHostPort } from '../base/address.js'
 import { EMPTY_BYTES } from '../base/bytes.js'
 import type { Clock } from '../base/clock.js'
 import { ShoalError, unreachable } from '../base/errors.js'
@@ -94,6 +94,7 @@ export class Membership {
       isHostName: hasHostName(options.advertise),
       isRealNetwork: runtime.sockets === undefined,
       peers: () => this.#livePeers(),
+      hasAnswered: (name) => this.#swim.hasAnswered(name),
       ping: (name) => this.ping(name),
       dead: () => this.members().filter(({ state }) => state === 'dead'),
       seeds: () => this.#seeds.results,
@@ -415,7 +416,13 @@ export class Membership {
   #join(to: HostPort, mayBeVacant: boolean): Promise<JoinFailure | undefined> {
     if (this.#closed !== undefined) return Promise.resolve({ error: 'closed' })
     if (this.#leaving !== undefined) return Promise.resolve({ error: 'left' })
-    return new Promise((resolve) => this.#joins.start(this.#driver, to, resolve, mayBeVacant))
+    return new Promise((resolve) => {
+      const settle = (failure: JoinFailure | undefined): void => {
+        if (failure === undefined) this.#advertised.handleJoin(to)
+        resolve(failure)
+      }
+      this.#joins.start(this.#driver, to, settle, mayBeVacant)
+    })
   }
 
   #handleReport(report: Report): void {
@@ -449,6 +456,7 @@ export class Membership {
   #handleEvent(event: MemberEvent): void {
     const { name, address, busy } = event.member
     log.write(this.name, `${event.type}: '${name}' at ${address}${busy ? ', busy' : ''}`)
+    if (event.type === 'join' && name !== this.name) this.#advertised.repeatMove(tryParseHostPort(address))
     this.#snapshot?.handleChange()
     this.#seedRefresh.handleEvent(event.type, this.#clock.monotonicMs())
     this.#seeds.handleEvent(event, this.#swim.stats().live <= 1)

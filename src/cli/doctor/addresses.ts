@@ -1,15 +1,19 @@
 /** The `seeds` and `addresses` checks of `doctor`: whether each seed and member answers over TCP, and if not, why. */
 import { tryParseHostPort } from '../../base/address.js'
+import { splitBy } from '../../base/group-by.js'
 import { splitPortRange } from '../../base/port-range.js'
 import { isLive } from '../../client/live-member.js'
+import type { Member } from '../../membership/index.js'
 import { passed } from './coverage.js'
-import { type Finding, type Problem, toFindings } from './finding.js'
+import { type Finding, type Problem, quoteNames, toFindings } from './finding.js'
 import { noDescriptorsMessage } from './processes.js'
 import { answerOf, isClosedEarly, lacksDescriptors, type Probe, type Snapshot } from './snapshot.js'
 
 const LOCAL_NETWORK_PERMISSION =
   'macOS 15 and later also report this error (EHOSTUNREACH) if your terminal or editor may not use the local network: ' +
   'allow it in System Settings > Privacy & Security > Local Network, and restart it'
+
+const NETWORK_FIX = "set 'bind' on every node to the network that the nodes share, as in 10.0.0.0/16:7946"
 
 function unreachableCause(at: string): string {
   return `${at} is unreachable over TCP: check that the machine is running, and allow TCP and UDP to this port in firewalls`
@@ -95,7 +99,31 @@ export function addressFindings(snapshot: Snapshot, cluster: string): Finding[] 
     text: (node) => `every ${node} responds over TCP at its advertised address`,
     needsAnswer: true,
   })
-  return toFindings('addresses', [...unreachable, ...loopbackProblems], ok)
+  const shared = sharingAnAddress(snapshot).map((nodes) => ({
+    text: `${quoteNames(nodes.map(({ name }) => name))} advertise the same address, ${nodes[0]?.address}: ${NETWORK_FIX}`,
+    recheckKey: `shared ${nodes[0]?.address}`,
+  }))
+  // A seed on another network may be a load balancer, so this is only a note.
+  const elsewhere = probes.flatMap(({ address, own, isOnOtherNetwork }) => {
+    const text = `'${own?.name}' was reached at ${address}, but advertises ${own?.address} on another network: if other nodes cannot reach it there, ${NETWORK_FIX}`
+    return isOnOtherNetwork === true ? [{ text, remark: true }] : []
+  })
+  return toFindings('addresses', [...shared, ...unreachable, ...loopbackProblems, ...elsewhere], ok)
+}
+
+/** Only nodes that have answered count, because a node that has crashed is still listed beside its successor. */
+function sharingAnAddress({ answered }: Snapshot): Member[][] {
+  const nodes = answered.flatMap(({ own }) => (own === undefined || isLoopback(own.address) ? [] : [own]))
+  return splitBy(nodes, ({ address }) => address).filter((group) => group.length > 1)
+}
+
+/** Returns the names of the nodes whose advertised address does not lead to them. A firewall rule cannot help those. */
+export function misaddressedNames(snapshot: Snapshot): string[] {
+  const { probes, answered } = snapshot
+  const elsewhere = probes
+    .filter(({ isOnOtherNetwork }) => isOnOtherNetwork === true)
+    .flatMap(({ own }) => (own === undefined || answerOf(own, answered)?.address === own.address ? [] : [own]))
+  return [...sharingAnAddress(snapshot).flat(), ...elsewhere].map(({ name }) => name)
 }
 
 function unreachableProblem(probe: Probe, { members, answered }: Snapshot, cluster: string): Problem | undefined {

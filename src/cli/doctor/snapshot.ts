@@ -20,6 +20,8 @@ export interface Probe {
   readonly listed: Member | undefined
   /** Whether the address belongs to the machine on which this command runs. */
   readonly isOnThisMachine?: boolean | undefined
+  /** Whether this machine reaches the address and the one that the node advertises through different interfaces. */
+  readonly isOnOtherNetwork?: boolean | undefined
   /** Why there was no answer over TCP. */
   readonly error: string | undefined
   /** The cause of `error`, if it is known: an `ExchangeFailureReason` such as `no-reply` or `ECONNREFUSED`. */

@@ -1,4 +1,5 @@
 /** The `udp` check of `doctor` reports where UDP is blocked, and in which direction. */
+import { misaddressedNames } from './addresses.js'
 import { passed } from './coverage.js'
 import { hasReportedOtherKeys, KEYS_FIX } from './faults.js'
 import { type Finding, type Problem, quoteNames, toFindings } from './finding.js'
@@ -16,7 +17,9 @@ export function udpFindings(snapshot: Snapshot): Finding[] {
     .filter(lacksUdp)
   const text = `${quoteNames(undecrypted)} misses UDP packets, and has reported packets that it cannot decrypt (OTHER_KEYS): ${KEYS_FIX}`
   const keyProblems = undecrypted.length === 0 ? [] : [{ text, recheckKey: 'udp keys' }]
-  return toFindings('udp', [...keyProblems, ...udpProblems(snapshot.answered, new Set(undecrypted))], ok)
+  const misaddressed = misaddressedNames(snapshot)
+  const problems = udpProblems(snapshot.answered, new Set([...undecrypted, ...misaddressed]))
+  return toFindings('udp', [...keyProblems, ...problems], misaddressed.length === 0 ? ok : undefined)
 }
 
 function udpProblems(answered: readonly Probe[], explained: ReadonlySet<string | undefined>): Problem[] {

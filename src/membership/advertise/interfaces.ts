@@ -6,6 +6,8 @@
 import { networkInterfaces } from 'node:os'
 import { canonicalHost, ipToBytes } from '../../base/address.js'
 import { invalidOption } from '../../base/errors.js'
+import { splitBy } from '../../base/group-by.js'
+import { resolveAllowList } from '../net/allow-list.js'
 import { routeSourceAddress } from '../net/udp-transport.js'
 
 type Family = 'IPv4' | 'IPv6'
@@ -105,6 +107,24 @@ export function localAddresses(): readonly string[] {
   } catch {
     return [] // Some sandboxes forbid this call. At worst, the node contacts itself.
   }
+}
+
+/**
+ * Returns the first address that each interface has in a network such as `10.0.0.0/16`. Further addresses of an
+ * interface, and those that were added to the loopback interface, are usually floating addresses that other hosts share.
+ */
+export function addressesInNetwork(network: string): readonly Pick<InterfaceAddress, 'device' | 'address'>[] {
+  const includes = resolveAllowList([network])
+  const found = Object.entries(networkInterfaces()).flatMap(([label, addresses = []]) =>
+    addresses
+      .filter(
+        ({ address, family }) => family === familyOf(network) && !address.startsWith('fe80') && includes?.(address),
+      )
+      .filter(({ address, internal }) => !internal || isLoopback(address))
+      // Linux lists an address with a label, such as `eth0:1`, apart from its interface.
+      .map(({ address }) => ({ device: label.replace(/:.*/, ''), address: canonicalHost(address) })),
+  )
+  return splitBy(found, ({ device }) => device).map(([first]) => first)
 }
 
 function familiesOf(wildcard: string): readonly Family[] {

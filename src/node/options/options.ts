@@ -36,7 +36,8 @@ export interface NodeOptions extends AdmissionHooks {
   readonly name?: string
   /**
    * `host:port` for gossip, UDP and TCP. Port 0 picks a free one. A range such as `0.0.0.0:7946-7961` picks its lowest
-   * free port, so that several workers can share the setting. Default `SHOAL_BIND`, or `0.0.0.0:7946`.
+   * free port, so that several workers can share the setting. A network, as in `10.0.0.0/16:7946`, stands for this
+   * machine's address in it. Default `SHOAL_BIND`, or `0.0.0.0:7946`.
    */
   readonly bind?: string
   /**
