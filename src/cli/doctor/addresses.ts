@@ -104,10 +104,12 @@ export function addressFindings(snapshot: Snapshot, cluster: string): Finding[] 
     recheckKey: `shared ${nodes[0]?.address}`,
   }))
   // A seed on another network may be a load balancer, so this is only a note.
-  const elsewhere = probes.flatMap(({ address, own, isOnOtherNetwork }) => {
-    const text = `'${own?.name}' was reached at ${address}, but advertises ${own?.address} on another network: if other nodes cannot reach it there, ${NETWORK_FIX}`
-    return isOnOtherNetwork === true ? [{ text, remark: true }] : []
-  })
+  const elsewhere = probes
+    .filter(({ isOnOtherNetwork }) => isOnOtherNetwork === true)
+    .map(({ address, own }) => ({
+      text: `'${own?.name}' was reached at ${address}, but advertises ${own?.address} on another network: if other nodes cannot reach it there, ${NETWORK_FIX}`,
+      remark: true,
+    }))
   return toFindings('addresses', [...shared, ...unreachable, ...loopbackProblems, ...elsewhere], ok)
 }
 

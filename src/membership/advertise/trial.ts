@@ -19,7 +19,7 @@ interface TrialOptions {
   readonly peers: () => readonly Member[]
   /** Whether the member has ever answered at its advertised address, over TCP or UDP. */
   readonly hasAnswered: (name: string) => boolean
-  /** Pings the alive ones of these members, whose acks go to the advertised address. */
+  /** Returns whether any of these members answers a ping. Their acks go to the advertised address. */
   readonly pingAny: (members: () => readonly Member[]) => Promise<boolean>
   /** Returns `own` if the route to one of the hosts uses it, and otherwise the source address of the first route. */
   readonly routedAddress: (own: string, hosts: readonly string[]) => Promise<string | undefined>
@@ -50,33 +50,60 @@ export class AddressTrial {
 
   /** Returns the address to advertise instead of `own`, or `own` to keep it. Returns undefined if nothing is proven. */
   async judge(own: string, history: HostHistory): Promise<string | undefined> {
-    const { peers, hasAnswered, pingAny, routedAddress } = this.#options
+    const { peers, pingAny } = this.#options
     if (own === this.#confirmed || peers().length === 0) return undefined
-    // A member on this host reaches every address of the host, so it proves nothing.
-    const isRemote = (host: string): boolean => !history.has(host) && !history.hasLost(host)
-    const remote = (): readonly Member[] => peers().filter((peer) => isRemote(hostOf(peer)))
-    const reached = (): readonly Member[] => remote().filter(({ name }) => hasAnswered(name))
-    const route = (): Promise<string | undefined> => {
-      const hosts = reached().length > 0 ? reached().map(hostOf) : this.seeds.map(({ host }) => host)
-      return routedAddress(own, hosts.filter(isRemote))
+    const routed = await this.#route(own, history)
+    if (this.#reached(history).length === 0) {
+      // A member that has just joined may not have been probed yet, so the route to its address must not move this node.
+      const awaitsProbe = routed === undefined && this.#remote(history).some(isAlive)
+      if (routed === own || awaitsProbe) return own
     }
-    const routed = await route()
-    // A member that has just joined may not have been pinged yet, so its silence means nothing.
-    if (routed === undefined) return reached().length === 0 && remote().some(isAlive) ? own : undefined
-    if (routed === own && reached().length === 0) return own
-    if (routed === own || (await pingAny(remote))) {
-      this.#confirmed = own
-      this.#failures = 0
-      this.#seeds.clear()
+    if (routed === undefined) return undefined
+    if (routed === own || (await pingAny(() => this.#remote(history)))) {
+      this.#confirm(own)
       return undefined
     }
-    // The failed pings have started probes, which also try TCP. A member that is busy or gone is no reason to move.
-    const isRefuted =
-      reached().length > 0
-        ? reached().some(isAlive)
-        : ++this.#failures >= FAILED_TESTS && peers().some(({ state, busy }) => state === 'suspect' && !busy)
-    return isRefuted ? route() : undefined
+    // Members may have answered during the pings, so the route is looked up again.
+    return this.#handleFailedTest(history) ? this.#route(own, history) : undefined
   }
+
+  #confirm(own: string): void {
+    this.#confirmed = own
+    this.#failures = 0
+    this.#seeds.clear()
+  }
+
+  /**
+   * Returns whether the node should move. The failed pings have started probes, which also try TCP. A member that is
+   * busy or gone is no reason to move.
+   */
+  #handleFailedTest(history: HostHistory): boolean {
+    const reached = this.#reached(history)
+    if (reached.length > 0) return reached.some(isAlive)
+    this.#failures++
+    const hasSuspect = this.#options.peers().some(({ state, busy }) => state === 'suspect' && !busy)
+    return this.#failures >= FAILED_TESTS && hasSuspect
+  }
+
+  /** Returns this host's address on the route to the members that have answered, or else to the seeds. */
+  #route(own: string, history: HostHistory): Promise<string | undefined> {
+    const members = this.#reached(history).map(hostOf)
+    const seeds = this.seeds.map(({ host }) => host).filter((host) => isRemote(host, history))
+    return this.#options.routedAddress(own, members.length > 0 ? members : seeds)
+  }
+
+  #remote(history: HostHistory): readonly Member[] {
+    return this.#options.peers().filter((peer) => isRemote(hostOf(peer), history))
+  }
+
+  #reached(history: HostHistory): readonly Member[] {
+    return this.#remote(history).filter(({ name }) => this.#options.hasAnswered(name))
+  }
+}
+
+/** A member on this host reaches every address of the host, so its answers prove nothing. */
+function isRemote(host: string, history: HostHistory): boolean {
+  return !history.has(host) && !history.hasLost(host)
 }
 
 function hostOf({ address }: Member): string {

@@ -1,6 +1,6 @@
 /** A node whose address changes while it runs, or which advertises an unreachable address. Runs in virtual time. */
 import { expect, it } from 'vitest'
-import { AddressMonitor } from '../../../../src/membership/advertise/follow.js'
+import { AddressMonitor } from '../../../../src/membership/advertise/monitor.js'
 import type { Notice } from '../../../../src/membership/core/effects.js'
 import type { Alive, Dead, PacketMessage } from '../../../../src/membership/wire/messages.js'
 import { VirtualTime } from '../../../../src/testing/virtual-time.js'
@@ -10,6 +10,7 @@ const UNCHANGING_HOST = {
   localAddresses: () => ['127.0.0.1', '172.17.0.1', '10.0.0.9', '10.1.0.9'],
   tryDefaultAddress: async () => undefined,
   afterMove: () => {},
+  judge: async () => undefined,
 }
 
 it.each(['alive', 'suspect'] as const)('a member that lists a node as %s accepts its new address at once', (held) => {

@@ -1,6 +1,6 @@
 /** The address that a node advertises after its host has lost or changed its network. Runs in virtual time. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { AddressMonitor } from '../../../../src/membership/advertise/follow.js'
+import { AddressMonitor } from '../../../../src/membership/advertise/monitor.js'
 import { faultOf } from '../../../../src/membership/fault.js'
 import { VirtualTime } from '../../../../src/testing/virtual-time.js'
 
@@ -29,6 +29,7 @@ beforeEach(async () => {
     peers: () => peers,
     seeds: () => seeds,
     isAnswered: () => true,
+    judge: async () => undefined,
     localAddresses: () => addresses,
     tryAddressTowards: async () => undefined,
     tryDefaultAddress: async () => defaultAddress,

@@ -44,7 +44,7 @@ it.each<[string, Peer[]]>([
 it.each<[string, Peer[]]>([
   ['it is alone', []],
   ['the failure detector has no verdict yet', [{ host: LOST.host }]],
-  ['the silent member is busy', [{ ...LOST, busy: true }]],
+  ['the unresponsive member is busy', [{ ...LOST, busy: true }]],
   ['a member on its own network answers over TCP', [LOST, { host: '198.51.100.3', answers: 'tcp' }]],
   ['a member on the other network answers its ping', [LOST, { host: '10.0.0.3', answers: 'pings' }]],
 ])('a node keeps its address if %s', async (_when, peers) => {
