@@ -7,7 +7,8 @@ import { isBuiltIn } from '../../base/names.js'
 import { measuredOf } from '../service-map/service-graph.js'
 import { type Measured, slowMsOf, summarize } from '../service-map/traffic-summary.js'
 import { type Finding, quoteNames, toFindings } from './finding.js'
-import { isCallFailure, type Probe, type Snapshot } from './snapshot.js'
+import { describeSaturation } from './processes.js'
+import { isCallFailure, type Probe, reportOf, type Snapshot, statsOf } from './snapshot.js'
 
 /** Whether it is worth the time to measure the calls of this node by method. */
 export function mayBeSlow(stats: Probe['stats']): boolean {
@@ -17,7 +18,7 @@ export function mayBeSlow(stats: Probe['stats']): boolean {
 export function latencyFindings(snapshot: Snapshot): Finding[] {
   return toFindings(
     'latency',
-    slowMethods(servedCalls(snapshot)).map((text) => ({ text, remark: true })),
+    slowMethods(servedCalls(snapshot), snapshot).map((text) => ({ text, remark: true })),
     undefined,
   )
 }
@@ -37,14 +38,25 @@ export function servedCalls({ answered }: Snapshot, caller?: string): Measured[]
 }
 
 /** Describes each method whose own work is slow on some instance. */
-export function slowMethods(served: readonly Measured[]): string[] {
+export function slowMethods(served: readonly Measured[], snapshot: Snapshot): string[] {
   const nameOf = ({ row }: Measured): string => `${row.to.name}.${row.method}`
   const byInstance = splitBy(served, (each) => `${each.node}\0${nameOf(each)}`)
   const slow = byInstance.filter((measured) => slowMsOf(summarize(measured).own) !== undefined).flat()
   return splitBy(slow, nameOf).map((measured) => {
     const { own } = summarize(measured)
     const ms = `${own?.isLowerBound ? 'at least ' : ''}${Math.round(slowMsOf(own) ?? 0)}`
-    const where = quoteNames([...new Set(measured.map(({ node }) => node))])
-    return `'${nameOf(measured[0])}' takes ${ms} ms on ${where}, not counting its shoal calls: check its handler and what that handler waits for`
+    const nodes = [...new Set(measured.map(({ node }) => node))]
+    const took = `'${nameOf(measured[0])}' takes ${ms} ms on ${quoteNames(nodes)}, not counting its shoal calls`
+    const text = `${took}: check its handler and what that handler waits for`
+    const [saturated] = saturatedLoops(nodes, snapshot)
+    return saturated === undefined ? text : `${saturated}. In addition, ${text}`
+  })
+}
+
+/** A saturated event loop makes every handler of its node slow, so it is named before the handler. */
+function saturatedLoops(nodes: readonly string[], { answered }: Snapshot): string[] {
+  return answered.flatMap((probe) => {
+    const name = probe.own?.name ?? ''
+    return nodes.includes(name) ? (describeSaturation(name, statsOf(probe), reportOf(probe)) ?? []) : []
   })
 }

@@ -42,7 +42,7 @@ export function overloadCause(
 
 /** Like `overloadCause`, for calls that time out. */
 export function timeoutCause(service: string, failingNodes: readonly string[], snapshot: Snapshot): string | undefined {
-  return hotKey(service, failingNodes, snapshot) ?? slowMethods(servedCalls(snapshot, service))[0]
+  return hotKey(service, failingNodes, snapshot) ?? slowMethods(servedCalls(snapshot, service), snapshot)[0]
 }
 
 /** Describes the busiest event loop, the handler times and the largest callers, as far as they were measured. */
@@ -79,7 +79,8 @@ function hotKey(
   const hot = findHotKey(unfinished, methodsOf(service, snapshot).flat(), failingNodes)
   if (hot === undefined) return undefined
   const text = `${describeHotKey(hot)} of '${service}.${hot.method}' on '${hot.node}'. All calls with one affinity key go to the same instance, so limit or speed up those calls, or split the key`
-  const first = known ?? slowMethods(servedCalls(snapshot, service).filter(({ row }) => row.to.name !== service))[0]
+  const dependencies = servedCalls(snapshot, service).filter(({ row }) => row.to.name !== service)
+  const first = known ?? slowMethods(dependencies, snapshot)[0]
   return first === undefined ? text : `${first}. In addition, ${text}`
 }
 
@@ -118,7 +119,7 @@ function starvedLoop(service: string, snapshot: Snapshot): string | undefined {
 
 function slowHandler(service: string, snapshot: Snapshot): string | undefined {
   const refused = methodsOf(service, snapshot).filter((measured) => summarize(measured).refused > 0)
-  const [slow] = slowMethods(refused.flat())
+  const [slow] = slowMethods(refused.flat(), snapshot)
   return slow && `${slow}. More instances would add load to a slow database`
 }
 

@@ -1,9 +1,11 @@
 /** `doctor` and the faults name the cause of waiting events, of an overload and of dropped packets. Virtual time. */
 import { describe, expect, it } from 'vitest'
+import { diagnose } from '../../../../src/cli/doctor/diagnosis.js'
 import { tryParseReport } from '../../../../src/cli/doctor/responses.js'
 import { defineService, method, ShoalError, type ShoalNode } from '../../../../src/index.js'
 import { NODE_MODULE } from '../../../../src/node/diagnostics/stats-service.js'
 import { CallerShares } from '../../../../src/rpc/api/caller-shares.js'
+import { probe } from '../../../sim/diagnostics/incident-tools.js'
 import { lines, runAllChecks } from '../../../support/cli/doctor-simulation.js'
 import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
 
@@ -206,4 +208,20 @@ it('doctor blames the keys and not the firewall for a node that cannot decrypt w
   stale.report(new ShoalError('OTHER_KEYS', 'a node uses different encryption keys'))
   const failures = (await runAllChecks(net, web, stale)).filter((line) => line.startsWith('FAIL'))
   expect(failures).toEqual(lines('do not know each other: compare the keys'))
+})
+
+it.each([
+  [0.99, /^calls time out, probably because the event loop of 'users' is 99 % busy.*check its handler/],
+  [0.2, /^calls time out, probably because 'users.get' takes.*check its handler/],
+])('names a slow handler first only if its event loop is not saturated (utilization %d)', async (loopBusy, cause) => {
+  await using net = createTestNetwork()
+  const [users, web] = [await net.node({ name: 'users' }), await net.node({ name: 'web' })]
+  await users.provide('users', { get: () => net.sleep(3_000) }, { loadShedding: false })
+  await net.settled()
+  const call = () => web.callCb('users', 'get', [], { timeout: 2_000 }).catch(ignore)
+  for (let index = 0; index < 300; index++) net.sleep(50 * index).then(call, ignore)
+  await net.advance(6_000)
+  const probes = await net.run(Promise.all([users, web].map((node) => probe(net, web, node))))
+  const busy = probes.map((each) => ({ ...each, stats: { ...Object(each.stats), loopBusy } }))
+  expect(diagnose(busy, 'test', web.getInstances('users')).find(({ ok }) => !ok)?.text).toMatch(cause)
 })
