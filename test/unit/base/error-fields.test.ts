@@ -1,7 +1,7 @@
 /** The fields to which `isShoalError(error, code)` narrows exist on the errors that a node creates. */
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { isShoalError, type ShoalNode } from '../../../src/index.js'
+import { isShoalError, RpcError, type ShoalNode } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
 
 let net: TestNetwork
@@ -61,4 +61,9 @@ it('MEMBER_REFUSED names the member and its address', async () => {
   const refused = () => faults.find((fault) => isShoalError(fault, 'MEMBER_REFUSED'))
   await net.until(() => refused() !== undefined)
   expect([refused()?.member, refused()?.peer]).toEqual(['late', expect.stringMatching(/:\d+$/)])
+})
+
+it('RpcError says that its third argument is missing', () => {
+  // @ts-expect-error A JavaScript program can omit the argument.
+  expect(() => new RpcError('UNAVAILABLE', 'still loading')).toThrow(/third argument.*\{ executed: 'no' \}/)
 })
