@@ -62,3 +62,8 @@ describe('CLI settings', () => {
 it('VERSION matches the version in package.json', () => {
   expect(JSON.parse(readFileSync('package.json', 'utf8')).version).toBe(VERSION)
 })
+
+it.each(['\n', '\r\n', '\r'])('SHOAL_HEADERS accepts the line ending %j', (end) => {
+  const { headers } = resolveSettings({}, ['members'], { SHOAL_HEADERS: `user=ada${end}token: abc${end}` })
+  expect(headers).toEqual({ user: 'ada', token: 'abc' })
+})
