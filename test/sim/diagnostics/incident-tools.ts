@@ -95,7 +95,7 @@ export async function probe(net: TestNetwork, observer: ShoalNode, node: ShoalNo
   const own = members.find(({ name }) => name === node.name)
   // All simulated nodes share the real event loop, which a simulation keeps busy.
   const report = tryParseReport({ ...Object(await observer.call(NODE_MODULE, 'report', [], options)), loopBusy: 0 })
-  const stats = tryParseStats(await read(500))
+  const stats = tryParseStats({ ...Object(await read(500)), loopBusy: 0 })
   const statsAt = net.now()
   const details = mayBeSlow(stats) ? await read(2_000, { traffic: true }).catch(() => undefined) : undefined
   const traffic = tryParseTraffic(Object(details).traffic, TRAFFIC_BYTES_MAX)
