@@ -14,7 +14,7 @@ function withBid(lot: Lot, bid: Bid): Lot {
   const highest = lot.bids.at(-1)?.price ?? 0
   if (lot.bids.length >= MAX_BIDS) throw Auction.errors.BID_REJECTED({ highest }, 'This lot is sold.')
   if (bid.price <= highest) throw Auction.errors.BID_REJECTED({ highest }, `Bid more than $${highest}.`)
-  return { bids: [...lot.bids, bid] }
+  return { ...lot, bids: [...lot.bids, bid] }
 }
 
 const { DATABASE_URL } = process.env

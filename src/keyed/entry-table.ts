@@ -6,9 +6,8 @@ import { inIsolatedContext } from '../base/async-context.js'
 import { LinkedList, type ListNode } from '../base/linked-list.js'
 import type { Contract, ShoalNode } from '../index.js'
 import { Entry, type EntryContext } from './entry.js'
-import { closedError } from './errors.js'
-import type { Limits } from './options.js'
-import type { Store } from './store.js'
+import { closedError, keyFailure } from './errors.js'
+import type { Change } from './update.js'
 
 const TICK_MS = 250
 /** An unused key is evicted after this time, or after `maxAge` if that is longer. */
@@ -23,6 +22,8 @@ interface Slot<State, Key extends string | number> {
 }
 
 export class EntryTable<State, Key extends string | number> {
+  /** The number of updates that `maxQueued` has refused. */
+  refused = 0
   readonly #node: ShoalNode
   readonly #service: Contract
   readonly #context: EntryContext<State, Key>
@@ -37,14 +38,17 @@ export class EntryTable<State, Key extends string | number> {
   #needsRouting = false
   #isRouting = false
 
-  constructor(node: ShoalNode, service: Contract, store: Store<State, Key>, limits: Limits) {
+  constructor(
+    node: ShoalNode,
+    service: Contract,
+    shared: Pick<EntryContext<State, Key>, 'rows' | 'limits' | 'onSave'>,
+  ) {
     this.#node = node
     this.#service = service
     this.#context = {
       service: service.name,
       clock: node.clock,
-      store,
-      limits,
+      ...shared,
       onUseChange: (entry) => this.#refile(entry),
     }
   }
@@ -58,10 +62,24 @@ export class EntryTable<State, Key extends string | number> {
       return slot.value.entry
     }
     if (this.#phase === 'closed') throw closedError()
-    const entry = new Entry(key, this.#isFirstChoice(key), this.#context)
+    const entry = new Entry(key, this.isFirstChoice(key), this.#context)
     this.#add(entry, this.#inUse)
     if (this.#phase === 'empty') void inIsolatedContext(() => this.#run())
     return entry
+  }
+
+  /** Queues an update. Throws OVERLOADED or CLOSED. */
+  update(key: Key, change: Change<State>): Promise<State | undefined> {
+    const { maxQueued } = this.#context.limits
+    const entry = this.open(key)
+    if (entry.updates.size < maxQueued) return entry.update(change)
+    this.refused++
+    const what = `already has ${maxQueued} unfinished updates (maxQueued); try again later`
+    throw keyFailure(this.#service.name, 'OVERLOADED', what)
+  }
+
+  isFirstChoice(key: Key): boolean {
+    return this.#node.getNodes(this.#service, { key })[0] === this.#node.name
   }
 
   stats(): Record<'keys' | 'queued' | 'feeds', number> {
@@ -152,14 +170,10 @@ export class EntryTable<State, Key extends string | number> {
       const keysPerTurn = Math.min(TURN_MAX.keys, Math.ceil(TURN_MAX.instances / instances))
       for (const [index, name] of [...this.#slots.keys()].entries()) {
         const entry = this.#slots.get(name)?.value.entry
-        entry?.handleRouting(this.#isFirstChoice(entry.key))
+        entry?.handleRouting(this.isFirstChoice(entry.key))
         if ((index + 1) % keysPerTurn === 0) await this.#node.clock.sleep(0)
       }
     }
     this.#isRouting = false
-  }
-
-  #isFirstChoice(key: Key): boolean {
-    return this.#node.getNodes(this.#service, { key })[0] === this.#node.name
   }
 }

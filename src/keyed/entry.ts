@@ -6,8 +6,8 @@ import { inIsolatedContext } from '../base/async-context.js'
 import { asError, invalidInput } from '../base/errors.js'
 import type { NodeClock } from '../index.js'
 import { closedError, keyFailure, movedError } from './errors.js'
-import type { Limits, Stored } from './options.js'
-import type { Store } from './store.js'
+import type { Limits } from './options.js'
+import { type Row, type Rows, readable, type SaveOutcome, Unreadable } from './rows.js'
 import { type Change, type Moment, Update, type Waiter } from './update.js'
 import { UpdateQueue } from './update-queue.js'
 
@@ -24,7 +24,8 @@ export interface EntryContext<State, Key extends string | number> {
   readonly service: string
   readonly clock: NodeClock
   readonly limits: Limits
-  readonly store: Store<State, Key>
+  readonly rows: Rows<State, Key>
+  readonly onSave?: (key: Key, outcome: SaveOutcome<State>) => void
   /** Called whenever `isInUse` may have changed. */
   readonly onUseChange: (entry: Entry<State, Key>) => void
 }
@@ -47,7 +48,7 @@ export class Entry<State, Key extends string | number> {
   isFirstChoice: boolean
   readonly #context: EntryContext<State, Key>
   readonly #reads: Read<State>[] = []
-  #stored: Stored<State> | undefined
+  #stored: Row<State> | undefined
   /** The start of the latest query that has shown `#stored` to be the current row. */
   #confirmed: Moment | undefined
   /** Why the waiting updates need a load before they can be applied. */
@@ -63,8 +64,9 @@ export class Entry<State, Key extends string | number> {
     this.#context = context
   }
 
+  /** Throws if the row could not be decoded. */
   get state(): State | undefined {
-    return this.#stored?.state
+    return readable(this.#stored?.state)
   }
 
   get isInUse(): boolean {
@@ -81,7 +83,7 @@ export class Entry<State, Key extends string | number> {
     })
   }
 
-  update(change: Change<State>): Promise<State> {
+  update(change: Change<State>): Promise<State | undefined> {
     return new Promise((resolve, reject) => {
       this.updates.add(new Update(change, { arrival: this.#moment(), resolve, reject }))
       this.#startWork()
@@ -140,7 +142,8 @@ export class Entry<State, Key extends string | number> {
     if (this.#loadReason !== undefined || this.#reads.length > 0) return true
     // An old copy could overwrite a row that was deleted, created again, and has reached the same version.
     const { oldest } = this.updates
-    return oldest !== undefined && !this.#isFresh(oldest.arrival, this.#context.limits.maxAge)
+    const { limits, rows } = this.#context
+    return oldest !== undefined && !this.#isFresh(oldest.arrival, Math.min(limits.maxAge, rows.uniqueVersionMs))
   }
 
   /** Returns false if the load has failed, and with it all waiting requests. */
@@ -150,15 +153,17 @@ export class Entry<State, Key extends string | number> {
     this.#loadReason = 'unconfirmed'
     try {
       // The row is kept even if its version is wrong, so that a restored backup fails only once.
-      this.#stored = await this.#context.store.load(this.key)
+      this.#stored = await this.#context.rows.load(this.key, known)
       this.#confirmed = undefined
-      checkVersion(this.#stored?.version, known?.version, hasConflict)
+      // After a deleted row has been purged, the versions of its key begin again.
+      const mayBePurged = isDeleted(known) && !isSameRow(this.#stored, known)
+      if (!mayBePurged) checkVersion(this.#stored?.version, known?.version, hasConflict)
     } catch (error) {
       this.#failAll(asError(error))
       return false
     }
     // A new version may come from a save that seemed to fail, so its changes must not be applied again.
-    if (this.#stored?.version !== known?.version) this.updates.failInDoubt()
+    if (!isSameRow(this.#stored, known)) this.updates.failInDoubt()
     this.#confirm(start)
     return true
   }
@@ -167,21 +172,21 @@ export class Entry<State, Key extends string | number> {
   async #commit(): Promise<void> {
     this.#failOverdue()
     const batch = this.updates.takeBatch()
-    let { state } = this
-    for (const update of batch) state = update.apply(state)
-    if (batch.some(({ needsSave }) => needsSave)) return this.#save(state as State)
+    let state = this.#stored?.state
+    for (const update of batch) state = update.apply(state, this.#context.rows)
+    if (batch.some(({ needsSave }) => needsSave)) return this.#save(state)
     // No save will prove that these changes saw the current state, so a query that began after their arrival must.
     const isFinal = ({ arrival }: Update<State>): boolean => this.#isFresh(arrival, 0)
     this.updates.settleBatch(isFinal)
     if (!batch.every(isFinal)) this.#loadReason = 'unconfirmed'
   }
 
-  async #save(state: State): Promise<void> {
+  async #save(state: Row<State>['state']): Promise<void> {
     const start = this.#moment()
     const next = Object.freeze({ state, version: (this.#stored?.version ?? 0) + 1 })
-    const outcome = await this.#context.store.save(this.key, next, this.#stored)
+    const outcome = await this.#context.rows.save(this.key, next, this.#stored)
     if (outcome.type === 'saved') {
-      this.#stored = next
+      this.#stored = outcome.row
       this.#extendStreak(start.at)
       this.#confirm(start)
       this.updates.handleSaved()
@@ -193,11 +198,13 @@ export class Entry<State, Key extends string | number> {
       this.updates.handleFailedSave(outcome.error)
       if (outcome.type === 'invalid') this.updates.failInDoubt()
     }
+    this.#context.onSave?.(this.key, outcome)
   }
 
   #confirm(queryStart: Moment): void {
     this.#confirmed = queryStart
     this.#loadReason = undefined
+    if (this.#stored?.state instanceof Unreadable) this.#failReaders(this.#stored.state.error)
     for (const read of this.#reads.splice(0)) {
       if (this.#canRead(read.arrival, read.maxAge)) read.resolve(this.state)
       else this.#reads.push(read)
@@ -242,6 +249,10 @@ export class Entry<State, Key extends string | number> {
 
   #failAll(error: Error): void {
     this.updates.failWaiting(() => error)
+    this.#failReaders(error)
+  }
+
+  #failReaders(error: Error): void {
     for (const read of this.#reads.splice(0)) read.reject(error)
     this.#failWatchers(error)
   }
@@ -253,6 +264,14 @@ export class Entry<State, Key extends string | number> {
   #moment(at: number = this.#context.clock.now()): Moment {
     return { at, order: ++this.#order }
   }
+}
+
+function isDeleted(row: Row<unknown> | undefined): boolean {
+  return row !== undefined && row.state === undefined
+}
+
+function isSameRow(a: Row<unknown> | undefined, b: Row<unknown> | undefined): boolean {
+  return a?.version === b?.version && isDeleted(a) === isDeleted(b)
 }
 
 /** Throws INVALID_ARGUMENT if a loaded version shows a mistake in `load` or `save`. */

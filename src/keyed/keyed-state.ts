@@ -1,17 +1,32 @@
 /** The public API of `shoal/keyed`. It checks the arguments, and passes each request to the entry of its key. */
+
 import { AbortWatch } from '../base/abort-watch.js'
-import { abortSignal, callable, checkOptions, checkValue, mustBe, waitLimit } from '../base/options.js'
-import type { Contract, ShoalNode } from '../index.js'
+import { utf8Encode } from '../base/bytes.js'
+import { invalidInput } from '../base/errors.js'
+import { abortSignal, callable, checkOptions, checkValue, flag, mustBe, waitLimit } from '../base/options.js'
+import { ignoreRejection } from '../base/promises.js'
+import type { Contract, NodeClock, ShoalNode } from '../index.js'
 import { EntryTable } from './entry-table.js'
-import { keyFailure } from './errors.js'
 import { Feed } from './feed.js'
-import { type KeyedStateOptions, resolveLimits } from './options.js'
-import { Store } from './store.js'
-import { assertOutsideChange, type Change } from './update.js'
+import { loadSaveRows } from './load-save-rows.js'
+import { monitorOf } from './monitor.js'
+import {
+  type KeyedLoadSaveOptions,
+  type KeyedStoreOptions,
+  resolveLoadSaveOptions,
+  resolveStoreOptions,
+  usesStore,
+} from './options.js'
+import { Queries } from './queries.js'
+import { readable } from './rows.js'
+import { Scheduler } from './scheduler.js'
+import { KEY_BYTES_MAX } from './store.js'
+import { StoreRows } from './store-rows.js'
+import { assertOutsideChange, DELETE } from './update.js'
 
 /**
  * The state of each key. Pass the routing key of the current call, where `7` and `'7'` are the same key. All results are
- * deeply frozen, and `undefined` means that the key has no row.
+ * deeply frozen, and `undefined` means that the key has no state.
  */
 export interface KeyedState<State, Key extends string | number = string> {
   /**
@@ -40,6 +55,16 @@ export interface KeyedState<State, Key extends string | number = string> {
   stats(): Record<'keys' | 'queued' | 'feeds' | 'loads' | 'saves' | 'conflicts' | 'refused', number>
 }
 
+/** The state of each key, with the option `store`. */
+export interface KeyedStoreState<State> extends KeyedState<State, string | number> {
+  /**
+   * Erases the state of a key, unless `when` returns false for it, and resolves with whether it has erased a state.
+   * `when` follows the rules of a change, and the errors are those of `update`. Without `when`, this also erases a row
+   * that this release cannot read.
+   */
+  delete(key: string | number, when?: (state: State) => boolean): Promise<boolean>
+}
+
 const nodeRule = mustBe('a node', (node) => typeof (node as ShoalNode)?.provide === 'function', 'await createNode()')
 const serviceRule = mustBe(
   'a contract',
@@ -54,55 +79,122 @@ const keyRule = mustBe(
 
 /**
  * Caches the stored state of the keys that `service` routes to this node, and lets waiting updates share one save. The
- * compare-and-set in `save` orders the updates, so they stay correct while two nodes serve the same key. Never delete the
- * row of a key that is in use. Throws INVALID_ARGUMENT.
+ * compare-and-set of the store orders the updates, so they stay correct while two nodes serve the same key. Remove a key
+ * only with `delete`. Call this once for each node and store, because it polls the store until the node closes. Throws
+ * INVALID_ARGUMENT.
  *
  * @example
  * ```ts
- * const counters = keyedState<number>(node, Counters, { load, save })
+ * const counters = keyedState<number>(node, Counters, { store: postgresStore(pool, 'counters') })
  * await node.provide(Counters, { add: (id) => counters.update(id, (count = 0) => count + 1) })
  * ```
  */
+export function keyedState<State>(
+  node: ShoalNode,
+  service: Contract,
+  options: KeyedStoreOptions<State>,
+): KeyedStoreState<State>
+/** Like the form with `store`, but with your own `load` and `save`, and without migrations, alarms and deletion. */
 export function keyedState<State, Key extends string | number = string>(
   node: ShoalNode,
   service: Contract,
-  options: KeyedStateOptions<State, Key>,
+  options: KeyedLoadSaveOptions<State, Key>,
+): KeyedState<State, Key>
+export function keyedState<State, Key extends string | number>(
+  node: ShoalNode,
+  service: Contract,
+  options: KeyedStoreOptions<State> | KeyedLoadSaveOptions<State, Key>,
 ): KeyedState<State, Key> {
-  const limits = resolveLimits(options)
   const { clock } = checkValue('node', node, nodeRule)
   const { name } = checkValue('service', service, serviceRule)
-  const store = new Store(options, name, clock, limits.timeout)
-  const table = new EntryTable(node, service, store, limits)
-  const aborts = new AbortWatch<() => void>((fail) => fail())
-  let refused = 0
+  if (usesStore<State>(options)) return createStoreState(node, service, options)
+  const limits = resolveLoadSaveOptions(options)
+  const queries = new Queries({ clock, monitor: monitorOf(node, name), timeoutMs: limits.timeout, reportsCause: false })
+  const table = new EntryTable(node, service, { rows: loadSaveRows(options, queries), limits })
+  return createMethods({ service: name, clock, table, queries, checkKey: (key) => checkValue('key', key, keyRule) })
+}
 
-  async function enqueue(key: Key, change: Change<State>): Promise<State> {
+function createStoreState<State>(
+  node: ShoalNode,
+  service: Contract,
+  options: KeyedStoreOptions<State>,
+): KeyedStoreState<State> {
+  const { clock } = node
+  const limits = resolveStoreOptions(options, service)
+  const monitor = monitorOf(node, service.name)
+  const queries = new Queries({ clock, monitor, timeoutMs: limits.timeout, reportsCause: true })
+  const rows = new StoreRows(options, queries, monitor, clock)
+  const table: EntryTable<State, string | number> = new EntryTable(node, service, {
+    rows,
+    limits,
+    onSave: (key, outcome) => scheduler?.handleSave(String(key), outcome),
+  })
+  const scheduler = options.store.due && new Scheduler({ node, service, monitor, rows, table }, options)
+
+  async function erase(key: string | number, when?: (state: State) => boolean): Promise<boolean> {
+    if (when !== undefined) checkValue('when', when, callable)
+    let hadState = false
+    const after = await table.update(checkStoreKey(key), (before) => {
+      hadState = before !== undefined
+      if (before === undefined || when === undefined) return DELETE
+      const state = readable(before)
+      return checkValue('the result of when', ignoreRejection(when(state)), flag) ? DELETE : state
+    })
+    return hadState && after === undefined
+  }
+
+  return {
+    ...createMethods({ service: service.name, clock, table, queries, checkKey: checkStoreKey }),
+    delete(key, when) {
+      assertOutsideChange()
+      return erase(key, when)
+    },
+  }
+}
+
+interface Parts<State, Key extends string | number> {
+  readonly service: string
+  readonly clock: NodeClock
+  readonly table: EntryTable<State, Key>
+  readonly queries: Queries
+  readonly checkKey: (key: Key) => Key
+}
+
+function createMethods<State, Key extends string | number>(parts: Parts<State, Key>): KeyedState<State, Key> {
+  const { service, clock, table, queries, checkKey } = parts
+  const aborts = new AbortWatch<() => void>((fail) => fail())
+
+  async function enqueue(key: Key, change: (state: State | undefined) => State): Promise<State> {
     checkValue('change', change, callable)
-    const entry = table.open(checkValue('key', key, keyRule))
-    if (entry.updates.size < limits.maxQueued) return entry.update(change)
-    refused++
-    throw keyFailure(
-      name,
-      'OVERLOADED',
-      `already has ${limits.maxQueued} unfinished updates (maxQueued); try again later`,
-    )
+    return table.update(checkKey(key), (state) => change(readable(state))) as Promise<State>
   }
 
   return {
     async get(key, given) {
       if (given !== undefined) checkOptions('get', given, { maxAge: waitLimit })
       const now = clock.now()
-      return table.open(checkValue('key', key, keyRule), now).read(now, given?.maxAge)
+      return table.open(checkKey(key), now).read(now, given?.maxAge)
     },
     update(key, change) {
       assertOutsideChange() // This error is thrown synchronously, so that it fails the outer update.
       return enqueue(key, change)
     },
     watch(key, given = {}) {
-      checkValue('key', key, keyRule)
+      checkKey(key)
       const { signal } = checkOptions('watch', given, { signal: abortSignal })
-      return new Feed({ service: name, clock, signal, aborts, openEntry: () => table.open(key) }).values()
+      return new Feed({ service, clock, signal, aborts, openEntry: () => table.open(key) }).values()
     },
-    stats: () => ({ ...table.stats(), ...store.counts, refused }),
+    stats: () => ({ ...table.stats(), ...queries.counts, refused: table.refused }),
   }
+}
+
+/** Refuses the keys that a database would reject, or would confuse with other keys. */
+function checkStoreKey(given: string | number): string {
+  const key = String(checkValue('key', given, keyRule))
+  if (key.includes('\0') || !key.isWellFormed())
+    throw invalidInput('the key contains a NUL character or half a surrogate pair; validate or encode the key')
+  // A UTF-16 code unit takes at most three bytes, so short keys need no encoding.
+  if (key.length > KEY_BYTES_MAX / 3 && utf8Encode(key).length > KEY_BYTES_MAX)
+    throw invalidInput(`the key has ${utf8Encode(key).length} bytes, but the limit is ${KEY_BYTES_MAX}; use its hash`)
+  return key
 }

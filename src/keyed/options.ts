@@ -1,5 +1,53 @@
 /** The options of `keyedState`, and their defaults. */
-import { callable, checkOptions, checkValue, integer, msAboveZero, type Rules, waitLimit } from '../base/options.js'
+import { invalidInput } from '../base/errors.js'
+import {
+  callable,
+  checkOptions,
+  checkValue,
+  integer,
+  msAboveZero,
+  mustBe,
+  type Rules,
+  waitLimit,
+} from '../base/options.js'
+import type { Contract } from '../index.js'
+import type { AlarmHandler, AlarmName } from './alarms.js'
+import { isPlainObject } from './plain-data.js'
+import type { Awaitable, KeyedStore } from './store.js'
+
+/** The limits that both forms of the options have. */
+interface LimitOptions {
+  /** How stale the result of `get` may be, and how often watched keys are reloaded, in ms. Default 2,000. */
+  readonly maxAge?: number | undefined
+  /** How many keys without requests and feeds stay in memory. Default 10,000. */
+  readonly maxKeys?: number | undefined
+  /** How many unfinished updates one key may have. Default 1,000. */
+  readonly maxQueued?: number | undefined
+  /** The time limit of a load, of a save, and of an update's wait for its save to begin, in ms. Default 5,000. */
+  readonly timeout?: number | undefined
+}
+
+/** A pure function that turns one shape of the state into the next. */
+// biome-ignore lint/suspicious/noExplicitAny: each migration declares the type of its own argument
+export type Migration<Next> = (old: any) => Next
+
+/** The options of `keyedState`. */
+export interface KeyedStoreOptions<State> extends LimitOptions {
+  /** `postgresStore(pool, table)`, `memoryStore()` or a store of your own. Each kind of state needs its own store. */
+  readonly store: KeyedStore
+  /**
+   * Converts older rows when they are loaded. The last migration returns the current state. Only ever append to this
+   * list, because a row records how many migrations it has passed.
+   */
+  readonly migrations?: readonly [...Migration<unknown>[], Migration<State>] | readonly Migration<State>[] | undefined
+  /**
+   * A handler for each name in `state.$alarms`. From the time of its alarm, a handler is called repeatedly until an update
+   * removes or moves that alarm. It can run on two nodes at once. The contract needs `versions: 'major'` or `'any'`.
+   */
+  readonly alarms?: Readonly<Record<AlarmName<State>, AlarmHandler<State>>> | undefined
+  /** How many calls of each handler in `alarms` run at once on this node. Default 10. */
+  readonly alarmConcurrency?: number | undefined
+}
 
 /** The row of one key in your database. */
 export interface Stored<State> {
@@ -9,10 +57,11 @@ export interface Stored<State> {
   readonly version: number
 }
 
-type Awaitable<Value> = Value | PromiseLike<Value>
-
-/** The options of `keyedState`. `load` and `save` run outside the async context of any call. */
-export interface KeyedStateOptions<State, Key extends string | number = string> {
+/**
+ * The options of `keyedState` without a store. New programs use {@link KeyedStoreOptions}. `load` and `save` run outside
+ * the async context of any call.
+ */
+export interface KeyedLoadSaveOptions<State, Key extends string | number = string> extends LimitOptions {
   /** Reads the row of a key from the primary database. Returns `undefined` or `null` if there is no row. */
   readonly load: (key: Key) => Awaitable<Stored<State> | undefined | null>
   /**
@@ -25,15 +74,11 @@ export interface KeyedStateOptions<State, Key extends string | number = string> 
     next: Stored<State>,
     previous: Stored<State> | undefined,
   ) => Awaitable<number | bigint | boolean | null>
-  /** How stale the result of `get` may be, and how often watched keys are reloaded, in ms. Default 2,000. */
-  readonly maxAge?: number | undefined
-  /** How many keys without requests and feeds stay in memory. Default 10,000. */
-  readonly maxKeys?: number | undefined
-  /** How many unfinished updates one key may have. Default 1,000. */
-  readonly maxQueued?: number | undefined
-  /** The time limit of a load, of a save, and of an update's wait for its save to begin, in ms. Default 5,000. */
-  readonly timeout?: number | undefined
 }
+
+/** @deprecated Use {@link KeyedStoreOptions}, or {@link KeyedLoadSaveOptions} with `load` and `save`. */
+export interface KeyedStateOptions<State, Key extends string | number = string>
+  extends KeyedLoadSaveOptions<State, Key> {}
 
 export interface Limits {
   readonly maxAge: number
@@ -42,22 +87,68 @@ export interface Limits {
   readonly timeout: number
 }
 
-const RULES: Rules<KeyedStateOptions<unknown>> = {
-  load: callable,
-  save: callable,
-  maxAge: waitLimit,
-  maxKeys: integer(0),
-  maxQueued: integer(1),
-  timeout: msAboveZero(),
+const LIMIT_RULES = { maxAge: waitLimit, maxKeys: integer(0), maxQueued: integer(1), timeout: msAboveZero() }
+const LOAD_SAVE_RULES: Rules<KeyedLoadSaveOptions<unknown>> = { load: callable, save: callable, ...LIMIT_RULES }
+const STORE_RULES: Rules<Omit<KeyedStoreOptions<unknown>, keyof LimitOptions>> = {
+  store: mustBe(
+    'an object with the methods load and save',
+    isStore,
+    'pass postgresStore(pool, table) or memoryStore()',
+  ),
+  migrations: mustBe('an array of functions', areFunctions),
+  alarms: mustBe(
+    'a plain object with a function for each name',
+    (alarms) => isPlainObject(alarms) && areFunctions(Object.values(alarms)),
+  ),
+  alarmConcurrency: integer(1),
 }
 
-/** Checks all options, and returns the limits among them. Throws INVALID_ARGUMENT. */
-export function resolveLimits<State, Key extends string | number>(options: KeyedStateOptions<State, Key>): Limits {
+/** Options with `load` or `save` do not use a store, even if their class has a member named `store`. */
+export function usesStore<State>(options: object): options is KeyedStoreOptions<State> {
+  const { load, save } = Object(options)
+  return load === undefined && save === undefined
+}
+
+/** Checks the options, and returns the limits among them. Throws INVALID_ARGUMENT. */
+export function resolveStoreOptions<State>(options: KeyedStoreOptions<State>, service: Contract): Limits {
+  const { store, alarms } = checkOptions('keyedState', options, { ...STORE_RULES, ...LIMIT_RULES })
+  checkValue('store', store, STORE_RULES.store)
+  if (alarms !== undefined && store.due === undefined)
+    throw invalidInput("alarms need a store that lists its due rows; give the store the method 'due'")
+  const { versions } = service.selection
+  if (alarms !== undefined && versions !== 'major' && versions !== 'any')
+    throw invalidInput(
+      `old and new instances of '${service.name}' could both run an alarm during a deploy; set versions: 'major' in the contract`,
+    )
+  return limitsOf(options)
+}
+
+/** Checks the options, and returns the limits among them. Throws INVALID_ARGUMENT. */
+export function resolveLoadSaveOptions<State, Key extends string | number>(
+  options: KeyedLoadSaveOptions<State, Key>,
+): Limits {
   // A class with the methods `load` and `save` has fields of its own, such as a connection pool.
-  const isInstance = typeof options?.load === 'function' && Object.getPrototypeOf(options) !== Object.prototype
-  const known = (): object => Object.fromEntries(Object.keys(RULES).map((name) => [name, Reflect.get(options, name)]))
-  checkOptions('keyedState', isInstance ? known() : options, RULES)
+  const isInstance = typeof options.load === 'function' && Object.getPrototypeOf(options) !== Object.prototype
+  const known = Object.keys(LOAD_SAVE_RULES).map((name) => [name, Reflect.get(options, name)])
+  const given = isInstance ? Object.fromEntries(known) : options
+  if (given.purge !== undefined) throw invalidInput('keyedState got a store in place of its options; pass { store }')
+  const misplaced = Object.keys(STORE_RULES).find((name) => given[name] !== undefined)
+  if (misplaced !== undefined)
+    throw invalidInput(`'${misplaced}' cannot be combined with load and save; replace them with the option 'store'`)
+  checkOptions('keyedState', given, LOAD_SAVE_RULES)
   for (const required of ['load', 'save'] as const) checkValue(required, options[required], callable)
-  const { maxAge = 2_000, maxKeys = 10_000, maxQueued = 1_000, timeout = 5_000 } = options
+  return limitsOf(given)
+}
+
+function limitsOf({ maxAge = 2_000, maxKeys = 10_000, maxQueued = 1_000, timeout = 5_000 }: LimitOptions): Limits {
   return { maxAge, maxKeys, maxQueued, timeout }
+}
+
+function isStore(store: unknown): boolean {
+  const { load, save, due, purge } = Object(store)
+  return areFunctions([load, save, ...[due, purge].filter((method) => method !== undefined)])
+}
+
+function areFunctions(list: unknown): boolean {
+  return Array.isArray(list) && [...list].every((each) => typeof each === 'function')
 }

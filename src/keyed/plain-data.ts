@@ -1,27 +1,44 @@
 /** Makes state immutable, so that all readers can share it, and a rejected change leaves no trace in it. */
 import { invalidInput } from '../base/errors.js'
 
-/** `Object.isFrozen` cannot replace this set, because it says nothing about the children of an object. */
-const deeplyFrozen = new WeakSet<object>()
+/** A constructor that returns its argument lets a subclass add a private field to that object. */
+class Stamp {
+  constructor(value: object) {
+    // biome-ignore lint/correctness/noConstructorReturn: the subclass must mark the argument
+    return value
+  }
+}
+
+/** Marks a copy. `Object.isFrozen` says nothing about children, and a WeakSet with millions of objects stalls V8. */
+class DeeplyFrozen extends Stamp {
+  readonly #mark = true
+
+  static has(value: object): boolean {
+    return #mark in value && value.#mark
+  }
+}
 
 /**
  * Returns a deeply frozen copy, which shares the parts that an earlier call has returned. The argument stays mutable,
- * because it can belong to a local caller. Throws INVALID_ARGUMENT for anything but plain data.
+ * because it can belong to a local caller. Throws INVALID_ARGUMENT for anything but plain data. The format
+ * `json` also refuses a bigint, and `undefined` in an array.
  */
-export function frozenCopy<State>(state: State): State {
+export function frozenCopy<State>(state: State, format?: 'json'): State {
   const ancestors: object[] = []
   const path: (string | number)[] = []
   const refusal = (problem: string): Error => invalidInput(`state must be plain data, but ${path.join('.')} ${problem}`)
 
   function copy(value: unknown, name: string | number): unknown {
-    if (isFrozenData(value)) return value
+    const isNotJson = typeof value === 'bigint' || (value === undefined && typeof name === 'number')
+    if (isFrozenData(value) && !(format === 'json' && isNotJson)) return value
     path.push(name)
+    if (value === undefined) throw refusal('is undefined, which JSON stores as null in an array; use null')
+    if (typeof value === 'bigint') throw refusal('is a bigint, which JSON cannot store; use a string or a number')
     if (typeof value === 'number') throw refusal(`is ${value}, which JSON stores as null; use a finite number`)
     if (typeof value !== 'object' || value === null) throw refusal(`is a ${typeof value}; remove it`)
     if (ancestors.includes(value)) throw refusal('is a circular reference; store an ID instead')
     ancestors.push(value)
-    const result = Object.freeze(copyChildren(value))
-    deeplyFrozen.add(result)
+    const result = Object.freeze(new DeeplyFrozen(copyChildren(value)))
     ancestors.pop()
     path.pop()
     return result
@@ -29,11 +46,9 @@ export function frozenCopy<State>(state: State): State {
 
   function copyChildren(value: object): object {
     if (Array.isArray(value)) return [...value].map(copy)
-    // This test also accepts the plain objects of another realm, as under Jest.
-    const prototype = Object.getPrototypeOf(value)
-    if (prototype !== null && Object.getPrototypeOf(prototype) !== null) {
+    if (!isPlainObject(value)) {
       const remedy = 'convert it to a plain object, an array, a string or a number'
-      throw refusal(`is an instance of ${prototype.constructor?.name}; ${remedy}`)
+      throw refusal(`is an instance of ${Object.getPrototypeOf(value).constructor?.name}; ${remedy}`)
     }
     const fields: Record<string, unknown> = { ...value }
     for (const name of Object.keys(fields)) fields[name] = copy(fields[name], name)
@@ -43,8 +58,15 @@ export function frozenCopy<State>(state: State): State {
   return copy(state, 'state') as State
 }
 
+/** Also accepts the plain objects of another realm, as under Jest. */
+export function isPlainObject(value: unknown): value is Record<string, unknown> {
+  if (typeof value !== 'object' || value === null) return false
+  const prototype = Object.getPrototypeOf(value)
+  return prototype === null || Object.getPrototypeOf(prototype) === null
+}
+
 function isFrozenData(value: unknown): boolean {
   if (typeof value === 'number') return Number.isFinite(value)
-  if (typeof value === 'object') return value === null || deeplyFrozen.has(value)
+  if (typeof value === 'object') return value === null || DeeplyFrozen.has(value)
   return typeof value !== 'function' && typeof value !== 'symbol'
 }

@@ -1,88 +1,80 @@
-/** Runs the user's `load` and `save` with a time limit, and checks what they return. */
-import { inIsolatedContext } from '../base/async-context.js'
+/** The interface of a store. A store only moves text, because shoal writes and parses the JSON. */
 import { invalidInput } from '../base/errors.js'
-import { LightSignal } from '../base/light-signal.js'
-import { describe } from '../base/names.js'
-import type { NodeClock } from '../index.js'
-import { closedError, keyFailure } from './errors.js'
-import type { KeyedStateOptions, Stored } from './options.js'
-import { frozenCopy } from './plain-data.js'
 
-/** After `failed` and `invalid`, the row may have been stored, or may still be stored later. */
-export type SaveOutcome =
-  | { readonly type: 'saved' }
-  | { readonly type: 'conflict' }
-  | { readonly type: 'failed' | 'invalid'; readonly error: Error }
+export type Awaitable<Value> = Value | PromiseLike<Value>
 
-export class Store<State, Key extends string | number> {
-  readonly counts: Record<'loads' | 'saves' | 'conflicts', number> = { loads: 0, saves: 0, conflicts: 0 }
-  readonly #queries: KeyedStateOptions<State, Key>
-  readonly #service: string
-  readonly #clock: NodeClock
-  readonly #timeoutMs: number
+/** The row of one key in a {@link KeyedStore}. The store returns these fields as they were saved. */
+export interface KeyedRow {
+  /** The state as JSON text, or `null` if the key was deleted. */
+  readonly json: string | null
+  /** The first save of a key has version 1, and each later save adds 1. */
+  readonly version: number
+  /** The number of migrations that the state has passed. */
+  readonly shape: number
+}
 
-  constructor(queries: KeyedStateOptions<State, Key>, service: string, clock: NodeClock, timeoutMs: number) {
-    this.#queries = queries
-    this.#service = service
-    this.#clock = clock
-    this.#timeoutMs = timeoutMs
-  }
+/** A row with the two fields that `due` and `purge` need. `load` need not return them. */
+export interface SavedRow extends KeyedRow {
+  /** The earliest alarm, or when a deleted row may be purged, in whole ms since 1970. `null` means never. */
+  readonly dueAt: number | null
+  /** All alarms as JSON text, or `null` if there are none. */
+  readonly alarms: string | null
+}
 
-  /** Rejects with UNAVAILABLE if the query fails, and with INVALID_ARGUMENT if its result is not a row. */
-  async load(key: Key): Promise<Stored<State> | undefined> {
-    this.counts.loads++
-    const row = await this.#run(() => this.#queries.load(key)).catch((cause: unknown) => {
-      throw keyFailure(this.#service, 'UNAVAILABLE', 'could not be loaded', cause)
-    })
-    if (row === undefined || row === null) return undefined
-    const { state, version } = row
-    if (state === undefined)
-      throw invalidInput(
-        `load returned ${describe(row)} without 'state'; return one row as { state, version }, or undefined`,
-      )
-    if (!Number.isSafeInteger(version)) {
-      const isConvertible = typeof version === 'string' || typeof version === 'bigint'
-      const remedy = isConvertible ? 'convert it with Number(row.version)' : 'return the version that save has stored'
-      throw invalidInput(
-        `load must return a version that is an integer of type number, got ${describe(version)}; ${remedy}`,
-      )
-    }
-    return Object.freeze({ state: frozenCopy(state), version })
-  }
+/** A row that has a due alarm. */
+export interface DueRow extends Pick<SavedRow, 'alarms'> {
+  /** The key, as it was saved. */
+  readonly key: string
+  /** The time of the earliest alarm, as it was saved. */
+  readonly dueAt: number
+}
 
-  /** Never rejects. */
-  async save(key: Key, next: Stored<State>, previous: Stored<State> | undefined): Promise<SaveOutcome> {
-    this.counts.saves++
-    try {
-      return this.#outcomeOf(await this.#run(() => this.#queries.save(key, next, previous)))
-    } catch (cause) {
-      return { type: 'failed', error: this.#doubt(cause) }
-    }
-  }
+/**
+ * The rows of one kind of state. A key has up to 1,024 bytes of UTF-8, and must be compared exactly. Test a store of
+ * your own with `checkStore`.
+ */
+export interface KeyedStore {
+  /** Reads a row from the primary database. Returns `undefined` or `null` if there is no row. */
+  load(key: string): Awaitable<KeyedRow | undefined | null>
+  /**
+   * Atomically stores `next` if the row still has the version of `previous`, or without `previous`, if there is no row.
+   * Returns 1 or `true` if it has stored the row, and 0 or `false` after a conflict. It must not retry.
+   */
+  save(key: string, next: SavedRow, previous: KeyedRow | undefined): Awaitable<number | bigint | boolean | null>
+  /**
+   * Lists up to `limit` rows that are not deleted and have `dueAt <= now`, ordered by `dueAt` and key. The list begins
+   * behind `after`, which is the last element of the previous list. Only alarms need this method.
+   */
+  due?(now: number, limit: number, after: Pick<DueRow, 'key' | 'dueAt'> | undefined): Awaitable<readonly DueRow[]>
+  /**
+   * Removes some or all deleted rows with `dueAt <= now`, and returns their number. In a store with this method, `save`
+   * must also report a conflict if `previous` is a deleted row and the stored row is not.
+   */
+  purge?(now: number): Awaitable<number>
+}
 
-  #outcomeOf(result: unknown): SaveOutcome {
-    if (result === 1 || result === 1n || result === true) return { type: 'saved' }
-    if (result === 0 || result === 0n || result === false) {
-      this.counts.conflicts++
-      return { type: 'conflict' }
-    }
-    const remedy = 'return 1 or true if the row was stored, and 0 or false after a conflict'
-    return { type: 'invalid', error: this.#doubt(invalidInput(`save returned ${describe(result)}; ${remedy}`)) }
-  }
+export const KEY_BYTES_MAX = 1_024
 
-  #doubt(cause: unknown): Error {
-    return keyFailure(this.#service, 'CONNECTION_LOST', 'may or may not have been saved', cause)
-  }
+/** Throws INVALID_ARGUMENT if a store has left out a field, or has changed its type. */
+export function checkedRow({ json, version, shape }: KeyedRow): KeyedRow {
+  if (json !== null && typeof json !== 'string') throw wrongField('json', json, 'the saved text, or null')
+  if (!Number.isSafeInteger(version)) throw wrongField('version', version, 'an integer of type number')
+  if (!Number.isSafeInteger(shape) || shape < 0) throw wrongField('shape', shape, 'an integer of at least 0')
+  return { json, version, shape }
+}
 
-  /** A query serves many calls, so it must not inherit the deadline or the transaction of one of them. */
-  #run<Result>(query: () => Result | PromiseLike<Result>): Promise<Result> {
-    const timer = new LightSignal()
-    return new Promise<Result>((resolve, reject) => {
-      void this.#clock.sleep(this.#timeoutMs, { signal: timer.asAbortSignal() }).then((hasElapsed) => {
-        if (hasElapsed) reject(new Error(`the query did not finish within the timeout of ${this.#timeoutMs} ms`))
-        else if (!timer.aborted) reject(closedError())
-      })
-      inIsolatedContext(async () => query()).then(resolve, reject)
-    }).finally(() => timer.abort())
-  }
+/** Like `checkedRow`, for the result of `due`. */
+export function checkedDueRows(rows: readonly DueRow[] | undefined): DueRow[] {
+  if (!Array.isArray(rows)) throw invalidInput("the store's due must return an array of { key, dueAt, alarms }")
+  return rows.map(({ key, dueAt, alarms }) => {
+    if (typeof key !== 'string') throw wrongField('key', key, 'a string')
+    if (!Number.isFinite(dueAt)) throw wrongField('dueAt', dueAt, 'a number')
+    if (typeof alarms !== 'string') throw wrongField('alarms', alarms, 'the saved text, and omit deleted rows')
+    return { key, dueAt, alarms }
+  })
+}
+
+/** The value can be personal data, so the error names only its type. */
+function wrongField(name: string, value: unknown, wanted: string): Error {
+  return invalidInput(`the store returned a row with an invalid '${name}' of type ${typeof value}; return ${wanted}`)
 }

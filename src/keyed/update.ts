@@ -3,9 +3,14 @@ import { captureContext, type InContext } from '../base/async-context.js'
 import { invalidInput } from '../base/errors.js'
 import { ignoreRejection, isThenable } from '../base/promises.js'
 import { currentCall } from '../rpc/public.js'
-import { frozenCopy } from './plain-data.js'
+import { type Row, type Rows, readable } from './rows.js'
 
-export type Change<State> = (state: State | undefined) => State
+/** The result of a change that leaves its key without a state. */
+export const DELETE: unique symbol = Symbol('delete')
+/** The result of a change that saves the state unchanged, to test whether the store accepts writes. */
+export const TOUCH: unique symbol = Symbol('touch')
+
+export type Change<State> = (state: Row<State>['state']) => State | typeof DELETE | typeof TOUCH
 
 /** When a request arrived or a query began. `order` is exact even if the clock has not advanced. */
 export interface Moment {
@@ -38,12 +43,12 @@ export class Update<State> {
   /** The error of a save that contained this change, while that save may have committed or may still commit. */
   doubt: Error | undefined
   readonly #change: Change<State>
-  readonly #waiter: Waiter<State>
+  readonly #waiter: Waiter<State | undefined>
   readonly #inCallerContext: InContext = captureContext()
   readonly #signal = currentCall()?.signal
-  #outcome: { readonly state: State } | { readonly error: unknown } = { error: undefined }
+  #outcome: { readonly state: State | undefined } | { readonly error: unknown } = { error: undefined }
 
-  constructor(change: Change<State>, waiter: Waiter<State>) {
+  constructor(change: Change<State>, waiter: Waiter<State | undefined>) {
     this.arrival = waiter.arrival
     this.#change = change
     this.#waiter = waiter
@@ -55,13 +60,16 @@ export class Update<State> {
   }
 
   /** Runs the change, and returns the state for the next update. The caller learns the outcome only in `settle`. */
-  apply(before: State | undefined): State | undefined {
+  apply(before: Row<State>['state'], rows: Pick<Rows<State, never>, 'accept'>): Row<State>['state'] {
     const change = this.#change
     isInChange = true
     try {
-      const state = checkedState(this.#inCallerContext(() => change(before)))
+      const result = this.#inCallerContext(() => change(before))
+      let state: State | undefined
+      if (result === TOUCH) state = readable(before)
+      else if (result !== DELETE) state = rows.accept(checked(result), readable(before))
       this.#outcome = { state }
-      this.needsSave = !Object.is(state, before)
+      this.needsSave = result === TOUCH || !Object.is(state, before)
       return state
     } catch (error) {
       this.#outcome = { error }
@@ -85,10 +93,10 @@ export class Update<State> {
   }
 }
 
-function checkedState<State>(result: State): State {
+function checked<State>(result: State): State {
   if (result === undefined)
     throw invalidInput('a change returned undefined; return the next state, throw to reject the update, or store null')
   if (isThenable(ignoreRejection(result)))
     throw invalidInput('a change returned a promise, but must be synchronous; await other work before or after update')
-  return frozenCopy(result)
+  return result
 }

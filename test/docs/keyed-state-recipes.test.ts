@@ -10,7 +10,7 @@ const KEYS = Array.from({ length: 12 }, (_, index) => `room-${index}`)
 const down = (): Promise<never> => Promise.reject(new Error('down'))
 
 it('readers follow their keys through a join, a shutdown and a crash, and stop with their node', async () => {
-  const follow = runRecipe('keyed-state', 'async function* follow', 'follow', { isRpcError })
+  const follow = runRecipe('../reference/keyed-state', 'async function* follow', 'follow', { isRpcError })
   const scene = new KeyedScene()
   const { net } = scene
   const [web, first] = [await net.node(), await scene.startServer()]
@@ -40,8 +40,8 @@ it.each([
   ['the save fails', { save: down }, 'may have been saved', 502],
   ['the change throws', { load: () => ({ state: null as never, version: 1 }) }, 'rejected, or a bug', 500],
 ])('a caller and an HTTP client learn the outcome if %s', async (_cause, options, outcome, status) => {
-  const outcomeOf = runRecipe('keyed-state', 'function outcomeOf', 'outcomeOf')
-  const bid = runRecipe('keyed-state', 'const bid = ', 'bid', { method, z })
+  const outcomeOf = runRecipe('../reference/keyed-state', 'function outcomeOf', 'outcomeOf')
+  const bid = runRecipe('../reference/keyed-state', 'const bid = ', 'bid', { method, z })
   const Auction = defineService('auction', { version: '1.0.0' }, { bid })
   const scene = new KeyedScene()
   const { net } = scene
@@ -56,7 +56,7 @@ it.each([
 })
 
 it('the feed of the gateway omits private fields, and lets an EventSource reconnect after a drain', async () => {
-  const watch = runRecipe('keyed-state', 'const watch = ', 'watch', { stream, z })
+  const watch = runRecipe('../reference/keyed-state', 'const watch = ', 'watch', { stream, z })
   const Auction = defineService('auction', { version: '1.0.0' }, { watch })
   const scene = new KeyedScene()
   const { net } = scene
@@ -71,7 +71,7 @@ it('the feed of the gateway omits private fields, and lets an EventSource reconn
 })
 
 it('a payment that runs on two nodes is paid once, and a rejected payment stays rejected', async () => {
-  const pay = runRecipe('keyed-state', 'type Wallet', 'pay')
+  const pay = runRecipe('../reference/keyed-state', 'type Wallet', 'pay')
   const scene = new KeyedScene()
   const servers = [await scene.startServer(), await scene.startServer()]
   const payOnBoth = (id: string) => scene.net.run(Promise.all(servers.map(({ lists }) => pay(lists, 'ada', id, 30))))

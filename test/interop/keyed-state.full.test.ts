@@ -20,8 +20,8 @@ it.skipIf(POSTGRES_MISSING)(
     // The database can be dropped while a connection is still closing.
     const pool = new pg.Pool({ connectionString: await freshDatabase() }).on('error', () => {})
     onTestFinished(() => pool.end())
-    await pool.query(recipeText('keyed-state', 'CREATE TABLE'))
-    const store = runRecipe('keyed-state', 'function lotStore', 'lotStore(pool)', { pool })
+    await pool.query(recipeText('../reference/keyed-state', 'CREATE TABLE'))
+    const store = runRecipe('../reference/keyed-state', 'function lotStore', 'lotStore(pool)', { pool })
     let previous: unknown
     for (const next of [
       { state: ['a'], version: 1 },

@@ -1,0 +1,164 @@
+/** The queues, concurrency slots and backoffs of one alarm name. Names share none of them, so no name delays another. */
+import { inIsolatedContext } from '../base/async-context.js'
+import { LinkedList } from '../base/linked-list.js'
+import type { NodeClock } from '../index.js'
+
+/** A key that finds its queue full stays in the store for a later poll. Keys that have failed are always queued. */
+const QUEUE_MAX = 5_000
+/** Beyond this many keys, a key that fails gets no backoff, and runs again after the next poll that lists it. */
+const BACKOFFS_MAX = 100_000
+/** Only calls that never end can bring a lane to this many keys. It then accepts no further key. */
+const KEYS_MAX = 2 * BACKOFFS_MAX
+const BACKOFF_MS = { min: 1_000, max: 30_000 } as const
+const RERUN_MS = 100
+export const RUN_MS_MAX = 30_000
+
+/**
+ * - `done`: this node has nothing more to do.
+ * - `again`: the state has changed, and the alarm is still due.
+ * - `failed`: the handler has thrown, or has made no progress.
+ * - `not-due`: a poll has listed an alarm that is not due in the state. This repeats if SQL has changed the state.
+ */
+export type Outcome = 'done' | 'again' | 'failed' | 'not-due'
+
+export interface Task {
+  readonly key: string
+  /** The number of consecutive attempts that have ended in a backoff. */
+  failures: number
+  /** Set unless the task is queued or runs. The first poll after `until` queues the task again. */
+  pause?: { readonly until: number; readonly after: Outcome } | undefined
+  /** When a poll or a save last showed that the alarm is due. */
+  seenAt: number
+  /** Whether the latest save of the key has failed, so that another run could probably not be recorded either. */
+  hasFailedSave: boolean
+}
+
+interface LaneOptions {
+  readonly clock: NodeClock
+  readonly concurrency: number
+  readonly isFirstChoice: (key: string) => boolean
+  /** Never rejects. */
+  readonly attempt: (task: Readonly<Task>, signal: AbortSignal) => Promise<Outcome>
+  readonly onTimeout: () => void
+}
+
+export class Lane {
+  readonly #options: LaneOptions
+  readonly #tasks = new Map<string, Task>()
+  readonly #running = new Set<Task>()
+  readonly #saved = new LinkedList<Task>()
+  readonly #polled = new LinkedList<Task>()
+  readonly #failed = new LinkedList<Task>()
+  /** The queues take turns, so neither a backlog nor failing keys can starve the others. */
+  #turns = [this.#saved, this.#polled, this.#failed]
+
+  constructor(options: LaneOptions) {
+    this.#options = options
+  }
+
+  get isBusy(): boolean {
+    return this.#running.size > 0
+  }
+
+  /** A poll has listed the alarm of this key as due. */
+  handleDue(key: string): void {
+    const task = this.#tasks.get(key)
+    if (task === undefined) {
+      this.#enqueue(key, this.#polled)
+      return
+    }
+    task.seenAt = this.#options.clock.now()
+    if (task.pause !== undefined && task.pause.until <= task.seenAt)
+      this.#enqueue(key, task.failures > 0 ? this.#failed : this.#polled)
+  }
+
+  /** Polls have read all due rows since `startedAt`, so the alarms that they have not listed were removed or moved. */
+  handleScanEnd(startedAt: number): void {
+    for (const task of this.#tasks.values())
+      if (task.pause !== undefined && task.seenAt < startedAt) this.#tasks.delete(task.key)
+  }
+
+  /** Starts an alarm that a save has made due. An alarm that was already due keeps its backoff. */
+  handleSave(key: string, isDue: boolean): void {
+    const task = this.#tasks.get(key)
+    if (task !== undefined) {
+      task.hasFailedSave = false
+      task.seenAt = this.#options.clock.now()
+      if (task.pause === undefined || (isDue && task.pause.after !== 'not-due')) return
+      this.#tasks.delete(key)
+    }
+    if (isDue) this.#enqueue(key, this.#saved)
+  }
+
+  handleFailedSave(key: string): void {
+    const task = this.#tasks.get(key)
+    if (task !== undefined) task.hasFailedSave = true
+  }
+
+  #enqueue(key: string, queue: LinkedList<Task>): void {
+    const { clock, isFirstChoice } = this.#options
+    const isFull = queue !== this.#failed && (queue.size >= QUEUE_MAX || this.#tasks.size >= KEYS_MAX)
+    if (isFull || !isFirstChoice(key)) return
+    const task: Task = this.#tasks.get(key) ?? { key, failures: 0, seenAt: clock.now(), hasFailedSave: false }
+    task.pause = undefined
+    this.#tasks.set(key, task)
+    queue.add(task)
+    this.#fillSlots()
+  }
+
+  #fillSlots(): void {
+    while (this.#running.size < this.#options.concurrency) {
+      const task = this.#takeNext()
+      if (task === undefined) return
+      this.#running.add(task)
+      void inIsolatedContext(() => this.#run(task))
+    }
+  }
+
+  #takeNext(): Task | undefined {
+    for (const queue of this.#turns) {
+      const [first] = queue
+      if (first === undefined || (queue === this.#failed && !this.#mayRetry())) continue
+      queue.remove(first)
+      this.#turns = [...this.#turns.filter((other) => other !== queue), queue]
+      return first.value
+    }
+    return undefined
+  }
+
+  /** Keys that have failed get at most half of the slots, rounded up, because their failures can be slow. */
+  #mayRetry(): boolean {
+    return [...this.#running].filter(({ failures }) => failures > 0).length < this.#options.concurrency / 2
+  }
+
+  async #run(task: Task): Promise<void> {
+    const [timer, call] = [new AbortController(), new AbortController()]
+    void this.#limitTime(task, call, timer.signal)
+    const outcome = await this.#options.attempt(task, call.signal)
+    timer.abort(outcome) // Without a reason, `abort` would create an error with a stack trace.
+    if (outcome === 'done' || this.#tasks.size > BACKOFFS_MAX) this.#tasks.delete(task.key)
+    else this.#pause(task, outcome)
+    this.#freeSlot(task)
+  }
+
+  /** A call that hangs loses its slot, but its key does not run again before that call has ended. */
+  async #limitTime(task: Task, call: AbortController, finished: AbortSignal): Promise<void> {
+    const hasElapsed = await this.#options.clock.sleep(RUN_MS_MAX, { signal: finished })
+    if (finished.aborted) return
+    call.abort(new Error(hasElapsed ? `the handler of the alarm has run for ${RUN_MS_MAX} ms` : 'the node has closed'))
+    if (!hasElapsed) return
+    this.#options.onTimeout()
+    this.#freeSlot(task)
+  }
+
+  #pause(task: Task, after: Outcome): void {
+    const pauseMs = after === 'again' ? RERUN_MS : Math.min(BACKOFF_MS.min * 2 ** task.failures, BACKOFF_MS.max)
+    task.failures = after === 'again' ? 0 : task.failures + 1
+    task.pause = { until: this.#options.clock.now() + pauseMs, after }
+  }
+
+  #freeSlot(task: Task): void {
+    this.#running.delete(task)
+    this.#fillSlots()
+  }
+}

@@ -1,0 +1,126 @@
+/** The metrics and faults of the keyed state of one service on one node. Like the errors, they never name a key. */
+import { tryOrUndefined } from '../base/errors.js'
+import { createFault, FaultLimiter } from '../base/faults.js'
+import type { Metric, ShoalNode } from '../index.js'
+import type { Backlog } from './scan.js'
+
+export type Operation = 'load' | 'save' | 'due' | 'purge'
+type Reason = 'store-failed' | 'store-slow' | 'newer-shape' | 'alarm-failed' | 'alarm-overdue'
+type ReadBacklogs = () => Iterable<readonly [name: string, backlog: Backlog]>
+
+/** A number of queries with their total time, or a number of due alarms with the age of the oldest. */
+interface Series {
+  count: number
+  seconds: number
+  readonly attributes: Record<string, string>
+}
+
+/** `shoal doctor` blames a store whose latest fault is at most 45 s old. */
+const FAULT_INTERVAL_MS = 30_000
+const monitorsByNode = new WeakMap<ShoalNode, Map<string, Monitor>>()
+
+/** A node accepts each metric only once, so all calls of `keyedState` for one service share a monitor. */
+export function monitorOf(node: ShoalNode, service: string): Monitor {
+  const monitors = monitorsByNode.get(node) ?? new Map<string, Monitor>()
+  if (monitors.size === 0) {
+    monitorsByNode.set(node, monitors)
+    // A second copy of this module finds the names taken, which must not stop its program.
+    for (const metric of metricsOf(monitors)) tryOrUndefined(() => node.measure(metric))
+  }
+  const monitor = monitors.get(service) ?? new Monitor(node, service)
+  monitors.set(service, monitor)
+  return monitor
+}
+
+export class Monitor {
+  readonly service: string
+  /** The keys and names of the running alarms. A service that was set up twice must not run an alarm twice at once. */
+  readonly runningAlarms: Set<string> = new Set()
+  readonly #node: ShoalNode
+  readonly #faults: FaultLimiter
+  readonly #queries = new Map<string, Series>()
+  readonly #backlogs: ReadBacklogs[] = []
+
+  constructor(node: ShoalNode, service: string) {
+    this.#node = node
+    this.service = service
+    this.#faults = new FaultLimiter(() => node.clock.now(), { intervalMs: FAULT_INTERVAL_MS })
+  }
+
+  count(operation: Operation, outcome: 'ok' | 'failed', ms: number): void {
+    const id = `${operation} ${outcome}`
+    const series = this.#queries.get(id) ?? this.#newSeries({ 'shoal.operation': operation, 'shoal.outcome': outcome })
+    series.count++
+    series.seconds += ms / 1_000
+    this.#queries.set(id, series)
+  }
+
+  addBacklogs(read: ReadBacklogs): void {
+    this.#backlogs.push(read)
+  }
+
+  queries(): Series[] {
+    return [...this.#queries.values()]
+  }
+
+  /** Two schedulers of a service may read the same store, so their counts are not added up. */
+  dueAlarms(): Series[] {
+    const byName = new Map<string, Series>()
+    for (const [name, { count, since }] of this.#backlogs.flatMap((read) => [...read()])) {
+      const series = byName.get(name) ?? this.#newSeries({ 'shoal.alarm': name })
+      series.count = Math.max(series.count, count)
+      series.seconds = Math.max(series.seconds, (this.#node.clock.now() - since) / 1_000)
+      byName.set(name, series)
+    }
+    return [...byName.values()]
+  }
+
+  /** The text of another error can contain a key, so the message does not quote `cause`. */
+  report(reason: Reason, what: string, cause?: unknown): void {
+    const count = this.#faults.add(what)
+    if (count === undefined) return
+    const hint = cause === undefined ? '' : "; see the fault's cause"
+    const repeats = count > 1 ? ` (${count} times since the last report)` : ''
+    const message = `keyed state of '${this.service}': ${what}${hint}${repeats}`
+    this.#node.report(createFault('SERVICE_FAILED', reason, message, cause))
+  }
+
+  #newSeries(attributes: Record<string, string>): Series {
+    return { count: 0, seconds: 0, attributes: { 'shoal.service': this.service, ...attributes } }
+  }
+}
+
+function metricsOf(monitors: ReadonlyMap<string, Monitor>): Metric[] {
+  const reader = (list: 'queries' | 'dueAlarms', field: 'count' | 'seconds') => () =>
+    [...monitors.values()]
+      .flatMap((monitor) => monitor[list]())
+      .map((series) => ({ value: series[field], attributes: series.attributes }))
+  return [
+    {
+      name: 'shoal.keyed.queries',
+      kind: 'counter',
+      about: 'Finished queries to the store of keyed state.',
+      read: reader('queries', 'count'),
+    },
+    {
+      name: 'shoal.keyed.query.time',
+      kind: 'counter',
+      unit: 's',
+      about: 'Total time of the queries to the store of keyed state.',
+      read: reader('queries', 'seconds'),
+    },
+    {
+      name: 'shoal.keyed.due',
+      kind: 'gauge',
+      about: 'Alarms that are due in the whole store.',
+      read: reader('dueAlarms', 'count'),
+    },
+    {
+      name: 'shoal.keyed.due.age',
+      kind: 'gauge',
+      unit: 's',
+      about: 'Time for which the oldest due alarm has been due.',
+      read: reader('dueAlarms', 'seconds'),
+    },
+  ]
+}
