@@ -146,6 +146,11 @@ export class SwitchedHosts {
     }
   }
 
+  /** Gives a host another interface. Its other end is `port` in the switch's namespace, which belongs to no bridge. */
+  addInterface(host: number, name: string, port: string): void {
+    this.run(host, ['ip', '-batch', '-'], `link add ${name} up type veth peer name ${port} netns ${this.#switch.pid}\n`)
+  }
+
   /** Takes the host's interface down or up. The host keeps its address. */
   setLink(host: number, state: 'up' | 'down'): void {
     this.run(host, ['ip', 'link', 'set', 'eth0', state])

@@ -87,10 +87,16 @@ export class NodeProcesses {
     options: NodeOptions = {},
     enter: readonly string[] = [],
   ): Promise<{ process: NodeProcess; address: string; rpcAddress: string }> {
-    const process = new NodeProcess(this.#owner.fork(this.#file, { name, wrapper: enter, execArgv: ['--expose-gc'] }))
-    this.#all.add(process)
+    const process = this.fork(name, enter)
     const started = await process.request('start', { cluster: this.#cluster, name, bind: '127.0.0.1:0', ...options })
     return { process, ...started }
+  }
+
+  /** Forks a process, whose node the caller starts with the request `start`. */
+  fork(name: string, enter: readonly string[]): NodeProcess {
+    const process = new NodeProcess(this.#owner.fork(this.#file, { name, wrapper: enter, execArgv: ['--expose-gc'] }))
+    this.#all.add(process)
+    return process
   }
 
   /** A temporary folder for files of the processes. `stop()` removes it. */

@@ -5,9 +5,12 @@
 import type { CallCbOptions, FailedAttempt, MemberEventType, NodeInspection, NodeOptions } from '../../../src/index.js'
 import type { LoadPlan, LoadTally } from './ledger.js'
 import type { PeerLoss } from './peer-watch.js'
+import type { SeedScript } from './scripted-seeds.js'
 
 export interface NodeRequests {
-  start(options: NodeOptions): Promise<{ address: string; rpcAddress: string }>
+  start(options: NodeOptions, script?: SeedScript): Promise<{ address: string; rpcAddress: string }>
+  /** Changes the answer of the seed script. */
+  publishSeeds(addresses: readonly string[]): Promise<void>
   /**
    * Provides a service whose `who()` returns the node's name and pid, and whose `work(ms)` returns the name after `ms`.
    */
@@ -63,6 +66,8 @@ export interface EmittedEvents {
   /** `at` is wall-clock time in ms, which is comparable between the processes of one machine. */
   readonly members: readonly { readonly type: MemberEventType; readonly name: string; readonly at: number }[]
   readonly faults: readonly string[]
+  /** The gossip and RPC addresses in all member events, without duplicates. */
+  readonly addresses: readonly string[]
 }
 
 /** One call that failed. */

@@ -5,20 +5,30 @@ import { logTicks, mailOrders } from './event-logs.js'
 import { LedgerLoad, provideLedger } from './ledger.js'
 import type { EmittedEvents, LoopFailure, LoopPlan, NodeRequests, Tally, View } from './node-protocol.js'
 import { PeerWatch } from './peer-watch.js'
+import { ScriptedSeeds } from './scripted-seeds.js'
 
 let node: ShoalNode | undefined
 let loop: Loop | undefined
 let load: LedgerLoad | undefined
 let watch: PeerWatch | undefined
 const heard = { members: [] as EmittedEvents['members'][number][], faults: [] as string[] }
+const addresses = new Set<string>()
+const seeds = new ScriptedSeeds()
 
 const handlers: NodeRequests = {
-  async start(options: NodeOptions) {
-    node = await createNode(options)
-    node.on('member', ({ type, member }) => heard.members.push({ type, name: member.name, at: Date.now() }))
+  async start(options: NodeOptions, script) {
+    node = await createNode({ ...options, ...(script && seeds.install(script)) })
+    node.on('member', ({ type, member }) => {
+      heard.members.push({ type, name: member.name, at: Date.now() })
+      addresses.add(member.address)
+      if (member.rpcAddress !== undefined) addresses.add(member.rpcAddress)
+    })
     node.on('fault', ({ message }) => heard.faults.push(message))
     closeOnSignal(node, ['SIGTERM'])
     return { address: node.address, rpcAddress: node.rpcAddress }
+  },
+  async publishSeeds(published) {
+    seeds.addresses = published
   },
   async provide(service) {
     const { name } = started()
@@ -64,7 +74,7 @@ const handlers: NodeRequests = {
   },
   peerLoss: async () => running(watch).stop(),
   view: async () => viewOf(started()),
-  heard: async () => heard,
+  heard: async () => ({ ...heard, addresses: [...addresses] }),
   async join(seeds) {
     await started().join(seeds)
   },

@@ -57,7 +57,7 @@ export const FIXED_SIZE: string[] = projectFiles('test/sim', '.test.ts')
 export const MOSTLY_WAITING: string[] = [
   'test/interop/serf*.full.test.ts',
   'test/integration/*/{cli-keys,doctor-responses,http-stalled-client}.full.test.ts',
-  'test/namespaces/{black-hole,delay,doctor,host-faults,laptop,one-way,partition}.full.test.ts',
+  'test/namespaces/{black-hole,delay,doctor,host-faults,laptop,multihomed,one-way,partition}.full.test.ts',
   'test/process/*/{blocking-reader,breakpoint,once,pm2,slow-seed}.full.test.ts',
 ]
 
