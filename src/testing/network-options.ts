@@ -1,6 +1,17 @@
 /** Declares and validates the options of a test network and its nodes. */
-import { invalidOption } from '../base/errors.js'
-import { checkOptions, ms, mustBe, number, oneOf, or, type Rule, type Rules, text } from '../base/options.js'
+import { invalidInput, invalidOption } from '../base/errors.js'
+import {
+  checkOptions,
+  checkValue,
+  ms,
+  mustBe,
+  number,
+  oneOf,
+  or,
+  type Rule,
+  type Rules,
+  text,
+} from '../base/options.js'
 import type { ClientOptions } from '../client/create-client.js'
 import { defaultsOf, defaultsRule } from '../node/options/defaults-option.js'
 import type { NodeOptions } from '../node/options/options.js'
@@ -71,6 +82,10 @@ const REAL_TIME_ONLY: Readonly<Record<string, string>> = {
   health: 'opens a real HTTP endpoint',
 }
 
+/** A node's first incarnation is its start time in seconds, which must fit into 32 bits. */
+const WALL_TIME_END = Date.UTC(2100, 0)
+const skipRule = mustBe('a number of milliseconds, at least 0', (value) => typeof value === 'number' && value >= 0)
+
 export const delay: Rule = ms(0, DELAY_MS_MAX)
 export const fraction: Rule = number(0, 1)
 const OPTIONS: Rules<TestNetworkOptions> = {
@@ -113,4 +128,10 @@ export function checkNodeOptions(options: TestNodeOptions | TestClientOptions, t
 /** Returns the time limit in ms. Throws INVALID_ARGUMENT. */
 export function checkLimit(method: string, limit: TimeLimit): number {
   return checkOptions(method, limit, { timeout: or(null, ms(0)) }).timeout ?? DEFAULT_LIMIT_MS
+}
+
+/** Returns the argument of `skipWallTime`. Throws INVALID_ARGUMENT. */
+export function checkSkip(skipMs: number, wallMs: number): number {
+  if (wallMs + checkValue('ms', skipMs, skipRule) < WALL_TIME_END) return skipMs
+  throw invalidInput(`skipping ${skipMs} ms would move the wall clock beyond the year 2099; pass a shorter duration`)
 }

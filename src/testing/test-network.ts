@@ -23,6 +23,7 @@ import { MemoryNetwork } from './memory-network.js'
 import {
   checkLimit,
   checkNodeOptions,
+  checkSkip,
   DEFAULT_LIMIT_MS,
   delay,
   fraction,
@@ -94,6 +95,7 @@ export class TestNetwork implements AsyncDisposable {
   readonly #closing = new Set<Promise<void>>()
   /** Nodes and clients that are starting, by address. */
   readonly #starting = new Map<string, Promise<unknown>>()
+  #skippedMs = 0
   #unnamed = 0
   #unnamedClients = 0
   #closed: Promise<void> | undefined
@@ -105,7 +107,7 @@ export class TestNetwork implements AsyncDisposable {
     this.#random = seededRandom(seed)
     this.#time = time === 'virtual' ? new VirtualTime() : new RealTime()
     this.#network = new MemoryNetwork(
-      this.#time.clock,
+      { ...this.#time.clock, wallMs: () => this.#wallMs() },
       new SimulatedLinks({ latencyMs, jitterMs, loss }, seededRandom(this.#nextSeed())),
     )
   }
@@ -268,6 +270,22 @@ export class TestNetwork implements AsyncDisposable {
   }
 
   /**
+   * Moves `node.clock.wallTime()` forward by `ms` without running the time between, on all nodes and clients, including
+   * later ones. Timers, `net.now()` and `Date.now()` are not affected, so advance time afterwards to run the alarms
+   * that have become due. Throws INVALID_ARGUMENT if `ms` is negative or would lead beyond the year 2099.
+   *
+   * @example
+   * ```ts
+   * net.skipWallTime(30 * 86_400_000)
+   * await net.until(() => invoices.length === 1)
+   * ```
+   */
+  skipWallTime(ms: number): void {
+    this.#assertOpen()
+    this.#skippedMs += checkSkip(ms, this.#wallMs())
+  }
+
+  /**
    * Resolves after `ms` of network time, but does not advance time itself. Use it in handlers. It does not resolve
    * while the handler's node is frozen.
    */
@@ -406,6 +424,10 @@ export class TestNetwork implements AsyncDisposable {
       .running()
       .filter((each) => each.node.cluster === cluster && isWanted(each))
       .map(({ address }) => address)
+  }
+
+  #wallMs(): number {
+    return this.#time.clock.wallMs() + Math.floor(this.#skippedMs)
   }
 
   #nextSeed(): number {
