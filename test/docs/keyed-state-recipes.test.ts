@@ -1,4 +1,4 @@
-/** Runs the recipes of the guide "State by key", and the recipe for unsaved state in "Load balancing". Virtual time. */
+/** Runs the recipes of "State by key", and the recipe for unsaved state in "Load balancing". Virtual time. */
 import { expect, it } from 'vitest'
 import { z } from 'zod'
 import { createGateway } from '../../src/http/index.js'
@@ -56,12 +56,12 @@ it.each([
 })
 
 it('the feed of the gateway omits private fields, and lets an EventSource reconnect after a drain', async () => {
-  const watch = runRecipe('../reference/keyed-state', 'const watch = ', 'watch', { stream, z })
+  const watch = runRecipe('keyed-state', 'const watch = ', 'watch', { stream, z })
   const Auction = defineService('auction', { version: '1.0.0' }, { watch })
   const scene = new KeyedScene()
   const { net } = scene
   const { node, lists } = await scene.startServer()
-  scene.write('lamp', { price: 5, secret: 'hidden' } as never)
+  scene.write('lamp', { price: 5, $alarms: { close: 1 } } as never)
   const registration = await node.provide(Auction, { watch: () => lists.watch('lamp') } as never)
   const headers = { accept: 'text/event-stream', 'cache-control': 'no-cache', pragma: 'no-cache' }
   const request = new Request('http://localhost/lots/lamp/feed', { headers })
