@@ -6,7 +6,7 @@ import { inIsolatedContext } from '../base/async-context.js'
 import { LinkedList, type ListNode } from '../base/linked-list.js'
 import type { Contract, ShoalNode } from '../index.js'
 import { Entry, type EntryContext } from './entry.js'
-import { closedError, keyFailure } from './errors.js'
+import { closedError, feedLimitError, keyFailure } from './errors.js'
 import type { Change } from './update.js'
 
 const TICK_MS = 250
@@ -14,6 +14,8 @@ const TICK_MS = 250
 const UNUSED_MS = 60_000
 /** Routing a key ranks all instances. One turn of the event loop handles at most this many keys and instances. */
 const TURN_MAX = { keys: 100, instances: 5_000 } as const
+/** How many watched keys are reloaded together. A save that shares their pool queues behind one group. */
+const RELOAD_GROUP = 50
 
 interface Slot<State, Key extends string | number> {
   readonly entry: Entry<State, Key>
@@ -37,6 +39,7 @@ export class EntryTable<State, Key extends string | number> {
   #instances: string | undefined
   #needsRouting = false
   #isRouting = false
+  #isReloading = false
 
   constructor(
     node: ShoalNode,
@@ -49,6 +52,7 @@ export class EntryTable<State, Key extends string | number> {
       service: service.name,
       clock: node.clock,
       ...shared,
+      feeds: 0,
       onUseChange: (entry) => this.#refile(entry),
     }
   }
@@ -68,6 +72,13 @@ export class EntryTable<State, Key extends string | number> {
     return entry
   }
 
+  /** Like `open`, for a new feed. Also throws OVERLOADED. */
+  openFeed(key: Key): Entry<State, Key> {
+    const { feeds, limits } = this.#context
+    if (feeds >= limits.maxFeeds) throw feedLimitError(this.#service.name, limits.maxFeeds)
+    return this.open(key)
+  }
+
   /** Queues an update. Throws OVERLOADED or CLOSED. */
   update(key: Key, change: Change<State>): Promise<State | undefined> {
     const { maxQueued } = this.#context.limits
@@ -83,12 +94,9 @@ export class EntryTable<State, Key extends string | number> {
   }
 
   stats(): Record<'keys' | 'queued' | 'feeds', number> {
-    const stats = { keys: this.#slots.size, queued: 0, feeds: 0 }
-    for (const { value } of this.#inUse) {
-      stats.queued += value.entry.updates.size
-      stats.feeds += value.entry.watchers.size
-    }
-    return stats
+    let queued = 0
+    for (const { value } of this.#inUse) queued += value.entry.updates.size
+    return { keys: this.#slots.size, queued, feeds: this.#context.feeds }
   }
 
   /** Moves an entry to the list in which it belongs, or evicts it. */
@@ -134,10 +142,24 @@ export class EntryTable<State, Key extends string | number> {
   }
 
   #tick(): void {
-    const now = this.#node.clock.now()
-    for (const { value } of this.#inUse) value.entry.handleTick(now)
+    for (const { value } of this.#inUse) value.entry.handleTick()
+    if (!this.#isReloading) void this.#reloadWatchedKeys()
     this.#evict()
     if (this.#slots.size === 0) this.#phase = 'empty'
+  }
+
+  /** Each group waits for the previous group, but a slow database cannot stretch the round beyond `maxAge`. */
+  async #reloadWatchedKeys(): Promise<void> {
+    this.#isReloading = true
+    const { clock, limits } = this.#context
+    const entries = [...this.#inUse].map(({ value }) => value.entry)
+    const waitMsMax = Math.min(TICK_MS, (RELOAD_GROUP * limits.maxAge) / entries.length)
+    let count = 0
+    for (const entry of entries) {
+      const load = entry.reload(clock.now())
+      if (load !== undefined && ++count % RELOAD_GROUP === 0) await Promise.race([load, clock.sleep(waitMsMax)])
+    }
+    this.#isReloading = false
   }
 
   #close(): void {

@@ -2,6 +2,7 @@
  * The cached row of one key, and the requests that wait for it. Only the loop in `#work` loads and saves, so a key runs
  * one query at a time. Everything else queues a request and starts that loop.
  */
+import { isDeepStrictEqual } from 'node:util'
 import { inIsolatedContext } from '../base/async-context.js'
 import { asError, invalidInput } from '../base/errors.js'
 import type { NodeClock } from '../index.js'
@@ -25,6 +26,8 @@ export interface EntryContext<State, Key extends string | number> {
   readonly clock: NodeClock
   readonly limits: Limits
   readonly rows: Rows<State, Key>
+  /** The number of watchers of all entries. */
+  feeds: number
   readonly onSave?: (key: Key, outcome: SaveOutcome<State>) => void
   /** Called whenever `isInUse` may have changed. */
   readonly onUseChange: (entry: Entry<State, Key>) => void
@@ -54,6 +57,7 @@ export class Entry<State, Key extends string | number> {
   /** Why the waiting updates need a load before they can be applied. */
   #loadReason: 'unconfirmed' | 'conflict' | undefined
   #streak: { readonly from: number; readonly to: number; readonly gapMs: number } | undefined
+  #compared: { readonly seen: unknown; readonly state: unknown; readonly isSame: boolean } | undefined
   #order = 0
   #isWorking = false
   #isClosed = false
@@ -93,18 +97,34 @@ export class Entry<State, Key extends string | number> {
   /** Returns a function that removes the watcher. */
   watch(watcher: Watcher): () => void {
     this.watchers.add(watcher)
+    this.#context.feeds++
     this.#context.onUseChange(this)
     return () => {
-      if (this.watchers.delete(watcher)) this.#context.onUseChange(this)
+      if (!this.watchers.delete(watcher)) return
+      if (this.watchers.size === 0) this.#compared = undefined
+      this.#context.feeds--
+      this.#context.onUseChange(this)
     }
   }
 
-  /** Fails overdue updates, and reloads a watched key, because another node can have changed its row. */
-  handleTick(now: number): void {
+  /** Whether the state equals `seen`. The answer is kept, because all feeds that are up to date ask the same question. */
+  hasState(seen: State | undefined): boolean {
+    const { state } = this
+    if (Object.is(seen, state)) return true
+    if (this.#compared === undefined || this.#compared.seen !== seen || this.#compared.state !== state)
+      this.#compared = { seen, state, isSame: isDeepStrictEqual(seen, state) }
+    return this.#compared.isSame
+  }
+
+  /** Reloads a watched key that is stale, because another node can have changed its row. Returns that load, if any. */
+  reload(now: number): Promise<unknown> | undefined {
+    if (this.watchers.size === 0 || this.#isWorking) return undefined
+    if (this.#canRead(this.#moment(now), this.#context.limits.maxAge)) return undefined
+    return Promise.resolve(this.read(now)).catch(() => {}) // If the load fails, the watchers get its error.
+  }
+
+  handleTick(): void {
     if (this.#isWorking) this.#failOverdue()
-    // If the load fails, the watchers get its error.
-    else if (!this.#canRead(this.#moment(now), this.#context.limits.maxAge))
-      Promise.resolve(this.read(now)).catch(() => {})
   }
 
   handleRouting(isFirstChoice: boolean): void {
@@ -159,6 +179,9 @@ export class Entry<State, Key extends string | number> {
       const mayBePurged = isDeleted(known) && !isSameRow(this.#stored, known)
       if (!mayBePurged) checkVersion(this.#stored?.version, known?.version, hasConflict)
     } catch (error) {
+      // The viewers of a restored row must get the code after which they reconnect.
+      if (this.#stored !== undefined && known !== undefined && this.#stored.version < known.version)
+        this.#failWatchers(keyFailure(this.#context.service, 'UNAVAILABLE', 'has returned to an older version', error))
       this.#failAll(asError(error))
       return false
     }

@@ -25,6 +25,11 @@ export function movedError(service: string): RpcError {
   return error
 }
 
+export function feedLimitError(service: string, maxFeeds: number): RpcError {
+  const remedy = 'give the HTTP route shared: true, start more instances, or raise maxFeeds'
+  return keyFailure(service, 'OVERLOADED', `cannot be watched, because this node has ${maxFeeds} open feeds; ${remedy}`)
+}
+
 export function closedError(): ShoalError {
   return new ShoalError('CLOSED', 'keyed state cannot be used after its node has closed')
 }

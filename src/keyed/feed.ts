@@ -1,5 +1,4 @@
 /** One call of `watch`. A feed buffers nothing: whenever its reader asks, it yields the latest saved state. */
-import { isDeepStrictEqual } from 'node:util'
 import type { AbortWatch } from '../base/abort-watch.js'
 import type { NodeClock } from '../index.js'
 import { currentCall } from '../rpc/public.js'
@@ -58,7 +57,7 @@ export class Feed<State, Key extends string | number> implements Watcher {
     if (!entry.isFirstChoice) this.fail(movedError(this.#options.service))
     yield seen
     while (this.#isOpen()) {
-      const isSame = isDeepStrictEqual(seen, entry.state)
+      const isSame = entry.hasState(seen)
       seen = entry.state
       if (isSame) await this.#untilWoken()
       else yield seen

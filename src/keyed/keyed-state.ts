@@ -1,7 +1,6 @@
 /** The public API of `shoal/keyed`. It checks the arguments, and passes each request to the entry of its key. */
 
 import { AbortWatch } from '../base/abort-watch.js'
-import { utf8Encode } from '../base/bytes.js'
 import { invalidInput } from '../base/errors.js'
 import { abortSignal, callable, checkOptions, checkValue, flag, mustBe, waitLimit } from '../base/options.js'
 import { ignoreRejection } from '../base/promises.js'
@@ -45,7 +44,7 @@ export interface KeyedState<State, Key extends string | number = string> {
   /**
    * Yields the saved state, at first and whenever it differs. A slow reader skips values. The feed throws UNAVAILABLE if
    * the key moves, the service drains or a load fails, and its reader should then reconnect. If `signal` is aborted or
-   * the current call is cancelled, the feed throws the reason.
+   * the current call is cancelled, the feed throws the reason. Beyond `maxFeeds`, it throws OVERLOADED.
    */
   watch(
     key: Key,
@@ -182,7 +181,7 @@ function createMethods<State, Key extends string | number>(parts: Parts<State, K
     watch(key, given = {}) {
       checkKey(key)
       const { signal } = checkOptions('watch', given, { signal: abortSignal })
-      return new Feed({ service, clock, signal, aborts, openEntry: () => table.open(key) }).values()
+      return new Feed({ service, clock, signal, aborts, openEntry: () => table.openFeed(key) }).values()
     },
     stats: () => ({ ...table.stats(), ...queries.counts, refused: table.refused }),
   }
@@ -193,8 +192,8 @@ function checkStoreKey(given: string | number): string {
   const key = String(checkValue('key', given, keyRule))
   if (key.includes('\0') || !key.isWellFormed())
     throw invalidInput('the key contains a NUL character or half a surrogate pair; validate or encode the key')
-  // A UTF-16 code unit takes at most three bytes, so short keys need no encoding.
-  if (key.length > KEY_BYTES_MAX / 3 && utf8Encode(key).length > KEY_BYTES_MAX)
-    throw invalidInput(`the key has ${utf8Encode(key).length} bytes, but the limit is ${KEY_BYTES_MAX}; use its hash`)
+  const bytes = Buffer.byteLength(key)
+  if (bytes > KEY_BYTES_MAX)
+    throw invalidInput(`the key has ${bytes} bytes, but the limit is ${KEY_BYTES_MAX}; use a hash of the key`)
   return key
 }

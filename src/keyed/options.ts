@@ -7,6 +7,7 @@ import {
   integer,
   msAboveZero,
   mustBe,
+  or,
   type Rules,
   waitLimit,
 } from '../base/options.js'
@@ -23,6 +24,11 @@ interface LimitOptions {
   readonly maxKeys?: number | undefined
   /** How many unfinished updates one key may have. Default 1,000. */
   readonly maxQueued?: number | undefined
+  /**
+   * How many feeds of `watch` may be open on this node, so that viewers leave room for other calls. Default 4,000 with
+   * `store`. With `load` and `save`, there is no default, and the option is read only from an object literal.
+   */
+  readonly maxFeeds?: number | undefined
   /** The time limit of a load, of a save, and of an update's wait for its save to begin, in ms. Default 5,000. */
   readonly timeout?: number | undefined
 }
@@ -84,10 +90,20 @@ export interface Limits {
   readonly maxAge: number
   readonly maxKeys: number
   readonly maxQueued: number
+  readonly maxFeeds: number
   readonly timeout: number
 }
 
-const LIMIT_RULES = { maxAge: waitLimit, maxKeys: integer(0), maxQueued: integer(1), timeout: msAboveZero() }
+/** A connection carries 4,096 streams, and further streams wait. */
+const STORE_FEEDS_MAX = 4_000
+
+const LIMIT_RULES = {
+  maxAge: waitLimit,
+  maxKeys: integer(0),
+  maxQueued: integer(1),
+  maxFeeds: or(Number.POSITIVE_INFINITY, integer(0)),
+  timeout: msAboveZero(),
+}
 const LOAD_SAVE_RULES: Rules<KeyedLoadSaveOptions<unknown>> = { load: callable, save: callable, ...LIMIT_RULES }
 const STORE_RULES: Rules<Omit<KeyedStoreOptions<unknown>, keyof LimitOptions>> = {
   store: mustBe(
@@ -120,16 +136,19 @@ export function resolveStoreOptions<State>(options: KeyedStoreOptions<State>, se
     throw invalidInput(
       `old and new instances of '${service.name}' could both run an alarm during a deploy; set versions: 'major' in the contract`,
     )
-  return limitsOf(options)
+  return limitsOf(options, STORE_FEEDS_MAX)
 }
 
 /** Checks the options, and returns the limits among them. Throws INVALID_ARGUMENT. */
 export function resolveLoadSaveOptions<State, Key extends string | number>(
   options: KeyedLoadSaveOptions<State, Key>,
 ): Limits {
-  // A class with the methods `load` and `save` has fields of its own, such as a connection pool.
+  // A class with the methods `load` and `save` has fields of its own, such as a connection pool. Its `maxFeeds` can
+  // be such a field, because shoal 1.6 ignores that name.
   const isInstance = typeof options.load === 'function' && Object.getPrototypeOf(options) !== Object.prototype
-  const known = Object.keys(LOAD_SAVE_RULES).map((name) => [name, Reflect.get(options, name)])
+  const known = Object.keys(LOAD_SAVE_RULES)
+    .filter((name) => name !== 'maxFeeds')
+    .map((name) => [name, Reflect.get(options, name)])
   const given = isInstance ? Object.fromEntries(known) : options
   if (given.purge !== undefined) throw invalidInput('keyedState got a store in place of its options; pass { store }')
   const misplaced = Object.keys(STORE_RULES).find((name) => given[name] !== undefined)
@@ -137,11 +156,12 @@ export function resolveLoadSaveOptions<State, Key extends string | number>(
     throw invalidInput(`'${misplaced}' cannot be combined with load and save; replace them with the option 'store'`)
   checkOptions('keyedState', given, LOAD_SAVE_RULES)
   for (const required of ['load', 'save'] as const) checkValue(required, options[required], callable)
-  return limitsOf(given)
+  return limitsOf(given, Number.POSITIVE_INFINITY)
 }
 
-function limitsOf({ maxAge = 2_000, maxKeys = 10_000, maxQueued = 1_000, timeout = 5_000 }: LimitOptions): Limits {
-  return { maxAge, maxKeys, maxQueued, timeout }
+function limitsOf(options: LimitOptions, defaultFeeds: number): Limits {
+  const { maxAge = 2_000, maxKeys = 10_000, maxQueued = 1_000, maxFeeds = defaultFeeds, timeout = 5_000 } = options
+  return { maxAge, maxKeys, maxQueued, maxFeeds, timeout }
 }
 
 function isStore(store: unknown): boolean {
