@@ -40,6 +40,7 @@ import { documentOf, type OpenApiInfo } from './openapi/openapi.js'
 import { badRequest, Problem } from './responses/problem.js'
 import { failure, isResponse, type Reply } from './responses/replies.js'
 import { Responder } from './responses/responder.js'
+import { SharedReplies } from './responses/shared-replies.js'
 import { StreamReplies } from './responses/stream-replies.js'
 import { bodyBytesRule, matches, type Route, type RoutePath, routesOf, segmentsOf } from './routes.js'
 import { sheddingTimeouts } from './shed-routes.js'
@@ -253,6 +254,7 @@ function createRequestHandler(node: ShoalNode, routes: readonly Route[], options
     reportFault: createFaultReporter(node),
     reportUnfiltered: createUnfilteredReporter(node),
   }
+  const feeds = new SharedReplies(node, responderContext)
 
   const call = async (request: Inbound, route: Route, segments: string[], query: string): Promise<Reply | Response> => {
     const { contract, method, definition } = route
@@ -284,6 +286,7 @@ function createRequestHandler(node: ShoalNode, routes: readonly Route[], options
         return responder.ofResult(await node.callCb(contract, method, args, callOptions))
       const planned = { route, args, options: callOptions }
       if (definition.kind === 'method') return responder.ofResult(await callWithUpload(node, planned))
+      if (route.shared) return await feeds.reply(request, planned)
       return responder.ofStream(await streams.reply(request, planned, responder))
     } catch (error) {
       return responder.ofError(error)

@@ -9,7 +9,7 @@ import type { Reply } from '../responses/replies.js'
 import type { RoutePath } from '../routes.js'
 import { type Inbound, ORIGIN, type RequestHandler, type RouterCheck } from './inbound.js'
 import { discardBodyAfter, inboundOf } from './node-request.js'
-import { abortResponse, mergedHeaders, replyOfResponse } from './node-response.js'
+import { abortResponse, mergedHeaders, replyOfResponse, writeFeedDirectly } from './node-response.js'
 
 /** A plugin for Fastify's `app.register`. */
 export type FastifyPlugin = (app: object, options: { readonly prefix?: string }) => Promise<void>
@@ -162,9 +162,16 @@ export function replyThroughFastify(target: FastifyReply, replied: Promise<Reply
     .catch(abort)
 }
 
-function streamOf({ chunks, cancel }: Reply, response: ServerResponse, inbound: Inbound): Readable | undefined {
+function streamOf(reply: Reply, response: ServerResponse, inbound: Inbound): Readable | undefined {
+  const { chunks, cancel } = reply
   if (chunks === undefined || inbound.method === 'HEAD' || inbound.signal.aborted) return void cancel?.()
-  // Fastify would send the headers only with the first chunk, and destroying the stream does not wake an idle generator.
-  response.once('pipe', () => response.flushHeaders()).once('close', () => cancel?.())
-  return Readable.from(chunks, { objectMode: false, highWaterMark: 0 })
+  const stream = Readable.from(chunks, { objectMode: false, highWaterMark: 0 })
+  const mayBypass = (): boolean => stream.readableLength === 0 && stream.listenerCount('data') === 1
+  response.once('pipe', (source) => {
+    // An `onSend` hook can replace the stream, or listen to it.
+    if (source === stream) writeFeedDirectly(response, reply, mayBypass)
+    response.flushHeaders() // Fastify would send the headers only with the first chunk.
+  })
+  response.once('close', () => cancel?.()) // Destroying the stream does not wake an idle generator.
+  return stream
 }

@@ -1,5 +1,6 @@
 /** Writes a reply to the response of a Node.js server. */
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http'
+import { EVENTS } from '../responses/event-source.js'
 import type { Reply } from '../responses/replies.js'
 import type { Inbound } from './inbound.js'
 
@@ -43,6 +44,7 @@ async function sendChunks(
   headers: OutgoingHttpHeaders,
   inbound: Inbound,
 ): Promise<void> {
+  writeFeedDirectly(response, reply)
   response.writeHead(reply.status, headers)
   if (inbound.method === 'HEAD' || inbound.signal.aborted) return void response.end()
   response.flushHeaders()
@@ -56,6 +58,27 @@ async function sendChunks(
     if (!response.write(chunk)) await new Promise<void>((resolve) => (wake = resolve))
   }
   response.end()
+}
+
+/**
+ * Lets a shared feed write its items straight to the response, unless middleware has replaced `write`. Call this before
+ * the headers are sent. `mayBypass` returns false while a stream between `chunks` and the response must see the items.
+ */
+export function writeFeedDirectly(
+  response: ServerResponse,
+  { viewer, headers }: Reply,
+  mayBypass?: () => boolean,
+): void {
+  if (viewer === undefined || Object.hasOwn(response, 'write') || response.headersSent) return
+  viewer.tryWrite = (chunk) => {
+    const isReady = response.writableNeedDrain === false && !response.writableEnded && mayBypass?.() !== false
+    if (isReady) response.write(chunk)
+    return isReady
+  }
+  // Chunked encoding makes four writes of each item. Events do not need it, because they mark their own end.
+  if (response.req?.httpVersion !== '1.1' || !headers['content-type']?.startsWith(EVENTS)) return
+  response.removeHeader('transfer-encoding')
+  response.setHeader('connection', 'close')
 }
 
 /**

@@ -19,6 +19,8 @@ export interface Reply {
   readonly cancel?: () => void
   /** Aborted when the client has not read `chunks` in time. The connection must then be aborted. */
   readonly expired?: AbortSignal
+  /** Set for a shared feed. While `chunks` is being awaited, items are offered to `tryWrite` first, which is faster. */
+  readonly viewer?: { tryWrite: ((chunk: Uint8Array) => boolean) | undefined }
   /** The body consists of the handler's own bytes or text, so the handler may name its media type and encoding. */
   readonly isRaw?: boolean
   /** The items of a raw stream are strings, which are sent as UTF-8. */

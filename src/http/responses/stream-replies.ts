@@ -7,11 +7,10 @@ import { isUint8Array } from 'node:util/types'
 import { systemClock } from '../../base/clock.js'
 import { within } from '../../base/promises.js'
 import type { ShoalNode } from '../../index.js'
-import type { StreamEndReason } from '../../rpc/public.js'
 import type { Inbound } from '../adapters/inbound.js'
 import { branchesOf, NATIVE, typesOf } from '../json-schema.js'
 import type { Route } from '../routes.js'
-import { type PlannedCall, Transfer } from '../transfer.js'
+import type { PlannedCall } from '../transfer.js'
 import {
   decodeEventId,
   EVENTS,
@@ -21,9 +20,10 @@ import {
   isTemporary,
   LAST_EVENT_ID,
 } from './event-source.js'
-import { Problem } from './problem.js'
+import { OpenStream, type Step, type StreamErrors } from './open-stream.js'
+import type { Problem } from './problem.js'
 import { BYTES, contentOf, type Reply, rawHeaders } from './replies.js'
-import { type Chunk, JSON_LINES, rawFormat, type StreamFormat } from './stream-format.js'
+import { type Chunk, JSON_LINES, rawFormat } from './stream-format.js'
 
 export { EVENTS }
 export const LINES = 'application/x-ndjson'
@@ -32,24 +32,18 @@ export const LINES = 'application/x-ndjson'
  * How long the response headers wait for the first item, so that an early failure gets its own status. After that time,
  * the success status is sent.
  */
-const FIRST_ITEM_WAIT_MS = 1_000
+export const FIRST_ITEM_WAIT_MS = 1_000
 /** Proxies close connections that stay idle for much longer than this. */
-const KEEP_ALIVE_MS = 15_000
+export const KEEP_ALIVE_MS = 15_000
 /** Time for the last line to be sent before the connection is aborted, which discards unsent bytes. */
 const FLUSH_MS = 20
 /** For this long after an event stream was interrupted, requests for its route wait for an instance. */
 const RESTART_WAIT_MS = 15_000
-/** Larger items are sent in parts, so that the progress of a slow client is visible. */
-const CHUNK_BYTES_MAX = 65_536
-const UNBUFFERED = { 'cache-control': 'no-cache, no-transform', 'x-accel-buffering': 'no' }
-
-/** Converts the errors of a stream for the client, and reports them on the server. */
-export interface StreamErrors {
-  /** Set if the response has started with the headers of a failed attempt. The stream then fails. */
-  readonly staleHead: Problem | undefined
-  problemOf(error: unknown): Promise<Problem>
-  report(error: unknown, problem: Problem): void
-}
+export const STREAM_HEADERS = {
+  'cache-control': 'no-cache, no-transform',
+  'x-accel-buffering': 'no',
+  vary: 'accept',
+} as const
 
 /** Creates the replies of one gateway's streaming routes. */
 export class StreamReplies {
@@ -92,8 +86,7 @@ export class StreamReplies {
       : stream.chunks(next, isRaw ? rawFormat(route.type) : JSON_LINES, abortAfterFlush)
     const headers = {
       ...rawHeaders(preferred ?? (isRaw ? (route.type ?? BYTES) : LINES), isText && route.type !== undefined),
-      ...UNBUFFERED,
-      vary: 'accept',
+      ...STREAM_HEADERS,
     }
     const { cancel, expired } = stream
     const isFailure = first?.kind === 'failed'
@@ -110,92 +103,6 @@ export class StreamReplies {
     const timeout = Math.ceil(interruptedAt + RESTART_WAIT_MS - this.#node.clock.now())
     // If no instance appears, the call fails and gives the reason.
     if (timeout > 0) await this.#node.waitForServices([route.contract], { timeout, signal }).catch(() => {})
-  }
-}
-
-type Step = { readonly kind: 'item'; readonly item: unknown } | LastStep
-type LastStep =
-  | { readonly kind: 'end'; readonly reason: StreamEndReason }
-  // A stream that a drain has ended has no `error`, because a drain is not a fault.
-  | { readonly kind: 'failed'; readonly problem: Problem; readonly error?: unknown }
-
-/** The call of a streaming method, with the time limit of its transfer. */
-class OpenStream {
-  readonly expired: AbortSignal
-  readonly #transfer: Transfer
-  readonly #items: AsyncGenerator<unknown, void, undefined>
-  readonly #errors: StreamErrors
-  #endReason: StreamEndReason = 'unknown'
-
-  constructor(node: ShoalNode, call: PlannedCall, errors: StreamErrors) {
-    const transfer = new Transfer(node.clock, call)
-    const onEnd = (reason: StreamEndReason): void => {
-      this.#endReason = reason
-    }
-    this.expired = transfer.expired
-    this.#transfer = transfer
-    this.#items = node.streamCb(call.route.contract, call.route.method, transfer.args, { ...transfer.options, onEnd })
-    this.#errors = errors
-  }
-
-  readonly cancel = (): void => {
-    this.#transfer.close()
-    void this.#items.return()
-  }
-
-  /** Never rejects. */
-  async next(): Promise<Step> {
-    try {
-      const { done, value } = await this.#items.next()
-      this.#transfer.noteProgress()
-      if (this.#errors.staleHead !== undefined) return this.#failed(this.#errors.staleHead)
-      if (!done) return { kind: 'item', item: value }
-      if (this.#endReason !== 'drain') return { kind: 'end', reason: this.#endReason }
-      const detail = 'the stream is incomplete, because its service is draining; request it again'
-      return { kind: 'failed', problem: new Problem(503, 'UNAVAILABLE', { executed: 'yes', detail }) }
-    } catch (error) {
-      return this.#failed(error)
-    }
-  }
-
-  /** Resolves with the step, or with `undefined` after `ms`. */
-  within(step: Promise<Step>, ms: number): Promise<Step | undefined> {
-    return Promise.race([step, this.#transfer.sleep(ms).then((hasElapsed) => (hasElapsed ? undefined : step))])
-  }
-
-  /** Encodes the stream from its step `first` on. `onFailed` runs after the error has been encoded. */
-  async *chunks(
-    first: Promise<Step>,
-    format: StreamFormat,
-    onFailed: (problem: Problem) => unknown,
-  ): AsyncGenerator<Chunk, void> {
-    try {
-      const step = yield* this.#itemChunks(first, format)
-      if (step.kind === 'failed' && step.error !== undefined) this.#errors.report(step.error, step.problem)
-      const last = step.kind === 'end' ? format.end(step.reason) : format.error(step.problem)
-      if (last !== '') yield last
-      if (step.kind === 'failed') await onFailed(step.problem)
-    } finally {
-      this.cancel()
-    }
-  }
-
-  async *#itemChunks(first: Promise<Step>, format: StreamFormat): AsyncGenerator<Chunk, LastStep> {
-    try {
-      let step = await first
-      for (; step.kind === 'item'; step = await this.next())
-        for (const part of partsOf(format.item(step.item))) {
-          yield part
-          this.#transfer.noteProgress()
-        }
-      return step
-    } catch (error) {
-      return this.#failed(error) // The item cannot be encoded.
-    }
-  }
-
-  async #failed(error: unknown): Promise<LastStep> {
-    return { kind: 'failed', problem: await this.#errors.problemOf(error), error }
   }
 }
 
@@ -221,16 +128,8 @@ function hasStringItems({ output }: Route, first: Step | undefined): boolean {
   return branchesOf(output).some((branch) => branch[NATIVE] === undefined && typesOf(branch).includes('string'))
 }
 
-function partsOf(chunk: Chunk): Chunk[] {
-  if (chunk.length <= CHUNK_BYTES_MAX) return [chunk]
-  const bytes = typeof chunk === 'string' ? Buffer.from(chunk) : chunk
-  const parts: Chunk[] = []
-  for (let at = 0; at < bytes.length; at += CHUNK_BYTES_MAX) parts.push(bytes.subarray(at, at + CHUNK_BYTES_MAX))
-  return parts
-}
-
 /** JSON lines and raw bytes have no marker for the end, so only an aborted connection shows that they are incomplete. */
-async function abortAfterFlush(problem: Problem): Promise<never> {
+export async function abortAfterFlush(problem: Problem): Promise<never> {
   await sleep(FLUSH_MS)
   throw problem
 }
@@ -263,7 +162,7 @@ async function* withKeepAlives(events: AsyncGenerator<Chunk, void>, isIdle: bool
  * Returns the media type for server-sent events or JSON lines that the `Accept` header prefers, or `undefined` if it
  * lists neither.
  */
-function preferredStreamType(accept: string): string | undefined {
+export function preferredStreamType(accept: string): string | undefined {
   const named = accept.toLowerCase().matchAll(/(text\/event-stream|application\/(?:x-ndjson|jsonl))\b([^,]*)/g)
   const rated = [...named].map(([, type, rest = '']) => ({ type, q: Number(/q=([\d.]+)/.exec(rest)?.[1] ?? 1) }))
   return rated.filter(({ q }) => q > 0).sort((a, b) => b.q - a.q)[0]?.type

@@ -1,0 +1,168 @@
+/**
+ * One call that many viewers read, and that is repeated after a temporary failure. A feed keeps only its latest item, so
+ * a new viewer starts with that item, and a slow viewer skips items. The call belongs to no viewer: it has its own
+ * signal, responder and async context.
+ */
+import { isRpcError } from '../../base/errors.js'
+import type { ShoalNode } from '../../index.js'
+import type { ReplyMetadata } from '../../rpc/public.js'
+import type { Route } from '../routes.js'
+import type { PlannedCall } from '../transfer.js'
+import { eventFormat, isTemporary } from './event-source.js'
+import { type LastStep, OpenStream } from './open-stream.js'
+import { Responder, type ResponderContext } from './responder.js'
+import { hasHead } from './set-response.js'
+import { JSON_LINES } from './stream-format.js'
+import { FIRST_ITEM_WAIT_MS, KEEP_ALIVE_MS } from './stream-replies.js'
+
+/** The backoff before each attempt to reopen a feed. If no attempt brings an item, the viewers get the error. */
+const BACKOFFS_MS = [250, 500, 1_000, 2_000, 3_000, 3_000, 3_000, 3_000]
+
+/** The metrics of one route. */
+export interface FeedCounts {
+  calls: number
+  viewers: number
+  readonly attributes: Record<string, string>
+}
+
+interface FeedOptions {
+  readonly node: ShoalNode
+  readonly context: ResponderContext
+  readonly call: PlannedCall
+  readonly isEvents: boolean
+  readonly counts: FeedCounts
+  /** Called once, when the feed has ended or its last viewer has left. */
+  readonly onClose: () => void
+}
+
+interface Viewer {
+  /** The feed has a new item, has ended, or needs a keep-alive. */
+  wake(): void
+}
+
+export class SharedFeed {
+  readonly route: Route
+  readonly isEvents: boolean
+  /** Resolves when the response headers are due. */
+  readonly started: Promise<unknown>
+  /** The latest item, encoded. */
+  latest: Buffer | undefined
+  /** Set when the feed has ended. */
+  last: LastStep | undefined
+  readonly #options: FeedOptions
+  readonly #viewers = new Set<Viewer>()
+  readonly #closed = new AbortController()
+  /** The number of failed calls since the latest item. */
+  #failures = 0
+  #start = (): void => {}
+  #isWaking = false
+  #wokenAt: number
+
+  constructor(options: FeedOptions) {
+    this.#options = options
+    this.route = options.call.route
+    this.isEvents = options.isEvents
+    this.#wokenAt = options.node.clock.now()
+    this.started = new Promise<void>((resolve) => {
+      this.#start = resolve
+    })
+    options.counts.calls++
+    void this.#runTimers()
+    void this.#run()
+  }
+
+  /** While the call is being repeated, the latest item may be out of date. */
+  get isReopening(): boolean {
+    return this.#failures > 0
+  }
+
+  add(viewer: Viewer): void {
+    this.#viewers.add(viewer)
+    this.#options.counts.viewers++
+  }
+
+  remove(viewer: Viewer): void {
+    if (!this.#viewers.delete(viewer)) return
+    this.#options.counts.viewers--
+    if (this.#viewers.size === 0) this.#close()
+  }
+
+  async #run(): Promise<void> {
+    const { signal } = this.#closed
+    const errors = new Responder(this.#options.context, this.route, { signal, header: () => undefined })
+    errors.isCalled = true
+    while (this.last === undefined) {
+      const last = await this.#read(errors)
+      if (last.kind === 'failed' && last.error !== undefined) errors.report(last.error, last.problem)
+      const backoffMs = this.#mayRepeat(last) ? BACKOFFS_MS[this.#failures++] : undefined
+      if (backoffMs === undefined || !(await this.#sleep(backoffMs))) this.last = last
+    }
+    this.#close()
+    this.#wakeViewers()
+  }
+
+  /** Makes the call, and reads it to its end. Never rejects. */
+  async #read(errors: Responder): Promise<LastStep> {
+    const { node, call } = this.#options
+    const options = { ...call.options, signal: this.#closed.signal, onReplyMetadata: this.#handleMetadata }
+    const format = this.isEvents ? eventFormat(this.route, false) : JSON_LINES
+    let stream: OpenStream | undefined
+    try {
+      stream = new OpenStream(node, { ...call, options }, errors)
+      let step = await stream.next()
+      for (; step.kind === 'item'; step = await stream.next()) {
+        this.latest = Buffer.from(format.item(step.item))
+        this.#failures = 0
+        this.#start()
+        this.#wakeViewers()
+      }
+      return step
+    } catch (error) {
+      return { kind: 'failed', problem: await errors.problemOf(error), error }
+    } finally {
+      stream?.cancel()
+    }
+  }
+
+  /** A typed error is meant for the viewers, even if the route gives it the status of a temporary failure. */
+  #mayRepeat(last: LastStep): boolean {
+    if (last.kind !== 'failed' || this.latest === undefined) return false
+    const isTyped = Object.values(this.route.contract.errors).some((declared) => isRpcError(last.error, declared))
+    return !isTyped && isTemporary(this.route, last.problem, last.error)
+  }
+
+  readonly #handleMetadata = (entries: ReplyMetadata): void => {
+    if (!hasHead(entries)) return
+    this.#options.context.reportFault(this.route, 'shared', 'is shared, so setResponse has no effect; remove that call')
+  }
+
+  /** Waits for the end of this turn, so that a gateway which has fallen behind sends only the latest of its items. */
+  #wakeViewers(): void {
+    this.#wokenAt = this.#options.node.clock.now()
+    if (this.#isWaking) return
+    this.#isWaking = true
+    setImmediate(() => {
+      this.#isWaking = false
+      for (const viewer of this.#viewers) viewer.wake()
+    })
+  }
+
+  /** Starts the responses if the first item is late, and then triggers the keep-alives. */
+  async #runTimers(): Promise<void> {
+    if (await this.#sleep(FIRST_ITEM_WAIT_MS)) this.#start()
+    const leftMs = (): number => Math.max(0, this.#wokenAt + KEEP_ALIVE_MS - this.#options.node.clock.now())
+    while (this.isEvents && (await this.#sleep(leftMs()))) if (leftMs() === 0) this.#wakeViewers()
+  }
+
+  #close(): void {
+    if (this.#closed.signal.aborted) return
+    this.#options.counts.calls--
+    this.#options.onClose()
+    this.#closed.abort()
+    this.#start()
+  }
+
+  #sleep(ms: number): Promise<boolean> {
+    return this.#options.node.clock.sleep(Math.ceil(ms), { signal: this.#closed.signal })
+  }
+}

@@ -1,0 +1,93 @@
+/** Serves the routes with `shared: true`. All viewers that would make the same call read one feed. */
+import { serialize } from 'node:v8'
+import { inIsolatedContext } from '../../base/async-context.js'
+import { tryOrUndefined } from '../../base/errors.js'
+import type { ShoalNode } from '../../index.js'
+import type { Inbound } from '../adapters/inbound.js'
+import type { Route } from '../routes.js'
+import type { PlannedCall } from '../transfer.js'
+import { EVENTS, FINAL_ID, isEventSource, isTemporary, LAST_EVENT_ID } from './event-source.js'
+import { FeedViewer } from './feed-viewer.js'
+import { type Reply, rawHeaders } from './replies.js'
+import type { ResponderContext } from './responder.js'
+import { type FeedCounts, SharedFeed } from './shared-feed.js'
+import { LINES, preferredStreamType, STREAM_HEADERS } from './stream-replies.js'
+
+export class SharedReplies {
+  readonly #node: ShoalNode
+  readonly #context: ResponderContext
+  /** Each feed has at least one viewer, so the server's connections bound this table. */
+  readonly #feeds = new Map<string, SharedFeed>()
+
+  constructor(node: ShoalNode, context: ResponderContext) {
+    this.#node = node
+    this.#context = context
+  }
+
+  /** Rejects if the feed fails before the response headers are due, unless an `EventSource` should reconnect. */
+  async reply(request: Inbound, call: PlannedCall): Promise<Reply> {
+    const { route } = call
+    const type = preferredStreamType(request.header('accept') ?? '') ?? LINES
+    const isEvents = type === EVENTS
+    if (isEvents && request.header(LAST_EVENT_ID) === FINAL_ID)
+      return { status: 204, headers: { 'cache-control': 'no-store' } }
+    const feed = this.#feedOf(call, isEvents)
+    const viewer = new FeedViewer(feed, request)
+    await feed.started
+    const failure = feed.latest === undefined && feed.last?.kind === 'failed' ? feed.last : undefined
+    if (failure !== undefined && !(isEventSource(request) && isTemporary(route, failure.problem, failure.error))) {
+      viewer.cancel()
+      throw failure.error ?? failure.problem
+    }
+    const headers = { ...rawHeaders(type), ...STREAM_HEADERS }
+    return { status: route.status ?? 200, headers, chunks: viewer.chunks(), cancel: viewer.cancel, viewer }
+  }
+
+  /** A new feed gets only what its key contains, so nothing else of its first viewer can reach the other viewers. */
+  #feedOf({ route, args, options }: PlannedCall, isEvents: boolean): SharedFeed {
+    const { traceparent, tracestate, ...headers } = (options.headers ?? {}) as Record<string, string>
+    // JSON would give some different inputs the same key, such as two sets.
+    const key = serialize([route.route, args, Object.entries(headers).sort(), isEvents]).toString('latin1')
+    return (
+      this.#feeds.get(key) ?? this.#open(key, { route, args, options: { headers, retry: options.retry } }, isEvents)
+    )
+  }
+
+  #open(key: string, call: PlannedCall, isEvents: boolean): SharedFeed {
+    const node = this.#node
+    const counts = countsOf(node, call.route)
+    const onClose = (): void => void this.#feeds.delete(key)
+    const feed = inIsolatedContext(
+      () => new SharedFeed({ node, context: this.#context, call, isEvents, counts, onClose }),
+    )
+    this.#feeds.set(key, feed)
+    return feed
+  }
+}
+
+const METRICS = [
+  ['calls', 'Open calls that the viewers of a shared HTTP route read.'],
+  ['viewers', 'Open responses of a shared HTTP route.'],
+] as const
+
+/** A node accepts each metric only once, so all its gateways count together. */
+const countsByNode = new WeakMap<ShoalNode, Map<string, FeedCounts>>()
+
+function countsOf(node: ShoalNode, { name, contract, method }: Route): FeedCounts {
+  const byRoute = countsByNode.get(node) ?? addMetrics(node)
+  const attributes = { 'shoal.service': contract.name, 'shoal.method': method }
+  const counts = byRoute.get(name) ?? { calls: 0, viewers: 0, attributes }
+  byRoute.set(name, counts)
+  return counts
+}
+
+function addMetrics(node: ShoalNode): Map<string, FeedCounts> {
+  const byRoute = new Map<string, FeedCounts>()
+  countsByNode.set(node, byRoute)
+  for (const [field, about] of METRICS) {
+    const read = () => [...byRoute.values()].map((counts) => ({ value: counts[field], attributes: counts.attributes }))
+    // A second copy of this module finds the names taken, which must not fail its requests.
+    tryOrUndefined(() => node.measure({ name: `shoal.http.shared.${field}`, kind: 'gauge', about, read }))
+  }
+  return byRoute
+}
