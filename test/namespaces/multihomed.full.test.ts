@@ -117,7 +117,7 @@ describe.skipIf(networkMissing('ss') !== undefined).concurrent('on hosts with se
     }),
   )
 
-  it('doctor names the nodes that advertise the same address, and does not report blocked UDP', () =>
+  it('doctor names the nodes that advertise the same address, and gives no firewall advice', () =>
     MultihomedHosts.use(3, DOCKER_BRIDGE, async (hosts) => {
       // The address is configured, so that the nodes do not move while doctor runs.
       await Promise.all([1, 2].map((host) => hosts.start(host, { advertise: '172.18.0.3', seeds: PRIVATE })))
@@ -133,7 +133,7 @@ describe.skipIf(networkMissing('ss') !== undefined).concurrent('on hosts with se
         expect(lines.map((line) => JSON.parse(line))).toContainEqual(
           expect.objectContaining({ check: 'addresses', ok: false, text }),
         )
-        expect(lines.join('\n')).not.toMatch(/firewall|allow (it|UDP)/i)
+        expect(lines.join('\n')).not.toMatch(/firewall|allow (it|TCP|UDP)/i)
       }
     }))
 

@@ -81,7 +81,9 @@ export function addressFindings(snapshot: Snapshot, cluster: string): Finding[] 
   const { probes, members, justCrashed } = snapshot
   const onNetwork = probes.filter(({ address, error }) => error === undefined && !isLoopback(address))
   const isMultiHost = onNetwork.some(({ isOnThisMachine }) => isOnThisMachine !== true)
+  const sharedAddresses = sharingAnAddress(snapshot).map(([first]) => first?.address)
   const unreachable = probes
+    .filter(({ address }) => !sharedAddresses.includes(address))
     .filter((probe) => !(isMultiHost && isLoopback(probe.address)) && !lacksDescriptors(probe))
     .filter(({ address }) => !justCrashed.some((member) => member.address === address))
     .flatMap((probe) => unreachableProblem(probe, snapshot, cluster) ?? [])
@@ -114,7 +116,7 @@ export function addressFindings(snapshot: Snapshot, cluster: string): Finding[] 
 }
 
 /** Only nodes that have answered count, because a node that has crashed is still listed beside its successor. */
-function sharingAnAddress({ answered }: Snapshot): Member[][] {
+export function sharingAnAddress({ answered }: Snapshot): Member[][] {
   const nodes = answered.flatMap(({ own }) => (own === undefined || isLoopback(own.address) ? [] : [own]))
   return splitBy(nodes, ({ address }) => address).filter((group) => group.length > 1)
 }

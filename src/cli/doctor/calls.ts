@@ -4,6 +4,7 @@
  */
 import { splitBy } from '../../base/group-by.js'
 import { isBuiltIn } from '../../base/names.js'
+import { sharingAnAddress } from './addresses.js'
 import { type Claim, passed } from './coverage.js'
 import { failingCallProblems } from './failing-calls.js'
 import { type Finding, formatSpan, type Problem, quoteNames, toFindings } from './finding.js'
@@ -99,6 +100,8 @@ function hasInvalidCertificate({ name, reason }: NodeFailure, snapshot: Snapshot
 function unreachableProblem(unreachable: NodeFailure, snapshot: Snapshot): Problem | undefined {
   const { name, address, code, message, reason } = unreachable
   if (hasInvalidCertificate(unreachable, snapshot) || reason === CLIENT_CERT_REJECTED) return undefined
+  // The `addresses` check gives the remedy for a shared address.
+  if (sharingAnAddress(snapshot).some((nodes) => nodes.some((node) => node.name === name))) return undefined
   if (code === 'DEADLINE_EXCEEDED')
     return {
       text: `'${name}' did not answer a call at ${address} in time: check whether its event loop is blocked, and whether this TCP port is reachable`,
