@@ -1,4 +1,4 @@
-/** docs/reference/add-ons.md lists exactly the options that the add-ons accept. */
+/** The reference lists exactly the options that the add-ons accept. */
 import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
 import { createGateway, setResponse } from '../../src/http/index.js'
@@ -8,7 +8,9 @@ import { ShoalClient, ShoalServer } from '../../src/nestjs/index.js'
 import { cronCoordinator, keepOne, runOnce } from '../../src/once/index.js'
 import { createAdapter } from '../../src/socket-io/index.js'
 
-const PAGE = readFileSync(new URL('../../docs/reference/add-ons.md', import.meta.url), 'utf8')
+const PAGE = ['add-ons', 'keyed-state']
+  .map((name) => readFileSync(new URL(`../../docs/reference/${name}.md`, import.meta.url), 'utf8'))
+  .join('\n')
 /** Each function rejects an unknown option before it uses the node. */
 const NO_NODE = undefined as unknown as ShoalNode
 /** These options are accepted, but the manual uses their current names. */
@@ -38,7 +40,7 @@ async function acceptedOptions(passUnknownOption: () => unknown): Promise<string
 
 describe('the reference of the add-ons', () => {
   it.each<[string, () => unknown]>([
-    ['keyedState', () => keyedState(NO_NODE, UNKNOWN, UNKNOWN)],
+    ['keyedState', () => keyedState({ provide() {} } as never, defineService('a', { version: '1.0.0' }, {}), UNKNOWN)],
     ['runOnce', () => runOnce(NO_NODE, 'id', () => {}, UNKNOWN)],
     ['cronCoordinator', () => cronCoordinator(NO_NODE, UNKNOWN)],
     ['keepOne', () => keepOne(NO_NODE, 'name', () => {}, UNKNOWN)],
