@@ -7,7 +7,8 @@
  * The rule: only addresses that have answered count. These are the members on other hosts that have answered at their
  * advertised addresses or, if there are none, the seeds through which this node has joined. If no route to them uses
  * the advertised address, and no member on another host answers a ping, the node moves. An address that has worked once
- * is not tested again. A join from outside does not count, or a stray node could move a seed.
+ * is not tested again. A node moves only if the route to its own seeds avoids the advertised address too, so a stray
+ * node that joins from another network moves nobody.
  */
 import { formatHostPort, type HostPort, tryParseHostPort } from '../../base/address.js'
 import { BoundedMap } from '../../base/bounded-map.js'
@@ -34,6 +35,7 @@ export class AddressTrial {
   readonly #seeds = new BoundedMap<string, HostPort>(SEEDS_MAX)
   #confirmed: string | undefined
   #failures = 0
+  #hadSuspect = false
 
   constructor(options: TrialOptions) {
     this.#options = options
@@ -59,6 +61,7 @@ export class AddressTrial {
       if (routed === own || awaitsProbe) return own
     }
     if (routed === undefined) return undefined
+    if (routed !== own && !(await this.#hasJoinedElsewhere(own))) return undefined
     if (routed === own || (await pingAny(() => this.#remote(history)))) {
       this.#confirm(own)
       return undefined
@@ -70,6 +73,7 @@ export class AddressTrial {
   #confirm(own: string): void {
     this.#confirmed = own
     this.#failures = 0
+    this.#hadSuspect = false
     this.#seeds.clear()
   }
 
@@ -81,8 +85,9 @@ export class AddressTrial {
     const reached = this.#reached(history)
     if (reached.length > 0) return reached.some(isAlive)
     this.#failures++
-    const hasSuspect = this.#options.peers().some(({ state, busy }) => state === 'suspect' && !busy)
-    return this.#failures >= FAILED_TESTS && hasSuspect
+    // A suspect may be declared dead before the last test.
+    this.#hadSuspect ||= this.#options.peers().some(({ state, busy }) => state === 'suspect' && !busy)
+    return this.#failures >= FAILED_TESTS && this.#hadSuspect
   }
 
   /** Returns this host's address on the route to the members that have answered, or else to the seeds. */
@@ -90,6 +95,13 @@ export class AddressTrial {
     const members = this.#reached(history).map(hostOf)
     const seeds = this.seeds.map(({ host }) => host).filter((host) => isRemote(host, history))
     return this.#options.routedAddress(own, members.length > 0 ? members : seeds)
+  }
+
+  /** Unless the seeds also lead to another address, the members may be stray nodes, or UDP may merely be blocked. */
+  async #hasJoinedElsewhere(own: string): Promise<boolean> {
+    const seeds = this.seeds.map(({ host }) => host).filter((host) => host !== own)
+    const routed = await this.#options.routedAddress(own, seeds)
+    return routed !== undefined && routed !== own
   }
 
   #remote(history: HostHistory): readonly Member[] {

@@ -40,10 +40,9 @@ it.each([
 it.each([
   ['10.0.0.0/8:7946', 'several interfaces are in the network 10.0.0.0/8 (10.0.0.7 on eth1, 10.42.0.1 on cni0)'],
   ['192.168.0.0/16:7946', 'no address in the network 192.168.0.0/16'],
-  ...['10.0.0.0/33:1', '10.0.0.0:7946/16', 'fd00::/8:7946', '[fd00::]/8:7946', 'eth1/16:7946'].map((text) => [
-    text,
-    'is not a network with a port',
-  ]),
+  ...['10.0.0.0/33:1', '010.0.0.0/8', '10.0.0.0:7946/16', 'fd00::/8:7946', '[fd00::]/8:7946', 'eth1/16:7946'].map(
+    (text) => [text, 'is not a network with a port'],
+  ),
 ])('%s is rejected', async (text, message) => {
   await expect(resolve(text)).rejects.toThrow(message)
 })
