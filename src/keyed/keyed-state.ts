@@ -76,6 +76,12 @@ const keyRule = mustBe(
   'pass the routing key of the call',
 )
 
+/** Like the form with `store`, but with your own `load` and `save`, and without migrations, alarms and deletion. */
+export function keyedState<State, Key extends string | number = string>(
+  node: ShoalNode,
+  service: Contract,
+  options: KeyedLoadSaveOptions<State, Key>,
+): KeyedState<State, Key>
 /**
  * Caches the stored state of the keys that `service` routes to this node, and lets waiting updates share one save. The
  * compare-and-set of the store orders the updates, so they stay correct while two nodes serve the same key. Remove a key
@@ -93,6 +99,7 @@ export function keyedState<State>(
   service: Contract,
   options: KeyedStoreOptions<State>,
 ): KeyedStoreState<State>
+// This signature is repeated, because calls use the first match, but `Parameters` and `ReturnType` use the last overload.
 /** Like the form with `store`, but with your own `load` and `save`, and without migrations, alarms and deletion. */
 export function keyedState<State, Key extends string | number = string>(
   node: ShoalNode,

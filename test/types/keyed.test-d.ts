@@ -1,0 +1,56 @@
+/** Checked by `tsc --noEmit`: the two forms of `keyedState`, the names of alarms, and the result of migrations. */
+import { expectTypeOf } from 'vitest'
+import type { Contract, ShoalNode } from '../../src/index.js'
+import {
+  type KeyedState,
+  type KeyedStateOptions,
+  type KeyedStore,
+  type KeyedStoreState,
+  keyedState,
+  withAlarms,
+} from '../../src/keyed/index.js'
+
+interface Lot {
+  price: number
+  $alarms?: { close?: number; mail?: number }
+}
+declare const node: ShoalNode
+declare const service: Contract
+declare const store: KeyedStore
+declare const lot: Lot
+
+const lots = keyedState<Lot>(node, service, {
+  store,
+  migrations: [(text: string) => Number(text), (price: number) => ({ price })],
+  alarms: {
+    close: (id) => lots.delete(id),
+    mail(id, state, { update }) {
+      expectTypeOf({ id, state }).toEqualTypeOf<{ id: string; state: Lot }>()
+      expectTypeOf(update((old) => withAlarms(old, { mail: undefined }))).resolves.toEqualTypeOf<Lot | undefined>()
+    },
+  },
+})
+expectTypeOf(lots).toEqualTypeOf<KeyedStoreState<Lot>>()
+void (lots satisfies KeyedState<Lot> & KeyedState<Lot, number>)
+
+// @ts-expect-error: the last migration must return the state
+keyedState<Lot>(node, service, { store, migrations: [() => lot, () => 5] })
+// @ts-expect-error: every alarm needs a handler
+keyedState<Lot>(node, service, { store, alarms: { close() {} } })
+// @ts-expect-error: the state has no such alarm
+withAlarms(lot, { email: 0 })
+// @ts-expect-error: a time is a number
+withAlarms(lot, { mail: new Date() })
+// @ts-expect-error: a condition is synchronous
+void lots.delete('k', async () => true)
+
+declare const loadAndSave: KeyedStateOptions<Lot, number>
+expectTypeOf(keyedState(node, service, loadAndSave)).toEqualTypeOf<KeyedState<Lot, number>>()
+expectTypeOf<ReturnType<typeof keyedState<Lot>>>().toEqualTypeOf<KeyedState<Lot>>()
+
+// As at runtime, `load` and `save` take precedence over a member named `store`.
+declare const repository: KeyedStateOptions<Lot> & { store: KeyedStore }
+expectTypeOf(keyedState(node, service, repository)).toEqualTypeOf<KeyedState<Lot>>()
+
+// Untyped options, as from a JavaScript module, also select the form with `load` and `save`.
+expectTypeOf(keyedState<Lot>(node, service, JSON.parse('{}'))).toEqualTypeOf<KeyedState<Lot>>()
