@@ -36,8 +36,7 @@ export class AlarmRunner<State> {
       const state = await table.open(task.key).read(clock.now(), 0)
       return state !== undefined && this.#isDue(state) ? await this.#call(task, state, signal) : 'not-due'
     } catch (error) {
-      const isReported = signal.aborted || (error instanceof RpcError && error.method === 'keyedState')
-      if (!isReported) this.#report('failed, and will run again', error)
+      if (!signal.aborted && !isStoreFailure(error)) this.#report('failed, and will run again', error)
       return 'failed'
     } finally {
       monitor.runningAlarms.delete(id)
@@ -77,4 +76,10 @@ export class AlarmRunner<State> {
   #report(what: string, cause?: unknown): void {
     this.#options.monitor.report('alarm-failed', `the alarm '${this.#options.name}' ${what}`, cause)
   }
+}
+
+/** A failed query and an unreadable row have faults of their own. */
+function isStoreFailure(error: unknown): boolean {
+  if (!(error instanceof RpcError) || error.method !== 'keyedState') return false
+  return error.code === 'UNAVAILABLE' || error.code === 'CONNECTION_LOST'
 }

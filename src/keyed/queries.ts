@@ -99,6 +99,7 @@ export class Queries {
       return { type: 'conflict' }
     }
     const remedy = 'return 1 or true if the row was stored, and 0 or false after a conflict'
+    this.#options.monitor.report('store-failed', `the store's save has an invalid result; ${remedy}`)
     return this.failedSave(invalidInput(`save returned ${describe(result)}; ${remedy}`), 'invalid')
   }
 }
