@@ -46,5 +46,7 @@ function frozenRow<State>(row: Stored<State>): Stored<State> {
 function isSpreadJson(result: unknown, before: unknown): boolean {
   if (typeof before !== 'string' || typeof result !== 'object' || result === null) return false
   const characters = Object.values(result).filter((value) => typeof value === 'string' && /^.$/su.test(value))
-  return characters.join('').includes(before) && tryOrUndefined(() => typeof JSON.parse(before)) === 'object'
+  if (!characters.join('').includes(before)) return false
+  const parsed: unknown = tryOrUndefined(() => JSON.parse(before))
+  return typeof parsed === 'object' && parsed !== null
 }

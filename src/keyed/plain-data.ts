@@ -1,6 +1,8 @@
 /** Makes state immutable, so that all readers can share it, and a rejected change leaves no trace in it. */
 import { invalidInput } from '../base/errors.js'
 
+type Format = 'plain' | 'json'
+
 /** A constructor that returns its argument lets a subclass add a private field to that object. */
 class Stamp {
   constructor(value: object) {
@@ -11,10 +13,15 @@ class Stamp {
 
 /** Marks a copy. `Object.isFrozen` says nothing about children, and a WeakSet with millions of objects stalls V8. */
 class DeeplyFrozen extends Stamp {
-  readonly #mark = true
+  readonly #format: Format
 
-  static has(value: object): boolean {
-    return #mark in value && value.#mark
+  constructor(value: object, format: Format) {
+    super(value)
+    this.#format = format
+  }
+
+  static has(value: object, format: Format): boolean {
+    return #format in value && value.#format === format
   }
 }
 
@@ -23,14 +30,14 @@ class DeeplyFrozen extends Stamp {
  * because it can belong to a local caller. Throws INVALID_ARGUMENT for anything but plain data. The format
  * `json` also refuses a bigint, and `undefined` in an array.
  */
-export function frozenCopy<State>(state: State, format?: 'json'): State {
+export function frozenCopy<State>(state: State, format: Format = 'plain'): State {
   const ancestors: object[] = []
   const path: (string | number)[] = []
   const refusal = (problem: string): Error => invalidInput(`state must be plain data, but ${path.join('.')} ${problem}`)
 
   function copy(value: unknown, name: string | number): unknown {
     const isNotJson = typeof value === 'bigint' || (value === undefined && typeof name === 'number')
-    if (isFrozenData(value) && !(format === 'json' && isNotJson)) return value
+    if (isFrozenData(value, format) && !(format === 'json' && isNotJson)) return value
     path.push(name)
     if (value === undefined) throw refusal('is undefined, which JSON stores as null in an array; use null')
     if (typeof value === 'bigint') throw refusal('is a bigint, which JSON cannot store; use a string or a number')
@@ -38,7 +45,7 @@ export function frozenCopy<State>(state: State, format?: 'json'): State {
     if (typeof value !== 'object' || value === null) throw refusal(`is a ${typeof value}; remove it`)
     if (ancestors.includes(value)) throw refusal('is a circular reference; store an ID instead')
     ancestors.push(value)
-    const result = Object.freeze(new DeeplyFrozen(copyChildren(value)))
+    const result = Object.freeze(new DeeplyFrozen(copyChildren(value), format))
     ancestors.pop()
     path.pop()
     return result
@@ -65,8 +72,8 @@ export function isPlainObject(value: unknown): value is Record<string, unknown> 
   return prototype === null || Object.getPrototypeOf(prototype) === null
 }
 
-function isFrozenData(value: unknown): boolean {
+function isFrozenData(value: unknown, format: Format): boolean {
   if (typeof value === 'number') return Number.isFinite(value)
-  if (typeof value === 'object') return value === null || DeeplyFrozen.has(value)
+  if (typeof value === 'object') return value === null || DeeplyFrozen.has(value, format)
   return typeof value !== 'function' && typeof value !== 'symbol'
 }
