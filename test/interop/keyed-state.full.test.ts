@@ -1,12 +1,13 @@
-/** `shoal/keyed` with the SQL of its guide on PostgreSQL, and with a caller that runs 1.5.0. */
-import pg from 'pg'
+/** `shoal/keyed` with the SQL of its guide on PostgreSQL, with a table that 1.6.0 wrote, and with a caller that runs 1.5.0. */
+import type { Pool } from 'pg'
 import { expect, it, onTestFinished } from 'vitest'
 import { createNode, type ShoalNode } from '../../src/index.js'
-import { keyedState } from '../../src/keyed/index.js'
+import { type KeyedLoadSaveOptions, keyedState, postgresStore, withAlarms } from '../../src/keyed/index.js'
 import { append, type List, Lists } from '../support/add-ons/keyed-scene.js'
 import { freshDatabase, POSTGRES_MISSING } from '../support/docs/postgres.js'
+import { openPool } from '../support/docs/postgres-pool.js'
 import { recipeText, runRecipe } from '../support/docs/recipe.js'
-import { importRelease, isInHistory } from '../support/package/released-versions.js'
+import { importRelease, importReleaseWithKeyed, isInHistory } from '../support/package/released-versions.js'
 
 async function startNode(create: typeof createNode = createNode, seeds: string[] = []): Promise<ShoalNode> {
   const node = await create({ defaults: '1.5', cluster: 'shop', bind: '127.0.0.1:0', seeds })
@@ -17,9 +18,7 @@ async function startNode(create: typeof createNode = createNode, seeds: string[]
 it.skipIf(POSTGRES_MISSING)(
   "the guide's SQL refuses a repeated save, and orders the updates of two nodes",
   async () => {
-    // The database can be dropped while a connection is still closing.
-    const pool = new pg.Pool({ connectionString: await freshDatabase() }).on('error', () => {})
-    onTestFinished(() => pool.end())
+    const pool = openPool(await freshDatabase())
     await pool.query(recipeText('../reference/keyed-state', 'CREATE TABLE'))
     const store = runRecipe('../reference/keyed-state', 'function lotStore', 'lotStore(pool)', { pool })
     let previous: unknown
@@ -38,6 +37,67 @@ it.skipIf(POSTGRES_MISSING)(
     await Promise.all(writers)
     const { state, version } = await store.load('k')
     expect([new Set(state).size, version]).toEqual([100, 100])
+  },
+)
+
+interface Lot {
+  readonly bids: List
+  readonly $alarms?: { close?: number }
+}
+
+/** Creates the table that the manual of 1.6.0 gave, and returns its `load` and `save`. */
+async function createReleasedTable(pool: Pool): Promise<KeyedLoadSaveOptions<Lot>> {
+  await pool.query('CREATE TABLE lots (id text PRIMARY KEY, state jsonb NOT NULL, version integer NOT NULL)')
+  return {
+    timeout: 60_000,
+    load: async (id) => (await pool.query('SELECT state, version FROM lots WHERE id = $1', [id])).rows[0],
+    async save(id, next, previous) {
+      const sql = previous
+        ? 'UPDATE lots SET state = $2, version = $3 WHERE id = $1 AND version = $3 - 1'
+        : 'INSERT INTO lots VALUES ($1, $2, $3) ON CONFLICT (id) DO NOTHING'
+      return (await pool.query(sql, [id, JSON.stringify(next.state), next.version])).rowCount
+    },
+  }
+}
+
+function bid(bidder: string): (lot: Lot | undefined) => Lot {
+  return (lot) => ({ ...lot, bids: [...(lot?.bids ?? []), bidder] })
+}
+
+it.skipIf(POSTGRES_MISSING || !isInHistory('1.6.0'))(
+  'postgresStore adopts a table of 1.6.0, and loses no update while both versions write',
+  async () => {
+    const released = await importReleaseWithKeyed('1.6.0')
+    const pool = openPool(await freshDatabase())
+    const oldNode = await startNode(released.createNode)
+    const oldLots = released.keyedState<Lot>(oldNode, Lists, await createReleasedTable(pool))
+    for (const key of ['lamp', 'vase', 'shared']) await oldLots.update(key, bid('é😀'))
+
+    const store = postgresStore(pool, 'lots')
+    await expect(store.load('lamp')).rejects.toThrow('is not set up')
+    await pool.query(store.schema)
+    const node = await startNode()
+    const lots = keyedState<Lot>(node, Lists, {
+      store,
+      timeout: 60_000,
+      alarms: { close: (_id, _lot, { update }) => update((lot) => withAlarms(bid('last')(lot), { close: undefined })) },
+    })
+    const writers = Object.entries({ old: oldLots, new: lots }).map(async ([name, writer]) => {
+      await writer.update(name, bid(name))
+      for (let count = 0; count < 25; count++) await writer.update('shared', bid(`${name} ${count}`))
+    })
+    await Promise.all(writers)
+    expect([await lots.get('old'), await oldLots.get('new')]).toEqual([{ bids: ['old'] }, { bids: ['new'] }])
+    const { bids } = (await lots.get('shared', { maxAge: 0 }))!
+    expect([bids.length, new Set(bids).size]).toEqual([51, 51])
+
+    // 1.6.0 must be gone before the first alarm or deletion.
+    await oldNode.close()
+    await lots.update('lamp', (lot) => withAlarms(lot!, { close: 0 }))
+    await node.provide(Lists, { add: () => [], put: () => [], async *watch() {} })
+    await expect.poll(() => lots.get('lamp'), { timeout: 60_000 }).toMatchObject({ bids: ['é😀', 'last'] })
+    await lots.delete('vase')
+    expect(await store.load('vase')).toEqual({ json: null, version: 2, shape: 0 })
   },
 )
 

@@ -8,6 +8,7 @@ import { bundleRelease, commitOf } from '../../../harness/releases.js'
 import type * as responses from '../../../src/cli/doctor/responses.js'
 import type * as http from '../../../src/http/index.js'
 import type * as current from '../../../src/index.js'
+import type * as keyed from '../../../src/keyed/index.js'
 import type * as nestjs from '../../../src/nestjs/index.js'
 import type * as once from '../../../src/once/index.js'
 import type * as socketIo from '../../../src/socket-io/index.js'
@@ -46,6 +47,11 @@ export function importReleaseWithGateway(release: string): Promise<Shoal & Pick<
 /** Like `importRelease`, with `shoal/nestjs` in the same bundle. The first release does not have that add-on. */
 export function importReleaseWithNest(release: string): Promise<Shoal & typeof nestjs> {
   return importEntryPoints(release, ['src', 'src/nestjs'])
+}
+
+/** Like `importRelease`, with `shoal/keyed` in the same bundle. That add-on exists since 1.6.0. */
+export function importReleaseWithKeyed(release: string): Promise<Shoal & Pick<typeof keyed, 'keyedState'>> {
+  return importEntryPoints(release, ['src', 'src/keyed'])
 }
 
 /** Imports the code with which the CLI of a release reads the responses of nodes. */
