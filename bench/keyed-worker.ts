@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Pool, PoolClient } from 'pg'
 import { serveRequests } from '../harness/serve-requests.js'
 import { createNode, defineService, method } from '../src/index.js'
-import { type KeyedState, keyedState, type Stored } from '../src/keyed/index.js'
+import { type KeyedState, keyedState, postgresStore, type Stored, withAlarms } from '../src/keyed/index.js'
 
 export type Handler = 'keyedState' | 'Map' | 'asyncMap' | 'stateless'
 
@@ -14,6 +14,8 @@ export interface Workload {
   readonly updateEvery?: number
   /** By default, each call picks a random key. */
   readonly usesKeysOnce?: boolean
+  /** The number of concurrent calls. Default 64. */
+  readonly inFlight?: number
 }
 
 interface Turn {
@@ -24,6 +26,7 @@ interface Turn {
 
 interface Document {
   readonly count: number
+  readonly $alarms?: { add?: number }
 }
 
 const IN_FLIGHT = 64
@@ -31,7 +34,7 @@ const POOL_SIZE = 10
 const contract = (name: string, routing: { key?: (key: string) => string }) =>
   defineService(
     name,
-    { version: '1.0.0' },
+    { version: '1.0.0', versions: 'major' },
     { get: method<[key: string], Document | undefined>(routing), add: method<[key: string], number>(routing) },
   )
 const SERVICES = {
@@ -51,6 +54,7 @@ let cached: KeyedState<Document>
 let keys: string[]
 let secondInstance: { stop(): Promise<unknown> }
 let stopMonitor: () => number
+let alarms: { handled: number; firstAt?: number; lastAt: number }
 
 const keysOf = (length: number, prefix = ''): string[] => Array.from({ length }, (_, index) => `${prefix}${index}`)
 const incremented = (document?: Document): Document => ({ ...document, count: (document?.count ?? 0) + 1 })
@@ -67,6 +71,20 @@ function withoutDatabase(maxKeys: number): KeyedState<Document> {
   return keyedState(node, SERVICES.keyedState, { load, save: () => true, maxAge: Number.POSITIVE_INFINITY, maxKeys })
 }
 
+function withPostgresStore(pool: Pool, table: string): KeyedState<Document> {
+  return keyedState<Document>(node, SERVICES.keyedState, {
+    store: postgresStore(pool, table),
+    alarms: {
+      async add(_key, _document, { update }) {
+        alarms.firstAt ??= performance.now()
+        await update((document) => withAlarms(incremented(document), { add: undefined }))
+        alarms.handled++
+        alarms.lastAt = performance.now()
+      },
+    },
+  })
+}
+
 function heapBytes(): number {
   for (let i = 0; i < 4; i++) globalThis.gc?.()
   return process.memoryUsage().heapUsed
@@ -77,7 +95,7 @@ const handlers = {
   cpuUsage: (): NodeJS.CpuUsage => process.cpuUsage(),
 
   /** Provides `keyedState` and `stateless`. The suite inserts all rows in advance. */
-  async serveDatabase(connectionString: string, table: string): Promise<void> {
+  async serveDatabase(connectionString: string, table: string, store: 'postgresStore' | 'hand-written'): Promise<void> {
     // pg requires modules at run time, which fails in an ESM bundle.
     const pg: typeof import('pg') = createRequire(import.meta.url)('pg')
     const pool = new pg.Pool({ connectionString, max: POOL_SIZE })
@@ -85,16 +103,18 @@ const handlers = {
       read: `SELECT state FROM ${table} WHERE id = $1`,
       lock: `SELECT state FROM ${table} WHERE id = $1 FOR UPDATE`,
       write: `UPDATE ${table} SET state = $2 WHERE id = $1`,
-      load: `SELECT state, version FROM ${table} WHERE id = $1`,
-      save: `UPDATE ${table} SET state = $2, version = $3 WHERE id = $1 AND version = $3 - 1`,
+      load: `SELECT state, version::integer FROM ${table} WHERE id = $1`,
+      save: `UPDATE ${table} SET state = $2, version = $3 WHERE id = $1 AND version = $3::bigint - 1`,
     }
     const query = (client: Pool | PoolClient, name: keyof typeof statements, ...values: unknown[]) =>
       client.query<Stored<Document>>({ name, text: statements[name], values })
     await provideKeyed(
-      keyedState<Document>(node, SERVICES.keyedState, {
-        load: async (key) => (await query(pool, 'load', key)).rows[0],
-        save: async (key, { state, version }) => (await query(pool, 'save', key, state, version)).rowCount,
-      }),
+      store === 'postgresStore'
+        ? withPostgresStore(pool, table)
+        : keyedState<Document>(node, SERVICES.keyedState, {
+            load: async (key) => (await query(pool, 'load', key)).rows[0],
+            save: async (key, { state, version }) => (await query(pool, 'save', key, state, version)).rowCount,
+          }),
     )
     await node.provide(SERVICES.stateless, {
       get: async (key) => (await query(pool, 'read', key)).rows[0]?.state,
@@ -113,6 +133,16 @@ const handlers = {
         }
       },
     })
+  },
+
+  resetAlarmProgress(): void {
+    alarms = { handled: 0, lastAt: performance.now() }
+  },
+
+  /** The duration begins with the first alarm, because the wait for a poll would weigh more in a small backlog. */
+  alarmProgress(): { handled: number; durationMs: number; idleMs: number } {
+    const { handled, lastAt, firstAt = lastAt } = alarms
+    return { handled, durationMs: lastAt - firstAt, idleMs: performance.now() - lastAt }
   },
 
   /** Provides `keyedState`, `Map` and `asyncMap` with all keys in memory. Returns the heap bytes of `keyedState`. */
@@ -141,7 +171,7 @@ const handlers = {
   async send(handler: Handler, workload: Workload, ms: number, prefix: string): Promise<Turn> {
     await node.waitForServices([SERVICES[handler]])
     const stub = node.stub(SERVICES[handler])
-    const { updateEvery, usesKeysOnce } = workload
+    const { updateEvery, usesKeysOnce, inFlight = IN_FLIGHT } = workload
     const names = keysOf(workload.keys, prefix)
     const updates: Record<string, number> = {}
     const startedAt = performance.now()
@@ -157,7 +187,7 @@ const handlers = {
         } else if ((await stub.get(key)) === undefined) throw new Error(`the key ${key} has no state`)
       } while (performance.now() - startedAt < ms)
     }
-    await Promise.all(Array.from({ length: IN_FLIGHT }, loop))
+    await Promise.all(Array.from({ length: inFlight }, loop))
     return { calls, perSecond: (1_000 * calls) / (performance.now() - startedAt), updates }
   },
 

@@ -1,18 +1,19 @@
 /**
  * The `keyed` suite. It compares `shoal/keyed` with a stateless handler on PostgreSQL and with a plain `Map`, and
- * measures the cost of many keys. `bench/README.md` describes the method.
+ * measures the cost of `postgresStore`, of many keys and of many alarms. `bench/README.md` describes the method.
  */
 import { randomBytes } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
 import pg from 'pg'
-import type { ManagedProcess } from '../../harness/process.js'
+import { postgresStore } from '../../src/keyed/index.js'
 import type { Handler, KeyedRequests, Workload } from '../keyed-worker.js'
 import { summarize } from '../lib/statistics.js'
 import type { Bench, Sample, Suite } from '../lib/suite.js'
+import { measureBacklogs, type Pair } from './keyed-backlog.js'
 
 const PLANS = {
-  normal: { turnMs: 1_000, warmUpRounds: 2, driverWarmUpMs: 8_000 },
-  quick: { turnMs: 100, warmUpRounds: 1, driverWarmUpMs: 0 },
+  normal: { turnMs: 1_000, warmUpRounds: 2, driverWarmUpMs: 8_000, backlogsMs: 100_000 },
+  quick: { turnMs: 100, warmUpRounds: 1, driverWarmUpMs: 0, backlogsMs: 5_000 },
 }
 /** `target` is the minimum throughput, as a multiple of that of the stateless handler. */
 const WORKLOADS: readonly (Workload & { readonly name: string; readonly target?: number })[] = [
@@ -33,27 +34,26 @@ const DOCUMENT = {
 }
 const FEW_KEYS = 1_000
 const MANY_KEYS = 10_000
-const TARGETS = { mapRatioMin: 0.85, heapRatioMax: 10, blockMsMax: 50 }
-
-interface Pair {
-  readonly server: ManagedProcess<KeyedRequests>
-  readonly caller: ManagedProcess<KeyedRequests>
-}
+const TARGETS = { handWrittenRatioMin: 0.9, mapRatioMin: 0.85, heapRatioMax: 10, blockMsMax: 50 }
 
 export const keyedSuite: Suite = {
   name: 'keyed',
   description: 'shoal/keyed against a plain Map, and against a stateless handler on the PostgreSQL in DATABASE_URL',
   plan: ({ quick, repeats }) => {
-    const { turnMs, warmUpRounds, driverWarmUpMs } = quick ? PLANS.quick : PLANS.normal
+    const { turnMs, warmUpRounds, driverWarmUpMs, backlogsMs } = quick ? PLANS.quick : PLANS.normal
     const workloads = process.env['DATABASE_URL'] ? WORKLOADS.length : 0
     const rounds = warmUpRounds + repeats
-    const ms = (5 + 2 * workloads) * rounds * turnMs + (workloads > 0 ? 2 * driverWarmUpMs : 0)
-    return { steps: (1 + workloads) * rounds + 1, seconds: 10 + ms / 1_000 }
+    const ms = (5 + 3 * workloads) * rounds * turnMs + (workloads > 0 ? 3 * driverWarmUpMs + backlogsMs : 0)
+    const backlogs = workloads > 0 ? 3 : 0
+    return { steps: (1 + workloads) * rounds + 1 + backlogs, seconds: 10 + ms / 1_000 }
   },
   async run(bench) {
-    await withTwoPairs(bench, (few, many) => measureMemory(bench, few, many))
+    await withPairs(bench, 2, (few, many) => measureMemory(bench, few, many))
     const url = process.env['DATABASE_URL']
-    if (url) await withTwoPairs(bench, (keyed, stateless) => measureDatabase(bench, url, keyed, stateless))
+    if (url)
+      await withPairs(bench, 3, (keyed, handWritten, stateless) =>
+        measureDatabase(bench, url, keyed, handWritten, stateless),
+      )
     else
       bench.note('\nPostgreSQL is NOT MEASURED: set DATABASE_URL to a database in which the suite may create a table.')
   },
@@ -125,7 +125,13 @@ async function measureBlock(bench: Bench, { server, caller }: Pair): Promise<voi
   }
 }
 
-async function measureDatabase(bench: Bench, url: string, keyed: Pair, stateless: Pair): Promise<void> {
+async function measureDatabase(
+  bench: Bench,
+  url: string,
+  keyed: Pair,
+  handWritten: Pair,
+  stateless: Pair,
+): Promise<void> {
   const table = `shoal_bench_${randomBytes(8).toString('hex')}`
   const database = new pg.Pool({
     connectionString: url,
@@ -139,8 +145,9 @@ async function measureDatabase(bench: Bench, url: string, keyed: Pair, stateless
     settings.push(`${name} = ${(await database.query(`SHOW ${name}`)).rows[0][name]}`)
   bench.note(`\nPostgreSQL: ${settings.join(', ')}`)
   bench.atEnd(async () => void (await database.query(`DROP TABLE IF EXISTS ${table}`).finally(() => database.end())))
-  await database.query(`CREATE TABLE ${table} (id text PRIMARY KEY, state jsonb NOT NULL, version integer NOT NULL)`)
-  for (const { server } of [keyed, stateless]) await server.request('serveDatabase', url, table)
+  await database.query(postgresStore(database, table).schema)
+  await keyed.server.request('serveDatabase', url, table, 'postgresStore')
+  for (const { server } of [handWritten, stateless]) await server.request('serveDatabase', url, table, 'hand-written')
 
   let turns = 0
   const turnOf =
@@ -153,7 +160,7 @@ async function measureDatabase(bench: Bench, url: string, keyed: Pair, stateless
       await database.query(insert, [prefix, DOCUMENT, workload.keys])
       const { perSecond, updates } = await caller.request('send', handler, workload, ms, prefix)
       const { rows } = await database.query(
-        `SELECT id, state->'count' AS count FROM ${table} WHERE state->'count' <> '0'`,
+        `SELECT id, state->'count' AS count FROM ${table} WHERE state->>'count' <> '0'`,
       )
       if (!isDeepStrictEqual(Object.fromEntries(rows.map(({ id, count }) => [id, count])), updates))
         throw new Error(`the rows differ from the updates that the ${handler} handler acknowledged`)
@@ -162,6 +169,7 @@ async function measureDatabase(bench: Bench, url: string, keyed: Pair, stateless
   // V8 optimizes code by the number of times that it has run, and calls with queries need longer to reach that number.
   const { driverWarmUpMs } = bench.options.quick ? PLANS.quick : PLANS.normal
   await turnOf(keyed, 'keyedState', WARM_UP)(driverWarmUpMs)
+  await turnOf(handWritten, 'keyedState', WARM_UP)(driverWarmUpMs)
   await turnOf(stateless, 'stateless', WARM_UP)(driverWarmUpMs)
   const compare = comparison(
     bench,
@@ -169,8 +177,15 @@ async function measureDatabase(bench: Bench, url: string, keyed: Pair, stateless
     ['keyedState', 'stateless'],
     'higher',
   )
+  const compareStores = comparison(
+    bench,
+    'The same documents in two stores',
+    ['postgresStore', 'hand-written'],
+    'higher',
+  )
   for (const workload of WORKLOADS) {
     const rounds = await alternate(bench, workload.name, {
+      handWritten: turnOf(handWritten, 'keyedState', workload),
       keyed: turnOf(keyed, 'keyedState', workload),
       stateless: turnOf(stateless, 'stateless', workload),
     })
@@ -180,17 +195,24 @@ async function measureDatabase(bench: Bench, url: string, keyed: Pair, stateless
       rounds.map((round) => [round.keyed, round.stateless]),
       workload.target,
     )
+    compareStores(
+      workload.name,
+      'calls/s',
+      rounds.map((round) => [round.keyed, round.handWritten]),
+      TARGETS.handWrittenRatioMin,
+    )
   }
   bench.note('After each turn, the rows held exactly the acknowledged updates.')
+  await measureBacklogs(bench, keyed, database, table)
 }
 
-async function withTwoPairs(bench: Bench, measure: (first: Pair, second: Pair) => Promise<void>): Promise<void> {
+async function withPairs(bench: Bench, count: number, measure: (...pairs: Pair[]) => Promise<void>): Promise<void> {
   const file = await bench.program('keyed-worker')
   const start = async (): Promise<Pair> => {
     const server = bench.owner.fork<KeyedRequests>(file, { name: 'server', execArgv: ['--expose-gc'] })
     return { server, caller: bench.owner.fork(file, { name: 'caller', args: [await server.request('address')] }) }
   }
-  const pairs = await Promise.all([start(), start()])
+  const pairs = await Promise.all(Array.from({ length: count }, start))
   try {
     await Promise.all(pairs.map(({ caller }) => caller.request('address'))) // A caller answers once it has joined.
     await measure(...pairs)

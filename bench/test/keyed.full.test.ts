@@ -27,7 +27,7 @@ it('the keyed suite measures keys in memory without DATABASE_URL, and says what 
   expect(suites[0]?.notes.join()).toContain('NOT MEASURED: set DATABASE_URL')
 })
 
-it('the keyed suite compares both handlers on PostgreSQL, prints its settings and drops the table', async ({
+it('the keyed suite measures handlers, stores and backlogs on PostgreSQL, prints its settings and drops the table', async ({
   skip,
 }) => {
   const url = process.env['TEST_DATABASE_URL'] ?? ''
@@ -38,6 +38,8 @@ it('the keyed suite compares both handlers on PostgreSQL, prints its settings an
   const tables = await listTables()
   const { figures, suites } = await run(url)
   expect(figures.filter(({ column }) => column === 'stateless')).toHaveLength(3)
+  expect(figures.filter(({ column }) => column === 'hand-written')).toHaveLength(3)
+  expect(figures.filter(({ column }) => column === 'duration')).toHaveLength(2)
   expect(suites[0]?.notes.join()).toMatch(/fsync = (on|off), synchronous_commit = \w+/)
   expect(await listTables()).toEqual(tables)
 })
