@@ -7,6 +7,7 @@ import { isBuiltIn } from '../../base/names.js'
 import { measuredOf } from '../service-map/service-graph.js'
 import { type Measured, slowMsOf, summarize } from '../service-map/traffic-summary.js'
 import { type Finding, quoteNames, toFindings } from './finding.js'
+import { slowStore } from './keyed-store.js'
 import { describeSaturation } from './processes.js'
 import { isCallFailure, type Probe, reportOf, type Snapshot, statsOf } from './snapshot.js'
 
@@ -47,9 +48,11 @@ export function slowMethods(served: readonly Measured[], snapshot: Snapshot): st
     const ms = `${own?.isLowerBound ? 'at least ' : ''}${Math.round(slowMsOf(own) ?? 0)}`
     const nodes = [...new Set(measured.map(({ node }) => node))]
     const took = `'${nameOf(measured[0])}' takes ${ms} ms on ${quoteNames(nodes)}, not counting its shoal calls`
-    const text = `${took}: check its handler and what that handler waits for`
+    const store = slowStore(nodes, snapshot)
+    const condition = store === undefined ? '' : 'if this method does not use keyed state, '
+    const text = `${took}: ${condition}check its handler and what that handler waits for`
     const [saturated] = saturatedLoops(nodes, snapshot)
-    return saturated === undefined ? text : `${saturated}. In addition, ${text}`
+    return [saturated, store, text].filter((cause) => cause !== undefined).join('. In addition, ')
   })
 }
 

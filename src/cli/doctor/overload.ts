@@ -3,6 +3,7 @@ import { splitBy } from '../../base/group-by.js'
 import { describeHotKey, findHotKey } from '../hot-key.js'
 import { type Measured, summarize } from '../service-map/traffic-summary.js'
 import { percent, quoteNames } from './finding.js'
+import { slowStore } from './keyed-store.js'
 import { servedCalls, slowMethods } from './latency.js'
 import { lostInstances } from './services.js'
 import type { Snapshot } from './snapshot.js'
@@ -37,12 +38,21 @@ export function overloadCause(
 ): string | undefined {
   const known =
     missingInstances(service, snapshot) ?? dominantClient(service, snapshot) ?? starvedLoop(service, snapshot)
-  return hotKey(service, failingNodes, snapshot, known) ?? known ?? slowHandler(service, snapshot)
+  return (
+    hotKey(service, failingNodes, snapshot, known) ??
+    known ??
+    slowHandler(service, snapshot) ??
+    slowStore(failingNodes, snapshot)
+  )
 }
 
 /** Like `overloadCause`, for calls that time out. */
 export function timeoutCause(service: string, failingNodes: readonly string[], snapshot: Snapshot): string | undefined {
-  return hotKey(service, failingNodes, snapshot) ?? slowMethods(servedCalls(snapshot, service), snapshot)[0]
+  return (
+    hotKey(service, failingNodes, snapshot) ??
+    slowMethods(servedCalls(snapshot, service), snapshot)[0] ??
+    slowStore(failingNodes, snapshot)
+  )
 }
 
 /** Describes the busiest event loop, the handler times and the largest callers, as far as they were measured. */
@@ -66,7 +76,7 @@ export function overloadMeasurements(service: string, snapshot: Snapshot): strin
   return [...loops.slice(0, 1), ...times.slice(0, LISTED_MAX), ...callers.slice(0, LISTED_MAX)]
 }
 
-/** The calls of a popular key pile up in any slowdown, so a `known` cause or a slow dependency is named first. */
+/** The calls of a popular key pile up in any slowdown, so a `known` cause or a slow dependency or store is named first. */
 function hotKey(
   service: string,
   failingNodes: readonly string[],
@@ -80,7 +90,7 @@ function hotKey(
   if (hot === undefined) return undefined
   const text = `${describeHotKey(hot)} of '${service}.${hot.method}' on '${hot.node}'. All calls with one affinity key go to the same instance, so limit or speed up those calls, or split the key`
   const dependencies = servedCalls(snapshot, service).filter(({ row }) => row.to.name !== service)
-  const first = known ?? slowMethods(dependencies, snapshot)[0]
+  const first = known ?? slowMethods(dependencies, snapshot)[0] ?? slowStore([hot.node], snapshot)
   return first === undefined ? text : `${first}. In addition, ${text}`
 }
 
