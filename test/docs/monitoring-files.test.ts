@@ -5,6 +5,7 @@ import { beforeAll, describe, expect, it } from 'vitest'
 import { parse } from 'yaml'
 import { z } from 'zod'
 import { defineService, method } from '../../src/index.js'
+import { keyedState, memoryStore } from '../../src/keyed/index.js'
 import { INSTRUMENTS, prometheusName } from '../../src/metrics/instruments.js'
 import { runOnce } from '../../src/once/index.js'
 import { createTestNetwork } from '../support/nodes/test-network.js'
@@ -43,8 +44,10 @@ beforeAll(async () => {
   for (const name of ['get', 'none']) await net.run(node.callCb('users', name, []).catch(() => {}))
   await net.run(runOnce(node, 'report:1', () => {}))
   await net.run(runOnce(node, 'report:2', () => Promise.reject(new Error('no database'))).catch(() => {}))
+  keyedState(node, Users, { store: memoryStore() })
+  await net.advance(31_000)
   for (const [name, samples] of parseMetrics(node.metrics())) {
-    if (name.startsWith('shoal_once_')) names.add(name)
+    if (/^shoal_(once|keyed)_/.test(name)) names.add(name)
     for (const sample of samples) for (const label of Object.keys(sample.labels)) labels.add(label)
   }
 })
