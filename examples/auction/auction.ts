@@ -1,34 +1,42 @@
-/** An auction process. It keeps the lots that are routed to it in memory, and saves each bid before it accepts the bid. */
-import { keyedState } from '../../src/keyed/index.js'
-import { Auction, type Bid, type Lot, type LotView } from './contract.js'
+/** An auction process. It keeps the lots that are routed to it in memory, saves their bids, and runs their alarms. */
+import { keyedState, postgresStore } from '../../src/keyed/index.js'
+import { Auction, LOTS, type LotView } from './contract.js'
+import { announced, type Lot, NEW_LOT, reopened, sold, withBid } from './lot.js'
 import { startNode } from './node.js'
-import { EmbeddedStore, openPool, sqlStore } from './store.js'
+import { EmbeddedDatabase, openPool, TABLE } from './store.js'
 
-/** Each save writes the whole lot, so the state must stay small. */
-const MAX_BIDS = 1_000
-const NEW_LOT: Lot = { bids: [] }
-
-/** This function runs again after a conflict, so it has no side effects. */
-function withBid(lot: Lot, bid: Bid): Lot {
-  if (lot.bids.some(({ id }) => id === bid.id)) return lot // An earlier attempt has stored this bid.
-  const highest = lot.bids.at(-1)?.price ?? 0
-  if (lot.bids.length >= MAX_BIDS) throw Auction.errors.BID_REJECTED({ highest }, 'This lot is sold.')
-  if (bid.price <= highest) throw Auction.errors.BID_REJECTED({ highest }, `Bid more than $${highest}.`)
-  return { ...lot, bids: [...lot.bids, bid] }
-}
-
-const { DATABASE_URL } = process.env
+const { DATABASE_URL, ROUND_SECONDS } = process.env
 const node = await startNode()
-const store = DATABASE_URL ? sqlStore(openPool(DATABASE_URL)) : node.stub(EmbeddedStore)
-const lots = keyedState<Lot>(node, Auction, { load: (id) => store.load(id), save: (id, next) => store.save(id, next) })
-const viewOf = (lot = NEW_LOT): LotView => ({ ...lot, servedBy: node.name })
+const store = postgresStore(DATABASE_URL ? openPool(DATABASE_URL) : node.stub(EmbeddedDatabase), TABLE)
+// A process that cannot reach the database must fail before any lot is routed to it.
+await store.load(LOTS[0])
+
+const lots = keyedState<Lot>(node, Auction, {
+  store,
+  // Two processes can run the same alarm, so each change checks that its work is still to be done.
+  alarms: {
+    close: (_id, _lot, { update, isDue }) => update((lot) => (isDue(lot) ? sold(lot) : lot)),
+    async announce(id, { round, bids }, { update, isDue }) {
+      const winner = bids.at(-1)
+      // This line stands for an email. A crash can repeat it, so a real sender would deduplicate by lot and round.
+      console.log(`${node.name}: ${winner?.bidder} wins the ${id} for $${winner?.price} in round ${round}`)
+      await update((lot) => (isDue(lot) && lot.round === round ? announced(lot, Date.now()) : lot))
+    },
+    reopen: (_id, _lot, { update, isDue }) => update((lot) => (isDue(lot) ? reopened(lot) : lot)),
+  },
+})
+
+function viewOf({ $alarms, ...lot }: Lot = NEW_LOT): LotView {
+  return { ...lot, closesAt: $alarms.close ?? null, servedBy: node.name }
+}
 
 await node.provide(Auction, {
   get: async ({ lot }) => viewOf(await lots.get(lot)),
   async bid({ lot, ...bid }) {
-    await lots.update(lot, (state = NEW_LOT) => withBid(state, bid))
+    const roundMs = 1_000 * (Number(ROUND_SECONDS) || 40 + 10 * LOTS.indexOf(lot))
+    await lots.update(lot, (state = NEW_LOT) => withBid(state, bid, Date.now(), roundMs))
   },
-  // The feed throws when the lot moves to another process, and the page's EventSource then reconnects.
+  // The feed throws when the lot moves to another process, and the gateway then calls that process.
   async *watch({ lot }) {
     for await (const state of lots.watch(lot)) yield viewOf(state)
   },

@@ -4,15 +4,15 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { LotView } from './contract.js'
 
 const NAMES = ['Ahab', 'Ishmael', 'Nemo', 'Sinbad', 'Calypso']
-/** The bots stop before a lot is sold, so that a person can still bid. */
-const MAX_BIDS = 500
+/** The bots stop this long before a deadline, so that a person can win. */
+const LAST_CALL_MS = 8_000
 
 async function outbid(lotUrl: string): Promise<void> {
   const response = await fetch(lotUrl)
-  const { bids } = (await response.json()) as LotView
-  if (!response.ok || bids.length >= MAX_BIDS) return
+  const { round, bids, closesAt, isSold } = (await response.json()) as LotView
+  if (!response.ok || isSold || (closesAt !== null && closesAt - Date.now() < LAST_CALL_MS)) return
   const bidder = `${NAMES[bids.length % NAMES.length]} (bot)`
-  const body = JSON.stringify({ id: randomUUID(), bidder, price: (bids.at(-1)?.price ?? 0) + randomInt(1, 10) })
+  const body = JSON.stringify({ id: randomUUID(), round, bidder, price: (bids.at(-1)?.price ?? 0) + randomInt(1, 10) })
   await fetch(`${lotUrl}/bids`, { method: 'POST', headers: { 'content-type': 'application/json' }, body })
 }
 

@@ -13,20 +13,36 @@ import {
 export const LOTS = ['anchor', 'compass', 'lantern', 'sextant', 'spyglass', 'wheel'] as const
 
 /** The bidder chooses `id`, which makes a bid safe to send again. */
-export type Bid = { id: string; bidder: string; price: number }
-/** The stored state of a lot. The last bid is the highest. */
-export type Lot = { bids: Bid[] }
-export type LotView = Lot & { servedBy: string }
+export type Bid = { id: string; round: number; bidder: string; price: number }
+export type LotView = {
+  round: number
+  /** The bids of this round. The last bid is the highest. */
+  bids: Bid[]
+  /** The deadline in ms since 1970, from the first bid until the lot is sold. */
+  closesAt: number | null
+  isSold: boolean
+  /** The winning bids of the latest rounds. */
+  winners: Bid[]
+  servedBy: string
+}
 type LotKey = { lot: (typeof LOTS)[number] }
 
 const lotKey = z.object({ lot: z.enum(LOTS) })
 const bid = z.object({
   id: z.uuid(),
-  // A jsonb column cannot store a null character or half of a surrogate pair.
+  round: z.int().min(1),
+  // A winner's name is printed in the terminal, so it must not contain control characters.
   bidder: z.string().regex(/^[^\p{Cc}\p{Cs}]{1,40}$/u, 'A name needs 1 to 40 printable characters.'),
   price: z.int().min(1).max(1_000_000_000),
 })
-const lotView = z.object({ bids: z.array(bid), servedBy: z.string() })
+const lotView = z.object({
+  round: z.int(),
+  bids: z.array(bid),
+  closesAt: z.number().nullable(),
+  isSold: z.boolean(),
+  winners: z.array(bid),
+  servedBy: z.string(),
+})
 /** All calls for one lot go to the same process. */
 const key = ({ lot }: LotKey): string => lot
 
@@ -37,7 +53,7 @@ export const Auction: Contract<
   { BID_REJECTED: ListedError<{ highest: number }> }
 > = defineService(
   'auction',
-  { version: '1.0.0', errors: { BID_REJECTED: z.object({ highest: z.int() }) } },
+  { version: '1.0.0', versions: 'major', errors: { BID_REJECTED: z.object({ highest: z.int() }) } },
   {
     get: method({ http: 'GET /lots/:lot', key, input: lotKey, output: lotView }),
     bid: method({
@@ -47,6 +63,13 @@ export const Auction: Contract<
       input: lotKey.extend(bid.shape),
       output: z.void(),
     }),
-    watch: stream({ http: 'GET /lots/:lot/feed', key, timeout: Infinity, input: lotKey, output: lotView }),
+    watch: stream({
+      http: { route: 'GET /lots/:lot/feed', shared: true },
+      key,
+      timeout: Infinity,
+      window: 1,
+      input: lotKey,
+      output: lotView,
+    }),
   },
 )

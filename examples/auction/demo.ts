@@ -2,9 +2,10 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
+import { postgresStore } from '../../src/keyed/index.js'
 import { keepBidding } from './bots.js'
 import { LOTS } from './contract.js'
-import { CREATE_TABLE, openPool } from './store.js'
+import { openPool, TABLE } from './store.js'
 
 const INSTANCES = 3
 const HELP = `Type a command, and watch the page:
@@ -72,15 +73,13 @@ console.log(`Starting the auction with ${DATABASE_URL ? 'the database in DATABAS
 if (DATABASE_URL) {
   const pool = openPool(DATABASE_URL)
   await pool
-    .query(CREATE_TABLE)
+    .query(postgresStore(pool, TABLE).schema)
     .catch((error) => fail(`${error.message || error.code}. Correct or unset DATABASE_URL.`))
   await pool.end()
 }
 const { address: seed, url } = await start('gateway.ts', 'gateway')
-await Promise.all([
-  ...(DATABASE_URL ? [] : [start('database.ts', 'database', seed)]),
-  ...Array.from({ length: INSTANCES }, () => startAuction(seed)),
-])
+if (!DATABASE_URL) await start('database.ts', 'database', seed)
+await Promise.all(Array.from({ length: INSTANCES }, () => startAuction(seed)))
 if (!process.argv.includes('--no-bots')) for (const lot of LOTS) void keepBidding(`${url}/lots/${lot}`)
 console.log(`\nOpen ${url} in two browser windows.\n\n${HELP}\n`)
 

@@ -17,7 +17,33 @@ function element(tag, ...children) {
 const lots = await (await fetch('lots')).json()
 const selected = lots.find((lot) => location.search === `?${lot}`) ?? lots[0]
 
-function showSummary(parent, { bids, servedBy }) {
+/** The latest view of each card, and of the main panel. */
+const views = new Map()
+
+function statusOf({ isSold, closesAt }) {
+  if (isSold) return 'Sold'
+  if (closesAt === null) return 'Open for bids'
+  const seconds = Math.ceil((closesAt - Date.now()) / 1_000)
+  return seconds > 0 ? `Closes in ${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, '0')}` : 'Closing…'
+}
+
+function showCountdowns() {
+  for (const [parent, view] of views) {
+    const timer = parent.querySelector('[role=timer]')
+    timer.textContent = statusOf(view)
+    timer.classList.toggle('closing', view.closesAt !== null && view.closesAt - Date.now() <= 10_000)
+  }
+}
+
+function showBids(list, bids) {
+  const rows = bids.map((bid) => element('li', element('bdi', bid.bidder), element('b', dollars(bid.price))))
+  list.replaceChildren(...rows.reverse())
+}
+
+function showSummary(parent, view) {
+  const { bids, servedBy } = view
+  views.set(parent, view)
+  showCountdowns()
   parent.querySelector('strong').textContent = dollars(bids.at(-1)?.price ?? 0)
   parent.querySelector('mark').textContent = servedBy
   parent.style.setProperty('--hue', 75 + servedBy.split('-')[1] * 137)
@@ -41,12 +67,17 @@ function watch(lot, card) {
   feed.onmessage = ({ data }) => {
     const view = JSON.parse(data)
     for (const parent of [card, find('main')]) showSummary(parent, view)
-    const rows = view.bids.map((bid) => element('li', element('bdi', bid.bidder), element('b', dollars(bid.price))))
-    find('ol').replaceChildren(...rows.reverse())
+    find('#lot').textContent = `${lot}, round ${view.round}`
+    showBids(find('#bids'), view.bids)
+    showBids(find('#winners'), view.winners)
     find('#connection').textContent = '● Live'
     price.placeholder = (view.bids.at(-1)?.price ?? 0) + 10
   }
-  feed.onerror = () => find('#connection').replaceChildren('○ Reconnecting…')
+  // An EventSource stops reconnecting after an error status, such as a proxy's 502.
+  feed.onerror = () => {
+    const isClosed = feed.readyState === EventSource.CLOSED
+    find('#connection').textContent = isClosed ? '✕ Disconnected. Reload the page.' : '○ Reconnecting…'
+  }
   // A page in the back/forward cache must not keep its connection.
   addEventListener('pagehide', () => feed.close())
   addEventListener('pageshow', ({ persisted }) => persisted && location.reload())
@@ -70,14 +101,17 @@ find('form').onsubmit = async (event) => {
   event.preventDefault()
   find('button').disabled = true
   find('output').value = 'Sending…'
-  const bid = { id: crypto.randomUUID(), bidder: bidder.value, price: Number(price.value || price.placeholder) }
+  const round = views.get(find('main'))?.round ?? 1
+  const bid = { id: crypto.randomUUID(), round, bidder: bidder.value, price: Number(price.value || price.placeholder) }
   find('output').value = await placeBid(bid)
   find('button').disabled = false
   price.value = ''
 }
 
+setInterval(showCountdowns, 250)
 for (const lot of lots) {
-  const card = element('a', element('h2', lot), element('strong', '–'), element('mark', '…'))
+  const timer = find('main [role=timer]').cloneNode()
+  const card = element('a', element('h2', lot), element('strong', '–'), timer, element('mark', '…'))
   card.href = `?${lot}`
   find('nav').append(card)
   if (lot === selected) watch(lot, card)

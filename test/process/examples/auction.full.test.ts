@@ -1,8 +1,11 @@
 /** Runs `examples/auction` with its embedded database, and in Chromium with a PostgreSQL server. */
 import { randomUUID } from 'node:crypto'
+import { createServer } from 'node:http'
 import { isDeepStrictEqual } from 'node:util'
 import { expect, it, onTestFinished } from 'vitest'
 import { type Bid, LOTS } from '../../../examples/auction/contract.js'
+import { NEW_LOT, sold, withBid } from '../../../examples/auction/lot.js'
+import { TABLE } from '../../../examples/auction/store.js'
 import { Browser } from '../../support/cli/browser.js'
 import { type RunningAuction, startAuction } from '../../support/docs/example-auction.js'
 import { freshDatabase, POSTGRES_MISSING, queryRows } from '../../support/docs/postgres.js'
@@ -12,10 +15,25 @@ import { pause } from '../../support/until.js'
 const LOT = LOTS[0]
 const MARKUP = '<img src=x> & <b>Ada</b>'
 
-const bidOf = (price: number, bidder = 'Ada'): Bid => ({ id: randomUUID(), bidder, price })
+const bidOf = (price: number, bidder = 'Ada'): Bid => ({ id: randomUUID(), round: 1, bidder, price })
 
 async function killServerOfLot(auction: RunningAuction): Promise<void> {
   const { servedBy } = await auction.get(LOT)
+  auction.type(`kill ${servedBy}`)
+  await auction.untilPrinted(`${servedBy} was killed by SIGKILL`)
+}
+
+/** Moves the deadline to a second from now. The owner is frozen first, so it cannot close the lot on a slow machine. */
+async function killOwnerBeforeDeadline(auction: RunningAuction, databaseUrl: string): Promise<void> {
+  const { servedBy } = await auction.get(LOT)
+  auction.freeze(servedBy)
+  const close = Date.now() + 1_000
+  const alarms = JSON.stringify({ close })
+  await queryRows(
+    databaseUrl,
+    `UPDATE ${TABLE} SET state = jsonb_set(state::jsonb, '{$alarms}', '${alarms}')::json,
+      shoal_alarms = '${alarms}', shoal_due = ${close}, version = version + 1 WHERE id = '${LOT}'`,
+  )
   auction.type(`kill ${servedBy}`)
   await auction.untilPrinted(`${servedBy} was killed by SIGKILL`)
 }
@@ -79,6 +97,15 @@ async function openPage(auction: RunningAuction) {
   }
 }
 
+it('a lot rejects new bids from its deadline on, even if its alarm is late, but confirms a repeated bid', () => {
+  const first = bidOf(1)
+  const lot = withBid(withBid(NEW_LOT, first, 0, 100), bidOf(2), 99, 100)
+  for (const closed of [lot, sold(lot)]) {
+    expect(() => withBid(closed, bidOf(3), 100, 100)).toThrow('Round 1 is closed.')
+    expect(withBid(closed, first, 100, 100)).toBe(closed)
+  }
+})
+
 it('the auction with the embedded database ignores exported variables, checks bids and keeps them through a kill', async () => {
   const auction = await startAuction('')
   await auction.until('a bot has bid', async () => (await auction.get(LOT)).bids.length > 0)
@@ -103,11 +130,11 @@ it('the auction with the embedded database ignores exported variables, checks bi
 })
 
 it.skipIf(POSTGRES_MISSING ?? Browser.isMissing())(
-  'the auction stores each accepted bid once through a kill and a rolling deploy, and two open pages show those bids',
+  'the auction stores each accepted bid once and announces the winner through kills and a deploy, and two pages follow until they are disconnected',
   async () => {
     const url = await freshDatabase()
     const storedBids = async (lot: string): Promise<Bid[]> =>
-      JSON.parse((await queryRows(url, `SELECT state FROM auction_lots WHERE id = '${lot}'`))[0]!).bids
+      JSON.parse((await queryRows(url, `SELECT state FROM ${TABLE} WHERE id = '${lot}'`))[0]!).bids
     const auction = await startAuction(url, '--no-bots')
     const pages = [await openPage(auction), await openPage(auction)] as const
     await pages[0].bid(MARKUP, 50, 'Your bid of $50 was accepted.')
@@ -125,19 +152,39 @@ it.skipIf(POSTGRES_MISSING ?? Browser.isMissing())(
     const accepted = await Promise.all(bidders.map((each) => each.stop()))
     await pages[1].bid('Grace', 5_000, 'Your bid of $5,000 was accepted.')
 
-    accepted[0]!.unshift({ id: expect.any(String), bidder: MARKUP, price: 50 })
-    accepted[0]!.push({ id: expect.any(String), bidder: 'Grace', price: 5_000 })
+    accepted[0]!.unshift({ id: expect.any(String), round: 1, bidder: MARKUP, price: 50 })
+    accepted[0]!.push({ id: expect.any(String), round: 1, bidder: 'Grace', price: 5_000 })
     expect(await Promise.all(LOTS.slice(0, 3).map(storedBids))).toEqual(accepted)
 
     const rows = accepted[0]!.map(({ bidder, price }) => `${bidder}$${price.toLocaleString('en-US')}`).reverse()
     for (const page of pages) {
-      await page.untilShown('li', rows)
+      await page.untilShown('#bids li', rows)
       await auction.until('the page shows a new process for each lot', async () => {
         const names = await page.texts('nav mark')
         return names.filter((name) => /^auction-[456]$/.test(name)).length === LOTS.length
       })
       expect(await page.browser.read('window.isFirstLoad')).toBe(true)
     }
+
+    const countdown = async () => (await pages[0].texts('main [role=timer]'))[0]
+    const before = await countdown()
+    expect(before).toMatch(/^Closes in \d+:\d\d$/)
+    await auction.until('the countdown has advanced', async () => (await countdown()) !== before)
+    await killOwnerBeforeDeadline(auction, url)
+    await auction.untilPrinted(`Grace wins the ${LOT} for $5000 in round 1`)
+    for (const page of pages) {
+      await page.untilShown('#lot', [`${LOT}, round 2`])
+      expect(await page.texts('#winners li')).toEqual(['Grace$5,000'])
+    }
+    expect(await auction.bid(LOT, bidOf(6_000))).toBe(409)
+    await pages[0].bid('Ada', 10, 'Your bid of $10 was accepted.')
+
     expect(await auction.quit()).toBe(0)
+    const connection = () => pages[0].texts('#connection')
+    await expect.poll(connection, { timeout: 60_000 }).toEqual(['○ Reconnecting…'])
+    const proxy = createServer((_, response) => response.writeHead(502).end())
+    onTestFinished(() => proxy.close().closeAllConnections())
+    proxy.listen(Number(new URL(auction.url).port), '127.0.0.1')
+    await expect.poll(connection, { timeout: 60_000 }).toEqual(['✕ Disconnected. Reload the page.'])
   },
 )

@@ -3,6 +3,7 @@ import { spawn } from 'node:child_process'
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
 import type { Bid, LotView } from '../../../examples/auction/contract.js'
+import { freePort } from '../network/free-ports.js'
 import { until } from '../until.js'
 
 /** A node that reads either `SHOAL_*` variable fails to start. */
@@ -11,6 +12,8 @@ const EXPORTED = { SHOAL_RPC_BIND: '127.0.0.1:invalid', SHOAL_KEYS: 'invalid', N
 export interface RunningAuction {
   readonly url: string
   type(command: string): void
+  /** Suspends a process of the demo with SIGSTOP. */
+  freeze(name: string): void
   /** Like `until`, but fails as soon as the demo has exited, and shows the demo's output. */
   until<T>(what: string, poll: () => T | Promise<T>): Promise<Exclude<T, false | undefined>>
   untilPrinted(text: string): Promise<unknown>
@@ -21,11 +24,17 @@ export interface RunningAuction {
   quit(): Promise<number | null>
 }
 
-/** An empty `databaseUrl` selects the embedded database. */
+/** An empty `databaseUrl` selects the embedded database. A round lasts an hour, so no lot closes by itself. */
 export async function startAuction(databaseUrl: string, ...flags: string[]): Promise<RunningAuction> {
   const demo = spawn('npm', ['run', '--silent', 'demo:auction', '--', ...flags], {
     cwd: join(import.meta.dirname, '../../..'),
-    env: { ...process.env, ...EXPORTED, DATABASE_URL: databaseUrl, PORT: '0' },
+    env: {
+      ...process.env,
+      ...EXPORTED,
+      DATABASE_URL: databaseUrl,
+      PORT: String(await freePort()),
+      ROUND_SECONDS: '3600',
+    },
     detached: true,
   })
   let output = ''
@@ -56,6 +65,7 @@ export async function startAuction(databaseUrl: string, ...flags: string[]): Pro
   return {
     url,
     type: (command) => demo.stdin.write(`${command}\n`),
+    freeze: (name) => process.kill(Number(new RegExp(`${name} is ready \\(pid (\\d+)`).exec(output)![1]), 'SIGSTOP'),
     until: eventually,
     untilPrinted: (text) => eventually(`the demo prints '${text}'`, () => output.includes(text)),
     async bid(lot, bid) {
