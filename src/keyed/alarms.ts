@@ -26,23 +26,32 @@ export type AlarmHandler<State> = (key: string, state: State, context: AlarmCont
 
 export type AlarmTimes = Readonly<Record<string, number>>
 
+/** This time is in 1973. An earlier time is a duration or counts seconds, and would make its alarm due at once. */
+const TIME_MIN = 1e11
+/** The `$alarms` that `withAlarms` has given to new objects, with the edits that they stand for. */
+const pendingEdits = new WeakMap<object, object>()
+
 /**
  * Returns a copy of `state` with the given alarms set, in ms since 1970. The time 0 means at once, and `undefined`
- * removes an alarm. The other alarms of `state` are kept. Throws INVALID_ARGUMENT.
+ * removes an alarm. The key's other alarms are kept, even if `state` is a new object without `$alarms`.
+ * Throws INVALID_ARGUMENT.
  *
  * @example
  * ```ts
  * await lots.update(id, (lot = NEW_LOT) => withAlarms(lot, { close: undefined, mail: 0 }))
  * ```
  */
-export function withAlarms<State extends { readonly $alarms?: object | undefined }>(
+export function withAlarms<State extends object>(
   state: State,
-  times: { readonly [Name in AlarmName<State>]?: number | undefined },
+  times: { readonly [Name in '$alarms' extends keyof State ? AlarmName<State> : string]?: number | undefined },
 ): State {
   if (!isPlainObject(state))
     throw invalidInput(`only a plain object can have alarms, got ${describe(state)}; pass a state such as { items }`)
   checkedTimes(times)
-  return { ...state, $alarms: checkedTimes({ ...alarmsOf(state), ...times }) }
+  const $alarms = checkedTimes({ ...alarmsOf(state), ...times })
+  const edits = editsOf(state)
+  if (edits !== undefined) pendingEdits.set($alarms, { ...edits, ...times })
+  return { ...state, $alarms }
 }
 
 /** Returns the alarms that are set in a state. Throws INVALID_ARGUMENT. */
@@ -57,8 +66,9 @@ export function checkedTimes(times: unknown): AlarmTimes {
     throw invalidInput(`alarms must be an object of names and times, such as { mail: 0 }, got ${describe(times)}`)
   const entries = Object.entries(times).filter(([, time]) => time !== undefined && time !== null)
   for (const [name, time] of entries) {
-    if (typeof time === 'number' && time >= 0 && time <= Number.MAX_SAFE_INTEGER) continue
-    const remedy = 'use ms since 1970, 0 for at once, or undefined to remove the alarm'
+    if (time === 0 || (typeof time === 'number' && time >= TIME_MIN && time <= Number.MAX_SAFE_INTEGER)) continue
+    const remedy =
+      'use ms since 1970, as in node.clock.wallTime() + delay, 0 for at once, or undefined to remove the alarm'
     throw invalidInput(`the time of the alarm ${describe(name)} is ${describe(time)}; ${remedy}`)
   }
   return Object.fromEntries(entries) as AlarmTimes
@@ -75,5 +85,12 @@ export function omitsAlarms(state: unknown): boolean {
 /** Gives the earlier alarms to an object that omits `$alarms`, so that a forgotten field cancels no work. */
 export function keepAlarms<State>(state: State, before: unknown): State {
   const $alarms = isPlainObject(before) ? before['$alarms'] : undefined
-  return $alarms !== undefined && omitsAlarms(state) ? { ...state, $alarms } : state
+  const edits = editsOf(state)
+  if ($alarms === undefined || edits === undefined) return state
+  return { ...state, $alarms: checkedTimes({ ...alarmsOf(before), ...edits }) }
+}
+
+/** Returns how a state changes the earlier alarms of its key, or undefined if the state replaces those alarms. */
+function editsOf(state: unknown): object | undefined {
+  return omitsAlarms(state) ? {} : pendingEdits.get(Object(state).$alarms)
 }

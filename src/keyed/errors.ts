@@ -14,15 +14,16 @@ export function keyFailure(service: string, code: FailureCode, what: string, cau
   return new RpcError(code, message, { executed, service, method: 'keyedState', cause })
 }
 
-/** Keys move in every deploy. The error has no stack trace, so the node does not log it as a bug of the handler. */
-export function movedError(service: string): RpcError {
-  const error = keyFailure(
-    service,
-    'UNAVAILABLE',
-    'is not served by this node, so watch it again. If this error persists, give the method the same routing key that it passes to watch',
-  )
+/** Removes the stack trace of an expected error, so that the node does not log it as a bug of the handler. */
+export function withoutStack(error: RpcError): RpcError {
   error.stack = String(error)
   return error
+}
+
+export function movedError(service: string): RpcError {
+  const what =
+    'is not served by this node, so watch it again. If this error persists, give the method the same routing key that it passes to watch'
+  return withoutStack(keyFailure(service, 'UNAVAILABLE', what))
 }
 
 export function feedLimitError(service: string, maxFeeds: number): RpcError {

@@ -64,6 +64,12 @@ export interface KeyedStoreState<State> extends KeyedState<State, string | numbe
   delete(key: string | number, when?: (state: State) => boolean): Promise<boolean>
 }
 
+/**
+ * When TypeScript compares a function with overloads, it replaces their type parameters by `any`. This type then selects
+ * the form with `load` and `save`, so that a wrapper of that form remains a `typeof keyedState`.
+ */
+type IfErased<Key, Then, Else> = unknown extends Key ? Then : Else
+
 const nodeRule = mustBe('a node', (node) => typeof (node as ShoalNode)?.provide === 'function', 'await createNode()')
 const serviceRule = mustBe(
   'a contract',
@@ -94,11 +100,17 @@ export function keyedState<State, Key extends string | number = string>(
  * await node.provide(Counters, { add: (id) => counters.update(id, (count = 0) => count + 1) })
  * ```
  */
-export function keyedState<State>(
+export function keyedState<State, Key extends string | number = string>(
   node: ShoalNode,
   service: Contract,
-  options: KeyedStoreOptions<State>,
-): KeyedStoreState<State>
+  options: IfErased<Key, KeyedLoadSaveOptions<State, Key>, KeyedStoreOptions<State>>,
+): IfErased<Key, KeyedState<State, Key>, KeyedStoreState<State>>
+/** Accepts either form of the options, for a function that passes its own options on. */
+export function keyedState<State, Key extends string | number = string>(
+  node: ShoalNode,
+  service: Contract,
+  options: KeyedLoadSaveOptions<State, Key> | IfErased<Key, KeyedLoadSaveOptions<State, Key>, KeyedStoreOptions<State>>,
+): KeyedState<State, Key>
 // This signature is repeated, because calls use the first match, but `Parameters` and `ReturnType` use the last overload.
 /** Like the form with `store`, but with your own `load` and `save`, and without migrations, alarms and deletion. */
 export function keyedState<State, Key extends string | number = string>(

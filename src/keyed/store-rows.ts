@@ -4,7 +4,7 @@ import { invalidInput } from '../base/errors.js'
 import { ignoreRejection, isThenable } from '../base/promises.js'
 import type { NodeClock } from '../index.js'
 import { type AlarmTimes, alarmsOf, checkedTimes, keepAlarms } from './alarms.js'
-import { keyFailure } from './errors.js'
+import { keyFailure, withoutStack } from './errors.js'
 import type { Monitor } from './monitor.js'
 import type { KeyedStoreOptions, Migration } from './options.js'
 import { frozenCopy } from './plain-data.js'
@@ -104,7 +104,7 @@ export class StoreRows<State> implements Rows<State, string | number> {
 
   #unreadable(reason: 'newer-shape' | 'store-failed', what: string, cause?: unknown): Unreadable {
     this.#monitor.report(reason, `a row ${what}`, cause)
-    return new Unreadable(keyFailure(this.#monitor.service, 'UNAVAILABLE', what, cause))
+    return new Unreadable(withoutStack(keyFailure(this.#monitor.service, 'UNAVAILABLE', what, cause)))
   }
 
   async #purge(): Promise<void> {

@@ -5,6 +5,7 @@ import {
   type KeyedState,
   type KeyedStateOptions,
   type KeyedStore,
+  type KeyedStoreOptions,
   type KeyedStoreState,
   keyedState,
   withAlarms,
@@ -54,3 +55,21 @@ expectTypeOf(keyedState(node, service, repository)).toEqualTypeOf<KeyedState<Lot
 
 // Untyped options, as from a JavaScript module, also select the form with `load` and `save`.
 expectTypeOf(keyedState<Lot>(node, service, JSON.parse('{}'))).toEqualTypeOf<KeyedState<Lot>>()
+
+// A wrapper or a fake that knows only `load` and `save` has the type of the function.
+void (((node, service, options) => keyedState(node, service, { maxAge: 0, ...options })) satisfies typeof keyedState)
+declare function fake<State, Key extends string | number>(
+  node: ShoalNode,
+  service: Contract,
+  options: KeyedStateOptions<State, Key>,
+): KeyedState<State, Key>
+void (fake satisfies typeof keyedState)
+
+declare const storeOptions: KeyedStoreOptions<Lot>
+expectTypeOf(keyedState(node, service, storeOptions)).toEqualTypeOf<KeyedStoreState<Lot>>()
+
+// A new state needs no `$alarms`, and keeps its literal types.
+declare const games: KeyedState<{ status: 'invited' | 'over'; $alarms?: { expire?: number } }>
+void games.update('k', (game) => game ?? withAlarms({ status: 'invited' }, { expire: 0 }))
+// @ts-expect-error: only an object can have alarms
+withAlarms(7, { expire: 0 })

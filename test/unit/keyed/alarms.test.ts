@@ -160,7 +160,7 @@ describe('a poll', () => {
     await scene.startServer({ alarms: { close } })
     const due = vi.spyOn(scene.store, 'due')
     scene.writeDueMails(5_000)
-    scene.write('last', { $alarms: { close: 1 } })
+    scene.write('last', { $alarms: { close: Date.UTC(2020, 0) } })
     await net.advance(1_100)
     expect(due.mock.results.flatMap(({ value }) => value)).toHaveLength(5_000)
     await net.advance(1_000)

@@ -17,17 +17,23 @@ const toCents = ({ price }: { price: number }): Lot => ({ price: price * 100 })
 describe('a save', () => {
   it('stores JSON text under a string key, with all alarms and their earliest time, even without handlers', async () => {
     const { lots } = await scene.startServer()
-    await net.run(lots.update(7, () => ({ price: 1, $alarms: { mail: 9, close: 5.5 } })))
-    const alarms = '{"mail":9,"close":5.5}'
-    expect(scene.row('7')).toEqual({ json: `{"price":1,"$alarms":${alarms}}`, version: 1, shape: 0, dueAt: 5, alarms })
+    await net.run(lots.update(7, () => ({ price: 1, $alarms: { mail: 9e12, close: 5e12 + 0.5 } })))
+    const alarms = '{"mail":9000000000000,"close":5000000000000.5}'
+    expect(scene.row('7')).toEqual({
+      json: `{"price":1,"$alarms":${alarms}}`,
+      version: 1,
+      shape: 0,
+      dueAt: 5e12,
+      alarms,
+    })
   })
 
   it.each<[string, (lot?: Lot) => unknown, string | null]>([
     ['keeps the alarms if the change omits them', () => ({ price: 2 }), '{"mail":0}'],
     [
       'keeps the alarms that withAlarms does not name',
-      (lot = {}) => withAlarms(lot, { close: 4 }),
-      '{"mail":0,"close":4}',
+      (lot = {}) => withAlarms(lot, { close: 0 }),
+      '{"mail":0,"close":0}',
     ],
     ['removes an alarm that is set to undefined', (lot = {}) => withAlarms(lot, { mail: undefined }), null],
     ['removes the alarms if the state becomes an array', () => [], null],
@@ -51,7 +57,7 @@ describe('migrations', () => {
   })
 
   it.each<[string, (old: Lot) => unknown, string]>([
-    ['add an alarm', (old) => withAlarms(old, { close: 1 }), 'set alarms with update'],
+    ['add an alarm', (old) => withAlarms(old, { close: 0 }), 'set alarms with update'],
     ['remove an alarm in place', (old) => Object.assign(old, { $alarms: {} }), 'set alarms with update'],
     ['return nothing', () => {}, 'return the state in its next shape'],
     ['return a promise', async () => fail(), 'return the state in its next shape'],
