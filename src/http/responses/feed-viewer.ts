@@ -36,18 +36,22 @@ export class FeedViewer {
     if (this.#resume === undefined) return
     const item = this.#unsentItem()
     if (item !== undefined && this.#feed.last === undefined && this.tryWrite?.(item)) this.#sent = item
-    else this.#resume()
+    else if (item !== undefined || this.#feed.last !== undefined) this.#resume()
   }
 
-  /** Yields a keep-alive comment if there is no new item at the start, or after `wake`. */
+  keepAlive(): void {
+    this.#resume?.()
+  }
+
+  /** Yields a keep-alive comment if there is no new item at the start, or after `keepAlive`. */
   async *chunks(): AsyncGenerator<Chunk, void> {
     const feed = this.#feed
     while (!this.#isCancelled) {
       const item = this.#unsentItem()
       if (item !== undefined) {
         this.#sent = item
-        // The reader of a web stream may change or transfer a chunk, so it gets a copy.
-        yield this.#request.incoming === undefined ? Buffer.from(item) : item
+        // Middleware and the reader of a web stream may change a chunk, so they get a copy.
+        yield this.tryWrite === undefined ? Buffer.from(item) : item
       } else if (feed.last !== undefined) return yield* this.#lastChunk(feed.last)
       else if (feed.isEvents) yield ':\n\n'
       if (this.#unsentItem() !== undefined || feed.last !== undefined || this.#isCancelled) continue

@@ -4,6 +4,7 @@
  * signal, responder and async context.
  */
 import { isRpcError } from '../../base/errors.js'
+import { messageOf } from '../../base/names.js'
 import type { ShoalNode } from '../../index.js'
 import type { ReplyMetadata } from '../../rpc/public.js'
 import type { Route } from '../routes.js'
@@ -36,8 +37,9 @@ interface FeedOptions {
 }
 
 interface Viewer {
-  /** The feed has a new item, has ended, or needs a keep-alive. */
+  /** The feed has a new item, or has ended. */
   wake(): void
+  keepAlive(): void
 }
 
 export class SharedFeed {
@@ -93,8 +95,11 @@ export class SharedFeed {
     errors.isCalled = true
     while (this.last === undefined) {
       const last = await this.#read(errors)
-      if (last.kind === 'failed' && last.error !== undefined) errors.report(last.error, last.problem)
       const backoffMs = this.#mayRepeat(last) ? BACKOFFS_MS[this.#failures++] : undefined
+      if (last.kind === 'failed' && last.error !== undefined) {
+        if (backoffMs === undefined) errors.report(last.error, last.problem)
+        else this.#reportRepeat(last.error)
+      }
       if (backoffMs === undefined || !(await this.#sleep(backoffMs))) this.last = last
     }
     this.#close()
@@ -126,9 +131,14 @@ export class SharedFeed {
 
   /** A typed error is meant for the viewers, even if the route gives it the status of a temporary failure. */
   #mayRepeat(last: LastStep): boolean {
-    if (last.kind !== 'failed' || this.latest === undefined) return false
+    if (last.kind !== 'failed' || this.latest === undefined || this.#closed.signal.aborted) return false
     const isTyped = Object.values(this.route.contract.errors).some((declared) => isRpcError(last.error, declared))
     return !isTyped && isTemporary(this.route, last.problem, last.error)
+  }
+
+  #reportRepeat(error: unknown): void {
+    const what = `repeats its shared call while the viewers stay connected: ${messageOf(error)}`
+    this.#options.context.reportFault(this.route, 'repeat', what, error)
   }
 
   readonly #handleMetadata = (entries: ReplyMetadata): void => {
@@ -151,7 +161,11 @@ export class SharedFeed {
   async #runTimers(): Promise<void> {
     if (await this.#sleep(FIRST_ITEM_WAIT_MS)) this.#start()
     const leftMs = (): number => Math.max(0, this.#wokenAt + KEEP_ALIVE_MS - this.#options.node.clock.now())
-    while (this.isEvents && (await this.#sleep(leftMs()))) if (leftMs() === 0) this.#wakeViewers()
+    while (this.isEvents && (await this.#sleep(leftMs()))) {
+      if (leftMs() > 0) continue
+      this.#wokenAt = this.#options.node.clock.now()
+      for (const viewer of this.#viewers) viewer.keepAlive()
+    }
   }
 
   #close(): void {
