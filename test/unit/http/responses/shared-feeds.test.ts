@@ -1,0 +1,285 @@
+/** Routes with `shared: true`, through the fetch handler. Virtual time. */
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import { z } from 'zod'
+import { createGateway, type GatewayOptions, setResponse } from '../../../../src/http/index.js'
+import { defineService, method, RpcError, type ShoalNode, stream } from '../../../../src/index.js'
+import { keyedState, memoryStore } from '../../../../src/keyed/index.js'
+import { collect, EVENTS, FeedSource, Feeds, feedCounts, LINES } from '../../../support/http/feed-source.js'
+import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
+
+const EVENT_SOURCE = { ...EVENTS, 'cache-control': 'no-cache', pragma: 'no-cache' }
+const ENDLESS = { timeout: Number.POSITIVE_INFINITY }
+const unavailable = (): Error =>
+  new RpcError('UNAVAILABLE', 'moved', { service: 'feeds', method: 'watch', executed: 'no' })
+const suspended = (): Error => Feeds.errors.SUSPENDED({})
+const authenticate: GatewayOptions['headers'] = ({ headers }) =>
+  headers.has('revoked') ? new Response(null, { status: 401 }) : { tenant: headers.get('tenant') ?? 'a' }
+
+let net: TestNetwork
+let node: ShoalNode
+let source: FeedSource
+let gateway: ReturnType<typeof createGateway>
+let faults: string[]
+let verdict: true | string
+
+beforeEach(async () => {
+  net = createTestNetwork({ latencyMs: 1 })
+  node = await net.node()
+  faults = []
+  verdict = true
+  node.on('fault', ({ message }) => faults.push(message))
+  source = new FeedSource()
+  const provider = await net.node({ authorize: () => verdict })
+  provider.on('fault', () => {})
+  await source.provide(provider)
+  await net.settled()
+  gateway = createGateway(node, [Feeds], { headers: authenticate })
+})
+afterEach(() => net.close())
+
+async function advance(ms = 50): Promise<void> {
+  await net.advance(ms)
+  await nextTurn()
+}
+
+function send(value: unknown): Promise<void> {
+  source.send(value)
+  return advance()
+}
+
+function failCalls(error: Error): void {
+  source.start = () => {
+    throw error
+  }
+}
+
+function request(init: RequestInit, path = '/1'): Promise<Response> {
+  return net.run(gateway.fetch(new Request(`http://shop.test${path}`, init)))
+}
+
+async function view(headers: Record<string, string> = EVENTS, path = '/1') {
+  const client = new AbortController()
+  // The signal of a request stops following `client` if the request is garbage collected.
+  const sent = new Request(`http://shop.test${path}`, { headers, signal: client.signal })
+  const response = await net.run(gateway.fetch(sent))
+  const viewer = Object.assign(collect(response.body), { sent, response, leave: () => client.abort() })
+  await advance()
+  return viewer
+}
+
+describe('viewers of a shared feed', () => {
+  it('read one call, and start with its latest item', async () => {
+    const early = await view(LINES)
+    await send(1)
+    const late = await view(LINES)
+    await send(2)
+    await send(null)
+    expect([early.text, late.text, source.calls.length]).toEqual(['0\n1\n2\n<end>', '1\n2\n<end>', 1])
+  })
+
+  it.each([
+    ['route', EVENTS, '/other/1?tags=a'],
+    ['path parameter', EVENTS, '/2?tags=a'],
+    ['set in the query', EVENTS, '/1?tags=b'],
+    ['forwarded header', { ...EVENTS, tenant: 'b' }, '/1?tags=a'],
+    ['format', LINES, '/1?tags=a'],
+  ])('share nothing if their %s differs', async (_name, headers, path) => {
+    const [first, second] = [await view(EVENTS, '/1?tags=a'), await view(headers, path)]
+    await send('secret')
+    expect([first.text, second.text]).toEqual(['data: 0\n\n', expect.stringContaining('secret')])
+  })
+
+  it('pass no trace context, event ID or async context to the call', async () => {
+    const storage = new AsyncLocalStorage<string>()
+    const stores: unknown[] = []
+    node = await net.node({
+      useOutgoing: [
+        (_call, next) => {
+          stores.push(storage.getStore())
+          return next()
+        },
+      ],
+    })
+    await net.settled()
+    gateway = createGateway(node, [Feeds], { headers: authenticate })
+    const traceparent = `00-${'1'.repeat(32)}-${'2'.repeat(16)}-01`
+    await storage.run('user', () => view({ ...EVENTS, traceparent, tracestate: 'a=b', 'last-event-id': '7' }))
+    await view()
+    storage.disable()
+    expect([stores, source.calls.map(({ headers }) => headers)]).toEqual([[undefined], [{ tenant: 'a' }]])
+  })
+
+  it('each pass the option headers', async () => {
+    await view()
+    expect((await request({ headers: { ...EVENTS, revoked: 'yes' } })).status).toBe(401)
+  })
+
+  it('get no cookie from setResponse, which causes a fault', async () => {
+    source.start = () => {
+      setResponse({ headers: { 'set-cookie': 'a=1' } })
+      return [0]
+    }
+    expect((await view()).response.headers.has('set-cookie')).toBe(false)
+    expect(faults).toEqual([expect.stringContaining('setResponse has no effect')])
+  })
+
+  it('keep the call open until the last viewer leaves', async () => {
+    const [first, second] = [await view(), await view()]
+    expect(feedCounts(node)).toEqual([1, 2])
+    first.leave()
+    await send(1)
+    expect([second.text, feedCounts(node)]).toEqual(['data: 0\n\ndata: 1\n\n', [1, 1]])
+    second.leave()
+    await advance()
+    expect([source.calls[0]?.signal?.aborted, feedCounts(node), faults]).toEqual([true, [0, 0], []])
+    expect((await view()).text).toBe('data: 0\n\n')
+  })
+
+  it.each([{ method: 'HEAD' }, { signal: AbortSignal.abort() }])(
+    'leave at once after a request with %j',
+    async (init) => {
+      await request(init)
+      expect(feedCounts(node)).toEqual([0, 0])
+    },
+  )
+
+  it('are counted together by the gateways of one node', async () => {
+    await view()
+    gateway = createGateway(node, [Feeds])
+    await view()
+    expect(feedCounts(node)).toEqual([2, 2])
+  })
+
+  it('cannot change the bytes that another viewer gets', async () => {
+    const chunk = await (await request({ headers: LINES })).body?.getReader().read()
+    chunk?.value.fill(0)
+    expect((await view(LINES)).text).toBe('0\n')
+  })
+
+  it('skip to the last item if they stall, and delay no other viewer', async () => {
+    const [stalled, fast] = [await request({ headers: LINES }), await view(LINES)]
+    for (const item of [1, 2, null]) await send(item)
+    expect([fast.text, await stalled.text()]).toEqual(['0\n1\n2\n<end>', '2\n'])
+  })
+
+  it('get headers before a late first item, and keep-alives only in idle event streams', async () => {
+    source.start = () => []
+    const [lines, events] = [await view(LINES), await view()]
+    await advance(10_000)
+    await send(1)
+    await advance(14_000)
+    expect(events.text).toBe(':\n\ndata: 1\n\n')
+    await advance(2_000)
+    expect([lines.text, events.text]).toEqual(['', ':\n\ndata: 1\n\n:\n\n'])
+  })
+
+  it('each get their own end event, after which an EventSource closes', async () => {
+    const [browser, other] = [await view(EVENT_SOURCE), await view()]
+    await send(null)
+    expect(browser.text).toBe('data: 0\n\nevent: end\nid: %end\ndata:\n\n<end>')
+    expect(other.text).toContain('event: end')
+    expect((await request({ headers: { ...EVENT_SOURCE, 'last-event-id': '%end' } })).status).toBe(204)
+  })
+})
+
+describe('a shared feed that fails', () => {
+  it('is repeated without a limit while each call brings an item, and reports that', async () => {
+    const viewer = await view(LINES)
+    for (let round = 0; round < 10; round++) {
+      await send(unavailable())
+      await advance(300)
+    }
+    expect(viewer.text).toBe('0\n'.repeat(11))
+    expect(faults).toEqual([expect.stringMatching(/repeats its shared call.*moved/)])
+  })
+
+  it('gives a new viewer no outdated item, and gives up after eight attempts', async () => {
+    const early = await view()
+    failCalls(unavailable())
+    await send(unavailable())
+    const late = await view()
+    await advance(15_000)
+    expect(early.text).not.toContain('error')
+    await advance(2_000)
+    expect(early.text).toMatch(/event: error\n.*\n\n<end>$/)
+    expect(late.text).toMatch(/^(:\n\n)+event: error/)
+    expect([source.calls.length, feedCounts(node)]).toEqual([9, [0, 0]])
+    expect(faults.at(-1)).toContain('was answered with 50')
+  })
+
+  it('is not repeated after its last viewer has left', async () => {
+    const viewer = await view()
+    await send(unavailable())
+    viewer.leave()
+    await advance(1_000)
+    expect(source.calls).toHaveLength(1)
+  })
+
+  it.each([
+    ['SUSPENDED', suspended()],
+    ['REMOTE', new Error('bug')],
+  ])('passes the error %s on at once, and aborts NDJSON', async (code, error) => {
+    const viewer = await view(LINES)
+    await send(error)
+    await vi.waitFor(() => expect(viewer.text).toMatch(new RegExp(`^0\n.*"${code}".*\n<aborted>$`)), 5_000)
+  })
+
+  it('passes on the refusal of a repeated call and of a first call', async () => {
+    const viewer = await view()
+    verdict = '401'
+    await send(unavailable())
+    await advance(300)
+    expect(viewer.text).toMatch(/"status":401.*<end>$/s)
+    expect([(await request({ headers: EVENT_SOURCE })).status, feedCounts(node)]).toEqual([401, [0, 0]])
+  })
+
+  it('before its first item gives an EventSource an error event, and other clients the status', async () => {
+    failCalls(unavailable())
+    expect((await view(EVENT_SOURCE)).text).toMatch(/^event: error/)
+    expect((await view()).response.status).toBeGreaterThan(501)
+  })
+
+  it.each([false, true])('ends when the node of the gateway shuts down (during a backoff: %s)', async (isWaiting) => {
+    const viewer = await view()
+    failCalls(unavailable())
+    if (isWaiting) await send(unavailable())
+    await net.run(node.shutdown(), { timeout: 60_000 })
+    await advance()
+    expect(viewer.text).toMatch(/event: error.*<end>$/s)
+  })
+})
+
+it('keeps a viewer of keyed state connected while the key moves', async () => {
+  const watch = stream<[], unknown>({ http: { route: 'GET /', shared: true }, key: () => 'a', ...ENDLESS })
+  const Prices = defineService('prices', { version: '1.0.0' }, { watch })
+  const store = memoryStore()
+  const startOwner = async (price: number): Promise<ShoalNode> => {
+    const owner = await net.node()
+    const prices = keyedState<{ price: number }>(owner, Prices, { store })
+    await owner.provide(Prices, { watch: () => prices.watch('a') })
+    await net.run(prices.update('a', () => ({ price })))
+    await net.settled()
+    return owner
+  }
+  const old = await startOwner(1)
+  gateway = createGateway(node, [Prices])
+  const viewer = await view(LINES, '/')
+  await net.run(old.shutdown())
+  await startOwner(2)
+  await advance(4_000)
+  expect(viewer.text).toBe('{"price":1}\n{"price":2}\n')
+})
+
+const http = { route: 'GET /', shared: true }
+it.each([
+  ['a single result', method({ http })],
+  ['POST', stream({ http: { ...http, route: 'POST /' }, ...ENDLESS })],
+  ['a finite timeout', stream({ http })],
+  ['a media type', stream({ http: { ...http, type: 'text/csv' }, ...ENDLESS })],
+  ['bytes', stream({ http, output: z.instanceof(Uint8Array), ...ENDLESS })],
+])('refuses to share a route with %s', (_name, run) => {
+  const contract = defineService('bad', { version: '1.0.0' }, { run })
+  expect(() => createGateway(node, [contract])).toThrow('http of bad.run: shared needs')
+})
