@@ -11,7 +11,7 @@ import { Hono } from 'hono'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { createGateway } from '../../../src/http/index.js'
 import { closeOnSignal, type ShoalNode } from '../../../src/index.js'
-import { collect, EVENTS, FeedSource, Feeds, feedCounts, LINES } from '../../support/http/feed-source.js'
+import { collect, EVENTS, FeedSource, Feeds, feedCounts, LINES, suspended } from '../../support/http/feed-source.js'
 import { onFault, TestNodes } from '../../support/nodes/test-nodes.js'
 
 const express = createRequire(import.meta.url)('express') // Express ships without types.
@@ -101,7 +101,7 @@ describe.each(Object.entries(SERVERS))('a shared feed under %s', (_name, create)
     const open = await listen(await create())
     const viewer = collect(await open(LINES))
     await sendTo(viewer, ['one'])
-    source.send(Feeds.errors.SUSPENDED({}))
+    source.send(suspended())
     await until(() => expect(viewer.text).toMatch(/^0\n"one"\n\{"error".*\n<aborted>$/))
   })
 

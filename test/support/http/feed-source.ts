@@ -1,7 +1,7 @@
 /** A service with a shared feed, whose calls a test drives by hand, and a reader for the responses. */
 import { PassThrough } from 'node:stream'
 import { z } from 'zod'
-import { currentCall, defineService, type ShoalNode, stream } from '../../../src/index.js'
+import { type Contract, currentCall, defineService, type ShoalNode, stream } from '../../../src/index.js'
 
 export const EVENTS = { accept: 'text/event-stream' }
 export const LINES = { accept: 'application/x-ndjson' }
@@ -15,11 +15,14 @@ const feedOf = (route: string) =>
     window: 1,
   })
 
-export const Feeds = defineService(
+const contract = defineService(
   'feeds',
   { version: '1.0.0', errors: { SUSPENDED: z.object({}) } },
   { watch: feedOf('GET /:id'), other: feedOf('GET /other/:id') },
 )
+
+export const Feeds: Contract = contract
+export const suspended = (): Error => contract.errors.SUSPENDED({})
 
 export class FeedSource {
   readonly calls: { headers: unknown; signal: AbortSignal | undefined; items: PassThrough }[] = []
@@ -27,7 +30,7 @@ export class FeedSource {
   start = (): unknown[] => [0]
 
   provide(node: ShoalNode): Promise<unknown> {
-    return node.provide(Feeds, { watch: () => this.#items(), other: () => this.#items() })
+    return node.provide(contract, { watch: () => this.#items(), other: () => this.#items() })
   }
 
   /** The latest call yields the value, or throws it if it is an error. `null` ends the call. */

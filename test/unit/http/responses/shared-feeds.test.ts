@@ -6,14 +6,13 @@ import { z } from 'zod'
 import { createGateway, type GatewayOptions, setResponse } from '../../../../src/http/index.js'
 import { defineService, method, RpcError, type ShoalNode, stream } from '../../../../src/index.js'
 import { keyedState, memoryStore } from '../../../../src/keyed/index.js'
-import { collect, EVENTS, FeedSource, Feeds, feedCounts, LINES } from '../../../support/http/feed-source.js'
+import { collect, EVENTS, FeedSource, Feeds, feedCounts, LINES, suspended } from '../../../support/http/feed-source.js'
 import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
 
 const EVENT_SOURCE = { ...EVENTS, 'cache-control': 'no-cache', pragma: 'no-cache' }
 const ENDLESS = { timeout: Number.POSITIVE_INFINITY }
 const unavailable = (): Error =>
   new RpcError('UNAVAILABLE', 'moved', { service: 'feeds', method: 'watch', executed: 'no' })
-const suspended = (): Error => Feeds.errors.SUSPENDED({})
 const authenticate: GatewayOptions['headers'] = ({ headers }) =>
   headers.has('revoked') ? new Response(null, { status: 401 }) : { tenant: headers.get('tenant') ?? 'a' }
 
