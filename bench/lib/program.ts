@@ -8,6 +8,7 @@ export type ProgramName =
   | 'socket-io-worker'
   | 'nestjs-worker'
   | 'keyed-worker'
+  | 'viewers-worker'
   | 'sizing-worker'
   | 'library'
 

@@ -16,6 +16,7 @@ import { sizingSuite } from './sizing.js'
 import { socketIoSuite } from './socket-io.js'
 import { startsSuite } from './starts.js'
 import { summarySuite } from './summary.js'
+import { viewersSuite } from './viewers.js'
 
 export const DEFAULT_SUITE: string = summarySuite.name
 
@@ -33,6 +34,7 @@ const ALL: readonly Suite[] = [
   socketIoSuite,
   nestjsSuite,
   keyedSuite,
+  viewersSuite,
   growthSuite,
   massStartSuite,
   sizingSuite,
@@ -66,7 +68,7 @@ const USERS: readonly (readonly [flags: readonly string[], suites: readonly stri
   [['jobs'], [...SIMULATED, 'balance', 'overload']],
   [['pairs'], ['peers', 'gateway', 'nestjs']],
   [['sub', 'full'], []],
-  [['check'], ['peers', 'nestjs', 'keyed', 'balance', 'overload']],
+  [['check'], ['peers', 'nestjs', 'keyed', 'viewers', 'balance', 'overload']],
   [['system', 'handler', 'load', 'callers', 'instances', 'callers-from', 'instances-from'], ['overload']],
   [['event', 'quota', 'discovery', 'speed'], ['mass-start']],
   [['only', 'with', 'seconds', 'unpinned', 'install'], ['peers']],

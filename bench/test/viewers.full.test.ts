@@ -1,0 +1,34 @@
+/** Runs the benchmark suite `viewers` briefly, on real processes. Nothing here depends on speed. */
+import { spawnSync } from 'node:child_process'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { ProcessOwner } from '../../harness/process.js'
+import { parseCommandLine } from '../lib/options.js'
+import { runSuites } from '../lib/run-suites.js'
+import type { Result } from '../report/result.js'
+import { viewersSuite } from '../suites/viewers.js'
+
+async function run(): Promise<Result> {
+  const command = parseCommandLine(['viewers', '--quick', '--repeats', '1'], ['viewers'], () => [])
+  if (command.do !== 'run') throw new Error('the command line asks for no run')
+  const owner = new ProcessOwner()
+  onTestFinished(() => owner.stop())
+  const result = await runSuites([viewersSuite], command.options, owner, new AbortController().signal)
+  expect(result.misses).toEqual([])
+  expect(result.figures.filter(({ values }) => !values.every(Number.isFinite))).toEqual([])
+  return result
+}
+
+it('the viewers suite measures shoal without redis-server, and says what is missing', async () => {
+  vi.stubEnv('PATH', import.meta.dirname)
+  onTestFinished(() => void vi.unstubAllEnvs())
+  const { figures, suites } = await run()
+  expect(figures.filter(({ column }) => column === 'CPU per delivery')).toHaveLength(4)
+  expect(suites[0]?.notes.join()).toContain('NOT MEASURED: install redis-server')
+})
+
+it('the viewers suite compares the CPU time and heap of every system with Redis', async ({ skip }) => {
+  if (spawnSync('redis-server', ['--version']).status !== 0) skip('needs redis-server')
+  const { figures } = await run()
+  for (const ratio of ['CPU ratio', 'heap ratio'])
+    expect(figures.filter(({ column }) => column === ratio)).toHaveLength(6)
+})
