@@ -1,0 +1,37 @@
+/** A process that provides one counter. Each version is a file in a folder that all providers share. */
+import { linkSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { closeOnSignal, createNode } from '../../../src/index.js'
+import { keyedState } from '../../../src/keyed/index.js'
+import { Counters } from './counter-service.js'
+
+const [options = '{}', folder = ''] = process.argv.slice(2)
+process.on('disconnect', () => process.exit(0))
+process.channel?.unref()
+const node = await createNode(JSON.parse(options))
+closeOnSignal(node)
+const counters = keyedState<{ count: number }>(node, Counters, {
+  load() {
+    const version = Math.max(0, ...readdirSync(folder).map(Number).filter(Number.isInteger))
+    return version === 0 ? undefined : JSON.parse(readFileSync(join(folder, `${version}`), 'utf8'))
+  },
+  save(_id, next) {
+    const draft = join(folder, node.name)
+    writeFileSync(draft, JSON.stringify(next))
+    try {
+      linkSync(draft, join(folder, `${next.version}`)) // Atomic, and fails if another provider has saved this version.
+      return true
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === 'EEXIST') return false
+      throw error
+    } finally {
+      rmSync(draft)
+    }
+  },
+})
+await node.provide(Counters, {
+  async raiseTo(id, count) {
+    await counters.update(id, (state) => ({ count: Math.max(count, state?.count ?? 0) }))
+  },
+  watch: ({ id }) => counters.watch(id),
+})
