@@ -3,13 +3,11 @@
  * outlives a lost connection, and the caller's record shows that the guarantees also hold through RPC.
  */
 import { defineService, isRpcError, method, type ShoalNode, stream } from '../../../src/index.js'
-import { keyedState } from '../../../src/keyed/index.js'
 import type { Database } from './database.js'
-import type { Answer, Operation, State } from './history.js'
+import { type Answer, failureOf, type Operation, type State } from './history.js'
+import { type Action, Server } from './server.js'
+import type { Shape } from './shapes.js'
 import type { World } from './world.js'
-
-/** `reject` and `keep` append only to a state of even length. Otherwise they throw, or return their argument. */
-export type Action = 'append' | 'reject' | 'keep' | 'append forbidden' | 'get' | 'get current'
 
 export interface CallPlan {
   readonly key: string
@@ -29,10 +27,11 @@ type Request = [key: string, action: Action, callIndex: number]
 
 const RECONNECT_MS = 500
 
-function defineLists(minorVersion: number) {
+/** Alarms need `versions: 'major'`. */
+function defineLists(minorVersion: number, hasAlarms: boolean) {
   return defineService(
     'lists',
-    { version: `1.${minorVersion}.0` },
+    { version: `1.${minorVersion}.0`, versions: hasAlarms ? 'major' : 'compatible' },
     {
       run: method<Request, Answer>({ key: (key) => key }),
       runIdempotent: method<Request, Answer>({ key: (key) => key, idempotent: true }),
@@ -44,28 +43,20 @@ function defineLists(minorVersion: number) {
   )
 }
 
-const Lists = defineLists(0)
-
-class Rejection extends Error {
-  readonly state: State
-
-  constructor(state: State) {
-    super('the length of the list is odd')
-    this.state = state
-  }
-}
+type Lists = ReturnType<typeof defineLists>
 
 export class Application {
   readonly limits: Readonly<Record<'maxAge' | 'maxKeys' | 'maxQueued' | 'timeout', number>>
   readonly #world: World
   readonly #database: Database
-  /** A server calls with its own version of the contract, so callers disagree about keys during a deploy. */
-  readonly #contracts = new Map<ShoalNode, typeof Lists>()
-  #lastUpdateId = 0
+  /** A server calls with its own version of the contract, so callers can disagree about keys during a deploy. */
+  readonly #contracts = new Map<ShoalNode, Lists>()
+  readonly #firstContract: Lists
 
   constructor(world: World, database: Database) {
     this.#world = world
     this.#database = database
+    this.#firstContract = defineLists(0, world.usesStore)
     this.limits = {
       maxAge: world.pick([0, 300, 2_000, 2_000]),
       maxKeys: world.pick([0, 1, 10_000, 10_000]),
@@ -74,50 +65,24 @@ export class Application {
     }
   }
 
-  async serve(node: ShoalNode, minorVersion: number): Promise<void> {
-    const { history, counters } = this.#world
-    const contract = defineLists(minorVersion)
-    const lists = keyedState<State>(node, contract, { ...this.#database.connect(node), ...this.limits })
-
-    const get = async (key: string, action: Action): Promise<Answer> => {
-      const state = await lists.get(key, action === 'get current' ? { maxAge: 0 } : undefined)
-      if (action === 'get current') counters.add('read with maxAge 0')
-      return { type: 'read', state: state ?? [] }
-    }
-    const update = async (key: string, action: Action, records: (Operation | undefined)[]): Promise<Answer> => {
-      const id = ++this.#lastUpdateId
-      for (const record of records) record?.updates.push(id)
-      if (action === 'append forbidden') this.#database.forbidden.add(id)
-      try {
-        const state = await lists.update(key, (before = []) => change(before, action, id))
-        if (this.#database.hasFailedToSave(id)) counters.add('saved after a failed save')
-        return { type: action === 'keep' && !state.includes(id) ? 'unchanged' : 'updated', state }
-      } catch (error) {
-        if (error instanceof Rejection) return { type: 'rejected', state: error.state }
-        throw error
-      }
-    }
-    const run = async (...[key, action, callIndex]: Request): Promise<Answer> => {
-      const operation = this.#begin(`handler of call ${callIndex} on ${node.name}`, key, action)
-      const isRead = action === 'get' || action === 'get current'
-      const result = isRead ? get(key, action) : update(key, action, [operation, history.operations[callIndex]])
-      const answer = this.#end(operation, await result.catch(failureInHandler))
-      counters.add(`${isRead ? 'get' : 'update'}: ${answer.type === 'failed' ? answer.code : answer.type}`)
-      return result
-    }
-
+  async serve(node: ShoalNode, minorVersion: number, shape: Shape): Promise<void> {
+    const world = this.#world
+    const contract = defineLists(minorVersion, world.usesStore)
+    const server = new Server({ world, database: this.#database, node, contract, limits: this.limits, shape })
+    const run = (...[key, action, callIndex]: Request): Promise<Answer> =>
+      server.run(key, action, world.history.operations[callIndex] as Operation)
     await node.provide(contract, {
       run,
       runIdempotent: run,
       async *watch(key) {
-        for await (const state of lists.watch(key)) yield { server: node.name, state: state ?? [] }
+        for await (const state of server.watch(key)) yield { server: node.name, state }
       },
     })
     this.#contracts.set(node, contract)
   }
 
   serverOf(caller: ShoalNode, key: string): string | undefined {
-    return caller.getNodes(Lists, { key })[0]
+    return caller.getNodes(this.#firstContract, { key })[0]
   }
 
   /** Never rejects. */
@@ -126,13 +91,13 @@ export class Application {
     const { history, counters } = this.#world
     const index = history.operations.length
     const operation = this.#begin(`call ${index} from ${node.name}`, key, action, isIdempotent)
-    const stub = node.stub(this.#contracts.get(node) ?? Lists).$with({ key: routingKey, timeout })
+    const stub = node.stub(this.#contracts.get(node) ?? this.#firstContract).$with({ key: routingKey, timeout })
     const result = stub[isIdempotent ? 'runIdempotent' : 'run'](key, action, index)
     const answer = await result.catch((error: unknown) => failureOfCall(error, isIdempotent))
     counters.add('call')
     if (answer.type === 'failed')
       counters.add(answer.executed === 'no' ? 'call failed, not executed' : 'call failed, maybe executed')
-    return this.#end(operation, answer)
+    return this.#world.end(operation, answer)
   }
 
   /** Starts a viewer that reconnects after each error, until its node closes. */
@@ -147,13 +112,13 @@ export class Application {
     let lastServer: string | undefined
     do {
       const values: State[] = []
-      history.feeds.push(values)
+      history.feeds.push({ key: viewer.key, values })
       // A value can be delayed on its way, so its age counts from the start of the feed.
       const startedAt = net.now()
       const record = (answer: Answer): Answer =>
-        this.#end(this.#begin(`feed on ${node.name}`, viewer.key, 'get', false, startedAt), answer)
+        this.#world.end(this.#begin(`feed on ${node.name}`, viewer.key, 'get', false, startedAt), answer)
       try {
-        for await (const { server, state } of node.stub(Lists).watch(viewer.key)) {
+        for await (const { server, state } of node.stub(this.#firstContract).watch(viewer.key)) {
           record({ type: 'read', state })
           values.push(state)
           viewer.state = state
@@ -176,34 +141,12 @@ export class Application {
     startedAt = this.#world.net.now(),
   ): Operation {
     const maxAge = action === 'get' ? this.limits.maxAge : 0
-    const operation = { name: `${name} (${action})`, key, startedAt, maxAge, updates: [], isIdempotent }
-    this.#world.history.operations.push(operation)
-    return operation
+    return this.#world.begin({ name: `${name} (${action})`, key, startedAt, maxAge, isIdempotent })
   }
-
-  #end(operation: Operation, answer: Answer): Answer {
-    const { net, log } = this.#world
-    operation.end = { at: net.now(), answer }
-    const result = answer.type === 'failed' ? answer.code : `length ${answer.state.length}`
-    log?.(`${operation.name} of ${operation.key} [${operation.updates}]: ${answer.type}, ${result}`)
-    return answer
-  }
-}
-
-function change(state: State, action: Action, id: number): State {
-  const isOdd = state.length % 2 === 1
-  if (isOdd && action === 'reject') throw new Rejection(state)
-  return isOdd && action === 'keep' ? state : [...state, id]
-}
-
-/** An error of `update` without `executed`, such as CLOSED, also promises that nothing was saved. */
-function failureInHandler(error: unknown): Answer {
-  const { code = String(error), executed = 'no' } = error as { code?: string; executed?: string }
-  return { type: 'failed', code, executed }
 }
 
 function failureOfCall(error: unknown, isIdempotent: boolean): Answer {
-  if (!isRpcError(error)) return failureInHandler(error)
+  if (!isRpcError(error)) return failureOf(error)
   const { code, executed, remote } = error
   if (remote === undefined) return { type: 'failed', code, executed }
   // `remote` describes only the last attempt of an idempotent call.

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { checkHistory, type Violation } from './checkers.js'
 import { Counters } from './counters.js'
-import type { Answer, History, Operation, State } from './history.js'
+import { type Answer, emptyHistory, type History, type Operation, type Save, type State } from './history.js'
 
 const key = 'a'
 /** The updates 2 and 3 share a save. */
@@ -30,9 +30,47 @@ const failed = (executed: string, fields: Partial<Operation> = {}, code = 'UNAVA
   operation(0, 10, { type: 'failed', code, executed }, fields)
 const commit = (state: State) => ({ commits: [...COMMITS, { key, at: 300, state }] })
 const view = (at: number, state: State | undefined) => ({ views: [{ key, at, state }] })
+const feeds = (...all: State[][]) => ({ feeds: all.map((values) => ({ key, values })) })
+
+const appended = (from: number, to: number, state: State) =>
+  operation(from, to, { type: 'updated', state }, { effect: 'append', updates: state.slice(-1) })
+const deleted = (from: number, to: number, state: State = []) =>
+  operation(from, to, { type: 'deleted', state }, { effect: 'delete' })
+const kept = (from: number, to: number, state: State) => operation(from, to, { type: 'kept or missing', state })
+const DELETION = deleted(190, 210)
+
+/** The key is created at 100 ms, and has the state `last` from 200 ms on. */
+function withDeletions(last: State, ...parts: Partial<History>[]): Partial<History> {
+  return {
+    deletableKeys: new Set([key]),
+    commits: [
+      { key, at: 100, state: [1] },
+      { key, at: 200, state: last },
+    ],
+    operations: [appended(90, 110, [1]), ...parts].flatMap(({ operations = [] }) => operations),
+  }
+}
+const erased = (...parts: Partial<History>[]) => withDeletions([], ...parts)
+
+/** Update 11 sets an alarm, and update 12 removes it. */
+const alarmChanges: History['alarmChanges'] = new Map([
+  [11, { name: 'mail', time: 500 }],
+  [12, { name: 'mail', time: undefined }],
+])
+const alarmCall = (wallTime: number, state: State): Partial<History> => ({
+  alarmChanges,
+  alarmCalls: [{ key, name: 'mail', wallTime, state }],
+})
+const saves = (...all: Partial<Save>[]): Partial<History> => ({
+  alarmChanges,
+  saves: all.map((save) => ({ key, state: [], shape: 0, releaseShape: 0, alarms: {}, ...save })),
+})
+const WITH_ALARM = { state: [11], alarms: { mail: 500 } }
+const MIGRATED = { state: [1], shape: 1, releaseShape: 1 }
+const shapeRead = (expected: number, found: number) => ({ shapeReads: [{ node: 'server', expected, found }] })
 
 function violatedRules(parts: Partial<History>): string[] {
-  return checkHistory({ operations: [], commits: COMMITS, feeds: [], views: [], ...parts }).map(({ rule }) => rule)
+  return checkHistory({ ...emptyHistory(), commits: COMMITS, ...parts }).map(({ rule }) => rule)
 }
 
 type Case = [subject: string, wrong: Partial<History>, correct: Partial<History>]
@@ -76,8 +114,61 @@ const CASES: Record<Violation['rule'], Case[]> = {
   'at most maxAge stale': [['an older read', read(251, 260, [1], 50), read(250, 260, [1], 50)]],
   'no update is lost': [['an overwritten update', commit([1, 2, 4, 5]), commit([1, 2, 3, 4])]],
   'feeds advance': [
-    ['a repeated value', { feeds: [[[1], [1]]] }, { feeds: [[[1]], [[1]]] }],
-    ['an older value', { feeds: [[[1], []]] }, { feeds: [[[], [1]]] }],
+    ['a repeated value', feeds([[1], [1]]), feeds([[1]], [[1]])],
+    ['an older value', feeds([[1], []]), feeds([[], [1]])],
+  ],
+  'linearizable with deletions': [
+    ['a row that vanishes', erased(), erased(DELETION)],
+    ['a deletion that resolves early', erased(deleted(190, 199)), erased(deleted(190, 200))],
+    ['a deletion that is never stored', withDeletions([1], DELETION), erased(DELETION)],
+    ['two deletions of one state', erased(DELETION, DELETION), erased(DELETION, DELETION, appended(190, 210, [2]))],
+    [
+      'a deletion of an update that was not executed',
+      erased(DELETION, DELETION, failed('no', { effect: 'append', updates: [2] })),
+      erased(DELETION, DELETION, failed('maybe', { effect: 'append', updates: [2] })),
+    ],
+    ['a late deletion', erased(failed('no', { effect: 'delete' })), erased(failed('maybe', { effect: 'delete' }))],
+    ['a read of a deleted state', erased(DELETION, read(201, 210, [1])), erased(DELETION, read(201, 210, [1], 1))],
+    [
+      'a deletion that misses a state',
+      erased(DELETION, unchanged(120, 130, [])),
+      erased(DELETION, unchanged(120, 200, [])),
+    ],
+    [
+      'a refusal because of an unsaved state',
+      erased(DELETION, kept(120, 130, [5])),
+      erased(DELETION, kept(120, 200, [5])),
+    ],
+    [
+      'a condition on stale state',
+      erased(appended(190, 210, [1, 2]), deleted(190, 210, [1])),
+      erased(appended(190, 210, [1, 2]), deleted(190, 210, [1, 2])),
+    ],
+    [
+      'an update that restores a deleted state',
+      withDeletions([1, 2], DELETION, appended(190, 210, [1, 2])),
+      withDeletions([2], DELETION, appended(190, 210, [2])),
+    ],
+  ],
+  'no alarm is lost': [
+    ['an alarm that never runs', saves(WITH_ALARM), saves(WITH_ALARM, { state: [11, 12] })],
+    ['an update that drops an alarm', saves(WITH_ALARM, { state: [11, 13] }), saves(WITH_ALARM, { state: [] })],
+  ],
+  'no alarm is early': [
+    ['a call before its time', alarmCall(499, [11]), alarmCall(500, [11])],
+    ['a call for a removed alarm', alarmCall(500, [11, 12]), alarmCall(500, [12, 11])],
+  ],
+  'no release updates a newer shape': [
+    [
+      'an update by an old release',
+      saves(MIGRATED, { state: [1, 2] }),
+      saves(MIGRATED, { ...MIGRATED, state: [1, 2] }),
+    ],
+    ['an old release that keeps deleted data', saves(MIGRATED, { state: [1] }), saves(MIGRATED, { state: [2] })],
+  ],
+  'a release sees only its own shape': [
+    ['a read of a newer shape', shapeRead(0, 1), shapeRead(0, 0)],
+    ['a missing migration', shapeRead(1, 0), shapeRead(1, 1)],
   ],
   'viewers catch up': [
     ['a viewer with an old state', view(210, [1]), view(190, [1])],

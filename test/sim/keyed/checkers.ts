@@ -4,11 +4,23 @@
  * Linearizability needs no search, because the commits give the order: each update takes effect at its commit. The
  * history is linearizable if that commit lies within the update, and if every other answer shows a state that was
  * current at some time during its operation. The states inside a batch are current only at the instant of its commit.
+ * Keys with deletions do need a search, which is in `deletions.ts`.
  */
-import type { Commit, History, Operation, State } from './history.js'
+import { isDeepStrictEqual } from 'node:util'
+import { isLinearizable } from './deletions.js'
+import type { Commit, History, Operation, Save, State } from './history.js'
 
 export interface Violation {
-  readonly rule: keyof typeof OPERATION_RULES | 'no update is lost' | 'feeds advance' | 'viewers catch up'
+  readonly rule:
+    | keyof typeof OPERATION_RULES
+    | 'no update is lost'
+    | 'feeds advance'
+    | 'viewers catch up'
+    | 'linearizable with deletions'
+    | 'no alarm is lost'
+    | 'no alarm is early'
+    | 'no release updates a newer shape'
+    | 'a release sees only its own shape'
   readonly details: string
 }
 
@@ -65,35 +77,103 @@ const OPERATION_RULES: Record<
     operation.maxAge === 0 || stalenessMs(operation, commits) <= operation.maxAge,
 }
 
-export function checkHistory({ operations, commits, feeds, views }: History): Violation[] {
+/** These rules assume that a list only grows. For a key with deletions, the search takes their place. */
+function assumesGrowth(rule: string, { end }: Operation): boolean {
+  if (rule === 'no unsaved state is seen') return end?.answer.type !== 'read'
+  return ['stored before resolved', 'linearizable', 'at most maxAge stale'].includes(rule)
+}
+
+type Check = (rule: Violation['rule'], holds: boolean, subject: unknown) => void
+
+export function checkHistory(history: History): Violation[] {
+  const { operations, commits, feeds, views, deletableKeys } = history
   const violations: Violation[] = []
-  const check = (rule: Violation['rule'], holds: boolean, subject: unknown): void => {
+  const check: Check = (rule, holds, subject) => {
     if (!holds) violations.push({ rule, details: JSON.stringify(subject) })
   }
   const commitsByKey = new Map<string, Commit[]>()
   for (const commit of commits) {
     const earlier = commitsByKey.get(commit.key) ?? []
-    check('no update is lost', isLater(commit.state, earlier.at(-1)?.state ?? []), commit)
+    if (!deletableKeys.has(commit.key))
+      check('no update is lost', isLater(commit.state, earlier.at(-1)?.state ?? []), commit)
     commitsByKey.set(commit.key, [...earlier, commit])
   }
   for (const [rule, holds] of Object.entries(OPERATION_RULES)) {
-    for (const operation of operations)
+    for (const operation of operations) {
+      if (deletableKeys.has(operation.key) && assumesGrowth(rule, operation)) continue
       check(rule as Violation['rule'], holds(operation, commitsByKey.get(operation.key) ?? []), operation)
+    }
   }
-  for (const values of feeds) {
-    for (const [index, state] of values.slice(1).entries())
-      check('feeds advance', isLater(state, values[index] ?? []), [values[index], state])
+  for (const key of deletableKeys) {
+    const ofKey = operations.filter((operation) => operation.key === key)
+    check('linearizable with deletions', isLinearizable(ofKey, commitsByKey.get(key) ?? []), { key })
   }
+  for (const feed of feeds) check('feeds advance', followsCommits(feed.values, commitsByKey.get(feed.key) ?? []), feed)
   for (const view of views) {
     const stored = commits.findLast(({ key, at }) => key === view.key && at <= view.at)?.state ?? []
     check('viewers catch up', view.state?.join() === stored.join(), { ...view, stored })
   }
+  checkAlarms(history, check)
+  checkShapes(history, check)
   return violations
 }
 
-/** How often the final row contains an update of the operation. */
+function checkAlarms(history: History, check: Check): void {
+  for (const save of history.saves)
+    check('no alarm is lost', isDeepStrictEqual(save.alarms, expectedAlarms(save.state, history)), save)
+  for (const save of pendingAlarms(history)) check('no alarm is lost', false, save)
+  for (const call of history.alarmCalls) {
+    const time = expectedAlarms(call.state, history)[call.name]
+    check('no alarm is early', time !== undefined && time <= call.wallTime, { ...call, time })
+  }
+}
+
+function checkShapes({ saves, shapeReads }: History, check: Check): void {
+  const rows = new Map<string, Save>()
+  for (const save of saves) {
+    const previous = rows.get(save.key)
+    // An old release may delete a newer row, and create the key again in the same save.
+    if (previous !== undefined && previous.shape > save.releaseShape)
+      check('no release updates a newer shape', !save.state.some((id) => previous.state.includes(id)), save)
+    rows.set(save.key, save)
+  }
+  for (const read of shapeReads) check('a release sees only its own shape', read.found === read.expected, read)
+}
+
+/** The current rows that still have an alarm. Only a handler or a deletion removes an alarm. */
+export function pendingAlarms({ saves }: History): Save[] {
+  const rows = new Map(saves.map((save) => [save.key, save]))
+  return [...rows.values()].filter(({ alarms }) => Object.keys(alarms).length > 0)
+}
+
+/** Derives the alarms from the updates in a list, without relying on `$alarms`. */
+function expectedAlarms(state: State, { alarmChanges }: History): Save['alarms'] {
+  const alarms: Save['alarms'] = {}
+  for (const { name, time } of state.flatMap((id) => alarmChanges.get(id) ?? [])) {
+    if (time === undefined) delete alarms[name]
+    else alarms[name] = time
+  }
+  return alarms
+}
+
+/** Whether each value differs from the value before it, and was stored later. */
+function followsCommits(values: readonly State[], commits: readonly Commit[]): boolean {
+  const stored = ['', ...commits.map(({ state }) => state.join())]
+  let index = -1
+  for (const value of values) {
+    if (value.join() === stored[index]) return false
+    index = stored.indexOf(value.join(), index + 1)
+    if (index === -1) return false
+  }
+  return true
+}
+
+/** How often an update of the operation was stored, counted in the last row before each deletion and the final row. */
 export function timesStored({ key, updates }: Operation, commits: readonly Commit[]): number {
-  return commits.findLast((commit) => commit.key === key)?.state.filter((id) => updates.includes(id)).length ?? 0
+  if (updates.length === 0) return 0
+  const rows = commits.filter((commit) => commit.key === key).map(({ state }) => state)
+  const lastRows = rows.filter((state, index) => state[0] !== rows[index + 1]?.[0])
+  return lastRows.flat().filter((id) => updates.includes(id)).length
 }
 
 /** How long before the start of the operation the state in its answer was replaced. */

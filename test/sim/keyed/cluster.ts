@@ -4,6 +4,7 @@ import type { ShoalNode } from '../../../src/index.js'
 import type { ChooseDefaults } from '../defaults-choice.js'
 import type { Application } from './application.js'
 import type { ClusterFault } from './counters.js'
+import type { Shape } from './shapes.js'
 import type { World } from './world.js'
 
 const SILENT = { debug() {}, info() {}, warn() {}, error() {} }
@@ -18,6 +19,8 @@ export class Cluster {
   readonly #chooseDefaults: ChooseDefaults
   #startedServers = 0
   #minorVersion = 0
+  #shape: Shape = 0
+  #isRolledBack = false
 
   constructor(world: World, application: Application, chooseDefaults: ChooseDefaults) {
     this.#world = world
@@ -52,12 +55,12 @@ export class Cluster {
         return this.#shutDown(target)
       case 'deploy':
         if (world.chance(0.5)) this.#minorVersion++
-        for (const server of servers) {
-          await this.#startServer()
-          await net.sleep(durationMs / servers.length / 2)
-          await this.#shutDown(server)
-        }
-        return
+        return this.#deploy(this.#shape, durationMs)
+      case 'deploy of a new shape':
+        return this.#deploy(1, durationMs)
+      case 'rollback':
+        if (this.#shape === 0) await this.#deploy(1, durationMs / 2)
+        return this.#deploy(0, durationMs / 2)
       case 'kill':
         this.#servers.delete(target)
         net.crash(target)
@@ -85,13 +88,30 @@ export class Cluster {
     }
   }
 
+  /** After a rollback, migrated keys are unavailable until the newer release returns. */
+  async undoRollback(): Promise<void> {
+    if (this.#isRolledBack) await this.#deploy(1, 0)
+  }
+
+  async #deploy(shape: Shape, durationMs: number): Promise<void> {
+    if (shape !== this.#shape) this.#isRolledBack = shape < this.#shape
+    this.#minorVersion += shape - this.#shape
+    this.#shape = shape
+    const servers = [...this.#servers]
+    for (const server of servers) {
+      await this.#startServer()
+      await this.#world.net.sleep(durationMs / servers.length / 2)
+      await this.#shutDown(server)
+    }
+  }
+
   #startNode(name: string): Promise<ShoalNode> {
     return this.#world.net.node({ name, logger: SILENT, ...this.#chooseDefaults() })
   }
 
   async #startServer(name = `server-${++this.#startedServers}`): Promise<void> {
     const node = await this.#startNode(name)
-    await this.#application.serve(node, this.#minorVersion)
+    await this.#application.serve(node, this.#minorVersion, this.#shape)
     this.#servers.add(node)
   }
 

@@ -11,7 +11,9 @@ export const CLUSTER_FAULTS = [
   'link cut',
   'packet loss',
 ] as const
-export type ClusterFault = (typeof CLUSTER_FAULTS)[number]
+/** Deploys that change the shape. Only seeds with a store have them. */
+export const SHAPE_FAULTS = ['deploy of a new shape', 'rollback'] as const
+export type ClusterFault = (typeof CLUSTER_FAULTS | typeof SHAPE_FAULTS)[number]
 
 /** These faults are counted once for each query that they affect. */
 export const DATABASE_FAULTS = ['database down', 'hung query', 'lost reply', 'delayed save', 'locked row'] as const
@@ -20,6 +22,7 @@ export type DatabaseFault = (typeof DATABASE_FAULTS)[number]
 const REQUIRED = [
   ...NODE_KINDS,
   ...CLUSTER_FAULTS,
+  ...SHAPE_FAULTS,
   ...DATABASE_FAULTS,
   'hot key',
   'refused save',
@@ -45,6 +48,24 @@ const REQUIRED = [
   'stale read',
   'feed value',
   'viewer changed node',
+  'seed with store',
+  'seed with load and save',
+  'delete: deleted',
+  'delete: unchanged',
+  'delete: CONNECTION_LOST',
+  'delete if even: deleted',
+  'delete if even: kept or missing',
+  'deleted and created in one save',
+  'alarm called',
+  'alarm called again',
+  'alarm handler threw',
+  'alarm: updated',
+  'alarm: unchanged',
+  'alarm: CONNECTION_LOST',
+  'key deleted during its alarm',
+  'test write',
+  'row migrated',
+  'newer shape refused',
 ]
 
 export class Counters {

@@ -1,8 +1,16 @@
 /** A simulated database with an atomic compare-and-set. A query that was sent goes on even if its node is killed. */
 import type { ShoalNode } from '../../../src/index.js'
-import type { KeyedStateOptions, Stored } from '../../../src/keyed/index.js'
+import {
+  type KeyedLoadSaveOptions,
+  type KeyedRow,
+  type KeyedStore,
+  memoryStore,
+  type SavedRow,
+  type Stored,
+} from '../../../src/keyed/index.js'
 import type { DatabaseFault } from './counters.js'
 import type { State } from './history.js'
+import { type Document, listOf, type Shape } from './shapes.js'
 import type { World } from './world.js'
 
 interface Outage {
@@ -14,12 +22,20 @@ interface Outage {
   readonly key: string | undefined
 }
 
+interface Write {
+  readonly key: string
+  readonly next: SavedRow
+  readonly previous: KeyedRow | undefined
+  readonly releaseShape: Shape
+}
+
 export class Database {
   /** A save fails if its state contains one of these updates, as if it violated a constraint. */
   readonly forbidden: Set<number> = new Set()
   readonly #world: World
   readonly #latencyMs: number
-  readonly #rows = new Map<string, Stored<State>>()
+  /** This store answers synchronously. */
+  readonly #rows = memoryStore()
   readonly #outages: Outage[] = []
   /** The updates that have been part of a save that threw. */
   readonly #failed = new Set<number>()
@@ -36,7 +52,7 @@ export class Database {
   }
 
   stateOf(key: string): State {
-    return this.#rows.get(key)?.state ?? []
+    return listIn(this.#rows.load(key) as KeyedRow | undefined)
   }
 
   hasFailedToSave(id: number): boolean {
@@ -49,22 +65,41 @@ export class Database {
     this.#outages.push({ fault, until: this.#world.net.now() + durationMs, share, key: isLock ? key : undefined })
   }
 
-  connect(node: ShoalNode): Pick<KeyedStateOptions<State>, 'load' | 'save'> {
+  store(node: ShoalNode, releaseShape: Shape): KeyedStore {
     // The reply uses the node's clock, so that a frozen node does not receive it.
     const reply = (): Promise<boolean> => node.clock.sleep(this.#oneWayMs())
     return {
-      load: (key) => this.#query(key, () => this.#load(key)).finally(reply),
+      load: (key) => this.#query(key, () => this.#rows.load(key)).finally(reply),
+      due: (...args) => this.#query('', () => this.#rows.due(...args)).finally(reply),
       save: (key, next, previous) =>
-        this.#whileSaving(this.#query(key, () => this.#save(key, next, previous)))
+        this.#whileSaving(this.#query(key, () => this.#save({ key, next, previous, releaseShape })))
           .catch((error: unknown) => {
-            for (const id of next.state.slice(previous?.state.length)) this.#failed.add(id)
+            for (const id of addedUpdates(next, previous)) this.#failed.add(id)
             throw error
           })
           .finally(reply),
     }
   }
 
-  async #query<Result>(key: string, execute: () => Result | Promise<Result>): Promise<Result> {
+  loadAndSave(node: ShoalNode): Pick<KeyedLoadSaveOptions<Document>, 'load' | 'save'> {
+    const store = this.store(node, 0)
+    const rowOf = ({ state, version }: Stored<Document>): SavedRow => ({
+      json: JSON.stringify(state),
+      version,
+      shape: 0,
+      dueAt: null,
+      alarms: null,
+    })
+    return {
+      async load(key) {
+        const row = await store.load(key)
+        return row?.json ? { state: JSON.parse(row.json), version: row.version } : undefined
+      },
+      save: (key, next, previous) => store.save(key, rowOf(next), previous && rowOf(previous)),
+    }
+  }
+
+  async #query<Result>(key: string, execute: () => Result | PromiseLike<Result>): Promise<Result> {
     await this.#world.net.sleep(this.#oneWayMs())
     if (this.#meets('database down', key)) throw new Error('the database refused the connection')
     const hangsFirst = this.#world.chance(0.5)
@@ -75,39 +110,42 @@ export class Database {
     return result
   }
 
-  #load(key: string): Stored<State> | undefined {
-    const row = this.#rows.get(key)
-    return row && { state: [...row.state], version: row.version }
-  }
-
-  async #save(key: string, next: Stored<State>, previous: Stored<State> | undefined): Promise<boolean> {
+  async #save(write: Write): Promise<boolean> {
+    const { key, next } = write
     const world = this.#world
     await this.#waitFor('locked row', key)
-    if (next.state.some((id) => this.forbidden.has(id))) {
+    if (listIn(next).some((id) => this.forbidden.has(id))) {
       world.counters.add('refused save')
       throw new Error('the row violates a constraint')
     }
-    if (!this.#meets('delayed save', key)) return this.#compareAndSet(key, next, previous)
+    if (!this.#meets('delayed save', key)) return this.#compareAndSet(write)
     // Most delays are short, so that the save races with the reload and the retries that follow its error.
     const delay = world.net.sleep(world.between(0, world.pick([4, 10, 50]) * this.#latencyMs))
     void this.#whileSaving(delay).then(() => {
-      if (this.#compareAndSet(key, next, previous)) world.counters.add('late commit')
+      if (this.#compareAndSet(write)) world.counters.add('late commit')
     })
     throw new Error('the connection closed during the query')
   }
 
-  #compareAndSet(key: string, next: Stored<State>, previous: Stored<State> | undefined): boolean {
-    const { net, history, counters, log } = this.#world
-    if (this.#rows.get(key)?.version !== previous?.version) {
+  #compareAndSet({ key, next, previous, releaseShape }: Write): boolean {
+    const { net, history, counters, log, usesStore } = this.#world
+    if (!this.#rows.save(key, next, previous)) {
       counters.add('conflict')
       return false
     }
-    const added = next.state.slice(previous?.state.length)
+    const state = listIn(next)
+    const added = addedUpdates(next, previous)
     if (added.length > 1) counters.add('shared save')
-    const state = [...next.state]
-    this.#rows.set(key, { state, version: next.version })
-    history.commits.push({ key, at: net.now(), state })
-    log?.(`version ${next.version} of ${key} adds the updates ${added.join(', ')}`)
+    if (previous?.json && state.length > 0) {
+      if (added.length === state.length) counters.add('deleted and created in one save')
+      else if (next.shape > previous.shape) counters.add('row migrated')
+    }
+    if (usesStore)
+      history.saves.push({ key, state, shape: next.shape, alarms: JSON.parse(next.alarms ?? '{}'), releaseShape })
+    // Before it repeats an alarm whose save has failed, shoal tests the store by saving the same state.
+    if (usesStore && next.json !== null && next.json === previous?.json) counters.add('test write')
+    else history.commits.push({ key, at: net.now(), state })
+    log?.(`version ${next.version} of ${key} has shape ${next.shape} and length ${state.length}, and adds [${added}]`)
     return true
   }
 
@@ -137,4 +175,13 @@ export class Database {
   #oneWayMs(): number {
     return this.#latencyMs * this.#world.between(0.2, 1.8)
   }
+}
+
+function listIn(row: KeyedRow | undefined): State {
+  return row?.json ? listOf(JSON.parse(row.json)) : []
+}
+
+function addedUpdates(next: KeyedRow, previous: KeyedRow | undefined): State {
+  const earlier = new Set(listIn(previous))
+  return listIn(next).filter((id) => !earlier.has(id))
 }

@@ -1,14 +1,16 @@
 /** What one run of the `shoal/keyed` simulation records for the checkers. */
 
-/** The IDs of all updates of a key, in the order in which they were applied. A missing row counts as an empty list. */
+/** The IDs of all updates of a key since its last deletion, in order. A missing key counts as an empty list. */
 export type State = readonly number[]
 
 export type Answer =
   /** For `rejected` and `unchanged`, `state` is the state on which the change made its decision. */
   | { readonly type: 'updated' | 'rejected' | 'unchanged' | 'read'; readonly state: State }
+  /** `state` is the last state that the condition of a `delete` saw, and is empty without a condition. */
+  | { readonly type: 'deleted' | 'kept or missing'; readonly state: State }
   | { readonly type: 'failed'; readonly code: string; readonly executed: string }
 
-/** A call as its caller sees it, a `get` or an `update` as a handler sees it, or one value of a feed. */
+/** A call as its caller sees it, a request to keyed state as a handler sees it, or one value of a feed. */
 export interface Operation {
   readonly name: string
   readonly key: string
@@ -19,6 +21,8 @@ export interface Operation {
   readonly updates: number[]
   /** An idempotent call may store several updates, and its answer describes only one of them. */
   readonly isIdempotent: boolean
+  /** Only the handler's record has this field, so that each change counts once. */
+  readonly effect?: 'append' | 'delete'
   end?: { readonly at: number; readonly answer: Answer }
 }
 
@@ -35,11 +39,59 @@ export interface View {
   readonly state: State | undefined
 }
 
+export const ALARM_NAMES = ['close', 'mail'] as const
+export type AlarmName = (typeof ALARM_NAMES)[number]
+
+export interface AlarmCall {
+  readonly key: string
+  readonly name: AlarmName
+  readonly wallTime: number
+  readonly state: State
+}
+
+/** A row that a server has saved through `store`. */
+export interface Save {
+  readonly key: string
+  readonly state: State
+  readonly shape: number
+  readonly alarms: Partial<Record<AlarmName, number>>
+  /** The latest shape that the server's release knows. */
+  readonly releaseShape: number
+}
+
 export interface History {
   readonly operations: Operation[]
   /** The rows that the database has stored, oldest first. */
   readonly commits: Commit[]
   /** The values of each call of `watch`. */
-  readonly feeds: State[][]
+  readonly feeds: { readonly key: string; readonly values: State[] }[]
   readonly views: View[]
+  /** The keys that callers may delete. */
+  readonly deletableKeys: Set<string>
+  /** The alarm that an update sets or removes, by the ID of that update. */
+  readonly alarmChanges: Map<number, { readonly name: AlarmName; readonly time: number | undefined }>
+  readonly alarmCalls: AlarmCall[]
+  readonly saves: Save[]
+  /** The shape of each state that shoal has passed to the service or to its migration. */
+  readonly shapeReads: { readonly node: string; readonly expected: number; readonly found: number }[]
+}
+
+export function emptyHistory(): History {
+  return {
+    operations: [],
+    commits: [],
+    feeds: [],
+    views: [],
+    deletableKeys: new Set(),
+    alarmChanges: new Map(),
+    alarmCalls: [],
+    saves: [],
+    shapeReads: [],
+  }
+}
+
+/** An error of `update` without `executed`, such as CLOSED, also promises that nothing was saved. */
+export function failureOf(error: unknown): Answer {
+  const { code = String(error), executed = 'no' } = error as { code?: string; executed?: string }
+  return { type: 'failed', code, executed }
 }

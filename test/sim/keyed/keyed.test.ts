@@ -12,8 +12,19 @@ async function sweep(lastSeed: number): Promise<Counters> {
 }
 
 it('keeps the guarantees of keyed state while saves conflict and fail', async () => {
-  const { totals } = await sweep(3)
-  for (const name of ['conflict', 'shared save', 'in doubt, stored', 'update: rejected', 'viewer changed node'])
+  const { totals } = await sweep(4)
+  for (const name of [
+    'conflict',
+    'shared save',
+    'in doubt, stored',
+    'update: rejected',
+    'viewer changed node',
+    'seed with load and save',
+    'delete: deleted',
+    'alarm: updated',
+    'row migrated',
+    'newer shape refused',
+  ])
     expect(totals[name], name).toBeGreaterThan(0)
 })
 

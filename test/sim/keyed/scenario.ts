@@ -2,14 +2,15 @@
  * One seed of the `shoal/keyed` simulation. Each round combines a fault of the cluster, faults of the database and
  * bursts of calls, most of them for one key. After the last round, the service and its viewers must recover.
  *
- * The simulation deletes no rows, and does not judge how many calls fail during a fault.
+ * The simulation purges no rows, and does not judge how many calls fail during a fault.
  */
 import { defaultsChooser } from '../defaults-choice.js'
-import { type Action, Application, type Viewer } from './application.js'
-import { checkHistory, stalenessMs, timesStored } from './checkers.js'
+import { Application, type Viewer } from './application.js'
+import { checkHistory, pendingAlarms, stalenessMs, timesStored } from './checkers.js'
 import { Cluster } from './cluster.js'
-import { CLUSTER_FAULTS, type Counters, DATABASE_FAULTS } from './counters.js'
+import { CLUSTER_FAULTS, type Counters, DATABASE_FAULTS, SHAPE_FAULTS } from './counters.js'
 import { Database } from './database.js'
+import { type Action, LONG_DELAY_MS } from './server.js'
 import { World } from './world.js'
 
 const ROUNDS = 2
@@ -17,6 +18,9 @@ const BURSTS_PER_ROUND = 12
 const ACTIONS: readonly Action[] = ['append', 'append', 'append', 'reject', 'keep', 'get', 'get', 'get current']
 /** After a network fault, a connection can wait this long for its next TCP retransmission. */
 const RECOVERY_MS = 30_000
+/** The longest backoff of an alarm is 30 s, and a handler can fail once more after the faults. */
+const ALARM_RECOVERY_MS = 70_000
+const SINGLE_ALARMS_PER_ROUND = 8
 /** In a healthy cluster, a viewer may lag by `maxAge` plus this time, which covers one reconnection. */
 const VIEWER_LAG_MS = 1_000
 
@@ -54,6 +58,8 @@ class Scenario {
     const chooseDefaults = defaultsChooser(seed, (kind) => world.counters.add(kind))
     this.#cluster = new Cluster(world, this.#application, chooseDefaults)
     this.#keys = ['a', 'b', 'c', 'd'].map((letter) => `${letter}${seed}`)
+    world.counters.add(world.usesStore ? 'seed with store' : 'seed with load and save')
+    if (world.usesStore) for (const key of this.#keys.slice(1, 3)) world.history.deletableKeys.add(key)
   }
 
   async run(): Promise<void> {
@@ -66,12 +72,14 @@ class Scenario {
     const viewers = this.#keys
       .slice(0, 2)
       .flatMap((key) => this.#cluster.frontends.map((node) => this.#application.view(node, key)))
-    for (let round = 0; round < ROUNDS; round++) await this.#runRound()
+    for (let round = 0; round < ROUNDS; round++) await this.#runRound(round)
+    await this.#cluster.undoRollback()
 
     log?.('all faults have ended')
     await net.settled()
     const isIdle = (): boolean => !this.#database.isSaving && history.operations.every(({ end }) => end !== undefined)
     await this.#waitUntil(isIdle, RECOVERY_MS)
+    await this.#finishAlarms()
     await this.#recordViews(viewers, RECOVERY_MS)
     // A viewer can have the stored state although its feed is dead, which only another update reveals.
     await Promise.all(this.#keys.map((key) => this.#updateAfterRecovery(key)))
@@ -79,9 +87,19 @@ class Scenario {
     await Promise.all(this.#keys.map((key) => this.#updateAfterRecovery(key)))
     await this.#recordViews(viewers, limits.maxAge + VIEWER_LAG_MS)
     await this.#waitUntil(isIdle, RECOVERY_MS)
+    await this.#finishAlarms() // A delayed request can set an alarm after its caller has given up.
+    await this.#waitUntil(isIdle, RECOVERY_MS)
   }
 
-  async #runRound(): Promise<void> {
+  async #finishAlarms(): Promise<void> {
+    const { net, history } = this.#world
+    const isFinished = (): boolean => pendingAlarms(history).length === 0
+    if (isFinished()) return
+    net.skipWallTime(LONG_DELAY_MS)
+    await this.#waitUntil(isFinished, ALARM_RECOVERY_MS)
+  }
+
+  async #runRound(round: number): Promise<void> {
     const world = this.#world
     const key = world.pick(this.#keys)
     // Only the longest faults last until a node is declared dead.
@@ -99,7 +117,8 @@ class Scenario {
 
     // Queries are in flight when the fault begins, and new calls meet old copies when it ends.
     burstAt(0, key, 12, 100)
-    at(60, () => this.#cluster.inject(world.pick(CLUSTER_FAULTS), key, durationMs))
+    const clusterFault = world.pick(world.usesStore && world.chance(0.3) ? SHAPE_FAULTS : CLUSTER_FAULTS)
+    at(60, () => this.#cluster.inject(clusterFault, key, durationMs))
     burstAt(durationMs, key, 12, 300)
     for (let burst = 0; burst < BURSTS_PER_ROUND; burst++)
       burstAt(world.between(0, durationMs), world.chance(0.6) ? key : world.pick(this.#keys), world.pick([1, 3, 8]))
@@ -118,14 +137,24 @@ class Scenario {
       world.counters.add('hot key')
       burstAt(world.between(0, durationMs - 900), key, 100, 900)
     }
+    // These keys get only one call, so no later save can make up for an alarm that the polls have missed.
+    for (let index = 0; world.usesStore && index < SINGLE_ALARMS_PER_ROUND; index++)
+      at(index % 2 === 0 ? 0 : world.between(0, durationMs), () => this.#call(`${key}-${round}-${index}`, 'set alarm'))
     await Promise.all(tasks)
   }
 
-  #call(key: string): void {
+  #chooseAction(key: string): Action {
+    const world = this.#world
+    if (world.history.deletableKeys.has(key) && world.chance(0.15)) return world.pick(['delete', 'delete if even'])
+    if (world.usesStore && world.chance(0.15)) return 'set alarm'
+    return world.chance(0.02) ? 'append forbidden' : world.pick(ACTIONS)
+  }
+
+  #call(key: string, action: Action = this.#chooseAction(key)): void {
     const world = this.#world
     void this.#application.call(world.pick(this.#cluster.callers), {
       key,
-      action: world.chance(0.02) ? 'append forbidden' : world.pick(ACTIONS),
+      action,
       timeout: world.pick([100, 2_000, 10_000, 10_000]),
       isIdempotent: world.chance(0.3),
       routingKey: world.chance(0.15) ? world.pick(this.#keys) : key,
@@ -141,7 +170,7 @@ class Scenario {
 
   async #recordViews(viewers: readonly Viewer[], limitMs: number): Promise<void> {
     const { net, history } = this.#world
-    const isCurrent = ({ key, state }: Viewer): boolean => state?.length === this.#database.stateOf(key).length
+    const isCurrent = ({ key, state }: Viewer): boolean => state?.join() === this.#database.stateOf(key).join()
     await this.#waitUntil(() => viewers.every(isCurrent), limitMs)
     for (const viewer of viewers) history.views.push({ ...viewer, at: net.now() })
   }
@@ -154,10 +183,11 @@ class Scenario {
   }
 }
 
-function countOutcomes({ history: { operations, commits }, counters }: World): void {
+function countOutcomes({ history: { operations, commits, deletableKeys }, counters }: World): void {
   for (const operation of operations) {
     const answer = operation.end?.answer
     if (operation.updates.length > 1) counters.add('call ran twice')
+    if (deletableKeys.has(operation.key)) continue
     if (stalenessMs(operation, commits) > 0) counters.add('stale read')
     if (operation.updates.length > 0 && answer?.type === 'failed' && answer.code === 'CONNECTION_LOST')
       counters.add(timesStored(operation, commits) > 0 ? 'in doubt, stored' : 'in doubt, not stored')

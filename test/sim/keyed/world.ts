@@ -2,21 +2,42 @@
 import { type Random, randomInt, seededRandom } from '../../../src/base/random.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import type { Counters } from './counters.js'
-import type { History } from './history.js'
+import { type Answer, emptyHistory, type History, type Operation } from './history.js'
 
 export class World {
   readonly net: TestNetwork
   readonly counters: Counters
-  readonly history: History = { operations: [], commits: [], feeds: [], views: [] }
+  readonly history: History = emptyHistory()
+  /** Every fourth seed uses `load` and `save`, and so has no deletions, alarms or migrations. */
+  readonly usesStore: boolean
   /** Undefined in a sweep, so that `log?.()` does not build its text. */
   readonly log: ((text: string) => void) | undefined
   readonly #random: Random
+  #lastUpdateId = 0
 
   constructor(seed: number, counters: Counters, print?: (line: string) => void) {
     this.#random = seededRandom(seed)
     this.net = createTestNetwork({ seed, latencyMs: this.pick([0.5, 2, 10]), jitterMs: 1 })
+    this.usesStore = seed % 4 !== 0
     this.counters = counters
     this.log = print && ((text) => print(`${this.net.now().toFixed(1).padStart(9)} ${text}`))
+  }
+
+  nextUpdateId(): number {
+    return ++this.#lastUpdateId
+  }
+
+  begin(fields: Pick<Operation, 'name' | 'key'> & Partial<Operation>): Operation {
+    const operation = { startedAt: this.net.now(), maxAge: 0, updates: [], isIdempotent: false, ...fields }
+    this.history.operations.push(operation)
+    return operation
+  }
+
+  end(operation: Operation, answer: Answer): Answer {
+    operation.end = { at: this.net.now(), answer }
+    const result = answer.type === 'failed' ? answer.code : `length ${answer.state.length}`
+    this.log?.(`${operation.name} of ${operation.key} [${operation.updates}]: ${answer.type}, ${result}`)
+    return answer
   }
 
   chance(probability: number): boolean {

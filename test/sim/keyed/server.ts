@@ -1,0 +1,176 @@
+/** The keyed state of one server. It records its reads, updates, deletions and alarms for the checkers. */
+import type { Contract, ShoalNode } from '../../../src/index.js'
+import type { AlarmContext } from '../../../src/keyed/alarms.js'
+import { type KeyedState, type KeyedStoreState, keyedState, withAlarms } from '../../../src/keyed/index.js'
+import type { Limits } from '../../../src/keyed/options.js'
+import type { Database } from './database.js'
+import { ALARM_NAMES, type AlarmName, type Answer, failureOf, type Operation, type State } from './history.js'
+import { type Document, documentOf, listOf, type Shape, shapeOf } from './shapes.js'
+import type { World } from './world.js'
+
+/** `reject` and `keep` append only to a state of even length. Otherwise they throw, or return their argument. */
+export type Action =
+  | 'append'
+  | 'reject'
+  | 'keep'
+  | 'append forbidden'
+  | 'set alarm'
+  | 'delete'
+  | 'delete if even'
+  | 'get'
+  | 'get current'
+
+/** Alarms with this delay become due only when the scenario skips time. */
+export const LONG_DELAY_MS = 3_600_000
+
+interface ServerParts {
+  readonly world: World
+  readonly database: Database
+  readonly node: ShoalNode
+  readonly contract: Contract
+  readonly limits: Limits
+  readonly shape: Shape
+}
+
+class Rejection extends Error {
+  readonly state: State
+
+  constructor(state: State) {
+    super('the length of the list is odd')
+    this.state = state
+  }
+}
+
+export class Server {
+  readonly #parts: ServerParts
+  readonly #lists: KeyedState<Document> | KeyedStoreState<Document>
+
+  constructor(parts: ServerParts) {
+    this.#parts = parts
+    const { world, database, node, contract, limits, shape } = parts
+    if (!world.usesStore) {
+      this.#lists = keyedState<Document>(node, contract, { ...database.loadAndSave(node), ...limits })
+      return
+    }
+    const migrate = (old: Document): Document => documentOf(this.#read(old, 0), 1)
+    this.#lists = keyedState<Document>(node, contract, {
+      ...limits,
+      store: database.store(node, shape),
+      migrations: shape === 0 ? [] : [migrate],
+      alarms: {
+        close: (...args) => this.#handleAlarm('close', ...args),
+        mail: (...args) => this.#handleAlarm('mail', ...args),
+      },
+      alarmConcurrency: world.pick([1, 10]),
+    })
+    node.on('fault', (fault) => {
+      if ('reason' in fault && fault.reason === 'newer-shape') world.counters.add('newer shape refused')
+    })
+  }
+
+  /** `call` is the caller's record of the same request. */
+  run(key: string, action: Action, call: Operation): Promise<Answer> {
+    const { world, node } = this.#parts
+    const fields = { name: `handler on ${node.name} of ${call.name}`, key, maxAge: call.maxAge }
+    if (action === 'get' || action === 'get current')
+      return this.#record('get', world.begin(fields), this.#get(key, action))
+    if (action === 'delete' || action === 'delete if even')
+      return this.#record(action, world.begin({ ...fields, effect: 'delete' }), this.#delete(key, action))
+    const id = world.nextUpdateId()
+    call.updates.push(id)
+    const operation = world.begin({ ...fields, effect: 'append', updates: [id] })
+    return this.#record('update', operation, this.#update(key, action, id))
+  }
+
+  async *watch(key: string): AsyncGenerator<State> {
+    for await (const document of this.#lists.watch(key)) yield this.#read(document)
+  }
+
+  async #get(key: string, action: Action): Promise<Answer> {
+    const document = await this.#lists.get(key, action === 'get current' ? { maxAge: 0 } : undefined)
+    if (action === 'get current') this.#parts.world.counters.add('read with maxAge 0')
+    return { type: 'read', state: this.#read(document) }
+  }
+
+  async #update(key: string, action: Action, id: number): Promise<Answer> {
+    const { world, database, node } = this.#parts
+    if (action === 'append forbidden') database.forbidden.add(id)
+    if (action === 'set alarm') {
+      const delayMs = world.pick([0, 0, 300, 1_500, 5_000, LONG_DELAY_MS])
+      const time = delayMs === 0 ? 0 : node.clock.wallTime() + delayMs
+      world.history.alarmChanges.set(id, { name: world.pick(ALARM_NAMES), time })
+    }
+    try {
+      const document = await this.#lists.update(key, (before) => {
+        const list = this.#read(before)
+        const isOdd = before !== undefined && list.length % 2 === 1
+        if (isOdd && action === 'reject') throw new Rejection(list)
+        return isOdd && action === 'keep' ? before : this.#append(before, id)
+      })
+      if (database.hasFailedToSave(id)) world.counters.add('saved after a failed save')
+      const state = this.#read(document)
+      return { type: action === 'keep' && !state.includes(id) ? 'unchanged' : 'updated', state }
+    } catch (error) {
+      if (error instanceof Rejection) return { type: 'rejected', state: error.state }
+      throw error
+    }
+  }
+
+  async #delete(key: string, action: Action): Promise<Answer> {
+    if (!('delete' in this.#lists)) throw new Error('only a seed with a store can delete')
+    let state: State = []
+    const isEven = (document: Document): boolean => {
+      state = this.#read(document)
+      return state.length % 2 === 0
+    }
+    if (await this.#lists.delete(key, action === 'delete' ? undefined : isEven)) return { type: 'deleted', state }
+    // The condition is not called for a missing key, so its latest call may belong to an earlier attempt.
+    return state.length % 2 === 1 ? { type: 'kept or missing', state } : { type: 'unchanged', state: [] }
+  }
+
+  async #handleAlarm(name: AlarmName, key: string, due: Document, context: AlarmContext<Document>): Promise<void> {
+    const { world, node } = this.#parts
+    const { history, counters } = world
+    const call = { key, name, wallTime: node.clock.wallTime(), state: this.#read(due) }
+    const isRepeat = history.alarmCalls.some((each) => each.name === name && each.state.at(-1) === call.state.at(-1))
+    history.alarmCalls.push(call)
+    counters.add(isRepeat ? 'alarm called again' : 'alarm called')
+    const fields = { name: `alarm '${name}' on ${node.name}`, key }
+    // The start of the load is unknown, so this record shows only that the state was saved before the call.
+    world.end(world.begin({ ...fields, startedAt: 0 }), { type: 'read', state: call.state })
+    await node.clock.sleep(world.pick([0, 50, 500]))
+    if (!isRepeat && world.chance(0.15)) {
+      counters.add('alarm handler threw')
+      throw new Error('the effect of the alarm failed')
+    }
+    const id = world.nextUpdateId()
+    history.alarmChanges.set(id, { name, time: undefined })
+    const remove = async (): Promise<Answer> => {
+      const after = await context.update((before) => (context.isDue(before) ? this.#append(before, id) : before))
+      if (after === undefined) counters.add('key deleted during its alarm')
+      const state = this.#read(after)
+      return { type: state.includes(id) ? 'updated' : 'unchanged', state }
+    }
+    await this.#record('alarm', world.begin({ ...fields, effect: 'append', updates: [id] }), remove())
+  }
+
+  #append(before: Document | undefined, id: number): Document {
+    const { world, shape } = this.#parts
+    const next = documentOf([...this.#read(before), id], shape)
+    const alarm = world.history.alarmChanges.get(id)
+    return alarm === undefined ? next : withAlarms<Document>({ ...before, ...next }, { [alarm.name]: alarm.time })
+  }
+
+  #read(document: Document | undefined, expected: Shape = this.#parts.shape): State {
+    const { world, node } = this.#parts
+    if (document !== undefined) world.history.shapeReads.push({ node: node.name, expected, found: shapeOf(document) })
+    return listOf(document)
+  }
+
+  async #record(kind: string, operation: Operation, result: Promise<Answer>): Promise<Answer> {
+    const { world } = this.#parts
+    const answer = world.end(operation, await result.catch(failureOf))
+    world.counters.add(`${kind}: ${answer.type === 'failed' ? answer.code : answer.type}`)
+    return result
+  }
+}
