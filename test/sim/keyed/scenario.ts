@@ -140,7 +140,18 @@ class Scenario {
     // These keys get only one call, so no later save can make up for an alarm that the polls have missed.
     for (let index = 0; world.usesStore && index < SINGLE_ALARMS_PER_ROUND; index++)
       at(index % 2 === 0 ? 0 : world.between(0, durationMs), () => this.#call(`${key}-${round}-${index}`, 'set alarm'))
+    if (world.usesStore) at(world.between(0, durationMs), () => this.#deleteTwice(`${key}-${round}-deleted`))
     await Promise.all(tasks)
+  }
+
+  /** The first deletion can meet a running alarm. The second can meet a key that another node has created again. */
+  async #deleteTwice(key: string): Promise<void> {
+    const world = this.#world
+    world.history.deletableKeys.add(key)
+    for (const action of ['set alarm', 'delete', 'append', 'delete'] as const) {
+      const routingKey = action === 'append' ? world.pick(this.#keys) : key
+      await this.#application.call(world.pick(this.#cluster.frontends), { key, action, routingKey, timeout: 1_000 })
+    }
   }
 
   #chooseAction(key: string): Action {
