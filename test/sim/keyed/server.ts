@@ -28,7 +28,7 @@ interface ServerParts {
   readonly database: Database
   readonly node: ShoalNode
   readonly contract: Contract
-  readonly limits: Limits
+  readonly limits: Partial<Limits>
   readonly shape: Shape
 }
 
