@@ -55,7 +55,7 @@ export interface Sample {
 
 export interface Evidence {
   readonly journals: readonly Journal[]
-  /** The IDs of the keyed updates that the database has at the end of the run. */
+  /** The IDs of the keyed updates that the database has at the end of the run, and of the alarms that it saved. */
   readonly savedUpdates: readonly string[]
   /** The faults that were injected, and from which the cluster recovered. */
   readonly faults: readonly Fault[]

@@ -75,6 +75,7 @@ export class Cluster {
       databaseFolder: folder,
       host: network.address(host),
       hosts: HOSTS.map((each) => network.address(each)),
+      feedHosts: LONG_LIVED.map((each) => network.address(each)),
       key: this.#key,
       clientTls: certificates?.issue(`${id}-client`),
       seed: randomInt(random, 2 ** 31),

@@ -4,32 +4,42 @@
  */
 import { existsSync, linkSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Random } from '../../src/base/random.js'
 import type { Stored } from '../../src/keyed/index.js'
 
 /** The state of a key: the IDs of its updates, in the order in which they were applied. */
 export type Updates = readonly string[]
 
-export class Database {
+export class Database<State = Updates> {
   readonly #rows: string
   readonly #draft: string
 
-  constructor(folder: string) {
-    this.#rows = join(folder, 'rows')
+  constructor(folder: string, table = 'accounts') {
+    this.#rows = join(folder, table)
     this.#draft = join(folder, `draft-${process.pid}`)
     mkdirSync(this.#rows, { recursive: true })
     // A killed process with the same PID can have left a draft that is linked to a row.
     rmSync(this.#draft, { force: true })
   }
 
-  load(key: string): Stored<Updates> | undefined {
+  load(key: string): Stored<State> | undefined {
     const folder = join(this.#rows, key)
     const version = existsSync(folder) ? readdirSync(folder).length : 0
-    if (version === 0) return undefined
-    return { version, state: JSON.parse(readFileSync(join(folder, String(version)), 'utf8')) }
+    return version === 0 ? undefined : { version, state: this.#read(key, version) }
+  }
+
+  /** Returns the states of a key that follow the version `after`, oldest first. */
+  history(key: string, after = 0): State[] {
+    const states: State[] = []
+    for (let version = after + 1; existsSync(join(this.#rows, key, String(version))); version++) {
+      states.push(this.#read(key, version))
+    }
+    return states
   }
 
   /** Returns false if the version exists. Creating a hard link is atomic, so only one writer of a version succeeds. */
-  save(key: string, { state, version }: Stored<Updates>): boolean {
+  save(key: string, { state, version }: Stored<State>): boolean {
     mkdirSync(join(this.#rows, key), { recursive: true })
     writeFileSync(this.#draft, JSON.stringify(state))
     try {
@@ -43,8 +53,26 @@ export class Database {
     }
   }
 
-  /** Returns the IDs in the latest state of every key. */
-  savedUpdates(): string[] {
-    return readdirSync(this.#rows).flatMap((key) => this.load(key)?.state ?? [])
+  /** Returns the latest state of every key. */
+  latestStates(): State[] {
+    return readdirSync(this.#rows)
+      .map((key) => this.load(key))
+      .flatMap((row) => (row === undefined ? [] : [row.state]))
   }
+
+  #read(key: string, version: number): State {
+    return JSON.parse(readFileSync(join(this.#rows, key, String(version)), 'utf8'))
+  }
+}
+
+/** Runs a query that can be delayed or lost on its way to the database. So can its result. */
+export async function unreliably<Result>(random: Random, query: () => Result): Promise<Result> {
+  async function transmit(): Promise<void> {
+    await sleep(random() * (random() < 0.05 ? 500 : 20))
+    if (random() < 0.005) throw new Error('the query failed on purpose')
+  }
+  await transmit()
+  const result = query()
+  await transmit()
+  return result
 }

@@ -24,6 +24,9 @@ export const MAY_REPEAT = {
   'keyed update': false,
   'keyed read': true,
   'keyed feed': false,
+  'shared feed': false,
+  alarm: false,
+  deletion: false,
   'HTTP request': false,
 } as const
 
@@ -57,6 +60,14 @@ export type Entry =
   | { readonly type: 'lost'; readonly count: number }
   /** A save of keyed state has found that another writer was first. */
   | { readonly type: 'conflict' }
+  /** The handler of an alarm was called for this reminder. */
+  | { readonly type: 'reminded'; readonly id: string; readonly dueAt: number }
+  /** The condition of a deletion has accepted this list of reminders. */
+  | { readonly type: 'erasing'; readonly id: string; readonly list: string }
+  /** `delete` has reported that it erased this list. */
+  | { readonly type: 'erased'; readonly list: string }
+  /** The viewer of a shared feed has received its first item from this call of the gateway. */
+  | { readonly type: 'viewed'; readonly id: string; readonly call: string }
   /** The process has begun a graceful shutdown, which ends its subscriptions. */
   | { readonly type: 'leaving' }
   /** The process has stopped its traffic and has waited for all answers. A killed process has no such entry. */

@@ -1,19 +1,29 @@
 /** The service with keyed state, and its operations. Each caller compares what it reads with the database. */
+
+import { randomUUID } from 'node:crypto'
+import type { RequestListener } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { randomInt } from '../../src/base/random.js'
-import type { KeyedStateOptions } from '../../src/keyed/index.js'
-import type { Updates } from './database.js'
+import type { KeyedLoadSaveOptions } from '../../src/keyed/index.js'
+import { type Updates, unreliably } from './database.js'
 import type { Answer, Kind } from './journal.js'
+import { checkState, followSharedFeed, type SharedItem, VIEWER_HEADER, viewOverHttp } from './viewer.js'
 import type { Task, Workload, WorkloadParts } from './workload.js'
 
 /** All processes change to new keys this often, so that states stay small and old keys are evicted. */
 const KEY_LIFETIME_MS = 10_000
 const QUIET_KEYS = 8
+/** A viewer of a shared feed stays at least this long, so that it meets other viewers and faults. */
+const VIEWING_MS = 3_000
 
-type Operations = Pick<Workload['operations'], Extract<Kind, `keyed ${string}`>>
+interface KeyedWorkload {
+  /** Serves the shared feeds in a long-lived process. A gateway of the previous release would refuse their route. */
+  readonly feedGateway: RequestListener | undefined
+  readonly operations: Pick<Workload['operations'], Extract<Kind, `keyed ${string}` | 'shared feed'>>
+}
 
-export async function startKeyedWorkload(parts: WorkloadParts): Promise<Operations> {
-  const { shoal, node, write, random, perform, database } = parts
+export async function startKeyedWorkload(parts: WorkloadParts): Promise<KeyedWorkload> {
+  const { shoal, node, write, random, perform, database, isLongLived, feedHosts } = parts
   const key = (account: string): string => account
   const Accounts = shoal.defineService(
     'accounts',
@@ -23,55 +33,57 @@ export async function startKeyedWorkload(parts: WorkloadParts): Promise<Operatio
       read: shoal.method<[string, Task], Updates | undefined>({ key, timeout: 5_000, idempotent: true }),
       // A timeout would hide a feed that misses an update.
       watch: shoal.stream<[string, Task], Updates | undefined>({ key, timeout: Infinity }),
+      view: shoal.stream<[{ account: string }], SharedItem>({
+        http: { route: 'GET /feed', shared: true },
+        key: ({ account }) => account,
+        timeout: Infinity,
+        window: 1,
+      }),
     },
   )
 
-  // A release without `shoal/keyed` only calls the service.
-  if (shoal.keyedState !== undefined) {
-    const states = shoal.keyedState<Updates>(node, Accounts, { ...unreliableQueries(parts), maxKeys: 50 })
-    await node.provide(Accounts, {
-      append: (account, { id }) => states.update(account, (updates = []) => [...updates, id]),
-      read(account, { id }) {
-        write({ type: 'executed', id })
-        return states.get(account, { maxAge: 0 })
-      },
-      watch(account, { id }) {
-        write({ type: 'executed', id })
-        return states.watch(account)
-      },
-    })
-  }
+  const states = shoal.keyedState<Updates>(node, Accounts, { ...unreliableQueries(parts), maxKeys: 50 })
+  await node.provide(Accounts, {
+    append: (account, { id }) => states.update(account, (updates = []) => [...updates, id]),
+    read(account, { id }) {
+      write({ type: 'executed', id })
+      return states.get(account, { maxAge: 0 })
+    },
+    watch(account, { id }) {
+      write({ type: 'executed', id })
+      return states.watch(account)
+    },
+    async *view({ account }) {
+      const call = randomUUID()
+      for await (const state of states.watch(account)) yield { call, state: state ?? [] }
+    },
+  })
 
   const accounts = node.stub(Accounts)
   const stored = (account: string): Updates => database.load(account)?.state ?? []
   const pickAccount = (): string =>
     `${Math.floor(Date.now() / KEY_LIFETIME_MS)}-${random() < 0.5 ? 'hot' : randomInt(random, QUIET_KEYS)}`
 
-  function checkState(account: string, state: Updates, lengthMin: number): Answer {
-    if (state.length < lengthMin) return { outcome: 'wrong', code: `stale state of ${account}` }
-    const saved = stored(account)
-    const isSaved = state.every((id, index) => id === saved[index])
-    return isSaved ? { outcome: 'ok' } : { outcome: 'wrong', code: `unsaved state of ${account}` }
+  /** The provider sees no single viewer, so the gateway records each viewer as executed. */
+  function headers(request: Pick<Request, 'headers'>): Record<string, string> {
+    write({ type: 'executed', id: request.headers.get(VIEWER_HEADER)! })
+    return {}
   }
 
-  return {
+  const operations: KeyedWorkload['operations'] = {
     async 'keyed update'(task) {
       const account = task.topic ?? pickAccount()
       const lengthMin = stored(account).length + 1
       try {
-        return checkState(account, await accounts.append(account, task), lengthMin)
+        return checkState(account, stored, await accounts.append(account, task), lengthMin)
       } catch (error) {
-        if (!shoal.isRpcError(error)) throw error
-        // As in the guide, the error of the update says whether it was saved.
-        const { executed, code } = error.remote ?? error
-        if (executed === undefined) return { outcome: 'wrong', code: error.message }
-        return { outcome: executed === 'no' ? 'no' : 'maybe', code: String(code) }
+        return answerOfFailedUpdate(shoal, error)
       }
     },
     async 'keyed read'(task) {
       const account = pickAccount()
       const lengthMin = stored(account).length
-      return checkState(account, (await accounts.read(account, task)) ?? [], lengthMin)
+      return checkState(account, stored, (await accounts.read(account, task)) ?? [], lengthMin)
     },
     /** Updates the key after the first state of the feed, and reads until the feed has caught up with the database. */
     async 'keyed feed'(task) {
@@ -80,7 +92,7 @@ export async function startKeyedWorkload(parts: WorkloadParts): Promise<Operatio
       let finalLength: number | undefined
       for await (const item of accounts.watch(account, task)) {
         const state = item ?? []
-        const answer = checkState(account, state, lengthMin)
+        const answer = checkState(account, stored, state, lengthMin)
         if (finalLength === undefined) {
           await sleep(task.waitMs)
           await perform('keyed update', 0, account)
@@ -91,28 +103,40 @@ export async function startKeyedWorkload(parts: WorkloadParts): Promise<Operatio
       }
       return { outcome: 'wrong', code: `the feed of ${account} ended without an error` }
     },
+    'shared feed'({ id, waitMs }) {
+      const account = pickAccount()
+      return viewOverHttp(feedHosts[randomInt(random, feedHosts.length)]!, account, id, (items) =>
+        followSharedFeed(items, {
+          account,
+          stored,
+          onCall: (call) => write({ type: 'viewed', id, call }),
+          async update() {
+            await sleep(VIEWING_MS + waitMs)
+            await perform('keyed update', 0, account)
+          },
+        }),
+      )
+    },
   }
+  return { operations, feedGateway: isLongLived ? shoal.createEdge(node, [Accounts], { headers }).listener : undefined }
 }
 
-/** A query can be delayed or lost on its way to the database, and so can its result. */
-function unreliableQueries({ database, random, write }: WorkloadParts): KeyedStateOptions<Updates> {
-  async function transmit(): Promise<void> {
-    await sleep(random() * (random() < 0.05 ? 500 : 20))
-    if (random() < 0.005) throw new Error('the query failed on purpose')
-  }
+/** As in the manual, the error of an update or a deletion says whether it was saved. */
+export function answerOfFailedUpdate(shoal: WorkloadParts['shoal'], error: unknown): Answer {
+  if (!shoal.isRpcError(error)) throw error
+  const { executed, code } = error.remote ?? error
+  if (executed === undefined) return { outcome: 'wrong', code: error.message }
+  return { outcome: executed === 'no' ? 'no' : 'maybe', code: String(code) }
+}
+
+function unreliableQueries({ database, random, write }: WorkloadParts): KeyedLoadSaveOptions<Updates> {
   return {
-    async load(key) {
-      await transmit()
-      const row = database.load(key)
-      await transmit()
-      return row
-    },
-    async save(key, next) {
-      await transmit()
-      const isSaved = database.save(key, next)
-      if (!isSaved) write({ type: 'conflict' })
-      await transmit()
-      return isSaved
-    },
+    load: (key) => unreliably(random, () => database.load(key)),
+    save: (key, next) =>
+      unreliably(random, () => {
+        const isSaved = database.save(key, next)
+        if (!isSaved) write({ type: 'conflict' })
+        return isSaved
+      }),
   }
 }

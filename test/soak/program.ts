@@ -12,6 +12,7 @@ import type { Sample } from './checker.js'
 import { Database } from './database.js'
 import { type Answer, type Kind, openJournal } from './journal.js'
 import type * as Library from './library.js'
+import { FEED_PORT } from './viewer.js'
 import { HTTP_PORT, startWorkload } from './workload.js'
 
 export interface Settings {
@@ -27,6 +28,8 @@ export interface Settings {
   readonly databaseFolder: string
   readonly host: string
   readonly hosts: readonly string[]
+  /** The addresses of the hosts that serve shared feeds. */
+  readonly feedHosts: readonly string[]
   readonly key: string
   /** The certificate of the short-lived clients of this process. */
   readonly clientTls: RpcNodeOptions['tls']
@@ -67,9 +70,12 @@ const TRAFFIC: Record<Exclude<Kind, 'logout' | 'user event'>, number> = {
   'retried event': 0.7,
   login: 0.08,
   job: 0.15,
-  'keyed update': 0.4,
+  'keyed update': 0.3,
   'keyed read': 0.1,
-  'keyed feed': 0.1,
+  'keyed feed': 0.06,
+  'shared feed': 0.04,
+  alarm: 0.04,
+  deletion: 0.03,
   'HTTP request': 0.7,
 }
 /** Under overload, this many slow operations are added in each tick. That is about twice the capacity of the services. */
@@ -79,7 +85,7 @@ const OVERLOAD_WAIT_MS = 2_000
 const PATIENCE_TICKS = 180_000 / TICK_MS
 
 const settings: Settings = JSON.parse(process.argv[2]!)
-const { name, host, hosts, isLongLived } = settings
+const { name, host, hosts, feedHosts, databaseFolder, isLongLived } = settings
 const write = openJournal(settings.journal)
 const random = seededRandom(settings.seed)
 const shoal: typeof Library = await import(pathToFileURL(settings.library).href)
@@ -102,9 +108,24 @@ node.metrics()
 const rpc = settings.clientTls === undefined ? {} : { tls: settings.clientTls }
 const client = { ...shared, name: `${settings.id}-client`, rpc }
 const processId = settings.id
-const database = new Database(settings.databaseFolder)
-const workload = startWorkload({ shoal, node, client, processId, write, database, random, hosts, perform, isLongLived })
-createServer((await workload).gateway).listen(HTTP_PORT, host)
+const database = new Database(databaseFolder)
+const workload = startWorkload({
+  shoal,
+  node,
+  client,
+  processId,
+  write,
+  database,
+  databaseFolder,
+  random,
+  hosts,
+  feedHosts,
+  perform,
+  isLongLived,
+})
+const { gateway, feedGateway } = await workload
+createServer(gateway).listen(HTTP_PORT, host)
+if (feedGateway !== undefined) createServer(feedGateway).listen(FEED_PORT, host)
 
 const traffic = setInterval(() => {
   // One handler in ten is slow, so that every fault interrupts some calls.

@@ -18,6 +18,7 @@ const COLUMNS = ['started', 'executions', 'succeeded', "'no'", "'maybe'", "'yes'
 export function report(
   { journals, savedUpdates, faults, samples, minutes }: Evidence,
   checks: readonly Check[],
+  counts: Readonly<Record<string, number>> = {},
 ): string {
   const operations = operationsOf(journals, savedUpdates)
   const entries = journals.flatMap((journal) => journal.entries)
@@ -30,6 +31,7 @@ export function report(
     return row(kind, [ofKind.length, executions, count('ok', 'accepted'), ...failures])
   })
   const jobs = entries.flatMap((entry) => (entry.type === 'executed' && entry.job !== undefined ? [entry.job] : []))
+  const alarmDelays = entries.flatMap((entry) => (entry.type === 'reminded' ? [entry.at - entry.dueAt] : []))
   const logins = loginEventsOf(journals, operations)
   return [
     row('', COLUMNS),
@@ -42,6 +44,8 @@ export function report(
     `Job IDs that ran on a second node (not judged, because jobs are best effort): ${jobs.length - new Set(jobs).size}`,
     `New subscriptions that received the event of their next call (current version only): ${logins.filter(({ event }) => event.executors.length > 0).length} of ${logins.length}`,
     `Saves of keyed state that met another writer: ${entries.filter(({ type }) => type === 'conflict').length}`,
+    ...Object.entries(counts).map(([title, count]) => `${title}: ${count}`),
+    `Longest delay of an alarm (not judged): ${alarmDelays.reduce((a, b) => Math.max(a, b), 0)} ms`,
     `Longest runOnce: ${[...jobDurations(journals).values()].reduce((a, b) => Math.max(a, b), 0)} ms`,
     ...Object.entries(samples).flatMap(([name, ofProcess]) => sampleLines(name, ofProcess)),
     ...(minutes >= HEAP_MINUTES

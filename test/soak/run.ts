@@ -15,13 +15,15 @@ import { Cluster, HOSTS, LONG_LIVED, REPLACEABLE } from './cluster.js'
 import { Database } from './database.js'
 import { deploy, INJECT } from './faults.js'
 import { readJournal } from './journal.js'
+import { checkKeyed, keyedCounts } from './keyed-checker.js'
 import { LINK, SoakNetwork } from './network.js'
+import { readHistories, savedReminders } from './reminder-store.js'
 import { report } from './report.js'
 
 const USAGE = 'Usage: npm run soak -- [--minutes 30] [--seed N] [--keys] [--memory MIB]'
 /** The time between faults. It is longer than the timeout of the calls that a fault has delayed. */
 const CALM_MS = 6_000
-/** The time in which an event that waits for a subscription list is delivered or reported. */
+/** The time in which an event that waits for a subscription list is delivered or reported, and the last alarms run. */
 const LATE_EVENTS_MS = 35_000
 
 const { minutes, seed, usesOnlyKeys, memoryMib } = readOptions()
@@ -55,7 +57,7 @@ const random = seededRandom(seed)
 const program = await owner.bundle('test/soak/program.ts')
 const libraries = {
   current: await owner.bundle('test/soak/library.ts'),
-  previous: await bundleRelease(LATEST_RELEASE, ['src', 'src/http', 'src/once'], owner.createFolder()),
+  previous: await bundleRelease(LATEST_RELEASE, ['src', 'src/http', 'src/keyed', 'src/once'], owner.createFolder()),
 }
 const network = await SoakNetwork.make(HOSTS.length)
 const certificates = usesOnlyKeys ? undefined : new Certificates(folder)
@@ -79,13 +81,16 @@ const journals = cluster.processes
     hasDefaults,
     entries: readJournal(journal),
   }))
-const savedUpdates = new Database(folder).savedUpdates()
+const entries = journals.flatMap((journal) => journal.entries)
+const histories = readHistories(folder)
+const savedUpdates = [...new Database(folder).latestStates().flat(), ...savedReminders(histories)]
 const evidence: Evidence = { journals, savedUpdates, faults, samples, minutes }
 const checks = [
   ...check(evidence),
+  ...checkKeyed(entries, histories),
   { rule: 'No process crashed, and the cluster recovered from every fault', violations: interruptions },
 ]
-console.log(`\n${report(evidence, checks)}\n`)
+console.log(`\n${report(evidence, checks, keyedCounts(entries, histories))}\n`)
 if (checks.every(({ violations }) => violations.length === 0)) {
   rmSync(folder, { recursive: true })
   console.log('The soak passed.')

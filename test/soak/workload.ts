@@ -9,6 +9,7 @@ import type { Database } from './database.js'
 import { type Answer, type Kind, NO_SUBSCRIBER, type Write } from './journal.js'
 import { startKeyedWorkload } from './keyed-workload.js'
 import type * as Library from './library.js'
+import { startReminderWorkload } from './reminder-workload.js'
 import { Sessions } from './sessions.js'
 
 export const HTTP_PORT = 8080
@@ -28,6 +29,7 @@ export interface Task {
 
 export interface Workload {
   readonly gateway: RequestListener
+  readonly feedGateway: RequestListener | undefined
   readonly operations: Record<Kind, (task: Task) => Promise<Answer>>
 }
 
@@ -38,9 +40,12 @@ export interface WorkloadParts {
   readonly processId: string
   readonly write: Write
   readonly database: Database
+  readonly databaseFolder: string
   readonly random: Random
   /** The addresses of all hosts. */
   readonly hosts: readonly string[]
+  /** The addresses of the hosts that serve shared feeds. */
+  readonly feedHosts: readonly string[]
   /** Runs an operation under a new ID, and records it in the journal. */
   readonly perform: (kind: Kind, waitMs: number, topic?: string, cause?: string) => Promise<Answer>
   readonly isLongLived: boolean
@@ -135,10 +140,13 @@ export async function startWorkload(parts: WorkloadParts): Promise<Workload> {
     return random() < 0.05 ? { ...options, signal: AbortSignal.timeout(Math.floor(random() * 20)) } : options
   }
 
+  const keyed = await startKeyedWorkload(parts)
   return {
+    feedGateway: keyed.feedGateway,
     gateway: shoal.createEdge(node, [Ledger]).listener,
     operations: {
-      ...(await startKeyedWorkload(parts)),
+      ...keyed.operations,
+      ...(await startReminderWorkload(parts)),
       call: async (task) => compare(await ledger.$with(callOptions(task)).charge(task), task.id),
       'nested call': async (task) => compare(await ledger.relay(task), task.id),
       'pooled call': async (task) => compare(await pool.query(task), task.id),
