@@ -4,7 +4,7 @@ import { pathText } from '../base/names.js'
 import { runSchema } from '../base/run-schema.js'
 import { schemaFaults } from '../base/schema-faults.js'
 import type { ContractEvent } from '../rpc/index.js'
-import type { DeliveryHandler } from './subscribers.js'
+import type { DeliveryHandler } from './subscriber-types.js'
 
 /**
  * Returns a handler that passes the schema's output to `handler`. For invalid data it fails like any other handler, so

@@ -6,5 +6,5 @@ export { type EventHandlers, type EventRef, type EventStats, Events, type Publis
 export type { DeadLetter, DeadLetterHook } from './groups/dead-letters.js'
 export type { GroupBacklog } from './groups/group-backlogs.js'
 export type { Missed, Receipt } from './receipt.js'
-export type { DeliveryHandler, EventDelivery, EventHandler, Subscription } from './subscribers.js'
+export type { DeliveryHandler, EventDelivery, EventHandler, Subscription } from './subscriber-types.js'
 export { EVENTS_SERVICE } from './subscriptions/announcement.js'
