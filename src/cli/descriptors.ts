@@ -1,10 +1,14 @@
 /** Keeps a command within its limit of file descriptors, so that it does not blame nodes for a shortage of its own. */
+
+import { OUTGOING_CONNECTIONS } from '../base/message-phrases.js'
 import { descriptorUsage } from '../node/diagnostics/process-usage.js'
 
 /** Descriptors for Node.js itself and for fetching the member list. */
 const RESERVED = 32
 /** A connection that is closed to make room keeps its descriptor for a moment. This many may be closing at once. */
 export const CLOSING_MAX = 64
+
+const CONNECTION_LIMIT = new RegExp(String.raw`\blimit of \d+ ${OUTGOING_CONNECTIONS}\b`)
 
 export const DESCRIPTORS_SHORTAGE = "this command has too few file descriptors: raise 'ulimit -n' in this shell"
 
@@ -16,5 +20,5 @@ export function connectionBudget(): number {
 
 /** Whether an error message says that this process has no descriptor for a socket, or has used up its budget. */
 export function isDescriptorShortage(message: string): boolean {
-  return /\b(connect|bind) E[MN]FILE\b|\blimit of \d+ outgoing connections\b/.test(message)
+  return /\b(connect|bind) E[MN]FILE\b/.test(message) || CONNECTION_LIMIT.test(message)
 }

@@ -6,6 +6,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { platform } from 'node:os'
 import { systemClock } from '../../base/clock.js'
+import { WITH_A_STREAM } from '../../base/message-phrases.js'
 import { systemRuntime } from '../../base/runtime.js'
 import type { ClusterClient } from '../../client/cluster-client.js'
 import { type Client, startClient } from '../../client/create-client.js'
@@ -49,7 +50,7 @@ export async function loadTest(
   const onFailure = ({ code, executed, message }: Failure, { origin = 'the call' }: Arguments): void => {
     if (executed !== 'no' || !FINAL_CODES.has(code)) return
     // Nodes do not advertise which methods are streams, so only the refusal reveals it.
-    const isStream = code === 'NO_METHOD' && message.includes(' with a stream: ')
+    const isStream = code === 'NO_METHOD' && message.includes(WITH_A_STREAM)
     const problem = isStream
       ? `${options.service}.${options.method} returns a stream, and bench cannot test streams: choose a method that returns a single value`
       : `${origin} was refused: ${code}: ${message}`

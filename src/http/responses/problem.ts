@@ -6,6 +6,7 @@ import { STATUS_CODES } from 'node:http'
 import { systemClock } from '../../base/clock.js'
 import { type CallErrorCode, type Executed, isRpcError, type RemoteFailure, type RpcError } from '../../base/errors.js'
 import { errorSchemaOf, listedFields } from '../../base/listed-fields.js'
+import { HANDLER_THREW } from '../../base/message-phrases.js'
 import { within } from '../../base/promises.js'
 import type { ReportUnfiltered } from '../faults.js'
 import type { Route } from '../routes.js'
@@ -98,7 +99,7 @@ export function isListed(error: unknown, { errors = {} }: Route): boolean {
  * code is then written as words: `NO_ORDER` becomes "No order".
  */
 function detailOf(code: string, message: string, status: number): string {
-  if (message !== code && message !== '' && !message.startsWith('a handler threw ')) return message
+  if (message !== code && message !== '' && !message.startsWith(HANDLER_THREW)) return message
   if (!/\p{L}/u.test(code)) return STATUS_CODES[status] ?? code
   const words = code
     .replace(/(\p{Ll})(\p{Lu})/gu, '$1 $2')

@@ -5,6 +5,7 @@
 import { failedCallOf } from '../../base/error-codes.js'
 import { isRpcError, isUserMadeRpcError, type RemoteFailure, tryOrUndefined } from '../../base/errors.js'
 import { errorSchemaOf } from '../../base/listed-fields.js'
+import { HANDLER_THREW } from '../../base/message-phrases.js'
 import { clip, describe, substituteMessage } from '../../base/names.js'
 import { runSchemaSync } from '../../base/run-schema.js'
 
@@ -47,9 +48,8 @@ function allowsNull(thrown: object): boolean {
   return result !== undefined && !result.issues
 }
 
-/** `detailOf` in `http/responses/problem.ts` recognizes this message by "a handler threw ", so that phrase must stay. */
 function placeholderMessage(thrown: unknown): string {
-  return `a handler threw ${describe(thrown)}`
+  return `${HANDLER_THREW}${describe(thrown)}`
 }
 
 function ofNonError(thrown: unknown): RemoteFailure {
