@@ -9,93 +9,22 @@ export interface Release {
   /** The version. A build before 1.0.0 is named after its commit. */
   readonly name: string
   readonly commit: string
-  readonly hasEvents: boolean
-  /** Whether `shoal.node` has the method `inspect`, through which a client reads large metadata. */
-  readonly servesInspect?: boolean
-  /** Whether its `OVERLOADED` errors have the field `limit`. */
-  readonly knowsLimits?: boolean
-  readonly hasWeights?: boolean
-  readonly reportsTraffic?: boolean
 }
 
 /** The latest release comes last. */
 export const RELEASES: readonly Release[] = [
-  { name: '854cc6f', commit: '854cc6f', hasEvents: false },
-  { name: '86b4625', commit: '86b4625', hasEvents: true },
-  { name: '229a40d', commit: '229a40d', hasEvents: true, servesInspect: true },
-  { name: '633f2f7', commit: '633f2f7', hasEvents: true, servesInspect: true, knowsLimits: true },
-  {
-    name: '40c64d2',
-    commit: '40c64d2',
-    hasEvents: true,
-    servesInspect: true,
-    knowsLimits: true,
-    hasWeights: true,
-    reportsTraffic: true,
-  },
-  {
-    name: '1.0.0',
-    commit: '407c30c4',
-    hasEvents: true,
-    servesInspect: true,
-    knowsLimits: true,
-    hasWeights: true,
-    reportsTraffic: true,
-  },
-  {
-    name: '1.1.0',
-    commit: '4a6340b4',
-    hasEvents: true,
-    servesInspect: true,
-    knowsLimits: true,
-    hasWeights: true,
-    reportsTraffic: true,
-  },
-  {
-    name: '1.2.0',
-    commit: 'd7e65e9c',
-    hasEvents: true,
-    servesInspect: true,
-    knowsLimits: true,
-    hasWeights: true,
-    reportsTraffic: true,
-  },
-  {
-    name: '1.3.0',
-    commit: 'eac830d0',
-    hasEvents: true,
-    servesInspect: true,
-    knowsLimits: true,
-    hasWeights: true,
-    reportsTraffic: true,
-  },
-  {
-    name: '1.4.0',
-    commit: 'b76f62b4',
-    hasEvents: true,
-    servesInspect: true,
-    knowsLimits: true,
-    hasWeights: true,
-    reportsTraffic: true,
-  },
-  {
-    name: '1.5.0',
-    commit: 'aafd9a10',
-    hasEvents: true,
-    servesInspect: true,
-    knowsLimits: true,
-    hasWeights: true,
-    reportsTraffic: true,
-  },
-  {
-    name: '1.6.0',
-    commit: 'bb23fa40',
-    hasEvents: true,
-    servesInspect: true,
-    knowsLimits: true,
-    hasWeights: true,
-    reportsTraffic: true,
-  },
+  { name: '854cc6f', commit: '854cc6f' },
+  { name: '86b4625', commit: '86b4625' },
+  { name: '229a40d', commit: '229a40d' },
+  { name: '633f2f7', commit: '633f2f7' },
+  { name: '40c64d2', commit: '40c64d2' },
+  { name: '1.0.0', commit: '407c30c4' },
+  { name: '1.1.0', commit: '4a6340b4' },
+  { name: '1.2.0', commit: 'd7e65e9c' },
+  { name: '1.3.0', commit: 'eac830d0' },
+  { name: '1.4.0', commit: 'b76f62b4' },
+  { name: '1.5.0', commit: 'aafd9a10' },
+  { name: '1.6.0', commit: 'bb23fa40' },
 ]
 
 export const LATEST_RELEASE: string = RELEASES.at(-1)?.name ?? ''

@@ -1,7 +1,7 @@
 /** Realistic documents between each release and this version, on loopback. No release supports records. */
 import { afterEach, beforeAll, describe, expect, it } from 'vitest'
 import * as current from '../../src/index.js'
-import { importRelease, isInHistory, RELEASES } from '../support/package/released-versions.js'
+import { importRelease, isInHistory, RELEASES, RELEASES_WITH_EVENTS } from '../support/package/released-versions.js'
 
 type Version = typeof current
 
@@ -34,7 +34,8 @@ function orderWith(total: unknown): unknown {
 const sent = orderWith(new Decimal())
 const received = orderWith('394.69')
 
-describe.each(RELEASES)('documents between release $name and this version', ({ name: release, hasEvents }) => {
+describe.each(RELEASES)('documents between release $name and this version', ({ name: release }) => {
+  const hasEvents = RELEASES_WITH_EVENTS.includes(release)
   const test = it.skipIf(!isInHistory(release))
   const nodes: current.ShoalNode[] = []
   let released: Version

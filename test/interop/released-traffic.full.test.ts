@@ -6,7 +6,13 @@ import type { ClusterClient } from '../../src/client/cluster-client.js'
 import type { ShoalNode } from '../../src/index.js'
 import * as current from '../../src/index.js'
 import { NODE_MODULE, type NodeStats } from '../../src/node/diagnostics/stats-service.js'
-import { importRelease, isInHistory, RELEASES, type Shoal } from '../support/package/released-versions.js'
+import {
+  importRelease,
+  isInHistory,
+  RELEASES,
+  releasesSince,
+  type Shoal,
+} from '../support/package/released-versions.js'
 
 /** The release that has no stats stream. */
 const WITHOUT_STATS = '854cc6f'
@@ -37,7 +43,8 @@ async function firstOf(
 }
 
 describe('the traffic of a node', () => {
-  for (const { name: release, reportsTraffic = false } of RELEASES) {
+  for (const { name: release } of RELEASES) {
+    const reportsTraffic = releasesSince('40c64d2').includes(release)
     it.skipIf(!isInHistory(release))(`includes calls from and to release ${release}`, async () => {
       const node = await start(current, 'current')
       await node.provide('front', { get: () => node.callCb('old', 'get', []) })

@@ -2,7 +2,14 @@
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import type { RpcError, ShoalNode } from '../../src/index.js'
 import * as current from '../../src/index.js'
-import { importRelease, isInHistory, RELEASES, type Shoal } from '../support/package/released-versions.js'
+import {
+  importRelease,
+  isInHistory,
+  RELEASES,
+  RELEASES_WITH_EVENTS,
+  releasesSince,
+  type Shoal,
+} from '../support/package/released-versions.js'
 import { gate, until } from '../support/until.js'
 
 /** The longest wait for something that must happen. Only a failing test waits this long. */
@@ -80,8 +87,10 @@ it('nodes with defaults, without defaults and of every release exchange calls an
     return { shoal, node }
   }
   const members = [await join(current, 'with', true, { defaults: '1.5' }), await join(current, 'without', true)]
-  for (const { name, hasEvents } of RELEASES)
+  for (const { name } of RELEASES) {
+    const hasEvents = RELEASES_WITH_EVENTS.includes(name)
     members.push(await join(await importRelease(name), `release-${name.replaceAll('.', '-')}`, hasEvents))
+  }
 
   // The calls use contracts, so that the node with defaults routes them by version.
   const call = async ({ shoal, node }: (typeof members)[number], to: string): Promise<void> => {
@@ -100,7 +109,12 @@ it('nodes with defaults, without defaults and of every release exchange calls an
   await expect.poll(() => received.filter((line) => !line.startsWith('probe')).sort(), PATIENT).toEqual(expected.sort())
 })
 
-describe.each(RELEASES)('release $name', ({ name: releaseName, servesInspect, hasEvents, knowsLimits }) => {
+describe.each(RELEASES)('release $name', ({ name: releaseName }) => {
+  const hasEvents = RELEASES_WITH_EVENTS.includes(releaseName)
+  // A client reads large metadata through the method `inspect` of `shoal.node`.
+  const servesInspect = releasesSince('229a40d').includes(releaseName)
+  const knowsLimits = releasesSince('633f2f7').includes(releaseName)
+
   const isAvailable = isInHistory(releaseName)
   let released: Shoal
 

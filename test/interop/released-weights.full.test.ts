@@ -2,7 +2,13 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import type { ShoalNode } from '../../src/index.js'
 import * as current from '../../src/index.js'
-import { importRelease, isInHistory, RELEASES, type Shoal } from '../support/package/released-versions.js'
+import {
+  importRelease,
+  isInHistory,
+  RELEASES,
+  releasesSince,
+  type Shoal,
+} from '../support/package/released-versions.js'
 import { until } from '../support/until.js'
 
 let nodes: ShoalNode[] = []
@@ -23,7 +29,8 @@ async function start(shoal: Shoal, name: string, seed?: ShoalNode): Promise<Shoa
 }
 
 describe('a weight', () => {
-  for (const { name: release, hasWeights } of RELEASES) {
+  for (const { name: release } of RELEASES) {
+    const hasWeights = releasesSince('40c64d2').includes(release)
     it.skipIf(!isInHistory(release))(
       `is ${hasWeights ? 'used' : 'ignored'} by release ${release}, which passes it on unchanged`,
       async () => {

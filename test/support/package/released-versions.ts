@@ -4,7 +4,7 @@ import { cp, mkdtemp, rename, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { basename, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { bundleRelease, commitOf } from '../../../harness/releases.js'
+import { bundleRelease, commitOf, releasesSince } from '../../../harness/releases.js'
 import type * as responses from '../../../src/cli/doctor/responses.js'
 import type * as http from '../../../src/http/index.js'
 import type * as current from '../../../src/index.js'
@@ -19,6 +19,9 @@ export {
   RELEASES,
   releasesSince,
 } from '../../../harness/releases.js'
+
+/** The names of the releases that have events. */
+export const RELEASES_WITH_EVENTS: readonly string[] = releasesSince('86b4625')
 
 /** The exports of one version. They have today's types, so a test must use only what that version offers. */
 export type Shoal = Pick<typeof current, 'createNode' | 'defineService' | 'method'>

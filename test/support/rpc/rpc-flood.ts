@@ -1,9 +1,9 @@
 /** The shared body of the flood tests: a flooded node must keep serving a legitimate caller with bounded memory. */
 
 import { expect } from 'vitest'
-import type { FloodRequests, VictimState } from '../../../harness/flood/program.js'
 import { ProcessOwner } from '../../../harness/process.js'
 import { until } from '../until.js'
+import type { FloodRequests, VictimState } from './flood/program.js'
 
 export interface FloodPlan {
   readonly frames: number
@@ -32,7 +32,7 @@ const REASONS = [
 
 export async function expectHonestServed({ frames, seed, warmupMs }: FloodPlan): Promise<void> {
   const owner = new ProcessOwner()
-  const file = await owner.bundle('harness/flood/program.ts')
+  const file = await owner.bundle('test/support/rpc/flood/program.ts')
   try {
     const start = (name: string) => owner.fork<FloodRequests>(file, { name, execArgv: ['--expose-gc'] })
     const [victim, honest, attacker] = [start('victim'), start('honest'), start('attacker')]

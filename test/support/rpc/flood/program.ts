@@ -5,9 +5,9 @@
 
 import { connect, type Socket } from 'node:net'
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks'
-import { seededRandom } from '../../src/base/random.js'
-import { currentCall, Rpc } from '../../src/rpc/index.js'
-import { serveRequests } from '../serve-requests.js'
+import { serveRequests } from '../../../../harness/serve-requests.js'
+import { seededRandom } from '../../../../src/base/random.js'
+import { currentCall, Rpc } from '../../../../src/rpc/index.js'
 import { type Attack, FloodAttacks } from './attacks.js'
 
 export const FLOOD = { cluster: 'flood', node: 'victim', service: 'test' } as const
