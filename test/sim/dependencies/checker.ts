@@ -1,5 +1,5 @@
 /** Compares the calls of a run with those of the same seed without the fault, and checks the targets over many seeds. */
-import { quantile } from '../workloads/workload-verdict.js'
+import { quantile } from '../quantile.js'
 import type { Group } from './program.js'
 import type { Outcome } from './run.js'
 

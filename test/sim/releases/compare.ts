@@ -1,4 +1,6 @@
 /** Compares two runs of one program, and returns everything that the release did better than the candidate. */
+
+import { quantile } from '../quantile.js'
 import type { Observation, Observations } from './observations.js'
 
 export interface Finding {
@@ -104,7 +106,7 @@ function compareLatencies(release: Observations, candidate: Observations, margin
   return [...series].flatMap(([name, { activity, observer, before, after }]) =>
     [50, 90].flatMap((percent): Finding[] => {
       if ((before.length * (100 - percent)) / 100 < SAMPLES_MIN) return []
-      const [was, is] = [percentile(before, percent), percentile(after, percent)]
+      const [was, is] = [quantile(before, percent / 100), quantile(after, percent / 100)]
       if (is <= FACTOR * was + marginMs) return []
       const detail = `${name}: p${percent} is ${is.toFixed(1)} ms instead of ${was.toFixed(1)} ms`
       const hasReleaseLost = [...candidate.byId].some(
@@ -113,8 +115,4 @@ function compareLatencies(release: Observations, candidate: Observations, margin
       return [{ kind: 'slower', activity, subject: observer, hasReleaseLost, addedMs: is - was, detail }]
     }),
   )
-}
-
-function percentile(values: readonly number[], percent: number): number {
-  return [...values].sort((a, b) => a - b)[Math.floor((values.length * percent) / 100)] as number
 }

@@ -8,9 +8,10 @@
  * they are rare, if a batch is slow, or if a batch calls back into its own service. They can also fail beside a
  * quick batch. A batch that does not use the pool can time out beside a long batch that does.
  */
+
+import { quantile } from '../quantile.js'
 import { type BatchWorkload, generateBatchWorkload } from './workload-batch-plan.js'
 import { type BatchResults, QUICK_MS_MAX, type Result, runBatchWorkload } from './workload-batch-run.js'
-import { quantile } from './workload-verdict.js'
 
 const SLOWDOWN_MAX = 1.5
 const GROUPS = ['quick batches', 'slow batches', 'batches without a pool', 'idle service'] as const

@@ -1,4 +1,6 @@
 /** Decides from the outcomes of two runs of a workload whether a policy did harm, compared with a baseline policy. */
+
+import { quantile } from '../quantile.js'
 import { EMPTY } from './workload-fleet.js'
 import { disturbedUntilMs, type Workload } from './workload-plan.js'
 import type { Outcome } from './workload-run.js'
@@ -19,11 +21,6 @@ export interface Tally {
 }
 
 export type Verdict = 'harmed for good' | 'harmed' | 'helped' | 'neutral'
-
-/** Returns the value that this share of the values lies below, or 0 if there are none. */
-export function quantile(values: readonly number[], share: number): number {
-  return values.toSorted((a, b) => a - b)[Math.floor(share * values.length)] ?? 0
-}
 
 /** Counts the outcomes of one run. */
 export function tally(workload: Workload, outcomes: readonly Outcome[]): Tally {

@@ -74,7 +74,7 @@ export const RELEASE_ONLY: string[] = [
   // Other tests run the same scenarios at a smaller size.
   'test/sim/membership/{large,sweep,thousand}.full.test.ts',
   'test/sim/membership/scenarios.test.ts',
-  'test/sim/*/{debug-profile,fast-deploy,mass-start,weaknesses,workload-shedding,zone-loss}.test.ts',
+  'test/sim/*/{debug-profile,fast-deploy,mass-start,memberlist-reports,workload-shedding,zone-loss}.test.ts',
   'test/{fuzz/fuzz,property/rpc-codec}.full.test.ts',
   'test/integration/*/{http-observed-bodies,node-signals,rpc-flood,stream-integrity}.full.test.ts',
   'test/process/*/{example-shop,kill-under-load,rolling-replacement,rolling-restart,rpc-counts,shop-map}.full.test.ts',

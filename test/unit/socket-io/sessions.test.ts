@@ -1,7 +1,7 @@
 /** The store behind Socket.IO's connection state recovery. */
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { EVENTS_MAX, ROOM_CHANGES_MAX, SESSIONS_MAX, Sessions } from '../../src/socket-io/sessions.js'
+import { EVENTS_MAX, ROOM_CHANGES_MAX, SESSIONS_MAX, Sessions } from '../../../src/socket-io/sessions.js'
 
 const TO_ALL = { rooms: new Set<string>() }
 const sessionOf = (id: string) => ({ pid: id, sid: id, rooms: [id], data: {} })
