@@ -4,7 +4,7 @@
  */
 import { CALL_PARTS, COLUMNS } from '../lib/peer-measurements.js'
 import { type Summary, summarize } from '../lib/statistics.js'
-import { formatNumber } from '../lib/table.js'
+import { labelOf, rounded } from './docs-tables.js'
 import { type MetricTable, type Result, tablesOf } from './result.js'
 import { escapeText } from './svg.js'
 
@@ -65,10 +65,10 @@ function draw({ panels }: DocsChart, table: MetricTable, { environment }: Result
       const length = Math.max(1, Math.round((barMax * median) / (longest || 1)))
       const fill = name.startsWith('shoal') ? COLORS.shoal : COLORS.faint
       parts.push(
-        `<text x="${barLeft - 10}" y="${y}" text-anchor="end">${escapeText(name)}</text>`,
+        `<text x="${barLeft - 10}" y="${y}" text-anchor="end">${escapeText(labelOf(name))}</text>`,
         `<rect x="${barLeft}" y="${y - 13}" width="${length}" height="16" fill="${fill}"/>`,
-        `<text x="${barLeft + length + 8}" y="${y}">${formatNumber(median)}</text>`,
-        `<text x="${width - margin}" y="${y}" text-anchor="end" font-size="12" fill="${COLORS.faint}">${formatNumber(min)} to ${formatNumber(max)}, n = ${count}</text>`,
+        `<text x="${barLeft + length + 8}" y="${y}">${rounded(median)}</text>`,
+        `<text x="${width - margin}" y="${y}" text-anchor="end" font-size="12" fill="${COLORS.faint}">${rounded(min)} to ${rounded(max)}, n = ${count}</text>`,
       )
     }
   }

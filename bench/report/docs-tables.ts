@@ -29,7 +29,8 @@ function withRanges(patterns: readonly string[], format: (value: number) => stri
   )
 }
 
-function rounded(value: number): string {
+/** Formats a value with the precision that the docs use. */
+export function rounded(value: number): string {
   return value.toLocaleString('en-US', { maximumSignificantDigits: value < 100 ? 2 : 3 })
 }
 
@@ -78,6 +79,12 @@ const MEMBER_PEERS = {
   'swim-js, 100 ms probes': 'swim-js, probe each 100 ms',
 }
 const README_MEMBER_PEERS = Object.values(MEMBER_PEERS).filter((name) => name !== MEMBER_PEERS.Serf)
+
+/** Returns the label that the tables of the docs give to a peer. */
+export function labelOf(peerName: string): string {
+  const peers = [...Object.entries(PRODUCTION_PEERS), ...Object.entries(MEMBER_PEERS)]
+  return peers.find(([, name]) => name === peerName)?.[0] ?? peerName
+}
 
 function rowsOf(peers: Readonly<Record<string, string>>, cells: (name: string) => Cell[]): Tables[string] {
   return Object.fromEntries(Object.entries(peers).map(([label, name]) => [label, cells(name)]))

@@ -16,7 +16,6 @@ const REPLACEMENTS: readonly (readonly [former: RegExp, current: string])[] = [
   [/^all well$/, 'all healthy'],
   [/^well$/, 'healthy'],
   [/^Views of processes that lived$/, 'Events about live processes'],
-  [/honest callers$/, 'legitimate callers'],
   [/\bheard\b/, 'received'],
   [/ \(target: at (most|least) [\d.]+\)$/, ''],
 ]

@@ -108,13 +108,13 @@ describe('the charts of the docs', () => {
       unit: '1/s',
     }
     const figures = [
-      { ...cell, row: 'shoal', values: [3_000, 9_000, 1] },
+      { ...cell, row: 'shoal, lan', values: [2_999, 9_000, 1] },
       { ...cell, row: 'a & b', values: [1_000] },
     ]
     const [chart, ...others] = docsCharts([benchResult({ figures })])
     expect([chart?.file, others]).toEqual(['bench-calls.svg', []])
     expect(chart?.svg.match(/(?<=width=")\d+(?=" height="16")/g)).toEqual(['360', '120'])
-    expect(chart?.svg).toMatch(/>3,000<.*>1\.00 to 9,000, n = 3<.*>a &amp; b</s)
+    expect(chart?.svg).toMatch(/>shoal<.*>3,000<.*>1 to 9,000, n = 3<.*>a &amp; b</s)
   })
 
   it('names the commands to run if the results have no data for any chart', () => {
