@@ -8,7 +8,7 @@ import { ShoalClient, ShoalServer } from '../../src/nestjs/index.js'
 import { cronCoordinator, keepOne, runOnce } from '../../src/once/index.js'
 import { createAdapter } from '../../src/socket-io/index.js'
 
-const PAGE = ['add-ons', 'keyed-state']
+const PAGE = ['adapters', 'http', 'jobs', 'keyed-state']
   .map((name) => readFileSync(new URL(`../../docs/reference/${name}.md`, import.meta.url), 'utf8'))
   .join('\n')
 /** Each function rejects an unknown option before it uses the node. */
@@ -20,7 +20,7 @@ const UNKNOWN_IN_ROUTE = { route: 'GET /b', zzz: 1 } as never
 
 /** The names in the first column of the table under a heading. */
 function documentedOptions(heading: string): string[] {
-  const [, rest = ''] = PAGE.split(`\n### ${heading}\n`)
+  const [, rest = ''] = PAGE.split(`## ${heading}\n`)
   const [section = ''] = rest.split('\n#')
   return Array.from(section.matchAll(/^\| `(\w+)` \|/gm), ([, name = '']) => name).sort()
 }

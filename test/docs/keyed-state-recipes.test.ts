@@ -84,7 +84,7 @@ it('a payment that runs on two nodes is paid once, and a rejected payment stays 
 
 it('the recipe for unsaved state forgets the keys that move away and return', async () => {
   const { net } = new KeyedScene()
-  const [Typing, provideTyping] = runRecipe('load-balancing', 'const Typing', '[Typing, provideTyping]', {
+  const [Typing, provideTyping] = runRecipe('../reference/calls', 'const Typing', '[Typing, provideTyping]', {
     defineService,
     method,
   })

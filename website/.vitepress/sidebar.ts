@@ -36,7 +36,8 @@ export function manualSidebar(): Group[] {
   )
   const groups = groupsOf('docs/README.md', pages.map(sitePath))
   groups.find(({ text }) => text === 'Reference')?.items.push(API_LINK)
-  return groups
+  // VitePress also opens the group of the current page.
+  return groups.map((group, index) => ({ ...group, collapsed: index > 0 }))
 }
 
 export function apiSidebar(): Group[] {

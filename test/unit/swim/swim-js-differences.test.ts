@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import { hostOf, SwimWorld } from '../../support/add-ons/swim-world.js'
 
-const GUIDE = ['docs/guide/from-swim-js.md', 'docs/reference/add-ons.md']
+const GUIDE = ['docs/guide/from-swim-js.md', 'docs/reference/adapters.md']
   .map((page) => readFileSync(new URL(`../../../${page}`, import.meta.url), 'utf8'))
   .join('\n')
 
