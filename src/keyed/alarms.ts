@@ -28,13 +28,18 @@ export type AlarmTimes = Readonly<Record<string, number>>
 
 /** This time is in 1973. An earlier time is a duration or counts seconds, and would make its alarm due at once. */
 const TIME_MIN = 1e11
+
+// A program that uses both `import` and `require` has two copies of this module, which must see the same edits.
+const EDITS_KEY = Symbol.for('shoal.alarm-edits')
+const shared = globalThis as unknown as Record<symbol, WeakMap<object, object> | undefined>
+shared[EDITS_KEY] ??= new WeakMap()
 /** The `$alarms` that `withAlarms` has given to new objects, with the edits that they stand for. */
-const pendingEdits = new WeakMap<object, object>()
+const pendingEdits = shared[EDITS_KEY]
 
 /**
  * Returns a copy of `state` with the given alarms set, in ms since 1970. The time 0 means at once, and `undefined`
- * removes an alarm. The key's other alarms are kept, even if `state` is a new object without `$alarms`.
- * Throws INVALID_ARGUMENT.
+ * removes an alarm. The key's other alarms are kept, even if `state` is a new object without `$alarms`. In that case,
+ * return the result as it is, because a deep copy of it replaces the other alarms. Throws INVALID_ARGUMENT.
  *
  * @example
  * ```ts
@@ -87,7 +92,7 @@ export function keepAlarms<State>(state: State, before: unknown): State {
   const $alarms = isPlainObject(before) ? before['$alarms'] : undefined
   const edits = editsOf(state)
   if ($alarms === undefined || edits === undefined) return state
-  return { ...state, $alarms: checkedTimes({ ...alarmsOf(before), ...edits }) }
+  return { ...state, $alarms: checkedTimes({ ...alarmsOf(before), ...edits, ...alarmsOf(state) }) }
 }
 
 /** Returns how a state changes the earlier alarms of its key, or undefined if the state replaces those alarms. */
