@@ -22,7 +22,7 @@ export function withoutStack(error: RpcError): RpcError {
 
 export function movedError(service: string): RpcError {
   const what =
-    'is not served by this node, so watch it again. If this error persists, give the method the same routing key that it passes to watch'
+    'is not served by this node, so watch it again. If this error persists, give the method the same affinity key that it passes to watch'
   return withoutStack(keyFailure(service, 'UNAVAILABLE', what))
 }
 

@@ -24,7 +24,7 @@ import { StoreRows } from './store-rows.js'
 import { assertOutsideChange, DELETE } from './update.js'
 
 /**
- * The state of each key. Pass the routing key of the current call, where `7` and `'7'` are the same key. All results are
+ * The state of each key. Pass the affinity key of the current call, where `7` and `'7'` are the same key. All results are
  * deeply frozen, and `undefined` means that the key has no state.
  */
 export interface KeyedState<State, Key extends string | number = string> {
@@ -65,10 +65,11 @@ export interface KeyedStoreState<State> extends KeyedState<State, string | numbe
 }
 
 /**
- * When TypeScript compares a function with overloads, it replaces their type parameters by `any`. This type then selects
- * the form with `load` and `save`, so that a wrapper of that form remains a `typeof keyedState`.
+ * Keeps a wrapper of the form with `load` and `save` a valid `typeof keyedState`. In a call, `Use` has its default, and
+ * this type is `Called`. When TypeScript checks a wrapper, it replaces `Use` by its constraint or by `any`, and this type
+ * is `Wrapped`. The parameters of a wrapper get their types only if all overloads have the same type parameters.
  */
-type IfErased<Key, Then, Else> = unknown extends Key ? Then : Else
+type ByUse<Use, Called, Wrapped> = Use extends string ? (string extends Use ? Wrapped : Called) : never
 
 const nodeRule = mustBe('a node', (node) => typeof (node as ShoalNode)?.provide === 'function', 'await createNode()')
 const serviceRule = mustBe(
@@ -79,11 +80,11 @@ const serviceRule = mustBe(
 const keyRule = mustBe(
   'a string or a finite number',
   (key) => typeof key === 'string' || typeof key === 'bigint' || Number.isFinite(key),
-  'pass the routing key of the call',
+  'pass the affinity key of the call',
 )
 
 /** Like the form with `store`, but with your own `load` and `save`, and without migrations, alarms and deletion. */
-export function keyedState<State, Key extends string | number = string>(
+export function keyedState<State, Key extends string | number = string, _Use extends string = 'call'>(
   node: ShoalNode,
   service: Contract,
   options: KeyedLoadSaveOptions<State, Key>,
@@ -100,20 +101,14 @@ export function keyedState<State, Key extends string | number = string>(
  * await node.provide(Counters, { add: (id) => counters.update(id, (count = 0) => count + 1) })
  * ```
  */
-export function keyedState<State, Key extends string | number = string>(
+export function keyedState<State, Key extends string | number = string, Use extends string = 'call'>(
   node: ShoalNode,
   service: Contract,
-  options: IfErased<Key, KeyedLoadSaveOptions<State, Key>, KeyedStoreOptions<State>>,
-): IfErased<Key, KeyedState<State, Key>, KeyedStoreState<State>>
-/** Accepts either form of the options, for a function that passes its own options on. */
-export function keyedState<State, Key extends string | number = string>(
-  node: ShoalNode,
-  service: Contract,
-  options: KeyedLoadSaveOptions<State, Key> | IfErased<Key, KeyedLoadSaveOptions<State, Key>, KeyedStoreOptions<State>>,
-): KeyedState<State, Key>
+  options: ByUse<Use, KeyedStoreOptions<State>, KeyedLoadSaveOptions<State, Key>>,
+): ByUse<Use, KeyedStoreState<State>, KeyedState<State, Key>>
 // This signature is repeated, because calls use the first match, but `Parameters` and `ReturnType` use the last overload.
 /** Like the form with `store`, but with your own `load` and `save`, and without migrations, alarms and deletion. */
-export function keyedState<State, Key extends string | number = string>(
+export function keyedState<State, Key extends string | number = string, _Use extends string = 'call'>(
   node: ShoalNode,
   service: Contract,
   options: KeyedLoadSaveOptions<State, Key>,

@@ -73,3 +73,8 @@ declare const games: KeyedState<{ status: 'invited' | 'over'; $alarms?: { expire
 void games.update('k', (game) => game ?? withAlarms({ status: 'invited' }, { expire: 0 }))
 // @ts-expect-error: only an object can have alarms
 withAlarms(7, { expire: 0 })
+
+// The options of such a wrapper have `load` and `save`.
+export const traced: typeof keyedState = (node, service, options) =>
+  keyedState(node, service, { ...options, load: (key) => options.load(key) })
+export const forwarded: typeof keyedState = (node, service, options) => keyedState(node, service, options)

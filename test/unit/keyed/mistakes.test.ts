@@ -42,7 +42,7 @@ it('refuses a wrong node, service, key or change', async () => {
   expect(() => keyedState(node, 'lists' as never, options)).toThrow("got 'lists'; pass the result of defineService()")
   await expect(lists.get(Number.NaN)).rejects.toThrow('key must be a string or a finite number, got NaN')
   await expect(lists.update('k', [] as never)).rejects.toThrow('change must be a function, got an array')
-  expect(() => lists.watch(undefined as never)).toThrow('got undefined; pass the routing key')
+  expect(() => lists.watch(undefined as never)).toThrow('got undefined; pass the affinity key')
   expect(lists.stats().keys).toBe(0)
 })
 
