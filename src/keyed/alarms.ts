@@ -29,12 +29,11 @@ export type AlarmTimes = Readonly<Record<string, number>>
 /** This time is in 1973. An earlier time is a duration or counts seconds, and would make its alarm due at once. */
 const TIME_MIN = 1e11
 
-// A program that uses both `import` and `require` has two copies of this module, which must see the same edits.
-const EDITS_KEY = Symbol.for('shoal.alarm-edits')
-const shared = globalThis as unknown as Record<symbol, WeakMap<object, object> | undefined>
-shared[EDITS_KEY] ??= new WeakMap()
-/** The `$alarms` that `withAlarms` has given to new objects, with the edits that they stand for. */
-const pendingEdits = shared[EDITS_KEY]
+/**
+ * If `withAlarms` gets a new object, this hidden property of `$alarms` has the edits for the key's earlier alarms. The
+ * symbol is registered, because a program that uses both `import` and `require` has two copies of this module.
+ */
+const EDITS = Symbol.for('shoal.alarm-edits')
 
 /**
  * Returns a copy of `state` with the given alarms set, in ms since 1970. The time 0 means at once, and `undefined`
@@ -55,7 +54,7 @@ export function withAlarms<State extends object>(
   checkedTimes(times)
   const $alarms = checkedTimes({ ...alarmsOf(state), ...times })
   const edits = editsOf(state)
-  if (edits !== undefined) pendingEdits.set($alarms, { ...edits, ...times })
+  if (edits !== undefined) Object.defineProperty($alarms, EDITS, { value: { ...edits, ...times } })
   return { ...state, $alarms }
 }
 
@@ -97,5 +96,5 @@ export function keepAlarms<State>(state: State, before: unknown): State {
 
 /** Returns how a state changes the earlier alarms of its key, or undefined if the state replaces those alarms. */
 function editsOf(state: unknown): object | undefined {
-  return omitsAlarms(state) ? {} : pendingEdits.get(Object(state).$alarms)
+  return omitsAlarms(state) ? {} : Object(state).$alarms?.[EDITS]
 }
