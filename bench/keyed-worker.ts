@@ -1,4 +1,5 @@
 /** The worker program of the `keyed` suite. It runs either a server or its caller. A server needs `--expose-gc`. */
+import { hash } from 'node:crypto'
 import { createRequire } from 'node:module'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Pool, PoolClient } from 'pg'
@@ -17,6 +18,8 @@ export interface Workload {
   /** The number of concurrent calls. Default 64. */
   readonly inFlight?: number
 }
+
+type Database = Parameters<typeof postgresStore>[0]
 
 interface Turn {
   readonly calls: number
@@ -71,7 +74,13 @@ function withoutDatabase(maxKeys: number): KeyedState<Document> {
   return keyedState(node, SERVICES.keyedState, { load, save: () => true, maxAge: Number.POSITIVE_INFINITY, maxKeys })
 }
 
-function withPostgresStore(pool: Pool, table: string): KeyedState<Document> {
+/** Makes `pg` prepare each statement, as the hand-written handlers do. */
+function preparing(pool: Pool): Database {
+  const nameOf = (text: string): string => hash('sha1', text)
+  return { query: (text, values) => pool.query({ name: nameOf(text), text, values }) }
+}
+
+function withPostgresStore(pool: Database, table: string): KeyedState<Document> {
   return keyedState<Document>(node, SERVICES.keyedState, {
     store: postgresStore(pool, table),
     alarms: {
@@ -95,7 +104,11 @@ const handlers = {
   cpuUsage: (): NodeJS.CpuUsage => process.cpuUsage(),
 
   /** Provides `keyedState` and `stateless`. The suite inserts all rows in advance. */
-  async serveDatabase(connectionString: string, table: string, store: 'postgresStore' | 'hand-written'): Promise<void> {
+  async serveDatabase(
+    connectionString: string,
+    table: string,
+    store: 'postgresStore' | 'prepared' | 'hand-written',
+  ): Promise<void> {
     // pg requires modules at run time, which fails in an ESM bundle.
     const pg: typeof import('pg') = createRequire(import.meta.url)('pg')
     const pool = new pg.Pool({ connectionString, max: POOL_SIZE })
@@ -109,8 +122,8 @@ const handlers = {
     const query = (client: Pool | PoolClient, name: keyof typeof statements, ...values: unknown[]) =>
       client.query<Stored<Document>>({ name, text: statements[name], values })
     await provideKeyed(
-      store === 'postgresStore'
-        ? withPostgresStore(pool, table)
+      store !== 'hand-written'
+        ? withPostgresStore(store === 'prepared' ? preparing(pool) : pool, table)
         : keyedState<Document>(node, SERVICES.keyedState, {
             load: async (key) => (await query(pool, 'load', key)).rows[0],
             save: async (key, { state, version }) => (await query(pool, 'save', key, state, version)).rowCount,

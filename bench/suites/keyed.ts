@@ -51,8 +51,8 @@ export const keyedSuite: Suite = {
     await withPairs(bench, 2, (few, many) => measureMemory(bench, few, many))
     const url = process.env['DATABASE_URL']
     if (url)
-      await withPairs(bench, 3, (keyed, handWritten, stateless) =>
-        measureDatabase(bench, url, keyed, handWritten, stateless),
+      await withPairs(bench, 4, (keyed, handWritten, stateless, prepared) =>
+        measureDatabase(bench, url, keyed, handWritten, stateless, prepared),
       )
     else
       bench.note('\nPostgreSQL is NOT MEASURED: set DATABASE_URL to a database in which the suite may create a table.')
@@ -131,6 +131,7 @@ async function measureDatabase(
   keyed: Pair,
   handWritten: Pair,
   stateless: Pair,
+  prepared: Pair,
 ): Promise<void> {
   const table = `shoal_bench_${randomBytes(8).toString('hex')}`
   const database = new pg.Pool({
@@ -147,6 +148,7 @@ async function measureDatabase(
   bench.atEnd(async () => void (await database.query(`DROP TABLE IF EXISTS ${table}`).finally(() => database.end())))
   await database.query(postgresStore(database, table).schema)
   await keyed.server.request('serveDatabase', url, table, 'postgresStore')
+  await prepared.server.request('serveDatabase', url, table, 'prepared')
   for (const { server } of [handWritten, stateless]) await server.request('serveDatabase', url, table, 'hand-written')
 
   let turns = 0
@@ -168,8 +170,7 @@ async function measureDatabase(
     }
   // V8 optimizes code by the number of times that it has run, and calls with queries need longer to reach that number.
   const { driverWarmUpMs } = bench.options.quick ? PLANS.quick : PLANS.normal
-  await turnOf(keyed, 'keyedState', WARM_UP)(driverWarmUpMs)
-  await turnOf(handWritten, 'keyedState', WARM_UP)(driverWarmUpMs)
+  for (const pair of [keyed, prepared, handWritten]) await turnOf(pair, 'keyedState', WARM_UP)(driverWarmUpMs)
   await turnOf(stateless, 'stateless', WARM_UP)(driverWarmUpMs)
   const compare = comparison(
     bench,
@@ -185,6 +186,7 @@ async function measureDatabase(
   )
   for (const workload of WORKLOADS) {
     const rounds = await alternate(bench, workload.name, {
+      prepared: turnOf(prepared, 'keyedState', workload),
       handWritten: turnOf(handWritten, 'keyedState', workload),
       keyed: turnOf(keyed, 'keyedState', workload),
       stateless: turnOf(stateless, 'stateless', workload),
@@ -199,6 +201,12 @@ async function measureDatabase(
       workload.name,
       'calls/s',
       rounds.map((round) => [round.keyed, round.handWritten]),
+      TARGETS.handWrittenRatioMin,
+    )
+    compareStores(
+      `${workload.name}, both prepared`,
+      'calls/s',
+      rounds.map((round) => [round.prepared, round.handWritten]),
       TARGETS.handWrittenRatioMin,
     )
   }

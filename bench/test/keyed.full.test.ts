@@ -38,7 +38,7 @@ it('the keyed suite measures handlers, stores and backlogs on PostgreSQL, prints
   const tables = await listTables()
   const { figures, suites } = await run(url)
   expect(figures.filter(({ column }) => column === 'stateless')).toHaveLength(3)
-  expect(figures.filter(({ column }) => column === 'hand-written')).toHaveLength(3)
+  expect(figures.filter(({ column }) => column === 'hand-written')).toHaveLength(6)
   expect(figures.filter(({ column }) => column === 'duration')).toHaveLength(2)
   expect(suites[0]?.notes.join()).toMatch(/fsync = (on|off), synchronous_commit = \w+/)
   expect(await listTables()).toEqual(tables)
