@@ -108,7 +108,7 @@ export class StoreRows<State> implements Rows<State, string | number> {
   }
 
   async #purge(): Promise<void> {
-    const query = async (): Promise<number> => (await this.#store.purge?.(Math.floor(this.#clock.wallTime()))) ?? 0
+    const query = async (): Promise<number> => Number(await this.#store.purge?.(Math.floor(this.#clock.wallTime())))
     let purged = 0
     while (await this.#clock.sleep(purged > 0 ? PURGE_AGAIN_MS : PURGE_INTERVAL_MS))
       purged = await this.#queries.run('purge', query).catch(() => 0) // The failure has been reported.

@@ -17,6 +17,7 @@ import {
   type ShoalNode,
   stream,
 } from '../../../src/index.js'
+import { keyedState, memoryStore } from '../../../src/keyed/index.js'
 import { cronCoordinator, keepOne, runOnce } from '../../../src/once/index.js'
 import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../support/nodes/test-network.js'
 import { placesThatTakeFunctions } from '../../support/package/user-functions.js'
@@ -210,6 +211,27 @@ const withCronTask =
     await scene.answer(() => coordinator.onComplete(key))
   }
 
+/** Uses a stored key that has a due alarm, until the first purge has run. */
+const withKeyedStore =
+  (member: string): Scenario =>
+  async (broken, scene) => {
+    const node = await scene.node()
+    const Lots = defineService('lots', { ...VERSION, versions: 'major' }, { get: method() })
+    const store = memoryStore()
+    const row = { json: '{"$alarms":{"mail":0}}', version: 1, shape: 0, dueAt: 0, alarms: '{"mail":0}' }
+    await store.save('a', row, undefined)
+    const lots = keyedState<unknown>(node, Lots, {
+      store: { ...store, [member]: broken },
+      migrations: member === 'migrations' ? [broken] : [],
+      alarms: { mail: member === 'alarms' ? broken : () => {} },
+    })
+    await scene.answer(() => node.provide(Lots, { get() {} }))
+    await scene.answer(() => lots.update('a', () => ({ price: 1 })))
+    await scene.net.advance(member === 'purge' ? 601_000 : 5_000)
+    await scene.answer(() => lots.delete('a', member === 'delete' ? broken : undefined))
+    await scene.answer(() => node.shutdown())
+  }
+
 /** Text after a space distinguishes several scenarios of one place. */
 const SCENARIOS: Record<string, Scenario> = {
   ...each('AdmissionHooks', 'admitMember admitMerge', (name) => withNodeOptions((broken) => ({ [name]: broken }))),
@@ -349,6 +371,9 @@ const SCENARIOS: Record<string, Scenario> = {
   runOnce: onProvider((node, broken) => runOnce(node, 'report:1', broken)),
   'runOnce with retry': onProvider((node, broken) => runOnce(node, 'report:1', broken, { retry: true })),
   keepOne: onProvider((node, broken) => keepOne(node, 'relay', broken)),
+  ...each('KeyedStore', 'load save due purge', withKeyedStore),
+  ...each('KeyedStoreOptions', 'alarms migrations', withKeyedStore),
+  'KeyedStoreState.delete': withKeyedStore('delete'),
   'CronOptions.tasks': withCronTask('tasks'),
   ...each('CronTask', 'on off', withCronTask),
   'TestNetwork.run': (broken, { net }) => (async () => net.run(broken))().catch(() => {}),
@@ -359,8 +384,8 @@ const SCENARIOS: Record<string, Scenario> = {
 const EXEMPT: Record<string, string> = {
   'CloseOnSignalOptions.afterClose': 'It needs a signal, so the tests of signals cover it in a process.',
   'CloseOnSignalOptions.drainEventStreams': 'It needs a signal, so web-server-responses.test.ts covers it.',
-  'KeyedStateOptions.load': 'The tests in unit/keyed cover it.',
-  'KeyedStateOptions.save': 'The tests in unit/keyed cover it.',
+  'KeyedLoadSaveOptions.load': 'The tests in unit/keyed cover it.',
+  'KeyedLoadSaveOptions.save': 'The tests in unit/keyed cover it.',
   'ObservableLike.addCallback': 'shoal never calls it.',
   ...Object.fromEntries(
     ['decodePart', 'decodedBytes', 'forEarlier', 'giveAway', 'takeBack'].map((name) => [
