@@ -99,10 +99,11 @@ async function openPage(auction: RunningAuction) {
 
 it('a lot rejects new bids from its deadline on, even if its alarm is late, but confirms a repeated bid', () => {
   const first = bidOf(1)
-  const lot = withBid(withBid(NEW_LOT, first, 0, 100), bidOf(2), 99, 100)
+  const start = Date.UTC(2030, 0)
+  const lot = withBid(withBid(NEW_LOT, first, start, 100), bidOf(2), start + 99, 100)
   for (const closed of [lot, sold(lot)]) {
-    expect(() => withBid(closed, bidOf(3), 100, 100)).toThrow('Round 1 is closed.')
-    expect(withBid(closed, first, 100, 100)).toBe(closed)
+    expect(() => withBid(closed, bidOf(3), start + 100, 100)).toThrow('Round 1 is closed.')
+    expect(withBid(closed, first, start + 100, 100)).toBe(closed)
   }
 })
 
