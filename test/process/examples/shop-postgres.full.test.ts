@@ -70,15 +70,22 @@ function eventually(shop: RunningShop, what: string, poll: () => boolean | Promi
 /** Kills the only database process at a moment when it has inserted an order, but not yet the outbox row. */
 async function killDuringTransaction(shop: RunningShop, url: string): Promise<void> {
   const sessions = 'FROM pg_stat_activity WHERE datname = current_database()'
+  // Only inserts wait. Under a table lock, the relay's statements could take every connection of the pool first.
+  await queryRows(
+    url,
+    `CREATE FUNCTION wait_for_test() RETURNS trigger LANGUAGE plpgsql
+      AS 'BEGIN PERFORM pg_advisory_xact_lock_shared(0, 0); RETURN NEW; END';
+    CREATE TRIGGER wait_for_test BEFORE INSERT ON outbox FOR EACH ROW EXECUTE FUNCTION wait_for_test()`,
+  )
   // This statement fails when it is cancelled below, which releases the lock.
-  const lock = queryRows(url, 'LOCK outbox IN SHARE MODE; SELECT pg_sleep(120)').catch(() => {})
+  const lock = queryRows(url, 'SELECT pg_advisory_xact_lock(0, 0); SELECT pg_sleep(120)').catch(() => {})
   const blocked = `${sessions} AND wait_event_type = 'Lock' AND query LIKE 'INSERT INTO outbox%'`
   await eventually(shop, 'an insert waits', async () => (await queryRows(url, `SELECT 1 ${blocked}`)).length > 0)
   await shop.drill('killDatabase')
   await eventually(shop, 'the process dies', () => /^database\.1 +\| was terminated by SIGKILL/m.test(shop.output()))
   // The server would otherwise finish the waiting statements of the dead process, and so hide a missing transaction.
   await queryRows(url, `SELECT pg_cancel_backend(pid) ${blocked}`)
-  await queryRows(url, `SELECT pg_cancel_backend(pid) ${sessions} AND query LIKE 'LOCK outbox%'`)
+  await queryRows(url, `SELECT pg_cancel_backend(pid) ${sessions} AND query LIKE 'SELECT pg_advisory_xact_lock(0, 0)%'`)
   await lock
 }
 
