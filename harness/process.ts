@@ -116,7 +116,9 @@ export class ManagedProcess<Requests extends RequestTable = RequestTable> {
           reject(new Error(`${this.name}: '${name}' failed: ${outcome.error}\n${this.#stderr}`.trim()))
         else resolve(outcome.value as ResultOf<Requests[Name]>)
       })
-      if (!this.isRunning || !this.child.connected) fail('the process is not running')
+      if (!this.isRunning)
+        void this.exited.then(({ description }) => fail(`the process is not running: it ${description}`))
+      else if (!this.child.connected) fail('the process is not running')
       else this.child.send({ id, name, args } satisfies Request, (error) => error && fail(String(error)))
     })
   }
