@@ -29,7 +29,7 @@ export class AlarmRunner<State> {
     const { name, clock, monitor, table } = this.#options
     const id = `${task.key}\0${name}`
     // The sleep keeps a backlog in a synchronous store from blocking the event loop.
-    if (!(await clock.sleep(0)) || !table.isFirstChoice(task.key) || monitor.runningAlarms.has(id)) return 'done'
+    if (!(await clock.sleep(0)) || !table.isOwner(task.key) || monitor.runningAlarms.has(id)) return 'done'
     monitor.runningAlarms.add(id)
     try {
       if (task.hasFailedSave) await this.#update(task.key, () => TOUCH)

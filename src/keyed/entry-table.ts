@@ -66,7 +66,7 @@ export class EntryTable<State, Key extends string | number> {
       return slot.value.entry
     }
     if (this.#phase === 'closed') throw closedError()
-    const entry = new Entry(key, this.isFirstChoice(key), this.#context)
+    const entry = new Entry(key, this.isOwner(key), this.#context)
     this.#add(entry, this.#inUse)
     if (this.#phase === 'empty') void inIsolatedContext(() => this.#run())
     return entry
@@ -89,7 +89,7 @@ export class EntryTable<State, Key extends string | number> {
     throw keyFailure(this.#service.name, 'OVERLOADED', what)
   }
 
-  isFirstChoice(key: Key): boolean {
+  isOwner(key: Key): boolean {
     return this.#node.getNodes(this.#service, { key })[0] === this.#node.name
   }
 
@@ -104,7 +104,7 @@ export class EntryTable<State, Key extends string | number> {
     const slot = this.#slots.get(String(entry.key))
     if (slot?.value.entry !== entry) return
     const list = entry.isInUse ? this.#inUse : this.#unused
-    if (!entry.isInUse && !entry.isFirstChoice) this.#remove(slot)
+    if (!entry.isInUse && !entry.isOwner) this.#remove(slot)
     else if (list !== slot.value.list) {
       slot.value.list.remove(slot)
       this.#add(entry, list)
@@ -183,7 +183,7 @@ export class EntryTable<State, Key extends string | number> {
     if (!this.#isRouting) void inIsolatedContext(() => this.#routeKeys())
   }
 
-  /** Checks the first choice of every key, and starts again if the instances have changed in the meantime. */
+  /** Checks the owner of every key, and starts again if the instances have changed in the meantime. */
   async #routeKeys(): Promise<void> {
     this.#isRouting = true
     while (this.#needsRouting) {
@@ -192,7 +192,7 @@ export class EntryTable<State, Key extends string | number> {
       const keysPerTurn = Math.min(TURN_MAX.keys, Math.ceil(TURN_MAX.instances / instances))
       for (const [index, name] of [...this.#slots.keys()].entries()) {
         const entry = this.#slots.get(name)?.value.entry
-        entry?.handleRouting(this.isFirstChoice(entry.key))
+        entry?.handleRouting(this.isOwner(entry.key))
         if ((index + 1) % keysPerTurn === 0) await this.#node.clock.sleep(0)
       }
     }

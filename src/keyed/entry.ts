@@ -48,7 +48,7 @@ export class Entry<State, Key extends string | number> {
   readonly updates: UpdateQueue<State> = new UpdateQueue()
   readonly watchers: Set<Watcher> = new Set()
   /** Whether calls with this key go to this node first. Other nodes would miss most updates, so they do not cache. */
-  isFirstChoice: boolean
+  isOwner: boolean
   readonly #context: EntryContext<State, Key>
   readonly #reads: Read<State>[] = []
   #stored: Row<State> | undefined
@@ -62,9 +62,9 @@ export class Entry<State, Key extends string | number> {
   #isWorking = false
   #isClosed = false
 
-  constructor(key: Key, isFirstChoice: boolean, context: EntryContext<State, Key>) {
+  constructor(key: Key, isOwner: boolean, context: EntryContext<State, Key>) {
     this.key = key
-    this.isFirstChoice = isFirstChoice
+    this.isOwner = isOwner
     this.#context = context
   }
 
@@ -127,10 +127,10 @@ export class Entry<State, Key extends string | number> {
     if (this.#isWorking) this.#failOverdue()
   }
 
-  handleRouting(isFirstChoice: boolean): void {
-    if (isFirstChoice === this.isFirstChoice) return
-    this.isFirstChoice = isFirstChoice
-    if (!isFirstChoice && this.watchers.size > 0) this.#failWatchers(movedError(this.#context.service))
+  handleRouting(isOwner: boolean): void {
+    if (isOwner === this.isOwner) return
+    this.isOwner = isOwner
+    if (!isOwner && this.watchers.size > 0) this.#failWatchers(movedError(this.#context.service))
     this.#context.onUseChange(this)
   }
 
@@ -236,7 +236,7 @@ export class Entry<State, Key extends string | number> {
   }
 
   #canRead(arrival: Moment, maxAge: number): boolean {
-    return this.#isFresh(arrival, this.isFirstChoice ? maxAge : 0)
+    return this.#isFresh(arrival, this.isOwner ? maxAge : 0)
   }
 
   /** Whether the latest successful query began after a request arrived, or less than `maxAge` before. */

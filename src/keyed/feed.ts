@@ -54,7 +54,7 @@ export class Feed<State, Key extends string | number> implements Watcher {
     if (!this.#isOpen()) return
     let seen = entry.state
     // A node that is not the first choice yields one value, so that a reader which keeps reconnecting still advances.
-    if (!entry.isFirstChoice) this.fail(movedError(this.#options.service))
+    if (!entry.isOwner) this.fail(movedError(this.#options.service))
     yield seen
     while (this.#isOpen()) {
       const isSame = entry.hasState(seen)

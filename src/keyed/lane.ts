@@ -36,7 +36,7 @@ export interface Task {
 interface LaneOptions {
   readonly clock: NodeClock
   readonly concurrency: number
-  readonly isFirstChoice: (key: string) => boolean
+  readonly isOwner: (key: string) => boolean
   /** Never rejects. */
   readonly attempt: (task: Readonly<Task>, signal: AbortSignal) => Promise<Outcome>
   readonly onTimeout: () => void
@@ -96,9 +96,9 @@ export class Lane {
   }
 
   #enqueue(key: string, queue: LinkedList<Task>): void {
-    const { clock, isFirstChoice } = this.#options
+    const { clock, isOwner } = this.#options
     const isFull = queue !== this.#failed && (queue.size >= QUEUE_MAX || this.#tasks.size >= KEYS_MAX)
-    if (isFull || !isFirstChoice(key)) return
+    if (isFull || !isOwner(key)) return
     const task: Task = this.#tasks.get(key) ?? { key, failures: 0, seenAt: clock.now(), hasFailedSave: false }
     task.pause = undefined
     this.#tasks.set(key, task)

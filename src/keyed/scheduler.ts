@@ -1,5 +1,5 @@
 /**
- * Finds the due alarms of the keys whose first choice is this node. Only the rows say what is due, so everything in
+ * Finds the due alarms of the keys that this node owns. Only the rows say what is due, so everything in
  * memory is a hint that may be lost: an alarm that is dropped, or whose process dies, is found by a later poll.
  */
 import { inIsolatedContext } from '../base/async-context.js'
@@ -64,7 +64,7 @@ export class Scheduler<State> {
     return new Lane({
       clock: node.clock,
       concurrency,
-      isFirstChoice: (key) => table.isFirstChoice(key),
+      isOwner: (key) => table.isOwner(key),
       attempt: (task, signal) => runner.attempt(task, signal),
       onTimeout: () => monitor.report('alarm-failed', hangs),
     })
@@ -114,13 +114,13 @@ export class Scheduler<State> {
 
   #explain({ key, name }: DueAlarm): string {
     const { node, service } = this.#parts
-    const [first] = node.getNodes(service, { key })
-    if (first === undefined) return 'provide the service on a node that has its handler, with a weight above 0'
-    if (first === node.name && !this.#lanes.has(name)) return "add its handler to the option 'alarms'"
-    return `check whether its handler on '${first}' is missing, fails or has a backlog`
+    const [owner] = node.getNodes(service, { key })
+    if (owner === undefined) return 'provide the service on a node that has its handler, with a weight above 0'
+    if (owner === node.name && !this.#lanes.has(name)) return "add its handler to the option 'alarms'"
+    return `check whether its handler on '${owner}' is missing, fails or has a backlog`
   }
 
-  /** A node starts no calls once its service has stopped or drains, because it is then no key's first choice. */
+  /** A node starts no calls once its service has stopped or drains, because it then owns no key. */
   async #untilIdle(signal?: AbortSignal): Promise<void> {
     while (this.#isServing() || [...this.#lanes.values()].some(({ isBusy }) => isBusy))
       if (!(await this.#parts.node.clock.sleep(IDLE_CHECK_MS, { signal }))) return

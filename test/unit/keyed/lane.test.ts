@@ -15,7 +15,7 @@ function createLane(concurrency: number, run: () => Outcome | Promise<Outcome>):
   return new Lane({
     clock: { now: () => now, wallTime: () => now, sleep: hang },
     concurrency,
-    isFirstChoice: () => true,
+    isOwner: () => true,
     onTimeout() {},
     async attempt({ key }) {
       started.push(key)
