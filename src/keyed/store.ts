@@ -53,6 +53,39 @@ export interface KeyedStore {
   purge?(now: number): Awaitable<number>
 }
 
+/** One alarm of one key. */
+export interface AlarmId {
+  readonly key: string
+  readonly name: string
+}
+
+/** A call of an alarm's handler that is about to begin. */
+export interface Attempt extends AlarmId {
+  /** The number of unfinished attempts whose delay the node has waited for. */
+  readonly waitedFor: number
+}
+
+/** The consecutive attempts of an alarm that have begun and have not finished. */
+export interface AttemptRecord extends AlarmId {
+  readonly count: number
+  /** When the latest attempt began, in ms since 1970. */
+  readonly startedAt: number
+}
+
+/**
+ * The methods that the option `trackAttempts` adds to a store. They are not part of {@link KeyedStore}, because a store
+ * of the type `Required<KeyedStore>` must keep compiling.
+ */
+export interface AttemptStore {
+  /**
+   * Removes the records of `ended`, and records each attempt of `begun` by adding 1 to its count and setting `startedAt`
+   * to `now`. A record whose count is above `waitedFor` stays unchanged, and is returned. No alarm is listed twice.
+   */
+  recordAttempts(begun: readonly Attempt[], ended: readonly AlarmId[], now: number): Awaitable<readonly AttemptRecord[]>
+  /** Removes the records with `startedAt < before`. */
+  purgeAttempts(before: number): Awaitable<void>
+}
+
 export const KEY_BYTES_MAX = 1_024
 
 /** Throws INVALID_ARGUMENT if a store has left out a field, or has changed its type. */
