@@ -1,7 +1,9 @@
 /** The store for PostgreSQL. The state travels as text in both directions, so that no driver converts it. */
-import { ShoalError } from '../base/errors.js'
-import { checkValue, mustBe } from '../base/options.js'
-import type { KeyedStore } from './store.js'
+import { invalidInput, ShoalError } from '../base/errors.js'
+import { checkOptions, checkValue, flag, mustBe } from '../base/options.js'
+import { groupLoads, LOAD_ALONE } from './load-groups.js'
+import { attemptStatementsFor, schemaFor, statementsFor } from './postgres-sql.js'
+import type { AttemptStore, KeyedRow, KeyedStore } from './store.js'
 
 interface Database {
   query(text: string, values: unknown[]): PromiseLike<{ readonly rows: readonly unknown[] }>
@@ -17,11 +19,19 @@ interface Columns {
   readonly shoal_shape: Integer
   readonly shoal_due: Integer
   readonly shoal_alarms: string
+  readonly position: Integer
+  readonly is_large: boolean | null
+  readonly alarm: string
+  readonly count: Integer
+  readonly started_at: Integer
 }
 
 const UNDEFINED_TABLE = '42P01'
 const UNDEFINED_COLUMN = '42703'
-const PURGE_ROWS_MAX = 1_000
+const INSUFFICIENT_PRIVILEGE = '42501'
+const SERIALIZATION_FAILURE = '40001'
+const IN_FAILED_TRANSACTION = '25P02'
+const TRIES_MAX = 50
 
 const databaseRule = mustBe(
   'a pool with query(text, values)',
@@ -32,34 +42,70 @@ const tableRule = mustBe(
   (name) => typeof name === 'string' && /^([a-z_][a-z\d_]{0,62}\.)?[a-z_][a-z\d_]{0,49}$/.test(name),
 )
 
+/** Like `postgresStore(database, table)`, with options. */
+export function postgresStore(
+  database: Database,
+  table: string,
+  options:
+    | {
+        /**
+         * Records the attempts of late alarms in the table `<table>_shoal_tries`, which `schema` then also creates. An
+         * alarm that crashes its process runs again only after a growing delay. Do not set this option if a wrapper of
+         * the store changes keys, or if `query` chooses its database by key or by async context. Default `false`.
+         */
+        readonly trackAttempts?: boolean | undefined
+        /**
+         * Lets up to eight simultaneous loads share one query. Do not set this option if `query` chooses its database
+         * by key or by async context. Default `false`.
+         */
+        readonly batchLoads?: boolean | undefined
+      }
+    | undefined,
+): Required<KeyedStore> & { readonly schema: string }
 /**
  * Keeps state in a table, through a pool of `pg` or a PGlite database. Run the SQL in `schema` first, which creates the
  * table or completes a table that `load` and `save` have used. If the table is complete, that SQL does not lock it and
  * does not need its owner, so it can run at every start.
  */
-export function postgresStore(database: Database, table: string): Required<KeyedStore> & { readonly schema: string } {
+export function postgresStore(database: Database, table: string): Required<KeyedStore> & { readonly schema: string }
+export function postgresStore(
+  database: Database,
+  table: string,
+  options?: Partial<Record<'trackAttempts' | 'batchLoads', boolean | undefined>>,
+): Required<KeyedStore> & { readonly schema: string } {
   checkValue('database', database, databaseRule)
   checkValue('table', table, tableRule)
-  const quotedTable = `"${table.replace('.', '"."')}"`
+  // `tables.map(postgresStore.bind(null, pool))` passes an index. It compiles because the last overload has no options.
+  const given = typeof options === 'object' && options !== null ? options : {}
+  const { trackAttempts, batchLoads } = checkOptions('postgresStore', given, { trackAttempts: flag, batchLoads: flag })
+  const quotedTable = quoted(table)
+  const attemptsTable = trackAttempts ? quoted(`${table}_shoal_tries`) : undefined
   const sql = statementsFor(quotedTable)
 
-  async function query(text: string, values: unknown[]): Promise<readonly Columns[]> {
-    try {
-      const { rows } = await database.query(text, values)
-      return rows as readonly Columns[]
-    } catch (error) {
+  function query(text: string, values: unknown[]): Promise<readonly Columns[]> {
+    return queryWithRetries(database, text, values).catch((error: unknown) => {
       throw withRemedy(error, quotedTable)
-    }
+    })
+  }
+
+  async function load(key: string): Promise<KeyedRow | undefined> {
+    const [row] = await query(sql.load, [key])
+    return row === undefined ? undefined : keyedRowOf(row)
+  }
+
+  async function loadGroup(keys: readonly string[]): Promise<(KeyedRow | typeof LOAD_ALONE)[]> {
+    // Some drivers cannot send a JavaScript array.
+    const array = `{${keys.map((key) => `"${key.replace(/["\\]/g, '\\$&')}"`).join()}}`
+    const rows: (KeyedRow | typeof LOAD_ALONE)[] = []
+    for (const row of await query(sql.loadGroup, [array]))
+      rows[Number(row.position) - 1] = row.is_large ? LOAD_ALONE : keyedRowOf(row)
+    return rows
   }
 
   return {
-    schema: schemaFor(quotedTable),
-
-    async load(key) {
-      const [row] = await query(sql.load, [key])
-      if (row === undefined) return undefined
-      return { json: row.state, version: Number(row.version), shape: Number(row.shoal_shape) }
-    },
+    schema: schemaFor(quotedTable, attemptsTable),
+    load: batchLoads ? groupLoads(load, loadGroup) : load,
+    ...(attemptsTable === undefined ? {} : attemptStore(database, attemptsTable)),
 
     async save(key, next, previous) {
       const values = [key, next.json, next.version, next.shape, next.dueAt, next.alarms]
@@ -83,71 +129,77 @@ export function postgresStore(database: Database, table: string): Required<Keyed
   }
 }
 
-/** Drivers have different names for the number of changed rows, so each write returns one row for each change. */
-function statementsFor(table: string) {
-  const dueRows = `SELECT id, shoal_due, shoal_alarms FROM ${table} WHERE shoal_due <= $1 AND shoal_alarms IS NOT NULL`
+function attemptStore(database: Database, table: string): AttemptStore {
+  const sql = attemptStatementsFor(table)
+
+  function query(text: string, values: unknown[]): Promise<readonly Columns[]> {
+    return queryWithRetries(database, text, values).catch((cause: unknown) => {
+      if (codeOf(cause) !== INSUFFICIENT_PRIVILEGE) throw withRemedy(cause, table)
+      const remedy = 'grant SELECT, INSERT, UPDATE and DELETE on that table to the role of the pool'
+      throw notSetUp(table, cause, remedy)
+    })
+  }
+
   return {
-    load: `SELECT state::text, version, shoal_shape FROM ${table} WHERE id = $1`,
-    insert: `INSERT INTO ${table} (id, state, version, shoal_shape, shoal_due, shoal_alarms)
-      VALUES ($1, $2::text::json, $3, $4, $5, $6)
-      ON CONFLICT (id) DO NOTHING RETURNING 1`,
-    update: `UPDATE ${table}
-      SET state = $2::text::json, version = $3, shoal_shape = $4, shoal_due = $5, shoal_alarms = $6
-      WHERE id = $1 AND version = $7 AND (state IS NULL) = $8 RETURNING 1`,
-    firstDuePage: `${dueRows} ORDER BY shoal_due, id LIMIT $2`,
-    nextDuePage: `${dueRows} AND (shoal_due, id) > ($3, $4) ORDER BY shoal_due, id LIMIT $2`,
-    purge: `DELETE FROM ${table} WHERE id = ANY (ARRAY(
-      SELECT id FROM ${table} WHERE state IS NULL AND shoal_due <= $1 LIMIT ${PURGE_ROWS_MAX} FOR UPDATE SKIP LOCKED
-    )) RETURNING 1`,
+    async recordAttempts(begun, ended, now) {
+      const rows = await query(sql.record, [JSON.stringify(begun), JSON.stringify(ended), Math.floor(now)])
+      return rows.map((row) => ({
+        key: String(row.id),
+        name: row.alarm,
+        count: Number(row.count),
+        startedAt: Number(row.started_at),
+      }))
+    },
+
+    async purgeAttempts(before) {
+      await query(sql.purge, [Math.ceil(before)])
+    },
   }
 }
 
 /**
- * `ALTER TABLE` and `CREATE INDEX` lock the table even with `IF NOT EXISTS`, so the SQL reads the catalog first. The
- * index is recognized by its column, because a table that is renamed keeps the names of its indexes.
+ * Under a strict isolation level, PostgreSQL rolls back a statement that conflicts with another writer, so a retry is
+ * safe. Inside a user's transaction the retry is refused, and the user needs the original error to repeat it all.
  */
-function schemaFor(table: string): string {
-  const hasColumns = `4 = (
-    SELECT count(*) FROM pg_attribute WHERE attrelid = to_regclass('${table}')
-    AND (attname IN ('shoal_shape', 'shoal_due', 'shoal_alarms') OR (attname = 'state' AND NOT attnotnull))
-  )`
-  const hasIndex = `EXISTS (
-    SELECT FROM pg_index JOIN pg_attribute ON attrelid = indrelid AND attnum = indkey[0]
-    WHERE indrelid = to_regclass('${table}') AND attname = 'shoal_due' AND indisvalid
-  )`
-  return `DO $$
-DECLARE
-  previous_lock_timeout text := current_setting('lock_timeout');
-BEGIN
-  IF ${hasColumns} AND ${hasIndex} THEN
-    RETURN;
-  END IF;
+async function queryWithRetries(database: Database, text: string, values: unknown[]): Promise<readonly Columns[]> {
+  let conflict: unknown
+  for (let tries = 1; ; tries++) {
+    try {
+      return rowsOf(await database.query(text, values))
+    } catch (error) {
+      if (codeOf(error) === IN_FAILED_TRANSACTION) throw conflict ?? error
+      if (codeOf(error) !== SERIALIZATION_FAILURE || tries === TRIES_MAX) throw error
+      conflict = error
+    }
+  }
+}
 
-  /* Processes that start together take turns. */
-  PERFORM pg_advisory_xact_lock(hashtext('shoal/keyed'));
-  /* All other queries of the table wait while ALTER TABLE waits for its lock. */
-  SET LOCAL lock_timeout = '2s';
-  IF to_regclass('${table}') IS NULL THEN
-    CREATE TABLE IF NOT EXISTS ${table} (id text PRIMARY KEY, state json, version bigint NOT NULL);
-  END IF;
-  /* This fails if the name belongs to an unrelated table. */
-  PERFORM id, state, version FROM ${table} LIMIT 0;
-  ALTER TABLE ${table}
-    ALTER state DROP NOT NULL,
-    ADD IF NOT EXISTS shoal_shape integer NOT NULL DEFAULT 0,
-    ADD IF NOT EXISTS shoal_due bigint,
-    ADD IF NOT EXISTS shoal_alarms text;
-  IF NOT ${hasIndex} THEN
-    CREATE INDEX ON ${table} (shoal_due, id) WHERE shoal_due IS NOT NULL;
-  END IF;
-  PERFORM set_config('lock_timeout', previous_lock_timeout, true);
-END $$`
+/** A bare array is refused, because TypeORM answers an UPDATE with `[rows, count]`, even after a conflict. */
+function rowsOf(result: unknown): readonly Columns[] {
+  const { rows } = (result ?? {}) as { rows?: readonly Columns[] }
+  if (rows !== undefined) return rows
+  throw invalidInput("query(text, values) must resolve with { rows }; pass a pool of pg, or wrap your client's query")
+}
+
+function keyedRowOf(row: Columns): KeyedRow {
+  return { json: row.state, version: Number(row.version), shape: Number(row.shoal_shape) }
+}
+
+function quoted(table: string): string {
+  return `"${table.replace('.', '"."')}"`
+}
+
+function codeOf(error: unknown): unknown {
+  return (error as { code?: unknown } | undefined)?.code
 }
 
 /** Explains a missing table or column, and returns any other error unchanged. */
 function withRemedy(cause: unknown, table: string): unknown {
-  const { code, message } = (cause ?? {}) as { code?: unknown; message?: unknown }
-  if (code !== UNDEFINED_TABLE && code !== UNDEFINED_COLUMN) return cause
-  const remedy = "check its name and the search path, or run the SQL in the store's property 'schema'"
+  if (codeOf(cause) !== UNDEFINED_TABLE && codeOf(cause) !== UNDEFINED_COLUMN) return cause
+  return notSetUp(table, cause, "check its name and the search path, or run the SQL in the store's property 'schema'")
+}
+
+function notSetUp(table: string, cause: unknown, remedy: string): ShoalError {
+  const { message } = cause as Error
   return new ShoalError('INVALID_ARGUMENT', `the table ${table} is not set up (${message}); ${remedy}`, { cause })
 }

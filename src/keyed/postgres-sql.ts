@@ -1,0 +1,116 @@
+/** The SQL of `postgresStore`. Every function takes quoted table names. */
+
+type Statement = 'load' | 'loadGroup' | 'insert' | 'update' | 'firstDuePage' | 'nextDuePage' | 'purge'
+
+const PURGE_ROWS_MAX = 1_000
+/** A row whose compressed state is larger gets a query of its own, so that other keys do not wait for it. */
+const GROUPED_BYTES_MAX = 16_384
+/** Processes that start together change the tables one after another. */
+const TAKE_TURNS = "PERFORM pg_advisory_xact_lock(hashtext('shoal/keyed'));"
+
+/** Drivers have different names for the number of changed rows, so each write returns one row for each change. */
+export function statementsFor(table: string): Readonly<Record<Statement, string>> {
+  const dueRows = `SELECT id, shoal_due, shoal_alarms FROM ${table} WHERE shoal_due <= $1 AND shoal_alarms IS NOT NULL`
+  return {
+    load: `SELECT state::text, version, shoal_shape FROM ${table} WHERE id = $1`,
+    // An adopted `id` can be a number or a UUID, so COALESCE gives the keys its type, and rows are matched by position.
+    loadGroup: `SELECT position, is_large, CASE WHEN NOT is_large THEN state::text END AS state, version, shoal_shape
+      FROM unnest(COALESCE($1, ARRAY(SELECT id FROM ${table} LIMIT 0))) WITH ORDINALITY AS shoal_keys (id, position),
+      LATERAL (SELECT state, version, shoal_shape, pg_column_size(state) > ${GROUPED_BYTES_MAX} AS is_large
+        FROM ${table} WHERE id = shoal_keys.id LIMIT 1) AS stored`,
+    insert: `INSERT INTO ${table} (id, state, version, shoal_shape, shoal_due, shoal_alarms)
+      VALUES ($1, $2::text::json, $3, $4, $5, $6)
+      ON CONFLICT (id) DO NOTHING RETURNING 1`,
+    update: `UPDATE ${table}
+      SET state = $2::text::json, version = $3, shoal_shape = $4, shoal_due = $5, shoal_alarms = $6
+      WHERE id = $1 AND version = $7 AND (state IS NULL) = $8 RETURNING 1`,
+    firstDuePage: `${dueRows} ORDER BY shoal_due, id LIMIT $2`,
+    nextDuePage: `${dueRows} AND (shoal_due, id) > ($3, $4) ORDER BY shoal_due, id LIMIT $2`,
+    purge: `DELETE FROM ${table} WHERE id = ANY (ARRAY(
+      SELECT id FROM ${table} WHERE state IS NULL AND shoal_due <= $1
+      ORDER BY shoal_due LIMIT ${PURGE_ROWS_MAX} FOR UPDATE SKIP LOCKED
+    )) RETURNING 1`,
+  }
+}
+
+/**
+ * Two nodes can record the same alarms during a deploy. They cannot deadlock, because each inserts in the same order,
+ * and deletes only afterwards, skipping the records that the other node has locked. Each record is read by a subquery
+ * of its own, because a join would scan the table, which has many dead rows during a backlog.
+ */
+export function attemptStatementsFor(attempts: string): Readonly<Record<'record' | 'purge', string>> {
+  const ownRecord = `FROM ${attempts} WHERE id = key AND alarm = name`
+  return {
+    record: `WITH begun AS (
+      SELECT * FROM json_to_recordset($1::text::json) AS (key text, name text, "waitedFor" integer)
+    ), recorded AS (
+      INSERT INTO ${attempts} AS earlier (id, alarm, count, started_at)
+      SELECT key, name, 1, $3::bigint FROM begun ORDER BY key, name
+      ON CONFLICT (id, alarm) DO UPDATE SET count = earlier.count + 1, started_at = excluded.started_at
+      WHERE earlier.count <= (SELECT "waitedFor" FROM begun WHERE key = earlier.id AND name = earlier.alarm) RETURNING 1
+    ), removed AS (
+      DELETE FROM ${attempts} WHERE (SELECT count(*) FROM recorded) >= 0 AND ctid = ANY (ARRAY(
+        SELECT (SELECT ctid ${ownRecord} FOR UPDATE SKIP LOCKED)
+        FROM json_to_recordset($2::text::json) AS (key text, name text)
+      ))
+    ) SELECT stored.* FROM begun,
+      LATERAL (SELECT id, alarm, count, started_at ${ownRecord} AND count > "waitedFor" LIMIT 1) AS stored`,
+    purge: `DELETE FROM ${attempts} WHERE started_at < $1`,
+  }
+}
+
+/**
+ * `ALTER TABLE` and `CREATE INDEX` lock the table even with `IF NOT EXISTS`, so the SQL reads the catalog first. The
+ * index is recognized by its column, because a table that is renamed keeps the names of its indexes.
+ */
+export function schemaFor(table: string, attempts: string | undefined): string {
+  const hasColumns = `4 = (
+    SELECT count(*) FROM pg_attribute WHERE attrelid = to_regclass('${table}')
+    AND (attname IN ('shoal_shape', 'shoal_due', 'shoal_alarms') OR (attname = 'state' AND NOT attnotnull))
+  )`
+  const hasIndex = `EXISTS (
+    SELECT FROM pg_index JOIN pg_attribute ON attrelid = indrelid AND attnum = indkey[0]
+    WHERE indrelid = to_regclass('${table}') AND attname = 'shoal_due' AND indisvalid
+  )`
+  return `DO $$
+DECLARE
+  previous_lock_timeout text := current_setting('lock_timeout');
+BEGIN
+  IF NOT (${hasColumns} AND ${hasIndex}) THEN
+    ${TAKE_TURNS}
+    /* All other queries of the table wait while ALTER TABLE waits for its lock. */
+    SET LOCAL lock_timeout = '2s';
+    IF to_regclass('${table}') IS NULL THEN
+      CREATE TABLE IF NOT EXISTS ${table} (id text PRIMARY KEY, state json, version bigint NOT NULL);
+    END IF;
+    /* This fails if the name belongs to an unrelated table. */
+    PERFORM id, state, version FROM ${table} LIMIT 0;
+    ALTER TABLE ${table}
+      ALTER state DROP NOT NULL,
+      ADD IF NOT EXISTS shoal_shape integer NOT NULL DEFAULT 0,
+      ADD IF NOT EXISTS shoal_due bigint,
+      ADD IF NOT EXISTS shoal_alarms text;
+    /* Under a strict isolation level, the columns and the index that another process has just added are invisible. */
+    IF ${hasColumns} AND NOT ${hasIndex} THEN
+      CREATE INDEX ON ${table} (shoal_due, id) WHERE shoal_due IS NOT NULL;
+    END IF;
+    PERFORM set_config('lock_timeout', previous_lock_timeout, true);
+  END IF;${attempts === undefined ? '' : attemptsSchemaFor(table, attempts)}
+END $$;`
+}
+
+/** The search path may lead to the first table in any of its schemas, and the second table belongs in that schema. */
+function attemptsSchemaFor(table: string, attempts: string): string {
+  return `
+  DECLARE
+    /* Unlike a query of pg_class, this function finds a new table under every isolation level. */
+    attempts text := (pg_identify_object('pg_class'::regclass, '${table}'::text::regclass, 0)).schema
+      || '.${attempts.split('.').at(-1)}';
+  BEGIN
+    IF to_regclass(attempts) IS NULL THEN
+      ${TAKE_TURNS}
+      EXECUTE 'CREATE TABLE IF NOT EXISTS ' || attempts
+        || ' (id text, alarm text, count integer NOT NULL, started_at bigint NOT NULL, PRIMARY KEY (id, alarm))';
+    END IF;
+  END;`
+}
