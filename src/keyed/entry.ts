@@ -28,7 +28,8 @@ export interface EntryContext<State, Key extends string | number> {
   readonly rows: Rows<State, Key>
   /** The number of watchers of all entries. */
   feeds: number
-  readonly onSave?: (key: Key, outcome: SaveOutcome<State>) => void
+  /** `found` is the state that the save was to replace, unless this entry had saved that state itself. */
+  readonly onSave?: (key: Key, outcome: SaveOutcome<State>, found: Row<State>['state']) => void
   /** Called whenever `isInUse` may have changed. */
   readonly onUseChange: (entry: Entry<State, Key>) => void
 }
@@ -52,6 +53,7 @@ export class Entry<State, Key extends string | number> {
   readonly #context: EntryContext<State, Key>
   readonly #reads: Read<State>[] = []
   #stored: Row<State> | undefined
+  #savedVersion: number | undefined
   /** The start of the latest query that has shown `#stored` to be the current row. */
   #confirmed: Moment | undefined
   /** Why the waiting updates need a load before they can be applied. */
@@ -206,10 +208,12 @@ export class Entry<State, Key extends string | number> {
 
   async #save(state: Row<State>['state']): Promise<void> {
     const start = this.#moment()
+    const found = this.#stored?.version === this.#savedVersion ? undefined : this.#stored?.state
     const next = Object.freeze({ state, version: (this.#stored?.version ?? 0) + 1 })
     const outcome = await this.#context.rows.save(this.key, next, this.#stored)
     if (outcome.type === 'saved') {
       this.#stored = outcome.row
+      this.#savedVersion = next.version
       this.#extendStreak(start.at)
       this.#confirm(start)
       this.updates.handleSaved()
@@ -221,7 +225,7 @@ export class Entry<State, Key extends string | number> {
       this.updates.handleFailedSave(outcome.error)
       if (outcome.type === 'invalid') this.updates.failInDoubt()
     }
-    this.#context.onSave?.(this.key, outcome)
+    this.#context.onSave?.(this.key, outcome, found)
   }
 
   #confirm(queryStart: Moment): void {

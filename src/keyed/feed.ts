@@ -53,7 +53,7 @@ export class Feed<State, Key extends string | number> implements Watcher {
     const entry = await this.#open()
     if (!this.#isOpen()) return
     let seen = entry.state
-    // A node that is not the first choice yields one value, so that a reader which keeps reconnecting still advances.
+    // A node that does not own the key yields one value, so that a reader which keeps reconnecting still advances.
     if (!entry.isOwner) this.fail(movedError(this.#options.service))
     yield seen
     while (this.#isOpen()) {

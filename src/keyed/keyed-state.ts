@@ -108,11 +108,13 @@ export function keyedState<State, Key extends string | number = string, Use exte
 ): ByUse<Use, KeyedStoreState<State>, KeyedState<State, Key>>
 // This signature is repeated, because calls use the first match, but `Parameters` and `ReturnType` use the last overload.
 /** Like the form with `store`, but with your own `load` and `save`, and without migrations, alarms and deletion. */
-export function keyedState<State, Key extends string | number = string, _Use extends string = 'call'>(
+export function keyedState<State, Key extends string | number = string, Use extends string = 'call'>(
   node: ShoalNode,
   service: Contract,
-  options: KeyedLoadSaveOptions<State, Key>,
-): KeyedState<State, Key>
+  // biome-ignore lint/suspicious/noExplicitAny: a generic wrapper of an overloaded function loses its type parameters
+  options: ByUse<Use, KeyedLoadSaveOptions<State, Key>, KeyedLoadSaveOptions<any, any>>,
+  // biome-ignore lint/suspicious/noExplicitAny: the result matches the options
+): ByUse<Use, KeyedState<State, Key>, KeyedState<any, any>>
 export function keyedState<State, Key extends string | number>(
   node: ShoalNode,
   service: Contract,
@@ -140,7 +142,7 @@ function createStoreState<State>(
   const table: EntryTable<State, string | number> = new EntryTable(node, service, {
     rows,
     limits,
-    onSave: (key, outcome) => scheduler?.handleSave(String(key), outcome),
+    onSave: (key, outcome, found) => scheduler?.handleSave(String(key), outcome, found),
   })
   const scheduler = options.store.due && new Scheduler({ node, service, monitor, rows, table }, options)
 

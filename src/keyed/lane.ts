@@ -3,7 +3,7 @@ import { inIsolatedContext } from '../base/async-context.js'
 import { LinkedList } from '../base/linked-list.js'
 import type { NodeClock } from '../index.js'
 
-/** A key that finds its queue full stays in the store for a later poll. Keys that have failed are always queued. */
+/** A key that finds its queue full stays in the store for a later poll. Keys that have run are always queued. */
 const QUEUE_MAX = 5_000
 /** Beyond this many keys, a key that fails gets no backoff, and runs again after the next poll that lists it. */
 const BACKOFFS_MAX = 100_000
@@ -16,13 +16,16 @@ export const RUN_MS_MAX = 30_000
 /**
  * - `done`: this node has nothing more to do.
  * - `again`: the state has changed, and the alarm is still due.
+ * - `delayed`: the handler has not run, because earlier attempts may have crashed their processes.
  * - `failed`: the handler has thrown, or has made no progress.
  * - `not-due`: a poll has listed an alarm that is not due in the state. This repeats if SQL has changed the state.
  */
-export type Outcome = 'done' | 'again' | 'failed' | 'not-due'
+export type Outcome = 'done' | 'again' | 'delayed' | 'failed' | 'not-due'
 
 export interface Task {
   readonly key: string
+  /** Whether the alarm may have run in another process, and this process has not survived an attempt yet. */
+  isLate: boolean
   /** The number of consecutive attempts that have ended in a backoff. */
   failures: number
   /** Set unless the task is queued or runs. The first poll after `until` queues the task again. */
@@ -37,6 +40,7 @@ interface LaneOptions {
   readonly clock: NodeClock
   readonly concurrency: number
   readonly isOwner: (key: string) => boolean
+  readonly isLate: (key: string) => boolean
   /** Never rejects. */
   readonly attempt: (task: Readonly<Task>, signal: AbortSignal) => Promise<Outcome>
   readonly onTimeout: () => void
@@ -49,6 +53,8 @@ export class Lane {
   readonly #saved = new LinkedList<Task>()
   readonly #polled = new LinkedList<Task>()
   readonly #failed = new LinkedList<Task>()
+  /** The tasks in `#polled` that have stayed due without a failure. They do not count toward the limit of that queue. */
+  readonly #requeued = new Set<Task>()
   /** The queues take turns, so neither a backlog nor failing keys can starve the others. */
   #turns = [this.#saved, this.#polled, this.#failed]
 
@@ -64,12 +70,13 @@ export class Lane {
   handleDue(key: string): void {
     const task = this.#tasks.get(key)
     if (task === undefined) {
-      this.#enqueue(key, this.#polled)
+      this.#addTask(key, this.#polled, this.#polled.size - this.#requeued.size)
       return
     }
     task.seenAt = this.#options.clock.now()
-    if (task.pause !== undefined && task.pause.until <= task.seenAt)
-      this.#enqueue(key, task.failures > 0 ? this.#failed : this.#polled)
+    if (task.pause === undefined || task.pause.until > task.seenAt || !this.#options.isOwner(key)) return
+    if (task.failures === 0) this.#requeued.add(task)
+    this.#enqueue(task, task.failures > 0 ? this.#failed : this.#polled)
   }
 
   /** Polls have read all due rows since `startedAt`, so the alarms that they have not listed were removed or moved. */
@@ -87,7 +94,7 @@ export class Lane {
       if (task.pause === undefined || (isDue && task.pause.after !== 'not-due')) return
       this.#tasks.delete(key)
     }
-    if (isDue) this.#enqueue(key, this.#saved)
+    if (isDue) this.#addTask(key, this.#saved, this.#saved.size)
   }
 
   handleFailedSave(key: string): void {
@@ -95,13 +102,16 @@ export class Lane {
     if (task !== undefined) task.hasFailedSave = true
   }
 
-  #enqueue(key: string, queue: LinkedList<Task>): void {
-    const { clock, isOwner } = this.#options
-    const isFull = queue !== this.#failed && (queue.size >= QUEUE_MAX || this.#tasks.size >= KEYS_MAX)
-    if (isFull || !isOwner(key)) return
-    const task: Task = this.#tasks.get(key) ?? { key, failures: 0, seenAt: clock.now(), hasFailedSave: false }
-    task.pause = undefined
+  #addTask(key: string, queue: LinkedList<Task>, waiting: number): void {
+    const { clock, isOwner, isLate } = this.#options
+    if (waiting >= QUEUE_MAX || this.#tasks.size >= KEYS_MAX || !isOwner(key)) return
+    const task: Task = { key, isLate: isLate(key), failures: 0, seenAt: clock.now(), hasFailedSave: false }
     this.#tasks.set(key, task)
+    this.#enqueue(task, queue)
+  }
+
+  #enqueue(task: Task, queue: LinkedList<Task>): void {
+    task.pause = undefined
     queue.add(task)
     this.#fillSlots()
   }
@@ -120,6 +130,7 @@ export class Lane {
       const [first] = queue
       if (first === undefined || (queue === this.#failed && !this.#mayRetry())) continue
       queue.remove(first)
+      this.#requeued.delete(first.value)
       this.#turns = [...this.#turns.filter((other) => other !== queue), queue]
       return first.value
     }
@@ -152,8 +163,10 @@ export class Lane {
   }
 
   #pause(task: Task, after: Outcome): void {
-    const pauseMs = after === 'again' ? RERUN_MS : Math.min(BACKOFF_MS.min * 2 ** task.failures, BACKOFF_MS.max)
-    task.failures = after === 'again' ? 0 : task.failures + 1
+    const backsOff = after === 'failed' || after === 'not-due'
+    const pauseMs = backsOff ? Math.min(BACKOFF_MS.min * 2 ** task.failures, BACKOFF_MS.max) : RERUN_MS
+    task.failures = backsOff ? task.failures + 1 : 0
+    task.isLate = after === 'delayed'
     task.pause = { until: this.#options.clock.now() + pauseMs, after }
   }
 

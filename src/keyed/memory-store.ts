@@ -1,8 +1,16 @@
 /** The store for tests. It holds JSON text, as a database does. */
-import type { DueRow, KeyedStore, SavedRow } from './store.js'
+import { checkOptions, flag } from '../base/options.js'
+import { isPlainObject } from './plain-data.js'
+import { type AttemptRecord, type AttemptStore, type DueRow, idOf, type KeyedStore, type SavedRow } from './store.js'
 
+/** Like the form without options. With `trackAttempts`, an alarm that crashes its node is delayed, as in `postgresStore`. */
+export function memoryStore(options: { readonly trackAttempts?: boolean | undefined } | undefined): Required<KeyedStore>
 /** Keeps state in the memory of this process, which loses it on exit. In a test, pass one such store to all nodes. */
-export function memoryStore(): Required<KeyedStore> {
+export function memoryStore(): Required<KeyedStore>
+export function memoryStore(...given: unknown[]): Required<KeyedStore> {
+  // As the callback of `map`, this function gets several arguments, none of which are options.
+  const options = given.length === 1 && isPlainObject(given[0]) ? given[0] : {}
+  const isTracking = checkOptions('memoryStore', options, { trackAttempts: flag })['trackAttempts'] === true
   const rows = new Map<string, SavedRow>()
 
   function dueRows(now: number, kind: 'live' | 'deleted'): DueRow[] {
@@ -29,6 +37,25 @@ export function memoryStore(): Required<KeyedStore> {
       const expired = dueRows(now, 'deleted')
       for (const { key } of expired) rows.delete(key)
       return expired.length
+    },
+    ...(isTracking && memoryAttempts()),
+  }
+}
+
+function memoryAttempts(): AttemptStore {
+  const records = new Map<string, AttemptRecord>()
+  return {
+    recordAttempts(begun, ended, now) {
+      for (const alarm of ended) records.delete(idOf(alarm))
+      return begun.flatMap(({ key, name, waitedFor }) => {
+        const record = records.get(idOf({ key, name }))
+        if (record !== undefined && record.count > waitedFor) return [record]
+        records.set(idOf({ key, name }), { key, name, count: (record?.count ?? 0) + 1, startedAt: now })
+        return []
+      })
+    },
+    purgeAttempts(before) {
+      for (const [id, { startedAt }] of records) if (startedAt < before) records.delete(id)
     },
   }
 }

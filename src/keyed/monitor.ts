@@ -4,7 +4,7 @@ import { createFault, FaultLimiter } from '../base/faults.js'
 import type { Metric, ShoalNode } from '../index.js'
 import type { Backlog } from './scan.js'
 
-export type Operation = 'load' | 'save' | 'due' | 'purge'
+export type Operation = 'load' | 'save' | 'due' | 'purge' | 'attempts'
 type Reason = 'store-failed' | 'store-slow' | 'newer-shape' | 'alarm-failed' | 'alarm-overdue'
 type ReadBacklogs = () => Iterable<readonly [name: string, backlog: Backlog]>
 
@@ -34,8 +34,6 @@ export function monitorOf(node: ShoalNode, service: string): Monitor {
 
 export class Monitor {
   readonly service: string
-  /** The keys and names of the running alarms. A service that was set up twice must not run an alarm twice at once. */
-  readonly runningAlarms: Set<string> = new Set()
   readonly #node: ShoalNode
   readonly #faults: FaultLimiter
   readonly #queries = new Map<string, Series>()

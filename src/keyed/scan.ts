@@ -29,6 +29,9 @@ export class Scan {
   /** The last row that this scan has read. */
   cursor: DueRow | undefined
   readonly #clock: NodeClock
+  readonly #startWallTime: number
+  /** The polls that have ended at a row which was due when the scan began, less the polls that have ended at a newer row. */
+  #sparePolls = 0
   readonly #unhandled: Backlog = { count: 0, since: Number.POSITIVE_INFINITY }
   /** When a poll first listed each alarm. An alarm with the time 0 has no other age. */
   readonly #firstSeen = new Map<string, number>()
@@ -37,9 +40,19 @@ export class Scan {
   constructor(clock: NodeClock, handledNames: Iterable<string>, previous: Scan | undefined) {
     this.#clock = clock
     this.startedAt = clock.now()
+    this.#startWallTime = clock.wallTime()
     if (previous !== undefined) this.#seenBefore = previous.#firstSeen
     for (const name of handledNames) this.backlogs.set(name, { ...this.#unhandled })
     this.backlogs.set(NO_HANDLER, this.#unhandled)
+  }
+
+  /**
+   * Counts a poll that has not reached the last due row, and returns whether the next poll should continue this scan.
+   * Rows can become due as fast as polls read them, and a scan that followed them would never return to the oldest rows.
+   */
+  handleFullPoll(): boolean {
+    this.#sparePolls += (this.cursor?.dueAt ?? 0) > this.#startWallTime ? -1 : 1
+    return this.#sparePolls >= 0
   }
 
   add(alarm: DueAlarm): void {

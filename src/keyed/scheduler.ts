@@ -7,13 +7,14 @@ import { describe } from '../base/names.js'
 import type { Contract, ShoalNode } from '../index.js'
 import { AlarmRunner } from './alarm-runner.js'
 import { type AlarmHandler, isAlarmDue } from './alarms.js'
+import { Attempts } from './attempts.js'
 import type { EntryTable } from './entry-table.js'
 import { Lane, RUN_MS_MAX } from './lane.js'
 import type { Monitor } from './monitor.js'
 import type { KeyedStoreOptions } from './options.js'
 import type { SaveOutcome } from './rows.js'
 import { type DueAlarm, Scan } from './scan.js'
-import type { DueRow } from './store.js'
+import { type DueRow, tracksAttempts } from './store.js'
 import type { StoreRows } from './store-rows.js'
 
 const POLL_MS = 1_000
@@ -34,12 +35,14 @@ interface SchedulerParts<State> {
 export class Scheduler<State> {
   readonly #parts: SchedulerParts<State>
   readonly #lanes = new Map<string, Lane>()
+  readonly #attempts: Attempts | undefined
   #unfinishedScan: Scan | undefined
   #latestScan: Scan | undefined
 
-  constructor(parts: SchedulerParts<State>, { alarms, alarmConcurrency = 10 }: KeyedStoreOptions<State>) {
+  constructor(parts: SchedulerParts<State>, { store, alarms, alarmConcurrency = 10 }: KeyedStoreOptions<State>) {
     this.#parts = parts
     const { node, monitor } = parts
+    if (alarms !== undefined && tracksAttempts(store)) this.#attempts = new Attempts(store, node.clock, monitor)
     for (const [name, handler] of Object.entries<AlarmHandler<State>>(alarms ?? {}))
       this.#lanes.set(name, this.#createLane(name, handler.bind(alarms), alarmConcurrency))
     monitor.addBacklogs(() => this.#latestScan?.backlogs ?? [])
@@ -47,24 +50,39 @@ export class Scheduler<State> {
     if (this.#lanes.size === 0) return
     node.onLeave(({ waitUntil }) => waitUntil(this.#untilIdle()))
     node.onDrain(({ signal }) => this.#untilIdle(signal))
+    // A node announces its leave when its drain has ended or has timed out.
+    if (this.#attempts !== undefined)
+      node.on('member', ({ type, member }) => {
+        if (type === 'leave' && member.name === node.name) void this.#attempts?.endAll()
+      })
   }
 
-  handleSave(key: string, outcome: SaveOutcome<State>): void {
+  /** `found` is the state before the save, unless this node had saved that state itself. */
+  handleSave(key: string, outcome: SaveOutcome<State>, found: unknown): void {
     if (outcome.type === 'conflict') return
     for (const [name, lane] of this.#lanes) {
-      if (outcome.type !== 'saved') lane.handleFailedSave(key)
-      else lane.handleSave(key, isAlarmDue(outcome.row.state, name, this.#parts.node.clock.wallTime()))
+      if (outcome.type !== 'saved') {
+        lane.handleFailedSave(key)
+        continue
+      }
+      const now = this.#parts.node.clock.wallTime()
+      const isDue = isAlarmDue(outcome.row.state, name, now)
+      if (!isDue) this.#attempts?.handleNotDue({ key, name })
+      else if (isAlarmDue(found, name, now)) this.#attempts?.late.handleFoundDue({ key, name })
+      lane.handleSave(key, isDue)
     }
   }
 
   #createLane(name: string, handler: AlarmHandler<State>, concurrency: number): Lane {
     const { node, monitor, table } = this.#parts
-    const runner = new AlarmRunner({ name, handler, clock: node.clock, monitor, table })
+    const attempts = this.#attempts
+    const runner = new AlarmRunner({ name, handler, node, monitor, table, attempts })
     const hangs = `the alarm '${name}' was aborted after ${RUN_MS_MAX} ms; pass its signal to the work that hangs`
     return new Lane({
       clock: node.clock,
       concurrency,
       isOwner: (key) => table.isOwner(key),
+      isLate: (key) => attempts?.late.has({ key, name }) ?? false,
       attempt: (task, signal) => runner.attempt(task, signal),
       onTimeout: () => monitor.report('alarm-failed', hangs),
     })
@@ -91,12 +109,14 @@ export class Scheduler<State> {
       this.#unfinishedScan = scan
       if (!(await node.clock.sleep(0))) return
     }
+    if (!scan.handleFullPoll()) this.#finish(scan)
   }
 
   #handleRow(row: DueRow, now: number, scan: Scan): void {
     for (const [name, time] of Object.entries(this.#parts.rows.timesOf(row))) {
       if (time > now) continue
       this.#lanes.get(name)?.handleDue(row.key)
+      this.#attempts?.late.handleListed({ key: row.key, name })
       scan.add({ key: row.key, name, time })
     }
   }
@@ -104,6 +124,7 @@ export class Scheduler<State> {
   #finish(scan: Scan): void {
     this.#unfinishedScan = undefined
     this.#latestScan = scan
+    this.#attempts?.handleScanEnd()
     for (const lane of this.#lanes.values()) lane.handleScanEnd(scan.startedAt)
     for (const { overdue } of scan.backlogs.values()) {
       if (overdue === undefined) continue
@@ -124,6 +145,7 @@ export class Scheduler<State> {
   async #untilIdle(signal?: AbortSignal): Promise<void> {
     while (this.#isServing() || [...this.#lanes.values()].some(({ isBusy }) => isBusy))
       if (!(await this.#parts.node.clock.sleep(IDLE_CHECK_MS, { signal }))) return
+    await this.#attempts?.endAll()
   }
 
   #isServing(): boolean {

@@ -88,6 +88,15 @@ export interface AttemptStore {
 
 export const KEY_BYTES_MAX = 1_024
 
+/** Identifies an alarm in a map. No key contains a NUL character. */
+export function idOf({ key, name }: AlarmId): string {
+  return `${key}\0${name}`
+}
+
+export function tracksAttempts(store: KeyedStore): store is KeyedStore & AttemptStore {
+  return 'recordAttempts' in store && 'purgeAttempts' in store
+}
+
 /** Throws INVALID_ARGUMENT if a store has left out a field, or has changed its type. */
 export function checkedRow({ json, version, shape }: KeyedRow): KeyedRow {
   if (json !== null && typeof json !== 'string') throw wrongField('json', json, 'the saved text, or null')

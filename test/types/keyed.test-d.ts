@@ -8,6 +8,7 @@ import {
   type KeyedStoreOptions,
   type KeyedStoreState,
   keyedState,
+  memoryStore,
   withAlarms,
 } from '../../src/keyed/index.js'
 
@@ -78,3 +79,13 @@ withAlarms(7, { expire: 0 })
 export const traced: typeof keyedState = (node, service, options) =>
   keyedState(node, service, { ...options, load: (key) => options.load(key) })
 export const forwarded: typeof keyedState = (node, service, options) => keyedState(node, service, options)
+
+// A generic wrapper of any function also accepts the form with `load` and `save`.
+declare function logged<Args extends unknown[], Result>(run: (...args: Args) => Result): (...args: Args) => Result
+void (logged(keyedState)(node, service, loadAndSave) satisfies KeyedState<Lot, number>)
+
+// The methods that record attempts are not public.
+expectTypeOf(memoryStore({ trackAttempts: true })).toEqualTypeOf<Required<KeyedStore>>()
+expectTypeOf(['lots', 'carts'].map(memoryStore)).toEqualTypeOf<Required<KeyedStore>[]>()
+// @ts-expect-error: the option is misspelled
+memoryStore({ trackAttempt: true })

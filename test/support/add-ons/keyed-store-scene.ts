@@ -40,10 +40,11 @@ interface Server {
 
 export class KeyedStoreScene {
   readonly net: TestNetwork = createTestNetwork({ latencyMs: 1 })
-  readonly store: Required<KeyedStore> = memoryStore()
+  readonly store: Required<KeyedStore>
   readonly faults: ShoalError[] = []
 
-  constructor() {
+  constructor(store: Required<KeyedStore> = memoryStore()) {
+    this.store = store
     onTestFinished(() => this.net.close())
   }
 

@@ -16,6 +16,7 @@ function createLane(concurrency: number, run: () => Outcome | Promise<Outcome>):
     clock: { now: () => now, wallTime: () => now, sleep: hang },
     concurrency,
     isOwner: () => true,
+    isLate: () => false,
     onTimeout() {},
     async attempt({ key }) {
       started.push(key)
@@ -73,4 +74,19 @@ it('queues at most 5,000 keys behind the running key, and accepts the others fro
   const keys = Array.from({ length: 5_002 }, (_, index) => String(index))
   expect(await poll(lane, 0, keys)).toHaveLength(5_001)
   expect(await poll(lane, 1_000, ['5001'])).toEqual(['5001'])
+})
+
+it('accepts a new key while 5,000 keys that stay due are queued', async () => {
+  const lane = createLane(1, () => 'again')
+  const busy = Array.from({ length: 5_001 }, (_, index) => String(index))
+  await poll(lane, 0, busy)
+  expect(await poll(lane, 1_000, [...busy, 'new'])).toEqual([...busy, 'new'])
+})
+
+it('limits its queue again once the keys that stayed due have run', async () => {
+  const lane = createLane(1, () => (now === 0 ? 'again' : 'done'))
+  await poll(lane, 0, ['a', 'b'])
+  await poll(lane, 1_000, ['a', 'b'])
+  const keys = Array.from({ length: 5_002 }, (_, index) => String(index))
+  expect(await poll(lane, 2_000, keys)).toHaveLength(5_001)
 })
