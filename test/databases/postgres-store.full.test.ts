@@ -9,7 +9,12 @@ import { expectAlarmsAndDeletion, startNode } from './store-scenario.js'
 
 const INSUFFICIENT_PRIVILEGE = '42501'
 const UNDEFINED_COLUMN = '42703'
+const SERIALIZATION_FAILURE = '40001'
+const LOCK_NOT_AVAILABLE = '55P03'
+const WAITING = "SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'"
 const INDEXES = "SELECT FROM pg_indexes WHERE tablename = 'lots' AND indexdef LIKE '%(shoal_due, id)%'"
+
+const rowOf = (version: number) => ({ json: `${version}`, version, shape: 0, dueAt: null, alarms: null })
 
 beforeEach(({ skip }) => skip(POSTGRES_MISSING !== undefined, POSTGRES_MISSING))
 
@@ -85,4 +90,66 @@ it('postgresStore refuses an invalid name, and the name of an unrelated table', 
   await pool.query('CREATE TABLE lots (id text PRIMARY KEY, city text, state text NOT NULL)')
   await expect(pool.query(store.schema)).rejects.toMatchObject({ code: UNDEFINED_COLUMN })
   await expect(store.load('k')).rejects.toThrow('check its name')
+})
+
+it('the schema ends with a semicolon, so that a migration can continue after it', async () => {
+  const { pool, store } = await setUp()
+  await pool.query(`${store.schema}\n${postgresStore(pool, 'bids').schema}\nSELECT FROM lots, bids`)
+})
+
+it.each(['repeatable\\ read', 'serializable'])(
+  'a save that meets another writer reports a conflict, and not an error (%s)',
+  async (level) => {
+    const { url, pool: other, store: otherStore } = await setUp(1)
+    const pool = openPool(url, { options: `-c default_transaction_isolation=${level}` })
+    await other.query(otherStore.schema)
+    for (const previous of [undefined, rowOf(1)]) {
+      const next = rowOf((previous?.version ?? 0) + 1)
+      await other.query('BEGIN')
+      await otherStore.save('lamp', next, previous)
+      const saved = postgresStore(pool, 'lots').save('lamp', next, previous)
+      await expect.poll(async () => (await pool.query(WAITING)).rowCount, { timeout: 60_000 }).toBe(1)
+      await other.query('COMMIT')
+      expect(await saved).toBe(0)
+    }
+  },
+)
+
+it("a save inside a user's transaction reports the serialization failure, so that the user can retry", async () => {
+  const { url, pool, store } = await setUp(1)
+  await pool.query(store.schema)
+  await store.save('lamp', rowOf(1), undefined)
+  await pool.query('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM lots')
+  await openPool(url).query('UPDATE lots SET version = 2')
+  // A pool would close its connection after the error.
+  const client = await pool.connect()
+  onTestFinished(() => client.release())
+  await expect(postgresStore(client, 'lots').save('lamp', rowOf(2), rowOf(1))).rejects.toMatchObject({
+    code: SERIALIZATION_FAILURE,
+  })
+})
+
+it('the purge removes the oldest deleted rows first, and at most 1,000 at once', async () => {
+  const { pool, store } = await setUp()
+  await pool.query(`${store.schema}
+    INSERT INTO lots (id, version, shoal_due) SELECT n, 1, n FROM generate_series(1001, 1, -1) n; ANALYZE lots`)
+  expect(await store.purge(2_000)).toBe(1_000)
+  expect((await pool.query('SELECT id FROM lots')).rows).toEqual([{ id: '1001' }])
+})
+
+it("a table lock does not use up connections if the role's lock_timeout is below the pool's query_timeout", async () => {
+  const { url, pool: owner, store: ownerStore } = await setUp(1)
+  const role = `shoal_test_${randomBytes(8).toString('hex')}`
+  const password = randomBytes(16).toString('hex')
+  await owner.query(`${ownerStore.schema} CREATE ROLE ${role} LOGIN PASSWORD '${password}' ROLE CURRENT_USER;
+    GRANT SELECT ON lots TO ${role}; ALTER ROLE ${role} SET lock_timeout = '3s'`)
+  onTestFinished(async () => void (await owner.query(`ROLLBACK; DROP OWNED BY ${role}; DROP ROLE ${role}`)))
+  const roleUrl = Object.assign(new URL(url), { username: role, password }).href
+  const store = postgresStore(openPool(roleUrl, { max: 2, query_timeout: 30_000 }), 'lots')
+  await owner.query('BEGIN; LOCK lots')
+  const results = await Promise.allSettled([store.load('lamp'), store.load('vase')])
+  expect(results).toMatchObject(Array(2).fill({ reason: { code: LOCK_NOT_AVAILABLE } }))
+  expect((await openPool(url).query(WAITING)).rowCount).toBe(0)
+  await owner.query('COMMIT')
+  expect(await store.load('lamp')).toBeUndefined()
 })
