@@ -6,6 +6,7 @@ import type { Pool, PoolClient } from 'pg'
 import { serveRequests } from '../harness/serve-requests.js'
 import { createNode, defineService, method } from '../src/index.js'
 import { type KeyedState, keyedState, postgresStore, type Stored, withAlarms } from '../src/keyed/index.js'
+import type { AttemptStore } from '../src/keyed/store.js'
 
 export type Handler = 'keyedState' | 'Map' | 'asyncMap' | 'stateless'
 
@@ -18,6 +19,8 @@ export interface Workload {
   /** The number of concurrent calls. Default 64. */
   readonly inFlight?: number
 }
+
+export type StoreOptions = Partial<Record<'trackAttempts' | 'batchLoads', boolean>>
 
 type Database = Parameters<typeof postgresStore>[0]
 
@@ -53,19 +56,22 @@ const node = await createNode({
   defaults: '1.5',
   seeds: process.argv.slice(2),
 })
+let pool: Pool
+let served: KeyedState<Document>
 let cached: KeyedState<Document>
 let keys: string[]
 let secondInstance: { stop(): Promise<unknown> }
 let stopMonitor: () => number
-let alarms: { handled: number; firstAt?: number; lastAt: number }
+let alarms: { handled: number; recorded: number; firstAt?: number; lastAt: number }
 
 const keysOf = (length: number, prefix = ''): string[] => Array.from({ length }, (_, index) => `${prefix}${index}`)
 const incremented = (document?: Document): Document => ({ ...document, count: (document?.count ?? 0) + 1 })
 
 function provideKeyed(documents: KeyedState<Document>) {
+  served = documents
   return node.provide(SERVICES.keyedState, {
-    get: (key) => documents.get(key),
-    add: async (key) => (await documents.update(key, incremented)).count,
+    get: (key) => served.get(key),
+    add: async (key) => (await served.update(key, incremented)).count,
   })
 }
 
@@ -75,14 +81,21 @@ function withoutDatabase(maxKeys: number): KeyedState<Document> {
 }
 
 /** Makes `pg` prepare each statement, as the hand-written handlers do. */
-function preparing(pool: Pool): Database {
+function preparingPool(): Database {
   const nameOf = (text: string): string => hash('sha1', text)
   return { query: (text, values) => pool.query({ name: nameOf(text), text, values }) }
 }
 
-function withPostgresStore(pool: Database, table: string): KeyedState<Document> {
+function withPostgresStore(database: Database, table: string, options: StoreOptions): KeyedState<Document> {
+  const store: ReturnType<typeof postgresStore> & Partial<AttemptStore> = postgresStore(database, table, options)
+  const { recordAttempts } = store
+  if (recordAttempts !== undefined)
+    store.recordAttempts = (begun, ended, now) => {
+      alarms.recorded += begun.length
+      return recordAttempts(begun, ended, now)
+    }
   return keyedState<Document>(node, SERVICES.keyedState, {
-    store: postgresStore(pool, table),
+    store,
     alarms: {
       async add(_key, _document, { update }) {
         alarms.firstAt ??= performance.now()
@@ -107,11 +120,11 @@ const handlers = {
   async serveDatabase(
     connectionString: string,
     table: string,
-    store: 'postgresStore' | 'prepared' | 'hand-written',
+    store: 'postgresStore' | 'batchLoads' | 'prepared' | 'hand-written',
   ): Promise<void> {
     // pg requires modules at run time, which fails in an ESM bundle.
     const pg: typeof import('pg') = createRequire(import.meta.url)('pg')
-    const pool = new pg.Pool({ connectionString, max: POOL_SIZE })
+    pool = new pg.Pool({ connectionString, max: POOL_SIZE })
     const statements = {
       read: `SELECT state FROM ${table} WHERE id = $1`,
       lock: `SELECT state FROM ${table} WHERE id = $1 FOR UPDATE`,
@@ -123,7 +136,9 @@ const handlers = {
       client.query<Stored<Document>>({ name, text: statements[name], values })
     await provideKeyed(
       store !== 'hand-written'
-        ? withPostgresStore(store === 'prepared' ? preparing(pool) : pool, table)
+        ? withPostgresStore(store === 'prepared' ? preparingPool() : pool, table, {
+            batchLoads: store === 'batchLoads',
+          })
         : keyedState<Document>(node, SERVICES.keyedState, {
             load: async (key) => (await query(pool, 'load', key)).rows[0],
             save: async (key, { state, version }) => (await query(pool, 'save', key, state, version)).rowCount,
@@ -148,14 +163,16 @@ const handlers = {
     })
   },
 
-  resetAlarmProgress(): void {
-    alarms = { handled: 0, lastAt: performance.now() }
+  /** Serves another table with a new `keyedState`, whose first scan finds the backlog, as after a restart. */
+  serveBacklog(table: string, options: StoreOptions): void {
+    alarms = { handled: 0, recorded: 0, lastAt: performance.now() }
+    served = withPostgresStore(pool, table, options)
   },
 
   /** The duration begins with the first alarm, because the wait for a poll would weigh more in a small backlog. */
-  alarmProgress(): { handled: number; durationMs: number; idleMs: number } {
-    const { handled, lastAt, firstAt = lastAt } = alarms
-    return { handled, durationMs: lastAt - firstAt, idleMs: performance.now() - lastAt }
+  alarmProgress(): { handled: number; recorded: number; durationMs: number; idleMs: number } {
+    const { handled, recorded, lastAt, firstAt = lastAt } = alarms
+    return { handled, recorded, durationMs: lastAt - firstAt, idleMs: performance.now() - lastAt }
   },
 
   /** Provides `keyedState`, `Map` and `asyncMap` with all keys in memory. Returns the heap bytes of `keyedState`. */

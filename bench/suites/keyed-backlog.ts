@@ -1,7 +1,8 @@
 /** The part of the `keyed` suite that measures how long a server needs for a backlog of due alarms, while it is called. */
 import type { Pool } from 'pg'
 import type { ManagedProcess } from '../../harness/process.js'
-import type { KeyedRequests, Workload } from '../keyed-worker.js'
+import { postgresStore } from '../../src/keyed/index.js'
+import type { KeyedRequests, StoreOptions, Workload } from '../keyed-worker.js'
 import type { Bench } from '../lib/suite.js'
 
 export interface Pair {
@@ -13,24 +14,31 @@ const SIZES = {
   normal: { warmUp: 2_000, small: 10_000, large: 100_000 },
   quick: { warmUp: 10, small: 100, large: 1_000 },
 }
+const WITHOUT_OPTIONS: StoreOptions = {}
+const WITH_OPTIONS: readonly StoreOptions[] = [{ trackAttempts: true }, { trackAttempts: true, batchLoads: true }]
 /** Each call is an update, so it competes with the alarms for the pool. */
 const CALLS: Workload = { keys: 100, updateEvery: 1, inFlight: 2 }
 const TURN_MS = 250
 const STALL_MS = 30_000
 const DURATION_RATIO_MAX = 15
+const TRACKED_RATE_RATIO_MIN = 0.5
 const TITLE = 'A backlog of due alarms in PostgreSQL'
 
-export async function measureBacklogs(bench: Bench, pair: Pair, database: Pool, table: string): Promise<void> {
+/** Each store drains three backlogs. */
+export const BACKLOG_STEPS: number = 3 * (1 + WITH_OPTIONS.length)
+
+/** `newTable` names a table that is dropped at the end of the suite. */
+export async function measureBacklogs(bench: Bench, pair: Pair, database: Pool, newTable: () => string): Promise<void> {
   const { warmUp, small, large } = bench.options.quick ? SIZES.quick : SIZES.normal
 
-  async function run(size: number): Promise<BacklogResult> {
-    bench.step(`a backlog of ${size} alarms`)
-    await database.query(`TRUNCATE ${table}`)
-    await pair.server.request('resetAlarmProgress')
-    // One transaction, so that the server sees no row before the query planner has statistics.
-    await database.query(`INSERT INTO ${table} (id, state, version, shoal_due, shoal_alarms)
+  async function run(size: number, options: StoreOptions): Promise<BacklogResult> {
+    bench.step(`a backlog of ${labelOf(size, options)}`)
+    const table = newTable()
+    await database.query(`${postgresStore(database, table, options).schema}
+      INSERT INTO ${table} (id, state, version, shoal_due, shoal_alarms)
       SELECT 'due-${size}-' || n, '{"count":0,"$alarms":{"add":0}}', 1, 0, '{"add":0}' FROM generate_series(1, ${size}) n;
       ANALYZE ${table}`)
+    await pair.server.request('serveBacklog', table, options)
     const result = await callUntilHandled(pair, size)
     const { rowCount } = await database.query(
       `SELECT FROM ${table} WHERE id LIKE 'due-%' AND state->>'count' = '1' AND shoal_due IS NULL`,
@@ -39,27 +47,48 @@ export async function measureBacklogs(bench: Bench, pair: Pair, database: Pool, 
     return result
   }
 
-  async function measure(size: number): Promise<number> {
-    const { seconds, callRates } = await run(size)
-    const cell = { table: TITLE, row: `${size} alarms` }
+  async function measure(size: number, options: StoreOptions): Promise<number> {
+    const { seconds, callRates, recorded } = await run(size, options)
+    const cell = { table: TITLE, row: labelOf(size, options) }
     const rate = { ...cell, unit: 'calls/s', better: 'higher' } as const
     const meanRate = callRates.reduce((sum, value) => sum + value) / callRates.length
     bench.record({ ...cell, column: 'duration', unit: 's', better: 'lower', value: seconds })
+    bench.record({ ...cell, column: 'drain rate', unit: 'alarms/s', better: 'higher', value: size / seconds })
     bench.record({ ...rate, column: 'concurrent updates', value: meanRate })
     bench.record({ ...rate, column: 'in the slowest turn', value: Math.min(...callRates) })
+    // A node stops recording while its database is slow, and the backlog then drains faster.
+    if (options.trackAttempts) bench.note(`${cell.row}: ${recorded} attempts were recorded.`)
+    if (options.trackAttempts && recorded < size) bench.missTarget(`${TITLE}, ${cell.row}: attempts were not recorded`)
     return seconds
   }
 
-  await run(warmUp)
-  const smallSeconds = await measure(small)
-  const ratio = (await measure(large)) / smallSeconds
+  /** Returns the duration without options. */
+  async function compare(size: number): Promise<number> {
+    const seconds = await measure(size, WITHOUT_OPTIONS)
+    for (const options of WITH_OPTIONS) {
+      const ratio = seconds / (await measure(size, options))
+      const miss = `the drain rate has a ratio of ${ratio.toFixed(2)} (target: ${TRACKED_RATE_RATIO_MIN} or higher)`
+      if (ratio < TRACKED_RATE_RATIO_MIN) bench.missTarget(`${TITLE}, ${labelOf(size, options)}: ${miss}`)
+    }
+    return seconds
+  }
+
+  for (const options of [WITHOUT_OPTIONS, ...WITH_OPTIONS]) await run(warmUp, options)
+  const smallSeconds = await compare(small)
+  const ratio = (await compare(large)) / smallSeconds
   bench.note(`Ten times the alarms took ${ratio.toFixed(1)} times as long. Each alarm ran once, and no call failed.`)
   if (ratio > DURATION_RATIO_MAX)
     bench.missTarget(`${TITLE}: the ratio is ${ratio.toFixed(2)} (target: ${DURATION_RATIO_MAX} or lower)`)
 }
 
+function labelOf(size: number, options: StoreOptions): string {
+  return [`${size} alarms`, ...Object.keys(options)].join(', ')
+}
+
 interface BacklogResult {
   readonly seconds: number
+  /** The number of attempts that the server has recorded in the store. */
+  readonly recorded: number
   /** The calls per second of each turn. */
   readonly callRates: readonly number[]
 }
@@ -69,9 +98,9 @@ async function callUntilHandled({ server, caller }: Pair, size: number): Promise
   const callRates: number[] = []
   while (true) {
     const { perSecond } = await caller.request('send', 'keyedState', CALLS, TURN_MS, `call-${size}-`)
-    const { handled, durationMs, idleMs } = await server.request('alarmProgress')
+    const { handled, recorded, durationMs, idleMs } = await server.request('alarmProgress')
     if (handled > 0) callRates.push(perSecond)
-    if (handled >= size) return { seconds: durationMs / 1_000, callRates }
+    if (handled >= size) return { seconds: durationMs / 1_000, recorded, callRates }
     if (idleMs > STALL_MS) throw new Error(`the alarms stopped after ${handled} of ${size}`)
   }
 }

@@ -9,17 +9,22 @@ import { postgresStore } from '../../src/keyed/index.js'
 import type { Handler, KeyedRequests, Workload } from '../keyed-worker.js'
 import { summarize } from '../lib/statistics.js'
 import type { Bench, Sample, Suite } from '../lib/suite.js'
-import { measureBacklogs, type Pair } from './keyed-backlog.js'
+import { BACKLOG_STEPS, measureBacklogs, type Pair } from './keyed-backlog.js'
 
 const PLANS = {
-  normal: { turnMs: 1_000, warmUpRounds: 2, driverWarmUpMs: 8_000, backlogsMs: 100_000 },
-  quick: { turnMs: 100, warmUpRounds: 1, driverWarmUpMs: 0, backlogsMs: 5_000 },
+  normal: { turnMs: 1_000, warmUpRounds: 2, driverWarmUpMs: 8_000, backlogsMs: 330_000 },
+  quick: { turnMs: 100, warmUpRounds: 1, driverWarmUpMs: 0, backlogsMs: 20_000 },
 }
-/** `target` is the minimum throughput, as a multiple of that of the stateless handler. */
-const WORKLOADS: readonly (Workload & { readonly name: string; readonly target?: number })[] = [
+interface NamedWorkload extends Workload {
+  readonly name: string
+  /** The minimum throughput, as a multiple of that of the stateless handler. */
+  readonly target: number
+}
+
+const WORKLOADS: readonly NamedWorkload[] = [
   { name: '100 keys, 90 % reads', keys: 100, updateEvery: 10, target: 3 },
   { name: 'one hot key, only updates', keys: 1, updateEvery: 1, target: 10 },
-  { name: 'each key used once, 90 % reads', keys: 4_000, updateEvery: 10, usesKeysOnce: true },
+  { name: 'each key used once, 90 % reads', keys: 4_000, updateEvery: 10, usesKeysOnce: true, target: 1.2 },
 ]
 const WARM_UP: Workload = { keys: 1_000, updateEvery: 5 }
 /** About 2 KB in JSON. */
@@ -34,7 +39,8 @@ const DOCUMENT = {
 }
 const FEW_KEYS = 1_000
 const MANY_KEYS = 10_000
-const TARGETS = { handWrittenRatioMin: 0.9, mapRatioMin: 0.85, heapRatioMax: 10, blockMsMax: 50 }
+/** `batchLoads` should slow down no workload, and `batchedRatioMin` allows for the noise between two processes. */
+const TARGETS = { batchedRatioMin: 0.95, handWrittenRatioMin: 0.9, mapRatioMin: 0.85, heapRatioMax: 10, blockMsMax: 50 }
 
 export const keyedSuite: Suite = {
   name: 'keyed',
@@ -43,16 +49,16 @@ export const keyedSuite: Suite = {
     const { turnMs, warmUpRounds, driverWarmUpMs, backlogsMs } = quick ? PLANS.quick : PLANS.normal
     const workloads = process.env['DATABASE_URL'] ? WORKLOADS.length : 0
     const rounds = warmUpRounds + repeats
-    const ms = (5 + 3 * workloads) * rounds * turnMs + (workloads > 0 ? 3 * driverWarmUpMs + backlogsMs : 0)
-    const backlogs = workloads > 0 ? 3 : 0
+    const ms = (5 + 5 * workloads) * rounds * turnMs + (workloads > 0 ? 5 * driverWarmUpMs + backlogsMs : 0)
+    const backlogs = workloads > 0 ? BACKLOG_STEPS : 0
     return { steps: (1 + workloads) * rounds + 1 + backlogs, seconds: 10 + ms / 1_000 }
   },
   async run(bench) {
     await withPairs(bench, 2, (few, many) => measureMemory(bench, few, many))
     const url = process.env['DATABASE_URL']
     if (url)
-      await withPairs(bench, 4, (keyed, handWritten, stateless, prepared) =>
-        measureDatabase(bench, url, keyed, handWritten, stateless, prepared),
+      await withPairs(bench, 5, (keyed, batched, handWritten, stateless, prepared) =>
+        measureDatabase(bench, url, keyed, batched, handWritten, stateless, prepared),
       )
     else
       bench.note('\nPostgreSQL is NOT MEASURED: set DATABASE_URL to a database in which the suite may create a table.')
@@ -129,11 +135,18 @@ async function measureDatabase(
   bench: Bench,
   url: string,
   keyed: Pair,
+  batched: Pair,
   handWritten: Pair,
   stateless: Pair,
   prepared: Pair,
 ): Promise<void> {
-  const table = `shoal_bench_${randomBytes(8).toString('hex')}`
+  const tables: string[] = []
+  const newTable = (): string => {
+    const name = `shoal_bench_${randomBytes(8).toString('hex')}`
+    tables.push(name, `${name}_shoal_tries`)
+    return name
+  }
+  const table = newTable()
   const database = new pg.Pool({
     connectionString: url,
     max: 1,
@@ -145,9 +158,10 @@ async function measureDatabase(
   for (const name of ['server_version', 'fsync', 'synchronous_commit'])
     settings.push(`${name} = ${(await database.query(`SHOW ${name}`)).rows[0][name]}`)
   bench.note(`\nPostgreSQL: ${settings.join(', ')}`)
-  bench.atEnd(async () => void (await database.query(`DROP TABLE IF EXISTS ${table}`).finally(() => database.end())))
+  bench.atEnd(async () => void (await database.query(`DROP TABLE IF EXISTS ${tables}`).finally(() => database.end())))
   await database.query(postgresStore(database, table).schema)
   await keyed.server.request('serveDatabase', url, table, 'postgresStore')
+  await batched.server.request('serveDatabase', url, table, 'batchLoads')
   await prepared.server.request('serveDatabase', url, table, 'prepared')
   for (const { server } of [handWritten, stateless]) await server.request('serveDatabase', url, table, 'hand-written')
 
@@ -170,7 +184,7 @@ async function measureDatabase(
     }
   // V8 optimizes code by the number of times that it has run, and calls with queries need longer to reach that number.
   const { driverWarmUpMs } = bench.options.quick ? PLANS.quick : PLANS.normal
-  for (const pair of [keyed, prepared, handWritten]) await turnOf(pair, 'keyedState', WARM_UP)(driverWarmUpMs)
+  for (const pair of [keyed, batched, prepared, handWritten]) await turnOf(pair, 'keyedState', WARM_UP)(driverWarmUpMs)
   await turnOf(stateless, 'stateless', WARM_UP)(driverWarmUpMs)
   const compare = comparison(
     bench,
@@ -184,18 +198,37 @@ async function measureDatabase(
     ['postgresStore', 'hand-written'],
     'higher',
   )
+  const compareLoads = comparison(
+    bench,
+    'The same documents with and without batchLoads',
+    ['with', 'without'],
+    'higher',
+  )
   for (const workload of WORKLOADS) {
     const rounds = await alternate(bench, workload.name, {
       prepared: turnOf(prepared, 'keyedState', workload),
       handWritten: turnOf(handWritten, 'keyedState', workload),
       keyed: turnOf(keyed, 'keyedState', workload),
+      batched: turnOf(batched, 'keyedState', workload),
       stateless: turnOf(stateless, 'stateless', workload),
     })
     compare(
       workload.name,
       'calls/s',
       rounds.map((round) => [round.keyed, round.stateless]),
+      workload.usesKeysOnce ? undefined : workload.target,
+    )
+    compare(
+      `${workload.name}, batchLoads`,
+      'calls/s',
+      rounds.map((round) => [round.batched, round.stateless]),
       workload.target,
+    )
+    compareLoads(
+      workload.name,
+      'calls/s',
+      rounds.map((round) => [round.batched, round.keyed]),
+      TARGETS.batchedRatioMin,
     )
     compareStores(
       workload.name,
@@ -211,7 +244,7 @@ async function measureDatabase(
     )
   }
   bench.note('After each turn, the rows held exactly the acknowledged updates.')
-  await measureBacklogs(bench, keyed, database, table)
+  await measureBacklogs(bench, keyed, database, newTable)
 }
 
 async function withPairs(bench: Bench, count: number, measure: (...pairs: Pair[]) => Promise<void>): Promise<void> {

@@ -27,7 +27,7 @@ it('the keyed suite measures keys in memory without DATABASE_URL, and says what 
   expect(suites[0]?.notes.join()).toContain('NOT MEASURED: set DATABASE_URL')
 })
 
-it('the keyed suite measures handlers, stores and backlogs on PostgreSQL, prints its settings and drops the table', async ({
+it('the keyed suite measures handlers, stores and backlogs on PostgreSQL, prints its settings and drops its tables', async ({
   skip,
 }) => {
   const url = process.env['TEST_DATABASE_URL'] ?? ''
@@ -37,9 +37,11 @@ it('the keyed suite measures handlers, stores and backlogs on PostgreSQL, prints
   const listTables = async () => (await database.query('SELECT relname FROM pg_stat_user_tables ORDER BY 1')).rows
   const tables = await listTables()
   const { figures, suites } = await run(url)
-  expect(figures.filter(({ column }) => column === 'stateless')).toHaveLength(3)
+  expect(figures.filter(({ column }) => column === 'stateless')).toHaveLength(6)
+  expect(figures.filter(({ column }) => column === 'without')).toHaveLength(3)
   expect(figures.filter(({ column }) => column === 'hand-written')).toHaveLength(6)
-  expect(figures.filter(({ column }) => column === 'duration')).toHaveLength(2)
+  expect(figures.filter(({ column }) => column === 'drain rate')).toHaveLength(6)
+  expect(suites[0]?.notes.join()).toMatch(/1000 alarms, trackAttempts: \d+ attempts were recorded/)
   expect(suites[0]?.notes.join()).toMatch(/fsync = (on|off), synchronous_commit = \w+/)
   expect(await listTables()).toEqual(tables)
 })
