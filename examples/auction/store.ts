@@ -4,9 +4,19 @@ import { type Contract, defineService, type Method, method } from '../../src/ind
 
 export const TABLE = 'harbour_lots'
 
+/** The store delays an alarm that crashes its process. It records the attempts in a second table. */
+export const STORE_OPTIONS = { trackAttempts: true }
+
 export function openPool(url: string): Pool {
-  // Without these timeouts, a failover of the database can block every connection of the pool.
-  const pool = new Pool({ connectionString: url, connectionTimeoutMillis: 30_000, query_timeout: 30_000 })
+  const pool = new Pool({
+    connectionString: url,
+    // Without these two timeouts, a failover of the database can block every connection of the pool.
+    connectionTimeoutMillis: 30_000,
+    query_timeout: 30_000,
+    // PostgreSQL keeps a query that the pool has abandoned, so a locked table would use up all its connections.
+    // PgBouncer refuses this option. Behind PgBouncer, use ALTER ROLE ... SET lock_timeout instead.
+    lock_timeout: 20_000,
+  })
   // Without a listener, the loss of an idle connection crashes the process.
   return pool.on('error', (error) => console.error(`A database connection was lost: ${error.message}`))
 }

@@ -31,6 +31,8 @@ export async function openPool(url: string, onConnectionError: (error: Error) =>
     connectionString: url,
     max: 20, // cart reads take at most 16 connections
     connectionTimeoutMillis: 30_000,
+    // This frees hanging connections after a failover. The role needs a shorter `lock_timeout`, as the README says.
+    query_timeout: 30_000,
   })
   // A lost connection crashes the process unless both the connection and the pool have an error listener.
   pool.on('connect', (client) => client.on('error', onConnectionError))
