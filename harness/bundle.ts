@@ -37,7 +37,7 @@ async function make(source: string, folder: string): Promise<void> {
     outExtension: () => ({ js: '.mjs' }),
     target: 'node20',
     // These packages require modules at run time, which fails in an ESM bundle.
-    external: [/^@opentelemetry/, /^@nestjs/, 'reflect-metadata'],
+    external: [/^@opentelemetry/, /^@nestjs/, 'reflect-metadata', 'pg'],
     splitting: false,
     silent: true,
     clean: false,

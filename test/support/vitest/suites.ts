@@ -58,7 +58,7 @@ export const MOSTLY_WAITING: string[] = [
   'test/interop/serf*.full.test.ts',
   'test/integration/*/{cli-keys,doctor-responses,http-stalled-client}.full.test.ts',
   'test/namespaces/{black-hole,delay,doctor,host-faults,laptop,multihomed,one-way,partition}.full.test.ts',
-  'test/process/*/{blocking-reader,breakpoint,once,pm2,slow-seed}.full.test.ts',
+  'test/process/*/{blocking-reader,breakpoint,crashing-alarm,once,pm2,slow-seed}.full.test.ts',
 ]
 
 /** These files have real deadlines under a heavy load of their own, so each gets the machine to itself. */
