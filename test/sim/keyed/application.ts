@@ -65,10 +65,11 @@ export class Application {
     }
   }
 
-  async serve(node: ShoalNode, minorVersion: number, shape: Shape): Promise<void> {
+  /** An alarm handler calls `crash` to end the process of `node`. */
+  async serve(node: ShoalNode, minorVersion: number, shape: Shape, crash: () => void): Promise<void> {
     const world = this.#world
     const contract = defineLists(minorVersion, world.usesStore)
-    const server = new Server({ world, database: this.#database, node, contract, limits: this.limits, shape })
+    const server = new Server({ world, database: this.#database, node, contract, limits: this.limits, shape, crash })
     const run = (...[key, action, callIndex]: Request): Promise<Answer> =>
       server.run(key, action, world.history.operations[callIndex] as Operation)
     await node.provide(contract, {

@@ -1,8 +1,16 @@
 /** Shows that each checker of the `shoal/keyed` simulation can fail, and that it accepts the nearest correct history. */
 import { expect, it } from 'vitest'
-import { checkHistory, type Violation } from './checkers.js'
+import { checkHistory, DAY_MS, type Violation } from './checkers.js'
 import { Counters } from './counters.js'
-import { type Answer, emptyHistory, type History, type Operation, type Save, type State } from './history.js'
+import {
+  type Answer,
+  emptyHistory,
+  type History,
+  type Operation,
+  type Repair,
+  type Save,
+  type State,
+} from './history.js'
 
 const key = 'a'
 /** The updates 2 and 3 share a save. */
@@ -66,6 +74,19 @@ const saves = (...all: Partial<Save>[]): Partial<History> => ({
   saves: all.map((save) => ({ key, state: [], shape: 0, releaseShape: 0, alarms: {}, ...save })),
 })
 const WITH_ALARM = { state: [11], alarms: { mail: 500 } }
+const crashes = (recorded: number, unrecorded = 0): Partial<History> => ({
+  crashes: Array.from({ length: recorded + unrecorded }, (_, index) => ({
+    node: 'server',
+    couldRecord: index < recorded,
+  })),
+})
+/** The alarm of `repairedKey` is called once, and that of the key 'a' is set by one save and removed by the next. */
+const repair = (repairedKey: string, fields: Partial<Repair>): Partial<History> => ({
+  ...saves(WITH_ALARM, { state: [11, 12] }),
+  alarmCalls: [{ key: repairedKey, name: 'mail', wallTime: 600, state: [11] }],
+  repairs: [{ key: repairedKey, wallTime: 500, saveCount: 1, alarmCallCount: 0, ...fields }],
+})
+const purged = (isDeleted: boolean, ageMs: number) => ({ purgedRows: [{ key, isDeleted, ageMs }] })
 const MIGRATED = { state: [1], shape: 1, releaseShape: 1 }
 const shapeRead = (expected: number, found: number) => ({ shapeReads: [{ node: 'server', expected, found }] })
 
@@ -118,6 +139,11 @@ const CASES: Record<Violation['rule'], Case[]> = {
     ['an older value', feeds([[1], []]), feeds([[], [1]])],
   ],
   'linearizable with deletions': [
+    [
+      'a state that returns after its purge',
+      { ...erased(DELETION, read(300, 310, [1])), ...purged(true, DAY_MS) },
+      { ...erased(DELETION, read(300, 310, [])), ...purged(true, DAY_MS) },
+    ],
     ['a row that vanishes', erased(), erased(DELETION)],
     ['a deletion that resolves early', erased(deleted(190, 199)), erased(deleted(190, 200))],
     ['a deletion that is never stored', withDeletions([1], DELETION), erased(DELETION)],
@@ -157,6 +183,16 @@ const CASES: Record<Violation['rule'], Case[]> = {
   'no alarm is early': [
     ['a call before its time', alarmCall(499, [11]), alarmCall(500, [11])],
     ['a call for a removed alarm', alarmCall(500, [11, 12]), alarmCall(500, [12, 11])],
+  ],
+  'crashes are bounded': [['a seventh crash', crashes(7), crashes(6, 1)]],
+  'other alarms finish before the repair': [
+    ['a healthy alarm that waits for the repair', repair('other', {}), repair('other', { saveCount: 2 })],
+    ['a healthy alarm that is already due', repair('other', {}), repair('other', { wallTime: 499 })],
+  ],
+  'a repaired alarm runs': [['an alarm that was given up', repair(key, { alarmCallCount: 1 }), repair(key, {})]],
+  'purges remove only rows deleted a day ago': [
+    ['a purge of a live row', purged(false, DAY_MS), purged(true, DAY_MS)],
+    ['an early purge', purged(true, DAY_MS - 1), purged(true, DAY_MS)],
   ],
   'no release updates a newer shape': [
     [

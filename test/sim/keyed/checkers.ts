@@ -19,10 +19,18 @@ export interface Violation {
     | 'linearizable with deletions'
     | 'no alarm is lost'
     | 'no alarm is early'
+    | 'crashes are bounded'
+    | 'other alarms finish before the repair'
+    | 'a repaired alarm runs'
+    | 'purges remove only rows deleted a day ago'
     | 'no release updates a newer shape'
     | 'a release sees only its own shape'
   readonly details: string
 }
+
+/** One alarm may crash this many processes in five minutes. */
+const CRASHES_MAX = 6
+export const DAY_MS = 86_400_000
 
 const KEYED_CODES = ['OVERLOADED', 'UNAVAILABLE', 'DEADLINE_EXCEEDED', 'CANCELLED', 'CONNECTION_LOST', 'CLOSED']
 const ROUTING_CODES = ['NO_INSTANCES', 'NOT_PROVIDED', 'DRAINING', 'UNREACHABLE']
@@ -114,7 +122,11 @@ export function checkHistory(history: History): Violation[] {
     check('viewers catch up', view.state?.join() === stored.join(), { ...view, stored })
   }
   checkAlarms(history, check)
+  checkCrashes(history, check)
   checkShapes(history, check)
+  // A purge is not a commit, so the search of `deletions.ts` reports a state that a purge has lost or brought back.
+  for (const row of history.purgedRows)
+    check('purges remove only rows deleted a day ago', row.isDeleted && row.ageMs >= DAY_MS, row)
   return violations
 }
 
@@ -125,6 +137,16 @@ function checkAlarms(history: History, check: Check): void {
   for (const call of history.alarmCalls) {
     const time = expectedAlarms(call.state, history)[call.name]
     check('no alarm is early', time !== undefined && time <= call.wallTime, { ...call, time })
+  }
+}
+
+function checkCrashes({ crashes, repairs, saves, alarmCalls }: History, check: Check): void {
+  check('crashes are bounded', crashes.filter(({ couldRecord }) => couldRecord).length <= CRASHES_MAX, crashes)
+  for (const repair of repairs) {
+    for (const save of dueAlarms(saves.slice(0, repair.saveCount), repair.wallTime))
+      check('other alarms finish before the repair', save.key === repair.key, save)
+    const hasRun = alarmCalls.slice(repair.alarmCallCount).some(({ key }) => key === repair.key)
+    check('a repaired alarm runs', hasRun, repair)
   }
 }
 
@@ -141,9 +163,14 @@ function checkShapes({ saves, shapeReads }: History, check: Check): void {
 }
 
 /** The current rows that still have an alarm. Only a handler or a deletion removes an alarm. */
-export function pendingAlarms({ saves }: History): Save[] {
+export function pendingAlarms({ saves }: Pick<History, 'saves'>): Save[] {
   const rows = new Map(saves.map((save) => [save.key, save]))
   return [...rows.values()].filter(({ alarms }) => Object.keys(alarms).length > 0)
+}
+
+/** The current rows that have an alarm which is due at `wallTime`. */
+export function dueAlarms(saves: Save[], wallTime: number): Save[] {
+  return pendingAlarms({ saves }).filter(({ alarms }) => Object.values(alarms).some((time) => time <= wallTime))
 }
 
 /** Derives the alarms from the updates in a list, without relying on `$alarms`. */

@@ -1,4 +1,5 @@
 /** The nodes of the simulation, and the faults of their processes and their network. */
+import { inIsolatedContext } from '../../../src/base/async-context.js'
 import { unreachable } from '../../../src/base/errors.js'
 import type { ShoalNode } from '../../../src/index.js'
 import type { ChooseDefaults } from '../defaults-choice.js'
@@ -17,6 +18,7 @@ export class Cluster {
   readonly #world: World
   readonly #application: Application
   readonly #chooseDefaults: ChooseDefaults
+  readonly #restarts: Promise<void>[] = []
   #startedServers = 0
   #minorVersion = 0
   #shape: Shape = 0
@@ -93,6 +95,11 @@ export class Cluster {
     if (this.#isRolledBack) await this.#deploy(1, 0)
   }
 
+  /** Resolves when the servers that have crashed so far run again. */
+  async untilRestarted(): Promise<void> {
+    await Promise.all(this.#restarts)
+  }
+
   async #deploy(shape: Shape, durationMs: number): Promise<void> {
     if (shape !== this.#shape) this.#isRolledBack = shape < this.#shape
     this.#minorVersion += shape - this.#shape
@@ -111,8 +118,18 @@ export class Cluster {
 
   async #startServer(name = `server-${++this.#startedServers}`): Promise<void> {
     const node = await this.#startNode(name)
-    await this.#application.serve(node, this.#minorVersion, this.#shape)
+    await this.#application.serve(node, this.#minorVersion, this.#shape, () => this.#crash(node))
     this.#servers.add(node)
+  }
+
+  /** A supervisor restarts the server. */
+  #crash(server: ShoalNode): void {
+    const world = this.#world
+    this.#servers.delete(server)
+    world.net.crash(server)
+    const restart = (): Promise<void> =>
+      world.net.sleep(world.pick([200, 1_000, 5_000])).then(() => this.#startServer(server.name))
+    this.#restarts.push(inIsolatedContext(restart))
   }
 
   async #shutDown(server: ShoalNode): Promise<void> {

@@ -66,6 +66,18 @@ const REQUIRED = [
   'test write',
   'row migrated',
   'newer shape refused',
+  'seed with trackAttempts',
+  'attempt recorded',
+  'attempt refused until its delay ends',
+  'query of attempts failed',
+  'query of attempts was slow',
+  'alarm crashed its node',
+  'healthy alarm died in a crash',
+  'crashing alarm reported',
+  'alarm ran after its repair',
+  'row purged',
+  'purged key created again',
+  'save expected a purged row',
 ]
 
 export class Counters {

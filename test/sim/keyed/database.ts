@@ -8,6 +8,7 @@ import {
   type SavedRow,
   type Stored,
 } from '../../../src/keyed/index.js'
+import type { AttemptRecord, AttemptStore } from '../../../src/keyed/store.js'
 import type { DatabaseFault } from './counters.js'
 import type { State } from './history.js'
 import { type Document, listOf, type Shape } from './shapes.js'
@@ -27,7 +28,14 @@ interface Write {
   readonly next: SavedRow
   readonly previous: KeyedRow | undefined
   readonly releaseShape: Shape
+  /** The wall time at which the node sent the save. */
+  readonly sentAt: number
 }
+
+/** After a query of attempt records has failed or has taken `slowMs`, a node may record nothing for `pauseMs`. */
+const ATTEMPT_QUERY = { slowMs: 1_000, pauseMs: 60_000 } as const
+/** A purge waits for up to this long before it runs, so that it races with the calls that begin meanwhile. */
+export const PURGE_MS_MAX = 400
 
 export class Database {
   /** A save fails if its state contains one of these updates, as if it violated a constraint. */
@@ -35,7 +43,13 @@ export class Database {
   readonly #world: World
   readonly #latencyMs: number
   /** This store answers synchronously. */
-  readonly #rows = memoryStore()
+  readonly #rows = memoryStore({ trackAttempts: true }) as Required<KeyedStore> & AttemptStore
+  /** The wall time at which the last save of each row was sent. */
+  readonly #savedAt = new Map<string, number>()
+  /** The keys whose rows a purge has removed, and which have not been created again. */
+  readonly #purgedKeys = new Set<string>()
+  readonly #attemptPauseEnds = new Map<ShoalNode, number>()
+  #onPurge: (() => void) | undefined
   readonly #outages: Outage[] = []
   /** The updates that have been part of a save that threw. */
   readonly #failed = new Set<number>()
@@ -59,6 +73,17 @@ export class Database {
     return this.#failed.has(id)
   }
 
+  canRecordAttempts(node: ShoalNode): boolean {
+    return this.#world.net.now() > (this.#attemptPauseEnds.get(node) ?? 0)
+  }
+
+  /** Resolves when a node has sent its next purge, and before that purge has run. */
+  nextPurge(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#onPurge = resolve
+    })
+  }
+
   inject(fault: DatabaseFault, key: string, durationMs: number): void {
     const isLock = fault === 'locked row'
     const share = isLock ? 1 : this.#world.pick([0.1, 0.3, 0.6, 1])
@@ -68,16 +93,26 @@ export class Database {
   store(node: ShoalNode, releaseShape: Shape): KeyedStore {
     // The reply uses the node's clock, so that a frozen node does not receive it.
     const reply = (): Promise<boolean> => node.clock.sleep(this.#oneWayMs())
+    const attempts: AttemptStore = {
+      recordAttempts: (...args) =>
+        this.#watchAttempts(node, this.#query('', () => this.#record(...args)).finally(reply)),
+      purgeAttempts: (before) =>
+        this.#watchAttempts(node, this.#query('', () => this.#rows.purgeAttempts(before)).finally(reply)),
+    }
     return {
+      ...(this.#world.tracksAttempts && attempts),
+      purge: (now) => this.#query('', () => this.#purge(now)).finally(reply),
       load: (key) => this.#query(key, () => this.#rows.load(key)).finally(reply),
       due: (...args) => this.#query('', () => this.#rows.due(...args)).finally(reply),
-      save: (key, next, previous) =>
-        this.#whileSaving(this.#query(key, () => this.#save({ key, next, previous, releaseShape })))
+      save: (key, next, previous) => {
+        const write = { key, next, previous, releaseShape, sentAt: node.clock.wallTime() }
+        return this.#whileSaving(this.#query(key, () => this.#save(write)))
           .catch((error: unknown) => {
             for (const id of addedUpdates(next, previous)) this.#failed.add(id)
             throw error
           })
-          .finally(reply),
+          .finally(reply)
+      },
     }
   }
 
@@ -110,6 +145,55 @@ export class Database {
     return result
   }
 
+  async #record(...[begun, ended, now]: Parameters<AttemptStore['recordAttempts']>): Promise<readonly AttemptRecord[]> {
+    const { counters, log } = this.#world
+    const refused = await this.#rows.recordAttempts(begun, ended, now)
+    if (begun.length > refused.length) counters.add('attempt recorded')
+    if (refused.length > 0) counters.add('attempt refused until its delay ends')
+    log?.(`attempts: ${JSON.stringify({ begun, ended, refused })}`)
+    return refused
+  }
+
+  /** Notes the failed and slow queries of attempt records, after which a node runs its alarms without records. */
+  async #watchAttempts<Result>(node: ShoalNode, query: Promise<Result>): Promise<Result> {
+    const { net, counters } = this.#world
+    const pause = (outcome: string): void => {
+      counters.add(`query of attempts ${outcome}`)
+      this.#attemptPauseEnds.set(node, net.now() + ATTEMPT_QUERY.pauseMs)
+    }
+    const sentAt = net.now()
+    let isPending = true
+    void node.clock.sleep(ATTEMPT_QUERY.slowMs).then((isAlive) => isAlive && isPending && pause('was slow'))
+    try {
+      return await query
+    } catch (error) {
+      pause('failed')
+      throw error
+    } finally {
+      isPending = false
+      // The pause lasts from the timeout until a minute after the end of the query.
+      if (net.now() - sentAt >= ATTEMPT_QUERY.slowMs)
+        this.#attemptPauseEnds.set(node, net.now() + ATTEMPT_QUERY.pauseMs)
+    }
+  }
+
+  async #purge(now: number): Promise<number> {
+    const world = this.#world
+    this.#onPurge?.()
+    await world.net.sleep(world.between(0, PURGE_MS_MAX))
+    const before = [...this.#savedAt].map(([key, savedAt]) => ({ key, savedAt, row: this.#rows.load(key) as KeyedRow }))
+    const count = this.#rows.purge(now)
+    for (const { key, savedAt, row } of before) {
+      if (this.#rows.load(key) !== undefined) continue
+      this.#savedAt.delete(key)
+      this.#purgedKeys.add(key)
+      world.history.purgedRows.push({ key, isDeleted: row.json === null, ageMs: now - savedAt })
+      world.counters.add('row purged')
+      world.log?.(`version ${row.version} of ${key} is purged`)
+    }
+    return count
+  }
+
   async #save(write: Write): Promise<boolean> {
     const { key, next } = write
     const world = this.#world
@@ -127,12 +211,15 @@ export class Database {
     throw new Error('the connection closed during the query')
   }
 
-  #compareAndSet({ key, next, previous, releaseShape }: Write): boolean {
+  #compareAndSet({ key, next, previous, releaseShape, sentAt }: Write): boolean {
     const { net, history, counters, log, usesStore } = this.#world
     if (!this.#rows.save(key, next, previous)) {
       counters.add('conflict')
+      if (previous !== undefined && this.#purgedKeys.has(key)) counters.add('save expected a purged row')
       return false
     }
+    this.#savedAt.set(key, sentAt)
+    if (this.#purgedKeys.delete(key)) counters.add('purged key created again')
     const state = listIn(next)
     const added = addedUpdates(next, previous)
     if (added.length > 1) counters.add('shared save')

@@ -59,6 +59,30 @@ export interface Save {
   readonly releaseShape: number
 }
 
+/** An alarm handler has crashed its node. */
+export interface Crash {
+  readonly node: string
+  /** False if a query of attempt records has recently failed or been slow on that node, which then records nothing. */
+  readonly couldRecord: boolean
+}
+
+/** The moment from which the alarm of `key` no longer crashes its node. */
+export interface Repair {
+  readonly key: string
+  readonly wallTime: number
+  /** How many saves and alarm calls came before the repair. */
+  readonly saveCount: number
+  readonly alarmCallCount: number
+}
+
+/** A row that a purge has removed. */
+export interface PurgedRow {
+  readonly key: string
+  readonly isDeleted: boolean
+  /** The wall time since the row's last save was sent. */
+  readonly ageMs: number
+}
+
 export interface History {
   readonly operations: Operation[]
   /** The rows that the database has stored, oldest first. */
@@ -72,6 +96,9 @@ export interface History {
   readonly alarmChanges: Map<number, { readonly name: AlarmName; readonly time: number | undefined }>
   readonly alarmCalls: AlarmCall[]
   readonly saves: Save[]
+  readonly crashes: Crash[]
+  readonly repairs: Repair[]
+  readonly purgedRows: PurgedRow[]
   /** The shape of each state that shoal has passed to the service or to its migration. */
   readonly shapeReads: { readonly node: string; readonly expected: number; readonly found: number }[]
 }
@@ -86,6 +113,9 @@ export function emptyHistory(): History {
     alarmChanges: new Map(),
     alarmCalls: [],
     saves: [],
+    crashes: [],
+    repairs: [],
+    purgedRows: [],
     shapeReads: [],
   }
 }

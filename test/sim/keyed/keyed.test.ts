@@ -24,6 +24,9 @@ it('keeps the guarantees of keyed state while saves conflict and fail', async ()
     'alarm: updated',
     'row migrated',
     'newer shape refused',
+    'alarm crashed its node',
+    'alarm ran after its repair',
+    'row purged',
   ])
     expect(totals[name], name).toBeGreaterThan(0)
 })

@@ -1,15 +1,16 @@
 /**
  * One seed of the `shoal/keyed` simulation. Each round combines a fault of the cluster, faults of the database and
  * bursts of calls, most of them for one key. After the last round, the service and its viewers must recover.
+ * Some seeds then go on with an alarm that crashes its node, or with a purge of deleted rows, and must recover again.
  *
- * The simulation purges no rows, and does not judge how many calls fail during a fault.
+ * The simulation does not judge how many calls fail during a fault.
  */
 import { defaultsChooser } from '../defaults-choice.js'
 import { Application, type Viewer } from './application.js'
-import { checkHistory, pendingAlarms, stalenessMs, timesStored } from './checkers.js'
+import { checkHistory, DAY_MS, dueAlarms, pendingAlarms, stalenessMs, timesStored } from './checkers.js'
 import { Cluster } from './cluster.js'
 import { CLUSTER_FAULTS, type Counters, DATABASE_FAULTS, SHAPE_FAULTS } from './counters.js'
-import { Database } from './database.js'
+import { Database, PURGE_MS_MAX } from './database.js'
 import { type Action, LONG_DELAY_MS } from './server.js'
 import { World } from './world.js'
 
@@ -23,6 +24,10 @@ const ALARM_RECOVERY_MS = 70_000
 const SINGLE_ALARMS_PER_ROUND = 8
 /** In a healthy cluster, a viewer may lag by `maxAge` plus this time, which covers one reconnection. */
 const VIEWER_LAG_MS = 1_000
+/** A crashing alarm is repaired once the other alarms have finished, but within these limits. */
+const REPAIR_MS = { min: 90_000, max: 300_000 } as const
+/** Calls and healthy alarms meet the crashes of this period, in which most crashes happen. */
+const CRASH_TRAFFIC_MS = 10_000
 
 /** Returns the problems of the seed, and adds its faults and outcomes to `counters`. */
 export async function simulateKeyed(
@@ -32,7 +37,7 @@ export async function simulateKeyed(
 ): Promise<string[]> {
   const world = new World(seed, counters, print)
   try {
-    const problems = await world.net.run(new Scenario(seed, world).run(), { timeout: 300_000 }).then(
+    const problems = await world.net.run(new Scenario(seed, world).run(), { timeout: 1_200_000 }).then(
       () => [],
       (error: unknown) => [String(error)],
     )
@@ -50,8 +55,10 @@ class Scenario {
   readonly #application: Application
   readonly #cluster: Cluster
   readonly #keys: readonly string[]
+  readonly #seed: number
 
   constructor(seed: number, world: World) {
+    this.#seed = seed
     this.#world = world
     this.#database = new Database(world)
     this.#application = new Application(world, this.#database)
@@ -59,13 +66,13 @@ class Scenario {
     this.#cluster = new Cluster(world, this.#application, chooseDefaults)
     this.#keys = ['a', 'b', 'c', 'd'].map((letter) => `${letter}${seed}`)
     world.counters.add(world.usesStore ? 'seed with store' : 'seed with load and save')
+    if (world.tracksAttempts) world.counters.add('seed with trackAttempts')
     if (world.usesStore) for (const key of this.#keys.slice(1, 3)) world.history.deletableKeys.add(key)
   }
 
   async run(): Promise<void> {
-    const { net, history, log } = this.#world
-    const { limits } = this.#application
-    log?.(`options: ${JSON.stringify(limits)}`)
+    const { net, log } = this.#world
+    log?.(`options: ${JSON.stringify(this.#application.limits)}`)
     await this.#cluster.start()
     await net.settled()
     // The other keys have no viewers, so they can be evicted, and their copies can grow old.
@@ -73,6 +80,16 @@ class Scenario {
       .slice(0, 2)
       .flatMap((key) => this.#cluster.frontends.map((node) => this.#application.view(node, key)))
     for (let round = 0; round < ROUNDS; round++) await this.#runRound(round)
+    await this.#recover(viewers)
+    if (this.#seed % 4 === 1) await this.#runCrashingAlarm()
+    else if (this.#seed % 8 === 2) await this.#runPurge()
+    else return
+    await this.#recover(viewers)
+  }
+
+  async #recover(viewers: readonly Viewer[]): Promise<void> {
+    const { net, history, log } = this.#world
+    const { limits } = this.#application
     await this.#cluster.undoRollback()
 
     log?.('all faults have ended')
@@ -99,9 +116,71 @@ class Scenario {
     await this.#waitUntil(isFinished, ALARM_RECOVERY_MS)
   }
 
-  async #runRound(round: number): Promise<void> {
+  /** The alarm of one key crashes every node that runs it, until its handler is repaired. */
+  async #runCrashingAlarm(): Promise<void> {
     const world = this.#world
-    const key = world.pick(this.#keys)
+    const { net, history } = world
+    const key = `crashing-${this.#seed}`
+    const frontend = world.pick(this.#cluster.frontends)
+    const startedAt = net.now()
+    world.crashingKey = key
+    await this.#application.call(frontend, { key, action: 'set alarm soon', timeout: RECOVERY_MS })
+    if (world.chance(0.5)) this.#database.inject(world.pick(DATABASE_FAULTS), key, world.between(1_000, 5_000))
+    for (let index = 0; net.now() < startedAt + CRASH_TRAFFIC_MS; index++) {
+      this.#call(`healthy-${index}`, 'set alarm soon')
+      // An update of the crashing key must not end the delay of its alarm.
+      if (world.chance(0.3)) this.#call(key, 'append')
+      else this.#call(world.pick(this.#keys))
+      await net.sleep(world.between(0, 800))
+    }
+    await net.sleep(startedAt + REPAIR_MS.min - net.now())
+    const isAlone = (): boolean => dueAlarms(history.saves, frontend.clock.wallTime()).every((row) => row.key === key)
+    await this.#waitUntil(isAlone, REPAIR_MS.max - REPAIR_MS.min)
+
+    world.log?.('the crashing alarm is repaired')
+    world.crashingKey = undefined
+    const counts = { saveCount: history.saves.length, alarmCallCount: history.alarmCalls.length }
+    history.repairs.push({ key, wallTime: frontend.clock.wallTime(), ...counts })
+    await this.#cluster.untilRestarted()
+  }
+
+  /** A day after some keys were deleted, a node purges their rows during a round, while callers create them again. */
+  async #runPurge(): Promise<void> {
+    const world = this.#world
+    const { net, history } = world
+    const run = async (key: string, actions: readonly Action[]): Promise<void> => {
+      history.deletableKeys.add(key)
+      for (const action of actions)
+        await this.#application.call(world.pick(this.#cluster.frontends), { key, action, timeout: RECOVERY_MS })
+    }
+    const watchedKey = this.#keys[1] as string
+    const keys = Array.from({ length: 8 }, (_, index) => `purged-${index}`)
+    await Promise.all([watchedKey, ...keys].map((key) => run(key, ['append', 'delete'])))
+    // Skipping wall time does not age the caches, so the owners must first drop their copies of deleted states.
+    await Promise.all([...history.deletableKeys].map((key) => run(key, ['get current'])))
+    net.skipWallTime(DAY_MS)
+    await run('deleted-today', ['append', 'delete'])
+
+    await this.#database.nextPurge()
+    const races = keys.map(async (key) => {
+      await run(key, ['get current']) // The owner now has a fresh copy of the deleted row.
+      await net.sleep(world.between(0, 2 * PURGE_MS_MAX))
+      // Through another node, the key can reach the version of that copy again.
+      const routingKey = world.pick(this.#keys)
+      for (let left = world.pick([0, 1, 2]); left > 0; left--)
+        await this.#application.call(world.pick(this.#cluster.frontends), {
+          key,
+          action: 'append',
+          routingKey,
+          timeout: 1_000,
+        })
+      await run(key, ['append', 'get current'])
+    })
+    await Promise.all([...races, this.#runRound(ROUNDS, watchedKey)])
+  }
+
+  async #runRound(round: number, key: string = this.#world.pick(this.#keys)): Promise<void> {
+    const world = this.#world
     // Only the longest faults last until a node is declared dead.
     const durationMs = world.pick([1_500, 4_000, 14_000])
     const tasks: Promise<unknown>[] = []

@@ -15,6 +15,7 @@ export type Action =
   | 'keep'
   | 'append forbidden'
   | 'set alarm'
+  | 'set alarm soon'
   | 'delete'
   | 'delete if even'
   | 'get'
@@ -30,6 +31,7 @@ interface ServerParts {
   readonly contract: Contract
   readonly limits: Partial<Limits>
   readonly shape: Shape
+  readonly crash: () => void
 }
 
 class Rejection extends Error {
@@ -44,6 +46,7 @@ class Rejection extends Error {
 export class Server {
   readonly #parts: ServerParts
   readonly #lists: KeyedState<Document> | KeyedStoreState<Document>
+  #hasCrashed = false
 
   constructor(parts: ServerParts) {
     this.#parts = parts
@@ -65,6 +68,8 @@ export class Server {
     })
     node.on('fault', (fault) => {
       if ('reason' in fault && fault.reason === 'newer-shape') world.counters.add('newer shape refused')
+      if (world.crashingKey !== undefined && String(fault.cause).includes(world.crashingKey))
+        world.counters.add('crashing alarm reported')
     })
   }
 
@@ -95,8 +100,8 @@ export class Server {
   async #update(key: string, action: Action, id: number): Promise<Answer> {
     const { world, database, node } = this.#parts
     if (action === 'append forbidden') database.forbidden.add(id)
-    if (action === 'set alarm') {
-      const delayMs = world.pick([0, 0, 300, 1_500, 5_000, LONG_DELAY_MS])
+    if (action === 'set alarm' || action === 'set alarm soon') {
+      const delayMs = world.pick([0, 0, 300, 1_500, ...(action === 'set alarm' ? [5_000, LONG_DELAY_MS] : [])])
       const time = delayMs === 0 ? 0 : node.clock.wallTime() + delayMs
       world.history.alarmChanges.set(id, { name: world.pick(ALARM_NAMES), time })
     }
@@ -129,7 +134,7 @@ export class Server {
   }
 
   async #handleAlarm(name: AlarmName, key: string, due: Document, context: AlarmContext<Document>): Promise<void> {
-    const { world, node } = this.#parts
+    const { world, database, node } = this.#parts
     const { history, counters } = world
     const call = { key, name, wallTime: node.clock.wallTime(), state: this.#read(due) }
     const isRepeat = history.alarmCalls.some((each) => each.name === name && each.state.at(-1) === call.state.at(-1))
@@ -138,7 +143,11 @@ export class Server {
     const fields = { name: `alarm '${name}' on ${node.name}`, key }
     // The start of the load is unknown, so this record shows only that the state was saved before the call.
     world.end(world.begin({ ...fields, startedAt: 0 }), { type: 'read', state: call.state })
-    await node.clock.sleep(world.pick([0, 50, 500]))
+    const couldRecord = database.canRecordAttempts(node)
+    const isAlive = await node.clock.sleep(world.pick([0, 50, 500]))
+    if (isAlive && key === world.crashingKey) return this.#crash(couldRecord)
+    if (this.#hasCrashed) counters.add('healthy alarm died in a crash')
+    if (isAlive && history.repairs.some((repair) => repair.key === key)) counters.add('alarm ran after its repair')
     if (!isRepeat && world.chance(0.15)) {
       counters.add('alarm handler threw')
       throw new Error('the effect of the alarm failed')
@@ -152,6 +161,17 @@ export class Server {
       return { type: state.includes(id) ? 'updated' : 'unchanged', state }
     }
     await this.#record('alarm', world.begin({ ...fields, effect: 'append', updates: [id] }), remove())
+  }
+
+  /** Never settles, because a process that has died does not return from its handler. */
+  #crash(couldRecord: boolean): Promise<never> {
+    const { world, node, crash } = this.#parts
+    world.history.crashes.push({ node: node.name, couldRecord })
+    world.counters.add(couldRecord ? 'alarm crashed its node' : 'alarm crashed a node that could not record')
+    world.log?.(`CRASH: an alarm ends ${node.name}`)
+    this.#hasCrashed = true
+    crash()
+    return new Promise(() => {})
   }
 
   #append(before: Document | undefined, id: number): Document {

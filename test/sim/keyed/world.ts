@@ -10,6 +10,10 @@ export class World {
   readonly history: History = emptyHistory()
   /** Every fourth seed uses `load` and `save`, and so has no deletions, alarms or migrations. */
   readonly usesStore: boolean
+  /** Whether the store has the option `trackAttempts`. Five of six seeds with a store have it. */
+  readonly tracksAttempts: boolean
+  /** The alarms of this key crash their node. */
+  crashingKey: string | undefined
   /** Undefined in a sweep, so that `log?.()` does not build its text. */
   readonly log: ((text: string) => void) | undefined
   readonly #random: Random
@@ -19,6 +23,7 @@ export class World {
     this.#random = seededRandom(seed)
     this.net = createTestNetwork({ seed, latencyMs: this.pick([0.5, 2, 10]), jitterMs: 1 })
     this.usesStore = seed % 4 !== 0
+    this.tracksAttempts = this.usesStore && seed % 8 !== 7
     this.counters = counters
     this.log = print && ((text) => print(`${this.net.now().toFixed(1).padStart(9)} ${text}`))
   }
