@@ -9,6 +9,7 @@ import { Queries } from './queries.js'
 import { type AlarmId, type Attempt, type AttemptRecord, type AttemptStore, type Awaitable, idOf } from './store.js'
 
 const TIMEOUT_MS = 1_000
+const TIMER_STEP_MS = 100
 const PAUSE_MS = 60_000
 const PURGE_INTERVAL_MS = 600_000
 /** An alarm that keeps crashing renews its record sooner, so an older record belongs to an alarm that is gone. */
@@ -31,7 +32,7 @@ export class AttemptQueue {
   constructor(store: AttemptStore, clock: NodeClock, monitor: Monitor) {
     this.#store = store
     this.#clock = clock
-    this.#queries = new Queries({ clock, monitor, timeoutMs: TIMEOUT_MS, reportsCause: true })
+    this.#queries = new Queries({ clock: withoutStalls(clock), monitor, timeoutMs: TIMEOUT_MS, reportsCause: true })
     void inIsolatedContext(() => this.#purge())
   }
 
@@ -53,8 +54,10 @@ export class AttemptQueue {
     this.#startWork()
   }
 
-  async untilIdle(): Promise<void> {
+  /** Writes the waiting changes even during a pause, because the node may be about to close. */
+  async flush(): Promise<void> {
     await this.#working
+    if (this.#ended.size > 0) await this.#write()
   }
 
   #startWork(): void {
@@ -88,9 +91,9 @@ export class AttemptQueue {
   }
 
   async #query<Result>(query: () => Awaitable<Result>): Promise<Result | undefined> {
-    let result: Awaitable<Result> | undefined
+    const result = inIsolatedContext(async () => query())
     try {
-      return await this.#queries.run('attempts', () => (result = query()))
+      return await this.#queries.run('attempts', () => result)
     } catch {
       void this.#pause(result) // The failure has been reported.
       return undefined
@@ -98,7 +101,7 @@ export class AttemptQueue {
   }
 
   /** A query that has timed out still holds its connection, so the pause also lasts until that query has ended. */
-  async #pause(query: Awaitable<unknown>): Promise<void> {
+  async #pause(query: Promise<unknown>): Promise<void> {
     this.#pauses++
     await Promise.allSettled([query])
     if (!(await this.#clock.sleep(PAUSE_MS))) return
@@ -109,4 +112,14 @@ export class AttemptQueue {
   #wallTime(): number {
     return Math.floor(this.#clock.wallTime())
   }
+}
+
+/** Sleeps in short steps. A CPU-bound handler then uses up only one step of the time limit, and causes no pause. */
+function withoutStalls(clock: NodeClock): NodeClock {
+  async function sleep(ms: number, options: Parameters<NodeClock['sleep']>[1]): Promise<boolean> {
+    for (let slept = 0; slept < ms; slept += TIMER_STEP_MS)
+      if (!(await clock.sleep(TIMER_STEP_MS, options))) return false
+    return true
+  }
+  return { ...clock, sleep }
 }

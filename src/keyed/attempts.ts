@@ -50,9 +50,12 @@ export class Attempts {
     if (this.#recorded.has(id) || this.#queue.isPaused) return !isDelayed
 
     const record = await this.#queue.begin({ ...alarm, waitedFor: isDelayed ? 0 : (delay?.count ?? 0) })
-    if (record !== undefined) this.#delay(record)
+    if (record !== undefined) {
+      this.#delay(record)
+      return false
+    }
     // A failed query lets an alarm run, but it does not end a delay that this node already knows.
-    if (record !== undefined || (isDelayed && this.#queue.isPaused)) return false
+    if (isDelayed && this.#queue.isPaused) return false
     this.#delays.delete(id)
     this.#recorded.set(id, alarm)
     return true
@@ -77,7 +80,7 @@ export class Attempts {
   /** Removes this node's records, including those of running calls, because a shutdown is not a crash. */
   endAll(): Promise<void> {
     for (const alarm of this.#recorded.values()) this.#end(alarm)
-    return this.#queue.untilIdle()
+    return this.#queue.flush()
   }
 
   #end(alarm: AlarmId): void {

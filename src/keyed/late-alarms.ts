@@ -4,6 +4,8 @@
  * - this node has not finished a scan yet,
  * - an earlier scan has listed the alarm, or
  * - an update has found the alarm due in a row that this node had not saved.
+ *
+ * A lane asks when it first queues a key, so the retries after an attempt that this process has survived are not late.
  */
 import { type AlarmId, idOf } from './store.js'
 

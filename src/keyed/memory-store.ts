@@ -1,16 +1,17 @@
 /** The store for tests. It holds JSON text, as a database does. */
-import { checkOptions, flag } from '../base/options.js'
-import { isPlainObject } from './plain-data.js'
+import { checkValue, flag } from '../base/options.js'
 import { type AttemptRecord, type AttemptStore, type DueRow, idOf, type KeyedStore, type SavedRow } from './store.js'
 
-/** Like the form without options. With `trackAttempts`, an alarm that crashes its node is delayed, as in `postgresStore`. */
-export function memoryStore(options: { readonly trackAttempts?: boolean | undefined } | undefined): Required<KeyedStore>
-/** Keeps state in the memory of this process, which loses it on exit. In a test, pass one such store to all nodes. */
-export function memoryStore(): Required<KeyedStore>
-export function memoryStore(...given: unknown[]): Required<KeyedStore> {
-  // As the callback of `map`, this function gets several arguments, none of which are options.
-  const options = given.length === 1 && isPlainObject(given[0]) ? given[0] : {}
-  const isTracking = checkOptions('memoryStore', options, { trackAttempts: flag })['trackAttempts'] === true
+/**
+ * Keeps state in the memory of this process, which loses it on exit. In a test, pass one such store to all nodes. With
+ * `trackAttempts`, an alarm that crashes its node is delayed, as in `postgresStore`. Any other argument is ignored, so
+ * that this function can serve as a factory or as the callback of `map`.
+ */
+export function memoryStore(
+  options?: { readonly trackAttempts?: boolean | undefined } | NonNullable<unknown> | null,
+): Required<KeyedStore> {
+  const { trackAttempts = false } = Object(options)
+  checkValue('trackAttempts', trackAttempts, flag)
   const rows = new Map<string, SavedRow>()
 
   function dueRows(now: number, kind: 'live' | 'deleted'): DueRow[] {
@@ -38,7 +39,7 @@ export function memoryStore(...given: unknown[]): Required<KeyedStore> {
       for (const { key } of expired) rows.delete(key)
       return expired.length
     },
-    ...(isTracking && memoryAttempts()),
+    ...(trackAttempts && memoryAttempts()),
   }
 }
 

@@ -42,11 +42,15 @@ const tableRule = mustBe(
   (name) => typeof name === 'string' && /^([a-z_][a-z\d_]{0,62}\.)?[a-z_][a-z\d_]{0,49}$/.test(name),
 )
 
-/** Like `postgresStore(database, table)`, with options. */
+/**
+ * Keeps state in a table, through a pool of `pg` or a PGlite database. Run the SQL in `schema` first, which creates the
+ * table or completes a table that `load` and `save` have used. If the table is complete, that SQL does not lock it and
+ * does not need its owner, so it can run at every start.
+ */
 export function postgresStore(
   database: Database,
   table: string,
-  options:
+  options?:
     | {
         /**
          * Records the attempts of late alarms in the table `<table>_shoal_tries`, which `schema` then also creates. An
@@ -60,22 +64,11 @@ export function postgresStore(
          */
         readonly batchLoads?: boolean | undefined
       }
-    | undefined,
-): Required<KeyedStore> & { readonly schema: string }
-/**
- * Keeps state in a table, through a pool of `pg` or a PGlite database. Run the SQL in `schema` first, which creates the
- * table or completes a table that `load` and `save` have used. If the table is complete, that SQL does not lock it and
- * does not need its owner, so it can run at every start.
- */
-export function postgresStore(database: Database, table: string): Required<KeyedStore> & { readonly schema: string }
-export function postgresStore(
-  database: Database,
-  table: string,
-  options?: Partial<Record<'trackAttempts' | 'batchLoads', boolean | undefined>>,
+    | number,
 ): Required<KeyedStore> & { readonly schema: string } {
   checkValue('database', database, databaseRule)
   checkValue('table', table, tableRule)
-  // `tables.map(postgresStore.bind(null, pool))` passes an index. It compiles because the last overload has no options.
+  // `tables.map(postgresStore.bind(null, pool))` passes an index in place of the options.
   const given = typeof options === 'object' && options !== null ? options : {}
   const { trackAttempts, batchLoads } = checkOptions('postgresStore', given, { trackAttempts: flag, batchLoads: flag })
   const quotedTable = quoted(table)

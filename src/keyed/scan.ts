@@ -46,13 +46,14 @@ export class Scan {
     this.backlogs.set(NO_HANDLER, this.#unhandled)
   }
 
-  /**
-   * Counts a poll that has not reached the last due row, and returns whether the next poll should continue this scan.
-   * Rows can become due as fast as polls read them, and a scan that followed them would never return to the oldest rows.
-   */
-  handleFullPoll(): boolean {
-    this.#sparePolls += (this.cursor?.dueAt ?? 0) > this.#startWallTime ? -1 : 1
+  /** Rows can become due as fast as polls read them. A scan that followed them would never return to the oldest rows. */
+  get mayContinue(): boolean {
     return this.#sparePolls >= 0
+  }
+
+  /** Counts a poll that has not reached the last due row. */
+  handleFullPoll(): void {
+    this.#sparePolls += (this.cursor?.dueAt ?? 0) > this.#startWallTime ? -1 : 1
   }
 
   add(alarm: DueAlarm): void {

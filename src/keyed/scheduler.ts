@@ -109,7 +109,8 @@ export class Scheduler<State> {
       this.#unfinishedScan = scan
       if (!(await node.clock.sleep(0))) return
     }
-    if (!scan.handleFullPoll()) this.#finish(scan)
+    scan.handleFullPoll()
+    if (!scan.mayContinue) this.#finish(scan)
   }
 
   #handleRow(row: DueRow, now: number, scan: Scan): void {

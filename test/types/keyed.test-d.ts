@@ -9,6 +9,7 @@ import {
   type KeyedStoreState,
   keyedState,
   memoryStore,
+  postgresStore,
   withAlarms,
 } from '../../src/keyed/index.js'
 
@@ -87,5 +88,7 @@ void (logged(keyedState)(node, service, loadAndSave) satisfies KeyedState<Lot, n
 // The methods that record attempts are not public.
 expectTypeOf(memoryStore({ trackAttempts: true })).toEqualTypeOf<Required<KeyedStore>>()
 expectTypeOf(['lots', 'carts'].map(memoryStore)).toEqualTypeOf<Required<KeyedStore>[]>()
-// @ts-expect-error: the option is misspelled
-memoryStore({ trackAttempt: true })
+
+// A wrapper can forward the arguments of both stores.
+void (((...args) => memoryStore(...args)) satisfies typeof memoryStore)
+void (((...args) => postgresStore(...args)) satisfies typeof postgresStore)

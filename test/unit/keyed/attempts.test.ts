@@ -300,6 +300,19 @@ describe('a record', () => {
     expect(counts).toEqual([0])
   })
 
+  it('is removed by a shutdown during the pause after a slow query', async () => {
+    scene.write('long', MAIL_DUE)
+    const slowOnce = wrap(async (begun, ...rest) => {
+      if (begun.length > 0) await scene.net.sleep(1_200)
+      return tracked.recordAttempts(begun, ...rest)
+    })
+    const { node } = await start(() => hang, slowOnce)
+    await scene.net.advance(3_000)
+    expect(await countOf('long')).toBe(1)
+    await scene.net.run(node.shutdown())
+    expect(await countOf('long')).toBe(0)
+  })
+
   it('that nobody removes expires after about an hour', async () => {
     recordCrashes('gone', 1)
     await start()
@@ -345,6 +358,24 @@ describe('the queries of records', () => {
     expect(times).toHaveLength(2)
   })
 
+  it('do not time out because the event loop was blocked', async () => {
+    scene.write('k', MAIL_DUE)
+    const { node } = await scene.startNode({ alarms: { mail: removeMail }, store: wrap(answerAfterStall) })
+    async function answerAfterStall(...args: Parameters<AttemptStore['recordAttempts']>) {
+      if (args[0].length > 0) {
+        scene.net.freeze(node)
+        await scene.net.sleep(3_000)
+        scene.net.thaw(node)
+        await scene.net.sleep(10)
+      }
+      return tracked.recordAttempts(...args)
+    }
+    await node.provide(Lots, {})
+    await scene.net.advance(6_000)
+    expect(scene.row('k')?.dueAt).toBeNull()
+    expect(scene.faultLines().filter((line) => line.startsWith('store'))).toEqual([])
+  })
+
   it('delay the alarms by only a second if one hangs, and take no further connection', async () => {
     scene.writeDueMails(30)
     let count = 0
@@ -362,7 +393,8 @@ describe('the queries of records', () => {
   })
 })
 
-it('memoryStore refuses a misspelled option, but not the arguments of map', () => {
-  expect(() => memoryStore({ trackAttempt: true } as never)).toThrow(/trackAttempt\b.*trackAttempts/)
-  expect([{ tenant: 'acme' }].map(memoryStore).map(Object.keys)).toEqual([['load', 'save', 'due', 'purge']])
+it('memoryStore refuses an invalid value of its option, and ignores the other arguments of a factory', () => {
+  expect(() => memoryStore({ trackAttempts: 'yes' })).toThrow(/trackAttempts.*"yes"|trackAttempts.*'yes'/)
+  for (const given of [{ kind: 'memory' }, 'lots', null])
+    expect(Object.keys(memoryStore(given))).toEqual(['load', 'save', 'due', 'purge'])
 })
