@@ -17,7 +17,7 @@ const QUIET_KEYS = 8
 const VIEWING_MS = 3_000
 
 interface KeyedWorkload {
-  /** Serves the shared feeds in a long-lived process. A gateway of the previous release would refuse their route. */
+  /** Serves the shared feeds in a long-lived process. */
   readonly feedGateway: RequestListener | undefined
   readonly operations: Pick<Workload['operations'], Extract<Kind, `keyed ${string}` | 'shared feed'>>
 }
