@@ -12,7 +12,7 @@ async function sweep(lastSeed: number): Promise<Counters> {
 }
 
 it('keeps the guarantees of keyed state while saves conflict and fail', async () => {
-  const { totals } = await sweep(4)
+  const { totals } = await sweep(6)
   for (const name of [
     'conflict',
     'shared save',
