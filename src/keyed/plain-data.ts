@@ -28,9 +28,10 @@ class DeeplyFrozen extends Stamp {
 /**
  * Returns a deeply frozen copy, which shares the parts that an earlier call has returned. The argument stays mutable,
  * because it can belong to a local caller. Throws INVALID_ARGUMENT for anything but plain data. The format
- * `json` also refuses a bigint, and `undefined` in an array.
+ * `json` also refuses a bigint, and `undefined` in an array. With `isOwned`, nobody else has the objects in `state`, so
+ * they are frozen without a copy, which is several times faster on Node.js 20.
  */
-export function frozenCopy<State>(state: State, format: Format = 'plain'): State {
+export function frozenCopy<State>(state: State, format: Format = 'plain', isOwned: boolean = false): State {
   const ancestors: object[] = []
   const path: (string | number)[] = []
   const refusal = (problem: string): Error => invalidInput(`state must be plain data, but ${path.join('.')} ${problem}`)
@@ -57,7 +58,7 @@ export function frozenCopy<State>(state: State, format: Format = 'plain'): State
       const remedy = 'convert it to a plain object, an array, a string or a number'
       throw refusal(`is an instance of ${Object.getPrototypeOf(value).constructor?.name}; ${remedy}`)
     }
-    const fields: Record<string, unknown> = { ...value }
+    const fields: Record<string, unknown> = isOwned ? value : { ...value }
     for (const name of Object.keys(fields)) fields[name] = copy(fields[name], name)
     return fields
   }

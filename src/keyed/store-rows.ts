@@ -35,9 +35,9 @@ export class StoreRows<State> implements Rows<State, string | number> {
     if (this.#store.purge !== undefined) void inIsolatedContext(() => this.#purge())
   }
 
-  accept(result: State, before: State | undefined): State {
+  accept(result: State, before: State | undefined, isOwned: boolean = false): State {
     alarmsOf(result) // This throws for an invalid time.
-    return frozenCopy(keepAlarms(result, before), 'json')
+    return frozenCopy(keepAlarms(result, before), 'json', isOwned)
   }
 
   async load(key: string | number, known: Row<State> | undefined): Promise<Row<State> | undefined> {
@@ -95,7 +95,7 @@ export class StoreRows<State> implements Rows<State, string | number> {
     }
     try {
       const state = this.#migrations.slice(shape).reduce(migrate, JSON.parse(json))
-      return this.accept(state as State, undefined)
+      return this.accept(state as State, undefined, shape === latest) // A migration can return the program's objects.
     } catch (cause) {
       const what = `could not be parsed or migrated from shape ${shape}; correct the row or the migration`
       return this.#unreadable('store-failed', what, cause)
