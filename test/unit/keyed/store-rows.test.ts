@@ -141,7 +141,7 @@ it('deeply freezes a loaded state, but not the objects that its migration has ad
   own.write('old', {})
   own.write('new', { price: [{ cents: 1 }] }, { shape: 1 })
   const { lots } = await own.startServer({ migrations: [() => ({ price: [defaults] })] })
-  const prices = []
-  for (const key of ['old', 'new']) prices.push(...((await own.net.run(lots.get(key)))?.price as object[]))
-  expect([...prices, defaults].map(Object.isFrozen)).toEqual([true, true, false])
+  const prices: unknown[] = []
+  for (const key of ['old', 'new']) prices.push((await own.net.run(lots.get(key)))?.price)
+  expect([...prices.flat(), defaults].map(Object.isFrozen)).toEqual([true, true, false])
 })
