@@ -63,6 +63,7 @@ jobs:
       - name: Test the uses of internals that npm test leaves out
         run: >-
           npx vitest run --config vitest.full.config.ts
+          test/integration/http/http-shared-feeds.test.ts
           test/integration/http/web-server-responses.test.ts
           test/integration/rpc/accepted-sockets.test.ts
           test/integration/streams/form-files.test.ts

@@ -17,6 +17,7 @@ import {
   inheritedOptions,
   msAboveZero,
   mustBe,
+  ownOnly,
   type Rules,
 } from '../base/options.js'
 import type { ShoalNode } from '../index.js'
@@ -74,6 +75,11 @@ export interface GatewayOptions<Context = unknown> {
   readonly headers?:
     | ((request: Request, target: RequestTarget<Context>) => CallHeaders | PromiseLike<CallHeaders>)
     | undefined
+  /**
+   * Query parameters that shared routes leave out of their input, such as the token of an `EventSource`, so that they
+   * do not prevent the sharing of a feed. A route whose schema lists such a name keeps it.
+   */
+  readonly ignoreQuery?: readonly string[] | undefined
   /** Serves the OpenAPI document at `GET /openapi.json`. That route is public: `headers` is not called for it. */
   readonly openapi?: OpenApiInfo | undefined
   /** A path prefix for all routes, such as `/api`. Not needed for the mount path of Express or Fastify. */
@@ -129,8 +135,13 @@ const infoRule = mustBe("an object such as { title: 'Shop', version: '1.2.0' }",
   return typeof title === 'string' && typeof version === 'string'
 })
 const contractsRule = mustBe('an array of contracts', (value) => Array.isArray(value) && value.every(isContract))
+const namesRule = mustBe(
+  "an array of names, such as ['token']",
+  (value) => Array.isArray(value) && value.every((name) => typeof name === 'string'),
+)
 const OPTIONS: Rules<GatewayOptions> = {
   headers: callable,
+  ignoreQuery: ownOnly(namesRule),
   openapi: infoRule,
   prefix: mustBe("a path such as '/api'", (value) => typeof value === 'string' && /^(\/[\w.~@-]+)*\/?$/.test(value)),
   maxBodyBytes: bodyBytesRule,
@@ -240,7 +251,7 @@ function warnOfConvertedText(node: ShoalNode, routes: readonly Route[]): void {
 }
 
 function createRequestHandler(node: ShoalNode, routes: readonly Route[], options: GatewayOptions): RequestHandler {
-  const { maxBodyBytes = 1_048_576, bodyTimeout: timeoutMs = 10_000, prefix = '', retry } = options
+  const { maxBodyBytes = 1_048_576, bodyTimeout: timeoutMs = 10_000, prefix = '', retry, ignoreQuery } = options
   const byLength = groupBy(routes, ({ segments }) => segments.length)
   const document = options.openapi && documentOf(routes, options.openapi)
   const streams = new StreamReplies(node)
@@ -267,7 +278,7 @@ function createRequestHandler(node: ShoalNode, routes: readonly Route[], options
       const own = options.headers && (await options.headers(request.request(), target))
       if (isResponse(own)) return responder.ofError(own)
       const { body, upload, mayBeInexact } = await readBody(request, route, limits)
-      const merged = inputOf(route, { segments, query, body }, node.behaviors)
+      const merged = inputOf(route, { segments, query, body, ignoreQuery }, node.behaviors)
       const checked = mayBeInexact ? await resolveInexact(definition.schemas?.input, merged) : { value: merged }
       if ('refusal' in checked) throw badRequest(checked.refusal)
       const input = checked.value

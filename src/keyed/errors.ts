@@ -27,7 +27,8 @@ export function movedError(service: string): RpcError {
 }
 
 export function feedLimitError(service: string, maxFeeds: number): RpcError {
-  const remedy = 'give the HTTP route shared: true, start more instances, or raise maxFeeds'
+  const remedy =
+    "give the HTTP route shared: true, start more instances, or raise maxFeeds. Viewers share no feed if their queries or forwarded headers differ, so list a token in the gateway's ignoreQuery"
   return keyFailure(service, 'OVERLOADED', `cannot be watched, because this node has ${maxFeeds} open feeds; ${remedy}`)
 }
 

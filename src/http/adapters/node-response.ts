@@ -1,6 +1,5 @@
 /** Writes a reply to the response of a Node.js server. */
-import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http'
-import { EVENTS } from '../responses/event-source.js'
+import { type IncomingMessage, type OutgoingHttpHeaders, OutgoingMessage, type ServerResponse } from 'node:http'
 import type { Reply } from '../responses/replies.js'
 import type { Inbound } from './inbound.js'
 
@@ -64,21 +63,37 @@ async function sendChunks(
  * Lets a shared feed write its items straight to the response, unless middleware has replaced `write`. Call this before
  * the headers are sent. `mayBypass` returns false while a stream between `chunks` and the response must see the items.
  */
-export function writeFeedDirectly(
-  response: ServerResponse,
-  { viewer, headers }: Reply,
-  mayBypass?: () => boolean,
-): void {
+export function writeFeedDirectly(response: ServerResponse, { viewer }: Reply, mayBypass?: () => boolean): void {
   if (viewer === undefined || Object.hasOwn(response, 'write') || response.headersSent) return
   viewer.tryWrite = (chunk) => {
     const isReady = response.writableNeedDrain === false && !response.writableEnded && mayBypass?.() !== false
-    if (isReady) response.write(chunk)
+    if (isReady && !tryWriteToSocket(response, chunk)) response.write(chunk)
     return isReady
   }
-  // Chunked encoding makes four writes of each item. Events do not need it, because they mark their own end.
-  if (response.req?.httpVersion !== '1.1' || !headers['content-type']?.startsWith(EVENTS)) return
-  response.removeHeader('transfer-encoding')
-  response.setHeader('connection', 'close')
+}
+
+/**
+ * The `write` of Node.js itself, or false if the runtime imitates Node.js. Only the source text reveals a library that
+ * has wrapped the method before this module was loaded, and that library must see every chunk.
+ */
+const NODE_WRITE = /\bwrite_\(this,/.test(`${OutgoingMessage.prototype.write}`) && OutgoingMessage.prototype.write
+/** Each item of a feed in chunked encoding. */
+const framed = new WeakMap<Uint8Array, Buffer>()
+
+/** `response.write` makes four writes of each chunk. This makes one, from a buffer that all viewers share. */
+function tryWriteToSocket(response: ServerResponse, chunk: Uint8Array): boolean {
+  const { socket } = response // A pipelined response has no socket until its turn.
+  if (response.write !== NODE_WRITE || !response.chunkedEncoding || response.writableCorked > 0) return false
+  // A full socket is left to `response.write`, so that the response emits `drain`.
+  if (!socket?.writable || socket.writableNeedDrain) return false
+  socket.write(framed.get(chunk) ?? frame(chunk))
+  return true
+}
+
+function frame(chunk: Uint8Array): Buffer {
+  const bytes = Buffer.concat([Buffer.from(`${chunk.length.toString(16)}\r\n`), chunk, Buffer.from('\r\n')])
+  framed.set(chunk, bytes)
+  return bytes
 }
 
 /**

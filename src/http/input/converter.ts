@@ -79,6 +79,11 @@ export class Converter {
     return [...(members?.keys() ?? [])].every(isUnrelated)
   }
 
+  /** Whether the schema names this top-level field. */
+  lists(name: string): boolean {
+    return this.#shape.some(({ fields }) => [...fields].includes(name))
+  }
+
   /** Whether a top-level field certainly never reaches the handler, because the schema neither lists nor keeps it. */
   isUnknownField(name: string): boolean {
     if (this.#shape.length === 0) return this.isVoid

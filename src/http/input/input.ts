@@ -15,6 +15,8 @@ interface InputBehaviors {
 interface RequestParts {
   readonly segments: readonly string[]
   readonly query: string
+  /** The gateway's option `ignoreQuery`. */
+  readonly ignoreQuery?: readonly string[] | undefined
   readonly body: unknown
 }
 
@@ -23,7 +25,8 @@ interface RequestParts {
  * are converted only after the merge, because a field from one part can select the union branch for the others. `body`
  * is parsed JSON, a `Form` or `undefined`.
  */
-export function inputOf(route: Route, { segments, query, body }: RequestParts, behaviors?: InputBehaviors): unknown {
+export function inputOf(route: Route, parts: RequestParts, behaviors?: InputBehaviors): unknown {
+  const { segments, query, body, ignoreQuery } = parts
   const { converter, params, isSingleValue, verb } = route
   if (verb === 'DELETE' && behaviors?.refusesUnknownDeleteQuery) checkQueryNames(route, query)
   const passesText = behaviors?.passesTextToPreprocess
@@ -38,7 +41,7 @@ export function inputOf(route: Route, { segments, query, body }: RequestParts, b
   }
   if (json !== undefined && query === '' && path.length === 0 && !converter.isVoid) return convert(route, json)
 
-  const fromQuery = queryParamsOf(route, query)
+  const fromQuery = queryParamsOf(route, query, ignoreQuery)
   const fromBody = form ? [...(paramsOf(form, FORM, converter.literalNames).members ?? [])] : Object.entries(json ?? {})
   // Many clients post `{}` to a route that takes no input.
   const hasBody = converter.isVoid ? fromBody.length > 0 : body !== undefined
@@ -51,10 +54,11 @@ export function inputOf(route: Route, { segments, query, body }: RequestParts, b
   return convert(route, input, passesText)
 }
 
-function queryParamsOf({ verb, converter }: Route, query: string): Param {
+function queryParamsOf({ verb, converter, shared }: Route, query: string, ignoreQuery: readonly string[] = []): Param {
   // The query ends at `#`, as it does for `URL`, so that the call gets the same query that `headers` has checked.
   const pairs = query === '' ? [] : pairsOf(query.replace(/#.*/s, ''))
-  return paramsOf(pairs, verb === 'GET' ? GET_QUERY : QUERY, converter.literalNames)
+  const kept = shared ? pairs.filter(([name]) => !ignoreQuery.includes(name) || converter.lists(name)) : pairs
+  return paramsOf(kept, verb === 'GET' ? GET_QUERY : QUERY, converter.literalNames)
 }
 
 /** Refuses a parameter that the handler would never see. A misspelled filter could otherwise delete everything. */

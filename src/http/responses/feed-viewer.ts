@@ -9,7 +9,7 @@ import { abortAfterFlush } from './stream-replies.js'
 export class FeedViewer {
   /** An adapter can set this function, to write items without the cost of resuming `chunks`. */
   tryWrite: ((chunk: Uint8Array) => boolean) | undefined
-  readonly #feed: SharedFeed
+  #feed: SharedFeed
   readonly #request: Inbound
   #sent: Buffer | undefined
   #isCancelled = false
@@ -32,6 +32,14 @@ export class FeedViewer {
     this.#resume?.()
   }
 
+  moveTo(feed: SharedFeed): void {
+    this.#feed.remove(this)
+    this.#feed = feed
+    if (feed.isReopening) this.#sent = feed.latest
+    feed.add(this)
+    this.wake()
+  }
+
   wake(): void {
     if (this.#resume === undefined) return
     const item = this.#unsentItem()
@@ -45,8 +53,8 @@ export class FeedViewer {
 
   /** Yields a keep-alive comment if there is no new item at the start, or after `keepAlive`. */
   async *chunks(): AsyncGenerator<Chunk, void> {
-    const feed = this.#feed
     while (!this.#isCancelled) {
+      const feed = this.#feed
       const item = this.#unsentItem()
       if (item !== undefined) {
         this.#sent = item
@@ -54,7 +62,7 @@ export class FeedViewer {
         yield this.tryWrite === undefined ? Buffer.from(item) : item
       } else if (feed.last !== undefined) return yield* this.#lastChunk(feed.last)
       else if (feed.isEvents) yield ':\n\n'
-      if (this.#unsentItem() !== undefined || feed.last !== undefined || this.#isCancelled) continue
+      if (this.#unsentItem() !== undefined || this.#feed.last !== undefined || this.#isCancelled) continue
       await new Promise<void>((resume) => {
         this.#resume = resume
       })

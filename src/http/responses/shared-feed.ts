@@ -3,7 +3,7 @@
  * a new viewer starts with that item, and a slow viewer skips items. The call belongs to no viewer: it has its own
  * signal, responder and async context.
  */
-import { isRpcError } from '../../base/errors.js'
+import { isRpcError, tryOrUndefined } from '../../base/errors.js'
 import { messageOf } from '../../base/names.js'
 import type { ShoalNode } from '../../index.js'
 import type { ReplyMetadata } from '../../rpc/public.js'
@@ -16,8 +16,13 @@ import { hasHead } from './set-response.js'
 import { JSON_LINES } from './stream-format.js'
 import { FIRST_ITEM_WAIT_MS, KEEP_ALIVE_MS } from './stream-replies.js'
 
-/** The backoff before each attempt to reopen a feed. If no attempt brings an item, the viewers get the error. */
-const BACKOFFS_MS = [250, 500, 1_000, 2_000, 3_000, 3_000, 3_000, 3_000]
+/** The backoff doubles while calls fail sooner than its maximum, even if each call brings an item. */
+const BACKOFF_MS_MIN = 250
+const BACKOFF_MS_MAX = 3_000
+/** If this many repeated calls in a row bring no item, the viewers get the error. */
+const REPEATS_MAX = 8
+/** The viewers also get the error if a repeated call neither brings an item nor fails in this time. */
+const SILENCE_MS_MAX = 30_000
 
 /** The metrics of one route. */
 export interface FeedCounts {
@@ -34,12 +39,15 @@ interface FeedOptions {
   readonly counts: FeedCounts
   /** Called once, when the feed has ended or its last viewer has left. */
   readonly onClose: () => void
+  /** Returns the feed that new viewers get. */
+  readonly current: () => SharedFeed | undefined
 }
 
 interface Viewer {
   /** The feed has a new item, or has ended. */
   wake(): void
   keepAlive(): void
+  moveTo(feed: SharedFeed): void
 }
 
 export class SharedFeed {
@@ -56,8 +64,12 @@ export class SharedFeed {
   readonly #closed = new AbortController()
   /** The number of failed calls since the latest item. */
   #failures = 0
+  /** The number of backoffs since a call that has brought an item and has lasted. */
+  #backoffs = 0
   #start = (): void => {}
   #isWaking = false
+  /** The node that owned the affinity key when the latest call began. */
+  #owner: string | undefined
   #wokenAt: number
 
   constructor(options: FeedOptions) {
@@ -78,6 +90,12 @@ export class SharedFeed {
     return this.#failures > 0
   }
 
+  /** Whether a new call would go to another instance. A handler need not notice that, and its items may be stale. */
+  get hasKeyMoved(): boolean {
+    const owner = ownerOf(this.#options)
+    return !this.isReopening && owner !== undefined && owner !== this.#owner
+  }
+
   add(viewer: Viewer): void {
     this.#viewers.add(viewer)
     this.#options.counts.viewers++
@@ -93,31 +111,61 @@ export class SharedFeed {
     const { signal } = this.#closed
     const errors = new Responder(this.#options.context, this.route, { signal, header: () => undefined })
     errors.isCalled = true
+    const { clock } = this.#options.node
+    let failure: LastStep | undefined
     while (this.last === undefined) {
-      const last = await this.#read(errors)
-      const backoffMs = this.#mayRepeat(last) ? BACKOFFS_MS[this.#failures++] : undefined
+      const [startedAt, answered] = [clock.now(), new AbortController()]
+      if (failure !== undefined) void this.#limitSilence(failure, errors, answered.signal)
+      const last = await this.#read(errors, answered)
+      const backoffMs = this.#mayRepeat(last) ? this.#nextBackoff(clock.now() - startedAt) : undefined
       if (last.kind === 'failed' && last.error !== undefined) {
         if (backoffMs === undefined) errors.report(last.error, last.problem)
         else this.#reportRepeat(last.error)
       }
-      if (backoffMs === undefined || !(await this.#sleep(backoffMs))) this.last = last
+      if (backoffMs === undefined || !(await this.#sleep(backoffMs)) || this.#handOver()) this.last ??= last
+      failure = last
     }
     this.#close()
     this.#wakeViewers()
   }
 
-  /** Makes the call, and reads it to its end. Never rejects. */
-  async #read(errors: Responder): Promise<LastStep> {
+  /** Counts a call that has failed after `callMs`. Returns undefined if too many calls in a row have brought no item. */
+  #nextBackoff(callMs: number): number | undefined {
+    if (this.#failures === 0 && callMs >= BACKOFF_MS_MAX) this.#backoffs = 0
+    if (++this.#failures > REPEATS_MAX) return undefined
+    return Math.min(BACKOFF_MS_MIN * 2 ** this.#backoffs++, BACKOFF_MS_MAX)
+  }
+
+  /** Ends the feed with the previous failure, unless the repeated call answers in time. Closing cancels that call. */
+  async #limitSilence(failure: LastStep, errors: Responder, answered: AbortSignal): Promise<void> {
+    if (!(await this.#options.node.clock.sleep(SILENCE_MS_MAX, { signal: answered }))) return
+    if (failure.kind === 'failed') errors.report(failure.error ?? failure.problem, failure.problem)
+    this.last = failure
+    this.#close()
+  }
+
+  /** Moves the viewers to the feed that has replaced this feed, if any, and returns whether they have moved. */
+  #handOver(): boolean {
+    const current = this.#options.current()
+    if (current === this || current?.latest === undefined) return false
+    for (const viewer of this.#viewers) viewer.moveTo(current)
+    return true
+  }
+
+  /** Makes the call, and reads it to its end. Aborts `answered` at the first item or at the end. Never rejects. */
+  async #read(errors: Responder, answered: AbortController): Promise<LastStep> {
     const { node, call } = this.#options
     const options = { ...call.options, signal: this.#closed.signal, onReplyMetadata: this.#handleMetadata }
     const format = this.isEvents ? eventFormat(this.route, false) : JSON_LINES
     let stream: OpenStream | undefined
+    this.#owner = ownerOf(this.#options)
     try {
       stream = new OpenStream(node, { ...call, options }, errors)
       let step = await stream.next()
       for (; step.kind === 'item'; step = await stream.next()) {
         this.latest = Buffer.from(format.item(step.item))
         this.#failures = 0
+        answered.abort('item') // Without a reason, `abort` would create an error with a stack trace.
         this.#start()
         this.#wakeViewers()
       }
@@ -126,6 +174,7 @@ export class SharedFeed {
       return { kind: 'failed', problem: await errors.problemOf(error), error }
     } finally {
       stream?.cancel()
+      answered.abort('end')
     }
   }
 
@@ -179,4 +228,12 @@ export class SharedFeed {
   #sleep(ms: number): Promise<boolean> {
     return this.#options.node.clock.sleep(Math.ceil(ms), { signal: this.#closed.signal })
   }
+}
+
+/** Returns undefined if the call has no affinity key or no instance. If the key is invalid, the call reports that. */
+function ownerOf({ node, call: { route, args } }: FeedOptions): string | undefined {
+  return tryOrUndefined(() => {
+    const key = route.definition.key?.(...(args as never))
+    return key === undefined || key === null ? undefined : node.getNodes(route.contract, { key })[0]
+  })
 }

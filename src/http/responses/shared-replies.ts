@@ -48,17 +48,21 @@ export class SharedReplies {
     const { traceparent, tracestate, ...headers } = (options.headers ?? {}) as Record<string, string>
     // JSON would give some different inputs the same key, such as two sets.
     const key = serialize([route.route, args, Object.entries(headers).sort(), isEvents]).toString('latin1')
-    return (
-      this.#feeds.get(key) ?? this.#open(key, { route, args, options: { headers, retry: options.retry } }, isEvents)
-    )
+    const feed = this.#feeds.get(key)
+    // A feed that is replaced keeps its viewers until its call fails, as a call that is not shared does.
+    if (feed !== undefined && !feed.hasKeyMoved) return feed
+    return this.#open(key, { route, args, options: { headers, retry: options.retry } }, isEvents)
   }
 
   #open(key: string, call: PlannedCall, isEvents: boolean): SharedFeed {
     const node = this.#node
     const counts = countsOf(node, call.route)
-    const onClose = (): void => void this.#feeds.delete(key)
+    const onClose = (): void => {
+      if (this.#feeds.get(key) === feed) this.#feeds.delete(key)
+    }
+    const current = (): SharedFeed | undefined => this.#feeds.get(key)
     const feed = inIsolatedContext(
-      () => new SharedFeed({ node, context: this.#context, call, isEvents, counts, onClose }),
+      () => new SharedFeed({ node, context: this.#context, call, isEvents, counts, onClose, current }),
     )
     this.#feeds.set(key, feed)
     return feed

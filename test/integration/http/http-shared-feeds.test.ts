@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { createServer, type IncomingMessage, request, type ServerResponse } from 'node:http'
 import { connect, createServer as createHttp2Server } from 'node:http2'
 import { createRequire } from 'node:module'
-import type { AddressInfo, Server } from 'node:net'
+import { type AddressInfo, connect as connectTcp, type Server, type Socket } from 'node:net'
 import { PassThrough, type Readable, Transform } from 'node:stream'
 import { getRequestListener } from '@hono/node-server'
 import Fastify, { type FastifyRequest } from 'fastify'
@@ -130,10 +130,67 @@ describe.each(Object.entries(SERVERS))('a shared feed under %s', (_name, create)
   })
 })
 
-it.each(['node:http', 'Fastify'])('%s omits chunked encoding for shared events, but not for NDJSON', async (name) => {
-  const open = await listen((await SERVERS[name]?.()) as Server)
-  const responses = [await open(), await open(LINES)] as IncomingMessage[]
-  expect(responses.map(({ headers }) => headers['transfer-encoding'])).toEqual([undefined, 'chunked'])
+describe.each(['node:http', 'Express', 'Fastify'])('the socket of a viewer under %s', (name) => {
+  it('gets events and NDJSON in chunked encoding', async () => {
+    const open = await listen((await SERVERS[name]?.()) as Server)
+    const responses = [await open(), await open(LINES)] as IncomingMessage[]
+    expect(responses.map(({ headers }) => headers['transfer-encoding'])).toEqual(['chunked', 'chunked'])
+  })
+
+  // This test fails if a version of Node.js makes the gateway fall back to `response.write`.
+  it('gets each item in one write', async () => {
+    const server = (await SERVERS[name]?.()) as Server
+    const connected = once(server, 'connection')
+    const viewer = collect(await (await listen(server))())
+    await sendTo(viewer, ['one'])
+    const write = vi.spyOn((await connected)[0] as Socket, 'write')
+    await sendTo(viewer, ['twö'])
+    expect(write.mock.calls.map(([bytes]) => String(bytes))).toEqual(['e\r\ndata: "twö"\n\n\r\n'])
+  })
+})
+
+describe('the response of a viewer', () => {
+  it('gets no item after other code has ended it', async () => {
+    const server = createServer(gateway.listener)
+    const requested = once(server, 'request')
+    const open = await listen(server)
+    const [ended, other] = [collect(await open()), collect(await open())]
+    await sendTo(other, ['one'])
+    const response = (await requested)[1] as ServerResponse
+    const errors: unknown[] = []
+    response.on('error', (error) => errors.push(error))
+    // While the socket holds back its writes, the response has ended but has not closed.
+    const { socket } = response
+    const held = vi.spyOn(socket as Socket, 'write').mockImplementation(() => true)
+    response.end()
+    const writes = held.mock.calls.length
+    await sendTo(other, ['two'])
+    expect([held.mock.calls.length - writes, errors, ended.text.includes('two')]).toEqual([0, [], false])
+  })
+})
+
+it('sends a client of HTTP/1.0 the items without chunked encoding', async () => {
+  const server = createServer(gateway.listener)
+  await listen(server)
+  const socket = connectTcp((server.address() as AddressInfo).port, '127.0.0.1')
+  cleanups.push(() => socket.destroy())
+  socket.write('GET /1 HTTP/1.0\r\naccept: text/event-stream\r\n\r\n')
+  const viewer = collect(socket)
+  await until(() => expect(viewer.text).toContain('data: 0'))
+  await sendTo(viewer, ['one', 'two'])
+  expect(viewer.text).toMatch(/\r\n\r\ndata: 0\n\ndata: "one"\n\ndata: "two"\n\n$/)
+})
+
+it("lets no item overtake an item that waits in Fastify's stream", async () => {
+  const bodies: Readable[] = []
+  const open = await listen(await fastifyServer((body) => bodies[bodies.push(body) - 1] as Readable))
+  const [held, other] = [collect(await open(LINES)), collect(await open(LINES))]
+  await sendTo(held, ['one'])
+  const [body] = bodies
+  body?.pause().unshift('"waiting"\n')
+  await sendTo(other, ['two'])
+  body?.resume()
+  await until(() => expect(held.text).toBe('0\n"one"\n"waiting"\n"two"\n'))
 })
 
 it('shows every item to an onSend hook that listens to the stream', async () => {

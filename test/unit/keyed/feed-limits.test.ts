@@ -10,7 +10,9 @@ it('refuses a feed beyond maxFeeds with the remedy, and accepts one again after 
   const { lists } = await scene.startServer({ maxFeeds: 2 })
   const feeds = ['a', 'b', 'a'].map((key) => lists.watch(key))
   expect(await scene.outcomes(feeds.map((feed) => feed.next()))).toEqual(['ok', 'ok', 'OVERLOADED/no'])
-  await expect(lists.watch('c').next()).rejects.toThrow(/has 2 open feeds.*shared: true.*maxFeeds/)
+  await expect(lists.watch('c').next()).rejects.toThrow(
+    /has 2 open feeds.*shared: true.*maxFeeds.*forwarded headers.*ignoreQuery/,
+  )
   await feeds[0]?.return()
   expect(await scene.outcomes([lists.watch('c').next(), lists.update('a', append(1))])).toEqual(['ok', 'ok'])
 })

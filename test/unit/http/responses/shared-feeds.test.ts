@@ -1,5 +1,6 @@
 /** Routes with `shared: true`, through the fetch handler. Virtual time. */
 import { AsyncLocalStorage } from 'node:async_hooks'
+import { getEventListeners } from 'node:events'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { z } from 'zod'
@@ -110,6 +111,25 @@ describe('viewers of a shared feed', () => {
     expect([stores, source.calls.map(({ headers }) => headers)]).toEqual([[undefined], [{ tenant: 'a' }]])
   })
 
+  it('pass the option retry of the gateway to the call', async () => {
+    const seen: unknown[] = []
+    const streamCb = node.streamCb.bind(node)
+    node.streamCb = ((...args: Parameters<typeof streamCb>) => {
+      seen.push(args[3]?.retry)
+      return streamCb(...args)
+    }) as never
+    gateway = createGateway(node, [Feeds], { retry: false })
+    await view()
+    expect(seen).toEqual([false])
+  })
+
+  it('leave no listener on the signal of their request when the feed ends', async () => {
+    const viewer = await view()
+    const before = getEventListeners(viewer.sent.signal, 'abort').length
+    await send(null)
+    expect(getEventListeners(viewer.sent.signal, 'abort')).toHaveLength(before - 1)
+  })
+
   it('each pass the option headers', async () => {
     await view()
     expect((await request({ headers: { ...EVENTS, revoked: 'yes' } })).status).toBe(401)
@@ -184,14 +204,56 @@ describe('viewers of a shared feed', () => {
 })
 
 describe('a shared feed that fails', () => {
-  it('is repeated without a limit while each call brings an item, and reports that', async () => {
+  /** Fails the latest call, and returns the time until the next call, rounded down to 250 ms. */
+  async function backoffAfterFailure(): Promise<number> {
+    const [count, failedAt] = [source.calls.length, net.now()]
+    source.send(unavailable())
+    await net.until(() => source.calls.length > count, { timeout: 10_000 })
+    const backoffMs = 250 * Math.floor((net.now() - failedAt) / 250)
+    await advance()
+    return backoffMs
+  }
+
+  it('is repeated without a limit while each call brings an item, with a backoff that grows to 3 s', async () => {
     const viewer = await view(LINES)
-    for (let round = 0; round < 10; round++) {
-      await send(unavailable())
-      await advance(300)
-    }
+    const backoffs: number[] = []
+    for (let round = 0; round < 10; round++) backoffs.push(await backoffAfterFailure())
+    expect(backoffs).toEqual([250, 500, 1_000, 2_000, ...Array(6).fill(3_000)])
     expect(viewer.text).toBe('0\n'.repeat(11))
-    expect(faults).toEqual([expect.stringMatching(/repeats its shared call.*moved/)])
+    expect(faults.length).toBeLessThan(4)
+    expect(faults[0]).toMatch(/repeats its shared call.*moved/)
+  })
+
+  it('starts again with the shortest backoff after a call that has lasted for 3 s', async () => {
+    await view(LINES)
+    for (let round = 0; round < 3; round++) await backoffAfterFailure()
+    await advance(3_000)
+    expect(await backoffAfterFailure()).toBe(250)
+  })
+
+  it('gives its viewers the error if the repeated call brings no item for 30 s, and cancels that call', async () => {
+    const viewer = await view()
+    source.start = () => []
+    await backoffAfterFailure()
+    await advance(29_000)
+    expect(viewer.text).not.toContain('error')
+    await advance(1_500)
+    await advance()
+    expect(viewer.text).toMatch(/event: error\n.*"status":50[23].*<end>$/s)
+    expect([source.calls.map(({ signal }) => signal?.aborted).at(-1), feedCounts(node)]).toEqual([true, [0, 0]])
+    expect(faults.at(-1)).toContain('was answered with 50')
+  })
+
+  it('keeps its viewers if several silent calls together take over 30 s, and if the feed is quiet afterwards', async () => {
+    const viewer = await view(LINES)
+    source.start = () => []
+    for (let round = 0; round < 3; round++) {
+      await backoffAfterFailure()
+      await advance(20_000)
+    }
+    await send(1)
+    await advance(60_000)
+    expect(viewer.text).toBe('0\n1\n')
   })
 
   it('gives a new viewer no outdated item, and gives up after eight attempts', async () => {
@@ -269,6 +331,135 @@ it('keeps a viewer of keyed state connected while the key moves', async () => {
   await startOwner(2)
   await advance(4_000)
   expect(viewer.text).toBe('{"price":1}\n{"price":2}\n')
+})
+
+describe('a shared feed whose handler does not notice that its key has moved', () => {
+  const watch = stream({
+    http: { route: 'GET /:id', shared: true },
+    input: z.object({ id: z.string() }),
+    key: ({ id }) => (id === 'all' ? (null as never) : id),
+    ...ENDLESS,
+  })
+  const Prices = defineService('prices', { version: '1.0.0' }, { watch })
+
+  /** The instance yields its name, and fails its feeds when the returned function is called. */
+  async function startInstance(name: string) {
+    const instance = await net.node({ name })
+    let fail = (): void => {}
+    const failed = new Promise<void>((resolve) => (fail = resolve))
+    await instance.provide(Prices, {
+      async *watch() {
+        yield name
+        await failed
+        throw unavailable()
+      },
+    })
+    await net.settled()
+    gateway = name === 'old' ? createGateway(node, [Prices]) : gateway
+    return { instance, fail }
+  }
+
+  /** Opens a feed for several keys on the old instance, starts the new instance, and returns a key of each. */
+  async function scaleUp() {
+    const old = await startInstance('old')
+    const ids = [...'12345678']
+    const viewers = []
+    for (const id of ids) viewers.push(await view(LINES, `/${id}`))
+    await startInstance('new')
+    const [stays, moves] = ['old', 'new'].map((name) => ids.find((key) => node.getNodes(Prices, { key })[0] === name))
+    return { old, stays, moves, early: viewers[ids.indexOf(moves as string)] }
+  }
+
+  it('gives the new viewers of that key one new call', async () => {
+    const { stays, moves, early } = await scaleUp()
+    const texts = []
+    for (const id of [moves, moves, stays]) texts.push((await view(LINES, `/${id}`)).text)
+    expect([early?.text, ...texts]).toEqual(['"old"\n', '"new"\n', '"new"\n', '"old"\n'])
+    expect(feedCounts(node)).toEqual([9, 11])
+  })
+
+  it('moves its viewers to the new call when the old call fails, and can still be left', async () => {
+    const { old, moves, early } = await scaleUp()
+    const late = await view(LINES, `/${moves}`)
+    old.fail()
+    await advance(400)
+    await advance()
+    expect([early?.text, late.text, feedCounts(node)]).toEqual(['"old"\n"new"\n', '"new"\n', [8, 9]])
+    await view(LINES, `/${moves}`).then(({ leave }) => leave())
+    early?.leave()
+    expect(feedCounts(node)).toEqual([8, 8])
+    late.leave()
+    expect(feedCounts(node)).toEqual([7, 7])
+  })
+
+  it('keeps one call if its affinity key is null', async () => {
+    await startInstance('old')
+    for (const name of ['b', 'c', 'd']) {
+      await view(LINES, '/all')
+      await startInstance(name)
+    }
+    expect(feedCounts(node)).toEqual([1, 3])
+  })
+
+  it('lets a new viewer join while the only instance drains', async () => {
+    const { instance } = await startInstance('old')
+    await view(LINES, '/1')
+    void instance.shutdown()
+    await advance(1_000)
+    expect([node.getNodes(Prices), (await view(LINES, '/1')).text]).toEqual([[], '"old"\n'])
+  })
+})
+
+describe('the option ignoreQuery', () => {
+  const routeOf = (route: string, shared: boolean, input: z.ZodType) =>
+    stream({ http: { route, shared }, input, ...ENDLESS })
+  const Echo = defineService(
+    'echo',
+    { version: '1.0.0' },
+    {
+      watch: routeOf('GET /shared', true, z.looseObject({})),
+      strict: routeOf('GET /strict', true, z.strictObject({})),
+      listed: routeOf('GET /listed', true, z.object({ token: z.string().optional() })),
+      unshared: routeOf('GET /unshared', false, z.looseObject({})),
+    },
+  )
+  let tokens: unknown[]
+
+  beforeEach(async () => {
+    async function* echo(input: unknown) {
+      yield input
+      await node.clock.sleep(60_000)
+    }
+    await node.provide(Echo, { watch: echo, strict: echo, listed: echo, unshared: echo })
+    tokens = []
+    const headers = ({ url }: Request) => void tokens.push(new URL(url).searchParams.get('token'))
+    gateway = createGateway(node, [Echo], { ignoreQuery: ['token'], headers: headers as never })
+  })
+
+  it('lets viewers with different tokens share a call, and shows each token only to headers', async () => {
+    const viewers = [await view(LINES, '/shared?token=a&lot=1'), await view(LINES, '/shared?lot=1&t%6Fken=b')]
+    expect(viewers.map(({ text }) => text)).toEqual(['{"lot":"1"}\n', '{"lot":"1"}\n'])
+    expect([tokens, feedCounts(node)]).toEqual([
+      ['a', 'b'],
+      [1, 2],
+    ])
+  })
+
+  it.each([
+    ['/strict', '{}\n'],
+    ['/listed', '{"token":"a"}\n'],
+    ['/unshared', '{"token":"a"}\n'],
+  ])('gives the route %s the input %j', async (path, text) => {
+    expect((await view(LINES, `${path}?token=a`)).text).toBe(text)
+  })
+
+  it('must be an array, but a class of options can have a method of that name', () => {
+    expect(() => createGateway(node, [Echo], { ignoreQuery: 'token' as never })).toThrow("such as ['token']")
+    class Options {
+      ignoreQuery(): void {}
+    }
+    expect(() => createGateway(node, [Echo], new Options() as never)).not.toThrow()
+  })
 })
 
 const http = { route: 'GET /', shared: true }
