@@ -96,6 +96,7 @@ export class Membership {
       peers: () => this.#livePeers(),
       hasAnswered: (name) => this.#swim.hasAnswered(name),
       ping: (name) => this.ping(name),
+      rejoin: async (seed) => (await this.#join(seed, false)) === undefined,
       dead: () => this.members().filter(({ state }) => state === 'dead'),
       seeds: () => this.#seeds.results,
       onMoved: ({ host }) => this.#driver.input((swim, now) => swim.moveTo(ipToBytes(host) ?? EMPTY_BYTES, now)),

@@ -8,7 +8,8 @@
  * advertised addresses or, if there are none, the seeds through which this node has joined. If no route to them uses
  * the advertised address, and no member on another host answers a ping, the node moves. An address that has worked once
  * is not tested again. A node moves only if the route to its own seeds avoids the advertised address too, so a stray
- * node that joins from another network moves nobody.
+ * node that joins from another network moves nobody. If no member has answered, a remote seed must answer a new join
+ * while a member is suspected, because a dead host is unresponsive on every network.
  */
 import { formatHostPort, type HostPort, tryParseHostPort } from '../../base/address.js'
 import { BoundedMap } from '../../base/bounded-map.js'
@@ -22,6 +23,8 @@ interface TrialOptions {
   readonly hasAnswered: (name: string) => boolean
   /** Returns whether any of these members answers a ping. Their acks go to the advertised address. */
   readonly pingAny: (members: () => readonly Member[]) => Promise<boolean>
+  /** Joins through this seed again, and returns whether the seed has answered. Never rejects. */
+  readonly rejoin: (seed: HostPort) => Promise<boolean>
   /** Returns `own` if the route to one of the hosts uses it, and otherwise the source address of the first route. */
   readonly routedAddress: (own: string, hosts: readonly string[]) => Promise<string | undefined>
 }
@@ -35,7 +38,8 @@ export class AddressTrial {
   readonly #seeds = new BoundedMap<string, HostPort>(SEEDS_MAX)
   #confirmed: string | undefined
   #failures = 0
-  #hadSuspect = false
+  /** Whether a seed has answered a join that began while a member was suspected. */
+  #isSeedAlive = false
 
   constructor(options: TrialOptions) {
     this.#options = options
@@ -73,7 +77,7 @@ export class AddressTrial {
   #confirm(own: string): void {
     this.#confirmed = own
     this.#failures = 0
-    this.#hadSuspect = false
+    this.#isSeedAlive = false
     this.#seeds.clear()
   }
 
@@ -85,9 +89,15 @@ export class AddressTrial {
     const reached = this.#reached(history)
     if (reached.length > 0) return reached.some(isAlive)
     this.#failures++
-    // A suspect may be declared dead before the last test.
-    this.#hadSuspect ||= this.#options.peers().some(({ state, busy }) => state === 'suspect' && !busy)
-    return this.#failures >= FAILED_TESTS && this.#hadSuspect
+    if (this.#isSeedAlive) return this.#failures >= FAILED_TESTS
+    // The answer counts from the next test on, so that a seed which was only paused has time to answer a ping.
+    if (this.#options.peers().some(({ state, busy }) => state === 'suspect' && !busy))
+      for (const seed of this.seeds) if (isRemote(seed.host, history)) void this.#testSeed(seed)
+    return false
+  }
+
+  async #testSeed(seed: HostPort): Promise<void> {
+    if (await this.#options.rejoin(seed)) this.#isSeedAlive = true
   }
 
   /** Returns this host's address on the route to the members that have answered, or else to the seeds. */

@@ -10,6 +10,7 @@ interface Peer extends Partial<Member> {
   readonly host: string
   readonly answers?: 'tcp' | 'pings'
   readonly diesEarly?: boolean
+  readonly isHostDown?: boolean
 }
 
 /** Returns the address that a node at `PUBLIC` advertises after it has joined through `seed`. */
@@ -20,6 +21,7 @@ async function addressAmong(list: readonly Peer[], tests = 3, seed = '10.0.0.2')
     peers: () => peers as Member[],
     hasAnswered: (name) => answerOf(name) !== undefined,
     pingAny: async (members) => members().some(({ name }) => answerOf(name) === 'pings'),
+    rejoin: async () => !list.some(({ isHostDown }) => isHostDown),
     routedAddress: async (own, hosts) => {
       const sources = hosts.map((host) => (host.startsWith('10.') ? PRIVATE : PUBLIC))
       return sources.find((source) => source === own) ?? sources[0]
@@ -48,6 +50,7 @@ it.each<[string, Peer[]]>([
 
 it.each<[string, Peer[]]>([
   ['it is alone', []],
+  ['its only seed has died', [{ ...LOST, isHostDown: true }, { host: PUBLIC }]],
   ['the failure detector has no verdict yet', [{ host: LOST.host }]],
   ['the unresponsive member is busy', [{ ...LOST, busy: true }]],
   ['a member on its own network answers over TCP', [LOST, { host: '198.51.100.3', answers: 'tcp' }]],
