@@ -3,6 +3,7 @@
 export { type FollowOptions, followAddress, type MaybeFound, untilFound } from './advertise/follow.js'
 export { isLocalAddress, isLoopback, isWildcard, sourceAddressFor } from './advertise/interfaces.js'
 export {
+  adviceForInterface,
   hasHostName,
   type ResolvedAddress,
   reaches,
@@ -11,7 +12,7 @@ export {
   resolveNetwork,
   untilBindable,
 } from './advertise/resolve.js'
-export { broadcastRoom } from './binding.js'
+export { broadcastRoom, DEFAULT_PORT } from './binding.js'
 export { faultOf, missingAddress } from './fault.js'
 export * from './public.js'
 export { explainResults, NO_OTHER_NODE } from './seeds/seed.js'

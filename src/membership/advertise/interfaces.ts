@@ -3,9 +3,10 @@
  * is the source address of the route to those nodes, or else an address on the default route. The first private address
  * would often be wrong, because many hosts also have local ones such as Docker's bridge.
  */
+import { readFileSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
 import { canonicalHost, ipToBytes } from '../../base/address.js'
-import { invalidOption } from '../../base/errors.js'
+import { invalidOption, tryOrUndefined } from '../../base/errors.js'
 import { splitBy } from '../../base/group-by.js'
 import { resolveAllowList } from '../net/allow-list.js'
 import { routeSourceAddress } from '../net/udp-transport.js'
@@ -24,6 +25,10 @@ const PEERS_MAX = 16
 /** These addresses are reserved for documentation (RFC 5737 and RFC 3849), so only a default route leads to them. */
 const DOCUMENTATION_HOSTS: Readonly<Record<Family, string>> = { IPv4: '203.0.113.1', IPv6: '2001:db8::1' }
 const NO_HARDWARE_ADDRESS = '00:00:00:00:00:00'
+/** The hardware addresses of virtual routers (RFC 5798), as keepalived creates them with `use_vmac`. */
+const VIRTUAL_ROUTER = /^00:00:5e:00:0[12]:/
+/** The flags of Linux for an IPv6 address that is temporary (0x01), a duplicate (0x08) or deprecated (0x20). */
+const TRANSIENT_FLAGS = 0x29
 /** The default names of the bridges that lead only to this host's containers and virtual machines. */
 const HOST_ONLY_BRIDGE = /^(docker|br-[0-9a-f]{12}$|podman|cni|virbr|lx[cd]br|bridge1\d\d$|vEthernet \((WSL|Default))/
 
@@ -112,19 +117,46 @@ export function localAddresses(): readonly string[] {
 /**
  * Returns the first address that each interface has in a network such as `10.0.0.0/16`. Further addresses of an
  * interface, and those that were added to the loopback interface, are usually floating addresses that other hosts share.
+ * An address that the system marks as transient counts only if the network has no other address.
  */
 export function addressesInNetwork(network: string): readonly Pick<InterfaceAddress, 'device' | 'address'>[] {
   const includes = resolveAllowList([network])
+  const flagged = transientIPv6Addresses()
   const found = Object.entries(networkInterfaces()).flatMap(([label, addresses = []]) =>
     addresses
       .filter(
         ({ address, family }) => family === familyOf(network) && !address.startsWith('fe80') && includes?.(address),
       )
       .filter(({ address, internal }) => !internal || isLoopback(address))
-      // Linux lists an address with a label, such as `eth0:1`, apart from its interface.
-      .map(({ address }) => ({ device: label.replace(/:.*/, ''), address: canonicalHost(address) })),
+      .map(({ address, mac }) => ({
+        // Linux lists an address with a label, such as `eth0:1`, apart from its interface.
+        device: label.replace(/:.*/, ''),
+        address: canonicalHost(address),
+        isTransient: VIRTUAL_ROUTER.test(mac) || flagged.includes(canonicalHost(address)),
+      })),
   )
-  return splitBy(found, ({ device }) => device).map(([first]) => first)
+  const lasting = found.filter(({ isTransient }) => !isTransient)
+  return splitBy(lasting.length > 0 ? lasting : found, ({ device }) => device).map(([first]) => first)
+}
+
+/**
+ * Returns a host for `bind` that selects this interface: its network, or its address if that network would select
+ * another interface too. Returns undefined if no interface of this name has an address that a node can use.
+ */
+export function bindHostForInterface(name: string): string | undefined {
+  const [, addresses = []] = Object.entries(networkInterfaces()).find(([label]) => label === name) ?? []
+  const usable = addresses.find(({ address }) => !address.startsWith('fe80'))
+  if (usable === undefined || usable.cidr === null) return usable?.address
+  const devices = addressesInNetwork(usable.cidr).map(({ device }) => device)
+  return devices.length === 1 && devices[0] === name ? usable.cidr : usable.address
+}
+
+/** Node.js does not report the flags of an address. Returns an empty list unless Linux shows them. */
+function transientIPv6Addresses(): readonly string[] {
+  const table = tryOrUndefined(() => readFileSync('/proc/net/if_inet6', 'latin1')) ?? ''
+  return [...table.matchAll(/^(\w{32}) \w+ \w+ \w+ (\w+)/gm)]
+    .filter(([, , flags = '']) => (Number.parseInt(flags, 16) & TRANSIENT_FLAGS) !== 0)
+    .map(([, digits = '']) => canonicalHost(digits.replace(/.{4}(?!$)/g, '$&:')))
 }
 
 function familiesOf(wildcard: string): readonly Family[] {
