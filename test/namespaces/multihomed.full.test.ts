@@ -13,7 +13,7 @@ import {
 import type { NodeProcess } from '../support/nodes/node-process.js'
 import type { SeedScript } from '../support/nodes/scripted-seeds.js'
 import { longerForRelease } from '../support/suite-size.js'
-import { holdsFor } from '../support/until.js'
+import { holdsFor, until } from '../support/until.js'
 
 /** `npm run test:full` builds this file first. */
 const PROGRAM = fileURLToPath(new URL('../../dist/cli.js', import.meta.url))
@@ -88,6 +88,20 @@ describe.skipIf(networkMissing('ss') !== undefined).concurrent('on hosts with se
       await expectNoMove(nodes, PUBLIC)
     }))
 
+  it('workers keep a working address when the only seed, which they joined through another network, dies', () =>
+    MultihomedHosts.use(2, OPEN_PUBLIC_NETWORK, async (hosts) => {
+      const seed = await hosts.start(1, {})
+      // The seed must never answer a probe, because an answer would confirm the address of the workers.
+      hosts.ip(0, 'link set q1 nomaster')
+      const options = { bind: '0.0.0.0:7946-7947', seeds: [] }
+      const workers = await Promise.all(['a', 'b'].map((name) => hosts.start(2, { ...options, name })))
+      await Promise.all(workers.map((worker) => worker.request('join', ['10.77.0.1:7946'])))
+      hosts.ip(1, 'link set eth0 down')
+      await seed.kill()
+      const isKept = async (): Promise<boolean> => (await advertisedBy(workers)).join() === '203.0.113.2'
+      await holdsFor('the workers advertise their public address', MOVE_MS, isKept)
+    }))
+
   it('a node keeps a configured address that nobody can reach', () =>
     MultihomedHosts.use(2, CLOSED_PUBLIC_NETWORK, async (hosts) => {
       const seed = await hosts.start(1, { bind: '10.77.0.1:7946' })
@@ -135,6 +149,28 @@ describe.skipIf(networkMissing('ss') !== undefined).concurrent('on hosts with se
         )
         expect(lines.join('\n')).not.toMatch(/firewall|allow (it|TCP|UDP)/i)
       }
+    }))
+
+  it('a network in bind skips temporary and deprecated addresses, and the address of a virtual router', () =>
+    MultihomedHosts.use(1, DOCKER_BRIDGE, async (hosts) => {
+      const settings = 'cd /proc/sys/net/ipv6/conf/eth0 && echo 2 > use_tempaddr && echo 0 > accept_dad'
+      await hosts.outputOf(1, ['sh', '-c', settings])
+      hosts.ip(
+        1,
+        'address add fd01::1/64 dev eth0 nodad mngtmpaddr',
+        'address add fd02::1/64 dev eth0 nodad',
+        'address add fd02::100/128 dev eth0 nodad preferred_lft 0',
+        'link set eth1 address 00:00:5e:00:01:04',
+        'address add 10.77.0.100/32 dev eth1',
+      )
+      await until('the kernel has made a temporary address', async () =>
+        (await hosts.outputOf(1, ['ip', '-6', 'address', 'show', 'temporary'])).join().includes('fd01:'),
+      )
+      const networks = ['[fd01::/16]', '[fd02::/16]', '10.77.0.0/24']
+      const bound = networks.map(async (network, index) =>
+        advertisedBy([await hosts.start(1, { name: `n${index}`, bind: `${network}:0` })]),
+      )
+      expect(await Promise.all(bound)).toEqual([['fd01::1'], ['fd02::1'], ['10.77.0.1']])
     }))
 
   it('a node does not start unless exactly one interface is in each of its networks', () =>

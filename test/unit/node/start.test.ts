@@ -22,6 +22,14 @@ it.each([2, 40])('requireSeed gives up early once all %i seeds have refused the 
   await expect(net.node({ seeds: vacant(count), requireSeed: true })).rejects.toThrow(/answered within \d{1,3} ms/)
 })
 
+it('requireSeed does not claim to have tried every seed if unresponsive seeds fill the first round', async () => {
+  const seeds = await Promise.all(Array.from({ length: 33 }, () => net.node({ seeds: [] })))
+  for (const seed of seeds) net.freeze(seed)
+  await expect(net.node({ seeds, requireSeed: true })).rejects.toThrow(
+    'the seeds that were contacted have not replied yet, and other seeds of a long list may not have been tried',
+  )
+})
+
 it('a node with a given address starts although it may not list the network interfaces', async () => {
   const interfaces = vi.spyOn(os, 'networkInterfaces').mockImplementation(() => {
     throw new Error('uv_interface_addresses is not allowed')

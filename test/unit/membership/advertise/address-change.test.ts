@@ -129,3 +129,31 @@ it.each([
   monitor.close()
   pace.close()
 })
+
+it('a node moves to the address that its trial calls for, although the route to its peers uses the old one', async () => {
+  const time = new VirtualTime()
+  const notices: Notice[] = []
+  let host = '172.17.0.1'
+  const monitor = new AddressMonitor({
+    ...UNCHANGING_HOST,
+    clock: time.clock,
+    advertised: () => ({ host, port: 7_946 }),
+    follows: true,
+    peers: () => ['172.17.0.2'],
+    seeds: () => [],
+    isAnswered: () => false,
+    judge: async () => '10.0.0.9',
+    tryAddressTowards: async () => '172.17.0.1',
+    onMoved: (to) => {
+      host = to
+    },
+    onNotice: (notice) => notices.push(notice),
+  })
+  await time.advance(30_000)
+  monitor.close()
+  time.close()
+  expect(host).toBe('10.0.0.9')
+  expect(notices).toEqual([
+    { kind: 'own-address', problem: 'elsewhere', address: '172.17.0.1:7946', now: '10.0.0.9:7946' },
+  ])
+})

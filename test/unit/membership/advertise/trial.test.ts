@@ -9,39 +9,54 @@ const [PUBLIC, PRIVATE] = ['198.51.100.1', '10.0.0.1']
 interface Peer extends Partial<Member> {
   readonly host: string
   readonly answers?: 'tcp' | 'pings'
-  readonly diesEarly?: boolean
-  readonly isHostDown?: boolean
 }
 
-/** Returns the address that a node at `PUBLIC` advertises after it has joined through `seed`. */
-async function addressAmong(list: readonly Peer[], tests = 3, seed = '10.0.0.2'): Promise<string> {
-  let peers = list.map((peer) => ({ state: 'alive', ...peer, name: peer.host, address: `${peer.host}:7946` }))
-  const answerOf = (name: string): Peer['answers'] => list.find(({ host }) => host === name)?.answers
-  const trial = new AddressTrial({
-    peers: () => peers as Member[],
-    hasAnswered: (name) => answerOf(name) !== undefined,
-    pingAny: async (members) => members().some(({ name }) => answerOf(name) === 'pings'),
-    rejoin: async () => !list.some(({ isHostDown }) => isHostDown),
+/** A node at `PUBLIC` that has joined through a seed. A test changes `peers` between two tests of the address. */
+class JoinedNode {
+  peers: readonly Peer[]
+  isSeedRunning = true
+  readonly #history = new HostHistory()
+  readonly #trial = new AddressTrial({
+    peers: () =>
+      this.peers.map((peer) => ({ state: 'alive', ...peer, name: peer.host, address: `${peer.host}:7946` }) as Member),
+    hasAnswered: (name) => this.#answerOf(name) !== undefined,
+    pingAny: async (members) => members().some(({ name }) => this.#answerOf(name) === 'pings'),
+    rejoin: async ({ host }) => host === PRIVATE || this.isSeedRunning,
     routedAddress: async (own, hosts) => {
       const sources = hosts.map((host) => (host.startsWith('10.') ? PRIVATE : PUBLIC))
       return sources.find((source) => source === own) ?? sources[0]
     },
   })
-  const history = new HostHistory()
-  history.handleAddresses([PUBLIC, PRIVATE])
-  trial.handleJoin(PUBLIC, { host: seed, port: 7_946 })
-  for (let test = 1; test < tests; test++) {
-    await trial.judge(PUBLIC, history)
-    peers = peers.filter(({ diesEarly }) => diesEarly !== true)
+
+  constructor(peers: readonly Peer[], seed = '10.0.0.2') {
+    this.peers = peers
+    this.#history.handleAddresses([PUBLIC, PRIVATE])
+    this.join(seed)
   }
-  return (await trial.judge(PUBLIC, history)) ?? PUBLIC
+
+  join(seed: string): void {
+    this.#trial.handleJoin(PUBLIC, { host: seed, port: 7_946 })
+  }
+
+  /** Tests the address this many times, and returns the address that the last test calls for. */
+  async addressAfter(tests: number): Promise<string> {
+    for (let test = 1; test < tests; test++) await this.#trial.judge(PUBLIC, this.#history)
+    return (await this.#trial.judge(PUBLIC, this.#history)) ?? PUBLIC
+  }
+
+  #answerOf(name: string): Peer['answers'] {
+    return this.peers.find(({ host }) => host === name)?.answers
+  }
+}
+
+function addressAmong(peers: readonly Peer[], tests = 3, seed?: string): Promise<string> {
+  return new JoinedNode(peers, seed).addressAfter(tests)
 }
 
 const LOST: Peer = { host: '198.51.100.2', state: 'suspect' }
 
 it.each<[string, Peer[]]>([
   ['no member has ever answered', [LOST]],
-  ['the suspect is declared dead before the last test', [{ ...LOST, diesEarly: true }, { host: PUBLIC }]],
   ['only a member on the same host answers', [LOST, { host: PUBLIC, answers: 'pings' }]],
   ['a member on the other network answers only over TCP', [LOST, { host: '10.0.0.3', answers: 'tcp' }]],
 ])('a node moves if %s', async (_when, peers) => {
@@ -50,7 +65,7 @@ it.each<[string, Peer[]]>([
 
 it.each<[string, Peer[]]>([
   ['it is alone', []],
-  ['its only seed has died', [{ ...LOST, isHostDown: true }, { host: PUBLIC }]],
+  ['the only member on the other network is suspected', [{ host: '10.0.0.3', answers: 'tcp', state: 'suspect' }]],
   ['the failure detector has no verdict yet', [{ host: LOST.host }]],
   ['the unresponsive member is busy', [{ ...LOST, busy: true }]],
   ['a member on its own network answers over TCP', [LOST, { host: '198.51.100.3', answers: 'tcp' }]],
@@ -65,4 +80,44 @@ it('a node keeps its address through a short outage after its join', async () =>
 
 it.each([PUBLIC, '198.51.100.2'])('a member on another network does not move a node whose seed is %s', async (seed) => {
   expect(await addressAmong([{ host: '10.0.0.3', answers: 'tcp' }], 3, seed)).toBe(PUBLIC)
+})
+
+it('a node moves although the suspect is declared dead before the last test', async () => {
+  const node = new JoinedNode([LOST, { host: PUBLIC }])
+  await node.addressAfter(1)
+  node.peers = [{ host: PUBLIC }]
+  expect(await node.addressAfter(2)).toBe(PRIVATE)
+})
+
+it('a node keeps its address while its only seed is down, and moves once that seed answers a join', async () => {
+  const node = new JoinedNode([LOST, { host: PUBLIC }])
+  node.isSeedRunning = false
+  expect(await node.addressAfter(10)).toBe(PUBLIC)
+  node.isSeedRunning = true
+  expect(await node.addressAfter(2)).toBe(PRIVATE)
+})
+
+it('a node keeps its address if only a seed on its own host still answers', async () => {
+  const node = new JoinedNode([LOST, { host: PUBLIC }])
+  node.join(PRIVATE)
+  node.isSeedRunning = false
+  expect(await node.addressAfter(10)).toBe(PUBLIC)
+})
+
+it('a node keeps its address if a paused seed answers a join first and a ping afterwards', async () => {
+  const node = new JoinedNode([LOST])
+  node.isSeedRunning = false
+  await node.addressAfter(5)
+  node.isSeedRunning = true
+  expect(await node.addressAfter(1)).toBe(PUBLIC)
+  node.peers = [{ host: LOST.host, answers: 'pings' }]
+  expect(await node.addressAfter(5)).toBe(PUBLIC)
+})
+
+it('a node keeps an address that has worked once, even if pings fail after a later join', async () => {
+  const node = new JoinedNode([{ host: '10.0.0.3', answers: 'pings' }])
+  await node.addressAfter(1)
+  node.peers = [LOST, { host: '10.0.0.3', answers: 'tcp' }]
+  node.join('10.0.0.2')
+  expect(await node.addressAfter(5)).toBe(PUBLIC)
 })
