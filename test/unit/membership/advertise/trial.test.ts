@@ -15,14 +15,16 @@ interface Peer extends Partial<Member> {
 class JoinedNode {
   peers: readonly Peer[]
   isSeedRunning = true
+  routeLookups = 0
   readonly #history = new HostHistory()
-  readonly #trial = new AddressTrial({
+  readonly trial = new AddressTrial({
     peers: () =>
       this.peers.map((peer) => ({ state: 'alive', ...peer, name: peer.host, address: `${peer.host}:7946` }) as Member),
     hasAnswered: (name) => this.#answerOf(name) !== undefined,
     pingAny: async (members) => members().some(({ name }) => this.#answerOf(name) === 'pings'),
     rejoin: async ({ host }) => host === PRIVATE || this.isSeedRunning,
     routedAddress: async (own, hosts) => {
+      this.routeLookups++
       const sources = hosts.map((host) => (host.startsWith('10.') ? PRIVATE : PUBLIC))
       return sources.find((source) => source === own) ?? sources[0]
     },
@@ -35,13 +37,13 @@ class JoinedNode {
   }
 
   join(seed: string): void {
-    this.#trial.handleJoin(PUBLIC, { host: seed, port: 7_946 })
+    this.trial.handleJoin(PUBLIC, { host: seed, port: 7_946 })
   }
 
   /** Tests the address this many times, and returns the address that the last test calls for. */
   async addressAfter(tests: number): Promise<string> {
-    for (let test = 1; test < tests; test++) await this.#trial.judge(PUBLIC, this.#history)
-    return (await this.#trial.judge(PUBLIC, this.#history)) ?? PUBLIC
+    for (let test = 1; test < tests; test++) await this.trial.judge(PUBLIC, this.#history)
+    return (await this.trial.judge(PUBLIC, this.#history)) ?? PUBLIC
   }
 
   #answerOf(name: string): Peer['answers'] {
@@ -120,4 +122,14 @@ it('a node keeps an address that has worked once, even if pings fail after a lat
   node.peers = [LOST, { host: '10.0.0.3', answers: 'tcp' }]
   node.join('10.0.0.2')
   expect(await node.addressAfter(5)).toBe(PUBLIC)
+})
+
+it('a node neither looks up routes nor records seeds once its address has worked', async () => {
+  const node = new JoinedNode([{ host: '10.0.0.3', answers: 'pings' }])
+  await node.addressAfter(1)
+  node.routeLookups = 0
+  node.join('10.0.0.4')
+  await node.addressAfter(3)
+  expect(node.routeLookups).toBe(0)
+  expect(node.trial.seeds).toEqual([])
 })
