@@ -27,6 +27,8 @@ const DOCUMENTATION_HOSTS: Readonly<Record<Family, string>> = { IPv4: '203.0.113
 const NO_HARDWARE_ADDRESS = '00:00:00:00:00:00'
 /** The hardware addresses of virtual routers (RFC 5798), as keepalived creates them with `use_vmac`. */
 const VIRTUAL_ROUTER = /^00:00:5e:00:0[12]:/
+/** The file in which Linux lists each IPv6 address with its flags. */
+export const IPV6_ADDRESS_TABLE = '/proc/net/if_inet6'
 /** The flags of Linux for an IPv6 address that is temporary (0x01), a duplicate (0x08) or deprecated (0x20). */
 const TRANSIENT_FLAGS = 0x29
 /** The default names of the bridges that lead only to this host's containers and virtual machines. */
@@ -153,7 +155,7 @@ export function bindHostForInterface(name: string): string | undefined {
 
 /** Node.js does not report the flags of an address. Returns an empty list unless Linux shows them. */
 function transientIPv6Addresses(): readonly string[] {
-  const table = tryOrUndefined(() => readFileSync('/proc/net/if_inet6', 'latin1')) ?? ''
+  const table = tryOrUndefined(() => readFileSync(IPV6_ADDRESS_TABLE, 'latin1')) ?? ''
   return [...table.matchAll(/^(\w{32}) \w+ \w+ \w+ (\w+)/gm)]
     .filter(([, , flags = '']) => (Number.parseInt(flags, 16) & TRANSIENT_FLAGS) !== 0)
     .map(([, digits = '']) => canonicalHost(digits.replace(/.{4}(?!$)/g, '$&:')))

@@ -6,6 +6,7 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import { parseBind } from '../../../../src/base/port-range.js'
 import { systemRuntime } from '../../../../src/base/runtime.js'
 import type { NodeOptions } from '../../../../src/index.js'
+import { IPV6_ADDRESS_TABLE } from '../../../../src/membership/advertise/interfaces.js'
 import { resolveBind } from '../../../../src/membership/advertise/resolve.js'
 import { startNode } from '../../../../src/node/create-node.js'
 import { VirtualTime } from '../../../../src/testing/virtual-time.js'
@@ -24,7 +25,7 @@ function fakeHost(interfaces: Readonly<Record<string, object[]>>, table?: string
   const spies = [
     vi.spyOn(os, 'networkInterfaces').mockReturnValue(interfaces as never),
     vi.spyOn(fs, 'readFileSync').mockImplementation((path, options) => {
-      if (path !== '/proc/net/if_inet6') return readFileSync(path, options)
+      if (path !== IPV6_ADDRESS_TABLE) return readFileSync(path, options)
       if (table === undefined) throw new Error('ENOENT')
       return table
     }),
