@@ -1,5 +1,6 @@
 /** Writes a reply to the response of a Node.js server. */
 import { type IncomingMessage, type OutgoingHttpHeaders, OutgoingMessage, type ServerResponse } from 'node:http'
+import { EVENTS } from '../responses/event-source.js'
 import type { Reply } from '../responses/replies.js'
 import type { Inbound } from './inbound.js'
 
@@ -63,13 +64,20 @@ async function sendChunks(
  * Lets a shared feed write its items straight to the response, unless middleware has replaced `write`. Call this before
  * the headers are sent. `mayBypass` returns false while a stream between `chunks` and the response must see the items.
  */
-export function writeFeedDirectly(response: ServerResponse, { viewer }: Reply, mayBypass?: () => boolean): void {
+export function writeFeedDirectly(
+  response: ServerResponse,
+  { viewer, headers }: Reply,
+  mayBypass?: () => boolean,
+): void {
   if (viewer === undefined || Object.hasOwn(response, 'write') || response.headersSent) return
   viewer.tryWrite = (chunk) => {
     const isReady = response.writableNeedDrain === false && !response.writableEnded && mayBypass?.() !== false
     if (isReady && !tryWriteToSocket(response, chunk)) response.write(chunk)
     return isReady
   }
+  // After its feed has ended, an idle connection would delay `server.close()` until its keep-alive timeout.
+  if (response.req?.httpVersion === '1.1' && headers['content-type']?.startsWith(EVENTS))
+    response.setHeader('connection', 'close')
 }
 
 /**

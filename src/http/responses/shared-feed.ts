@@ -147,7 +147,7 @@ export class SharedFeed {
   /** Moves the viewers to the feed that has replaced this feed, if any, and returns whether they have moved. */
   #handOver(): boolean {
     const current = this.#options.current()
-    if (current === this || current?.latest === undefined) return false
+    if (current === this || current?.latest === undefined || current.hasKeyMoved) return false
     for (const viewer of this.#viewers) viewer.moveTo(current)
     return true
   }

@@ -137,6 +137,12 @@ describe.each(['node:http', 'Express', 'Fastify'])('the socket of a viewer under
     expect(responses.map(({ headers }) => headers['transfer-encoding'])).toEqual(['chunked', 'chunked'])
   })
 
+  it('closes after its events, so that it cannot delay the close of the server', async () => {
+    const open = await listen((await SERVERS[name]?.()) as Server)
+    const response = (await open({ ...EVENTS, connection: 'keep-alive' })) as IncomingMessage
+    expect(response.headers.connection).toBe('close')
+  })
+
   // This test fails if a version of Node.js makes the gateway fall back to `response.write`.
   it('gets each item in one write', async () => {
     const server = (await SERVERS[name]?.()) as Server

@@ -343,17 +343,21 @@ describe('a shared feed whose handler does not notice that its key has moved', (
   const Prices = defineService('prices', { version: '1.0.0' }, { watch })
 
   /** The instance yields its name, and fails its feeds when the returned function is called. */
-  async function startInstance(name: string) {
+  async function startInstance(name: string, weight = 1) {
     const instance = await net.node({ name })
     let fail = (): void => {}
     const failed = new Promise<void>((resolve) => (fail = resolve))
-    await instance.provide(Prices, {
-      async *watch() {
-        yield name
-        await failed
-        throw unavailable()
+    await instance.provide(
+      Prices,
+      {
+        async *watch() {
+          yield name
+          await failed
+          throw unavailable()
+        },
       },
-    })
+      { weight },
+    )
     await net.settled()
     gateway = name === 'old' ? createGateway(node, [Prices]) : gateway
     return { instance, fail }
@@ -390,6 +394,16 @@ describe('a shared feed whose handler does not notice that its key has moved', (
     expect(feedCounts(node)).toEqual([8, 8])
     late.leave()
     expect(feedCounts(node)).toEqual([7, 7])
+  })
+
+  it('does not move its viewers to a call whose key has moved again', async () => {
+    const { old, moves, early } = await scaleUp()
+    await view(LINES, `/${moves}`)
+    await startInstance('newest', 100)
+    old.fail()
+    await advance(400)
+    await advance()
+    expect(early?.text).toBe('"old"\n"newest"\n')
   })
 
   it('keeps one call if its affinity key is null', async () => {
