@@ -11,10 +11,14 @@ import { keyedState, memoryStore } from '../src/keyed/index.js'
 
 export type Adapter = 'listener' | 'fastify' | 'fetch'
 
+type FetchHandler = (request: Request) => Promise<Response>
+
 /** What `peers/redis/feed.mjs` provides. */
 interface RedisFeed {
   publish(state: object): Promise<void>
-  listener(isChunked: boolean): Promise<RequestListener>
+  listener(): Promise<RequestListener>
+  fastifyPlugin(): Promise<unknown>
+  fetchHandler(): Promise<FetchHandler>
   serverCpuUs(): Promise<number>
 }
 
@@ -50,6 +54,11 @@ async function listen(listener: RequestListener): Promise<string> {
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
 }
 
+const listenWithHono = (handler: FetchHandler): Promise<string> =>
+  listen(load('@hono/node-server').getRequestListener(handler))
+const listenWithFastify = (plugin: unknown): Promise<string> =>
+  load('fastify')().register(plugin).listen({ host: '127.0.0.1', port: 0 })
+
 const handlers = {
   /** Returns the gossip address. */
   async startProvider(key: string): Promise<string> {
@@ -66,15 +75,22 @@ const handlers = {
     await node.waitForServices([Lots])
     const gateway = createGateway(node, [Lots])
     if (adapter === 'listener') return listen(gateway.listener)
-    if (adapter === 'fetch') return listen(load('@hono/node-server').getRequestListener(gateway.fetch))
-    return load('fastify')().register(gateway.fastify).listen({ host: '127.0.0.1', port: 0 })
+    if (adapter === 'fetch') return listenWithHono(gateway.fetch)
+    return listenWithFastify(gateway.fastify)
   },
 
   async connectRedis(moduleUrl: string, port: number, key: string): Promise<void> {
     redis = (await import(moduleUrl)).connectRedis(port, key)
     publish = redis.publish
   },
-  startRedisGateway: async (isChunked: boolean): Promise<string> => listen(await redis.listener(isChunked)),
+
+  /** Returns the origin of the HTTP server. */
+  async startRedisGateway(adapter: Adapter): Promise<string> {
+    if (adapter === 'listener') return listen(await redis.listener())
+    if (adapter === 'fetch') return listenWithHono(await redis.fetchHandler())
+    return listenWithFastify(await redis.fastifyPlugin())
+  },
+
   redisCpuUs: (): Promise<number> => redis.serverCpuUs(),
 
   publish: async (count: number): Promise<void> => void (await publish({ count, bids: BIDS })),

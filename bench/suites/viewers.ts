@@ -1,8 +1,9 @@
 /**
- * The `viewers` suite. It compares a shared feed of keyed state with `node:http` and Redis pub/sub. `bench/README.md`
- * describes the method.
+ * The `viewers` suite. It compares a shared feed of keyed state with Redis pub/sub under the same HTTP server.
+ * `bench/README.md` describes the method.
  */
 import { once } from 'node:events'
+import { get, type IncomingMessage } from 'node:http'
 import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -12,10 +13,11 @@ import { summarize } from '../lib/statistics.js'
 import type { Bench, Suite } from '../lib/suite.js'
 import type { Adapter, FeedRequests } from '../viewers-worker.js'
 
-type System = { readonly name: string } & (
-  | { readonly kind: 'redis'; readonly isChunked: boolean }
-  | { readonly kind: 'shared' | 'unshared'; readonly adapter: Adapter }
-)
+interface System {
+  readonly name: string
+  readonly kind: 'redis' | 'shared' | 'unshared'
+  readonly adapter: Adapter
+}
 
 interface RunningSystem {
   readonly system: System
@@ -26,21 +28,21 @@ interface RunningSystem {
   stop(): Promise<unknown>
 }
 
-const BASELINE: System = { name: 'Redis, node:http', kind: 'redis', isChunked: true }
 const WITH_TARGETS: System = { name: 'shared, node:http', kind: 'shared', adapter: 'listener' }
 const SYSTEMS: readonly System[] = [
-  { name: 'Redis, node:http without chunked encoding', kind: 'redis', isChunked: false },
-  BASELINE,
+  { name: 'Redis, node:http', kind: 'redis', adapter: 'listener' },
   WITH_TARGETS,
-  { name: 'shared, Fastify', kind: 'shared', adapter: 'fastify' },
-  { name: 'shared, fetch handler', kind: 'shared', adapter: 'fetch' },
   { name: 'unshared, node:http', kind: 'unshared', adapter: 'listener' },
+  { name: 'Redis, Fastify', kind: 'redis', adapter: 'fastify' },
+  { name: 'shared, Fastify', kind: 'shared', adapter: 'fastify' },
+  { name: 'Redis, fetch handler', kind: 'redis', adapter: 'fetch' },
+  { name: 'shared, fetch handler', kind: 'shared', adapter: 'fetch' },
 ]
 const PLANS = {
-  normal: { sizes: [1_000, 8_000], turnDeliveries: 48_000, warmUpRounds: 2, roundSeconds: 9 },
+  normal: { sizes: [1_000, 8_000], turnDeliveries: 48_000, warmUpRounds: 2, roundSeconds: 12 },
   quick: { sizes: [200], turnDeliveries: 1_000, warmUpRounds: 1, roundSeconds: 1 },
 }
-const CPU = { column: 'CPU per delivery', unit: 'µs', ratio: 'CPU ratio', target: 1 }
+const CPU = { column: 'CPU per delivery', unit: 'µs', ratio: 'CPU ratio', target: 0.9 }
 const HEAP = { column: 'heap per viewer', unit: 'KB', ratio: 'heap ratio', target: 2 }
 const UNSHARED_VIEWERS_MAX = 1_000
 /** The heap is measured from this many viewers on, so that code which is loaded for the first request does not count. */
@@ -48,7 +50,7 @@ const FIRST_VIEWERS = 100
 
 export const viewersSuite: Suite = {
   name: 'viewers',
-  description: 'a shared feed with thousands of viewers, compared with node:http and Redis pub/sub',
+  description: 'a shared feed with thousands of viewers, compared with Redis pub/sub under the same server',
   plan: ({ quick, repeats }) => {
     const { sizes, warmUpRounds, roundSeconds } = quick ? PLANS.quick : PLANS.normal
     const rounds = warmUpRounds + repeats
@@ -70,7 +72,9 @@ async function startRedis(bench: Bench): Promise<number | undefined> {
   if (!server.ready) return void bench.note('\nRedis is NOT MEASURED: install redis-server, and put it on the PATH.')
   const client = await prepare({ npm: { folder: 'redis', packages: ['ioredis'] } }, options)
   if (!client.ready) return void bench.note(`\nRedis is NOT MEASURED: ${client.reason}`)
-  bench.note(`\nThe ratios compare with "${BASELINE.name}": ${server.versions.split(' sha=')[0]}, ${client.versions}.`)
+  bench.note(
+    `\nThe ratios compare with Redis under the same server: ${server.versions.split(' sha=')[0]}, ${client.versions}.`,
+  )
   // For Redis, port 0 turns TCP off.
   const probe = createServer().listen(0, '127.0.0.1')
   await once(probe, 'listening')
@@ -121,9 +125,10 @@ async function start(bench: Bench, system: System, viewers: number, redisPort: n
   if (system.kind === 'redis') {
     const moduleUrl = pathToFileURL(join(PEERS_FOLDER, 'redis/feed.mjs')).href
     for (const server of [publisher, gateway]) await server.request('connectRedis', moduleUrl, redisPort, key)
-    origin = await gateway.request('startRedisGateway', system.isChunked)
+    origin = await gateway.request('startRedisGateway', system.adapter)
   } else origin = await gateway.request('startGateway', await publisher.request('startProvider', key), system.adapter)
 
+  const url = `${origin}/${system.kind}/${key}`
   let count = 0
   const deliver = async (): Promise<void> => {
     await publisher.request('publish', ++count)
@@ -131,7 +136,7 @@ async function start(bench: Bench, system: System, viewers: number, redisPort: n
   }
   const sum = async (name: 'cpuUs' | 'heapBytes') => (await publisher.request(name)) + (await gateway.request(name))
   const heapWith = async (total: number): Promise<number> => {
-    await client.request('connect', `${origin}/${system.kind}/${key}`, total)
+    await client.request('connect', url, total)
     await deliver()
     return sum('heapBytes')
   }
@@ -144,7 +149,9 @@ async function start(bench: Bench, system: System, viewers: number, redisPort: n
     async connect() {
       await deliver()
       const before = await heapWith(FIRST_VIEWERS)
-      return ((await heapWith(viewers)) - before) / (viewers - FIRST_VIEWERS) / 1_000
+      const after = await heapWith(viewers)
+      if (!(await isChunked(url))) bench.miss(`${system.name} does not use chunked encoding`)
+      return (after - before) / (viewers - FIRST_VIEWERS) / 1_000
     },
     async runTurn() {
       const { turnDeliveries } = planOf(bench)
@@ -160,13 +167,21 @@ async function start(bench: Bench, system: System, viewers: number, redisPort: n
   }
 }
 
-/** Records each value with its ratio to the baseline of the same round, and checks the median ratio. */
+async function isChunked(url: string): Promise<boolean> {
+  const request = get(url, { headers: { accept: 'text/event-stream' } })
+  const [response] = (await once(request, 'response')) as [IncomingMessage]
+  response.destroy()
+  return response.headers['transfer-encoding'] === 'chunked'
+}
+
+/** Records each value with its ratio to Redis under the same server in the same round, and checks the median ratio. */
 function record(bench: Bench, table: string, metric: typeof CPU, rounds: readonly Map<System, number>[]): void {
   for (const system of SYSTEMS) {
     const cell = { table, row: system.name, better: 'lower' } as const
+    const redis = SYSTEMS.find(({ kind, adapter }) => kind === 'redis' && adapter === system.adapter)
     const ratios: number[] = []
     for (const round of rounds) {
-      const [value, baseline] = [round.get(system), round.get(BASELINE)]
+      const [value, baseline] = [round.get(system), redis && round.get(redis)]
       if (value === undefined) continue
       bench.record({ ...cell, column: metric.column, unit: metric.unit, value })
       if (baseline !== undefined) ratios.push(value / baseline)

@@ -26,9 +26,20 @@ it('the viewers suite measures shoal without redis-server, and says what is miss
   expect(suites[0]?.notes.join()).toContain('NOT MEASURED: install redis-server')
 })
 
-it('the viewers suite compares the CPU time and heap of every system with Redis', async ({ skip }) => {
+it('the viewers suite compares the CPU time and heap of every system with Redis under the same server', async ({
+  skip,
+}) => {
   if (spawnSync('redis-server', ['--version']).status !== 0) skip('needs redis-server')
   const { figures } = await run()
-  for (const ratio of ['CPU ratio', 'heap ratio'])
-    expect(figures.filter(({ column }) => column === ratio)).toHaveLength(6)
+  const measured = (row: string, column: string) =>
+    figures.find((figure) => figure.row === row && figure.column === column)!.values[0]!
+  for (const [column, ratio] of [
+    ['CPU per delivery', 'CPU ratio'],
+    ['heap per viewer', 'heap ratio'],
+  ] as const) {
+    const rows = figures.filter((figure) => figure.column === ratio).map(({ row }) => row)
+    expect(rows).toHaveLength(7)
+    for (const row of rows)
+      expect(measured(row, ratio)).toBeCloseTo(measured(row, column) / measured(row.replace(/^\w+/, 'Redis'), column))
+  }
 })
