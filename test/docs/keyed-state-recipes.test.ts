@@ -34,6 +34,27 @@ it('readers follow their keys through a join, a shutdown and a crash, and stop w
   await net.run(Promise.all([web.close(), ...readers]))
 })
 
+it('a reader backs off while its instance is at maxFeeds, and gets the state once a feed is free', async () => {
+  const reasons: string[] = []
+  const scope = { isRpcError, console: { info: (reason: string) => reasons.push(reason) } }
+  const follow = runRecipe('../reference/keyed-state', 'async function* follow', 'follow', scope)
+  const scene = new KeyedScene()
+  const { net } = scene
+  const web = await net.node()
+  await scene.startServer({ maxFeeds: 1 })
+  scene.write('lamp', ['bid'])
+  const otherFeed = web.stub(Lists).watch('vase')[Symbol.asyncIterator]()
+  await net.run(otherFeed.next())
+  const first = follow(web, () => web.stub(Lists).watch('lamp'))
+    .next()
+    .catch((error: unknown) => error)
+  await net.advance(20_000)
+  await net.run(otherFeed.return!())
+  expect(await net.run(first)).toEqual({ done: false, value: ['bid'] })
+  expect(reasons.length).toBeGreaterThan(1)
+  expect(reasons.length).toBeLessThan(12)
+})
+
 it.each([
   ['the queue is full', { maxQueued: 1, save: () => new Promise<never>(() => {}) }, 'try again', 429],
   ['the load fails', { load: down }, 'try again', 503],
