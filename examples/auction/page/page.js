@@ -60,8 +60,6 @@ async function poll(lot, card) {
 }
 
 function watch(lot, card) {
-  card.setAttribute('aria-current', 'page')
-  find('#lot').textContent = lot
   const feed = new EventSource(`lots/${lot}/feed`)
   // Each event has the whole lot, so the page misses nothing while it reconnects.
   feed.onmessage = ({ data }) => {
@@ -73,14 +71,13 @@ function watch(lot, card) {
     find('#connection').textContent = '● Live'
     price.placeholder = (view.bids.at(-1)?.price ?? 0) + 10
   }
-  // An EventSource stops reconnecting after an error status, such as a proxy's 502.
   feed.onerror = () => {
-    const isClosed = feed.readyState === EventSource.CLOSED
-    find('#connection').textContent = isClosed ? '✕ Disconnected. Reload the page.' : '○ Reconnecting…'
+    find('#connection').textContent = '○ Reconnecting…'
+    // An EventSource stops reconnecting after an error status, such as a proxy's 502, so the page opens a new one.
+    if (feed.readyState === EventSource.CLOSED) setTimeout(() => watch(lot, card), 2_000 + 3_000 * Math.random())
   }
   // A page in the back/forward cache must not keep its connection.
-  addEventListener('pagehide', () => feed.close())
-  addEventListener('pageshow', ({ persisted }) => persisted && location.reload())
+  window.onpagehide = () => feed.close()
 }
 
 /** After a network error or a 5xx status, the bid may have been saved. Sending it again with the same ID is safe. */
@@ -108,12 +105,16 @@ find('form').onsubmit = async (event) => {
   price.value = ''
 }
 
+addEventListener('pageshow', ({ persisted }) => persisted && location.reload())
+find('#lot').textContent = selected
 setInterval(showCountdowns, 250)
 for (const lot of lots) {
   const timer = find('main [role=timer]').cloneNode()
   const card = element('a', element('h2', lot), element('strong', '–'), timer, element('mark', '…'))
   card.href = `?${lot}`
   find('nav').append(card)
-  if (lot === selected) watch(lot, card)
-  else void poll(lot, card)
+  if (lot === selected) {
+    card.setAttribute('aria-current', 'page')
+    watch(lot, card)
+  } else void poll(lot, card)
 }

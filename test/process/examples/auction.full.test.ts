@@ -1,6 +1,5 @@
 /** Runs `examples/auction` with its embedded database, and in Chromium with a PostgreSQL server. */
 import { randomUUID } from 'node:crypto'
-import { createServer } from 'node:http'
 import { isDeepStrictEqual } from 'node:util'
 import { expect, it, onTestFinished } from 'vitest'
 import { type Bid, LOTS } from '../../../examples/auction/contract.js'
@@ -183,9 +182,5 @@ it.skipIf(POSTGRES_MISSING ?? Browser.isMissing())(
     expect(await auction.quit()).toBe(0)
     const connection = () => pages[0].texts('#connection')
     await expect.poll(connection, { timeout: 60_000 }).toEqual(['○ Reconnecting…'])
-    const proxy = createServer((_, response) => response.writeHead(502).end())
-    onTestFinished(() => proxy.close().closeAllConnections())
-    proxy.listen(Number(new URL(auction.url).port), '127.0.0.1')
-    await expect.poll(connection, { timeout: 60_000 }).toEqual(['✕ Disconnected. Reload the page.'])
   },
 )
