@@ -1,5 +1,5 @@
 /** Writes a reply to the response of a Node.js server. */
-import { type IncomingMessage, type OutgoingHttpHeaders, OutgoingMessage, type ServerResponse } from 'node:http'
+import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http'
 import { EVENTS } from '../responses/event-source.js'
 import type { Reply } from '../responses/replies.js'
 import type { Inbound } from './inbound.js'
@@ -70,28 +70,26 @@ export function writeFeedDirectly(
   mayBypass?: () => boolean,
 ): void {
   if (viewer === undefined || Object.hasOwn(response, 'write') || response.headersSent) return
+  // Only the source text reveals a library that has wrapped `write` on its prototype, or a runtime that imitates Node.js.
+  const nodeWrite = String(response.write).includes('write_(this,') ? response.write : undefined
   viewer.tryWrite = (chunk) => {
     const isReady = response.writableNeedDrain === false && !response.writableEnded && mayBypass?.() !== false
-    if (isReady && !tryWriteToSocket(response, chunk)) response.write(chunk)
-    return isReady
+    if (!isReady) return false
+    if (response.write !== nodeWrite || !tryWriteToSocket(response, chunk)) response.write(chunk)
+    return true
   }
   // After its feed has ended, an idle connection would delay `server.close()` until its keep-alive timeout.
   if (response.req?.httpVersion === '1.1' && headers['content-type']?.startsWith(EVENTS))
     response.setHeader('connection', 'close')
 }
 
-/**
- * The `write` of Node.js itself, or false if the runtime imitates Node.js. Only the source text reveals a library that
- * has wrapped the method before this module was loaded, and that library must see every chunk.
- */
-const NODE_WRITE = /\bwrite_\(this,/.test(`${OutgoingMessage.prototype.write}`) && OutgoingMessage.prototype.write
 /** Each item of a feed in chunked encoding. */
 const framed = new WeakMap<Uint8Array, Buffer>()
 
 /** `response.write` makes four writes of each chunk. This makes one, from a buffer that all viewers share. */
 function tryWriteToSocket(response: ServerResponse, chunk: Uint8Array): boolean {
   const { socket } = response // A pipelined response has no socket until its turn.
-  if (response.write !== NODE_WRITE || !response.chunkedEncoding || response.writableCorked > 0) return false
+  if (!response.chunkedEncoding || response.writableCorked > 0) return false
   // A full socket is left to `response.write`, so that the response emits `drain`.
   if (!socket?.writable || socket.writableNeedDrain) return false
   socket.write(framed.get(chunk) ?? frame(chunk))

@@ -343,24 +343,20 @@ describe('a shared feed whose handler does not notice that its key has moved', (
   const Prices = defineService('prices', { version: '1.0.0' }, { watch })
 
   /** The instance yields its name, and fails its feeds when the returned function is called. */
-  async function startInstance(name: string, weight = 1) {
+  async function startInstance(name: string) {
     const instance = await net.node({ name })
     let fail = (): void => {}
     const failed = new Promise<void>((resolve) => (fail = resolve))
-    await instance.provide(
-      Prices,
-      {
-        async *watch() {
-          yield name
-          await failed
-          throw unavailable()
-        },
+    const registration = await instance.provide(Prices, {
+      async *watch() {
+        yield name
+        await failed
+        throw unavailable()
       },
-      { weight },
-    )
+    })
     await net.settled()
     gateway = name === 'old' ? createGateway(node, [Prices]) : gateway
-    return { instance, fail }
+    return { instance, registration, fail }
   }
 
   /** Opens a feed for several keys on the old instance, starts the new instance, and returns a key of each. */
@@ -369,9 +365,9 @@ describe('a shared feed whose handler does not notice that its key has moved', (
     const ids = [...'12345678']
     const viewers = []
     for (const id of ids) viewers.push(await view(LINES, `/${id}`))
-    await startInstance('new')
+    const { registration } = await startInstance('new')
     const [stays, moves] = ['old', 'new'].map((name) => ids.find((key) => node.getNodes(Prices, { key })[0] === name))
-    return { old, stays, moves, early: viewers[ids.indexOf(moves as string)] }
+    return { old, registration, stays, moves, early: viewers[ids.indexOf(moves as string)] }
   }
 
   it('gives the new viewers of that key one new call', async () => {
@@ -397,13 +393,14 @@ describe('a shared feed whose handler does not notice that its key has moved', (
   })
 
   it('does not move its viewers to a call whose key has moved again', async () => {
-    const { old, moves, early } = await scaleUp()
+    const { old, registration, moves, early } = await scaleUp()
     await view(LINES, `/${moves}`)
-    await startInstance('newest', 100)
+    registration.setWeight(0)
+    await net.until(() => node.getNodes(Prices, { key: moves as string })[0] === 'old')
     old.fail()
     await advance(400)
     await advance()
-    expect(early?.text).toBe('"old"\n"newest"\n')
+    expect(early?.text).toBe('"old"\n"old"\n')
   })
 
   it('keeps one call if its affinity key is null', async () => {
