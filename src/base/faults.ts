@@ -63,3 +63,20 @@ export function createGuard(
   }
   return (work) => runGuarded(work, onError)
 }
+
+/** What `shoal doctor` may show of a fault of `shoal/keyed`. The text quotes no key, no row and no other error. */
+export interface KeyedSummary {
+  readonly kind: string
+  readonly text: string
+}
+
+/** A registered symbol, because the add-on may come from the other build (ESM or CJS) of this package. */
+const KEYED_SUMMARY = Symbol.for('shoal.keyed-summary')
+
+export function withKeyedSummary(fault: Error, summary: KeyedSummary): Error {
+  return Object.defineProperty(fault, KEYED_SUMMARY, { value: summary })
+}
+
+export function keyedSummaryOf(fault: Error): KeyedSummary | undefined {
+  return Reflect.get(fault, KEYED_SUMMARY)
+}

@@ -38,11 +38,11 @@ export class AlarmRunner<State> {
     const { name, node, monitor, table, attempts } = this.#options
     // The sleep keeps a backlog in a synchronous store from blocking the event loop.
     const isOpen = await node.clock.sleep(0)
-    if (!isOpen) return 'done'
-    if (!table.isOwner(task.key)) return 'done'
+    if (!isOpen) return 'skipped'
+    if (!table.isOwner(task.key)) return 'skipped'
     const alarm = { key: task.key, name }
     const lock = `${idOf(alarm)}\0${monitor.service}`
-    if (this.#locks.has(lock)) return 'done'
+    if (this.#locks.has(lock)) return 'skipped'
 
     this.#locks.add(lock)
     try {

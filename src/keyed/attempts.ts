@@ -6,7 +6,7 @@ import { fnv1a } from '../base/fnv.js'
 import { seededRandom } from '../base/random.js'
 import type { NodeClock } from '../index.js'
 import { AttemptQueue } from './attempt-queue.js'
-import { LateAlarms } from './late-alarms.js'
+import type { LateAlarms } from './late-alarms.js'
 import type { Monitor } from './monitor.js'
 import { type AlarmId, type AttemptRecord, type AttemptStore, idOf } from './store.js'
 
@@ -27,7 +27,6 @@ interface Delay extends AttemptRecord {
 }
 
 export class Attempts {
-  readonly late: LateAlarms = new LateAlarms()
   readonly #clock: NodeClock
   readonly #monitor: Monitor
   readonly #queue: AttemptQueue
@@ -67,14 +66,13 @@ export class Attempts {
 
   /** A save has removed the alarm, or has moved it into the future. */
   handleNotDue(alarm: AlarmId): void {
-    this.late.handleNotDue(alarm)
     if (this.#delays.delete(idOf(alarm))) this.#queue.end(alarm)
     this.#end(alarm)
   }
 
-  handleScanEnd(): void {
-    this.late.handleScanEnd()
-    for (const [id, delay] of this.#delays) if (!this.late.has(delay)) this.#delays.delete(id)
+  /** Forgets the delays of the alarms that the scan has not listed. */
+  handleScanEnd(late: LateAlarms): void {
+    for (const [id, delay] of this.#delays) if (!late.has(delay)) this.#delays.delete(id)
   }
 
   /** Removes this node's records, including those of running calls, because a shutdown is not a crash. */
@@ -94,7 +92,7 @@ export class Attempts {
     const firstReadAt = known?.count === count ? known.firstReadAt : now
     this.#delays.set(idOf(record), { ...record, firstReadAt, lastReadAt: now })
     if (count < REPORTED_COUNT) return
-    const what = `the alarm '${name}' is delayed, because ${count} attempts in a row have not finished; check whether its handler crashes the process`
+    const what = `the alarm '${name}' is delayed, because at least ${REPORTED_COUNT} attempts in a row have not finished; check whether its handler crashes the process`
     this.#monitor.report('alarm-failed', what, new Error(`the key is ${JSON.stringify(key)}`))
   }
 

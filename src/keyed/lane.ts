@@ -2,6 +2,7 @@
 import { inIsolatedContext } from '../base/async-context.js'
 import { LinkedList } from '../base/linked-list.js'
 import type { NodeClock } from '../index.js'
+import { FailingAlarms } from './failing-alarms.js'
 
 /** A key that finds its queue full stays in the store for a later poll. Keys that have run are always queued. */
 const QUEUE_MAX = 5_000
@@ -14,18 +15,21 @@ const RERUN_MS = 100
 export const RUN_MS_MAX = 30_000
 
 /**
- * - `done`: this node has nothing more to do.
+ * - `done`: the handler has run, and the alarm is not due any more.
+ * - `skipped`: this node must not run the alarm, for example because its key has moved.
  * - `again`: the state has changed, and the alarm is still due.
  * - `delayed`: the handler has not run, because earlier attempts may have crashed their processes.
  * - `failed`: the handler has thrown, or has made no progress.
  * - `not-due`: a poll has listed an alarm that is not due in the state. This repeats if SQL has changed the state.
  */
-export type Outcome = 'done' | 'again' | 'delayed' | 'failed' | 'not-due'
+export type Outcome = 'done' | 'skipped' | 'again' | 'delayed' | 'failed' | 'not-due'
 
 export interface Task {
   readonly key: string
   /** Whether the alarm may have run in another process, and this process has not survived an attempt yet. */
   isLate: boolean
+  /** The monotonic time at which an alarm that is not late became due. Its first attempt clears this field. */
+  dueAt: number | undefined
   /** The number of consecutive attempts that have ended in a backoff. */
   failures: number
   /** Set unless the task is queued or runs. The first poll after `until` queues the task again. */
@@ -47,6 +51,7 @@ interface LaneOptions {
 }
 
 export class Lane {
+  readonly failing: FailingAlarms
   readonly #options: LaneOptions
   readonly #tasks = new Map<string, Task>()
   readonly #running = new Set<Task>()
@@ -60,6 +65,7 @@ export class Lane {
 
   constructor(options: LaneOptions) {
     this.#options = options
+    this.failing = new FailingAlarms(options.clock, options.isOwner)
   }
 
   get isBusy(): boolean {
@@ -67,10 +73,10 @@ export class Lane {
   }
 
   /** A poll has listed the alarm of this key as due. */
-  handleDue(key: string): void {
+  handleDue(key: string, dueForMs: number = 0): void {
     const task = this.#tasks.get(key)
     if (task === undefined) {
-      this.#addTask(key, this.#polled, this.#polled.size - this.#requeued.size)
+      this.#addTask(key, dueForMs, this.#polled, this.#polled.size - this.#requeued.size)
       return
     }
     task.seenAt = this.#options.clock.now()
@@ -82,19 +88,19 @@ export class Lane {
   /** Polls have read all due rows since `startedAt`, so the alarms that they have not listed were removed or moved. */
   handleScanEnd(startedAt: number): void {
     for (const task of this.#tasks.values())
-      if (task.pause !== undefined && task.seenAt < startedAt) this.#tasks.delete(task.key)
+      if (task.pause !== undefined && task.seenAt < startedAt) this.#removeTask(task.key)
   }
 
   /** Starts an alarm that a save has made due. An alarm that was already due keeps its backoff. */
-  handleSave(key: string, isDue: boolean): void {
+  handleSave(key: string, isDue: boolean, dueForMs: number = 0): void {
     const task = this.#tasks.get(key)
     if (task !== undefined) {
       task.hasFailedSave = false
       task.seenAt = this.#options.clock.now()
       if (task.pause === undefined || (isDue && task.pause.after !== 'not-due')) return
-      this.#tasks.delete(key)
+      this.#removeTask(key)
     }
-    if (isDue) this.#addTask(key, this.#saved, this.#saved.size)
+    if (isDue) this.#addTask(key, dueForMs, this.#saved, this.#saved.size)
   }
 
   handleFailedSave(key: string): void {
@@ -102,12 +108,19 @@ export class Lane {
     if (task !== undefined) task.hasFailedSave = true
   }
 
-  #addTask(key: string, queue: LinkedList<Task>, waiting: number): void {
-    const { clock, isOwner, isLate } = this.#options
+  #addTask(key: string, dueForMs: number, queue: LinkedList<Task>, waiting: number): void {
+    const { clock, isOwner } = this.#options
     if (waiting >= QUEUE_MAX || this.#tasks.size >= KEYS_MAX || !isOwner(key)) return
-    const task: Task = { key, isLate: isLate(key), failures: 0, seenAt: clock.now(), hasFailedSave: false }
+    const isLate = this.#options.isLate(key)
+    const dueAt = isLate ? undefined : clock.now() - dueForMs
+    const task: Task = { key, isLate, dueAt, failures: 0, seenAt: clock.now(), hasFailedSave: false }
     this.#tasks.set(key, task)
     this.#enqueue(task, queue)
+  }
+
+  #removeTask(key: string): void {
+    this.#tasks.delete(key)
+    this.failing.forget(key)
   }
 
   #enqueue(task: Task, queue: LinkedList<Task>): void {
@@ -147,7 +160,8 @@ export class Lane {
     void this.#limitTime(task, call, timer.signal)
     const outcome = await this.#options.attempt(task, call.signal)
     timer.abort(outcome) // Without a reason, `abort` would create an error with a stack trace.
-    if (outcome === 'done' || this.#tasks.size > BACKOFFS_MAX) this.#tasks.delete(task.key)
+    this.#count(task, outcome)
+    if (outcome === 'done' || outcome === 'skipped' || this.#tasks.size > BACKOFFS_MAX) this.#removeTask(task.key)
     else this.#pause(task, outcome)
     this.#freeSlot(task)
   }
@@ -158,8 +172,16 @@ export class Lane {
     if (finished.aborted) return
     call.abort(new Error(hasElapsed ? `the handler of the alarm has run for ${RUN_MS_MAX} ms` : 'the node has closed'))
     if (!hasElapsed) return
+    this.#count(task, 'failed')
     this.#options.onTimeout()
     this.#freeSlot(task)
+  }
+
+  /** The other outcomes have not called the handler, so they are neither a success nor a failure. */
+  #count(task: Task, outcome: Outcome): void {
+    if (outcome === 'done' || outcome === 'again') this.failing.handleSuccess()
+    else if (outcome === 'failed' && task.dueAt !== undefined) this.failing.handleFailure(task.key, task.dueAt)
+    task.dueAt = undefined
   }
 
   #pause(task: Task, after: Outcome): void {

@@ -1,11 +1,14 @@
 /** The metrics and faults of the keyed state of one service on one node. Like the errors, they never name a key. */
 import { tryOrUndefined } from '../base/errors.js'
-import { createFault, FaultLimiter } from '../base/faults.js'
+import { createFault, FaultLimiter, withKeyedSummary } from '../base/faults.js'
+import { splitBy } from '../base/group-by.js'
 import type { Metric, ShoalNode } from '../index.js'
+import type { FailingAlarms } from './failing-alarms.js'
 import type { Backlog } from './scan.js'
 
 export type Operation = 'load' | 'save' | 'due' | 'purge' | 'attempts'
-type Reason = 'store-failed' | 'store-slow' | 'newer-shape' | 'alarm-failed' | 'alarm-overdue'
+/** These are the reasons of the faults, except that an invalid row also has the reason `store-failed`. */
+type Kind = 'invalid-row' | 'store-failed' | 'store-slow' | 'newer-shape' | 'alarm-failed' | 'alarm-overdue'
 type ReadBacklogs = () => Iterable<readonly [name: string, backlog: Backlog]>
 
 /** A number of queries with their total time, or a number of due alarms with the age of the oldest. */
@@ -38,6 +41,7 @@ export class Monitor {
   readonly #faults: FaultLimiter
   readonly #queries = new Map<string, Series>()
   readonly #backlogs: ReadBacklogs[] = []
+  readonly #failing: (readonly [name: string, failing: FailingAlarms])[] = []
 
   constructor(node: ShoalNode, service: string) {
     this.#node = node
@@ -57,6 +61,10 @@ export class Monitor {
     this.#backlogs.push(read)
   }
 
+  addFailing(name: string, failing: FailingAlarms): void {
+    this.#failing.push([name, failing])
+  }
+
   queries(): Series[] {
     return [...this.#queries.values()]
   }
@@ -73,14 +81,23 @@ export class Monitor {
     return [...byName.values()]
   }
 
+  failingAlarms(): Series[] {
+    return splitBy(this.#failing, ([name]) => name).map((group) => ({
+      ...this.#newSeries({ 'shoal.alarm': group[0][0] }),
+      count: Math.max(...group.map(([, failing]) => failing.count())),
+    }))
+  }
+
   /** The text of another error can contain a key, so the message does not quote `cause`. */
-  report(reason: Reason, what: string, cause?: unknown): void {
+  report(kind: Kind, what: string, cause?: unknown): void {
     const count = this.#faults.add(what)
     if (count === undefined) return
     const hint = cause === undefined ? '' : "; see the fault's cause"
     const repeats = count > 1 ? ` (${count} times since the last report)` : ''
-    const message = `keyed state of '${this.service}': ${what}${hint}${repeats}`
-    this.#node.report(createFault('SERVICE_FAILED', reason, message, cause))
+    const text = `keyed state of '${this.service}': ${what}${hint}`
+    const fault = createFault('SERVICE_FAILED', kind === 'invalid-row' ? 'store-failed' : kind, text + repeats, cause)
+    // An overdue alarm can have any name that a row holds, such as the address of a user.
+    this.#node.report(kind === 'alarm-overdue' ? fault : withKeyedSummary(fault, { kind, text }))
   }
 
   #newSeries(attributes: Record<string, string>): Series {
@@ -89,7 +106,7 @@ export class Monitor {
 }
 
 function metricsOf(monitors: ReadonlyMap<string, Monitor>): Metric[] {
-  const reader = (list: 'queries' | 'dueAlarms', field: 'count' | 'seconds') => () =>
+  const reader = (list: 'queries' | 'dueAlarms' | 'failingAlarms', field: 'count' | 'seconds') => () =>
     [...monitors.values()]
       .flatMap((monitor) => monitor[list]())
       .map((series) => ({ value: series[field], attributes: series.attributes }))
@@ -119,6 +136,13 @@ function metricsOf(monitors: ReadonlyMap<string, Monitor>): Metric[] {
       unit: 's',
       about: 'Time for which the oldest due alarm has been due.',
       read: reader('dueAlarms', 'seconds'),
+    },
+    {
+      name: 'shoal.keyed.failing',
+      kind: 'gauge',
+      about:
+        'New alarms that have failed on this node since their handler last succeeded, once one of them is overdue.',
+      read: reader('failingAlarms', 'count'),
     },
   ]
 }

@@ -2,7 +2,7 @@
 import type { NodeClock } from '../index.js'
 import type { DueRow } from './store.js'
 
-const OVERDUE_MS = 60_000
+export const OVERDUE_MS = 60_000
 /** The age of further alarms with the time 0 is not measured. */
 const TRACKED_MAX = 100_000
 /** The names without a handler share one backlog, because a store can hold any number of such names. */

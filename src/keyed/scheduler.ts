@@ -6,10 +6,11 @@ import { inIsolatedContext } from '../base/async-context.js'
 import { describe } from '../base/names.js'
 import type { Contract, ShoalNode } from '../index.js'
 import { AlarmRunner } from './alarm-runner.js'
-import { type AlarmHandler, isAlarmDue } from './alarms.js'
+import { type AlarmHandler, alarmsOf, isAlarmDue } from './alarms.js'
 import { Attempts } from './attempts.js'
 import type { EntryTable } from './entry-table.js'
 import { Lane, RUN_MS_MAX } from './lane.js'
+import { LateAlarms } from './late-alarms.js'
 import type { Monitor } from './monitor.js'
 import type { KeyedStoreOptions } from './options.js'
 import type { SaveOutcome } from './rows.js'
@@ -35,6 +36,7 @@ interface SchedulerParts<State> {
 export class Scheduler<State> {
   readonly #parts: SchedulerParts<State>
   readonly #lanes = new Map<string, Lane>()
+  readonly #late = new LateAlarms()
   readonly #attempts: Attempts | undefined
   #unfinishedScan: Scan | undefined
   #latestScan: Scan | undefined
@@ -66,26 +68,29 @@ export class Scheduler<State> {
         continue
       }
       const now = this.#parts.node.clock.wallTime()
-      const isDue = isAlarmDue(outcome.row.state, name, now)
-      if (!isDue) this.#attempts?.handleNotDue({ key, name })
-      else if (isAlarmDue(found, name, now)) this.#attempts?.late.handleFoundDue({ key, name })
-      lane.handleSave(key, isDue)
+      const time = alarmsOf(outcome.row.state)[name] ?? Number.POSITIVE_INFINITY
+      if (time > now) {
+        this.#late.handleNotDue({ key, name })
+        this.#attempts?.handleNotDue({ key, name })
+      } else if (isAlarmDue(found, name, now)) this.#late.handleFoundDue({ key, name })
+      lane.handleSave(key, time <= now, ageOf(time, now))
     }
   }
 
   #createLane(name: string, handler: AlarmHandler<State>, concurrency: number): Lane {
     const { node, monitor, table } = this.#parts
-    const attempts = this.#attempts
-    const runner = new AlarmRunner({ name, handler, node, monitor, table, attempts })
+    const runner = new AlarmRunner({ name, handler, node, monitor, table, attempts: this.#attempts })
     const hangs = `the alarm '${name}' was aborted after ${RUN_MS_MAX} ms; pass its signal to the work that hangs`
-    return new Lane({
+    const lane = new Lane({
       clock: node.clock,
       concurrency,
       isOwner: (key) => table.isOwner(key),
-      isLate: (key) => attempts?.late.has({ key, name }) ?? false,
+      isLate: (key) => this.#late.has({ key, name }),
       attempt: (task, signal) => runner.attempt(task, signal),
       onTimeout: () => monitor.report('alarm-failed', hangs),
     })
+    monitor.addFailing(name, lane.failing)
+    return lane
   }
 
   async #run(): Promise<void> {
@@ -116,8 +121,8 @@ export class Scheduler<State> {
   #handleRow(row: DueRow, now: number, scan: Scan): void {
     for (const [name, time] of Object.entries(this.#parts.rows.timesOf(row))) {
       if (time > now) continue
-      this.#lanes.get(name)?.handleDue(row.key)
-      this.#attempts?.late.handleListed({ key: row.key, name })
+      this.#lanes.get(name)?.handleDue(row.key, ageOf(time, now))
+      this.#late.handleListed({ key: row.key, name })
       scan.add({ key: row.key, name, time })
     }
   }
@@ -125,7 +130,8 @@ export class Scheduler<State> {
   #finish(scan: Scan): void {
     this.#unfinishedScan = undefined
     this.#latestScan = scan
-    this.#attempts?.handleScanEnd()
+    this.#late.handleScanEnd()
+    this.#attempts?.handleScanEnd(this.#late)
     for (const lane of this.#lanes.values()) lane.handleScanEnd(scan.startedAt)
     for (const { overdue } of scan.backlogs.values()) {
       if (overdue === undefined) continue
@@ -153,4 +159,9 @@ export class Scheduler<State> {
     const { node, service } = this.#parts
     return node.getNodes(service).includes(node.name)
   }
+}
+
+/** Returns how long an alarm has been due. The time 0 means at once, so such an alarm has no age when it is first seen. */
+function ageOf(time: number, wallTime: number): number {
+  return time === 0 ? 0 : wallTime - time
 }

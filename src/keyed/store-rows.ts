@@ -69,7 +69,7 @@ export class StoreRows<State> implements Rows<State, string | number> {
     try {
       return checkedTimes(JSON.parse(alarms ?? ''))
     } catch (cause) {
-      this.#monitor.report('store-failed', 'the alarms of a row are invalid; change alarms only with update', cause)
+      this.#monitor.report('invalid-row', 'the alarms of a row are invalid; change alarms only with update', cause)
       return {}
     }
   }
@@ -98,12 +98,12 @@ export class StoreRows<State> implements Rows<State, string | number> {
       return this.accept(state as State, undefined, shape === latest) // A migration can return the program's objects.
     } catch (cause) {
       const what = `could not be parsed or migrated from shape ${shape}; correct the row or the migration`
-      return this.#unreadable('store-failed', what, cause)
+      return this.#unreadable('invalid-row', what, cause)
     }
   }
 
-  #unreadable(reason: 'newer-shape' | 'store-failed', what: string, cause?: unknown): Unreadable {
-    this.#monitor.report(reason, `a row ${what}`, cause)
+  #unreadable(kind: 'newer-shape' | 'invalid-row', what: string, cause?: unknown): Unreadable {
+    this.#monitor.report(kind, `a row ${what}`, cause)
     return new Unreadable(withoutStack(keyFailure(this.#monitor.service, 'UNAVAILABLE', what, cause)))
   }
 

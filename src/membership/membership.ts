@@ -208,6 +208,11 @@ export class Membership {
     return this.#driver.onPacket(listener)
   }
 
+  /** @internal Calls the listener with the minimum length of each pause of the event loop that delays a gossip timer. */
+  onPause(listener: (ms: number) => void): void {
+    this.#driver.onPause(listener)
+  }
+
   /** Returns whether another address claims this node's name, or claimed it recently. */
   nameContest(): NameConflictState {
     return this.#swim.nameContest(this.#clock.monotonicMs())

@@ -13,10 +13,14 @@ import type { Notice } from './core/effects.js'
 
 /** Other members begin to suspect a process whose event loop is blocked for longer than this. */
 const STALLED_MS = 1_000
+/** A timer that is this late may be the end of a pause of `STALLED_MS`, which is worth a note but not a fault. */
+const PAUSE_MS = 500
 /** A machine can also fall asleep while code is running, which is the likely cause of a pause as long as this. */
 const SUSPENDED_MS = 600_000
 
 export class StallReporter {
+  /** Receives the minimum length of each pause, including those that are too short for a notice. */
+  onPause: ((ms: number) => void) | undefined
   readonly #report: (notice: Notice) => void
   readonly #loopIdleMs: () => number
   /** The clock minus the idle time at the previous timer. This difference grows only while the event loop is active. */
@@ -40,7 +44,9 @@ export class StallReporter {
     const activeBeforeMs = this.#activeMs
     this.#activeMs = now - this.#loopIdleMs()
     const lateMs = now - dueAt
-    this.#handlePause(lateMs, this.#activeMs - activeBeforeMs < lateMs / 2)
+    const wasIdle = this.#activeMs - activeBeforeMs < lateMs / 2
+    if (lateMs >= PAUSE_MS && !wasIdle) this.onPause?.(lateMs)
+    this.#handlePause(lateMs, wasIdle)
   }
 
   handleSlowTurn(delayMs: number): void {

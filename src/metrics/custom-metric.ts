@@ -39,11 +39,7 @@ const RULES: Rules<Metric> = {
  * Validates a metric and wraps it as an instrument. Throws INVALID_ARGUMENT. If `read` fails later, the error goes to
  * `onFault` and the metric has no samples in that collection.
  */
-export function instrumentOf(
-  metric: Metric,
-  others: readonly Instrument[],
-  onFault: (error: unknown) => void,
-): Instrument {
+export function instrumentOf(metric: Metric, others: readonly Instrument[], onFault: (error: unknown) => void): Metric {
   checkOptions('measure', metric, RULES)
   for (const name of ['name', 'kind', 'about', 'read'] as const) checkValue(name, metric[name], RULES[name])
   if (others.some((other) => fullPrometheusName(other) === fullPrometheusName(metric)))

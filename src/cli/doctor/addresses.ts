@@ -5,7 +5,7 @@ import { splitPortRange } from '../../base/port-range.js'
 import { isLive } from '../../client/live-member.js'
 import type { Member } from '../../membership/index.js'
 import { passed } from './coverage.js'
-import { type Finding, type Problem, quoteNames, toFindings } from './finding.js'
+import { type Finding, formatSpan, type Problem, quoteNames, toFindings } from './finding.js'
 import { noDescriptorsMessage } from './processes.js'
 import { answerOf, isClosedEarly, lacksDescriptors, type Probe, type Snapshot } from './snapshot.js'
 
@@ -14,6 +14,9 @@ const LOCAL_NETWORK_PERMISSION =
   'allow it in System Settings > Privacy & Security > Local Network, and restart it'
 
 const NETWORK_FIX = "set 'bind' on every node to the network that the nodes share, as in 10.0.0.0/16:7946"
+
+/** The reasons that mean that no process has accepted the connection. */
+const NO_PROCESS: readonly Probe['reason'][] = ['ECONNREFUSED', 'connect-timeout', 'ETIMEDOUT', 'EHOSTUNREACH']
 
 function unreachableCause(at: string): string {
   return `${at} is unreachable over TCP: check that the machine is running, and allow TCP and UDP to this port in firewalls`
@@ -64,10 +67,23 @@ function isSparePort({ seed, reason }: Probe, probes: readonly Probe[]): boolean
   return probes.some((other) => other.seed === seed && other.reason !== 'ECONNREFUSED')
 }
 
-export function seedFindings({ probes }: Snapshot, cluster: string): Finding[] {
+/** A seed that has just left is a part of a rolling restart. It fails the check again if it stays away for a minute. */
+function restartNote({ address, reason }: Probe, { members, reports }: Snapshot): Problem | undefined {
+  const there = [...members.values()].filter((member) => member.address === address)
+  if (!NO_PROCESS.includes(reason) || there.some(({ state }) => state !== 'left')) return undefined
+  const leaves = reports.flatMap(({ report }) => report.leaves ?? [])
+  const leave = leaves.find(({ node }) => there.some(({ name }) => name === node))
+  if (leave === undefined) return undefined
+  return { text: `'${leave.node}' at ${address} left gracefully ${formatSpan(leave.agoMs)} ago`, remark: true }
+}
+
+export function seedFindings(snapshot: Snapshot, cluster: string): Finding[] {
+  const { probes } = snapshot
   const problems = probes.flatMap((probe) => {
     const { seed, address, error } = probe
     if (seed === undefined || error === undefined || isSparePort(probe, probes)) return []
+    const note = restartNote(probe, snapshot)
+    if (note !== undefined) return [note]
     const cause = lacksDescriptors(probe) ? noDescriptorsMessage(`the node at ${address}`) : causeOf(probe, cluster)
     // Some servers wait for the end of a line or a header, which a gossip request does not contain.
     const hint = probe.reason === 'no-reply' ? ', or this is not a gossip port' : ''

@@ -6,6 +6,7 @@ import type { Instance } from '../../registry/index.js'
 import { createSuggest, type Suggest } from '../suggestion.js'
 import { accessFindings } from './access.js'
 import { addressFindings, seedFindings } from './addresses.js'
+import { alarmFindings } from './alarms.js'
 import { callFindings } from './calls.js'
 import { deathFindings } from './deaths.js'
 import { defaultsFindings } from './defaults.js'
@@ -39,6 +40,7 @@ export function diagnose(
     ...serviceFindings(snapshot, lost, suggest),
     ...groupFindings(snapshot),
     ...callFindings(snapshot),
+    ...alarmFindings(snapshot),
     ...latencyFindings(snapshot),
     ...accessFindings(snapshot),
     ...defaultsFindings(snapshot),

@@ -1,5 +1,6 @@
 /** The `faults` check of `doctor` repeats what the nodes have noticed themselves. It reports only notes. */
 import { splitBy } from '../../base/group-by.js'
+import type { NodeReport } from '../../node/diagnostics/report.js'
 import { type Finding, formatSpan, quoteNames, toFindings } from './finding.js'
 import { type Probe, reportOf, type Snapshot } from './snapshot.js'
 
@@ -16,13 +17,25 @@ export function hasReportedOtherKeys(probe: Probe): boolean {
 
 export function faultFindings({ reports }: Snapshot): Finding[] {
   const faults = reports
-    .flatMap(({ name, report }) => report.faults?.map((each) => ({ ...each, name })) ?? [])
+    .flatMap(({ name, report }) => faultsOf(report).map((each) => ({ ...each, name })))
     .filter(({ code }) => !COVERED_CODES.has(code))
     .sort((a, b) => a.agoMs - b.agoMs)
-  const notes = splitBy(faults, ({ code }) => code).map((group) => {
+  const notes = splitBy(faults, ({ topic }) => topic).map((group) => {
     const [{ code, text, agoMs }] = group
     const reported = `${quoteNames(group.map(({ name }) => name))} reported ${code}, most recently ${formatSpan(agoMs)} ago`
     return { text: `${reported}: ${text || 'see the log'}`, remark: true }
   })
   return toFindings('faults', notes, undefined)
+}
+
+/** Faults with the same `topic` share a note. A fault of keyed state replaces the entry that has only its reason. */
+function faultsOf({
+  faults = [],
+  keyedFaults = [],
+}: NodeReport): { code: string; text: string; agoMs: number; topic: string }[] {
+  const others = faults.filter(({ text }) => !keyedFaults.some(({ reason }) => reason === text))
+  return [
+    ...others.map((fault) => ({ ...fault, topic: fault.code })),
+    ...keyedFaults.map(({ text, agoMs }) => ({ code: 'SERVICE_FAILED', text, agoMs, topic: text })),
+  ]
 }

@@ -13,6 +13,7 @@ export type Check =
   | 'services'
   | 'groups'
   | 'calls'
+  | 'alarms'
   | 'latency'
   | 'certificates'
   | 'access'

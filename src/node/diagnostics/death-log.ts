@@ -1,7 +1,7 @@
 /**
  * Records which members have died and which instances have stopped, with the time and the previous count. Gossip does
- * not carry this history, so `shoal doctor` reads it from the nodes. The fields of `Death`, `Crash` and
- * `LostInstance` are part of the wire protocol.
+ * not carry this history, so `shoal doctor` reads it from the nodes. The fields of `Death`, `Crash`,
+ * `Leave` and `LostInstance` are part of the wire protocol.
  */
 
 import { BoundedMap } from '../../base/bounded-map.js'
@@ -33,6 +33,9 @@ export interface Death {
 /** A process that was declared dead, or was restarted without leaving, `upMs` after it had started. */
 export type Crash = Pick<Death, 'node' | 'bootId' | 'agoMs'> & { readonly upMs: number }
 
+/** A member that has left gracefully. */
+export type Leave = Pick<Death, 'node' | 'agoMs'>
+
 export interface LostInstance {
   readonly service: string
   readonly node: string
@@ -55,6 +58,7 @@ export class DeathLog {
   readonly #sources: DeathLogSources
   readonly #deaths = new BoundedMap<string, Stored<Death>>(ENTRIES_MAX)
   readonly #crashes = new BoundedMap<string, Stored<Crash>>(ENTRIES_MAX)
+  readonly #leaves = new BoundedMap<string, Stored<Leave>>(ENTRIES_MAX)
   /** The boot ID of each live member, which reveals a restart that is faster than the failure detector. */
   readonly #bootIds = new Map<string, string>()
   readonly #instances = new BoundedMap<string, Stored<LostInstance>>(ENTRIES_MAX)
@@ -78,6 +82,7 @@ export class DeathLog {
     if (type === 'reap' || (state !== 'dead' && this.#deaths.get(node)?.bootId === bootId)) this.#deaths.delete(node)
     if (type === 'join') this.#recordStart(node, '', timeOfBootId(bootId))
     if (type === 'leave') this.#starts.delete(node)
+    if (type === 'leave') this.#leaves.set(node, { node, at: this.#sources.clock.monotonicMs() })
     if (type !== 'dead') return
     const others = this.#sources.membership.members().filter(({ state }) => state === 'alive' || state === 'suspect')
     const before = this.#countBefore(others.length, '', node)
@@ -107,6 +112,13 @@ export class DeathLog {
     const now = this.#sources.clock.monotonicMs()
     const recent = [...this.#crashes.values()].filter(({ at }) => now - at < RECENT_MS)
     return recent.map(({ at, ...crash }) => ({ ...crash, agoMs: now - at }))
+  }
+
+  /** Returns the members that have left in the last minute. */
+  leaves(): Leave[] {
+    const now = this.#sources.clock.monotonicMs()
+    const leaves = Array.from(this.#leaves.values(), ({ node, at }) => ({ node, agoMs: now - at }))
+    return leaves.filter(({ agoMs }) => agoMs < MINUTE_MS)
   }
 
   /** Returns the instances that died with their node, and all other instances that stopped in the last minute. */
