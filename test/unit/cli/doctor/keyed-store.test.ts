@@ -90,3 +90,14 @@ it('doctor does not blame the store for a slow service on another node', async (
   await net.advance(3_000)
   expect(await check()).toContainEqual(expect.stringMatching(/^'reports.build' takes .*: check its handler/))
 })
+
+it('doctor does not blame the store for a slow service beside a row that cannot be parsed', async () => {
+  await using net = createTestNetwork()
+  const { shop, addSlowService, check } = await startShop(net)
+  await addSlowService(shop)
+  const store = { ...memoryStore(), load: () => ({ json: '{"cut', version: 1, shape: 0 }) }
+  const wallets = keyedState(shop, defineService('wallets', { version: '1.0.0' }, {}), { store })
+  await expect(net.run(wallets.get('a'))).rejects.toThrow('could not be parsed')
+  await net.advance(3_000)
+  expect(await check()).toEqual([expect.stringMatching(/^'reports.build' takes .*: check its handler/)])
+})
