@@ -3,10 +3,11 @@
  * and its listener exist only while it has keys, so a `keyedState` needs no closing.
  */
 import { inIsolatedContext } from '../base/async-context.js'
+import { BoundedMap } from '../base/bounded-map.js'
 import { LinkedList, type ListNode } from '../base/linked-list.js'
 import type { Contract, ShoalNode } from '../index.js'
 import { Entry, type EntryContext } from './entry.js'
-import { closedError, feedLimitError, keyFailure } from './errors.js'
+import { closedError, feedLimitError, keepsMovingError, keyFailure, movedError } from './errors.js'
 import type { Change } from './update.js'
 
 const TICK_MS = 250
@@ -16,6 +17,9 @@ const UNUSED_MS = 60_000
 const TURN_MAX = { keys: 100, instances: 5_000 } as const
 /** How many watched keys are reloaded together. A save that shares their pool queues behind one group. */
 const RELOAD_GROUP = 50
+/** A deploy takes a key from a node only once, so a second departure within this time shows an unstable instance. */
+const REPEATED_DEPARTURE_MS = 300_000
+const DEPARTURES_MAX = 10_000
 
 interface Slot<State, Key extends string | number> {
   readonly entry: Entry<State, Key>
@@ -34,6 +38,8 @@ export class EntryTable<State, Key extends string | number> {
   readonly #inUse = new LinkedList<Slot<State, Key>>()
   /** The least recently used key comes first. */
   readonly #unused = new LinkedList<Slot<State, Key>>()
+  /** When each watched key last left this node. The time outlives the key's entry. */
+  readonly #departures = new BoundedMap<string, number>(DEPARTURES_MAX)
   #phase: 'empty' | 'running' | 'closed' = 'empty'
   /** The nodes and weights of the instances at the latest `service` event. */
   #instances: string | undefined
@@ -183,6 +189,14 @@ export class EntryTable<State, Key extends string | number> {
     if (!this.#isRouting) void inIsolatedContext(() => this.#routeKeys())
   }
 
+  /** Records that a watched key leaves this node, and returns the error for its feeds. */
+  readonly #recordDeparture = (key: Key): Error => {
+    const [now, previous] = [this.#node.clock.now(), this.#departures.get(String(key))]
+    this.#departures.set(String(key), now)
+    const isRepeated = previous !== undefined && now - previous < REPEATED_DEPARTURE_MS
+    return isRepeated ? keepsMovingError(this.#service.name) : movedError(this.#service.name)
+  }
+
   /** Checks the owner of every key, and starts again if the instances have changed in the meantime. */
   async #routeKeys(): Promise<void> {
     this.#isRouting = true
@@ -192,7 +206,7 @@ export class EntryTable<State, Key extends string | number> {
       const keysPerTurn = Math.min(TURN_MAX.keys, Math.ceil(TURN_MAX.instances / instances))
       for (const [index, name] of [...this.#slots.keys()].entries()) {
         const entry = this.#slots.get(name)?.value.entry
-        entry?.handleRouting(this.isOwner(entry.key))
+        entry?.handleRouting(this.isOwner(entry.key), this.#recordDeparture)
         if ((index + 1) % keysPerTurn === 0) await this.#node.clock.sleep(0)
       }
     }

@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { inIsolatedContext } from '../base/async-context.js'
 import { asError, invalidInput } from '../base/errors.js'
 import type { NodeClock } from '../index.js'
-import { closedError, keyFailure, movedError } from './errors.js'
+import { closedError, keyFailure } from './errors.js'
 import type { Limits } from './options.js'
 import { type Row, type Rows, readable, type SaveOutcome, Unreadable } from './rows.js'
 import { type Change, type Moment, Update, type Waiter } from './update.js'
@@ -129,10 +129,11 @@ export class Entry<State, Key extends string | number> {
     if (this.#isWorking) this.#failOverdue()
   }
 
-  handleRouting(isOwner: boolean): void {
+  /** `departureError` is called once if a watched key leaves this node, and returns the error that ends its feeds. */
+  handleRouting(isOwner: boolean, departureError: (key: Key) => Error): void {
     if (isOwner === this.isOwner) return
     this.isOwner = isOwner
-    if (!isOwner && this.watchers.size > 0) this.#failWatchers(movedError(this.#context.service))
+    if (!isOwner && this.watchers.size > 0) this.#failWatchers(departureError(this.key))
     this.#context.onUseChange(this)
   }
 

@@ -1,5 +1,5 @@
 /** The errors with which reads, updates and feeds fail. They do not add the key, which can be personal data. */
-import { RpcError, ShoalError } from '../base/errors.js'
+import { KEY_MOVED, RpcError, ShoalError } from '../base/errors.js'
 import { messageOf } from '../base/names.js'
 
 type FailureCode = 'OVERLOADED' | 'UNAVAILABLE' | 'DEADLINE_EXCEEDED' | 'CANCELLED' | 'CONNECTION_LOST'
@@ -20,7 +20,19 @@ export function withoutStack(error: RpcError): RpcError {
   return error
 }
 
+/** Ends a feed whose key moves or whose service drains. Nodes do not count this error as a failed call. */
 export function movedError(service: string): RpcError {
+  return withoutStack(keyFailure(service, 'UNAVAILABLE', KEY_MOVED))
+}
+
+/** Ends a feed whose key has recently left this node before. */
+export function keepsMovingError(service: string): RpcError {
+  const what = 'keeps moving, so watch it again. Look for an instance that restarts or fails its health check'
+  return withoutStack(keyFailure(service, 'UNAVAILABLE', what))
+}
+
+/** Ends a feed that began on a node that does not own its key. */
+export function notServedError(service: string): RpcError {
   const what =
     'is not served by this node, so watch it again. If this error persists, give the method the same affinity key that it passes to watch'
   return withoutStack(keyFailure(service, 'UNAVAILABLE', what))

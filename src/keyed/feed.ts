@@ -3,7 +3,7 @@ import type { AbortWatch } from '../base/abort-watch.js'
 import type { NodeClock } from '../index.js'
 import { currentCall } from '../rpc/public.js'
 import type { Entry, Watcher } from './entry.js'
-import { movedError } from './errors.js'
+import { movedError, notServedError } from './errors.js'
 
 interface FeedOptions<State, Key extends string | number> {
   readonly service: string
@@ -54,7 +54,7 @@ export class Feed<State, Key extends string | number> implements Watcher {
     if (!this.#isOpen()) return
     let seen = entry.state
     // A node that does not own the key yields one value, so that a reader which keeps reconnecting still advances.
-    if (!entry.isOwner) this.fail(movedError(this.#options.service))
+    if (!entry.isOwner) this.fail(notServedError(this.#options.service))
     yield seen
     while (this.#isOpen()) {
       const isSame = entry.hasState(seen)
