@@ -95,6 +95,13 @@ export async function top(
     await pause(50)
     rows = board.rows()
   }
+  // If the only call of a service has failed, its next call may decide the verdict.
+  const lacksVerdict = (): boolean =>
+    by !== 'node' && mapOf(client, rows).vertices.some(({ isUndecided }) => isUndecided)
+  while (!isOverdue() && !screen.signal.aborted && lacksVerdict()) {
+    await pause(REFRESH_MS / 4)
+    rows = board.rows()
+  }
   const late = rows.filter(isLate).map(({ name }) => name)
   if (late.length > 0)
     screen.note(sanitize(`the stats of ${formatNames(late)} did not arrive in time: to wait longer, raise --timeout`))
@@ -106,7 +113,7 @@ export async function top(
     return
   }
   const map = mapOf(client, rows)
-  const missing = mapNotice(map)
+  const missing = mapNotice(map, rows)
   if (missing !== undefined) screen.note(missing)
   if (json) screen.print(jsonLine({ seenBy: client.source, ...mapJson(map, by) }))
   else for (const line of renderMapTable(map, by, screen.columns(), Number.POSITIVE_INFINITY)) screen.print(line.text)
@@ -122,7 +129,7 @@ async function runInteractive(screen: Screen, client: ClusterClient, board: Stat
   const draw = (): void => {
     const rows = board.rows()
     const map = by === 'node' ? undefined : mapOf(client, rows, poller.losses)
-    const notice = skippedNotice(rows) ?? (map && mapNotice(map))
+    const notice = skippedNotice(rows) ?? (map && mapNotice(map, rows))
     const warning = poller.staleness() ?? recentDeathsLine(rows, poller.losses) ?? notice ?? ''
     const size = [screen.columns(), screen.rows() - 3] as const
     const lines: Line[] = [

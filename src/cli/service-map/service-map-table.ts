@@ -1,5 +1,6 @@
 /** Formats the service map for `top --by service` and `top --by method`. */
 
+import type { NodeRow } from '../stats-board.js'
 import { formatNumber, formatTable, pluralize, sanitize, truncate, widthOf } from '../text.js'
 import type { MapVertex, ServiceMapView, TrafficStats, UnfinishedStats, Verdict } from './service-map-view.js'
 
@@ -56,17 +57,18 @@ export function renderMapTable(map: ServiceMapView, by: RowKind, columns: number
     unfinished,
     reason,
     isOnlySlow,
+    isUndecided,
   }: MapVertex) => {
     const running = String(instances.filter(({ status }) => status === 'running').length)
     const cells = [
       nameOf(name),
       kind,
-      verdict,
+      isUndecided ? 'unknown' : verdict,
       running,
       ...numbersOf(stats),
       numberOf(backlog),
       ...countsOf(unfinished),
-      reason,
+      isUndecided ? 'too few calls for a verdict' : reason,
     ]
     return { cells, style: STYLES[isOnlySlow ? 'waiting' : verdict] }
   }
@@ -118,9 +120,17 @@ function separateUploads(key: string, value: TrafficStats | null): unknown {
 }
 
 /** Explains what the map lacks. Returns undefined if it is complete. */
-export function mapNotice({ nodesWithoutTraffic, isTruncated }: ServiceMapView): string | undefined {
-  if (nodesWithoutTraffic > 0)
-    return `no details from ${pluralize(nodesWithoutTraffic, 'node')}; earlier versions of shoal do not report them`
+export function mapNotice(
+  { nodesWithoutTraffic, isTruncated }: ServiceMapView,
+  rows: readonly NodeRow[],
+): string | undefined {
+  // A node that sends no stats at all, for example because it is frozen, may run any version.
+  const earlier = rows.filter(({ stats, traffic }) => stats !== undefined && traffic === undefined).length
+  const gaps: string[] = []
+  if (nodesWithoutTraffic > earlier) gaps.push(`no stats from ${pluralize(nodesWithoutTraffic - earlier, 'node')}`)
+  if (earlier > 0)
+    gaps.push(`no details from ${pluralize(earlier, 'node')}; earlier versions of shoal do not report them`)
+  if (gaps.length > 0) return gaps.join('; ')
   return isTruncated ? 'some calls are left out, because there are too many different names' : undefined
 }
 

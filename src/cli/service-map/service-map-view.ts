@@ -25,6 +25,11 @@ export interface MapVertex {
   /** The position among all causes, with the most severe at 0. Only causes have this field and `isOnlySlow`. */
   readonly causeRank?: number
   readonly isOnlySlow?: boolean
+  /**
+   * Present if all its calls have failed, but they are too few for a verdict. It is displayed as `unknown`. The field
+   * `verdict` stays `healthy`, because scripts take every other value for an incident.
+   */
+  readonly isUndecided?: true
   /** A short explanation, such as `own work takes 702 ms` or `waits for payments`. It is empty for `healthy`. */
   readonly reason: string
   /** The handled calls or events, or the outgoing calls of a process. It is `null` if no instance reports traffic. */

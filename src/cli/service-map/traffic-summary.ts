@@ -71,7 +71,12 @@ export function slowMsOf(timing: Timing | undefined): number | undefined {
 
 /** Whether `count` failures among `calls` are more than chance. */
 export function isSignificant(count: number, calls: number, share: number = FAILING_SHARE): boolean {
-  return count >= CALLS_MIN ? count >= share * calls : count > 1 && count === calls
+  return count >= CALLS_MIN ? count >= share * calls : isOutage(count, calls)
+}
+
+/** Whether all calls have failed. A single failed call may be chance. */
+export function isOutage(failed: number, calls: number): boolean {
+  return failed > 1 && failed === calls
 }
 
 const histogram = new Percentiles()

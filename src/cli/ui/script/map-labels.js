@@ -19,7 +19,8 @@ const NODES_NAMED_MAX = 3
 const LONG_CALL_MS = 1_000
 
 /** @param {MapVertex} vertex @returns {Mark} */
-export function markOf({ verdict, isOnlySlow }) {
+export function markOf({ verdict, isOnlySlow, isUndecided }) {
+  if (isUndecided) return 'off'
   return isOnlySlow ? 'odd' : VERDICT_MARKS[verdict]
 }
 
@@ -37,7 +38,8 @@ function lostNodes({ id }, view) {
  * A reason describes one method, whose stats may differ from those of the whole service, so the method is named.
  * @param {MapVertex} vertex
  */
-export function reasonOf({ kind, reason, methods }) {
+export function reasonOf({ kind, reason, methods, isUndecided }) {
+  if (isUndecided) return 'too few calls for a verdict'
   const method = kind === 'service' ? methods.find(({ isCause }) => isCause) : undefined
   return method === undefined ? reason : `${method.name}(): ${reason}`
 }
@@ -70,7 +72,7 @@ export function failedPercentOf(vertex, { edges }) {
 /** The last lines of a card. The reason of a cause needs both lines. @param {MapVertex} vertex */
 function noteOf(vertex) {
   const { kind, verdict, reason, stats, instances, unfinished } = vertex
-  if (VERDICT_MARKS[verdict] === 'bad') return reasonOf(vertex)
+  if (VERDICT_MARKS[verdict] === 'bad' || vertex.isUndecided) return reasonOf(vertex)
   const running = instances.filter(({ status }) => status === 'running').length
   const all = formatCount(instances.length, INSTANCE_NOUNS[kind])
   const count = kind === 'service' && running < instances.length ? `${running} of ${all} running` : all
@@ -167,8 +169,11 @@ export function summaryOf(view) {
   const causes = vertices.filter(({ verdict }) => VERDICT_MARKS[verdict] === 'bad').length
   const waiting = vertices.filter(({ verdict }) => verdict === 'waiting').length
   if (vertices.length === 0) return 'No services are running.'
-  if (causes + waiting === 0)
-    return nodeProblemsOf(view) ?? (edges.length === 0 ? 'No calls were reported.' : 'No service is slow or failing.')
+  if (causes + waiting === 0) {
+    const quiet = edges.length === 0 ? 'No calls were reported.' : 'No service is slow or failing.'
+    const isUndecided = vertices.some((vertex) => vertex.isUndecided)
+    return nodeProblemsOf(view) ?? (isUndecided ? 'Some calls have failed, but too few for a verdict.' : quiet)
+  }
   const more = causes > FINDINGS_MAX ? [formatCount(causes - FINDINGS_MAX, 'more cause')] : []
   return [...more, ...(waiting > 0 ? [`${waiting} only waiting`] : [])].join(', ')
 }

@@ -6,7 +6,7 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { processNames } from '../../../../src/cli/service-map/process-names.js'
 import { serviceMapOf } from '../../../../src/cli/service-map/service-map.js'
-import { mapJson, renderMapTable } from '../../../../src/cli/service-map/service-map-table.js'
+import { mapJson, mapNotice, renderMapTable } from '../../../../src/cli/service-map/service-map-table.js'
 import type { ServiceMapView } from '../../../../src/cli/service-map/service-map-view.js'
 import {
   newestWithin,
@@ -185,6 +185,46 @@ describe('the service map', () => {
     const db = reporting('db', { served: [served(service('db'), 1, 1, { failed: 20 })] })
     const map = mapOf([{ ...rowNamed('web'), traffic }, cart, db], 'cart', 'db')
     expect(verdictsOf(map)).toContain('cart waiting waits for db')
+  })
+
+  it('gives no verdict for a single failed call, and keeps the JSON values that scripts know', () => {
+    const once = { count: 1, failed: 1 }
+    const web = reporting('web', { edges: [edge(PROCESS, service('cart'), 1, once)] })
+    const cart = reporting('cart', { served: [served(service('cart'), 1, 1, once)] })
+    const map = mapOf([web, cart], 'cart')
+    const lines = renderMapTable(map, 'service', 200, 9).map(({ text }) => text)
+    expect(lines).toContainEqual(expect.stringMatching(/^cart +service +unknown .* too few calls for a verdict$/))
+    expect(lines).toContainEqual(expect.stringMatching(/^web +process +unknown /))
+    expect(mapJson(map, 'service')).toMatchObject({
+      services: expect.arrayContaining([
+        expect.objectContaining({ name: 'cart', verdict: 'healthy', reason: '', isUndecided: true }),
+      ]),
+    })
+  })
+
+  it('calls a service healthy if one call has failed and another has succeeded', () => {
+    const cart = reporting('cart', { served: [served(service('cart'), 1, 1, { count: 2, failed: 1 })] })
+    expect(renderMapTable(mapOf([cart], 'cart'), 'service', 200, 9)[1]?.text).toMatch(/^cart +service +healthy /)
+  })
+
+  it('blames a service whose calls all fail, even if each method has only one call', () => {
+    const calls = ['add', 'get'].map((method) => ({ method, count: 1, failed: 1 }))
+    const cart = reporting('cart', {
+      served: calls.map((call) => served(service('cart'), 1, 1, { ...call, passedOn: 1 })),
+      edges: calls.map((call) => edge(service('cart'), service('db'), 1, call)),
+    })
+    const db = reporting('db', { served: calls.map((call) => served(service('db'), 1, 1, call)) })
+    expect(verdictsOf(mapOf([cart, db], 'cart', 'db'))).toEqual(['cart waiting waits for db', 'db cause 100% fail'])
+  })
+
+  it('mentions earlier versions only for the nodes that send stats without traffic', () => {
+    const frozen = { ...rowNamed('frozen'), stats: undefined, missing: 'SILENT' }
+    const noticeOf = (...rows: NodeRow[]): string | undefined => mapNotice(mapOf(rows), rows)
+    expect([noticeOf(frozen), noticeOf(rowNamed('old')), noticeOf(frozen, rowNamed('old'))]).toEqual([
+      'no stats from 1 node',
+      'no details from 1 node; earlier versions of shoal do not report them',
+      'no stats from 1 node; no details from 1 node; earlier versions of shoal do not report them',
+    ])
   })
 
   it('does not take a long poll for a slow service', () => {
