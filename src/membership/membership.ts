@@ -208,7 +208,7 @@ export class Membership {
     return this.#driver.onPacket(listener)
   }
 
-  /** @internal Calls the listener with the minimum length of each pause of the event loop that delays a gossip timer. */
+  /** @internal Sets the only listener for pauses of the event loop. It receives the delay of the gossip timer. */
   onPause(listener: (ms: number) => void): void {
     this.#driver.onPause(listener)
   }

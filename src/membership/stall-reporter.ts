@@ -13,13 +13,13 @@ import type { Notice } from './core/effects.js'
 
 /** Other members begin to suspect a process whose event loop is blocked for longer than this. */
 const STALLED_MS = 1_000
-/** A timer that is this late may be the end of a pause of `STALLED_MS`, which is worth a note but not a fault. */
+/** A timer that is this late may mark the end of a pause of `STALLED_MS`. `shoal doctor` counts these pauses. */
 const PAUSE_MS = 500
 /** A machine can also fall asleep while code is running, which is the likely cause of a pause as long as this. */
 const SUSPENDED_MS = 600_000
 
 export class StallReporter {
-  /** Receives the minimum length of each pause, including those that are too short for a notice. */
+  /** Receives the delay of each timer that is at least `PAUSE_MS` late, unless the process was suspended. */
   onPause: ((ms: number) => void) | undefined
   readonly #report: (notice: Notice) => void
   readonly #loopIdleMs: () => number
@@ -45,7 +45,8 @@ export class StallReporter {
     this.#activeMs = now - this.#loopIdleMs()
     const lateMs = now - dueAt
     const wasIdle = this.#activeMs - activeBeforeMs < lateMs / 2
-    if (lateMs >= PAUSE_MS && !wasIdle) this.onPause?.(lateMs)
+    const isSuspended = wasIdle || lateMs >= SUSPENDED_MS
+    if (lateMs >= PAUSE_MS && !isSuspended) this.onPause?.(lateMs)
     this.#handlePause(lateMs, wasIdle)
   }
 

@@ -4,6 +4,7 @@ import { splitBy } from '../../base/group-by.js'
 import { splitPortRange } from '../../base/port-range.js'
 import { isLive } from '../../client/live-member.js'
 import type { Member } from '../../membership/index.js'
+import type { Leave } from '../../node/diagnostics/death-log.js'
 import { passed } from './coverage.js'
 import { type Finding, formatSpan, type Problem, quoteNames, toFindings } from './finding.js'
 import { noDescriptorsMessage } from './processes.js'
@@ -61,34 +62,45 @@ function causeOf({ error, reason, address: at }: Probe, cluster: string): string
   return CAUSES.find(([reasons]) => reasons.includes(reason))?.[1](at, cluster) ?? `${at}: ${error}`
 }
 
-/** A range has spare ports, so it is enough that a node listens on one of its ports. */
-function isSparePort({ seed, reason }: Probe, probes: readonly Probe[]): boolean {
+/** A range has spare ports, so it is enough that one of its ports is in use. */
+function isSparePort({ seed, reason }: Probe, inUse: readonly Probe[]): boolean {
   if (reason !== 'ECONNREFUSED' || splitPortRange(seed?.trim() ?? '').range.lastPort === undefined) return false
-  return probes.some((other) => other.seed === seed && other.reason !== 'ECONNREFUSED')
+  return inUse.some((other) => other.seed === seed)
 }
 
-/** A seed that has just left is a part of a rolling restart. It fails the check again if it stays away for a minute. */
-function restartNote({ address, reason }: Probe, { members, reports }: Snapshot): Problem | undefined {
-  const there = [...members.values()].filter((member) => member.address === address)
-  if (!NO_PROCESS.includes(reason) || there.some(({ state }) => state !== 'left')) return undefined
-  const leaves = reports.flatMap(({ report }) => report.leaves ?? [])
-  const leave = leaves.find(({ node }) => there.some(({ name }) => name === node))
-  if (leave === undefined) return undefined
-  return { text: `'${leave.node}' at ${address} left gracefully ${formatSpan(leave.agoMs)} ago`, remark: true }
+/**
+ * Returns the leave that explains why an address accepts no connection, as during a rolling restart. Nodes report a
+ * leave for one minute, so a seed that stays away for longer fails the check.
+ */
+function recentLeave({ address, reason }: Probe, { members, reports }: Snapshot): Leave | undefined {
+  if (!NO_PROCESS.includes(reason)) return undefined
+  const atAddress = [...members.values()].filter((member) => member.address === address)
+  if (atAddress.some(({ state }) => state !== 'left')) return undefined
+  return reports
+    .flatMap(({ report }) => report.leaves ?? [])
+    .filter(({ node }) => atAddress.some(({ name }) => name === node))
+    .sort((a, b) => a.agoMs - b.agoMs)[0]
 }
 
 export function seedFindings(snapshot: Snapshot, cluster: string): Finding[] {
-  const { probes } = snapshot
-  const problems = probes.flatMap((probe) => {
+  const seeds = snapshot.probes.filter(({ seed }) => seed !== undefined)
+  const listening = seeds.filter(({ reason }) => reason !== 'ECONNREFUSED')
+  const justLeft = seeds.filter((probe) => recentLeave(probe, snapshot) !== undefined)
+  const problems = seeds.flatMap((probe): Problem | [] => {
     const { seed, address, error } = probe
-    if (seed === undefined || error === undefined || isSparePort(probe, probes)) return []
-    const note = restartNote(probe, snapshot)
-    if (note !== undefined) return [note]
+    if (error === undefined || isSparePort(probe, listening)) return []
+    const prefix = seed === address ? '' : `${seed}: `
+    const leave = recentLeave(probe, snapshot)
+    if (leave !== undefined) {
+      const text = `${prefix}${address} accepts no connection, and '${leave.node}' at that address left gracefully ${formatSpan(leave.agoMs)} ago`
+      return { text, remark: true }
+    }
+    if (isSparePort(probe, justLeft)) return []
     const cause = lacksDescriptors(probe) ? noDescriptorsMessage(`the node at ${address}`) : causeOf(probe, cluster)
     // Some servers wait for the end of a line or a header, which a gossip request does not contain.
     const hint = probe.reason === 'no-reply' ? ', or this is not a gossip port' : ''
-    const text = address === '' ? `${seed}: ${error}` : `${seed === address ? '' : `${seed}: `}${cause}${hint}`
-    return [{ text, recheckKey: `seed ${seed}` }]
+    const text = address === '' ? `${seed}: ${error}` : `${prefix}${cause}${hint}`
+    return { text, recheckKey: `seed ${seed}` }
   })
   return toFindings('seeds', problems, { text: 'every seed responds' })
 }

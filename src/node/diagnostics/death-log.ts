@@ -1,7 +1,7 @@
 /**
  * Records which members have died and which instances have stopped, with the time and the previous count. Gossip does
- * not carry this history, so `shoal doctor` reads it from the nodes. The fields of `Death`, `Crash`,
- * `Leave` and `LostInstance` are part of the wire protocol.
+ * not carry this history, so `shoal doctor` reads it from the nodes. The fields of `Death`, `Crash`, `Leave` and
+ * `LostInstance` are part of the wire protocol.
  */
 
 import { BoundedMap } from '../../base/bounded-map.js'
@@ -75,6 +75,9 @@ export class DeathLog {
   readonly handleMember = ({ type, member }: MemberEvent): void => {
     const { name: node, state, tags, udpReachable } = member
     const bootId = tags[TAG_BOOT_ID] ?? ''
+    // A member that was already dead did not leave gracefully, even if its successor declares it left.
+    if (type === 'leave' && this.#bootIds.has(node))
+      this.#leaves.set(node, { node, at: this.#sources.clock.monotonicMs() })
     // A process that restarts at another address declares its predecessor left, which must not erase the crash.
     if (state !== 'left') this.#trackProcess(node, state === 'dead' ? '' : bootId)
     if (type === 'reap' || state === 'dead' || state === 'left') this.#bootIds.delete(node)
@@ -82,7 +85,6 @@ export class DeathLog {
     if (type === 'reap' || (state !== 'dead' && this.#deaths.get(node)?.bootId === bootId)) this.#deaths.delete(node)
     if (type === 'join') this.#recordStart(node, '', timeOfBootId(bootId))
     if (type === 'leave') this.#starts.delete(node)
-    if (type === 'leave') this.#leaves.set(node, { node, at: this.#sources.clock.monotonicMs() })
     if (type !== 'dead') return
     const others = this.#sources.membership.members().filter(({ state }) => state === 'alive' || state === 'suspect')
     const before = this.#countBefore(others.length, '', node)

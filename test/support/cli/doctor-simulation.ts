@@ -16,6 +16,11 @@ export async function runChecks(net: TestNetwork, ...nodes: ShoalNode[]): Promis
 
 /** Runs the checks on the reports of these nodes, and returns the failures and notes, except those on their options. */
 export async function runAllChecks(net: TestNetwork, ...nodes: ShoalNode[]): Promise<string[]> {
+  return checkProbes(await probeNodes(net, ...nodes), ...nodes)
+}
+
+/** Returns a probe with the report and the member list of each node, but without stats. */
+export async function probeNodes(net: TestNetwork, ...nodes: ShoalNode[]): Promise<Probe[]> {
   const probes: Probe[] = []
   for (const node of nodes) {
     const { name, address } = node
@@ -28,6 +33,11 @@ export async function runAllChecks(net: TestNetwork, ...nodes: ShoalNode[]): Pro
     const nothing = { seed: undefined, error: undefined, udpSources: undefined, stats: undefined, statsAt: 0 }
     probes.push({ ...nothing, address, listed: own, own, members, udp: true, withoutUdp: [], report })
   }
+  return probes
+}
+
+/** Like `runAllChecks`, for probes that a test has changed. The instances are those of `nodes`. */
+export function checkProbes(probes: readonly Probe[], ...nodes: ShoalNode[]): string[] {
   const instances = nodes.flatMap((node) =>
     Object.entries(node.health().services).map(([service, { status, reason }]) => ({
       node: node.name,

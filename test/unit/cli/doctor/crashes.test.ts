@@ -1,4 +1,4 @@
-/** Tests which membership events a node records as crashes. */
+/** Tests which membership events a node records as crashes, and which as graceful leaves. */
 import { expect, it } from 'vitest'
 import { systemClock } from '../../../../src/base/clock.js'
 import { type MemberEvent, TAG_BOOT_ID } from '../../../../src/membership/index.js'
@@ -6,10 +6,7 @@ import { DeathLog } from '../../../../src/node/diagnostics/death-log.js'
 
 const STATES = { join: 'alive', dead: 'dead', leave: 'left' }
 
-it.each([
-  ['keeps the crash of a process that its successor at another address declares left', ['join', 'dead', 'leave'], 1],
-  ['forgets the crash of a process that comes back', ['join', 'dead', 'join'], 0],
-] as const)('%s', (_, types, count) => {
+function logOf(types: readonly (keyof typeof STATES)[]): DeathLog {
   const log = new DeathLog({
     clock: systemClock,
     registry: { countInstances: () => 0 },
@@ -19,5 +16,17 @@ it.each([
     const member = { name: 'api', state: STATES[type], tags: { [TAG_BOOT_ID]: '01' } }
     log.handleMember({ type, member } as unknown as MemberEvent)
   }
-  expect(log.crashes()).toHaveLength(count)
+  return log
+}
+
+it.each([
+  ['keeps the crash of a process that its successor at another address declares left', ['join', 'dead', 'leave'], 1],
+  ['forgets the crash of a process that comes back', ['join', 'dead', 'join'], 0],
+] as const)('%s', (_, types, count) => {
+  expect(logOf(types).crashes()).toHaveLength(count)
+})
+
+it('records a graceful leave, but not for a member that had already died', () => {
+  expect(logOf(['join', 'leave']).leaves()).toMatchObject([{ node: 'api' }])
+  expect(logOf(['join', 'dead', 'leave']).leaves()).toEqual([])
 })
