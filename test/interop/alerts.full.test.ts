@@ -2,8 +2,16 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { defineService, method, RpcError, type ShoalNode } from '../../src/index.js'
+import { type KeyedStore, memoryStore } from '../../src/keyed/index.js'
 import { createTestNetwork, type TestNetwork } from '../support/nodes/test-network.js'
 import { isPromtoolMissing, Scrapes } from '../support/observability/fired-alerts.js'
+import {
+  bidOnEveryLot,
+  type LotsOptions,
+  provideLots,
+  watchWithGateway,
+  watchWithStub,
+} from '../support/observability/live-viewers.js'
 
 const contractOf = (input: z.ZodType) =>
   defineService(
@@ -14,6 +22,11 @@ const contractOf = (input: z.ZodType) =>
 const Payments = contractOf(z.number())
 const ERROR_RATE = 'ShoalHighErrorRate payments/charge'
 const NODE_FAILS = 'ShoalCallsFail payments/charge'
+const FEEDS_FAIL = ['ShoalCallsFail lots/watch', 'ShoalHighErrorRate lots/watch']
+const VIEWERS = [
+  ['a stub', watchWithStub],
+  ['the shared feeds of a gateway', watchWithGateway],
+] as const
 const logger = { debug() {}, info() {}, warn() {}, error() {} }
 
 const succeed = () => net.sleep(20)
@@ -25,6 +38,7 @@ const decline = () => Promise.reject(Payments.errors.DECLINED('no funds'))
 let net: TestNetwork
 let web: ShoalNode
 let scrapes: Scrapes
+let store: KeyedStore
 
 async function startProvider(charge: () => unknown = succeed, contract = Payments): Promise<ShoalNode> {
   const node = await net.node({ logger })
@@ -33,6 +47,16 @@ async function startProvider(charge: () => unknown = succeed, contract = Payment
   return node
 }
 
+async function startLots(options?: LotsOptions): Promise<ShoalNode> {
+  const node = await net.node({ logger })
+  node.metrics()
+  await net.settled()
+  await net.run(provideLots(node, store, options))
+  await net.settled()
+  return node
+}
+
+const noRequest = async (): Promise<void> => {}
 const charge = (): Promise<unknown> => web.stub(Payments).charge(5)
 
 function chargeAndCancel(): Promise<unknown> {
@@ -62,6 +86,7 @@ async function alertsOf(request = charge, eachMinute?: () => Promise<void>): Pro
 beforeEach(async () => {
   net = createTestNetwork({ seed: 1, latencyMs: 1 })
   web = await net.node({ name: 'web', logger })
+  store = memoryStore()
   scrapes = new Scrapes()
   scrapes.add([web])
 })
@@ -155,7 +180,7 @@ describe.skipIf(isPromtoolMissing)('an alert fires', () => {
 
   it('when an idle node is partitioned', async () => {
     net.partition([web], [await startProvider(), await startProvider()])
-    expect(await alertsOf(async () => {})).toContain('ShoalNodeAlone')
+    expect(await alertsOf(noRequest)).toContain('ShoalNodeAlone')
   })
 
   it.each([
@@ -165,6 +190,19 @@ describe.skipIf(isPromtoolMissing)('an alert fires', () => {
     const worker = await startProvider()
     await net.run(worker.subscribe('order.placed', handler, { group: 'mail' }))
     expect(await alertsOf(() => web.publish('order.placed', 1))).toContain('ShoalEventHandlersFail')
+  })
+
+  it.each(VIEWERS)('when viewers with %s watch a method whose affinity key is wrong', async (_, watch) => {
+    for (let count = 0; count < 2; count++) await startLots({ keyPrefix: 'other:' })
+    watch(web)
+    expect(await alertsOf(noRequest)).toEqual(FEEDS_FAIL)
+  })
+
+  it.each(VIEWERS)('when viewers with %s watch an instance whose health check flaps', async (_, watch) => {
+    await startLots()
+    await startLots({ isHealthy: () => net.now() % 60_000 < 30_000 })
+    watch(web)
+    expect(await alertsOf(noRequest)).toEqual(FEEDS_FAIL)
   })
 
   it('when `authorize` denies the events of a consumer group', async () => {
@@ -191,6 +229,18 @@ describe.skipIf(isPromtoolMissing)('no alert fires', () => {
     const request = () =>
       Promise.all([charge(), web.callCb('payments', 'charge', [5], { oneWay: true }), web.publish('order.placed', 1)])
     expect(await alertsOf(request, replace)).toEqual([])
+  })
+
+  it.each(VIEWERS)('during a rolling deploy while viewers with %s watch keyed state', async (_, watch) => {
+    const providers = [await startLots(), await startLots(), await startLots()]
+    watch(web)
+    const replace = async (): Promise<void> => {
+      providers.push(await startLots())
+      await net.advance(10_000)
+      await net.run(async () => providers.shift()?.shutdown())
+    }
+    expect(await alertsOf(() => bidOnEveryLot(web), replace)).toEqual([])
+    expect(web.metrics()).toMatch(/rpc_method="lots\/watch",rpc_status_code="REMOTE"/)
   })
 
   it('for typed errors, with or without the contract at the caller', async () => {
