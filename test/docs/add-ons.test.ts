@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
 import { createGateway, setResponse } from '../../src/http/index.js'
 import { defineService, method, type ShoalNode } from '../../src/index.js'
-import { keyedState, memoryStore, postgresStore } from '../../src/keyed/index.js'
+import { keyedState, postgresStore } from '../../src/keyed/index.js'
 import { ShoalClient, ShoalServer } from '../../src/nestjs/index.js'
 import { cronCoordinator, keepOne, runOnce } from '../../src/once/index.js'
 import { createAdapter } from '../../src/socket-io/index.js'
@@ -42,7 +42,6 @@ describe('the reference of the add-ons', () => {
   it.each<[string, () => unknown]>([
     ['keyedState', () => keyedState({ provide() {} } as never, defineService('a', { version: '1.0.0' }, {}), UNKNOWN)],
     ['postgresStore', () => postgresStore({ query() {} } as never, 'lots', UNKNOWN)],
-    ['memoryStore', () => memoryStore(UNKNOWN)],
     ['runOnce', () => runOnce(NO_NODE, 'id', () => {}, UNKNOWN)],
     ['cronCoordinator', () => cronCoordinator(NO_NODE, UNKNOWN)],
     ['keepOne', () => keepOne(NO_NODE, 'name', () => {}, UNKNOWN)],
