@@ -30,6 +30,22 @@ it('top and doctor name the slow service, and not the service that waits for it'
   })
 })
 
+it('top waits for a second call of a service whose only call has failed', async () => {
+  const [web, back] = [await cluster.start('web-1'), await cluster.start('back-1')]
+  // The services take turns, so that any three seconds contain a single call of one of them.
+  const names = ['a', 'b', 'c', 'd']
+  for (const name of names)
+    await back.provide(name, { get: () => Promise.reject(Object.assign(new Error('down'), { code: 'DOWN' })) })
+  await web.waitForServices(names)
+  let calls = 0
+  const load = setInterval(() => web.callCb(names[calls++ % names.length] ?? '', 'get', []).catch(() => {}), 500)
+  onTestFinished(() => clearInterval(load))
+  await eventually(async () => {
+    const { out } = await cluster.shoal('top --by service')
+    for (const name of names) expect(out).toMatch(new RegExp(`^${name} +service +cause +1 .* 100% fail$`, 'm'))
+  })
+})
+
 it('top rejects an unknown kind of row', async () => {
   expect(await cluster.shoal('top --by zone')).toMatchObject({ code: 2, err: expect.stringContaining("got 'zone'") })
 })

@@ -82,6 +82,13 @@ describe.skipIf(Browser.isMissing())('the service map with fixture data, in Chro
     await server?.close()
   })
 
+  it('gives no verdict on a service whose only call has failed', async () => {
+    await show(mapOf([vertexOf(CART, { isUndecided: true, stats: trafficOf(0.1, 4, 100) })], []))
+    expect(await texts(card(CART))).toEqual([expect.stringMatching(/100% .* too few calls for a verdict$/)])
+    expect(await texts('#map-summary')).toEqual(['Some calls have failed, but too few for a verdict.'])
+    expect(await all('#vertices > *', 'each.dataset.mark')).toEqual(['off'])
+  })
+
   it('distinguishes the cause from a waiting service by words and by outline', async () => {
     await show(TROUBLED)
     expect(await texts(card(STOCK))).toEqual(['stock CAUSE 3/s 25% 1.4 s get(): own work takes 700 ms'])

@@ -1,10 +1,11 @@
 /** Imports the released versions of shoal, which are built from the git history of this repository. */
 import { existsSync } from 'node:fs'
-import { cp, mkdtemp, rename, rm } from 'node:fs/promises'
+import { cp, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { basename, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { bundleRelease, commitOf, releasesSince } from '../../../harness/releases.js'
+import type * as commandLine from '../../../src/cli/command-line.js'
 import type * as responses from '../../../src/cli/doctor/responses.js'
 import type * as http from '../../../src/http/index.js'
 import type * as current from '../../../src/index.js'
@@ -62,18 +63,41 @@ export function importReleasedResponses(release: string): Promise<typeof respons
   return importEntryPoints(release, ['src/cli/doctor/responses.js'])
 }
 
-async function importEntryPoints<Exports>(release: string, entryPoints: readonly string[]): Promise<Exports> {
+/** Imports the CLI of a release. It lacks the command `ui`, whose page needs a plugin of the real build. */
+export function importReleasedCli(release: string): Promise<Pick<typeof commandLine, 'runCommand'>> {
+  const edit: EditSource = async (source) => {
+    await writeFile(join(source, 'cli/commands/ui.ts'), 'export {}\n')
+    // dotenv is CommonJS, so it cannot be bundled into an ES module. The bundler leaves this form of import alone.
+    const envFile = join(source, 'cli/env-file.ts')
+    const code = await readFile(envFile, 'utf8')
+    await writeFile(envFile, code.replace(/import (\{.*\}) from 'dotenv'/, "const $1 = await import(String('dotenv'))"))
+  }
+  return importEntryPoints(release, ['src/cli/command-line.js'], edit)
+}
+
+type EditSource = Parameters<typeof bundleRelease>[3]
+
+async function importEntryPoints<Exports>(
+  release: string,
+  entryPoints: readonly string[],
+  edit?: EditSource,
+): Promise<Exports> {
   const file = join(CACHE, `${[commitOf(release), ...entryPoints].join('-').replaceAll('/', '-')}.mjs`)
-  if (!existsSync(file)) await cacheRelease(release, entryPoints, file)
+  if (!existsSync(file)) await cacheRelease(release, entryPoints, file, edit)
   return import(pathToFileURL(file).href)
 }
 
-async function cacheRelease(release: string, entryPoints: readonly string[], file: string): Promise<void> {
+async function cacheRelease(
+  release: string,
+  entryPoints: readonly string[],
+  file: string,
+  edit: EditSource,
+): Promise<void> {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-release-'))
   try {
     // The rename is atomic, so another worker never imports a partly written file.
     const partial = join(CACHE, basename(folder))
-    await cp(await bundleRelease(release, entryPoints, folder), partial)
+    await cp(await bundleRelease(release, entryPoints, folder, edit), partial)
     await rename(partial, file)
   } finally {
     await rm(folder, { recursive: true, force: true })
