@@ -1,4 +1,5 @@
 /** The call of a streaming method, with the time limit of its transfer. */
+import { isMovedFeed } from '../../base/errors.js'
 import type { ShoalNode } from '../../index.js'
 import type { StreamEndReason } from '../../rpc/public.js'
 import { type PlannedCall, Transfer } from '../transfer.js'
@@ -73,7 +74,8 @@ export class OpenStream {
   ): AsyncGenerator<Chunk, void> {
     try {
       const step = yield* this.#itemChunks(first, format)
-      if (step.kind === 'failed' && step.error !== undefined) this.#errors.report(step.error, step.problem)
+      if (step.kind === 'failed' && step.error !== undefined && !isMovedFeed(step.error))
+        this.#errors.report(step.error, step.problem)
       const last = step.kind === 'end' ? format.end(step.reason) : format.error(step.problem)
       if (last !== '') yield last
       if (step.kind === 'failed') await onFailed(step.problem)

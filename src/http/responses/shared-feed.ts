@@ -3,7 +3,7 @@
  * a new viewer starts with that item, and a slow viewer skips items. The call belongs to no viewer: it has its own
  * signal, responder and async context.
  */
-import { isRpcError, tryOrUndefined } from '../../base/errors.js'
+import { isMovedFeed, isRpcError, tryOrUndefined } from '../../base/errors.js'
 import { messageOf } from '../../base/names.js'
 import type { ShoalNode } from '../../index.js'
 import type { ReplyMetadata } from '../../rpc/public.js'
@@ -186,6 +186,7 @@ export class SharedFeed {
   }
 
   #reportRepeat(error: unknown): void {
+    if (isMovedFeed(error)) return
     const what = `repeats its shared call while the viewers stay connected: ${messageOf(error)}`
     this.#options.context.reportFault(this.route, 'repeat', what, error)
   }

@@ -11,6 +11,7 @@ const Lots = defineService(
   { version: '1.0.0' },
   {
     watch: stream({ input, key, http: { route: 'GET /lots/:id/feed', shared: true }, timeout: Infinity, window: 1 }),
+    watchAlone: stream({ input, key, http: 'GET /lots/:id/own-feed', timeout: Infinity, window: 1 }),
     bid: method({ input, output: z.number(), key }),
   },
 )
@@ -31,6 +32,7 @@ export async function provideLots(node: ShoalNode, store: KeyedStore, options: L
     Lots,
     {
       watch: ({ id }) => lots.watch(keyPrefix + id),
+      watchAlone: ({ id }) => lots.watch(keyPrefix + id),
       bid: bid ?? (({ id }) => lots.update(id, (bids = 0) => bids + 1)),
     },
     isHealthy && { healthCheck: { check: isHealthy, interval: 1_000, timeout: 500 } },
@@ -57,12 +59,12 @@ export function watchWithStub(node: ShoalNode): Error[] {
   return errors
 }
 
-/** Watches every lot through the shared feeds of a gateway. Each viewer connects once, and collects its response. */
-export function watchWithGateway(node: ShoalNode): { text: string }[] {
+/** Watches every lot through a gateway. Each viewer connects once, and collects its response. */
+export function watchWithGateway(node: ShoalNode, route: 'feed' | 'own-feed' = 'feed'): { text: string }[] {
   const gateway = createGateway(node, [Lots])
   async function read(id: string, viewer: { text: string }): Promise<void> {
     const headers = { accept: 'text/event-stream' }
-    const { body } = await gateway.fetch(new Request(`http://shop.test/lots/${id}/feed`, { headers }))
+    const { body } = await gateway.fetch(new Request(`http://shop.test/lots/${id}/${route}`, { headers }))
     for await (const chunk of body ?? []) viewer.text += Buffer.from(chunk).toString()
   }
   return LOT_IDS.map((id) => {

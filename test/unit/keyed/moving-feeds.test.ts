@@ -81,7 +81,7 @@ it.each([
   expect([first.failed + second.failed, first.typed + second.typed]).toEqual([0, errors.length])
 })
 
-it('a gateway repeats a shared feed whose key has moved, and counts no failed call', async () => {
+it('a gateway repeats a shared feed whose key has moved, and neither counts nor logs a failed call', async () => {
   await startLots('lots-1')
   const viewers = watchWithGateway(web)
   await net.advance(1_000)
@@ -92,7 +92,18 @@ it('a gateway repeats a shared feed whose key has moved, and counts no failed ca
   await expect.poll(() => viewers.filter(({ text }) => !text.endsWith('data: 1\n\n'))).toEqual([])
   expect(endedFeeds(web).typed).toBeGreaterThan(0)
   expect(endedFeeds(web).failed).toBe(0)
+  expect(warnings).toEqual([])
   expect(await doctorFailures()).toEqual([])
+})
+
+it('a gateway logs nothing when the key of an unshared feed moves', async () => {
+  await startLots('lots-1')
+  const viewers = watchWithGateway(web, 'own-feed')
+  await net.advance(1_000).then(() => nextTurn())
+  await startLots('lots-2')
+
+  await expect.poll(() => viewers.some(({ text }) => text.includes('event: error'))).toBe(true)
+  expect(warnings).toEqual([])
 })
 
 it('a feed that began on the wrong node is a failed call, and names the affinity key', async () => {
