@@ -3,9 +3,9 @@
  * and its listener exist only while it has keys, so a `keyedState` needs no closing.
  */
 import { inIsolatedContext } from '../base/async-context.js'
-import { BoundedMap } from '../base/bounded-map.js'
 import { LinkedList, type ListNode } from '../base/linked-list.js'
-import type { Contract, ShoalNode } from '../index.js'
+import type { Contract, NodeEvents, ShoalNode } from '../index.js'
+import { Departures } from './departures.js'
 import { Entry, type EntryContext } from './entry.js'
 import { closedError, feedLimitError, keepsMovingError, keyFailure, movedError } from './errors.js'
 import type { Change } from './update.js'
@@ -17,9 +17,6 @@ const UNUSED_MS = 60_000
 const TURN_MAX = { keys: 100, instances: 5_000 } as const
 /** How many watched keys are reloaded together. A save that shares their pool queues behind one group. */
 const RELOAD_GROUP = 50
-/** A deploy takes a key from a node only once, so a second departure within this time shows an unstable instance. */
-const REPEATED_DEPARTURE_MS = 300_000
-const DEPARTURES_MAX = 10_000
 
 interface Slot<State, Key extends string | number> {
   readonly entry: Entry<State, Key>
@@ -38,8 +35,7 @@ export class EntryTable<State, Key extends string | number> {
   readonly #inUse = new LinkedList<Slot<State, Key>>()
   /** The least recently used key comes first. */
   readonly #unused = new LinkedList<Slot<State, Key>>()
-  /** When each watched key last left this node. The time outlives the key's entry. */
-  readonly #departures = new BoundedMap<string, number>(DEPARTURES_MAX)
+  readonly #departures: Departures
   #phase: 'empty' | 'running' | 'closed' = 'empty'
   /** The nodes and weights of the instances at the latest `service` event. */
   #instances: string | undefined
@@ -54,6 +50,7 @@ export class EntryTable<State, Key extends string | number> {
   ) {
     this.#node = node
     this.#service = service
+    this.#departures = new Departures(node.clock)
     this.#context = {
       service: service.name,
       clock: node.clock,
@@ -176,8 +173,9 @@ export class EntryTable<State, Key extends string | number> {
     }
   }
 
-  readonly #handleService = ({ type, instance }: { type: string; instance: { service: string } }): void => {
+  readonly #handleService = ({ type, instance }: NodeEvents['service']): void => {
     if (instance.service !== this.#service.name) return
+    if (type === 'down') this.#departures.handleInstanceDown(instance.node)
     const instances = this.#node
       .getInstances(this.#service, { key: 0 })
       .map(({ node, weight }) => [node, weight])
@@ -189,13 +187,9 @@ export class EntryTable<State, Key extends string | number> {
     if (!this.#isRouting) void inIsolatedContext(() => this.#routeKeys())
   }
 
-  /** Records that a watched key leaves this node, and returns the error for its feeds. */
-  readonly #recordDeparture = (key: Key): Error => {
-    const [now, previous] = [this.#node.clock.now(), this.#departures.get(String(key))]
-    this.#departures.set(String(key), now)
-    const isRepeated = previous !== undefined && now - previous < REPEATED_DEPARTURE_MS
-    return isRepeated ? keepsMovingError(this.#service.name) : movedError(this.#service.name)
-  }
+  /** Returns the error for the feeds of a key that leaves this node. */
+  readonly #recordDeparture = (key: Key): Error =>
+    this.#departures.recordKey(String(key)) ? keepsMovingError(this.#service.name) : movedError(this.#service.name)
 
   /** Checks the owner of every key, and starts again if the instances have changed in the meantime. */
   async #routeKeys(): Promise<void> {

@@ -25,7 +25,7 @@ export function movedError(service: string): RpcError {
   return withoutStack(keyFailure(service, 'UNAVAILABLE', KEY_MOVED))
 }
 
-/** Ends a feed whose key has recently left this node before. */
+/** Ends a feed whose key moves because of an unstable instance. */
 export function keepsMovingError(service: string): RpcError {
   const what = 'keeps moving, so watch it again. Look for an instance that restarts or fails its health check'
   return withoutStack(keyFailure(service, 'UNAVAILABLE', what))

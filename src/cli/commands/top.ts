@@ -87,15 +87,17 @@ export async function top(
     traffic: by !== 'node',
   })
   if (screen.isTerminal && !json) return runInteractive(screen, client, board, by)
-  const waitMs = Math.max(FIRST_STATS_TIMEOUT_MS, timeoutMs ?? 0) + (by === 'node' ? 0 : TRAFFIC_SAMPLES * REFRESH_MS)
-  const isOverdue = (): boolean => systemClock.monotonicMs() >= board.lastStartedAt + waitMs
+  const samplesMs = by === 'node' ? 0 : TRAFFIC_SAMPLES * REFRESH_MS
+  const isOverdue = (limitMs: number = 0): boolean =>
+    systemClock.monotonicMs() >= board.lastStartedAt + Math.max(FIRST_STATS_TIMEOUT_MS, limitMs) + samplesMs
   const isAwaited = (row: NodeRow): boolean => isWaiting(row) || (timeoutMs !== undefined && isLate(row))
   let rows = board.rows()
-  while (rows.some(isAwaited) && !isOverdue() && !screen.signal.aborted) {
+  while (rows.some(isAwaited) && !isOverdue(timeoutMs) && !screen.signal.aborted) {
     await pause(50)
     rows = board.rows()
   }
-  // If the only call of a service has failed, its next call may decide the verdict.
+  // If the only call of a service has failed, its next call may decide the verdict. `--timeout` does not extend this
+  // wait, because the failed call would leave the samples.
   const lacksVerdict = (): boolean =>
     by !== 'node' && mapOf(client, rows).vertices.some(({ isUndecided }) => isUndecided)
   while (!isOverdue() && !screen.signal.aborted && lacksVerdict()) {

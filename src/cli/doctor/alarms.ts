@@ -22,6 +22,7 @@ interface Backlog {
   readonly alarm: string
   readonly due: number
   readonly ageMs: number
+  /** The counts of the nodes that show a broken handler. */
   readonly failing: readonly Gauge[]
 }
 
@@ -40,7 +41,10 @@ function backlogOf(gauges: readonly [Gauge, ...Gauge[]]): Backlog {
   const [{ service, alarm }] = gauges
   const of = (name: string): Gauge[] => gauges.filter(({ metric }) => metric === `shoal.keyed.${name}`)
   const largest = (name: string): number => Math.max(0, ...of(name).map(({ value }) => value))
-  return { service, alarm, due: largest('due'), ageMs: 1_000 * largest('due.age'), failing: of('failing') }
+  // A node that runs the alarm and reports no failures may just have succeeded, so the other counts are not added up.
+  const failsEverywhere = of('failing').length >= of('due').length
+  const failing = of('failing').filter(({ value }) => failsEverywhere || value >= FAILING_MIN)
+  return { service, alarm, due: largest('due'), ageMs: 1_000 * largest('due.age'), failing }
 }
 
 function problemOf({ service, alarm, due, ageMs, failing }: Backlog): Problem {

@@ -151,6 +151,27 @@ it('doctor fails while the health check of an instance flaps', async () => {
   expect(await doctorFailures()).toContainEqual(expect.stringContaining('restarts or fails its health check'))
 })
 
+it('the feeds of a flapping instance are failed calls even if no key is watched for long', async () => {
+  let isHealthy = true
+  await startLots('lots-1')
+  await startLots('lots-2', { isHealthy: () => isHealthy })
+  for (let change = 0; change < 10; change++) {
+    const viewers = new AbortController()
+    for (let index = 0; index < 10; index++) {
+      const id = `order-${change}-${index}`
+      const feed = web.streamCb('lots', 'watch', [{ id }], { key: id, signal: viewers.signal })
+      void (async () => {
+        for await (const _ of feed);
+      })().catch(() => {})
+    }
+    await net.advance(500)
+    isHealthy = !isHealthy
+    await net.advance(5_000)
+    viewers.abort()
+  }
+  expect(await doctorFailures()).toContainEqual(expect.stringContaining('restarts or fails its health check'))
+})
+
 it('a feed that has moved does not hide the other failures of its service', async () => {
   await startLots('lots-1', { bid: () => Promise.reject(new Error('the database is down')) })
   const errors = watchWithStub(web)

@@ -86,6 +86,23 @@ describe('the check alarms', () => {
     expect((await doctor())[0]).toContain(`due for ${count} keys, the oldest for 10 min`)
   })
 
+  it('does not add up the bad keys of several instances while the handler succeeds on another instance', async () => {
+    handler = removeMail
+    const servers = [await start(), await start(), await start()]
+    const ownedBy = (index: number, prefix: string): string[] =>
+      Array.from({ length: 60 }, (_, count) => `${prefix}${count}`).filter(
+        (key) => servers[0]?.node.getNodes(Lots, { key })[0] === servers[index]?.node.name,
+      )
+    for (const key of [...ownedBy(0, 'bad').slice(0, 6), ...ownedBy(1, 'bad').slice(0, 6)])
+      scene.write(key, { $alarms: { mail: 1e12 } })
+    scene.write(ownedBy(2, 'good')[0] as string, MAIL_DUE)
+    await scene.net.advance(3_000)
+    expect(await doctor()).toEqual(NOTE)
+    for (const key of ownedBy(0, 'bad').slice(6, 10)) scene.write(key, MAIL_DUE)
+    await scene.net.advance(3_000)
+    expect(await doctor()).toEqual([expect.stringContaining(`On '${servers[0]?.node.name}', it has failed for 10 new`)])
+  })
+
   it('fails for alarms that updates have set, and for a handler that hangs', async () => {
     handler = hang
     const { lots } = await start()

@@ -194,7 +194,7 @@ describe('the service map', () => {
     const map = mapOf([web, cart], 'cart')
     const lines = renderMapTable(map, 'service', 200, 9).map(({ text }) => text)
     expect(lines).toContainEqual(expect.stringMatching(/^cart +service +unknown .* too few calls for a verdict$/))
-    expect(lines).toContainEqual(expect.stringMatching(/^web +process +unknown /))
+    expect(lines).toContainEqual(expect.stringMatching(/^web +process +healthy /))
     expect(mapJson(map, 'service')).toMatchObject({
       services: expect.arrayContaining([
         expect.objectContaining({ name: 'cart', verdict: 'healthy', reason: '', isUndecided: true }),
