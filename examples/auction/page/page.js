@@ -46,7 +46,8 @@ function showSummary(parent, view) {
   showCountdowns()
   parent.querySelector('strong').textContent = dollars(bids.at(-1)?.price ?? 0)
   parent.querySelector('mark').textContent = servedBy
-  parent.style.setProperty('--hue', 75 + servedBy.split('-')[1] * 137)
+  // The hues range from green to violet, because red would look like a failure.
+  parent.style.setProperty('--hue', 80 + ((servedBy.split('-')[1] * 131) % 210))
 }
 
 async function poll(lot, card) {
