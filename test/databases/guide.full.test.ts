@@ -1,5 +1,5 @@
 /**
- * Compiles the code blocks of "Databases and ORMs" and the idempotent write of "Timeouts and retries", and runs them on
+ * Compiles the code blocks of "Databases and ORMs" and of "A write that is safe to retry", and runs them on
  * PostgreSQL. The files in `programs` import the blocks. Each runs in its own process, because the ORMs keep
  * global state.
  */
@@ -35,9 +35,9 @@ beforeAll(async () => {
     if (name === undefined) throw new Error(`${at}: begin the block with a comment that names its file.`)
     await writeFile(join(guide, name), code)
   }
-  const retries = await readFile(join(ROOT, 'docs/guide/retries.md'), 'utf8')
-  await writeFile(join(guide, 'deposits.ts'), /^\/\/ deposits\.ts.*?(?=^```)/ms.exec(retries)![0])
-  await writeFile(join(guide, 'deposits.sql'), /^CREATE TABLE.*?(?=^```)/ms.exec(retries)![0])
+  const recipe = await readFile(join(ROOT, 'docs/guide/idempotent-writes.md'), 'utf8')
+  await writeFile(join(guide, 'deposits.ts'), /^\/\/ deposits\.ts.*?(?=^```)/ms.exec(recipe)![0])
+  await writeFile(join(guide, 'deposits.sql'), /^CREATE TABLE.*?(?=^```)/ms.exec(recipe)![0])
   const compilerOptions = { strict: true, module: 'NodeNext', target: 'ES2023', types: ['node'], skipLibCheck: true }
   await writeFile(join(guide, 'tsconfig.json'), JSON.stringify({ compilerOptions }))
   await writeFile(join(guide, 'package.json'), '{ "type": "module" }')
