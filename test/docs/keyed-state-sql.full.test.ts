@@ -67,7 +67,7 @@ it.each([
   ['half a surrogate pair', '🍣'.slice(0, 1)],
   ['a NUL character', '\0'],
 ])('the expression for fields reads and indexes a table in which a row has %s', async (_text, note) => {
-  await save('lamp', { winner: 'ada', note: '🍕 \\u0000' })
+  await save('lamp', { winner: 'ada', note: '🍕 \\u0000 \\ud8' })
   await save('vase', { winner: 'bob', note })
   await expect(database.query("SELECT id FROM lots WHERE state->>'winner' = 'ada'")).rejects.toThrow()
   const [expression] = recipeText(REFERENCE, 'regexp_replace').split(' = $1')
