@@ -11,8 +11,8 @@ export interface Pair {
 }
 
 const SIZES = {
-  normal: { warmUp: 2_000, small: 10_000, large: 100_000 },
-  quick: { warmUp: 10, small: 100, large: 1_000 },
+  normal: { warmUp: 2_000, small: 10_000, large: 100_000, turnsWithoutBacklog: 40 },
+  quick: { warmUp: 10, small: 100, large: 1_000, turnsWithoutBacklog: 2 },
 }
 const WITHOUT_OPTIONS: StoreOptions = {}
 const WITH_OPTIONS: readonly StoreOptions[] = [{ trackAttempts: true }, { trackAttempts: true, batchLoads: true }]
@@ -24,12 +24,12 @@ const DURATION_RATIO_MAX = 15
 const TRACKED_RATE_RATIO_MIN = 0.5
 const TITLE = 'A backlog of due alarms in PostgreSQL'
 
-/** Each store drains three backlogs. */
-export const BACKLOG_STEPS: number = 3 * (1 + WITH_OPTIONS.length)
+/** Each store drains three backlogs, and one step measures the calls alone. */
+export const BACKLOG_STEPS: number = 3 * (1 + WITH_OPTIONS.length) + 1
 
 /** `newTable` names a table that is dropped at the end of the suite. */
 export async function measureBacklogs(bench: Bench, pair: Pair, database: Pool, newTable: () => string): Promise<void> {
-  const { warmUp, small, large } = bench.options.quick ? SIZES.quick : SIZES.normal
+  const { warmUp, small, large, turnsWithoutBacklog } = bench.options.quick ? SIZES.quick : SIZES.normal
 
   async function run(size: number, options: StoreOptions): Promise<BacklogResult> {
     bench.step(`a backlog of ${labelOf(size, options)}`)
@@ -47,15 +47,30 @@ export async function measureBacklogs(bench: Bench, pair: Pair, database: Pool, 
     return result
   }
 
+  function recordCallRates(row: string, callRates: readonly number[]): void {
+    const rate = { table: TITLE, row, unit: 'calls/s', better: 'higher' } as const
+    const meanRate = callRates.reduce((sum, value) => sum + value) / callRates.length
+    bench.record({ ...rate, column: 'concurrent updates', value: meanRate })
+    bench.record({ ...rate, column: 'in the slowest turn', value: Math.min(...callRates) })
+  }
+
+  async function measureWithoutBacklog(): Promise<void> {
+    bench.step('updates without a backlog')
+    const table = newTable()
+    await database.query(postgresStore(database, table).schema)
+    await pair.server.request('serveBacklog', table, WITHOUT_OPTIONS)
+    const callRates: number[] = []
+    while (callRates.length < turnsWithoutBacklog)
+      callRates.push((await pair.caller.request('send', 'keyedState', CALLS, TURN_MS, 'call-0-')).perSecond)
+    recordCallRates(labelOf(0, WITHOUT_OPTIONS), callRates)
+  }
+
   async function measure(size: number, options: StoreOptions): Promise<number> {
     const { seconds, callRates, recorded } = await run(size, options)
     const cell = { table: TITLE, row: labelOf(size, options) }
-    const rate = { ...cell, unit: 'calls/s', better: 'higher' } as const
-    const meanRate = callRates.reduce((sum, value) => sum + value) / callRates.length
     bench.record({ ...cell, column: 'duration', unit: 's', better: 'lower', value: seconds })
     bench.record({ ...cell, column: 'drain rate', unit: 'alarms/s', better: 'higher', value: size / seconds })
-    bench.record({ ...rate, column: 'concurrent updates', value: meanRate })
-    bench.record({ ...rate, column: 'in the slowest turn', value: Math.min(...callRates) })
+    recordCallRates(cell.row, callRates)
     // A node stops recording while its database is slow, and the backlog then drains faster.
     if (options.trackAttempts) bench.note(`${cell.row}: ${recorded} attempts were recorded.`)
     if (options.trackAttempts && recorded < size) bench.missTarget(`${TITLE}, ${cell.row}: attempts were not recorded`)
@@ -76,6 +91,7 @@ export async function measureBacklogs(bench: Bench, pair: Pair, database: Pool, 
   for (const options of [WITHOUT_OPTIONS, ...WITH_OPTIONS]) await run(warmUp, options)
   const smallSeconds = await compare(small)
   const ratio = (await compare(large)) / smallSeconds
+  await measureWithoutBacklog()
   bench.note(`Ten times the alarms took ${ratio.toFixed(1)} times as long. Each alarm ran once, and no call failed.`)
   if (ratio > DURATION_RATIO_MAX)
     bench.missTarget(`${TITLE}: the ratio is ${ratio.toFixed(2)} (target: ${DURATION_RATIO_MAX} or lower)`)

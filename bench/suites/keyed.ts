@@ -12,7 +12,7 @@ import type { Bench, Sample, Suite } from '../lib/suite.js'
 import { BACKLOG_STEPS, measureBacklogs, type Pair } from './keyed-backlog.js'
 
 const PLANS = {
-  normal: { turnMs: 1_000, warmUpRounds: 2, driverWarmUpMs: 8_000, backlogsMs: 330_000 },
+  normal: { turnMs: 1_000, warmUpRounds: 2, driverWarmUpMs: 8_000, backlogsMs: 340_000 },
   quick: { turnMs: 100, warmUpRounds: 1, driverWarmUpMs: 0, backlogsMs: 20_000 },
 }
 interface NamedWorkload extends Workload {

@@ -41,6 +41,7 @@ it('the keyed suite measures handlers, stores and backlogs on PostgreSQL, prints
   expect(figures.filter(({ column }) => column === 'without')).toHaveLength(3)
   expect(figures.filter(({ column }) => column === 'hand-written')).toHaveLength(6)
   expect(figures.filter(({ column }) => column === 'drain rate')).toHaveLength(6)
+  expect(figures.filter(({ column }) => column === 'concurrent updates').map(({ row }) => row)).toContain('0 alarms')
   expect(suites[0]?.notes.join()).toMatch(/1000 alarms, trackAttempts: \d+ attempts were recorded/)
   expect(suites[0]?.notes.join()).toMatch(/fsync = (on|off), synchronous_commit = \w+/)
   expect(await listTables()).toEqual(tables)
