@@ -14,10 +14,11 @@ export function statementsFor(table: string): Readonly<Record<Statement, string>
   return {
     load: `SELECT state::text, version, shoal_shape FROM ${table} WHERE id = $1`,
     // An adopted `id` can be a number or a UUID, so COALESCE gives the keys its type, and rows are matched by position.
+    // Without the alias `own`, a table named `shoal_keys` would hide the list of keys, and every row would match.
     loadGroup: `SELECT position, is_large, CASE WHEN NOT is_large THEN state::text END AS state, version, shoal_shape
       FROM unnest(COALESCE($1, ARRAY(SELECT id FROM ${table} LIMIT 0))) WITH ORDINALITY AS shoal_keys (id, position),
       LATERAL (SELECT state, version, shoal_shape, pg_column_size(state) > ${GROUPED_BYTES_MAX} AS is_large
-        FROM ${table} WHERE id = shoal_keys.id LIMIT 1) AS stored`,
+        FROM ${table} AS own WHERE own.id = shoal_keys.id LIMIT 1) AS stored`,
     insert: `INSERT INTO ${table} (id, state, version, shoal_shape, shoal_due, shoal_alarms)
       VALUES ($1, $2::text::json, $3, $4, $5, $6)
       ON CONFLICT (id) DO NOTHING RETURNING 1`,

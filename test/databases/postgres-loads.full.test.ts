@@ -3,6 +3,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { randomBytes } from 'node:crypto'
 import { beforeEach, expect, it, onTestFinished } from 'vitest'
 import { checkStore, postgresStore } from '../../src/keyed/index.js'
+import { statementsFor } from '../../src/keyed/postgres-sql.js'
 import { freshDatabase, POSTGRES_MISSING } from '../support/docs/postgres.js'
 import { openPool } from '../support/docs/postgres-pool.js'
 import { expectAlarmsAndDeletion } from './store-scenario.js'
@@ -55,6 +56,16 @@ it("without batchLoads, each load is a query with its key as the first value, in
   const { context, queries, loadAll } = await setUp({ batchLoads: false })
   await context.run('tenant', () => loadAll(['a', 'b']))
   expect(queries).toEqual(['a', 'b'].map((key) => ({ values: [key], context: 'tenant' })))
+})
+
+it('a group returns the right rows from a table whose name is also a word of the query', async () => {
+  const pool = openPool(await freshDatabase())
+  for (const table of new Set(statementsFor('LOTS').loadGroup.match(/\b[a-z_]+\b/g))) {
+    const store = postgresStore(pool, table, { batchLoads: true })
+    await pool.query(`${store.schema} INSERT INTO "${table}" VALUES ('a', '1', 3, 2), ('b', '2', 3, 2)`)
+    const rows = await Promise.all(['b', 'missing', 'a'].map((key) => store.load(key)))
+    expect(rows, table).toEqual([rowOf('2'), undefined, rowOf('1')])
+  }
 })
 
 it('a group returns the right row for odd, missing, deleted and repeated keys', async () => {
