@@ -8,9 +8,10 @@ import { type AttemptRecord, type AttemptStore, type DueRow, idOf, type KeyedSto
  * that this function can serve as a factory or as the callback of `map`.
  */
 export function memoryStore(
-  options?: { readonly trackAttempts?: boolean | undefined } | NonNullable<unknown> | null,
+  options: { readonly trackAttempts?: boolean | undefined } | NonNullable<unknown> | null = {},
 ): Required<KeyedStore> {
-  const { trackAttempts = false } = Object(options)
+  // A dependency injection container can pass a proxy that throws if an unknown property is read.
+  const { trackAttempts = false } = 'trackAttempts' in Object(options) ? Object(options) : {}
   checkValue('trackAttempts', trackAttempts, flag)
   const rows = new Map<string, SavedRow>()
 

@@ -50,7 +50,7 @@ const tableRule = mustBe(
 export function postgresStore(
   database: Database,
   table: string,
-  options?:
+  options:
     | {
         /**
          * Records the attempts of late alarms in the table `<table>_shoal_tries`, which `schema` then also creates. An
@@ -64,7 +64,7 @@ export function postgresStore(
          */
         readonly batchLoads?: boolean | undefined
       }
-    | number,
+    | number = {},
 ): Required<KeyedStore> & { readonly schema: string } {
   checkValue('database', database, databaseRule)
   checkValue('table', table, tableRule)
