@@ -39,8 +39,8 @@ interface FeedOptions {
   readonly counts: FeedCounts
   /** Called once, when the feed has ended or its last viewer has left. */
   readonly onClose: () => void
-  /** Returns the feed that new viewers get. */
-  readonly current: () => SharedFeed | undefined
+  /** Returns the other open feeds of the same call. */
+  readonly others: () => readonly SharedFeed[]
 }
 
 interface Viewer {
@@ -144,10 +144,10 @@ export class SharedFeed {
     this.#close()
   }
 
-  /** Moves the viewers to the feed that has replaced this feed, if any, and returns whether they have moved. */
+  /** Moves the viewers to another feed on the key's instance, if there is one, and returns whether they have moved. */
   #handOver(): boolean {
-    const current = this.#options.current()
-    if (current === this || current?.latest === undefined || current.hasKeyMoved) return false
+    const current = this.#options.others().find(({ latest, hasKeyMoved }) => latest !== undefined && !hasKeyMoved)
+    if (current === undefined) return false
     for (const viewer of this.#viewers) viewer.moveTo(current)
     return true
   }

@@ -16,8 +16,11 @@ import { LINES, preferredStreamType, STREAM_HEADERS } from './stream-replies.js'
 export class SharedReplies {
   readonly #node: ShoalNode
   readonly #context: ResponderContext
-  /** Each feed has at least one viewer, so the server's connections bound this table. */
-  readonly #feeds = new Map<string, SharedFeed>()
+  /**
+   * The open feeds of each call, newest first. A call has several feeds only after its affinity key has moved. Each feed
+   * has at least one viewer, so the server's connections bound this table.
+   */
+  readonly #feeds = new Map<string, readonly SharedFeed[]>()
 
   constructor(node: ShoalNode, context: ResponderContext) {
     this.#node = node
@@ -48,23 +51,23 @@ export class SharedReplies {
     const { traceparent, tracestate, ...headers } = (options.headers ?? {}) as Record<string, string>
     // JSON would give some different inputs the same key, such as two sets.
     const key = serialize([route.route, args, Object.entries(headers).sort(), isEvents]).toString('latin1')
-    const feed = this.#feeds.get(key)
     // A feed that is replaced keeps its viewers until its call fails, as a call that is not shared does.
-    if (feed !== undefined && !feed.hasKeyMoved) return feed
-    return this.#open(key, { route, args, options: { headers, retry: options.retry } }, isEvents)
+    const feed = this.#feeds.get(key)?.find(({ hasKeyMoved }) => !hasKeyMoved)
+    return feed ?? this.#open(key, { route, args, options: { headers, retry: options.retry } }, isEvents)
   }
 
   #open(key: string, call: PlannedCall, isEvents: boolean): SharedFeed {
     const node = this.#node
     const counts = countsOf(node, call.route)
+    const others = (): SharedFeed[] => this.#feeds.get(key)?.filter((other) => other !== feed) ?? []
     const onClose = (): void => {
-      if (this.#feeds.get(key) === feed) this.#feeds.delete(key)
+      if (others().length === 0) this.#feeds.delete(key)
+      else this.#feeds.set(key, others())
     }
-    const current = (): SharedFeed | undefined => this.#feeds.get(key)
-    const feed = inIsolatedContext(
-      () => new SharedFeed({ node, context: this.#context, call, isEvents, counts, onClose, current }),
+    const feed: SharedFeed = inIsolatedContext(
+      () => new SharedFeed({ node, context: this.#context, call, isEvents, counts, onClose, others }),
     )
-    this.#feeds.set(key, feed)
+    this.#feeds.set(key, [feed, ...others()])
     return feed
   }
 }

@@ -365,9 +365,9 @@ describe('a shared feed whose handler does not notice that its key has moved', (
     const ids = [...'12345678']
     const viewers = []
     for (const id of ids) viewers.push(await view(LINES, `/${id}`))
-    const { registration } = await startInstance('new')
+    const { registration, fail } = await startInstance('new')
     const [stays, moves] = ['old', 'new'].map((name) => ids.find((key) => node.getNodes(Prices, { key })[0] === name))
-    return { old, registration, stays, moves, early: viewers[ids.indexOf(moves as string)] }
+    return { old, registration, fail, stays, moves, early: viewers[ids.indexOf(moves as string)] }
   }
 
   it('gives the new viewers of that key one new call', async () => {
@@ -401,6 +401,25 @@ describe('a shared feed whose handler does not notice that its key has moved', (
     await advance(400)
     await advance()
     expect(early?.text).toBe('"old"\n"old"\n')
+  })
+
+  it('keeps one call on an instance to which its key returns', async () => {
+    const { registration, moves } = await scaleUp()
+    await view(LINES, `/${moves}`)
+    registration.setWeight(0)
+    await net.until(() => node.getNodes(Prices, { key: moves as string })[0] === 'old')
+    expect([(await view(LINES, `/${moves}`)).text, feedCounts(node)]).toEqual(['"old"\n', [9, 10]])
+  })
+
+  it('moves its viewers back to the call on the old instance when the new call fails', async () => {
+    const { registration, fail, moves } = await scaleUp()
+    const late = await view(LINES, `/${moves}`)
+    registration.setWeight(0)
+    await net.until(() => node.getNodes(Prices, { key: moves as string })[0] === 'old')
+    fail()
+    await advance(400)
+    await advance()
+    expect([late.text, feedCounts(node)]).toEqual(['"new"\n"old"\n', [8, 9]])
   })
 
   it('keeps one call if its affinity key is null', async () => {
