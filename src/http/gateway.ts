@@ -77,7 +77,7 @@ export interface GatewayOptions<Context = unknown> {
     | undefined
   /**
    * Query parameters that shared routes leave out of their input, such as the token of an `EventSource`, so that they
-   * do not prevent the sharing of a feed. A route whose schema lists such a name keeps it.
+   * do not prevent the sharing of a feed. A route keeps such a name if the JSON Schema of its input lists it.
    */
   readonly ignoreQuery?: readonly string[] | undefined
   /** Serves the OpenAPI document at `GET /openapi.json`. That route is public: `headers` is not called for it. */
@@ -200,12 +200,7 @@ export function createGateway<Context = unknown>(
   const routes = routesOf(checkValue('contracts', contracts, contractsRule)).map((one) => withForms(one, options.forms))
   const taken = options.openapi && routes.find(({ segments }) => `/${segments}` === OPENAPI_PATH)
   if (taken) throw invalidInput(`'${taken.route}' of ${taken.name} conflicts with the option openapi; change the route`)
-  const sides = options.openapi ? (['input', 'output'] as const) : (['input'] as const)
-  const openOf = (route: Route) => sides.filter((side) => route.definition.schemas?.[side] && !route[side])
-  const open = routes.flatMap((route) => openOf(route).map((side) => `${side} of ${route.name}`)).join(', ')
-  const effect =
-    'so OpenAPI shows untyped objects and path and query values stay strings; use a schema library that supports Standard JSON Schema'
-  if (open !== '') process.emitWarning(`no JSON Schema for ${open}, ${effect}`, { code: 'SHOAL_OPEN_SCHEMA' })
+  warnOfOpenSchemas(routes, options as GatewayOptions)
   warnOfOneWayRoutes(routes)
   warnOfConvertedText(node, routes)
   const prefix = options.prefix?.replace(/\/$/, '') ?? ''
@@ -218,6 +213,20 @@ export function createGateway<Context = unknown>(
   const paths = options.openapi ? [OPENAPI_ROUTE, ...routes] : routes
   const [fastify, hono] = [fastifyPluginOf(handle, paths, prefix), honoHandlerOf(handle, paths)]
   return { listener: listenerOf(handle), fastify, hono, fetch: fetchOf(handle), openapi }
+}
+
+function warnOfOpenSchemas(routes: readonly Route[], { openapi, ignoreQuery }: GatewayOptions): void {
+  const sides = openapi ? (['input', 'output'] as const) : (['input'] as const)
+  const openOf = (route: Route) => sides.filter((side) => route.definition.schemas?.[side] && !route[side])
+  const open = routes.flatMap((route) => openOf(route).map((side) => `${side} of ${route.name}`)).join(', ')
+  if (open === '') return
+  const dropsFields = Array.isArray(ignoreQuery) && routes.some((one) => one.shared && openOf(one).includes('input'))
+  process.emitWarning(
+    `no JSON Schema for ${open}, so OpenAPI shows untyped objects and path and query values stay strings` +
+      `${dropsFields ? ', and ignoreQuery also drops the fields that such a schema lists' : ''}; ` +
+      'use a schema library that supports Standard JSON Schema',
+    { code: 'SHOAL_OPEN_SCHEMA' },
+  )
 }
 
 /** @deprecated Use {@link createGateway}. */

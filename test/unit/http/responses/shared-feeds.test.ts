@@ -2,7 +2,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { getEventListeners } from 'node:events'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
 import { createGateway, type GatewayOptions, setResponse } from '../../../../src/http/index.js'
 import { defineService, method, RpcError, type ShoalNode, stream } from '../../../../src/index.js'
@@ -481,6 +481,15 @@ describe('the option ignoreQuery', () => {
     ['/unshared', '{"token":"a"}\n'],
   ])('gives the route %s the input %j', async (path, text) => {
     expect((await view(LINES, `${path}?token=a`)).text).toBe(text)
+  })
+
+  it('warns that it drops the listed fields of a schema that has no JSON Schema', () => {
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => warn.mockRestore())
+    const input = { '~standard': { version: 1, vendor: 'own', validate: (value: unknown) => ({ value }) } }
+    const Own = defineService('own', { version: '1.0.0' }, { watch: routeOf('GET /own', true, input as never) })
+    for (const options of [{}, { ignoreQuery: ['token'] }]) createGateway(node, [Own], options)
+    expect(warn.mock.calls.map(([message]) => `${message}`.includes('ignoreQuery also drops'))).toEqual([false, true])
   })
 
   it('must be an array, but a class of options can have a method of that name', () => {
