@@ -3,11 +3,11 @@
  * is the source address of the route to those nodes, or else an address on the default route. The first private address
  * would often be wrong, because many hosts also have local ones such as Docker's bridge.
  */
-import { readFileSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
 import { canonicalHost, ipToBytes } from '../../base/address.js'
 import { invalidOption, tryOrUndefined } from '../../base/errors.js'
 import { splitBy } from '../../base/group-by.js'
+import { builtinModule } from '../../base/platform.js'
 import { resolveAllowList } from '../net/allow-list.js'
 import { routeSourceAddress } from '../net/udp-transport.js'
 
@@ -155,7 +155,7 @@ export function bindHostForInterface(name: string): string | undefined {
 
 /** Node.js does not report the flags of an address. Returns an empty list unless Linux shows them. */
 function transientIPv6Addresses(): readonly string[] {
-  const table = tryOrUndefined(() => readFileSync(IPV6_ADDRESS_TABLE, 'latin1')) ?? ''
+  const table = tryOrUndefined(() => builtinModule('node:fs').readFileSync(IPV6_ADDRESS_TABLE, 'latin1')) ?? ''
   return [...table.matchAll(/^(\w{32}) \w+ \w+ \w+ (\w+)/gm)]
     .filter(([, , flags = '']) => (Number.parseInt(flags, 16) & TRANSIENT_FLAGS) !== 0)
     .map(([, digits = '']) => canonicalHost(digits.replace(/.{4}(?!$)/g, '$&:')))

@@ -25,6 +25,8 @@ await node.close()`
   expect(['crypto', 'tls', 'http', 'https', 'fs/promises'].filter((name) => builtins.includes(name))).toEqual([])
   // An import of `node:util` would load this module and a dozen others.
   expect(builtins).not.toContain('internal/util/parse_args/parse_args')
+  // An import of `node:fs` would load the file streams.
+  expect(builtins).not.toContain('internal/fs/streams')
   expect(packages).toEqual([])
 })
 
