@@ -1,11 +1,36 @@
 /** A call that waits in backoff, in the slot queue or in middleware ends when it is cancelled or its node closes. */
 import { getEventListeners } from 'node:events'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import { type Clock, systemClock } from '../../../../src/base/clock.js'
 import type { CallOptions } from '../../../../src/rpc/api/call-options.js'
 import type { Calls } from '../../../../src/rpc/calls/calls.js'
 import { callingUsers, failure, rpcErrorOf, serving } from '../../../support/rpc/rpc-fakes.js'
 
+/** The caller's pending timers. The count of fake timers could include work that an earlier test file left behind. */
+const timers = new Set<unknown>()
+const clock: Clock = {
+  ...systemClock,
+  setTimeout: (callback, ms) => {
+    const timer = systemClock.setTimeout(() => {
+      timers.delete(timer)
+      callback()
+    }, ms)
+    timers.add(timer)
+    return timer
+  },
+  setInterval: (callback, ms) => {
+    const timer = systemClock.setInterval(callback, ms)
+    timers.add(timer)
+    return timer
+  },
+  clearTimer: (timer) => {
+    timers.delete(timer)
+    systemClock.clearTimer(timer)
+  },
+}
+
 beforeEach(() => {
+  timers.clear()
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] })
 })
 afterEach(() => {
@@ -19,15 +44,15 @@ interface Waiting {
 
 const situations: Readonly<Record<string, () => Waiting>> = {
   'in backoff between two retry rounds': () => {
-    const { caller, remote } = callingUsers({ a: failure('DRAINING', 'no') })
+    const { caller, remote } = callingUsers({ a: failure('DRAINING', 'no') }, { clock })
     return { caller, make: remote }
   },
   'queued for a concurrency slot': () => {
-    const { caller, call } = callingUsers({ a: failure('OVERLOADED', 'no') })
+    const { caller, call } = callingUsers({ a: failure('OVERLOADED', 'no') }, { clock })
     return { caller, make: call }
   },
   'in middleware': () => {
-    const { caller, call } = callingUsers({ a: 1 }, { useOutgoing: [() => new Promise(() => {})] })
+    const { caller, call } = callingUsers({ a: 1 }, { clock, useOutgoing: [() => new Promise(() => {})] })
     return { caller, make: call }
   },
 }
@@ -45,6 +70,7 @@ describe.each(Object.entries(situations))('a call %s', (_where, waitingThere) =>
     const served = serving(() => make({ signal }))
     const failed = rpcErrorOf(served.result)
     await vi.advanceTimersByTimeAsync(5)
+    expect(timers.size).toBeGreaterThan(0)
     if (who === 'its caller') controller.abort('changed my mind')
     else if (who === 'its node') caller.close()
     else served.cancel()
@@ -53,6 +79,6 @@ describe.each(Object.entries(situations))('a call %s', (_where, waitingThere) =>
     expect([caller.stats().retryPauses, caller.stats().waitingForPlace]).toEqual([0, 0])
     expect(getEventListeners(signal, 'abort')).toEqual([])
     caller.close()
-    expect(vi.getTimerCount()).toBe(0)
+    expect(timers.size).toBe(0)
   })
 })
