@@ -26,6 +26,7 @@ export const RELEASES: readonly Release[] = [
   { name: '1.5.0', commit: 'aafd9a10' },
   { name: '1.6.0', commit: 'bb23fa40' },
   { name: '1.7.0', commit: 'f648d631' },
+  { name: '1.8.0', commit: '2c123342' },
 ]
 
 export const LATEST_RELEASE: string = RELEASES.at(-1)?.name ?? ''
