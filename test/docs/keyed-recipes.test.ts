@@ -1,4 +1,4 @@
-/** Runs the workflow and the private feed of "Recipes for stateful services". Virtual time. */
+/** Runs the workflow and the private feed of "Recipes for state by key". Virtual time. */
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
 import { createGateway } from '../../src/http/index.js'
