@@ -1,0 +1,73 @@
+/** Sets up the app `users` with the configuration, the options and the commands of the guide's recipe for PM2. */
+import { randomBytes } from 'node:crypto'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { onTestFinished } from 'vitest'
+import { createNode, type ShoalNode } from '../../../src/index.js'
+import { freePortRange } from '../network/free-ports.js'
+import { BuiltPackage, type ProgramResult } from '../package/built-package.js'
+import { pm2Advice, pm2In } from './pm2.js'
+import { recipeText } from './recipe.js'
+
+export interface Release {
+  /** Code that runs between `createNode` and `provide`. */
+  readonly setUp?: string
+  /** The body of the `start` hook. */
+  readonly start?: string
+}
+
+export interface Pm2App {
+  /** Starts a node in the cluster of the workers. Their method `users.pid` returns the pid of a worker. */
+  join(): Promise<ShoalNode>
+  /** Replaces the program that new workers run. */
+  install(release: Release): void
+  pm2(args: readonly string[]): Promise<string>
+  /** Runs the guide's `shoal wait` command. */
+  wait(): Promise<ProgramResult>
+  /** Returns the workers that PM2 lists. */
+  listed(): Promise<{ pid: number; pm_id: number; pm2_env: { status: string } }[]>
+  /** Returns the pids of all workers that have ever started, whether PM2 lists them or not. */
+  started(): number[]
+}
+
+const program = ({ setUp = '', start = '' }: Release): string => `
+import { appendFileSync } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { closeOnSignal, createNode } from 'shoal'
+appendFileSync('started', process.pid + ' ')
+const node = await createNode({ defaults: '1.5' })
+closeOnSignal(node)
+${setUp}
+await node.provide('users', { pid: () => sleep(200, process.pid) }, {
+  async start() { ${start} },
+  ${pm2Advice(/`(startTimeout: \w+)`/)},
+})
+${pm2Advice(/`(process\.send.*?)`/)}
+`
+
+/** `workers` replaces the guide's number of workers in the configuration. */
+export async function createPm2App(workers?: number): Promise<Pm2App> {
+  const built = await BuiltPackage.make()
+  onTestFinished(() => built.remove())
+  const range = await freePortRange(16)
+  const withFreePorts = (text: string): string => text.replaceAll('127.0.0.1:7946-7961', range.text)
+  const config = recipeText('deployment', '// ecosystem.config.cjs').replace(
+    /(?<=instances: )\d+/,
+    (count) => `${workers ?? count}`,
+  )
+  writeFileSync(join(built.folder, 'ecosystem.config.cjs'), withFreePorts(config))
+  const keys = [randomBytes(32).toString('base64')]
+  const pm2 = pm2In(built.folder)
+  return {
+    async join() {
+      const node = await createNode({ cluster: 'shop', bind: '127.0.0.1:0', seeds: [range.text], keys })
+      onTestFinished(() => node.close())
+      return node
+    },
+    install: (release) => writeFileSync(join(built.folder, 'server.mjs'), program(release)),
+    pm2: (args) => pm2(args, keys),
+    wait: () => built.cli(withFreePorts(pm2Advice(/`npx shoal (wait .*?)`/)).split(' '), { SHOAL_KEYS: keys.join() }),
+    listed: async () => JSON.parse(await pm2(['jlist'], keys)),
+    started: () => readFileSync(join(built.folder, 'started'), 'utf8').trim().split(' ').map(Number),
+  }
+}
