@@ -12,9 +12,11 @@ export interface PoolBlock {
   readonly isShared?: boolean
 }
 
+/** When a transaction calls `client.release(true)`. A pool whose transactions do so gets `query_timeout`. */
+export type Closing = 'never' | 'after any error' | 'after a failed ROLLBACK'
+
 export interface PoolRequests {
-  /** `closesAfterError` selects the form with `query_timeout` and `client.release(true)`. */
-  openPool(block: PoolBlock, closesAfterError: boolean): Promise<void>
+  openPool(block: PoolBlock, closing: Closing): Promise<void>
   openStore(block: PoolBlock): Promise<void>
   startRelay(block: PoolBlock, adapter: string, source: string): Promise<void>
   query(sql: string): Promise<void>
@@ -33,7 +35,7 @@ const node = await createNode({ defaults: '1.5', cluster: 'shop', bind: '127.0.0
 const handled: string[] = []
 let pool: pg.Pool
 let lots: KeyedState<string[]>
-let closesAfterError = false
+let closing: Closing = 'never'
 
 /** Returns the pool that the block creates, and the block's result. */
 async function run({ code, isShared }: PoolBlock, extra: pg.PoolConfig = {}) {
@@ -47,9 +49,9 @@ async function run({ code, isShared }: PoolBlock, extra: pg.PoolConfig = {}) {
 }
 
 serveRequests({
-  async openPool(block, closes) {
-    closesAfterError = closes
-    pool = (await run(block, closes ? { query_timeout: 4_000 } : {})).created
+  async openPool(block, when) {
+    closing = when
+    pool = (await run(block, when === 'never' ? {} : { query_timeout: 4_000 })).created
   },
 
   async openStore(block) {
@@ -70,8 +72,12 @@ serveRequests({
     try {
       for (const sql of statements) await client.query(sql)
     } catch (error) {
-      if (closesAfterError) client.release(true)
-      else await client.query('ROLLBACK').finally(() => client.release())
+      if (closing === 'after any error') client.release(true)
+      else
+        await client.query('ROLLBACK').then(
+          () => client.release(),
+          () => client.release(closing === 'after a failed ROLLBACK'),
+        )
       throw error
     }
     client.release()

@@ -9,9 +9,15 @@ import { relaySource } from '../support/docs/outbox-recipe.js'
 import { type PausableProxy, type PostgresServer, startPostgres, startProxy } from '../support/docs/postgres-server.js'
 import { recipeText } from '../support/docs/recipe.js'
 import { until } from '../support/until.js'
-import type { PoolRequests } from './pool-program.js'
+import type { Closing, PoolRequests } from './pool-program.js'
 
-export const SUBJECTS = ['the general pool', 'a pool with release(true)', 'the store', 'the outbox relay'] as const
+export const SUBJECTS = [
+  'the general pool',
+  'a pool with release(true) after any error',
+  'a pool with release(true) after a failed ROLLBACK',
+  'the store',
+  'the outbox relay',
+] as const
 type Subject = (typeof SUBJECTS)[number]
 
 function blockOf(guide: string, result = ''): string {
@@ -104,7 +110,8 @@ export async function expectToSurvive(subject: Subject, failure: string): Promis
   const program = owner.fork<PoolRequests>(await owner.bundle('test/databases/pool-program.ts'), {
     args: [`postgres://shop@127.0.0.1:${proxy.port}/postgres`],
   })
-  await program.request('openPool', { code: POOL }, subject === 'a pool with release(true)')
+  const closing = (/release\(true\) (.*)/.exec(subject)?.[1] ?? 'never') as Closing
+  await program.request('openPool', { code: POOL }, closing)
   if (subject === 'the store') {
     const isShared = !asksForSeparatePool('keyed-state', '## Saving in PostgreSQL')
     await program.request('openStore', { code: STORE, isShared })
