@@ -57,8 +57,9 @@ export const FIXED_SIZE: string[] = projectFiles('test/sim', '.test.ts')
 export const MOSTLY_WAITING: string[] = [
   'test/interop/serf*.full.test.ts',
   'test/integration/*/{cli-keys,doctor-responses,http-stalled-client}.full.test.ts',
-  'test/namespaces/{black-hole,delay,doctor,host-faults,laptop,multihomed,one-way,partition}.full.test.ts',
-  'test/process/*/{blocking-reader,breakpoint,crashing-alarm,once,pm2,slow-seed}.full.test.ts',
+  'test/namespaces/{black-hole,delay,doctor,host-faults,laptop,multihomed,nginx,one-way,partition}.full.test.ts',
+  'test/databases/{pool-failures,pool-transactions}.full.test.ts',
+  'test/process/*/{blocking-reader,breakpoint,crashing-alarm,once,pm2,pm2-broken-release,pm2-late-database,slow-seed}.full.test.ts',
 ]
 
 /** These files have real deadlines under a heavy load of their own, so each gets the machine to itself. */
@@ -89,6 +90,10 @@ export const RELEASE_ONLY: string[] = [
   'test/unit/rpc/serving/{load-shedding,short-queue}.full.test.ts',
   'test/process/memory/{heap-leaks,logins,native-memory}.full.test.ts',
   'test/process/memory/add-on-retention.test.ts',
+  // These files wait for the long timeouts that the manual gives to PostgreSQL, nginx and PM2.
+  'test/databases/pool-failures.full.test.ts',
+  'test/namespaces/nginx.full.test.ts',
+  'test/process/deploys/{pm2-broken-release,pm2-late-database}.full.test.ts',
   // These files check the wording of compiler errors, and the CLI with unusual outputs.
   'test/process/package/contracts-package.full.test.ts',
   'test/process/cli/cli-closed-output.test.ts',
