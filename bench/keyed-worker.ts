@@ -6,7 +6,7 @@ import type { Pool, PoolClient } from 'pg'
 import { serveRequests } from '../harness/serve-requests.js'
 import { createNode, defineService, method } from '../src/index.js'
 import { type KeyedState, keyedState, postgresStore, type Stored, withAlarms } from '../src/keyed/index.js'
-import type { AttemptStore } from '../src/keyed/store.js'
+import type { AttemptStore } from '../src/keyed/stores/store.js'
 
 export type Handler = 'keyedState' | 'Map' | 'asyncMap' | 'stateless'
 

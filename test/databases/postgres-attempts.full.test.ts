@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto'
 import { beforeEach, expect, it, onTestFinished } from 'vitest'
 import { postgresStore } from '../../src/keyed/index.js'
-import type { AttemptStore } from '../../src/keyed/store.js'
+import type { AttemptStore } from '../../src/keyed/stores/store.js'
 import { freshDatabase, POSTGRES_MISSING } from '../support/docs/postgres.js'
 import { openPool } from '../support/docs/postgres-pool.js'
 

@@ -4,7 +4,7 @@
  */
 import { describe, expect, it } from 'vitest'
 import type { ShoalNode } from '../../src/index.js'
-import type { AlarmHandler } from '../../src/keyed/alarms.js'
+import type { AlarmHandler } from '../../src/keyed/alarms/alarms.js'
 import { type KeyedStore, type KeyedStoreOptions, keyedState, withAlarms } from '../../src/keyed/index.js'
 import { KEYS, KeyedDeploys, type Release, Service } from '../support/docs/keyed-deploys.js'
 import { recipeText, runCode } from '../support/docs/recipe.js'

@@ -2,7 +2,7 @@
 import { PGlite } from '@electric-sql/pglite'
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest'
 import { postgresStore } from '../../src/keyed/index.js'
-import type { AttemptStore } from '../../src/keyed/store.js'
+import type { AttemptStore } from '../../src/keyed/stores/store.js'
 import { recipeText } from '../support/docs/recipe.js'
 
 const REFERENCE = '../reference/keyed-state'

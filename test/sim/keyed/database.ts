@@ -8,7 +8,7 @@ import {
   type SavedRow,
   type Stored,
 } from '../../../src/keyed/index.js'
-import type { AttemptRecord, AttemptStore } from '../../../src/keyed/store.js'
+import type { AttemptRecord, AttemptStore } from '../../../src/keyed/stores/store.js'
 import type { DatabaseFault } from './counters.js'
 import type { State } from './history.js'
 import { type Document, listOf, type Shape } from './shapes.js'

@@ -1,6 +1,6 @@
 /** The keyed state of one server. It records its reads, updates, deletions and alarms for the checkers. */
 import type { Contract, ShoalNode } from '../../../src/index.js'
-import type { AlarmContext } from '../../../src/keyed/alarms.js'
+import type { AlarmContext } from '../../../src/keyed/alarms/alarms.js'
 import { type KeyedState, type KeyedStoreState, keyedState, withAlarms } from '../../../src/keyed/index.js'
 import type { Limits } from '../../../src/keyed/options.js'
 import type { Database } from './database.js'

@@ -1,7 +1,7 @@
 /** A test network whose nodes share a `memoryStore`, for the tests of the option `store` of `shoal/keyed`. */
 import { onTestFinished } from 'vitest'
 import { type Contract, defineService, type ShoalError, type ShoalNode } from '../../../src/index.js'
-import type { AlarmHandler } from '../../../src/keyed/alarms.js'
+import type { AlarmHandler } from '../../../src/keyed/alarms/alarms.js'
 import {
   type KeyedStore,
   type KeyedStoreOptions,

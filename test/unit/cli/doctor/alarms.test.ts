@@ -3,7 +3,7 @@ import { beforeEach, describe, expect, it } from 'vitest'
 import { diagnose } from '../../../../src/cli/doctor/diagnosis.js'
 import type { ShoalNode } from '../../../../src/index.js'
 import { type KeyedStoreOptions, memoryStore, withAlarms } from '../../../../src/keyed/index.js'
-import type { AttemptStore } from '../../../../src/keyed/store.js'
+import type { AttemptStore } from '../../../../src/keyed/stores/store.js'
 import { probe } from '../../../sim/diagnostics/incident-tools.js'
 import {
   fail,
