@@ -284,7 +284,7 @@ describe('the service map', () => {
   it.each([
     ['cart cause own work takes at least 2500 ms', [served(service('cart'), 2_500, 2_500, { count: 0 })]],
     ['cart healthy', [served(service('cart'), 0, 0, { count: 0, latency: durations(0, 0), own: durations(0, 0) })]],
-    ['cart cause calls to it get no answer', []],
+    ['cart cause calls to it get no answer, or match no instance', []],
   ])('concludes "%s" from calls that are still running', (verdict, rows) => {
     const web = reporting('web', { edges: [edge(PROCESS, service('cart'), 2_500, { count: 0 })] })
     expect(verdictsOf(mapOf([web, reporting('cart', { served: rows })], 'cart'))[1]).toBe(verdict)

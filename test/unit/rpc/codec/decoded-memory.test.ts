@@ -40,7 +40,7 @@ describe.each([
     const error = thrownBy(() => codec.encode(empties(75_000), 'args'))
     expect(error).toMatchObject({ name: 'ValueError', tooLarge: true })
     expect(String(error)).toMatch(
-      /args has 75005 bytes that would take more than 3 MiB .* send less data per call, or use a stream$/,
+      /args has 75005 bytes that would take more than 3 MiB .* send less data per call, or use a stream of small chunks$/,
     )
   })
 
