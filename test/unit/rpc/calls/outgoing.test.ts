@@ -1,12 +1,13 @@
 import { getEventListeners } from 'node:events'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import type { OutgoingMiddleware } from '../../../../src/rpc/index.js'
+import { type CountingClock, countingClock } from '../../../support/rpc/counting-clock.js'
 import { callingUsers, failure, rpcErrorOf } from '../../../support/rpc/rpc-fakes.js'
 
 const never = (): Promise<never> => new Promise(() => {})
 
 function setup(layers: readonly OutgoingMiddleware[], script: Readonly<Record<string, unknown>> = { a: 1, b: 2 }) {
-  return callingUsers(script, { useOutgoing: layers })
+  return callingUsers(script, { clock, useOutgoing: layers })
 }
 
 const setting =
@@ -21,7 +22,10 @@ function abortable(): { signal: AbortSignal; abort: () => void } {
   return { signal: controller.signal, abort: () => controller.abort() }
 }
 
+let clock: CountingClock
+
 beforeEach(() => {
+  clock = countingClock()
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] })
 })
 afterEach(() => {
@@ -198,7 +202,7 @@ describe('a call that is waiting in middleware', () => {
     expect(await call()).toBe('early')
     await vi.advanceTimersByTimeAsync(1)
     caller.close()
-    expect(vi.getTimerCount()).toBe(0)
+    expect(clock.pendingTimers()).toBe(0)
   })
 })
 
@@ -232,6 +236,6 @@ describe('middleware around a stream', () => {
     const waiting = rpcErrorOf(read(caller, { timeout: 500 }).next())
     await vi.advanceTimersByTimeAsync(600)
     expect(await waiting).toMatchObject({ code: 'DEADLINE_EXCEEDED', executed: 'maybe' })
-    expect([closed, vi.getTimerCount()]).toEqual([1, 0])
+    expect([closed, clock.pendingTimers()]).toEqual([1, 0])
   })
 })

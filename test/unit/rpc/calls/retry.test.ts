@@ -3,10 +3,14 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import type { CallErrorCode, Executed } from '../../../../src/base/errors.js'
 import type { RemoteOptions } from '../../../../src/rpc/api/call-options.js'
 import type { CallRequest } from '../../../../src/rpc/api/call-request.js'
+import { type CountingClock, countingClock } from '../../../support/rpc/counting-clock.js'
 import { callingUsers, candidate, failure, rpcErrorOf, turns } from '../../../support/rpc/rpc-fakes.js'
 import { itInFullSuite } from '../../../support/suite-size.js'
 
+let clock: CountingClock
+
 beforeEach(() => {
+  clock = countingClock()
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] })
 })
 afterEach(() => {
@@ -26,7 +30,7 @@ function setup(steps: readonly Step[], random = (): number => 1) {
     at.push(performance.now() - startedAt)
     return typeof step === 'function' ? step() : step
   }
-  const { caller, remote } = callingUsers({ a }, { random })
+  const { caller, remote } = callingUsers({ a }, { clock, random })
   /** Makes a call, advances the clock by `ms`, and returns the error. */
   const failed = async (ms: number, options: RemoteOptions = {}) => {
     const error = rpcErrorOf(remote(options))
@@ -44,7 +48,7 @@ describe('remote', () => {
   it('makes one round and sets no timer if that round succeeds', async () => {
     const { at, remote } = setup(['found'])
     expect(await remote()).toBe('found')
-    expect([at, vi.getTimerCount()]).toEqual([[0], 0])
+    expect([at, clock.pendingTimers()]).toEqual([[0], 0])
   })
 
   it.each([0, 1])(

@@ -1,36 +1,15 @@
 /** A call that waits in backoff, in the slot queue or in middleware ends when it is cancelled or its node closes. */
 import { getEventListeners } from 'node:events'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { type Clock, systemClock } from '../../../../src/base/clock.js'
 import type { CallOptions } from '../../../../src/rpc/api/call-options.js'
 import type { Calls } from '../../../../src/rpc/calls/calls.js'
+import { type CountingClock, countingClock } from '../../../support/rpc/counting-clock.js'
 import { callingUsers, failure, rpcErrorOf, serving } from '../../../support/rpc/rpc-fakes.js'
 
-/** The caller's pending timers. The count of fake timers could include work that an earlier test file left behind. */
-const timers = new Set<unknown>()
-const clock: Clock = {
-  ...systemClock,
-  setTimeout: (callback, ms) => {
-    const timer = systemClock.setTimeout(() => {
-      timers.delete(timer)
-      callback()
-    }, ms)
-    timers.add(timer)
-    return timer
-  },
-  setInterval: (callback, ms) => {
-    const timer = systemClock.setInterval(callback, ms)
-    timers.add(timer)
-    return timer
-  },
-  clearTimer: (timer) => {
-    timers.delete(timer)
-    systemClock.clearTimer(timer)
-  },
-}
+let clock: CountingClock
 
 beforeEach(() => {
-  timers.clear()
+  clock = countingClock()
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] })
 })
 afterEach(() => {
@@ -70,7 +49,7 @@ describe.each(Object.entries(situations))('a call %s', (_where, waitingThere) =>
     const served = serving(() => make({ signal }))
     const failed = rpcErrorOf(served.result)
     await vi.advanceTimersByTimeAsync(5)
-    expect(timers.size).toBeGreaterThan(0)
+    expect(clock.pendingTimers()).toBeGreaterThan(0)
     if (who === 'its caller') controller.abort('changed my mind')
     else if (who === 'its node') caller.close()
     else served.cancel()
@@ -79,6 +58,6 @@ describe.each(Object.entries(situations))('a call %s', (_where, waitingThere) =>
     expect([caller.stats().retryPauses, caller.stats().waitingForPlace]).toEqual([0, 0])
     expect(getEventListeners(signal, 'abort')).toEqual([])
     caller.close()
-    expect(timers.size).toBe(0)
+    expect(clock.pendingTimers()).toBe(0)
   })
 })

@@ -3,8 +3,9 @@ import { getEventListeners } from 'node:events'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import type { CallRequest } from '../../../../src/rpc/api/call-request.js'
 import { currentCall } from '../../../../src/rpc/index.js'
+import { type CountingClock, countingClock } from '../../../support/rpc/counting-clock.js'
 import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.js'
-import { fakedClock, type Serving, serving } from '../../../support/rpc/serving.js'
+import { type Serving, serving } from '../../../support/rpc/serving.js'
 import { itInFullSuite } from '../../../support/suite-size.js'
 
 const never = (): Promise<never> => new Promise(() => {})
@@ -14,13 +15,16 @@ function setup(
   methods: object,
   passing: 'reference' | 'clone' = 'reference',
 ): Serving & { call: Serving['callLocally'] } {
-  const served = serving(methods, { passing, clock: fakedClock })
+  const served = serving(methods, { passing, clock })
   const call = (changes: Partial<CallRequest> = {}): Promise<unknown> =>
     served.callLocally({ deadlineAt: performance.now() + 1_000, ...changes })
   return { ...served, call } as Serving & { call: Serving['callLocally'] }
 }
 
+let clock: CountingClock
+
 beforeEach(() => {
+  clock = countingClock()
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] })
 })
 afterEach(() => {
@@ -38,7 +42,7 @@ describe('a local call', () => {
     const controller = new AbortController()
     const listening = vi.spyOn(controller.signal, 'addEventListener')
     await call({ signal: controller.signal })
-    expect([vi.getTimerCount(), listening.mock.calls, localPending()]).toEqual([0, [], 0])
+    expect([clock.pendingTimers(), listening.mock.calls, localPending()]).toEqual([0, [], 0])
   })
 
   it('ends at its deadline, and aborts the signal of its handler', async () => {
@@ -67,7 +71,7 @@ describe('a local call', () => {
       const deadlineAt = performance.now() + ((i * 37) % 200) + 1
       return rpcErrorOf(call({ deadlineAt })).then(() => late.push(performance.now() - deadlineAt))
     })
-    expect(vi.getTimerCount()).toBe(1)
+    expect(clock.pendingTimers()).toBe(1)
     await vi.advanceTimersByTimeAsync(300)
     await Promise.all(all)
     expect(Math.min(...late)).toBeGreaterThanOrEqual(0)
@@ -99,7 +103,7 @@ describe('a local call', () => {
     expect(await rpcErrorOf(call({ method: 'stop' }))).toMatchObject({ code: 'CLOSED', executed: 'maybe' })
     expect(await failed).toMatchObject({ code: 'CLOSED', executed: 'maybe' })
     expect(await rpcErrorOf(call())).toMatchObject({ code: 'CLOSED', executed: 'no' })
-    expect(vi.getTimerCount()).toBe(0)
+    expect(clock.pendingTimers()).toBe(0)
   })
 })
 
@@ -181,6 +185,6 @@ describe('a local one-way call', () => {
       },
     })
     await call({ cast: true })
-    expect([seen[0]?.aborted, vi.getTimerCount()]).toEqual([true, 0])
+    expect([seen[0]?.aborted, clock.pendingTimers()]).toEqual([true, 0])
   })
 })
