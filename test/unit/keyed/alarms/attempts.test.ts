@@ -177,6 +177,19 @@ describe('an alarm that crashes its process', () => {
     expect(calls).toHaveLength(1)
   })
 
+  it('waits for a whole new delay if its record is deleted and it then crashes other processes', async () => {
+    scene.write('bad', MAIL_DUE)
+    recordCrashes('bad', 4)
+    await start()
+    await scene.net.advance(30_000)
+    await tracked.recordAttempts([], [{ key: 'bad', name: 'mail' }], 0)
+    recordCrashes('bad', 2)
+    await scene.net.advance(14_000)
+    expect(calls).toEqual([])
+    await scene.net.advance(24_000)
+    expect(calls).toHaveLength(1)
+  })
+
   it('stays delayed while the queries of records fail', async () => {
     scene.write('bad', MAIL_DUE)
     recordCrashes('bad', 4)
@@ -219,6 +232,23 @@ describe('an attempt', () => {
       await scene.net.advance(2_350)
     }
     expect({ calls: calls.length, queries }).toEqual({ calls: 3, queries: [] })
+  })
+
+  it('has no record if its alarm is set again after a long scan during which it has run', async () => {
+    // The scan lists the alarm on its first page, and ends with a slow second page.
+    const due: KeyedStore['due'] = async (now, limit, after) => {
+      if (after !== undefined) await scene.net.sleep(300)
+      return scene.store.due(now, limit, after)
+    }
+    const { lots } = await start(undefined, { ...scene.store, due })
+    await scene.net.advance(1_500)
+    scene.write('k', MAIL_DUE)
+    for (let index = 0; index < 500; index++) scene.write(`other${index}`, { $alarms: { unhandled: 0 } })
+    await scene.net.until(() => calls.length === 1)
+    await scene.net.advance(500)
+    await scene.net.run(lots.update('k', () => MAIL_DUE))
+    await scene.net.advance(100)
+    expect({ calls: calls.length, queries }).toEqual({ calls: 2, queries: [] })
   })
 
   it('has a record if a scan listed its alarm while another node owned the key', async () => {
@@ -340,6 +370,31 @@ describe('the queries of records', () => {
     expect({ calls: calls.length, most }).toEqual({ calls: 200, most: 1 })
     expect(count).toBeLessThan(60)
     for (let index = 0; index < 200; index++) expect(await countOf(`k${index}`)).toBe(0)
+  })
+
+  it('do not delay an alarm that is late again before its earlier record has been removed', async () => {
+    scene.writeDueMails(2)
+    // In PostgreSQL, an attempt still sees a record that the same statement removes.
+    const store = wrap(async (begun, ended, now) => {
+      await scene.net.sleep(400)
+      const refusals = await tracked.recordAttempts(begun, [], now)
+      await tracked.recordAttempts([], ended, now)
+      return refusals
+    })
+    const { lots } = await start(
+      () =>
+        async (key, ...rest) => {
+          // The removal of the second record has to wait for the removal of the first.
+          if (key === 'k1') await scene.net.sleep(100)
+          await removeMail(key, ...rest)
+        },
+      store,
+    )
+    await scene.net.until(() => scene.row('k1')?.dueAt === null)
+    scene.write('k1', MAIL_DUE)
+    await scene.net.run(lots.update('k1', (lot) => ({ ...lot, price: 1 })))
+    await scene.net.advance(2_000)
+    expect(calls).toHaveLength(3)
   })
 
   it('pause for a minute after a failure, while the alarms run', async () => {
