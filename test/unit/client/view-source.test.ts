@@ -1,9 +1,9 @@
 /** How a client finds a node, and what it downloads from that node. */
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { seededRandom } from '../../../src/base/random.js'
 import type { Runtime } from '../../../src/base/runtime.js'
 import { startClient } from '../../../src/client/create-client.js'
-import { defineService, method } from '../../../src/index.js'
+import { defineService, method, type Seeds } from '../../../src/index.js'
 import { GossipClient } from '../../../src/membership/net/gossip-client.js'
 import { startNode } from '../../../src/node/create-node.js'
 import type { ShoalNode } from '../../../src/node/shoal-node.js'
@@ -12,6 +12,7 @@ import { MemoryHost } from '../../../src/testing/memory-host.js'
 import { MemoryNetwork } from '../../../src/testing/memory-network.js'
 import { SimulatedLinks } from '../../../src/testing/simulated-links.js'
 import { VirtualTime } from '../../../src/testing/virtual-time.js'
+import { fakeLookup } from '../../support/network/fake-lookup.js'
 import { newRegistry } from '../../support/registry/registry-cluster.js'
 
 const SEED = '127.7.0.1:7946'
@@ -60,6 +61,37 @@ test('a seed that never resolves does not delay a seed that answers', async () =
   const client = await run(startClient({ cluster: 'test', seeds }, runtimeAt('127.7.1.1'), {}))
   expect(time.now() - startedAt).toBeLessThan(20)
   await run(client.close())
+})
+
+/** Starts a client, and then closes all nodes. Returns a function that makes the client search for a node. */
+async function startLostClient(seeds: Seeds): Promise<() => Promise<void>> {
+  const client = await run(startClient({ cluster: 'test', seeds }, runtimeAt('127.7.1.1'), {}))
+  onTestFinished(() => client.close())
+  await run(Promise.all(nodes.map((node) => node.close())))
+  return () => expect(run(client.waitForServices(['mail']))).rejects.toThrow('lost contact with all nodes')
+}
+
+test('the searches of a client share a pending host lookup, but another client starts its own', async () => {
+  const seeds = ['seed.test:7946']
+  const lookup = fakeLookup(() => ['127.7.0.1'])
+  const search = await startLostClient(seeds)
+  lookup.mockClear().mockImplementationOnce(() => new Promise(() => {}))
+  await search()
+  await search()
+  expect(lookup).toHaveBeenCalledTimes(1)
+
+  nodes = []
+  await addNode('next-seed')
+  await run((await run(startClient({ cluster: 'test', seeds }, runtimeAt('127.7.1.2'), {}))).close())
+})
+
+test('the next search of a client calls a seed function again if its last call hangs', async () => {
+  const seeds = vi.fn(() => new Promise<string[]>(() => {})).mockResolvedValueOnce([SEED])
+  const search = await startLostClient(seeds)
+  await search()
+  seeds.mockClear()
+  await search()
+  expect(seeds).toHaveBeenCalled()
 })
 
 test('a client does not download the members that departed long ago, but the CLI does', async () => {

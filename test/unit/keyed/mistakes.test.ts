@@ -93,7 +93,9 @@ it('a version that decreases fails once, so that a restored backup works', async
   const { lists } = await scene.startServer()
   for (const item of ['a', 'b']) await net.run(lists.update('k', append(item)))
   scene.rows.set('k', { state: ['a'], version: 1 })
-  await expect(net.run(lists.update('k', append('c')))).rejects.toThrow('load returned version 1 after version 2')
+  await expect(net.run(lists.update('k', append('c')))).rejects.toThrow(
+    /version 1 after version 2, so acknowledged saves are missing.* failed over or was restored.* next\.version/,
+  )
   expect(await net.run(lists.update('k', append('c')))).toEqual(['a', 'c'])
 })
 

@@ -2,7 +2,7 @@
 import { PrometheusSerializer } from '@opentelemetry/exporter-prometheus'
 import { type CollectionResult, MeterProvider, MetricReader } from '@opentelemetry/sdk-metrics'
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import type { ShoalNode } from '../../../src/index.js'
+import type { Metric, ShoalNode } from '../../../src/index.js'
 import { INSTRUMENTS, prometheusName } from '../../../src/metrics/instruments.js'
 import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
 import { type Families, parseMetrics, sampleValue } from '../../support/observability/prometheus.js'
@@ -296,6 +296,34 @@ it('measure() rejects an invalid metric, and reports invalid samples as a fault 
   web.measure({ ...metric, read: () => [{ value: 1, attributes: { 'a b': 'c' } }] })
   expect(sampleValue(read(web), 'shop_open')).toBeUndefined()
   expect(faults).toEqual([expect.stringMatching(/^a value of 'shop.open' must be/)])
+})
+
+it('measure() reads the getters of a class, except unit, which would rename the metric', async () => {
+  class QueueAge implements Metric {
+    get name() {
+      return 'shop.queue.age'
+    }
+    get kind() {
+      return 'gauge' as const
+    }
+    get about() {
+      return 'The age of the oldest job.'
+    }
+    get unit() {
+      return 's' as const
+    }
+    read() {
+      return [{ value: 3, attributes: {} }]
+    }
+  }
+  net = createTestNetwork()
+  const node = await net.node()
+  node.measure(new QueueAge())
+  expect(node.metrics().match(/^.*shop_queue_age.*$/gm)).toEqual([
+    '# HELP shop_queue_age The age of the oldest job.',
+    '# TYPE shop_queue_age gauge',
+    'shop_queue_age 3',
+  ])
 })
 
 it.each([

@@ -5,7 +5,7 @@ import { reportOf } from '../../../../src/cli/doctor/snapshot.js'
 import { defineService, method } from '../../../../src/index.js'
 import type { NodeReport } from '../../../../src/node/diagnostics/report.js'
 import { probe } from '../../../sim/diagnostics/incident-tools.js'
-import { provider, runChecks } from '../../../support/cli/doctor-simulation.js'
+import { provider, runAllChecks, runChecks } from '../../../support/cli/doctor-simulation.js'
 import { createTestNetwork } from '../../../support/nodes/test-network.js'
 
 const ignore = (): void => {}
@@ -54,4 +54,30 @@ it('advises checking the port if calls time out without a connection', async () 
   expect(await runChecks(net, web, users)).toContainEqual(
     expect.stringMatching(/DEADLINE_EXCEEDED.*no connection to users-1.*its RPC port is open/),
   )
+})
+
+it('advises a stream of small chunks if calls fail with TOO_LARGE', async () => {
+  await using net = createTestNetwork()
+  const [users, web] = [await provider(net, 'users-1'), await net.node({ name: 'web' })]
+  await net.settled()
+  const file = new Uint8Array(17 * 2 ** 20)
+  for (let call = 0; call < 8; call++) await net.run(web.callCb('users', 'get', [file]).catch(ignore))
+  expect(await runChecks(net, web, users)).toContainEqual(
+    expect.stringMatching(/TOO_LARGE.*Send less data per call, or use a stream of small chunks/),
+  )
+})
+
+it('repeats JOIN_FAILED only for a node that is still alone', async () => {
+  await using net = createTestNetwork()
+  const seed = await net.node({ name: 'seed' })
+  net.crash(seed)
+  const web = await net.node({ name: 'web', seeds: [seed] })
+  const lost = await net.node({ name: 'lost', cluster: 'tets', seeds: [seed] })
+  for (const node of [web, lost]) node.on('fault', ignore)
+  const notes = async () => (await runAllChecks(net, web, lost)).join().match(/note faults: [^:]* JOIN_FAILED/g)
+  await net.advance(45_000)
+  expect(await notes()).toEqual([expect.stringMatching(/'web', 'lost'|'lost', 'web'/)])
+  await net.node({ name: 'api', seeds: [web] })
+  await net.until(() => web.members().length === 2)
+  expect(await notes()).toEqual(["note faults: 'lost' reported JOIN_FAILED"])
 })

@@ -202,6 +202,19 @@ describe('the service map', () => {
     })
   })
 
+  it.each([
+    ['unknown if no node sends stats', [], /^cart +service +unknown .* no stats from its nodes$/],
+    ['healthy if it is idle', [reporting('cart', {})], /^cart +service +healthy /],
+    [
+      'healthy if only its caller sends stats',
+      [reporting('web', { edges: [edge(PROCESS, service('cart'), 1)] })],
+      /^cart +service +healthy /,
+    ],
+  ])('lists a service as %s', (_, rows, expected) => {
+    const lines = renderMapTable(mapOf(rows, 'cart'), 'service', 200, 9).map(({ text }) => text)
+    expect(lines).toContainEqual(expect.stringMatching(expected))
+  })
+
   it('calls a service healthy if one call has failed and another has succeeded', () => {
     const cart = reporting('cart', { served: [served(service('cart'), 1, 1, { count: 2, failed: 1 })] })
     expect(renderMapTable(mapOf([cart], 'cart'), 'service', 200, 9)[1]?.text).toMatch(/^cart +service +healthy /)

@@ -18,6 +18,10 @@ it('postgresStore ignores the index that map passes as a third argument', () => 
   expect(schemas).toEqual(tables.map((table) => postgresStore(pool, table).schema))
 })
 
+it('postgresStore ignores the key that mapValues passes as a third argument', () => {
+  expect(postgresStore(pool, 'lots', 'trackAttempts').schema).toBe(postgresStore(pool, 'lots').schema)
+})
+
 it.each([
   ['a serialization failure 50 times', '40001', 50],
   ['any other error once', '08006', 1],

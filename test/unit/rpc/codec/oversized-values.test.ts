@@ -48,7 +48,7 @@ describe('a node', () => {
   afterEach(() => net.close())
 
   it.each<[string, () => Promise<unknown>, string, string]>([
-    ['arguments', () => caller.callCb('reports', 'take', [rows()]), 'no', 'use a stream'],
+    ['arguments', () => caller.callCb('reports', 'take', [rows()]), 'no', 'a stream of small chunks'],
     [
       "a client's arguments",
       async () => {
@@ -57,14 +57,14 @@ describe('a node', () => {
         return reports.take(rows())
       },
       'no',
-      'use a stream',
+      'a stream of small chunks',
     ],
-    ['a result', () => caller.callCb('reports', 'list', []), 'yes', 'use a stream'],
+    ['a result', () => caller.callCb('reports', 'list', []), 'yes', 'a stream of small chunks'],
     ['a stream item', () => firstItem(caller), 'yes', 'send smaller items'],
-    ['an event', () => caller.publish('report', rows()), 'no', 'use a stream'],
+    ['an event', () => caller.publish('report', rows()), 'no', 'a stream of small chunks'],
     ['an event for a group', () => caller.publish('job', rows()), 'no', 'publish a reference'],
-    ['cloned arguments', () => provider.callCb('reports', 'take', [rows()]), 'no', 'use a stream'],
-    ['a cloned result', () => provider.callCb('reports', 'list', []), 'yes', 'use a stream'],
+    ['cloned arguments', () => provider.callCb('reports', 'take', [rows()]), 'no', 'a stream of small chunks'],
+    ['a cloned result', () => provider.callCb('reports', 'list', []), 'yes', 'a stream of small chunks'],
     ['a cloned stream item', () => firstItem(provider), 'yes', 'send smaller items'],
   ])('refuses %s above the limit without reading the rest', async (_, send, executed, remedy) => {
     await net.run(caller.callCb('reports', 'take', []))
@@ -73,6 +73,16 @@ describe('a node', () => {
 
     expect(error).toMatchObject({ code: 'TOO_LARGE', executed, message: expect.stringContaining(remedy) })
     expect(tailReads).toBe(0)
+  })
+
+  it('advises a stream of small chunks if one buffer exceeds the limit', async () => {
+    const file = new Uint8Array(17_000_000)
+    await provider.provide('files', { put: () => {}, get: () => file })
+    await net.settled()
+    for (const node of [caller, provider]) {
+      await expect(net.run(node.callCb('files', 'put', [file]))).rejects.toThrow('a stream of small chunks')
+      await expect(net.run(node.callCb('files', 'get', []))).rejects.toThrow('a stream of small chunks')
+    }
   })
 
   it.each([

@@ -275,7 +275,7 @@ describe('a value that cannot be serialized is refused with its path', () => {
     let value: unknown = { leaf: 1 }
     for (let i = 0; i < 50; i++) value = share(value)
     const plain = new PlainCodec({ payloadBytesMax: 262_144 })
-    expect(() => plain.encode(value, 'args')).toThrow(/more than 262144 values/)
+    expect(() => plain.encode(value, 'args')).toThrow(/more than 262144 values.* a stream of small chunks$/)
   })
 
   it('a shared object in a large message is sent for each reference, and refused where it is nested too deeply', () => {
