@@ -56,7 +56,7 @@ export const FIXED_SIZE: string[] = projectFiles('test/sim', '.test.ts')
  */
 export const MOSTLY_WAITING: string[] = [
   'test/interop/serf*.full.test.ts',
-  'test/integration/*/{cli-keys,doctor-responses,http-stalled-client}.full.test.ts',
+  'test/integration/*/{cli-keys,doctor-absent-seeds,doctor-responses,http-stalled-client}.full.test.ts',
   'test/namespaces/{black-hole,delay,doctor,host-faults,laptop,multihomed,nginx,one-way,partition}.full.test.ts',
   'test/databases/{pool-failures,pool-transactions}.full.test.ts',
   'test/process/*/{blocking-reader,breakpoint,crashing-alarm,once,pm2,pm2-broken-release,pm2-late-database,slow-seed}.full.test.ts',

@@ -1,5 +1,7 @@
 /** Tests when the `seeds` check accepts that a seed is away, as it is during a rolling restart. */
 import { expect, it } from 'vitest'
+import { diagnose } from '../../../../src/cli/doctor/diagnosis.js'
+import { confirmFindings, failAbsentSeeds } from '../../../../src/cli/doctor/finding.js'
 import type { Probe } from '../../../../src/cli/doctor/snapshot.js'
 import type { ShoalNode } from '../../../../src/index.js'
 import { checkProbes, lines, probeNodes } from '../../../support/cli/doctor-simulation.js'
@@ -74,4 +76,32 @@ it('the spare ports of a range do not fail if the only node of that range has ju
   expect(await checkSeeds(net, [web], ...range)).toEqual(lines(`^note seeds: ${address}-${sparePort}: .* 'api' `))
   await net.advance(60_000)
   expect(await checkSeeds(net, [web], ...range)).toEqual(lines(FAILURE, FAILURE))
+})
+
+async function seedFindings(net: TestNetwork, node: ShoalNode, address: string) {
+  const probes = [failedSeed(address), ...(await probeNodes(net, node))]
+  return diagnose(probes, 'shop', []).filter(({ check }) => check === 'seeds')
+}
+
+it('a seed for which doctor has waited fails, even if it has started and left again', async () => {
+  await using net = createTestNetwork()
+  const { web, address } = await startAndLeave(net)
+  await net.advance(20_000)
+  const awaited = (await seedFindings(net, web, address)).flatMap(({ absentSeed }) => absentSeed ?? [])
+  expect(awaited).toMatchObject([{ address, waitMs: expect.closeTo(40_000, -4) }])
+  const successor = await net.node({ name: 'api' })
+  await net.settled()
+  await net.run(successor.shutdown())
+  await net.advance(45_000)
+  const findings = await seedFindings(net, web, address)
+  expect(findings).toMatchObject([{ ok: true, remark: true }])
+  expect(failAbsentSeeds(findings, awaited)).toMatchObject([{ ok: false, remark: false }])
+})
+
+it('a seed whose minute ends between two checks fails, and is not taken for a temporary problem', async () => {
+  await using net = createTestNetwork()
+  const { web, address } = await startAndLeave(net)
+  const first = await seedFindings(net, web, address)
+  await net.advance(60_000)
+  expect(confirmFindings(first, await seedFindings(net, web, address))).toMatchObject([{ ok: false }])
 })
