@@ -1,4 +1,6 @@
 /** Tests how `shoal doctor` waits for a seed that has just left, with real nodes on loopback. */
+import { once } from 'node:events'
+import { type AddressInfo, createServer } from 'node:net'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { waitForSeeds } from '../../../src/cli/doctor/absent-seeds.js'
 import type { Finding } from '../../../src/cli/doctor/finding.js'
@@ -99,9 +101,23 @@ describe('the wait for a seed', { timeout: 60_000 }, () => {
     await expect(waitForever(ports.text, ports.at(2), true).ended).resolves.toBeUndefined()
   })
 
-  it('ends when its address is no seed any more', async () => {
-    const [seed, address] = [await refusingAddress(), await refusingAddress()]
-    await expect(waitForever(seed, address, false).ended).resolves.toBeUndefined()
+  it('ends when the seed has dropped its address, and responds at another address', async () => {
+    const { ports } = await startAndLeave()
+    await expect(waitForever(ports.at(0), ports.at(2), false).ended).resolves.toBeUndefined()
+  })
+
+  it('continues while the seed has dropped its address, and its successor is still starting', async () => {
+    let attempts = 0
+    const successor = createServer((socket) => {
+      attempts++
+      socket.destroy()
+    })
+    await once(successor.listen(0, '127.0.0.1'), 'listening')
+    onTestFinished(() => void successor.close())
+    const seed = `127.0.0.1:${(successor.address() as AddressInfo).port}`
+    const { ended } = waitForever(seed, await refusingAddress(), false)
+    const asksAgain = until('the successor is asked three times', () => attempts >= 3)
+    expect(await Promise.race([ended.then(() => 'ended'), asksAgain])).toBe(true)
   })
 
   it('ends at Ctrl-C', async () => {
