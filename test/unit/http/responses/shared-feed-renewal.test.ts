@@ -77,6 +77,17 @@ describe('a shared call whose key has had another instance', () => {
     expect([feeds.calls.size, feedCounts(feeds.web)]).toEqual([0, [0, 0]])
   })
 
+  it('keeps its viewers if the handler of the renewed call fails once before its first item', async () => {
+    feeds.readMs = () => {
+      if (feeds.starts === 2) throw new Error('the pool has no free connection')
+      return 0
+    }
+    const late = await open()
+    await feeds.advance(HAND_OVER_MS)
+    expect([early.errors, late.errors]).toEqual([[], []])
+    expect([early.prices, late.prices]).toEqual([[0, 1], [1]])
+  })
+
   it('keeps its viewers if the renewed call is quiet after its first item', async () => {
     await open()
     await feeds.advance(60_000)
