@@ -153,3 +153,26 @@ it('looks up the key of each shared feed when a weight changes, but not when met
   }
   expect(lookups).toHaveBeenCalledTimes(ids.length)
 })
+
+describe('an outdated shared call whose key has no instance', () => {
+  let late: Page
+
+  beforeEach(async () => {
+    await open()
+    await moveKeyTo(secondary)
+    late = await open()
+    await update(secondary)
+    feeds.instances.get(secondary)?.setWeight(0)
+    await feeds.net.until(() => feeds.ownerOf(KEY) === undefined)
+  })
+
+  it('gets no viewer of a call that fails', async () => {
+    await fail(secondary)
+    expect(late.prices).toEqual([0, 1])
+  })
+
+  it('gets no new viewer', async () => {
+    late.leave()
+    expect((await open()).prices).toEqual([])
+  })
+})
