@@ -48,6 +48,8 @@ export interface Journal extends ProcessId {
 /** The state of a long-lived process after a fault. The memory is in bytes. */
 export interface Sample {
   readonly heap: number
+  /** The part of `heap` that is in buffers. No rule judges it separately, but it shows what has grown. */
+  readonly buffers: number
   readonly private: number
   /** The CPU time of a call, as a multiple of a fixed workload's. */
   readonly callCost: number

@@ -47,7 +47,7 @@ export interface Requests {
   publish(topic: string): Promise<number>
   certificateExpiry(): string | undefined
   /** Measures the memory after garbage collection. The heap includes buffers, but no compiled code. */
-  memory(): Pick<Sample, 'heap' | 'private'>
+  memory(): Omit<Sample, 'callCost'>
   /** Calls this node, and returns the CPU time of those calls as a multiple of a fixed workload's. */
   callCost(node: string): Promise<number>
   /** Shuts the node down in the middle of its traffic, and waits for all answers. */
@@ -212,7 +212,7 @@ serveRequests({
     // V8 keeps compiling for a long time, at a pace that depends on the machine.
     const code = getHeapCodeStatistics()
     const heap = heapUsed + arrayBuffers - code.code_and_metadata_size - code.bytecode_and_metadata_size
-    return { heap, private: privateBytes() }
+    return { heap, buffers: arrayBuffers, private: privateBytes() }
   },
   async leave() {
     isLeaving = true

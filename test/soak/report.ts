@@ -78,6 +78,7 @@ function sampleLines(name: string, samples: readonly Sample[]): string[] {
   }
   return [
     ...line('Heap (MiB)', 'heap', MIB),
+    ...line('Buffers within the heap (MiB)', 'buffers', MIB),
     ...line('Private memory (MiB)', 'private', MIB),
     ...line('CPU time of a call (times a fixed workload)', 'callCost', 1),
   ]

@@ -127,8 +127,8 @@ async function injectAndRecover(fault: Fault): Promise<void> {
     const memory = await cluster.request(host, 'memory')
     const callee = cluster.at(LONG_LIVED.find((other) => other !== host)!).name
     samples[id] = [...(samples[id] ?? []), { ...memory, callCost: await cluster.request(host, 'callCost', callee) }]
-    const [heap, privateMemory] = [memory.heap, memory.private].map((bytes) => (bytes / MIB).toFixed(2))
-    process.stdout.write(`  ${id}: heap ${heap} MiB, private ${privateMemory} MiB`)
+    const mib = (field: keyof typeof memory): string => `${(memory[field] / MIB).toFixed(2)} MiB`
+    process.stdout.write(`  ${id}: heap ${mib('heap')} (buffers ${mib('buffers')}), private ${mib('private')}`)
   }
   process.stdout.write('\n')
 }

@@ -47,7 +47,12 @@ function evidenceOf(stories: readonly Story[]): Evidence {
 }
 
 function samplesOf(heapsMib: readonly number[], privateMib: readonly number[] = []): Sample[] {
-  return heapsMib.map((heap, index) => ({ heap: heap * MIB, private: (privateMib[index] ?? 100) * MIB, callCost: 1 }))
+  return heapsMib.map((heap, index) => ({
+    heap: heap * MIB,
+    buffers: 4 * MIB,
+    private: (privateMib[index] ?? 100) * MIB,
+    callCost: 1,
+  }))
 }
 
 function failuresOf(evidence: Evidence): string[] {
@@ -213,6 +218,7 @@ it('the soak report shows the counts and the violations', () => {
   const text = report(evidence, check(evidence))
   expect(text).toMatch(/^call +5 +5 +3 +1 +1 +0 +0$/m)
   expect(text).toMatch(/^FAILED +Nothing non-idempotent ran twice \(violations: 1\)\n +call #0 from new/m)
+  expect(text).toContain('Buffers within the heap (MiB) of new, in each third of the run: 4.00, 4.00, 4.00')
 })
 
 it('a journal whose last write was cut off by a kill yields its complete entries', () => {
