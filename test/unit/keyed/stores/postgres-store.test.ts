@@ -19,7 +19,7 @@ it('postgresStore ignores the index that map passes as a third argument', () => 
 })
 
 it('postgresStore ignores the key that mapValues passes as a third argument', () => {
-  expect(postgresStore(pool, 'lots', 'trackAttempts').schema).toBe(postgresStore(pool, 'lots').schema)
+  expect(postgresStore(pool, 'lots', 'trackAttempts' as never).schema).toBe(postgresStore(pool, 'lots').schema)
 })
 
 it.each([
