@@ -39,8 +39,10 @@ async function download(crashAfterMs: number, secondTag?: string) {
   }
   await net.settled()
   const response = await net.run(createGateway(gateway, [Reports]).fetch(new Request('http://shop.test/report')))
-  const body = await net.run(response.text().catch(() => 'aborted'))
-  return { etag: response.headers.get('etag'), body }
+  const body = response.text().catch(() => 'aborted')
+  // The gateway aborts a response after a delay in real time, which the time limit of `net.run` can overtake.
+  await net.advance(10_000)
+  return { etag: response.headers.get('etag'), body: await body }
 }
 
 it('a response that starts after the failover has no header of the failed instance', async () => {
