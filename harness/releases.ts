@@ -27,6 +27,7 @@ export const RELEASES: readonly Release[] = [
   { name: '1.6.0', commit: 'bb23fa40' },
   { name: '1.7.0', commit: 'f648d631' },
   { name: '1.8.0', commit: '2c123342' },
+  { name: '1.8.1', commit: '9d92c813' },
 ]
 
 export const LATEST_RELEASE: string = RELEASES.at(-1)?.name ?? ''
