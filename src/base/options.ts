@@ -18,8 +18,6 @@ export interface Rule {
   (value: unknown, name: string): string | undefined
   /** The rules of the fields, if the option is a nested options object. */
   readonly fields?: RuleTable
-  /** Set by `ownOnly`. */
-  readonly isOwnOnly?: boolean
 }
 
 export type RuleTable = Readonly<Record<string, Rule>>
@@ -90,21 +88,23 @@ type Values = Readonly<Record<string, unknown>>
  */
 function plainCopy(given: object, rules: RuleTable): Values {
   const copy: Record<string, unknown> = { ...given }
-  for (const name in rules) if (!rules[name]?.isOwnOnly) copy[name] = (given as Values)[name]
+  for (const name in rules) copy[name] = (given as Values)[name]
   return copy
 }
 
-/** Returns the named options that a spread omits, such as the methods and getters of a class. Methods are bound. */
-export function inheritedOptions<Options extends object, Name extends keyof Options & string>(
-  given: Options,
-  names: readonly Name[],
-): Partial<Pick<Options, Name>> {
-  const inherited: Partial<Pick<Options, Name>> = {}
-  for (const name of names) {
-    const value = Object.keys(given).includes(name) ? undefined : given[name]
-    if (value != null) inherited[name] = typeof value === 'function' ? value.bind(given) : value
+/** The options that can be methods. Other functions, such as a logger class with static methods, are not bound. */
+const METHODS = ['seeds', 'authorize', 'admitMember', 'admitMerge', 'headers']
+
+/** Copies options to a plain object, so that a spread loses no inherited option, getter or method. */
+export function plainOptions<Options extends object>(given: Options, rules: RuleTable): Options {
+  if (typeof given !== 'object' || given === null || Array.isArray(given)) return given
+  const copy = { ...given } as Record<string, unknown>
+  for (const [name, { fields }] of Object.entries(rules)) {
+    const value = Object.hasOwn(copy, name) ? undefined : (given as Values)[name]
+    if (value != null) copy[name] = typeof value === 'function' && METHODS.includes(name) ? value.bind(given) : value
+    if (fields !== undefined && name in copy) copy[name] = plainOptions(copy[name] as object, fields)
   }
-  return inherited
+  return copy as Options
 }
 
 /** Returns a copy of the rules without a prototype, which halves the lookup time. */
@@ -187,14 +187,6 @@ export const waitLimit: Rule = mustBe('0 or more ms, or Infinity for no limit', 
 export function fields<Options>(rules: Rules<Options>): Rule {
   const rule: Rule = (value, name) => findProblem(value, rules, name, `${name}.`)
   return Object.assign(rule, { fields: rules })
-}
-
-/**
- * Limits a rule to an own, enumerable property. Use it for a new option, because the options class of an existing
- * program may have a method or a getter with that name.
- */
-export function ownOnly(rule: Rule): Rule {
-  return Object.assign((value: unknown, name: string) => rule(value, name), { isOwnOnly: true })
 }
 
 /** Extends a rule to accept one more value, such as `Infinity` for no limit, or `null` for an omitted option. */

@@ -50,7 +50,8 @@ export async function joinCluster(
     seeds: [source.address],
     requireSeed: true,
     use: [declineHandOvers],
-    ...(keys === undefined ? {} : { keys }),
+    // A seed has answered without keys, so the cluster is not encrypted.
+    ...(keys === undefined ? { insecure: true } : { keys }),
     ...(name === undefined ? {} : { name }),
     ...(tls === undefined ? {} : { rpc: { tls: await readTls(tls) } }),
   }

@@ -1,19 +1,16 @@
 /** Creates a client, which calls the services of a cluster without joining it. */
 import { hostname } from 'node:os'
 import { outsideCalls } from '../base/async-context.js'
-import type { Behaviors } from '../base/defaults.js'
 import { invalidOption, ShoalError } from '../base/errors.js'
 import { messageOf } from '../base/names.js'
-import { checkOptions, fields, type Rules, TIMER_MS_MAX, text, unchecked } from '../base/options.js'
+import { checkOptions, fields, plainOptions, type Rules, TIMER_MS_MAX, text, unchecked } from '../base/options.js'
 import { type Runtime, systemRuntime } from '../base/runtime.js'
 import { Keyring, resolveSwimConfig } from '../membership/index.js'
 import { createLog } from '../node/logging/create-log.js'
 import { warnOfFault } from '../node/logging/fault-warnings.js'
 import { pollCertificates } from '../node/options/certificate-files.js'
 import { callTimeoutMsMinOf, rpcLimitsOf, timeoutMsMinOf } from '../node/options/debug-profile.js'
-import { defaultsRule, startWithOptions } from '../node/options/defaults-option.js'
 import type { Environment } from '../node/options/environment.js'
-import { warnOfLostOptions } from '../node/options/ignored-options.js'
 import type { NodeOptions, RpcNodeOptions } from '../node/options/options.js'
 import { explainWithVariables, warnOfUnknownVariables, warnOfVariable } from '../node/options/process-environment.js'
 import { type ResolvedOptions, resolveOptions } from '../node/options/resolve-options.js'
@@ -58,13 +55,11 @@ export interface Client extends Pick<ShoalNode, 'stub'> {
   leave: NodeOrClient['leave']
   /** @internal */
   report: NodeOrClient['report']
-  /** @internal */
-  readonly behaviors: Behaviors
 }
 
 /** `resolveOptions` validates the options that are `unchecked` here. */
 export const CLIENT_OPTIONS: Rules<ClientOptions> = {
-  defaults: defaultsRule,
+  defaults: unchecked,
   cluster: unchecked,
   seeds: unchecked,
   keys: unchecked,
@@ -88,20 +83,18 @@ const VIEW_TIMEOUT_MS = 5_000
  *
  * @example
  * ```ts
- * const client = await createClient({ defaults: '1.5', cluster: 'shop', seeds: ['10.0.0.5:7946'] })
+ * const client = await createClient({ cluster: 'shop', seeds: ['10.0.0.5:7946'] })
  * console.log(await client.stub(Users).get('42'))
  * await client.close()
  * ```
  *
  * @group Essentials
  */
-export function createClient(options: ClientOptions = {}): Promise<Client> {
+export async function createClient(options: ClientOptions = {}): Promise<Client> {
   warnOfUnknownVariables(process.env)
-  return startWithOptions(options, CLIENT_OPTIONS, (all) => startClient(all, systemRuntime, process.env)).catch(
-    (error: unknown) => {
-      throw explainWithVariables(error, process.env)
-    },
-  )
+  return startClient(plainOptions(options, CLIENT_OPTIONS), systemRuntime, process.env).catch((error: unknown) => {
+    throw explainWithVariables(error, process.env)
+  })
 }
 
 /** Like `createClient`, but on any runtime and with any environment. */
@@ -111,7 +104,6 @@ export function startClient(options: ClientOptions, runtime: Runtime, env: Envir
 
 async function connect(given: ClientOptions, runtime: Runtime, env: Environment): Promise<Client> {
   const { via, ...shared } = checkOptions('createClient', given, CLIENT_OPTIONS, invalidOption)
-  warnOfLostOptions(given, shared, ['keys', 'rpc.tls'])
   const options = resolveClientOptions(shared, runtime, env)
   if (via === undefined && [options.seeds].flat().length === 0)
     throw invalidOption("createClient needs the address of a node: set 'seeds' or SHOAL_SEEDS, or set 'via'")
@@ -121,7 +113,6 @@ async function connect(given: ClientOptions, runtime: Runtime, env: Environment)
   const report = (error: Error): void => (log === undefined ? warnOfFault(error) : log.handleFault(error))
   const common = {
     runtime,
-    behaviors: options.behaviors,
     cluster: options.cluster,
     node: options.name,
     bind: options.rpcBind,
@@ -218,7 +209,6 @@ async function connect(given: ClientOptions, runtime: Runtime, env: Environment)
       return rpc.drainAll(drain)
     },
     report,
-    behaviors: options.behaviors,
     close,
     [Symbol.asyncDispose]: close,
   }

@@ -67,8 +67,8 @@ export interface SubscribeOptions {
    */
   readonly retries?: number | undefined
   /**
-   * How long the handler may take for one event, in ms, before its signal is aborted. Default 30,000. With
-   * `defaults: '1.5'`, the attempt fails if the handler has read its signal and returns after the abort.
+   * How long the handler may take for one event, in ms, before its signal is aborted. Default 30,000. The attempt
+   * fails if the handler has read its signal and returns after the abort.
    */
   readonly timeout?: number | undefined
   /**

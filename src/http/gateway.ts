@@ -5,7 +5,7 @@
 
 import type { IncomingMessage } from 'node:http'
 import { systemClock } from '../base/clock.js'
-import { invalidInput, tryOrUndefined } from '../base/errors.js'
+import { invalidInput } from '../base/errors.js'
 import { groupBy } from '../base/group-by.js'
 import { type HeaderCollection, plainHeaders } from '../base/header-collections.js'
 import { describe } from '../base/names.js'
@@ -14,10 +14,9 @@ import {
   checkOptions,
   checkValue,
   flag,
-  inheritedOptions,
   msAboveZero,
   mustBe,
-  ownOnly,
+  plainOptions,
   type Rules,
 } from '../base/options.js'
 import type { ShoalNode } from '../index.js'
@@ -34,7 +33,6 @@ import { withForms } from './input/form-policy.js'
 import { type FormsOption, formsRule } from './input/forms-option.js'
 import { resolveInexact } from './input/inexact-numbers.js'
 import { inputOf } from './input/input.js'
-import { preprocessedFieldsOf } from './input/preprocessed-fields.js'
 import { truncateTracestate } from './input/tracestate.js'
 import { LoopQueue } from './loop-queue.js'
 import { documentOf, type OpenApiInfo } from './openapi/openapi.js'
@@ -141,7 +139,7 @@ const namesRule = mustBe(
 )
 const OPTIONS: Rules<GatewayOptions> = {
   headers: callable,
-  ignoreQuery: ownOnly(namesRule),
+  ignoreQuery: namesRule,
   openapi: infoRule,
   prefix: mustBe("a path such as '/api'", (value) => typeof value === 'string' && /^(\/[\w.~@-]+)*\/?$/.test(value)),
   maxBodyBytes: bodyBytesRule,
@@ -160,8 +158,7 @@ const TRACEPARENT = /^(?!ff)[0-9a-f]{2}-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{
  * node of the cluster.
  *
  * Throws `INVALID_ARGUMENT` for an invalid option, an invalid route or conflicting routes. Emits the process warning
- * `SHOAL_OPEN_SCHEMA` for schemas that cannot be converted to JSON Schema, `SHOAL_ZERO_TIMEOUT` for one-way routes, and
- * `SHOAL_PREPROCESS` if a `z.preprocess` function receives converted text.
+ * `SHOAL_OPEN_SCHEMA` for schemas that cannot be converted to JSON Schema, and `SHOAL_ZERO_TIMEOUT` for one-way routes.
  *
  * @remarks
  * Type conversion needs zod 4.2, arktype 2.1.28, or valibot with `toStandardJsonSchema`. It follows these rules:
@@ -173,7 +170,7 @@ const TRACEPARENT = /^(?!ff)[0-9a-f]{2}-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{
  *   that. Otherwise an optional field is omitted, but only in a form or in the query of a `GET` request.
  * - The input as a whole selects the branch of a union. Text that fits several types stays a string if it can.
  * - An unknown key inside a field gets status 400, unless the schema keeps unknown keys.
- * - With `defaults: '1.5'`, so does an unknown query parameter of a `DELETE` route, and the text of a parameter or form
+ * - So does an unknown query parameter of a `DELETE` route, and the text of a parameter or form
  *   field is not converted if a `z.preprocess` function receives it.
  * - A multipart part with a JSON media type is parsed, unless its field takes the file or the text itself.
  * - The contents of a `Set` or `Map` are converted only with zod, and only if their schema is not recursive and has no
@@ -194,18 +191,16 @@ const TRACEPARENT = /^(?!ff)[0-9a-f]{2}-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{
 export function createGateway<Context = unknown>(
   node: ShoalNode,
   contracts: readonly Contract[],
-  options: GatewayOptions<Context> = {},
+  given: GatewayOptions<Context> = {},
 ): Gateway {
-  checkOptions('createGateway', options, OPTIONS)
+  const options = checkOptions('createGateway', plainOptions(given, OPTIONS), OPTIONS)
   const routes = routesOf(checkValue('contracts', contracts, contractsRule)).map((one) => withForms(one, options.forms))
   const taken = options.openapi && routes.find(({ segments }) => `/${segments}` === OPENAPI_PATH)
   if (taken) throw invalidInput(`'${taken.route}' of ${taken.name} conflicts with the option openapi; change the route`)
   warnOfOpenSchemas(routes, options as GatewayOptions)
   warnOfOneWayRoutes(routes)
-  warnOfConvertedText(node, routes)
   const prefix = options.prefix?.replace(/\/$/, '') ?? ''
-  const resolved = { ...options, ...inheritedOptions(options, ['headers']), prefix }
-  const handle = createRequestHandler(node, routes, resolved as GatewayOptions)
+  const handle = createRequestHandler(node, routes, { ...options, prefix } as GatewayOptions)
   const openapi: Gateway['openapi'] = (info) => ({
     ...documentOf(routes, checkValue('info', info, infoRule)),
     servers: [{ url: prefix || '/' }],
@@ -246,19 +241,6 @@ function warnOfOneWayRoutes(routes: readonly Route[]): void {
   )
 }
 
-/** A `z.preprocess` function is often written for text, so `value === 'true'` turns `?inStock=true` into false. */
-function warnOfConvertedText(node: ShoalNode, routes: readonly Route[]): void {
-  const fields = routes.flatMap((route) => preprocessedFieldsOf(route).map((name) => `'${name}' of '${route.route}'`))
-  if (fields.length === 0) return
-  // A script that only writes the OpenAPI document has no node, and converts nothing.
-  if (!tryOrUndefined(() => node.name !== undefined && !node.behaviors?.passesTextToPreprocess)) return
-  process.emitWarning(
-    `the gateway converts the text of ${fields.join(', ')} before z.preprocess runs, so a function that expects text ` +
-      "can return a wrong value. Create the node with defaults: '1.5' to pass the text, or remove z.preprocess",
-    { code: 'SHOAL_PREPROCESS' },
-  )
-}
-
 function createRequestHandler(node: ShoalNode, routes: readonly Route[], options: GatewayOptions): RequestHandler {
   const { maxBodyBytes = 1_048_576, bodyTimeout: timeoutMs = 10_000, prefix = '', retry, ignoreQuery } = options
   const byLength = groupBy(routes, ({ segments }) => segments.length)
@@ -287,7 +269,7 @@ function createRequestHandler(node: ShoalNode, routes: readonly Route[], options
       const own = options.headers && (await options.headers(request.request(), target))
       if (isResponse(own)) return responder.ofError(own)
       const { body, upload, mayBeInexact } = await readBody(request, route, limits)
-      const merged = inputOf(route, { segments, query, body, ignoreQuery }, node.behaviors)
+      const merged = inputOf(route, { segments, query, body, ignoreQuery })
       const checked = mayBeInexact ? await resolveInexact(definition.schemas?.input, merged) : { value: merged }
       if ('refusal' in checked) throw badRequest(checked.refusal)
       const input = checked.value

@@ -160,10 +160,7 @@ export class ShoalServer extends Server<ShoalEvents> implements CustomTransportS
     try {
       const node = await this.#handle.acquire()
       const { provide, service = DEFAULT_SERVICE } = this.#options
-      const subscribers = subscribersOf(this.#events, (message) => {
-        if (node.behaviors?.refusesConflictingNestHandlers) throw invalidInput(message)
-        this.logger.warn(message)
-      })
+      const subscribers = subscribersOf(this.#events)
       for (const [name, { methods, handlers }] of this.#buildServices()) {
         // Another server on this node already provides the service for event patterns. This server's event handlers
         // then receive what clients `emit`, but not what they `send`.
@@ -257,7 +254,7 @@ export class ShoalServer extends Server<ShoalEvents> implements CustomTransportS
  * Handlers with the same pattern and group share a subscription, because separate members would divide the events.
  * Their options must be equal, or the retries of one handler could repeat another handler that is not idempotent.
  */
-function subscribersOf(handlers: readonly Handler[], onConflict: (message: string) => void): Subscriber[] {
+function subscribersOf(handlers: readonly Handler[]): Subscriber[] {
   const subscribers: Subscriber[] = []
   for (const { route, run } of handlers) {
     // `queue` is the NATS name for a consumer group.
@@ -268,9 +265,8 @@ function subscribersOf(handlers: readonly Handler[], onConflict: (message: strin
     if (group === undefined || members.length === 0) subscribers.push({ route, runs: [run], options })
     else if (shared !== undefined) shared.runs.push(run)
     else {
-      subscribers.push({ route, runs: [run], options })
-      onConflict(
-        `the handlers of '${route}' in the group '${group}' differ in retries, timeout or maxInFlight, so each receives only some of the events; give them equal options or separate groups`,
+      throw invalidInput(
+        `the handlers of '${route}' in the group '${group}' differ in retries, timeout or maxInFlight, so each would receive only some of the events; give them equal options or separate groups`,
       )
     }
   }

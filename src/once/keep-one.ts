@@ -23,7 +23,7 @@ export interface KeepOptions extends QuorumOptions {
   readonly lease?: number
   /**
    * Gives each attempt its own signal, which is also aborted when the work throws or returns. That stops whatever the
-   * attempt has left running. Defaults to true on a node with `defaults: '1.5'`, and to false on other nodes.
+   * attempt has left running. Default true.
    */
   readonly abortOnFailure?: boolean
 }
@@ -43,7 +43,6 @@ const BACKOFF_MS_MAX = 30_000
 const FAILURES_BEFORE_RELEASE = 3
 /** The shortest backoff after such a release. It gives every standby node time to poll the lease. */
 const TAKEOVER_MS = 3_000
-const ABORT_ADVICE = ". To stop what a failed attempt leaves running, set the option 'abortOnFailure'"
 
 /**
  * Keeps a long-running worker active on one of the nodes that call `keepOne` with this name (best-effort leader
@@ -81,8 +80,7 @@ export async function keepOne(
   const participant = participantOf(node)
   const report = (reason: 'worker-failed' | 'election-failed', message: string, cause: unknown): void =>
     node.report(createFault('SERVICE_FAILED', reason, message, cause))
-  const abortsOnFailure = options.abortOnFailure ?? node.behaviors?.abortsFailedWorkers
-  const advice = abortsOnFailure ? '' : ABORT_ADVICE
+  const abortsOnFailure = options.abortOnFailure ?? true
   let run: Run | undefined
   const stopping = new AbortController()
   const isStopped = (): boolean => stopping.signal.aborted
@@ -112,7 +110,7 @@ export async function keepOne(
     const unless = isReleasing ? ' unless another node takes over' : ''
     report(
       'worker-failed',
-      `the work of keepOne '${name}' ${what}; restarting it in ${backoffMs} ms${unless}${advice}`,
+      `the work of keepOne '${name}' ${what}; restarting it in ${backoffMs} ms${unless}`,
       thrown?.error,
     )
     return 'failed'

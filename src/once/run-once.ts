@@ -42,9 +42,7 @@ export interface WorkContext {
    * Aborted when this node leaves or learns that another node is running the same work. For `keepOne` and with `retry`,
    * also when this node cannot renew its lease.
    *
-   * With `defaults: '1.5'`, a job that has read this property and returns after the abort counts as aborted. Without
-   * that option, a job that returns has succeeded, so a job that stops early must throw, for example with
-   * `signal.throwIfAborted()`.
+   * A job that has read this property and returns after the abort counts as aborted.
    */
   readonly signal: AbortSignal
 }
@@ -53,7 +51,7 @@ export interface WorkContext {
  * Why `runOnce` did not complete the work, although no other call has completed it or is running it.
  * - `not-allowed`: this node is leaving, has not joined its cluster, or has no quorum. The work may have run nowhere.
  * - `failed`: the work threw an error in another call.
- * - `aborted`: the work was aborted in another call, without `retry`. With `defaults: '1.5'`, it can also mean that the
+ * - `aborted`: the work was aborted in another call, without `retry`. It can also mean that the
  *   work of this call read its signal and returned after the abort.
  * - `lost`: the process that was running the work exited or became unreachable, without `retry`.
  */
@@ -95,7 +93,7 @@ export function quorumOf({ quorum, atLeast }: QuorumOptions): number | undefined
  * If the work throws, `runOnce` rejects with that error. The ID is not run again, unless the work threw after its
  * signal was aborted and `retry` is set. Rejects with `INVALID_ARGUMENT` for an invalid ID or option.
  *
- * With `defaults: '1.5'`, work that has read its signal and returns after the abort may be incomplete. `runOnce` then
+ * Work that has read its signal and returns after the abort may be incomplete. `runOnce` then
  * resolves with `{ ran: false, reason: 'aborted' }`, and with `retry` another node runs the work again.
  *
  * @example
@@ -127,7 +125,7 @@ export async function runOnce<Value>(
   }
   let outcome: Outcome = 'succeeded'
   try {
-    const value = await work(node.behaviors?.distrustsAbortedWork ? new Proxy(context, watcher) : context)
+    const value = await work(new Proxy(context, watcher))
     if (!hasReadSignal || !run.signal.aborted) return { ran: true, value }
     outcome = 'aborted'
     const remedy = retry ? 'a node that calls runOnce with this ID runs it again' : "to repeat such work, set 'retry'"

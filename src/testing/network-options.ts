@@ -11,9 +11,9 @@ import {
   type Rule,
   type Rules,
   text,
+  unchecked,
 } from '../base/options.js'
 import type { ClientOptions } from '../client/create-client.js'
-import { defaultsOf, defaultsRule } from '../node/options/defaults-option.js'
 import type { NodeOptions } from '../node/options/options.js'
 import type { ShoalNode } from '../node/shoal-node.js'
 
@@ -35,10 +35,7 @@ export interface TestNetworkOptions {
   readonly time?: 'virtual' | 'real'
   /** Cluster of nodes that do not set their own. Default `test`. */
   readonly cluster?: string
-  /**
-   * The option `defaults` of nodes and clients that do not set their own. Use the same value as in production. Test
-   * nodes need no `keys`. Default: none.
-   */
+  /** @deprecated It has no effect, because these defaults always apply. */
   readonly defaults?: NodeOptions['defaults']
 }
 
@@ -63,7 +60,6 @@ export interface ResolvedNetworkOptions {
   readonly loss: number
   readonly time: 'virtual' | 'real'
   readonly cluster: string
-  readonly defaults: NodeOptions['defaults']
 }
 
 export interface TimeLimit {
@@ -95,14 +91,14 @@ const OPTIONS: Rules<TestNetworkOptions> = {
   loss: fraction,
   time: oneOf('virtual', 'real'),
   cluster: text,
-  defaults: defaultsRule,
+  defaults: unchecked,
 }
 
 /** Throws INVALID_OPTION. */
 export function resolveNetworkOptions(given: TestNetworkOptions): ResolvedNetworkOptions {
   checkOptions('a test network', given, OPTIONS, invalidOption)
   const { seed = 1, latencyMs = 0, jitterMs = 0, loss = 0, time = 'virtual', cluster = 'test' } = given
-  return { seed, latencyMs, jitterMs, loss, time, cluster, defaults: defaultsOf(given) }
+  return { seed, latencyMs, jitterMs, loss, time, cluster }
 }
 
 /** Throws INVALID_OPTION for options that the network sets itself or cannot support. */

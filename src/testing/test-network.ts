@@ -5,16 +5,15 @@
  */
 import type { Clock } from '../base/clock.js'
 import { invalidInput, invalidOption, ShoalError } from '../base/errors.js'
-import { checkValue, inheritedOptions, ms as time } from '../base/options.js'
+import { checkValue, plainOptions, ms as time } from '../base/options.js'
 import { ignoreRejection, isThenable } from '../base/promises.js'
 import { type Random, randomInt, seededRandom } from '../base/random.js'
 import type { Runtime } from '../base/runtime.js'
 import { CLIENT_OPTIONS, type Client, startClient } from '../client/create-client.js'
 import { startNode } from '../node/create-node.js'
-import { warnOfAsyncCondition, warnOfIgnoredMiddleware } from '../node/logging/fault-warnings.js'
-import { startWithOptions } from '../node/options/defaults-option.js'
+import { warnOfAsyncCondition } from '../node/logging/fault-warnings.js'
 import { sharedVariables } from '../node/options/process-environment.js'
-import { inheritedProtections, NODE_OPTIONS } from '../node/options/resolve-options.js'
+import { NODE_OPTIONS } from '../node/options/resolve-options.js'
 import type { ShoalNode } from '../node/shoal-node.js'
 import { currentCall, type IncomingCall } from '../rpc/index.js'
 import { awaitsMeta, disagreement } from './convergence.js'
@@ -116,14 +115,10 @@ export class TestNetwork implements AsyncDisposable {
    * Starts a node like `createNode`, and lets time pass until it has started. Rejects like `createNode`, and with
    * INVALID_OPTION for a name that is in use or an option that the network sets itself.
    */
-  node(options: TestNodeOptions = {}): Promise<ShoalNode> {
-    return startWithOptions(options, NODE_OPTIONS, (all) => this.#startNode(all), this.#options.defaults)
-  }
-
-  async #startNode(options: TestNodeOptions): Promise<ShoalNode> {
+  async node(given: TestNodeOptions = {}): Promise<ShoalNode> {
+    const options = plainOptions(given, NODE_OPTIONS)
     this.#assertOpen()
     checkNodeOptions(options, this.#options.time)
-    for (const option of Object.keys(inheritedOptions(options, ['use', 'useOutgoing']))) warnOfIgnoredMiddleware(option)
     const { seeds, name = `node-${++this.#unnamed}`, cluster = this.#options.cluster, ...rest } = options
     const { host, runtime } = this.#createHost(name)
     const { address } = host
@@ -138,12 +133,10 @@ export class TestNetwork implements AsyncDisposable {
     const rpc = { ...rest.rpc, advertise: address }
     const own = { name, cluster, bind, advertise: address, rpc, seeds: isAlone ? [] : seedsNow }
     // The seed function only reads the table of nodes, so its result need not be remembered.
-    const starting = startNode({ seedInterval: 0, ...rest, ...inheritedProtections(options), ...own }, runtime).then(
-      (node) => {
-        this.#nodes.add({ node, host, address, hasOwnSeeds: seeds !== undefined })
-        return node
-      },
-    )
+    const starting = startNode({ seedInterval: 0, ...rest, ...own }, runtime).then((node) => {
+      this.#nodes.add({ node, host, address, hasOwnSeeds: seeds !== undefined })
+      return node
+    })
     return this.#untilStarted(address, starting)
   }
 
@@ -152,11 +145,8 @@ export class TestNetwork implements AsyncDisposable {
    * `partition` and `cut` accept the client or its name, which is `client-1`, `client-2` and so on by default. Rejects
    * like `createClient`, and with INVALID_OPTION for a name that is in use.
    */
-  client(options: TestClientOptions = {}): Promise<Client> {
-    return startWithOptions(options, CLIENT_OPTIONS, (all) => this.#startClient(all), this.#options.defaults)
-  }
-
-  async #startClient(options: TestClientOptions): Promise<Client> {
+  async client(given: TestClientOptions = {}): Promise<Client> {
+    const options = plainOptions(given, CLIENT_OPTIONS)
     this.#assertOpen()
     checkNodeOptions(options, this.#options.time)
     const { seeds, via, name = `client-${++this.#unnamedClients}`, cluster = this.#options.cluster, ...rest } = options

@@ -9,7 +9,6 @@ import { addressFindings, seedFindings } from './addresses.js'
 import { alarmFindings } from './alarms.js'
 import { callFindings } from './calls.js'
 import { deathFindings } from './deaths.js'
-import { defaultsFindings } from './defaults.js'
 import { faultFindings } from './faults.js'
 import type { Finding } from './finding.js'
 import { groupFindings } from './groups.js'
@@ -43,7 +42,6 @@ export function diagnose(
     ...alarmFindings(snapshot),
     ...latencyFindings(snapshot),
     ...accessFindings(snapshot),
-    ...defaultsFindings(snapshot),
     ...processFindings(snapshot),
     ...zoneFindings(snapshot),
   ]

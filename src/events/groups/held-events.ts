@@ -13,13 +13,12 @@
  * finished delivery starts two more, or only one once the members have refused an event. A timer retries the queues
  * every second, and a queue also asks busy members for its turn (`turn-requests.ts`).
  *
- * A refused event returns to the front of its queue. With `setsDeniedEventsAside`, an event that `authorize` keeps
+ * A refused event returns to the front of its queue. An event that `authorize` keeps
  * denying moves to a second queue instead, which is retried and expires like the main queue.
  */
 import { outsideCalls } from '../../base/async-context.js'
 import { ChurnSet } from '../../base/churn-map.js'
 import type { Clock, Timer } from '../../base/clock.js'
-import type { Behaviors } from '../../base/defaults.js'
 import { ShoalError } from '../../base/errors.js'
 import { FAULT_INTERVAL_MS, FaultLimiter } from '../../base/faults.js'
 import { LinkedList, type ListNode } from '../../base/linked-list.js'
@@ -57,7 +56,6 @@ export type GiveUpReason = 'retries-exhausted' | 'no-member' | 'closed'
 interface HeldEventsParts {
   readonly clock: Clock
   readonly random: Random
-  readonly behaviors: Behaviors
   readonly budget: HeldBudget
   readonly onFault: (fault: ShoalError) => void
   readonly turns: Pick<TurnRequests, 'request' | 'release'>
@@ -362,8 +360,7 @@ export class HeldEvents {
 
   /** Decides about an event that every reachable member has denied. */
   #mustSetAside({ refusedSince }: GroupQueue, held: HeldEntry): boolean {
-    const { behaviors, clock } = this.#parts
-    if (!behaviors.setsDeniedEventsAside) return false
+    const { clock } = this.#parts
     return held.isSetAside || (refusedSince !== undefined && clock.monotonicMs() - refusedSince >= DENIED_MS)
   }
 

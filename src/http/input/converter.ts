@@ -51,8 +51,6 @@ export class Converter {
   /** Whether a request without input becomes `undefined`. It becomes `{}` if the schema accepts that. */
   readonly #prefersUndefined: boolean
   readonly #shape: Shape
-  /** The same shape, in which the positions that `z.preprocess` covers keep their text. */
-  readonly textShape: Shape
   /** Whether the schema has types that JSON lacks. If not, JSON needs no conversion. */
   readonly #hasNatives: boolean
   /** ArkType passes undeclared keys on to the handler. The other libraries remove them, unless the schema is open. */
@@ -60,7 +58,6 @@ export class Converter {
 
   constructor(schema: StandardSchemaV1 | undefined, root: JsonSchema | undefined) {
     this.#shape = shapeOf(root ?? {})
-    this.textShape = shapeOf(root ?? {}, root, true)
     this.#hasNatives = toJson(root).includes(NATIVE)
     this.#keepsUnknownKeys = schema?.['~standard'].vendor === 'arktype'
     const fields = this.#shape.flatMap((branch) => [...branch.fields])
@@ -91,11 +88,11 @@ export class Converter {
   }
 
   /**
-   * Converts a `Param` or a JSON value. A string in JSON is never read as a number or a boolean. With `passesText`, a
-   * `z.preprocess` function receives the text of a `Param` unconverted.
+   * Converts a `Param` or a JSON value. A string in JSON is never read as a number or a boolean. A `z.preprocess`
+   * function receives the text of a `Param` unconverted.
    */
-  convert(given: unknown, passesText = false): Pick<Fit, 'value' | 'refusal'> {
-    return this.#fit(passesText ? this.textShape : this.#shape, given, undefined)
+  convert(given: unknown): Pick<Fit, 'value' | 'refusal'> {
+    return this.#fit(this.#shape, given, undefined)
   }
 
   #fit(shape: Shape, given: unknown, memo: Memo): Fit {

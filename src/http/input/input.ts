@@ -6,12 +6,6 @@ import { isFields } from './converter.js'
 import { FORM, GET_QUERY, Param, QUERY, quote } from './param-tree.js'
 import { Form, pairsOf, paramsOf, pathParamOf } from './params.js'
 
-/** The behaviours of the gateway's node that affect the input. */
-interface InputBehaviors {
-  readonly passesTextToPreprocess?: boolean
-  readonly refusesUnknownDeleteQuery?: boolean
-}
-
 interface RequestParts {
   readonly segments: readonly string[]
   readonly query: string
@@ -25,13 +19,12 @@ interface RequestParts {
  * are converted only after the merge, because a field from one part can select the union branch for the others. `body`
  * is parsed JSON, a `Form` or `undefined`.
  */
-export function inputOf(route: Route, parts: RequestParts, behaviors?: InputBehaviors): unknown {
+export function inputOf(route: Route, parts: RequestParts): unknown {
   const { segments, query, body, ignoreQuery } = parts
   const { converter, params, isSingleValue, verb } = route
-  if (verb === 'DELETE' && behaviors?.refusesUnknownDeleteQuery) checkQueryNames(route, query)
-  const passesText = behaviors?.passesTextToPreprocess
+  if (verb === 'DELETE') checkQueryNames(route, query)
   const path = params.map((name) => pathParamOf(name, segments[route.segments.indexOf(`:${name}`)] as string))
-  if (isSingleValue && path.length > 0) return convert(route, path[0], passesText)
+  if (isSingleValue && path.length > 0) return convert(route, path[0])
   const form = body instanceof Form ? body.pairs : undefined
   const json = form === undefined ? body : undefined
   if (isSingleValue && form !== undefined) throw badRequest('the body must be JSON, because the input is not an object')
@@ -51,7 +44,7 @@ export function inputOf(route: Route, parts: RequestParts, behaviors?: InputBeha
   input.members = fromQuery.members ?? new Map()
   for (const [name, value] of fromBody) input.members.set(name, value)
   for (const param of path) input.members.set(param.name, param)
-  return convert(route, input, passesText)
+  return convert(route, input)
 }
 
 function queryParamsOf({ verb, converter, shared }: Route, query: string, ignoreQuery: readonly string[] = []): Param {
@@ -70,8 +63,8 @@ function checkQueryNames(route: Route, query: string): void {
       )
 }
 
-function convert({ converter }: Route, given: unknown, passesText?: boolean): unknown {
-  const { value, refusal } = converter.convert(given, passesText)
+function convert({ converter }: Route, given: unknown): unknown {
+  const { value, refusal } = converter.convert(given)
   if (refusal !== undefined) throw badRequest(refusal)
   return value
 }

@@ -136,8 +136,8 @@ export function isObject({ type }: Branch): boolean {
   return type === 'object' || type === 'map'
 }
 
-/** Returns the shape of `schema`, which is `root` or a part of it. Only with `passesText` can a branch keep text. */
-export function shapeOf(schema: JsonSchema, root: JsonSchema = schema, passesText = false): Shape {
+/** Returns the shape of `schema`, which is `root` or a part of it. */
+export function shapeOf(schema: JsonSchema, root: JsonSchema = schema): Shape {
   // Equal shapes are shared, because a recursive schema would otherwise need new ones for every path through it.
   const shapes = new Map<string, Shape>()
   const ids = new Map<unknown, number>()
@@ -145,16 +145,16 @@ export function shapeOf(schema: JsonSchema, root: JsonSchema = schema, passesTex
     const schemas = [...new Set(given.filter((one) => typeof one === 'object'))]
     for (const one of schemas) if (!ids.has(one)) ids.set(one, ids.size)
     const key = String(schemas.map((one) => ids.get(one)).sort())
-    if (!shapes.has(key)) shapes.set(key, toBranches(alternativesOf({ allOf: schemas }, root, []), build, passesText))
+    if (!shapes.has(key)) shapes.set(key, toBranches(alternativesOf({ allOf: schemas }, root, []), build))
     return shapes.get(key) as Shape
   }
   return build([schema])
 }
 
-function toBranches(alternatives: readonly JsonSchema[][], shapeOf: ShapeOf, passesText: boolean): Shape {
+function toBranches(alternatives: readonly JsonSchema[][], shapeOf: ShapeOf): Shape {
   const isOpaque = alternatives.flat().some((part) => OPAQUE in part)
   return alternatives.flatMap((parts) => {
-    const keepsText = passesText && parts.some((part) => part[OPAQUE] === PREPROCESSED_SCHEMA[OPAQUE])
+    const keepsText = parts.some((part) => part[OPAQUE] === PREPROCESSED_SCHEMA[OPAQUE])
     return commonTypesOf(parts).map((type) => new Branch(type, parts, shapeOf, { isOpaque, keepsText }))
   })
 }

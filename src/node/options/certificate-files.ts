@@ -20,13 +20,11 @@ export interface CertificateSource {
   readonly tls: RpcTlsOptions
   /** The absolute path in each variable. */
   readonly paths: Readonly<Record<string, string>>
-  /** If false, a changed CA file is only reported. */
-  readonly reloadsCas: boolean
 }
 
-export function certificateSource(tls: RpcTlsOptions, env: Environment, reloadsCas = false): CertificateSource {
+export function certificateSource(tls: RpcTlsOptions, env: Environment): CertificateSource {
   const paths = [...TLS_VARIABLES, CRL_VARIABLE].map((name) => [name, resolve(settingFrom(env, name) ?? '')])
-  return { tls, paths: Object.fromEntries(paths), reloadsCas }
+  return { tls, paths: Object.fromEntries(paths) }
 }
 
 /**
@@ -34,7 +32,7 @@ export function certificateSource(tls: RpcTlsOptions, env: Environment, reloadsC
  * also calls `check` before a call, because its timers do not run while its process is frozen.
  */
 export function pollCertificates(
-  { tls, paths, reloadsCas }: CertificateSource,
+  { tls, paths }: CertificateSource,
   clock: Clock,
   renew: (tls: RpcTlsOptions) => void,
   onFault: (error: Error) => void,
@@ -85,11 +83,7 @@ export function pollCertificates(
       if (next.cert !== inUse.cert || next.key !== inUse.key) renew(next)
       inUse = next
     })
-    attempt('ca-changed', 'the previous CAs stay in use', () => {
-      if (reloadsCas) loadBundle('ca', 'SHOAL_TLS_CA_FILE')
-      else if ((read('SHOAL_TLS_CA_FILE') ?? tls.ca) !== tls.ca)
-        throw new Error('the file in SHOAL_TLS_CA_FILE has changed: to load it, call setTls or restart the process')
-    })
+    attempt('ca-changed', 'the previous CAs stay in use', () => loadBundle('ca', 'SHOAL_TLS_CA_FILE'))
     if (tls.crl !== undefined)
       attempt('unusable', 'the previous revocation lists stay in use', () => loadBundle('crl', CRL_VARIABLE))
   }

@@ -47,12 +47,14 @@ export function withEnvironment(given: NodeOptions, env: Environment): NodeOptio
     tags: () => tagsFrom(env),
     allow: () => required('SHOAL_ALLOW', listFrom(env, 'SHOAL_ALLOW'), 'to accept gossip from all addresses'),
     keys: () => required(keysVariable(env), keysFrom(env), 'to run without encryption'),
+    insecure: () => flagFrom(env, 'SHOAL_INSECURE'),
   })
-  return withFields(options, {
+  return {
+    ...options,
     rpc,
-    health: Object.keys(health).length === 0 ? given.health : health,
-    operators: Object.keys(operators).length === 0 ? given.operators : operators,
-  })
+    ...(Object.keys(health).length > 0 && { health }),
+    operators,
+  }
 }
 
 /**
@@ -88,27 +90,7 @@ function withDefaults<Options extends object>(
   const missing = Object.entries<() => unknown>(readers as Record<string, () => unknown>)
     .filter(([name]) => (given[name as keyof Options] ?? undefined) === undefined)
     .map(([name, read]) => [name, read()])
-  return withFields(given, Object.fromEntries(missing.filter(([, value]) => value !== undefined)))
-}
-
-/** Keeps the prototype, because options may be inherited. */
-export function withFields<Options extends object>(given: Options, fields: object): Options {
-  return Object.setPrototypeOf({ ...given, ...fields }, prototypeForCopy(given))
-}
-
-/** An inherited getter throws on a copy if it reads a `#private` field. Such a getter is called on the original. */
-function prototypeForCopy(original: object): object | null {
-  const prototype: object | null = Object.getPrototypeOf(original)
-  if (prototype === null || prototype === Object.prototype) return prototype
-  return new Proxy(prototype, {
-    get(_, name, copy) {
-      try {
-        return Reflect.get(prototype, name, copy)
-      } catch {
-        return Reflect.get(original, name)
-      }
-    },
-  })
+  return { ...given, ...Object.fromEntries(missing.filter(([, value]) => value !== undefined)) }
 }
 
 /** Rejects an empty security setting, so that a missing secret cannot turn a protection off. */

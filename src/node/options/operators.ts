@@ -11,9 +11,6 @@ import type { CallContext } from '../../rpc/index.js'
 import type { Control } from '../diagnostics/control.js'
 import type { NodeOptions, OperatorOptions } from './options.js'
 
-/** What restricts the methods that change a node: nothing, only the `authorize` hook, or the option `operators`. */
-export type ControlAccess = 'anyone' | 'authorize' | 'operators'
-
 /** A new control method does not compile until it is classified here. */
 const CHANGES_NODE: Readonly<Record<keyof Control, boolean>> = {
   drain: true,
@@ -83,11 +80,6 @@ export function checkOperatorNames({ operators, rpc }: Pick<NodeOptions, 'operat
     `operators.names (or SHOAL_OPERATOR_NAMES) lists ${describe(name)}, but ${cause}, so any caller can claim that ` +
       'name: use certificates with verified names or URIs, or use operators.tokens instead',
   )
-}
-
-export function controlAccess({ operators, authorize }: Pick<NodeOptions, 'operators' | 'authorize'>): ControlAccess {
-  if (operators !== undefined) return 'operators'
-  return authorize === undefined ? 'anyone' : 'authorize'
 }
 
 /** Returns a function that gives the reason for refusing a call to `shoal.node`, or undefined to allow the call. */

@@ -17,12 +17,7 @@ import type { Logger } from '../logging/logger.js'
 
 /** The options of `createNode`. */
 export interface NodeOptions extends AdmissionHooks {
-  /**
-   * Turns on the safe defaults of the named release. Set it in every new program. For example, the node then needs
-   * `keys` to listen beyond loopback, and only operators may drain it. An option that you set yourself still wins, and
-   * nodes with and without `defaults` can share a cluster. Before you add it to an existing program, read
-   * `docs/defaults.md`. Default: none, which keeps the behaviour that existing programs rely on.
-   */
+  /** @deprecated It has no effect, because these defaults always apply. */
   readonly defaults?: '1.5'
   /**
    * The name of the cluster. Nodes of different clusters ignore each other. Required, either here or in
@@ -110,9 +105,8 @@ export interface NodeOptions extends AdmissionHooks {
    */
   readonly keys?: readonly GossipKey[]
   /**
-   * Lets a node without `keys` listen beyond loopback, so that anyone who reaches its ports can join the cluster. With
-   * `defaults`, `createNode` otherwise rejects with INVALID_OPTION. Without `defaults`, this option only turns off a
-   * warning. Default: `SHOAL_INSECURE` with `defaults`, or false.
+   * Lets a node without `keys` listen beyond loopback, so that anyone who reaches its ports can join the cluster.
+   * `createNode` otherwise rejects with INVALID_OPTION. Default: `SHOAL_INSECURE`, or false.
    */
   readonly insecure?: boolean
   /** The address, TLS and serialization settings for RPC. */
@@ -126,8 +120,7 @@ export interface NodeOptions extends AdmissionHooks {
   /**
    * Who may drain or resume this node, change its keys, or make it forget a member. Other callers are refused with
    * UNAUTHORIZED, and `{}` refuses every other process. The `authorize` hook must allow the call too. Default: the
-   * lists in `SHOAL_OPERATOR_TOKENS` and `SHOAL_OPERATOR_NAMES`. If neither is set, the default is `{}` with `defaults`,
-   * and any caller without it.
+   * lists in `SHOAL_OPERATOR_TOKENS` and `SHOAL_OPERATOR_NAMES`, or `{}`.
    */
   readonly operators?: OperatorOptions
   /**
@@ -147,8 +140,8 @@ export interface NodeOptions extends AdmissionHooks {
   readonly recheckInterval?: number
   /**
    * Middleware around every incoming call, local or remote. The first entry is the outermost. A service's own `use`
-   * runs inside this middleware. With `defaults: '1.5'`, it runs once for each event handler, and cannot change the
-   * replies of shoal's own services.
+   * runs inside this middleware. It runs once for each event handler, and cannot change the replies of shoal's own
+   * services.
    */
   readonly use?: readonly Middleware[]
   /**
@@ -160,14 +153,14 @@ export interface NodeOptions extends AdmissionHooks {
    * How values are passed in calls to services on the same node. `reference` passes the objects themselves. This is
    * fast, but caller and handler share the objects, and values that are not serializable (functions, class instances)
    * are accepted. `clone` copies and rejects values as a remote call does. Default `reference`.
-   * With `defaults: '1.5'`, the handler starts in an empty async context in both modes.
+   * The handler starts in an empty async context in both modes.
    */
   readonly local?: 'reference' | 'clone'
   /**
    * Which instances a call through a contract may reach: `any` version, only the contract's `major` version, or only
    * `compatible` versions. A compatible instance has the same major version and at least the same minor version. For
    * 0.x, npm's caret rule applies. Prerelease tags are ignored. The `version` option of a call overrides this setting.
-   * Default `compatible` with `defaults`, and `any` without it.
+   * Default `compatible`.
    */
   readonly versions?: 'any' | 'major' | 'compatible'
   /**
@@ -216,8 +209,7 @@ export interface RpcNodeOptions {
   /**
    * `host` or `host:port` at which other nodes call this one, if that is not where it listens: behind published ports,
    * for example. Default `SHOAL_RPC_ADVERTISE`, or the host of `advertise` or `rpc.bind` and the bound port. If
-   * `rpc.bind` is a wildcard, the option `defaults` selects the host of `bind`. Otherwise the node chooses one of the
-   * machine's addresses.
+   * `rpc.bind` is a wildcard, the default host is that of `bind`.
    */
   readonly advertise?: string
   /**

@@ -7,7 +7,6 @@ import type { Cluster } from 'node:cluster'
 import type { Server } from 'node:net'
 import { constants } from 'node:os'
 import { systemClock } from '../../base/clock.js'
-import type { Behaviors } from '../../base/defaults.js'
 import { asError, invalidInput } from '../../base/errors.js'
 import { createFault } from '../../base/faults.js'
 import { messageOf } from '../../base/names.js'
@@ -29,8 +28,6 @@ export interface NodeOrClient extends Pick<ShoalNode, 'stub' | 'close'> {
   report(error: Error): void
   /** @internal A client lacks this method, and so does a node from an older copy of this package. */
   emitShutdown?(drainMs: number): void
-  /** @internal A node from an older copy of this package lacks this field. */
-  readonly behaviors?: Behaviors
 }
 
 /** The options of `closeOnSignal`. */
@@ -55,8 +52,7 @@ export interface CloseOnSignalOptions extends LeaveOptions {
    * Gives streams of server-sent events on `server` the `drain` time to finish. Pass `true` for all streams, or a
    * function that chooses by the method and URL (path and query) with which the request arrived. Choose only finite
    * streams, such as chat answers, because an endless stream uses the whole drain. The other streams end as soon as all
-   * other requests have finished. If the node has the option `defaults`, the default is every stream whose method is not
-   * GET. Otherwise it is false.
+   * other requests have finished. The default is every stream whose method is not GET.
    */
   readonly drainEventStreams?: boolean | ((request: { readonly method: string; readonly url: string }) => boolean)
   /**
@@ -115,7 +111,7 @@ const DISCONNECT_POLL_MS = 200
  *
  * @example
  * ```ts
- * const node = await createNode({ defaults: '1.5', cluster: 'shop', bind: '127.0.0.1:7946' })
+ * const node = await createNode({ cluster: 'shop', bind: '127.0.0.1:7946' })
  * closeOnSignal(node, { drain: 10_000 })
  * ```
  */
@@ -200,8 +196,7 @@ export function closeOnSignal(
 /** The filter never throws: a failure is reported as a fault, and the stream gets the drain time. */
 function streamFilter(node: NodeOrClient, { drainEventStreams }: CloseOnSignalOptions): StreamFilter {
   // An `EventSource` reconnects by itself, and uses only GET. Nobody repeats another request whose stream has ended.
-  if (drainEventStreams === undefined)
-    return ({ method }) => node.behaviors?.drainsPostedStreams === true && method !== 'GET'
+  if (drainEventStreams === undefined) return ({ method }) => method !== 'GET'
   if (typeof drainEventStreams !== 'function') return () => drainEventStreams
   const report = (cause: unknown): void => {
     const message = `the drainEventStreams function of closeOnSignal failed: ${messageOf(asError(cause))}`

@@ -12,9 +12,8 @@ export class ZeroTimeoutWarning {
   handleOneWayCall(call: CallRequest, options: CallOptions | undefined): void {
     if (this.#hasWarned || options?.oneWay === true) return
     this.#hasWarned = true
-    const source = options?.timeout === 0 ? 'the options of its stub' : 'its contract'
     process.emitWarning(
-      `${nameOf(call)} has timeout: 0 in ${source}. A timeout of 0 does not remove the time limit: it makes the call ` +
+      `${nameOf(call)} has timeout: 0 in its contract. A timeout of 0 does not remove the time limit: it makes the call ` +
         'one-way, so its result and its errors are discarded. To wait for the reply, set a timeout above 0. To make a ' +
         'one-way call, pass oneWay: true to stub() or $with(). This warning appears only once',
       { code: 'SHOAL_ZERO_TIMEOUT' },

@@ -37,7 +37,7 @@ import {
   tracesOf,
 } from './unexpected-errors.js'
 
-export interface HandlerRunnerOptions extends Pick<ServingOptions, 'behaviors' | 'exposeStacks' | 'onFault'> {
+export interface HandlerRunnerOptions extends Pick<ServingOptions, 'exposeStacks' | 'onFault'> {
   readonly node: string
   readonly now: () => number
   /** Reports an unexpected error once an hour for each source location and error code. */
@@ -64,7 +64,7 @@ export class HandlerRunner {
     this.#errorPlaces = new ErrorPlaces(options.now)
     this.#unsentErrors = new ErrorPlaces(options.now)
     this.#stackReads = new TokenBucket(STACK_READS, options.now())
-    this.#middleware = new MiddlewareRunner('use', options.onFault, options.behaviors)
+    this.#middleware = new MiddlewareRunner('use', options.onFault)
   }
 
   /** Returns the handler's result, which may be a promise, and throws what the handler throws. */
@@ -73,10 +73,8 @@ export class HandlerRunner {
     const service = call.provided as CallableService
     const handler = call.handler as AnyFunction
     const schemas = service.schemas?.get(call.method)
-    const { behaviors } = this.#options
-    if (behaviors?.readsUploadsOnce)
-      for (const arg of call.args) if (arg instanceof ReceivedItems) arg.allowsOneLoop = true
-    const isWrapped = service.use.length > 0 && !(behaviors?.protectsOwnCalls && onlyCarriesEvent(call))
+    for (const arg of call.args) if (arg instanceof ReceivedItems) arg.allowsOneLoop = true
+    const isWrapped = service.use.length > 0 && !onlyCarriesEvent(call)
     if (schemas === undefined && output === undefined && !isWrapped) {
       const result: unknown = Reflect.apply(handler, service.methods, call.args)
       // A lazy query starts when its `then` is called, which must happen in the context of this call.
@@ -141,15 +139,14 @@ export class HandlerRunner {
     const schema = errorSchemaOf(thrown) ?? errorSchemaOf(Reflect.get(call.provided?.errors ?? {}, String(code)))
     if (data === undefined || (schema === undefined && !isDeclared(thrown))) return undefined
     const problem = errorDataProblem(call, data)
-    const isFiltered = schema !== undefined && this.#options.behaviors?.filtersErrorData
-    if (problem === undefined && !isFiltered) return undefined
+    if (problem === undefined && schema === undefined) return undefined
     return Promise.resolve(schema && listedFields(schema, data)).then((listed) => {
       // An error that the contract has not created, and whose data does not match, only has the same code.
       const mismatch =
         errorSchemaOf(thrown) && 'the schema of the error refuses the data; correct the data or the schema'
       const why = listed === undefined ? (problem ?? mismatch) : errorDataProblem(call, listed)
       if (why === undefined) return listed
-      const noData = isFiltered ? null : undefined // With `undefined`, the original data would be sent.
+      const noData = schema === undefined ? undefined : null // With `undefined`, the original data would be sent.
       if (!this.#unsentErrors.tryAdd(nameOf(call), String(code))) return noData
       const message = `${nameOf(call)} threw ${code}, but its caller '${call.caller.node}' receives no error data: ${why}`
       this.#options.onFault?.(createFault('NOT_SENDABLE', 'result-not-sent', message))

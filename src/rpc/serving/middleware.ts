@@ -5,7 +5,6 @@
  */
 
 import { captureContext } from '../../base/async-context.js'
-import type { Behaviors } from '../../base/defaults.js'
 import { ShoalError } from '../../base/errors.js'
 import { isBuiltIn } from '../../base/names.js'
 import { closeUnusedStreams } from '../api/user-streams.js'
@@ -16,7 +15,7 @@ export type Layer<Context> = (context: Context, next: () => Promise<unknown>) =>
 
 /**
  * Middleware for incoming calls. `await next()` runs the remaining middleware and the handler, and returns the result.
- * Return that result, or `null` to answer with nothing. With `defaults: '1.5'`, middleware that returns `undefined` in
+ * Return that result, or `null` to answer with nothing. Middleware that returns `undefined` in
  * place of a result fails the call, and an error of `next()` stands.
  *
  * @example
@@ -55,15 +54,9 @@ const PENDING = Symbol('pending')
 export class MiddlewareRunner {
   readonly #option: 'use' | 'useOutgoing'
   readonly #onFault: ((fault: ShoalError) => void) | undefined
-  readonly #behaviors: Behaviors
   readonly #reported = new WeakSet<object>()
 
-  constructor(
-    option: 'use' | 'useOutgoing',
-    onFault: ((fault: ShoalError) => void) | undefined,
-    behaviors: Behaviors = {},
-  ) {
-    this.#behaviors = behaviors
+  constructor(option: 'use' | 'useOutgoing', onFault: ((fault: ShoalError) => void) | undefined) {
     this.#option = option
     this.#onFault = onFault
   }
@@ -74,9 +67,8 @@ export class MiddlewareRunner {
     inner: () => unknown,
     stream?: WrappedStream,
   ): Promise<unknown> {
-    const { keepsOutcomeOfNext, protectsOwnCalls } = this.#behaviors
     // An event handler runs as a one-way call of a built-in service, but belongs to the application.
-    const isProtected = protectsOwnCalls && !call.cast && isBuiltIn(call.service)
+    const isProtected = !call.cast && isBuiltIn(call.service)
     const results: unknown[] = []
     const check = (index: number): void => {
       const layer = layers[index]
@@ -104,7 +96,7 @@ export class MiddlewareRunner {
         if (!isProtected || outcome === undefined || this.#option === 'use') throw error
       }
       if (outcome !== undefined && isProtected) result = await outcome
-      else if (outcome !== undefined && result === undefined && keepsOutcomeOfNext) {
+      else if (outcome !== undefined && result === undefined) {
         const report = (effect: string): ShoalError => this.#reportDropped(layer as Layer<Call>, index, call, effect)
         await keepOutcome(outcome, call, stream, report)
       }

@@ -1,5 +1,4 @@
 /** The public view of `Services`, which `shoal/rpc` offers as `rpc.services`, and its options. */
-import type { Behaviors } from '../../base/defaults.js'
 import type { ShoalError } from '../../base/errors.js'
 import type { CountsByService } from '../api/call-counters.js'
 import type { CancelReason } from '../api/call-request.js'
@@ -10,8 +9,6 @@ import type { ServedCall } from './served-call.js'
 
 /** The options that apply to all incoming calls of a node. */
 export interface ServingOptions {
-  /** @internal */
-  readonly behaviors?: Behaviors | undefined
   /** Middleware for every incoming call. It runs outside the middleware of the service. */
   readonly use?: readonly Middleware[] | undefined
   readonly authorize?: Authorize | undefined

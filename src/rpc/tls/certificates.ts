@@ -25,7 +25,6 @@ import { workloadOf } from './workload.js'
  * ```ts
  * // The keys that encrypt gossip come from SHOAL_KEYS.
  * const node = await createNode({
- *   defaults: '1.5',
  *   name: 'api-1',
  *   rpc: { tls: { cert: readFileSync('api-1.pem'), key: readFileSync('api-1-key.pem'), ca: readFileSync('ca.pem') } },
  * })
@@ -48,8 +47,7 @@ export interface RpcTlsOptions {
   readonly ca: string | Uint8Array | readonly (string | Uint8Array)[]
   /**
    * Certificate revocation lists (CRLs) from any of the CAs. A list applies to the certificates issued with the key
-   * that signed the list, even after the list has expired. With the option `defaults`, `setTls` keeps the lists in use
-   * if it is given none. Otherwise it drops them.
+   * that signed the list, even after the list has expired. `setTls` keeps the lists in use if it is given none.
    */
   readonly crl?: string | Uint8Array | readonly (string | Uint8Array)[]
   /**
