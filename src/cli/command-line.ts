@@ -99,15 +99,10 @@ function warnOfFlagValues({ matchedCommandName: name = '' }: CAC, argv: readonly
   }
 }
 
-/**
- * Rewrites `--seeds` to `--seed`, and `--env-file` to `--env`. The help does not offer `--env-file`, because Node.js
- * itself acts on that option.
- */
+/** Rewrites `--seeds` to `--seed`. */
 function withAliases(argv: readonly string[]): string[] {
   const end = argv.includes('--') ? argv.indexOf('--') : argv.length
-  return argv.map((word, index) =>
-    index < end ? word.replace(/^--env-file(?==|$)/, '--env').replace(/^--seeds(?==|$)/, '--seed') : word,
-  )
+  return argv.map((word, index) => (index < end ? word.replace(/^--seeds(?==|$)/, '--seed') : word))
 }
 
 /**

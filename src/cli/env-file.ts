@@ -30,10 +30,7 @@ function readEnvFile(file: string): string {
   } catch (error) {
     throw new CliError('usage', `cannot read the --env file ${file}: ${messageOf(error, 'no reason')}`)
   }
-  throw new CliError(
-    'usage',
-    `the pipe ${file} is empty: check the command that writes to it, and use --env, because Node.js itself consumes a pipe that follows --env-file`,
-  )
+  throw new CliError('usage', `the pipe ${file} is empty: check the command that writes to it`)
 }
 
 /** A name at the start of a line, or a name that is being assigned, as in `set SHOAL_KEYS=…`. */

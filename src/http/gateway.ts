@@ -224,13 +224,6 @@ function warnOfOpenSchemas(routes: readonly Route[], { openapi, ignoreQuery }: G
   )
 }
 
-/** @deprecated Use {@link createGateway}. */
-export const createEdge: typeof createGateway = createGateway
-/** @deprecated Use {@link Gateway}. */
-export type Edge = Gateway
-/** @deprecated Use {@link GatewayOptions}. */
-export type EdgeOptions<Context = unknown> = GatewayOptions<Context>
-
 function warnOfOneWayRoutes(routes: readonly Route[]): void {
   const oneWay = routes.filter(({ definition }) => definition.kind === 'method' && definition.timeout === 0)
   if (oneWay.length === 0) return

@@ -2,10 +2,7 @@
 
 export type { HttpOptions } from '../rpc/public.js'
 export {
-  createEdge,
   createGateway,
-  type Edge,
-  type EdgeOptions,
   type Gateway,
   type GatewayOptions,
   type RequestTarget,

@@ -2,7 +2,7 @@
 
 export { withAlarms } from './alarms/alarms.js'
 export { type KeyedState, type KeyedStoreState, keyedState } from './keyed-state.js'
-export type { KeyedLoadSaveOptions, KeyedStateOptions, KeyedStoreOptions, Stored } from './options.js'
+export type { KeyedLoadSaveOptions, KeyedStoreOptions, Stored } from './options.js'
 export { checkStore } from './stores/check-store.js'
 export { memoryStore } from './stores/memory-store.js'
 export { postgresStore } from './stores/postgres-store.js'

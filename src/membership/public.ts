@@ -1,4 +1,4 @@
-/** The public names of `shoal/membership`. A name that is added here is published, and can never be removed. */
+/** The public names of `shoal/membership`. */
 
 export type { Broadcast, PayloadHandler, Verdict } from '../base/gossip-payload.js'
 export type { AdmissionHooks, HookVerdict } from './admission/hooks.js'

@@ -9,7 +9,7 @@ import { taskNameOf } from './job-log.js'
 import { LOCK_ID_PREFIX, type Outcome } from './lease.js'
 import { participantOf } from './participant.js'
 import type { Run } from './run.js'
-import { idRule, type OnceOptions, QUORUM_RULES, quorumOf, REMEMBER_MS, rememberRule } from './run-once.js'
+import { idRule, type OnceOptions, QUORUM_RULES, REMEMBER_MS, rememberRule } from './run-once.js'
 import { SkippedTimes } from './skipped-times.js'
 
 /** Options of {@link cronCoordinator}. */
@@ -66,7 +66,7 @@ const OPTIONS: Rules<CronOptions> = { remember: rememberRule, tasks: callable, n
  */
 export function cronCoordinator(node: ShoalNode, options: CronOptions = {}): RunCoordinator {
   const { remember = REMEMBER_MS, tasks: getTasks, noOverlap } = checkOptions('cronCoordinator', options, OPTIONS)
-  const quorum = quorumOf(options)
+  const { quorum } = options
   const participant = participantOf(node)
   const { clock } = participant
   participant.activate().catch(() => {}) // the first `shouldRun` tries again, and rejects with the error

@@ -11,7 +11,7 @@ import { RUNNING_TTL_MS } from './lease-client.js'
 import { abortOnRead } from './lease-deadline.js'
 import { type LeaseRequest, participantOf } from './participant.js'
 import type { Run } from './run.js'
-import { idRule, QUORUM_RULES, type QuorumOptions, quorumOf, type WorkContext } from './run-once.js'
+import { idRule, QUORUM_RULES, type QuorumOptions, type WorkContext } from './run-once.js'
 
 /** Options of {@link keepOne}. */
 export interface KeepOptions extends QuorumOptions {
@@ -76,7 +76,7 @@ export async function keepOne(
   options: KeepOptions = {},
 ): Promise<Worker> {
   checkValue('name', name, idRule)
-  const quorum = quorumOf(checkOptions('keepOne', options, OPTIONS))
+  const { quorum } = checkOptions('keepOne', options, OPTIONS)
   const participant = participantOf(node)
   const report = (reason: 'worker-failed' | 'election-failed', message: string, cause: unknown): void =>
     node.report(createFault('SERVICE_FAILED', reason, message, cause))

@@ -1,5 +1,4 @@
 /** Runs a piece of work on one node of the cluster. */
-import { invalidInput } from '../base/errors.js'
 import { checkOptions, checkValue, flag, integer, ms, mustBe, type Rule, type Rules } from '../base/options.js'
 import type { ShoalNode } from '../index.js'
 import type { AcquisitionResult } from './acquisition.js'
@@ -17,8 +16,6 @@ export interface QuorumOptions {
    * is starting, the job may run nowhere, and the fault NOT_RUN reports that.
    */
   readonly quorum?: number
-  /** @deprecated Use `quorum`. If both are given, they must be equal. */
-  readonly atLeast?: number
 }
 
 /** Options of {@link runOnce}. */
@@ -72,16 +69,8 @@ export const idRule: Rule = mustBe(
   (value) => typeof value === 'string' && value !== '' && value.length <= ID_LENGTH_MAX,
 )
 export const rememberRule: Rule = ms(0, TTL_MS_MAX)
-export const QUORUM_RULES: Rules<QuorumOptions> = { quorum: integer(1, 1_000), atLeast: integer(1, 1_000) }
+export const QUORUM_RULES: Rules<QuorumOptions> = { quorum: integer(1, 1_000) }
 const OPTIONS: Rules<OnceOptions> = { remember: rememberRule, retry: flag, ...QUORUM_RULES }
-
-/** Returns the quorum under either of its names. Throws INVALID_ARGUMENT if the two values differ. */
-export function quorumOf({ quorum, atLeast }: QuorumOptions): number | undefined {
-  if (quorum === undefined || atLeast === undefined || quorum === atLeast) return quorum ?? atLeast
-  throw invalidInput(
-    `quorum is ${quorum} and atLeast is ${atLeast}, but they are two names for one option; remove atLeast`,
-  )
-}
 
 /**
  * Runs the work unless a node of the cluster is running it, or has already run it, under the same ID. This is
@@ -109,8 +98,8 @@ export async function runOnce<Value>(
   options: OnceOptions = {},
 ): Promise<OnceResult<Value>> {
   checkValue('id', id, idRule)
-  const { remember = REMEMBER_MS, retry = false } = checkOptions('runOnce', options, OPTIONS)
-  const result = await participantOf(node).acquire(id, { rememberMs: remember, retry, quorum: quorumOf(options) })
+  const { remember = REMEMBER_MS, retry = false, quorum } = checkOptions('runOnce', options, OPTIONS)
+  const result = await participantOf(node).acquire(id, { rememberMs: remember, retry, quorum })
   if (result.name !== 'acquired') return resultWithoutRun(id, result)
   const { run } = result
   // Work that never reads its signal cannot have stopped because of it.

@@ -44,10 +44,7 @@ export function resolveHealthCheck(given: HealthCheckFunction | HealthCheckOptio
   return { check, interval, timeout: options.timeout ?? Math.min(5_000, interval), failures, successes, delay }
 }
 
-/**
- * Tracks the health of one service by counting consecutive results that contradict its current state.
- * @deprecated Only shoal needs this class. @hidden
- */
+/** Tracks the health of one service by counting consecutive results that contradict its current state. */
 export class HealthTracker {
   readonly #failures: number
   readonly #successes: number

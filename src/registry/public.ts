@@ -1,8 +1,7 @@
-/** The public names of `shoal/registry`. A name that is added here is published, and can never be removed. */
+/** The public names of `shoal/registry`. */
 
 export type { SelectionPolicy } from '../base/service-types.js'
-export { ServiceFeed } from './feed.js'
-export { type HealthCheckFunction, type HealthCheckOptions, HealthTracker } from './health-check.js'
+export type { HealthCheckFunction, HealthCheckOptions } from './health-check.js'
 export type { AdminStatus } from './lifecycle.js'
 export { makeBootId } from './records/boot-id.js'
 export type { ServiceDeclaration } from './records/declaration.js'
@@ -21,4 +20,3 @@ export { Registry } from './registry.js'
 export type { DropCounts, RegistryInspection, RegistryOptions } from './registry-options.js'
 export type { ServiceWatch } from './service-watch.js'
 export type { SelectionContext, SelectionWish } from './view/selection.js'
-export { WaitList } from './wait.js'

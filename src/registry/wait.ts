@@ -20,11 +20,8 @@ export interface WaitOptions {
   readonly whyMissing?: () => string | undefined
 }
 
-/**
- * Tracks which services of a list still have too few instances.
- * @deprecated Only shoal needs this class. @hidden
- */
-export class WaitList {
+/** Tracks which services of a list still have too few instances. */
+class WaitList {
   readonly #min: number
   readonly #counts = new Map<string, number>()
 

@@ -1,4 +1,4 @@
-/** The public names of `shoal/rpc`. A name that is added here is published, and can never be removed. */
+/** The public names of `shoal/rpc`. */
 
 export type { WithAnyHeaders } from '../base/header-collections.js'
 export type { BreakingChanges } from './api/breaking-changes.js'
@@ -48,7 +48,6 @@ export { Rpc, type RpcStats } from './rpc.js'
 export { addReplyMetadata } from './serving/add-reply-metadata.js'
 export type { Authorize, AuthorizeVerdict } from './serving/authorization.js'
 export type { CallContext, MiddlewareContext } from './serving/call-context.js'
-export { Load } from './serving/capacity.js'
 export { currentCall, detached } from './serving/current-call.js'
 export type { Startable } from './serving/event-calls.js'
 export type { ServeTrace } from './serving/instrumented-services.js'

@@ -15,7 +15,7 @@ import { warnOfAsyncCondition } from '../node/logging/fault-warnings.js'
 import { sharedVariables } from '../node/options/process-environment.js'
 import { NODE_OPTIONS } from '../node/options/resolve-options.js'
 import type { ShoalNode } from '../node/shoal-node.js'
-import { currentCall, type IncomingCall } from '../rpc/index.js'
+import { currentCall, type IncomingCallState } from '../rpc/index.js'
 import { awaitsMeta, disagreement } from './convergence.js'
 import { MemoryHost } from './memory-host.js'
 import { MemoryNetwork } from './memory-network.js'
@@ -395,7 +395,7 @@ export class TestNetwork implements AsyncDisposable {
 
   /** The clock of the node whose handler is running. Outside a handler, the clock of the network. */
   #clockOfCaller(): Clock {
-    const call = currentCall() as IncomingCall | undefined
+    const call = currentCall() as IncomingCallState | undefined
     if (call === undefined) return this.#time.clock
     for (const { loop } of this.#hosts.values()) if (loop.clock.monotonicMs === call.holder?.now) return loop.clock
     return this.#time.clock

@@ -62,8 +62,7 @@ export class Registration implements AsyncDisposable {
 
   /**
    * Whether calls are admitted now.
-   * @deprecated Only the node needs this method. Use `status`.
-   * @hidden
+   * @internal
    */
   admission(): Admission {
     const { status } = this.#runner
@@ -86,8 +85,7 @@ export class Registration implements AsyncDisposable {
   /**
    * Runs the start hook, unless the service is paused, and waits until the service is running. `node.provide` calls
    * this once. Rejects with SERVICE_FAILED if the service does not start within `startTimeout`, including retries.
-   * @deprecated `node.provide` has already called this method. Use `resume` to start a paused service.
-   * @hidden
+   * @internal
    */
   async begin(): Promise<void> {
     const { clock, startTimeoutMs } = this.#parts
@@ -209,8 +207,7 @@ export class Registration implements AsyncDisposable {
 
   /**
    * Removes the service immediately, without running hooks.
-   * @deprecated Only the node needs this method. Use `stop`.
-   * @hidden
+   * @internal
    */
   remove(): void {
     this.#runner.withdraw()
@@ -218,8 +215,7 @@ export class Registration implements AsyncDisposable {
 
   /**
    * Called by the node when it leaves or closes. Runs the stop hook, and ignores later state changes. Never rejects.
-   * @deprecated Only the node needs this method. Use `stop`, or `node.shutdown` for the whole node.
-   * @hidden
+   * @internal
    */
   shutDown(): Promise<void> {
     this.#isLeaving = true

@@ -31,8 +31,6 @@ export interface SelectionWish {
   readonly inZone?: string | undefined
   /** Makes the default balancer ignore zones. */
   readonly isAnyZone?: boolean | undefined
-  /** @deprecated The order of the registry does not depend on the time. */
-  readonly now?: number | undefined
 }
 
 /** The inputs of the policies. */

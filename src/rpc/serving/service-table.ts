@@ -1,11 +1,9 @@
 /** The public view of `Services`, which `shoal/rpc` offers as `rpc.services`, and its options. */
 import type { ShoalError } from '../../base/errors.js'
 import type { CountsByService } from '../api/call-counters.js'
-import type { CancelReason } from '../api/call-request.js'
 import type { Authorize } from './authorization.js'
 import type { Middleware } from './middleware.js'
 import type { HandlersStats, Provided } from './provided.js'
-import type { ServedCall } from './served-call.js'
 
 /** The options that apply to all incoming calls of a node. */
 export interface ServingOptions {
@@ -29,8 +27,6 @@ export interface ServingOptions {
 export interface ServiceTable {
   /** The counters of incoming calls. */
   readonly counters: CountsByService
-  /** @deprecated Use `counters`. */
-  readonly tallies: CountsByService
   /** The number of calls that were refused. */
   refused: number
   /** The call whose handler was started last, as `service.method`. */
@@ -58,10 +54,4 @@ export interface ServiceTable {
   /** Aborts or resets `drainSignal` for the named service, or else for all services and modules. */
   setDraining(isDraining: boolean, name?: string): void
   stats(): HandlersStats
-  /** @deprecated Internal. @hidden */
-  serve(call: ServedCall): void
-  /** @deprecated Internal. @hidden */
-  ended(call: ServedCall, reason: CancelReason): void
-  /** @deprecated Internal. @hidden */
-  overdue(call: ServedCall): void
 }
