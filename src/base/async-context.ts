@@ -25,11 +25,6 @@ export function captureContext(): InContext {
   return (work) => captured.runInAsyncScope(work)
 }
 
-/** Like `outsideCalls`, but `work` gets an empty context of its own, so it may run user code. */
-export function inEmptyContext<T>(work: () => T): T {
-  return outsideCalls(captureContext)(work)
-}
-
 /** The symbols under which Node.js keeps the stores of a resource. They depend on its version and its flags. */
 const STORE_SYMBOLS: readonly unknown[] = ['kResourceStore', 'kAsyncLocalStorageContext', 'context_frame']
 
@@ -44,8 +39,8 @@ for (const key of Object.getOwnPropertySymbols(withoutStores))
   if (STORE_SYMBOLS.includes(key.description)) Reflect.set(withoutStores, key, undefined)
 
 /**
- * Like `inEmptyContext`, but also without the context in which the package was loaded. That context belongs to one user
- * if a framework has loaded the package during a request.
+ * Like `outsideCalls`, but `work` gets an empty context of its own, so it may run user code. It also lacks the context in
+ * which the package was loaded, which belongs to one user if a framework has loaded the package during a request.
  */
 export function inIsolatedContext<T>(work: () => T): T {
   return withoutStores.runInAsyncScope(captureContext)(work)

@@ -69,7 +69,6 @@ export async function runCommand(words: readonly string[], env: Environment, scr
     }
     // Arguments that start with a dash, such as negative numbers, follow `--`.
     cli.args = [...cli.args, ...cli.options['--']]
-    warnOfFlagValues(cli, argv, screen)
     if (changesNodes(cli)) screen.beginChange?.()
     await cli.runMatchedCommand()
   } catch (error) {
@@ -88,17 +87,6 @@ function changesNodes({ matchedCommandName: name = '', args }: CAC): boolean {
   return ['drain', 'resume', 'forget'].includes(name) || (name === 'keys' && args[0] === 'rotate')
 }
 
-/** Scripts rely on `--json true` setting the flag, but a command that takes JSON values could also mean an argument. */
-function warnOfFlagValues({ matchedCommandName: name = '' }: CAC, argv: readonly string[], screen: Screen): void {
-  if (!['call', 'publish', 'bench'].includes(name)) return
-  for (const [index, flag] of argv.entries()) {
-    const value = argv[index + 1] ?? ''
-    if (!['--json', '--force'].includes(flag) || !['true', 'false'].includes(value)) continue
-    const fix = `put an argument before ${flag}, or write ${flag}=${value}`
-    screen.note(`warning: ${value} is read as the value of ${flag}, not as an argument: ${fix}`)
-  }
-}
-
 /** Rewrites `--seeds` to `--seed`. */
 function withAliases(argv: readonly string[]): string[] {
   const end = argv.includes('--') ? argv.indexOf('--') : argv.length
@@ -113,8 +101,7 @@ function withFlagValues(cli: CAC, argv: readonly string[]): string[] {
   const options = [cli.globalCommand, ...cli.commands].flatMap((command) => command.options)
   const flags = options.filter(({ isBoolean }) => isBoolean).map(({ rawName }) => rawName)
   const end = argv.includes('--') ? argv.indexOf('--') : argv.length
-  const hasValue = (index: number): boolean => ['true', 'false'].includes(argv[index + 1] ?? '')
-  return argv.map((word, index) => (index < end && flags.includes(word) && !hasValue(index) ? `${word}=true` : word))
+  return argv.map((word, index) => (index < end && flags.includes(word) ? `${word}=true` : word))
 }
 
 /**
@@ -235,7 +222,7 @@ function defineCommands(cli: CAC, { argv, env, screen, settingsOf, withClient }:
       const call = parseCall(target, values.map(String))
       const node = rawOption('node', parsed, argv)
       if (node === undefined && parsed['node'] !== undefined)
-        screen.note('warning: --node is empty, so any node may get the call: name a node, or remove --node')
+        throw new CliError('usage', '--node is empty: name a node, or remove --node')
       const key = rawOption('routingKey', parsed, argv) ?? rawValues('routingKey', argv)[0] // A key may be blank.
       return withClient(parsed, (client, settings) => {
         const timeoutMs = parsed['timeout'] === undefined ? 30_000 : settings.timeoutMs
@@ -312,10 +299,7 @@ function defineCommands(cli: CAC, { argv, env, screen, settingsOf, withClient }:
       const options = parseLoadOptions(String(target), values.map(String), parsed, rawOption('file', parsed, argv))
       const script = rawOption('script', parsed, argv)
       const { importArguments } = await import('./load/load-arguments.js')
-      const argumentsOf =
-        script === undefined
-          ? options.argumentsOf
-          : await importArguments(script, (text) => screen.note(`warning: ${text}`))
+      const argumentsOf = script === undefined ? options.argumentsOf : await importArguments(script)
       const { loadTest } = await import('./load/load-test.js')
       return withClient(parsed, (client, settings) => {
         const callTimeoutMs = parsed['timeout'] === undefined ? undefined : settings.timeoutMs

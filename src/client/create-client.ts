@@ -2,7 +2,6 @@
 import { hostname } from 'node:os'
 import { outsideCalls } from '../base/async-context.js'
 import { invalidOption, ShoalError } from '../base/errors.js'
-import { messageOf } from '../base/names.js'
 import { checkOptions, fields, plainOptions, type Rules, TIMER_MS_MAX, text, unchecked } from '../base/options.js'
 import { type Runtime, systemRuntime } from '../base/runtime.js'
 import { Keyring, resolveSwimConfig } from '../membership/index.js'
@@ -12,7 +11,7 @@ import { pollCertificates } from '../node/options/certificate-files.js'
 import { callTimeoutMsMinOf, rpcLimitsOf, timeoutMsMinOf } from '../node/options/debug-profile.js'
 import type { Environment } from '../node/options/environment.js'
 import type { NodeOptions, RpcNodeOptions } from '../node/options/options.js'
-import { explainWithVariables, warnOfUnknownVariables, warnOfVariable } from '../node/options/process-environment.js'
+import { explainWithVariables, warnOfUnknownVariables } from '../node/options/process-environment.js'
 import { type ResolvedOptions, resolveOptions } from '../node/options/resolve-options.js'
 import { ServiceAbsences } from '../node/service-absences.js'
 import type { ShoalNode } from '../node/shoal-node.js'
@@ -107,7 +106,7 @@ async function connect(given: ClientOptions, runtime: Runtime, env: Environment)
   const options = resolveClientOptions(shared, runtime, env)
   if (via === undefined && [options.seeds].flat().length === 0)
     throw invalidOption("createClient needs the address of a node: set 'seeds' or SHOAL_SEEDS, or set 'via'")
-  checkProfile(options, (shared.profile ?? undefined) === undefined)
+  resolveSwimConfig(options.profile ?? 'lan') // Throws for an unknown profile.
   const { clock } = runtime
   const log = createLog(options, clock, (service) => cluster.countInstances(service))
   const report = (error: Error): void => (log === undefined ? warnOfFault(error) : log.handleFault(error))
@@ -201,7 +200,7 @@ async function connect(given: ClientOptions, runtime: Runtime, env: Environment)
     },
     setTls: (tls) => {
       waiter.assertOpen()
-      useForInspection(rpc.replaceTls(tls))
+      useForInspection(rpc.setTls(tls))
       tlsFiles?.close()
     },
     leave: ({ drain }) => {
@@ -213,16 +212,6 @@ async function connect(given: ClientOptions, runtime: Runtime, env: Environment)
     [Symbol.asyncDispose]: close,
   }
   return client
-}
-
-/** An unknown `SHOAL_PROFILE` causes only a warning, because clients of version 1.0 work with any value. */
-function checkProfile({ profile = 'lan' }: ResolvedOptions, isFromVariable: boolean): void {
-  try {
-    resolveSwimConfig(profile)
-  } catch (error) {
-    if (!isFromVariable) throw error
-    warnOfVariable(`the client ignores SHOAL_PROFILE: ${messageOf(error)}`)
-  }
 }
 
 function resolveClientOptions(given: NodeOptions, { random }: Runtime, variables: Environment): ResolvedOptions {

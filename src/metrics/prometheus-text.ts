@@ -1,7 +1,7 @@
 /** Renders the metrics of a node in the Prometheus text exposition format, version 0.0.4. */
 
 import { type Attributes, BUCKET_BOUNDS, type DurationHistogram } from './histogram.js'
-import { exportedName, type Instrument, type NodeState } from './instruments.js'
+import { type Instrument, type NodeState, prometheusName } from './instruments.js'
 
 export const PROMETHEUS_CONTENT_TYPE = 'text/plain; version=0.0.4; charset=utf-8'
 
@@ -10,7 +10,7 @@ const ESCAPES: Readonly<Record<string, string>> = { '\\': '\\\\', '\n': '\\n', '
 export function prometheusText(instruments: readonly Instrument[], state: NodeState): string {
   const lines: string[] = []
   for (const instrument of instruments) {
-    const name = exportedName(instrument, instruments)
+    const name = prometheusName(instrument)
     lines.push(`# HELP ${name} ${instrument.about}`, `# TYPE ${name} ${instrument.kind}`)
     if (instrument.kind === 'histogram')
       for (const times of instrument.read(state)) lines.push(...histogram(name, times))

@@ -11,7 +11,6 @@ import { type Random, randomInt, seededRandom } from '../base/random.js'
 import type { Runtime } from '../base/runtime.js'
 import { CLIENT_OPTIONS, type Client, startClient } from '../client/create-client.js'
 import { startNode } from '../node/create-node.js'
-import { warnOfAsyncCondition } from '../node/logging/fault-warnings.js'
 import { sharedVariables } from '../node/options/process-environment.js'
 import { NODE_OPTIONS } from '../node/options/resolve-options.js'
 import type { ShoalNode } from '../node/shoal-node.js'
@@ -133,7 +132,9 @@ export class TestNetwork implements AsyncDisposable {
     const rpc = { ...rest.rpc, advertise: address }
     const own = { name, cluster, bind, advertise: address, rpc, seeds: isAlone ? [] : seedsNow }
     // The seed function only reads the table of nodes, so its result need not be remembered.
-    const starting = startNode({ seedInterval: 0, ...rest, ...own }, runtime).then((node) => {
+    const starting = startNode({ seedInterval: 0, ...rest, ...own }, runtime, {
+      SHOAL_ZONE: sharedVariables()['SHOAL_ZONE'],
+    }).then((node) => {
       this.#nodes.add({ node, host, address, hasOwnSeeds: seeds !== undefined })
       return node
     })
@@ -156,10 +157,7 @@ export class TestNetwork implements AsyncDisposable {
     }
     const target = via === undefined ? { seeds: seedsNow } : { via: this.#nodes.rpcAddressOf(via) }
     const { host, runtime } = this.#createHost(name)
-    // Test nodes read SHOAL_KEYS, but they may have started before the variable was set.
-    const isEncrypted = this.nodes().every((node) => node.keyring.list().length > 0)
-    const env = isEncrypted ? { SHOAL_KEYS: sharedVariables()['SHOAL_KEYS'] } : {}
-    const starting = startClient({ ...rest, ...target, name, cluster }, runtime, env).then((client) => {
+    const starting = startClient({ ...rest, ...target, name, cluster }, runtime, {}).then((client) => {
       this.#nodes.addClient(name, client, host)
       return client
     })
@@ -302,13 +300,11 @@ export class TestNetwork implements AsyncDisposable {
     if (typeof condition !== 'function')
       throw invalidInput(`until needs a function that returns true or false, got ${typeof condition}`)
     const limitMs = checkLimit('until', limit)
-    let hasWarned = false
     const isMet = (): boolean => {
       const result: unknown = ignoreRejection(condition())
-      if (!isThenable(result)) return Boolean(result)
-      if (!hasWarned) warnOfAsyncCondition()
-      hasWarned = true
-      return this.#options.time === 'real' // Existing tests in real time rely on a promise counting as true.
+      if (isThenable(result))
+        throw invalidInput('the condition of until returned a promise: use a synchronous function')
+      return Boolean(result)
     }
     if (await this.#time.until(isMet, limitMs)) return
     throw waitTimeout(`the condition of 'until' was not true within ${limitMs} ms of network time`)

@@ -63,7 +63,7 @@ function parseLine(bytes: Buffer, origin: string): Arguments | undefined {
 }
 
 /** Throws a CliError if the module cannot be used. The source throws a CliError if the script fails for a call. */
-export async function importArguments(script: string, warn: (text: string) => void): Promise<ArgumentSource> {
+export async function importArguments(script: string): Promise<ArgumentSource> {
   const example = 'as in: export default (n) => [n]'
   const { default: exported, ...named } = await import(pathToFileURL(script).href).catch((error: unknown) => {
     throw new CliError('usage', `cannot load ${script}: ${messageOf(error)}`)
@@ -73,7 +73,7 @@ export async function importArguments(script: string, warn: (text: string) => vo
   if (typeof create !== 'function')
     throw new CliError('usage', `the default export of ${script} must be a function, ${example}`)
   // Node.js does not detect every named export of a CommonJS module.
-  const keyOf = keySource(named.routingKey ?? exported.routingKey, script, warn)
+  const keyOf = keySource(named.routingKey ?? exported.routingKey, script)
   return (call) => {
     const origin = `call ${call} of ${script}`
     const values: unknown = explained(origin, () => create(call), 'failed')
@@ -87,25 +87,14 @@ export async function importArguments(script: string, warn: (text: string) => vo
 
 type KeySource = (values: readonly unknown[], origin: string) => string | undefined
 
-/** A script may export `routingKey` for another purpose, so an unusable export causes only a warning. */
-function keySource(routingKey: unknown, script: string, warn: (text: string) => void): KeySource {
-  if (typeof routingKey !== 'function') {
-    if (routingKey !== undefined)
-      warn(`the routingKey of ${script} is ignored: export a function, as in: export const routingKey = (id) => id`)
-    return () => undefined
-  }
-  let hasWarned = false
+function keySource(routingKey: unknown, script: string): KeySource {
+  if (routingKey === undefined) return () => undefined
+  if (typeof routingKey !== 'function')
+    throw new CliError('usage', `the routingKey of ${script} must be a function, as in: (id) => id`)
   return (values, origin) => {
-    try {
-      const key = keyText(routingKey(...values))
-      if (key === '') throw new Error('the key must not be an empty string')
-      return key
-    } catch (error) {
-      if (!hasWarned)
-        warn(`routingKey failed for ${origin}, so such calls have no affinity: ${messageOf(error, String(error))}`)
-      hasWarned = true
-      return undefined
-    }
+    const key = explained(`routingKey failed for ${origin}`, () => keyText(routingKey(...values)), 'failed')
+    if (key === '') throw new CliError('failed', `routingKey returned an empty string for ${origin}`)
+    return key
   }
 }
 

@@ -1,5 +1,5 @@
 /** Counts events that did not reach a subscriber, and reports them in a few EVENT_LOST faults and a summary a minute. */
-import { inEmptyContext } from '../../base/async-context.js'
+import { inIsolatedContext } from '../../base/async-context.js'
 import type { Clock, Timer } from '../../base/clock.js'
 import type { ShoalError } from '../../base/errors.js'
 import { createFault, FAULT_INTERVAL_MS } from '../../base/faults.js'
@@ -71,7 +71,7 @@ export class DropCounter {
       return
     }
     if (this.#suppressed === undefined && !this.isClosed) {
-      this.#timer = inEmptyContext(() => this.#clock.setTimeout(() => this.flush(), this.#intervalEndsAt - now))
+      this.#timer = inIsolatedContext(() => this.#clock.setTimeout(() => this.flush(), this.#intervalEndsAt - now))
       this.#timer.unref()
     }
     this.#suppressed = { count: count + (this.#suppressed?.count ?? 0), reason, message }

@@ -2,7 +2,7 @@
  * The receiving side of a hand-over: the methods through which this node adopts the held events of a leaving node. Every
  * node has these methods, even if it never publishes or subscribes. `event-transfer.ts` is the sending side.
  */
-import { inEmptyContext } from '../../base/async-context.js'
+import { inIsolatedContext } from '../../base/async-context.js'
 import { invalidArgument } from '../../base/errors.js'
 import { nameProblem } from '../../base/names.js'
 import { mergeHeaders, type PayloadCodec } from '../../rpc/index.js'
@@ -67,7 +67,7 @@ export class Adoption {
     for (const [index, record] of records.entries()) {
       const { event, stamp, id, group, retries, headers, localFirst } = record
       const sent = { event, data: data[index], stamp: tryParseStamp(stamp), id, headers, localFirst }
-      const stored = inEmptyContext(() => storeEvent(codec, sent, false)) // The event inherits nothing from this call.
+      const stored = inIsolatedContext(() => storeEvent(codec, sent, false)) // The event inherits nothing from this call.
       if (!held.budget.hasCapacity(group, stored.size)) return index
       held.add({ stored, group, retries }, record)
       this.count++

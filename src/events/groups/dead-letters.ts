@@ -1,6 +1,6 @@
 /** Reports the held events that this node gives up: each one to the dead-letter hooks, and all of them as a fault. */
 
-import { inEmptyContext } from '../../base/async-context.js'
+import { inIsolatedContext } from '../../base/async-context.js'
 import type { Clock } from '../../base/clock.js'
 import { asError, type ShoalError } from '../../base/errors.js'
 import { createFault, FaultLimiter } from '../../base/faults.js'
@@ -101,7 +101,7 @@ export class DeadLetters {
     try {
       const data = decodeDataLeniently(this.#parts.codec, bytes)
       const letter = { id, event, group, data, headers: { ...headers }, attempts, reason, message }
-      await inEmptyContext(() => hook(letter))
+      await inIsolatedContext(() => hook(letter))
     } catch (cause) {
       this.#reportFailure(held, cause)
     }

@@ -12,7 +12,7 @@
  * Events become dead letters on the leaving node if no member adopts them in time, or while their group denies this
  * node's deliveries in `authorize`.
  */
-import { inEmptyContext } from '../../base/async-context.js'
+import { inIsolatedContext } from '../../base/async-context.js'
 import type { Clock } from '../../base/clock.js'
 import { isNoReplyCode } from '../../base/error-codes.js'
 import { isRpcError } from '../../base/errors.js'
@@ -278,7 +278,7 @@ export class EventTransfer {
     const options = { nodes: [node], timeout: Math.max(1, Math.min(timeoutMs, this.#leftMs(run))) }
     try {
       // `leave` may have been called by a handler, whose deadline and headers must not apply here.
-      const reply = await inEmptyContext(() => this.#parts.rpc.callCb(EVENTS_SERVICE, method, args(), options))
+      const reply = await inIsolatedContext(() => this.#parts.rpc.callCb(EVENTS_SERVICE, method, args(), options))
       run.timeouts.delete(node)
       if (Number.isSafeInteger(reply) && (reply as number) >= 0) return reply as number
       exclude(run, node)

@@ -3,7 +3,7 @@
  * on the members that are at their concurrency limit. A member replies when it has reserved a slot for this publisher
  * (see `fair-slots.ts`). The call carries no event, so the events stay free to go to any other member meanwhile.
  */
-import { inEmptyContext } from '../../base/async-context.js'
+import { inIsolatedContext } from '../../base/async-context.js'
 import type { Rpc } from '../../rpc/index.js'
 import { NO_TIMEOUT_MS, type StoredEvent } from '../delivery.js'
 import { EVENTS_SERVICE } from '../subscriptions/announcement.js'
@@ -63,6 +63,6 @@ export class TurnRequests {
     headers?: Headers,
   ): Promise<unknown> {
     const options = { nodes: [node], headers, timeout: method === 'awaitTurn' ? NO_TIMEOUT_MS : undefined }
-    return inEmptyContext(() => this.#rpc.callCb(EVENTS_SERVICE, method, [event, group], options)).catch(() => false)
+    return inIsolatedContext(() => this.#rpc.callCb(EVENTS_SERVICE, method, [event, group], options)).catch(() => false)
   }
 }

@@ -72,10 +72,7 @@ export interface AttemptRecord extends AlarmId {
   readonly startedAt: number
 }
 
-/**
- * The methods that the option `trackAttempts` adds to a store. They are not part of {@link KeyedStore}, because a store
- * of the type `Required<KeyedStore>` must keep compiling.
- */
+/** The methods that the option `trackAttempts` adds to a store. */
 export interface AttemptStore {
   /**
    * Removes the records of `ended`, and records each attempt of `begun` by adding 1 to its count and setting `startedAt`

@@ -23,7 +23,7 @@ export function warnOfUnusedCertificate(env: Environment, hasTlsOption: boolean)
 }
 
 /** Emits each warning once per process. */
-export function warnOfVariable(message: string): void {
+function warnOfVariable(message: string): void {
   if (!warned.has(message)) process.emitWarning(message, { code: 'SHOAL_UNKNOWN_VARIABLE' })
   warned.add(message)
 }

@@ -26,7 +26,7 @@ export interface NodeOrClient extends Pick<ShoalNode, 'stub' | 'close'> {
   leave(options: Required<LeaveOptions>): Promise<void>
   /** @internal */
   report(error: Error): void
-  /** @internal A client lacks this method, and so does a node from an older copy of this package. */
+  /** @internal A client lacks this method. */
   emitShutdown?(drainMs: number): void
 }
 
