@@ -158,7 +158,7 @@ const TRACEPARENT = /^(?!ff)[0-9a-f]{2}-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{
  * node of the cluster.
  *
  * Throws `INVALID_ARGUMENT` for an invalid option, an invalid route or conflicting routes. Emits the process warning
- * `SHOAL_OPEN_SCHEMA` for schemas that cannot be converted to JSON Schema, and `SHOAL_ZERO_TIMEOUT` for one-way routes.
+ * `SHOAL_OPEN_SCHEMA` for schemas that cannot be converted to JSON Schema.
  *
  * @remarks
  * Type conversion needs zod 4.2, arktype 2.1.28, or valibot with `toStandardJsonSchema`. It follows these rules:
@@ -198,7 +198,8 @@ export function createGateway<Context = unknown>(
   const taken = options.openapi && routes.find(({ segments }) => `/${segments}` === OPENAPI_PATH)
   if (taken) throw invalidInput(`'${taken.route}' of ${taken.name} conflicts with the option openapi; change the route`)
   warnOfOpenSchemas(routes, options as GatewayOptions)
-  warnOfOneWayRoutes(routes)
+  const oneWay = routes.find(({ definition }) => definition.kind === 'method' && definition.timeout === 0)
+  if (oneWay) throw invalidInput(`'${oneWay.route}' has timeout: 0, which would hide its errors; set a timeout above 0`)
   const prefix = options.prefix?.replace(/\/$/, '') ?? ''
   const handle = createRequestHandler(node, routes, { ...options, prefix } as GatewayOptions)
   const openapi: Gateway['openapi'] = (info) => ({
@@ -221,16 +222,6 @@ function warnOfOpenSchemas(routes: readonly Route[], { openapi, ignoreQuery }: G
       `${dropsFields ? ', and ignoreQuery also drops the fields that such a schema lists' : ''}; ` +
       'use a schema library that supports Standard JSON Schema',
     { code: 'SHOAL_OPEN_SCHEMA' },
-  )
-}
-
-function warnOfOneWayRoutes(routes: readonly Route[]): void {
-  const oneWay = routes.filter(({ definition }) => definition.kind === 'method' && definition.timeout === 0)
-  if (oneWay.length === 0) return
-  process.emitWarning(
-    `timeout: 0 makes the calls of ${oneWay.map(({ route }) => `'${route}'`).join(', ')} one-way, so an HTTP client can ` +
-      'get a success status although its input is invalid or the handler fails. To wait for the reply, set a timeout above 0',
-    { code: 'SHOAL_ZERO_TIMEOUT' },
   )
 }
 

@@ -32,13 +32,10 @@ export class InstanceSelector {
   readonly #context: SelectionContext
   readonly #roundRobin: RoundRobinCounters
 
-  constructor(
-    view: ClusterView,
-    options: Pick<RegistryOptions, 'node' | 'random' | 'pending' | 'rttMs' | 'hasRandomFirstTurn'>,
-  ) {
+  constructor(view: ClusterView, options: Pick<RegistryOptions, 'node' | 'random' | 'pending' | 'rttMs'>) {
     const { node, random, pending = () => 0, rttMs = () => undefined } = options
     this.#view = view
-    this.#roundRobin = new RoundRobinCounters(options.hasRandomFirstTurn === true ? random : undefined)
+    this.#roundRobin = new RoundRobinCounters(random)
     this.shortlists = new ShortlistCache(view)
     this.#context = {
       random,

@@ -15,11 +15,6 @@ export interface RegistryOptions {
   readonly sha256: Sha256
   /** @internal False if no node can answer this registry's requests for large metadata. Default true. */
   readonly fetchesMeta?: boolean | undefined
-  /**
-   * @internal Starts `round-robin` at a random instance, so that short-lived callers do not all call the same instance.
-   * Default false.
-   */
-  readonly hasRandomFirstTurn?: boolean | undefined
   /** The largest gossiped message, in bytes. Default 1,200. */
   readonly packetBytesMax?: number | undefined
   /** Approximate limit for records sent in one direction of a push/pull. Default 8 MiB. */

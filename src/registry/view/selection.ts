@@ -340,11 +340,11 @@ const FIRST_TURN_MAX = 2 ** 24
  */
 export class RoundRobinCounters {
   readonly #counts = new Map<string, number>()
-  readonly #random: Random | undefined
+  readonly #random: Random
   #first: number | undefined
 
-  /** With `random`, all methods start at the same random instance. Otherwise they start at the first instance. */
-  constructor(random?: Random) {
+  /** All methods start at the same random instance, so that short-lived callers do not all call the first one. */
+  constructor(random: Random) {
     this.#random = random
   }
 
@@ -358,7 +358,7 @@ export class RoundRobinCounters {
   }
 
   #firstTurn(): number {
-    this.#first ??= this.#random === undefined ? 0 : randomInt(this.#random, FIRST_TURN_MAX)
+    this.#first ??= randomInt(this.#random, FIRST_TURN_MAX)
     return this.#first
   }
 }
