@@ -64,9 +64,8 @@ function checkSettings(file: string, text: string, merged: Environment, warn: (m
     if (key === undefined || value === undefined) {
       if (!NAMES_ONLY.test(line)) throw new CliError('usage', `${subject} cannot be read: ${fix}`)
       if (merged[name] === undefined) throw new CliError('usage', `${subject} has no value: ${fix}`)
-    } else if (key.includes(marked)) {
-      if (value.includes('\uFFFD')) throw new CliError('usage', `${subject} is not UTF-8: save the file as UTF-8`)
-    } else if (!isQuoted(value, markedText)) {
+    } else if (key.includes(marked)) continue
+    else if (!isQuoted(value, markedText)) {
       throw new CliError(
         'usage',
         `${subject} is part of the value of the variable before it: complete that variable, and ${fix}`,

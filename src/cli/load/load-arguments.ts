@@ -4,7 +4,7 @@ import { pathToFileURL } from 'node:url'
 import { serialize } from 'node:v8'
 import { tryOrUndefined } from '../../base/errors.js'
 import { describe, messageOf } from '../../base/names.js'
-import { decodeText, readBytes } from '../../node/options/setting-file.js'
+import { readBytes } from '../../node/options/setting-file.js'
 import { keyText } from '../../rpc/index.js'
 import { CliError } from '../cli-error.js'
 import { parseValue } from '../commands/call.js'
@@ -28,10 +28,7 @@ const PARSED_LINES_MAX = 10_000
 
 /** Checks every line before the first call, and then uses the lines in turn. Throws a CliError. */
 export function readArguments(file: string): ArgumentSource {
-  const bytes = explained(`cannot read ${file}`, () => {
-    const content = readBytes(file)
-    return content.includes(0) ? Buffer.from(decodeText(content)) : content
-  })
+  const bytes = explained(`cannot read ${file}`, () => readBytes(file))
   const parsed: Arguments[] = []
   const lines: { start: number; end: number; number: number }[] = []
   let number = 0
@@ -52,7 +49,8 @@ export function readArguments(file: string): ArgumentSource {
 }
 
 function parseLine(bytes: Buffer, origin: string): Arguments | undefined {
-  if (!isUtf8(bytes)) throw new CliError('usage', `${origin} is not valid UTF-8: save the file as UTF-8`)
+  if (!isUtf8(bytes) || bytes.includes(0))
+    throw new CliError('usage', `${origin} is not valid UTF-8: save the file as UTF-8`)
   const line = bytes.toString().trim() // This also removes a byte order mark.
   if (line === '') return undefined
   // The message of `parseValue` for invalid JSON is about shell quoting.

@@ -24,7 +24,6 @@ export function readProcfile(file: string, warn: (message: string) => void): Pro
     .flatMap((line, at) => {
       if (SKIPPED.test(line)) return []
       const where = `line ${at + 1} of ${file}`
-      if (line.includes('\uFFFD')) throw new CliError('usage', `${where} is not valid UTF-8: save the file as UTF-8`)
       const [, type, command] = /^\s*([\p{L}\p{N}_.-]+)\s*:\s*(.*)$/u.exec(line) ?? []
       if (type === undefined || command === undefined)
         throw new CliError('usage', `${where} is '${withoutKeys(line)}', but ${EXAMPLE}`)

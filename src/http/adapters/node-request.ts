@@ -4,7 +4,7 @@ import type { Socket } from 'node:net'
 import type { Readable, Writable } from 'node:stream'
 import { type Inbound, ORIGIN } from './inbound.js'
 import { type Kept, withKeptBody } from './kept-body.js'
-import { requestOf } from './lazy-request.js'
+import { requestOf } from './web-request.js'
 import { discardRefusedBody, onDiscardLimit } from './refused-body.js'
 import { SharedBody } from './shared-body.js'
 

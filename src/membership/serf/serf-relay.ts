@@ -5,7 +5,7 @@
  */
 
 import { BoundedMap } from '../../base/bounded-map.js'
-import { crc32 } from '../wire/crc.js'
+import { builtinModule } from '../../base/platform.js'
 import { MsgpackReader, structSchema } from '../wire/msgpack-reader.js'
 import { U32_MAX } from '../wire/records.js'
 
@@ -29,7 +29,7 @@ export class SerfRelay {
    */
   classify(bytes: Uint8Array): { readonly key: string } | 'seen' | 'foreign' {
     if (!isBroadcast(bytes)) return 'foreign'
-    const key = `${crc32(bytes, 0)} ${bytes.length}`
+    const key = `${builtinModule('node:zlib').crc32(bytes)} ${bytes.length}`
     if (this.#seen.has(key)) return 'seen'
     this.#seen.set(key, true)
     return { key }

@@ -1,27 +1,14 @@
-/** Reads the text files that hold settings, such as keys and `.env` files, in the encodings that editors and shells use. */
+/** Reads the text files that hold settings, such as keys and `.env` files. */
+import { isUtf8 } from 'node:buffer'
 import { dirname } from 'node:path'
 import { invalidOption } from '../../base/errors.js'
 import { builtinModule } from '../../base/platform.js'
 
-/** Reads UTF-8 or UTF-16, with or without a byte order mark. The path may be a pipe. */
+/** Reads UTF-8, with or without a byte order mark. The path may be a pipe. */
 export function readTextFile(path: string): string {
-  return decodeText(readBytes(path))
-}
-
-/** Decodes the content of a file as `readTextFile` does. It may change the bytes. */
-export function decodeText(bytes: Buffer): string {
-  const [first, second] = bytes
-  const isBigEndian = (first === 0xfe && second === 0xff) || first === 0
-  const isLittleEndian = (first === 0xff && second === 0xfe) || second === 0
-  if (isBigEndian) bytes.subarray(0, bytes.length - (bytes.length % 2)).swap16()
-  const text = bytes.toString(isBigEndian || isLittleEndian ? 'utf16le' : 'utf8')
-  // PowerShell's `>>` appends UTF-16 to a file in any encoding. The appended lines would be unreadable.
-  const hasUtf8InUtf16 = (isBigEndian || isLittleEndian) && /[A-Z_]{5}/.test(bytes.toString('latin1'))
-  if (!text.includes('\0') && !hasUtf8InUtf16) return text.replace(/^\uFEFF/, '')
-  // DER begins with a sequence that has a long length, or in a short key with the version number.
-  if (first === 0x30 && ((second ?? 0) >= 0x80 || bytes[2] === 0x02))
-    throw new Error('the file is DER or PFX, not PEM: convert it with openssl, using -inform DER or the command pkcs12')
-  throw new Error('the file is not text, or it mixes several encodings; save it as UTF-8')
+  const bytes = readBytes(path)
+  if (isUtf8(bytes) && !bytes.includes(0)) return new TextDecoder().decode(bytes)
+  throw new Error('the file is not UTF-8 text: save it as UTF-8 instead of UTF-16, or convert DER or PFX to PEM')
 }
 
 /** Reads a file or a pipe. */
