@@ -20,7 +20,7 @@ import {
   type Rules,
 } from '../base/options.js'
 import type { ShoalNode } from '../index.js'
-import { type CallCbOptions, type Contract, isContract, tryHeadersBytes } from '../rpc/public.js'
+import { type CallCbOptions, type Contract, isContract, tryHeadersBytes } from '../rpc/index.js'
 import { type FastifyPlugin, fastifyPluginOf } from './adapters/fastify.js'
 import { fetchOf } from './adapters/fetch.js'
 import { type HonoHandler, honoHandlerOf } from './adapters/hono.js'

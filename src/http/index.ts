@@ -1,6 +1,6 @@
 /** `shoal/http`: an HTTP gateway that exposes the methods of contracts as routes, with an OpenAPI document. */
 
-export type { HttpOptions } from '../rpc/public.js'
+export type { HttpOptions } from '../rpc/index.js'
 export {
   createGateway,
   type Gateway,

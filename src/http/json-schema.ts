@@ -4,7 +4,7 @@
  * their JSON form, and mark it with the keyword `x-native`.
  */
 import { runSchemaSync } from '../base/run-schema.js'
-import type { StandardSchemaV1 } from '../rpc/public.js'
+import type { StandardSchemaV1 } from '../rpc/index.js'
 
 export interface JsonSchema {
   readonly [keyword: string]: unknown

@@ -7,7 +7,7 @@
  */
 import { TIMER_MS_MAX } from '../base/options.js'
 import type { NodeClock, ShoalNode } from '../index.js'
-import type { CallCbOptions, StreamCbOptions } from '../rpc/public.js'
+import type { CallCbOptions, StreamCbOptions } from '../rpc/index.js'
 import { Problem } from './responses/problem.js'
 import type { Route } from './routes.js'
 

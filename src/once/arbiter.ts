@@ -7,7 +7,7 @@
 
 import { invalidArgument } from '../base/errors.js'
 import { createFault } from '../base/faults.js'
-import { detached } from '../rpc/public.js'
+import { detached } from '../rpc/index.js'
 import { InterruptionMonitor } from './interruptions.js'
 import { hasSameOwner, isLease, isWorkerId, type Lease, ONCE_SERVICE } from './lease.js'
 import { type OnceParts, REPLY_TIMEOUT_MS } from './lease-client.js'

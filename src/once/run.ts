@@ -2,7 +2,7 @@
  * The state machine of a lease that this node holds. It renews the lease while the work runs, aborts the work if the
  * lease is in doubt, and releases the lease when the work is over. README.md has the state diagram.
  */
-import { detached } from '../rpc/public.js'
+import { detached } from '../rpc/index.js'
 import { isLastParticipant, reportInterruption, reportNoSuccessor } from './interruptions.js'
 import { isInterrupted, isWorkerId, type Lease, type LeaseOwner, type Outcome } from './lease.js'
 import {

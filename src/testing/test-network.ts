@@ -14,7 +14,7 @@ import { startNode } from '../node/create-node.js'
 import { sharedVariables } from '../node/options/process-environment.js'
 import { NODE_OPTIONS } from '../node/options/resolve-options.js'
 import type { ShoalNode } from '../node/shoal-node.js'
-import { currentCall, type IncomingCallState } from '../rpc/index.js'
+import { currentCall, type IncomingCall } from '../rpc/index.js'
 import { awaitsMeta, disagreement } from './convergence.js'
 import { MemoryHost } from './memory-host.js'
 import { MemoryNetwork } from './memory-network.js'
@@ -391,7 +391,7 @@ export class TestNetwork implements AsyncDisposable {
 
   /** The clock of the node whose handler is running. Outside a handler, the clock of the network. */
   #clockOfCaller(): Clock {
-    const call = currentCall() as IncomingCallState | undefined
+    const call = currentCall() as IncomingCall | undefined
     if (call === undefined) return this.#time.clock
     for (const { loop } of this.#hosts.values()) if (loop.clock.monotonicMs === call.holder?.now) return loop.clock
     return this.#time.clock

@@ -2,13 +2,10 @@
 import * as http from '../../dist/http/index.js'
 import * as shoal from '../../dist/index.js'
 import * as keyed from '../../dist/keyed/index.js'
-import * as membership from '../../dist/membership/index.js'
 import * as nestjs from '../../dist/nestjs/index.js'
 import * as once from '../../dist/once/index.js'
-import * as registry from '../../dist/registry/index.js'
-import * as rpc from '../../dist/rpc/index.js'
 import * as socketIo from '../../dist/socket-io/index.js'
 import * as swim from '../../dist/swim/index.js'
 import * as testing from '../../dist/testing/index.js'
 
-export { http, keyed, membership, nestjs, once, registry, rpc, shoal, socketIo, swim, testing }
+export { http, keyed, nestjs, once, shoal, socketIo, swim, testing }

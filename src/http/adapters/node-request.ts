@@ -4,9 +4,9 @@ import type { Socket } from 'node:net'
 import type { Readable, Writable } from 'node:stream'
 import { type Inbound, ORIGIN } from './inbound.js'
 import { type Kept, withKeptBody } from './kept-body.js'
-import { requestOf } from './web-request.js'
 import { discardRefusedBody, onDiscardLimit } from './refused-body.js'
 import { SharedBody } from './shared-body.js'
+import { requestOf } from './web-request.js'
 
 /**
  * Closing a connection with unread bytes resets it, and the client may lose the response. The client gets this long to

@@ -6,7 +6,7 @@
  * message. The converter refuses a request itself only where validation would miss the mistake or misname it.
  */
 import { describe } from '../../base/names.js'
-import type { StandardSchemaV1 } from '../../rpc/public.js'
+import type { StandardSchemaV1 } from '../../rpc/index.js'
 import { accepts, type JsonSchema, NATIVE } from '../json-schema.js'
 import { isExactNumber, parseJsonScalar, parseText, toJson } from '../values.js'
 import { takesContent, takesFile } from './form-parts.js'

@@ -1,6 +1,6 @@
 /** Validates the option `forms` of the gateway and of a route. */
 import { mustBe, type Rule } from '../../base/options.js'
-import type { HttpOptions } from '../../rpc/public.js'
+import type { HttpOptions } from '../../rpc/index.js'
 
 export type FormsOption = Exclude<HttpOptions['forms'], 'raw'>
 

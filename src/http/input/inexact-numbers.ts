@@ -6,7 +6,7 @@
  * run on the input, with a getter in place of each inexact number.
  */
 import { runSchema } from '../../base/run-schema.js'
-import type { StandardSchemaV1 } from '../../rpc/public.js'
+import type { StandardSchemaV1 } from '../../rpc/index.js'
 import { toJson } from '../values.js'
 
 type Resolved = { readonly value: unknown } | { readonly refusal: string }

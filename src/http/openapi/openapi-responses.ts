@@ -1,7 +1,7 @@
 /** Describes the responses of a route for the OpenAPI document: every status, with the media types that it can have. */
 import { STATUS_CODES } from 'node:http'
 import { runSchemaSync } from '../../base/run-schema.js'
-import type { StandardSchemaV1 } from '../../rpc/public.js'
+import type { StandardSchemaV1 } from '../../rpc/index.js'
 import { branchesOf, type JsonSchema, NATIVE, typesOf } from '../json-schema.js'
 import { PROBLEM_TYPE } from '../responses/problem.js'
 import { BYTES, hasBody } from '../responses/replies.js'

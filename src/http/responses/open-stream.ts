@@ -1,7 +1,7 @@
 /** The call of a streaming method, with the time limit of its transfer. */
 import { isMovedFeed } from '../../base/errors.js'
 import type { ShoalNode } from '../../index.js'
-import type { StreamEndReason } from '../../rpc/public.js'
+import type { StreamEndReason } from '../../rpc/index.js'
 import { type PlannedCall, Transfer } from '../transfer.js'
 import { Problem } from './problem.js'
 import type { Chunk, StreamFormat } from './stream-format.js'

@@ -6,7 +6,7 @@
 import { invalidInput } from '../../base/errors.js'
 import { describe } from '../../base/names.js'
 import { checkOptions, checkValue, flag, mustBe, type Rules } from '../../base/options.js'
-import { addReplyMetadata, type ReplyMetadata } from '../../rpc/public.js'
+import { addReplyMetadata, type ReplyMetadata } from '../../rpc/index.js'
 import { statusRule } from '../routes.js'
 
 type HeaderValue = string | number | Date | URL | readonly string[] | null | undefined

@@ -1,7 +1,7 @@
 /** One call of `watch`. A feed buffers nothing: whenever its reader asks, it yields the latest saved state. */
 import type { AbortWatch } from '../../base/abort-watch.js'
 import type { NodeClock } from '../../index.js'
-import { currentCall } from '../../rpc/public.js'
+import { currentCall } from '../../rpc/index.js'
 import { movedError, notServedError } from '../errors.js'
 import type { Entry, Watcher } from './entry.js'
 

@@ -1,7 +1,7 @@
 /** Takes snapshots of a node's call counters, and computes the stats of the interval between two snapshots. */
 import type { Clock } from '../../base/clock.js'
 import { EVENTS_SERVICE, type Events } from '../../events/index.js'
-import { type CallCounts, type Rpc, sumOf, type Tally } from '../../rpc/index.js'
+import { type CallCounter, type CallCounts, type Rpc, sumOf } from '../../rpc/index.js'
 import { VERSION } from '../version.js'
 import { type LoopTimes, loopTimes, loopUtilization, memoryUsage } from './process-usage.js'
 import type { Traffic } from './traffic.js'
@@ -66,7 +66,7 @@ export interface CounterSnapshot {
 }
 
 export function snapshotCounters({ clock, rpc }: CounterSources): CounterSnapshot {
-  const isApplicationCall = ({ service }: Tally): boolean => service !== NODE_MODULE
+  const isApplicationCall = ({ service }: CallCounter): boolean => service !== NODE_MODULE
   // The total is used, because calls to a service that this node lacks are also refused but have no per-service
   // counter.
   const refused = rpc.services.refused - rpc.services.counters.of(NODE_MODULE).refused

@@ -4,7 +4,7 @@
  */
 import type { Timer } from '../../base/clock.js'
 import type { CallErrorCode } from '../../base/errors.js'
-import type { Tally } from '../../rpc/index.js'
+import type { CallCounter } from '../../rpc/index.js'
 import {
   type CounterSnapshot,
   type CounterSources,
@@ -41,12 +41,12 @@ export interface FailingCalls {
 interface Counts {
   /** The number of calls, including refused calls. */
   readonly calls: number
-  readonly byCode: Tally['byCode'] | undefined
+  readonly byCode: CallCounter['byCode'] | undefined
 }
 
 interface Sample {
   readonly reading: CounterSnapshot
-  readonly counts: ReadonlyMap<Tally, Counts>
+  readonly counts: ReadonlyMap<CallCounter, Counts>
   /** The stats of the interval since the previous sample. */
   readonly stats: NodeStats | undefined
 }
@@ -76,7 +76,7 @@ export class StatsHistory {
     return from === undefined ? 0 : loopUtilization(from.reading.loop, loopTimes())
   }
 
-  failing(counters: readonly Tally[]): FailingCalls[] {
+  failing(counters: readonly CallCounter[]): FailingCalls[] {
     return counters
       .filter(({ service }) => service !== NODE_MODULE)
       .flatMap((tally) => [...tally.byCode.keys()].flatMap((code) => this.#failing(tally, code) ?? []))
@@ -86,7 +86,7 @@ export class StatsHistory {
     this.#sources.clock.clearTimer(this.#timer)
   }
 
-  #failing(tally: Tally, code: CallErrorCode): FailingCalls | undefined {
+  #failing(tally: CallCounter, code: CallErrorCode): FailingCalls | undefined {
     const now = this.#sources.clock.monotonicMs()
     const countAt = (sample: Sample | undefined): number => sample?.counts.get(tally)?.byCode?.get(code)?.count ?? 0
     const [oldest] = this.#samples
@@ -123,6 +123,6 @@ export class StatsHistory {
   }
 }
 
-function countsOf({ calls, refused, byCode }: Tally): Counts {
+function countsOf({ calls, refused, byCode }: CallCounter): Counts {
   return { calls: calls + refused, byCode: byCode.size === 0 ? undefined : new Map(byCode) }
 }

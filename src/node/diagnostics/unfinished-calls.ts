@@ -5,7 +5,7 @@
 import type { Clock } from '../../base/clock.js'
 import { isBuiltIn } from '../../base/names.js'
 import type { Events } from '../../events/index.js'
-import { type IncomingCallState as IncomingCall, isAsyncIterable, isFull, type Rpc } from '../../rpc/index.js'
+import { type IncomingCall, isAsyncIterable, isFull, type Rpc } from '../../rpc/index.js'
 import { type Party, TRAFFIC_ROWS_MAX } from './traffic.js'
 
 /** The unfinished calls of one method or subscriber on one node. Waiting calls have one row for each `from`. */

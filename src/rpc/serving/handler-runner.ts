@@ -25,7 +25,7 @@ import type { IncomingCall } from './incoming-call.js'
 import type { AnyFunction } from './methods.js'
 import { MiddlewareRunner } from './middleware.js'
 import type { CallableService } from './provided.js'
-import type { ServingOptions } from './service-table.js'
+import type { ServingOptions } from './serving-options.js'
 import {
   codeOf,
   framesOf,
