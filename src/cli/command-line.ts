@@ -101,7 +101,15 @@ function withFlagValues(cli: CAC, argv: readonly string[]): string[] {
   const options = [cli.globalCommand, ...cli.commands].flatMap((command) => command.options)
   const flags = options.filter(({ isBoolean }) => isBoolean).map(({ rawName }) => rawName)
   const end = argv.includes('--') ? argv.indexOf('--') : argv.length
-  return argv.map((word, index) => (index < end && flags.includes(word) ? `${word}=true` : word))
+  return argv.map((word, index) => {
+    if (index >= end || !flags.includes(word)) return word
+    const next = argv[index + 1]
+    if (next !== 'true' && next !== 'false') return `${word}=true`
+    throw new CliError(
+      'usage',
+      `${word} ${next} is ambiguous: write ${word}=${next}, or put the argument before ${word}`,
+    )
+  })
 }
 
 /**
