@@ -26,7 +26,7 @@ const config: ViteUserConfig = defineConfig({
     // These limits only guard against hanging. No test passes or fails by its speed.
     testTimeout: 120_000,
     hookTimeout: 120_000,
-    setupFiles: ['./test/support/vitest/capture-warnings.ts', './test/support/vitest/defaults-mode.ts'],
+    setupFiles: ['./test/support/vitest/capture-warnings.ts'],
     // The reporter `minimal` prints only failing tests, with their output.
     reporters: ['minimal', './test/support/vitest/progress-reporter.ts', './test/support/vitest/plain-reporter.ts'],
   },

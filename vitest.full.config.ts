@@ -58,7 +58,6 @@ const config: ViteUserConfig = defineConfig({
     // By default Vitest replaces style sheets with empty ones.
     css: true,
     pool: 'forks',
-    setupFiles: ['./test/support/vitest/defaults-mode.ts'],
     testTimeout: 600_000,
     hookTimeout: 300_000,
     reporters: ['default', './test/support/vitest/plain-reporter.ts'],

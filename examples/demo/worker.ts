@@ -28,7 +28,7 @@ function machineMs(): number {
 
 async function start({ name, seeds, provides }: Extract<Command, { kind: 'start' }>): Promise<void> {
   const startedAt = machineMs()
-  node = await createNode({ defaults: '1.5', cluster: 'demo', name, seeds, bind: '127.0.0.1:0' })
+  node = await createNode({ cluster: 'demo', name, seeds, bind: '127.0.0.1:0' })
   const tookMs = machineMs() - startedAt
   const services = [...node.getServices().running.keys()]
   for (const member of node.members()) send({ kind: 'member', type: 'join', member: member.name, at: machineMs() })

@@ -13,7 +13,7 @@ import { allowOnly } from './security.js'
 const { PORT = '3000', DRAIN_MS = '10000', DELAY_MS } = process.env
 
 // The gateway provides no service, so it allows no methods. The server's own list decides what the gateway may call.
-const node = await createNode({ defaults: '1.5', authorize: allowOnly([]), failFastAfter: 3_000 })
+const node = await createNode({ authorize: allowOnly([]), failFastAfter: 3_000 })
 const gateway = createGateway(node, [Greeter], { openapi: { title: 'Greeter', version: Greeter.version }, retry: true })
 const http = createServer(gateway.listener)
 // On SIGTERM, finish the HTTP requests and then leave the cluster. In Kubernetes, `delay` defaults to 5 s.

@@ -9,7 +9,6 @@ import { allowOnly } from './security.js'
 const { DRAIN_MS = '10000' } = process.env
 
 const node = await createNode({
-  defaults: '1.5',
   authorize: allowOnly(['greeter.greet']),
   health: { services: ['greeter'] },
   failFastAfter: 3_000, // Calls do not wait for a service that has been absent for 3 s.

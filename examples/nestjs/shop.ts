@@ -5,7 +5,7 @@ import { ShoalClient } from '../../src/nestjs/index.js'
  * Node options, completed by `SHOAL_SEEDS` and `SHOAL_BIND`. An address other than loopback also needs `SHOAL_KEYS`.
  * A server and clients that use this object share one node.
  */
-export const node = { defaults: '1.5', cluster: 'nest-shop' } as const
+export const node = { cluster: 'nest-shop' } as const
 
 export const SHOP = 'SHOP'
 export const shopClient = { name: SHOP, customClass: ShoalClient, options: { node } }

@@ -31,7 +31,7 @@ const AsyncFunction = (async () => {}).constructor as FunctionConstructor
 const Lots = defineService('lots', { version: '1.0.0', versions: 'major' }, {})
 
 process.env['DATABASE_URL'] = process.argv[2]
-const node = await createNode({ defaults: '1.5', cluster: 'shop', bind: '127.0.0.1:0' })
+const node = await createNode({ cluster: 'shop', bind: '127.0.0.1:0' })
 const handled: string[] = []
 let pool: pg.Pool
 let lots: KeyedState<string[]>

@@ -16,7 +16,7 @@ const Lots = defineService(
 )
 
 export async function startNode(): Promise<ShoalNode> {
-  const node = await createNode({ defaults: '1.5', cluster: 'shop', bind: '127.0.0.1:0' })
+  const node = await createNode({ cluster: 'shop', bind: '127.0.0.1:0' })
   onTestFinished(() => node.close())
   return node
 }

@@ -1,13 +1,13 @@
 /** Runs the counter of the guide "Extending shoal" under load. Virtual time. */
 import { expect, it, onTestFinished } from 'vitest'
 import { defineService, method } from '../../src/index.js'
+import { createTestNetwork } from '../../src/testing/index.js'
 import { recipeText, runCode } from '../support/docs/recipe.js'
-import { createTestNetwork } from '../support/nodes/test-network.js'
 
 it('the counter keeps the visits that arrive while its node shuts down', async () => {
   const [recipe = ''] = recipeText('extending', 'const Visits').split('const net')
   const countVisits = runCode(recipe, 'countVisits', { defineService, method })
-  const net = createTestNetwork({ defaults: '1.5', seed: 1, latencyMs: 2 })
+  const net = createTestNetwork({ seed: 1, latencyMs: 2 })
   onTestFinished(() => net.close())
   const [leaving, staying, web] = [await net.node(), await net.node(), await net.node()]
   await countVisits(leaving)

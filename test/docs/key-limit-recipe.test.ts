@@ -2,9 +2,9 @@
 import { expect, it } from 'vitest'
 import { z } from 'zod'
 import { defineService, method } from '../../src/index.js'
+import { createTestNetwork } from '../../src/testing/index.js'
 import { Pool } from '../sim/workloads/workload-run.js'
 import { recipeText, runCode } from '../support/docs/recipe.js'
-import { createTestNetwork } from '../support/nodes/test-network.js'
 
 const RECIPE = `async function provideRooms() { ${recipeText('overload', 'const Rooms')} }`
 

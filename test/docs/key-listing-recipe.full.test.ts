@@ -2,10 +2,10 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { defineService } from '../../src/index.js'
 import { keyedState, postgresStore } from '../../src/keyed/index.js'
+import { createTestNetwork } from '../../src/testing/index.js'
 import { freshDatabase, POSTGRES_MISSING } from '../support/docs/postgres.js'
 import { openPool } from '../support/docs/postgres-pool.js'
 import { recipeText, runRecipe } from '../support/docs/recipe.js'
-import { createTestNetwork } from '../support/nodes/test-network.js'
 
 const STATEMENTS = recipeText('keyed-recipes', 'CREATE FUNCTION').split('\n\n')
 const openOrders = runRecipe('keyed-recipes', 'async function openOrders', 'openOrders')

@@ -4,9 +4,9 @@ import { z } from 'zod'
 import { createGateway } from '../../src/http/index.js'
 import { currentCall, defineService, stream } from '../../src/index.js'
 import { keyedState, memoryStore } from '../../src/keyed/index.js'
+import { createTestNetwork } from '../../src/testing/index.js'
 import { runWorkflow, WORKFLOW } from '../support/docs/courier-workflow.js'
 import { recipeText, runCode } from '../support/docs/recipe.js'
-import { createTestNetwork } from '../support/nodes/test-network.js'
 
 describe('the workflow across two keys', () => {
   it('assigns and releases both couriers if all owners crash before a confirmation is answered', async () => {

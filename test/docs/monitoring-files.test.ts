@@ -8,7 +8,7 @@ import { defineService, method } from '../../src/index.js'
 import { keyedState, memoryStore } from '../../src/keyed/index.js'
 import { INSTRUMENTS, prometheusName } from '../../src/metrics/instruments.js'
 import { runOnce } from '../../src/once/index.js'
-import { createTestNetwork } from '../support/nodes/test-network.js'
+import { createTestNetwork } from '../../src/testing/index.js'
 import { parseMetrics } from '../support/observability/prometheus.js'
 
 interface Rule {

@@ -3,14 +3,14 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
 import { createGateway } from '../../src/http/index.js'
 import { defineService, method } from '../../src/index.js'
+import { createTestNetwork } from '../../src/testing/index.js'
 import { recipeText, runCode } from '../support/docs/recipe.js'
-import { createTestNetwork } from '../support/nodes/test-network.js'
 
 const RECIPE = recipeText('http', '// app/api/')
 
 /** Returns a function that loads the module again. All its copies share one `globalThis`, as in one server process. */
 async function setUp() {
-  const net = createTestNetwork({ defaults: '1.5', latencyMs: 1 })
+  const net = createTestNetwork({ latencyMs: 1 })
   onTestFinished(() => net.close())
   const node = await net.node({ name: 'web' })
   const Orders = defineService('orders', { version: '1.0.0' }, { get: method<[{ id: number }], string>() })

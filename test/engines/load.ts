@@ -17,7 +17,7 @@ export interface LoadReport {
 // The method is not declared idempotent here, so that no retry hides a lost call.
 const Greeter = defineService('greeter', { version: '1.0.0' }, { greet: method<[name: string], string>() })
 const report: LoadReport = { sequence: 0, oldestPending: 0, answered: 0, servers: [], failures: [], left: [] }
-const node = await createNode({ defaults: '1.5' })
+const node = await createNode()
 closeOnSignal(node)
 node.on('member', ({ type, member }) => type === 'leave' && report.left.push(member.name))
 await node.waitForServices([Greeter], { timeout: 300_000 })

@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { defineService, method, RpcError, type ShoalNode } from '../../src/index.js'
 import { type KeyedStore, memoryStore } from '../../src/keyed/index.js'
-import { createTestNetwork, type TestNetwork } from '../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
 import { isPromtoolMissing, Scrapes } from '../support/observability/fired-alerts.js'
 import {
   bidOnEveryLot,

@@ -9,8 +9,8 @@ import createClient, { createQuerySerializer } from 'openapi-fetch'
 import qs from 'qs'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { z } from 'zod'
+import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
 import { type Echo, type Parameter, startEcho } from '../support/http/http-echo.js'
-import { createTestNetwork, type TestNetwork } from '../support/nodes/test-network.js'
 import { seeds } from '../support/suite-size.js'
 
 type Fields = Record<string, unknown>

@@ -1,6 +1,7 @@
 /** The configuration of the test suites. */
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { createTestNetwork, WITHOUT_DEFAULTS } from '../support/nodes/test-network.js'
+import { createTestNetwork } from '../../src/testing/index.js'
+import { WITHOUT_DEFAULTS } from '../support/nodes/test-network.js'
 import { resetEnvironment } from '../support/vitest/environment.js'
 import { workerCount } from '../support/vitest/worker-count.js'
 

@@ -71,7 +71,6 @@ const { log, tracer, flush } = startTelemetry(role)
 // PGlite blocks the event loop for seconds while it starts, so it is opened before the node joins the cluster.
 const sql = role === 'database' ? await openSql() : undefined
 const node = await createNode({
-  defaults: '1.5',
   health: { bind: '127.0.0.1:9464-9563', metrics: true }, // each process takes the first free port
   tracer,
   logger: log.child({}, { level: 'warn' }),

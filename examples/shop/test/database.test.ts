@@ -9,7 +9,7 @@ import { openEmbedded, openPool } from '../src/sql.js'
 
 const url = process.env.TEST_DATABASE_URL
 const sql = await (url ? openPool(url, () => {}) : openEmbedded())
-const node = await createNode({ defaults: '1.5', cluster: 'shop-test', bind: '127.0.0.1:0', seeds: [] })
+const node = await createNode({ cluster: 'shop-test', bind: '127.0.0.1:0', seeds: [] })
 await startDatabase(node, sql)
 const database = node.stub(Database, { timeout: 120_000 })
 

@@ -19,7 +19,7 @@ const BOB = { user: 'bob', idempotencyKey: 'key-1', email: 'bob@example.com' }
 
 /** Starts a shop without a mail worker. Ada has two mugs in her cart, and Bob has a kettle. */
 async function openShop(t: TestContext, databaseMiddleware: Middleware[] = []) {
-  const net = createTestNetwork({ defaults: '1.5', latencyMs: 5 })
+  const net = createTestNetwork({ latencyMs: 5 })
   t.after(() => net.close())
   const web = await net.node({ name: 'web' })
   const checkouts = [await net.node({ name: 'checkout-1' }), await net.node({ name: 'checkout-2' })]

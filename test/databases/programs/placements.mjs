@@ -3,13 +3,13 @@ import { createNode } from 'shoal'
 
 /** Starts the node that the guide calls `node`. Its address comes from `SHOAL_BIND`. */
 export async function startProvider(options = {}) {
-  globalThis.node = await createNode({ defaults: '1.5', cluster: 'shop', ...options })
+  globalThis.node = await createNode({ cluster: 'shop', ...options })
   return globalThis.node
 }
 
 /** Starts a node that calls the provider over a socket. */
 export async function startCaller(provider, service) {
-  const caller = await createNode({ defaults: '1.5', cluster: 'shop', seeds: [provider.address] })
+  const caller = await createNode({ cluster: 'shop', seeds: [provider.address] })
   await caller.waitForServices([service])
   return caller
 }

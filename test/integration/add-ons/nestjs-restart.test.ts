@@ -4,8 +4,8 @@ import { firstValueFrom } from 'rxjs'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { ShoalNode } from '../../../src/index.js'
 import { type ShoalClient, type ShoalContext, ShoalRecord, ShoalServer } from '../../../src/nestjs/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { type HandlerEntry, moduleOf, NestApps } from '../../support/add-ons/nest-apps.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
 
 const apps = new NestApps()
 let net: TestNetwork

@@ -21,7 +21,7 @@ describe.skipIf(!hasSqlite())('the transactional outbox of the guide', () => {
   afterEach(() => cluster.close())
 
   async function startRelay(name: string): Promise<ShoalNode> {
-    const node = await cluster.start(name, { defaults: '1.5' })
+    const node = await cluster.start(name)
     await loadRelay(relaySource())(node, db)
     return node
   }

@@ -5,8 +5,8 @@ import { afterEach, beforeEach, expect, it } from 'vitest'
 import { trackPresence } from '../../../examples/socket-io/presence.js'
 import { limitChat } from '../../../examples/socket-io/rate-limit.js'
 import type { ShoalNode } from '../../../src/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { heard, SocketIoServers } from '../../support/add-ons/socket-io-servers.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
 import { until } from '../../support/until.js'
 
 type Recipe = (io: Server, node: ShoalNode) => unknown

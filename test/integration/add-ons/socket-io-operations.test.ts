@@ -11,8 +11,8 @@ import type { Socket as Client } from 'socket.io-client'
 import { build } from 'tsup'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest'
 import { createAdapter } from '../../../src/socket-io/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { heard, type Release, SocketIoServers } from '../../support/add-ons/socket-io-servers.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
 import { gate, until } from '../../support/until.js'
 
 type Three<T> = [T, T, T]

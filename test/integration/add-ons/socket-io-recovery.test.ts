@@ -2,8 +2,8 @@
 import type { Server, Socket } from 'socket.io'
 import type { Socket as Client } from 'socket.io-client'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { heard, RELEASES, SocketIoServers } from '../../support/add-ons/socket-io-servers.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
 import { gate, until } from '../../support/until.js'
 
 describe.each(RELEASES)('with the %s Socket.IO', (_name, release) => {

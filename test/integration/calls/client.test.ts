@@ -286,7 +286,7 @@ describe('a client with via', () => {
 
   it('with defaults, says how to call a node that denies inspect', async () => {
     const node = await startBank('a', { authorize: ({ service }) => service === 'bank' })
-    const options = { defaults: '1.5', via: node.rpcAddress } as const
+    const options = { via: node.rpcAddress } as const
     await expect((await open(options)).stub(Bank, { retries: 0 }).pay(1)).rejects.toThrow("versions: 'any'")
     expect(await (await open({ ...options, versions: 'any' })).stub(Bank).pay(1)).toBe('a')
   })

@@ -1,7 +1,7 @@
 /** How a call selects its instance: by version, filter, key, policy and health. */
 import { afterEach, describe, expect, it } from 'vitest'
 import { type CallOptions, defineService, isRpcError, method, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork } from '../../../src/testing/index.js'
 import { rejection, TestNodes } from '../../support/nodes/test-nodes.js'
 import { until } from '../../support/until.js'
 

@@ -21,7 +21,7 @@ afterEach(() => Promise.all([servers.close(), nodes.close()]))
 
 async function start(size: number) {
   const body = randomBytes(size)
-  const options = { defaults: '1.5', loadShedding: false } as const
+  const options = { loadShedding: false } as const
   const [storage, web] = [await nodes.start('storage', options), await nodes.start('web', options)]
   await storage.provide(Files, {
     add: async (_, chunks) => ((await buffer(chunks)).equals(body) ? 'whole' : 'damaged'),

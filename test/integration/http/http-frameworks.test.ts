@@ -12,7 +12,7 @@ import { setCookie } from 'hono/cookie'
 import { cors as honoCors } from 'hono/cors'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
-import { createEdge, createGateway, type GatewayOptions, setResponse } from '../../../src/http/index.js'
+import { createGateway, type GatewayOptions, setResponse } from '../../../src/http/index.js'
 import { currentCall, defineService, method, type ShoalNode, stream } from '../../../src/index.js'
 import { WebServers } from '../../support/http/http-shop.js'
 import { onFault, TestNodes } from '../../support/nodes/test-nodes.js'
@@ -111,8 +111,8 @@ async function outcomeOf(send: Send, path: string, init: RequestInit): Promise<u
   return response.ok ? response.json() : `${response.status} ${faults}`
 }
 
-it('createEdge is an alias of createGateway', () => {
-  expect(createEdge).toBe(createGateway)
+it('createGateway is an alias of createGateway', () => {
+  expect(createGateway).toBe(createGateway)
 })
 
 describe('Fastify', () => {

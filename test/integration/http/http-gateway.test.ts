@@ -1,7 +1,7 @@
-/** How the HTTP gateway (`createEdge`) maps requests to calls, and results and errors to responses. */
+/** How the HTTP gateway (`createGateway`) maps requests to calls, and results and errors to responses. */
 import { afterEach, describe, expect, expectTypeOf, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
-import { createEdge, type EdgeOptions } from '../../../src/http/index.js'
+import { createGateway, type GatewayOptions } from '../../../src/http/index.js'
 import {
   type Contract,
   defineService,
@@ -24,11 +24,11 @@ afterEach(async () => {
 
 const service = (methods: Contract['methods']): Contract => defineService('own', { version: '1.0.0' }, methods)
 
-async function start(options: EdgeOptions = {}, nodeOptions: NodeOptions = {}) {
+async function start(options: GatewayOptions = {}, nodeOptions: NodeOptions = {}) {
   const node = await nodes.start('inner-node', nodeOptions)
   const { counts, handlers } = shop()
   await node.provide(Shop, handlers)
-  const edge = createEdge(node, [Shop], options)
+  const edge = createGateway(node, [Shop], options)
   return {
     node,
     edge,
@@ -42,7 +42,7 @@ async function gatewayFor(described: Contract['methods'][string], handler: (inpu
   const node = await nodes.start('inner-node')
   const contract = service({ it: described })
   await node.provide(contract, { it: handler as never })
-  const edge = createEdge(node, [contract])
+  const edge = createGateway(node, [contract])
   return (path: string, init?: RequestInit) => edge.fetch(new Request(`http://shop.test${path}`, init))
 }
 
@@ -79,7 +79,7 @@ describe('routes', () => {
     const Secret = z.object({ pin: z.string() }).meta({ id: 'Secret' })
     const methods = { open: method({ http: 'GET /open' }), purge: method({ input: Secret, output: Secret }) }
     const own = defineService('own', { version: '1.0.0', errors: { INNER: Secret } }, methods)
-    const document = createEdge(await nodes.start('a'), [own], { prefix: '/api/' }).openapi({
+    const document = createGateway(await nodes.start('a'), [own], { prefix: '/api/' }).openapi({
       title: 'a',
       version: '1',
     })
@@ -106,9 +106,9 @@ describe('routes', () => {
       /errors must be an object with a status from 400/,
       { a: method({ http: { route: 'GET /a', errors: { X: 200 } } }) },
     ],
-  ])('createEdge rejects invalid routes: %s', async (message, methods) => {
+  ])('createGateway rejects invalid routes: %s', async (message, methods) => {
     const node = await nodes.start('a')
-    expect(() => createEdge(node, [service(methods)], { openapi: { title: 'a', version: '1' } })).toThrow(message)
+    expect(() => createGateway(node, [service(methods)], { openapi: { title: 'a', version: '1' } })).toThrow(message)
   })
 })
 
@@ -302,7 +302,7 @@ describe('failures', () => {
     const [gateway, provider] = await nodes.startAll('gateway', 'provider')
     const Slow = service({ late: method({ http: 'POST /late', timeout: 30 }), lost: method({ http: 'POST /lost' }) })
     const ask = (path: string) =>
-      createEdge(gateway, [Slow]).fetch(new Request(`http://shop.test${path}`, { method: 'POST' }))
+      createGateway(gateway, [Slow]).fetch(new Request(`http://shop.test${path}`, { method: 'POST' }))
     const none = await ask('/late')
     expect(none.headers.get('retry-after')).toBe('1')
     expect(await none.json()).toEqual({
@@ -324,7 +324,7 @@ describe('failures', () => {
 
   it('with the retry option a request waits for an instance', async () => {
     const node = await nodes.start('a')
-    const response = createEdge(node, [Shop], { retry: true }).fetch(new Request('http://shop.test/orders/1'))
+    const response = createGateway(node, [Shop], { retry: true }).fetch(new Request('http://shop.test/orders/1'))
     await until('it waits', () => node.inspect().rpc.retryPauses > 0)
     await node.provide(Shop, shop().handlers)
     expect((await response).status).toBe(200)
@@ -373,12 +373,12 @@ describe('failures', () => {
     expect([(await ask('/seen')).status, (await ask('/orders/1')).status]).toEqual([403, 200])
   })
 
-  it('createEdge warns about schemas without a JSON Schema, and documents them as open objects', async () => {
+  it('createGateway warns about schemas without a JSON Schema, and documents them as open objects', async () => {
     const own: StandardSchemaV1 = { '~standard': { version: 1, vendor: 'own', validate: (value) => ({ value }) } }
     const node = await nodes.start('a')
     const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
     const info = { title: 'a', version: '1' }
-    const edge = createEdge(node, [service({ it: method({ http: 'POST /', input: own, output: own }) })], {
+    const edge = createGateway(node, [service({ it: method({ http: 'POST /', input: own, output: own }) })], {
       openapi: info,
     })
     expect(warn.mock.calls[0]?.[0]).toContain('no JSON Schema for input of own.it, output of own.it')

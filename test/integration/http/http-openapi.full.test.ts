@@ -9,7 +9,7 @@ import openapiTS, { astToString } from 'openapi-typescript'
 import ts from 'typescript'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { z } from 'zod'
-import { createEdge } from '../../../src/http/index.js'
+import { createGateway } from '../../../src/http/index.js'
 import { defineService, isRpcError, method, type RpcError, type ShoalNode } from '../../../src/index.js'
 import { json, Shop, shop, WebServers } from '../../support/http/http-shop.js'
 import { checkShop } from '../../support/http/http-suite.js'
@@ -27,7 +27,7 @@ beforeAll(async () => {
   await provider.provide(Shop, shop().handlers)
   await caller.waitForServices([Shop])
   gateway = caller
-  url = await servers.listen(createEdge(gateway, [Shop], { openapi: INFO }).listener)
+  url = await servers.listen(createGateway(gateway, [Shop], { openapi: INFO }).listener)
 })
 afterAll(async () => {
   await servers.close()
@@ -58,7 +58,7 @@ it('recursive schemas, unions and different schemas with the same name are descr
     b: method({ http: 'GET /b', output: named('b') }),
     pay: method({ http: 'POST /pay/:id', input: Payment }),
   }
-  const document = createEdge(gateway, [defineService('own', { version: '1.0.0' }, methods)]).openapi(INFO)
+  const document = createGateway(gateway, [defineService('own', { version: '1.0.0' }, methods)]).openapi(INFO)
   const validator = new Validator()
   expect(await validator.validate(document)).toEqual({ valid: true })
   const { paths } = validator.resolveRefs() as { paths: Record<string, unknown> }

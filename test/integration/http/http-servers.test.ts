@@ -8,7 +8,7 @@ import { getRequestListener } from '@hono/node-server'
 import Fastify from 'fastify'
 import { Hono } from 'hono'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { createEdge, type EdgeOptions } from '../../../src/http/index.js'
+import { createGateway, type GatewayOptions } from '../../../src/http/index.js'
 import type { ShoalNode } from '../../../src/index.js'
 import { WebServer } from '../../../src/node/shutdown/web-server.js'
 import { CHUNK_BYTES, json, Shop, shop, WebServers } from '../../support/http/http-shop.js'
@@ -32,7 +32,7 @@ afterAll(async () => {
   await nodes.close()
 })
 
-const headers: EdgeOptions['headers'] = (request) => {
+const headers: GatewayOptions['headers'] = (request) => {
   const user = request.headers.get('authorization')
   const cookies = [
     ['set-cookie', 'a=1'],
@@ -42,7 +42,7 @@ const headers: EdgeOptions['headers'] = (request) => {
   return { user }
 }
 const edge = (prefix?: string) =>
-  createEdge(gateway, [Shop], { headers, prefix, openapi: { title: 'Shop', version: '1' } })
+  createGateway(gateway, [Shop], { headers, prefix, openapi: { title: 'Shop', version: '1' } })
 
 const SERVERS: Record<string, () => Server | Promise<Server>> = {
   'node:http': () => createServer(edge('/api').listener),

@@ -19,7 +19,7 @@ import {
 } from '../../../src/index.js'
 import { keyedState, memoryStore } from '../../../src/keyed/index.js'
 import { cronCoordinator, keepOne, runOnce } from '../../../src/once/index.js'
-import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.js'
 import { placesThatTakeFunctions } from '../../support/package/user-functions.js'
 
 /** `never` fits every signature. */

@@ -2,9 +2,9 @@
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest'
 import { CertificateAuthority } from '../../../harness/certificates.js'
 import { createNode, type NodeOptions, type ShoalNode } from '../../../src/index.js'
+import { createTestNetwork } from '../../../src/testing/index.js'
 import { recordingScreen } from '../../support/cli/recording-screen.js'
 import { runCli } from '../../support/cli/run-cli.js'
-import { createTestNetwork } from '../../support/nodes/test-network.js'
 import { temporaryFile } from '../../support/temporary-file.js'
 import { until } from '../../support/until.js'
 

@@ -3,7 +3,7 @@ import { afterEach, expect, it } from 'vitest'
 import { createNode } from '../../../src/index.js'
 import type { NodeOptions } from '../../../src/node/options/options.js'
 import type { ShoalNode } from '../../../src/node/shoal-node.js'
-import { createTestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork } from '../../../src/testing/index.js'
 import { until } from '../../support/until.js'
 
 const KEY = Buffer.alloc(32, 1)

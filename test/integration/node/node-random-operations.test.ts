@@ -6,7 +6,7 @@
 import { afterEach, expect, it } from 'vitest'
 import { type Random, seededRandom } from '../../../src/base/random.js'
 import { isShoalError, type ProvideOptions, type Registration, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 
 const STEPS = 25
 const SETTLED_MS = 90_000

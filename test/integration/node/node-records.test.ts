@@ -1,7 +1,7 @@
 /** Service records between nodes: large metadata over real sockets, and the `recheckInterval` option. */
 import { afterEach, describe, expect, it } from 'vitest'
 import { isShoalError, type RegistryEvent } from '../../../src/index.js'
-import { createTestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork } from '../../../src/testing/index.js'
 import { rejection, TestNodes } from '../../support/nodes/test-nodes.js'
 import { until } from '../../support/until.js'
 

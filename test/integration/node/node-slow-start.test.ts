@@ -3,7 +3,7 @@
  * twice.
  */
 import { describe, expect, it } from 'vitest'
-import { createTestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork } from '../../../src/testing/index.js'
 import { codeOf } from '../../support/nodes/test-nodes.js'
 
 describe('a start hook that ignores its signal', () => {

@@ -3,7 +3,8 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { CertificateAuthority } from '../../../harness/certificates.js'
 import { createNode, defineService, method, ShoalError } from '../../../src/index.js'
 import { warnOfFault } from '../../../src/node/logging/fault-warnings.js'
-import { createTestNetwork, type TestNetwork, WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
 import { until } from '../../support/until.js'
 
 let net: TestNetwork

@@ -126,7 +126,7 @@ class Shop {
 
   client(app: string): Promise<Pod> {
     return this.pod(app, `job-${this.pods.length}`, (env, runtime) =>
-      startClient({ defaults: '1.5', logger: this.#logger }, runtime, env),
+      startClient({ logger: this.#logger }, runtime, env),
     )
   }
 

@@ -32,7 +32,7 @@ const compare: Save = async (name, chunks) => ((await buffer(chunks)).equals(FIL
 
 describe.each(CALL_WAYS)('the entries of a tar archive (%s)', (_way, nodeOptions, callOptions) => {
   async function unpack(save: Save, maxReadSize = 65_536): Promise<unknown[]> {
-    const node = await nodes.start('a', { defaults: '1.5', loadShedding: false, ...nodeOptions })
+    const node = await nodes.start('a', { loadShedding: false, ...nodeOptions })
     node.on('fault', () => {})
     await node.provide('files', { save })
     const calls: Promise<unknown>[] = []

@@ -14,7 +14,7 @@ import {
   type ShoalNode,
   stream,
 } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { CALL_WAYS, rejection, TestNodes } from '../../support/nodes/test-nodes.js'
 import { until } from '../../support/until.js'
 

@@ -14,7 +14,7 @@ const WORKERS = 2
 const SERVER = `
 import { setTimeout as sleep } from 'node:timers/promises'
 import { closeOnSignal, createNode } from 'shoal'
-const node = await createNode({ defaults: '1.5', rpc: { bind: process.env.RPC_RANGE } })
+const node = await createNode({ rpc: { bind: process.env.RPC_RANGE } })
 closeOnSignal(node, { drain: 60_000 })
 await node.provide('users', { pid: () => sleep(50, process.pid), keys: () => node.keyring.list() })
 process.send?.('ready')

@@ -23,7 +23,7 @@ it('8,000 viewers stay connected and get the last state after a SIGKILL of the o
   const folder = processes.createFolder()
   const gateway = await nodes.start('gateway')
   const startProvider = async (name: string): Promise<ManagedProcess> => {
-    const options = { cluster: nodes.cluster, name, bind: '127.0.0.1:0', defaults: '1.5', seeds: [gateway.address] }
+    const options = { cluster: nodes.cluster, name, bind: '127.0.0.1:0', seeds: [gateway.address] }
     const provider = processes.fork(program, { name, args: [JSON.stringify(options), folder] })
     await until(`${name} is ready`, () => gateway.getNodes(Counters).includes(name), { show: () => provider.stderr })
     return provider

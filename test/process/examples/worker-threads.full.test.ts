@@ -38,7 +38,7 @@ beforeAll(async () => {
 })
 afterAll(() => built?.remove())
 beforeEach(async () => {
-  caller = await nodes.start('caller', { defaults: '1.5' })
+  caller = await nodes.start('caller')
   project = folderWith({ shoal: built.home, piscina, zod: join(MODULES, 'zod') })
 })
 afterEach(() => nodes.close())

@@ -21,7 +21,7 @@ function crash(): never {
 }
 
 const store = postgresStore(new pg.Pool({ connectionString, max: 5 }), 'shops', { trackAttempts: true })
-const node = await createNode({ defaults: '1.5', cluster: 'shops', bind: '127.0.0.1:0', seeds: [seed] })
+const node = await createNode({ cluster: 'shops', bind: '127.0.0.1:0', seeds: [seed] })
 node.on('fault', (fault) => {
   if ('reason' in fault && fault.reason === 'alarm-failed')
     send({ type: 'alarm-failed', message: fault.message, cause: String(fault.cause) })

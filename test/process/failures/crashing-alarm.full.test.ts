@@ -65,7 +65,7 @@ it.skipIf(POSTGRES_MISSING)(
     const pool = openPool(url)
     await pool.query(postgresStore(pool, 'shops', { trackAttempts: true }).schema)
     const logger = { debug() {}, info() {}, warn() {}, error() {} }
-    const web = await createNode({ defaults: '1.5', cluster: 'shops', bind: '127.0.0.1:0', logger })
+    const web = await createNode({ cluster: 'shops', bind: '127.0.0.1:0', logger })
     onTestFinished(() => web.close())
     const { crashes, otherExits, faults } = await supervise([url, web.address])
     await until('all servers run', () => web.getNodes(Shops).length === SIZE, { show: () => otherExits })

@@ -3,7 +3,7 @@ import { type ChildProcess, fork } from 'node:child_process'
 import { rm } from 'node:fs/promises'
 import { expect, it, onTestFinished } from 'vitest'
 import { bundle } from '../../../harness/bundle.js'
-import { createEdge } from '../../../src/http/index.js'
+import { createGateway } from '../../../src/http/index.js'
 import { type Order, Shop, WebServers } from '../../support/http/http-shop.js'
 import { TestNodes } from '../../support/nodes/test-nodes.js'
 import { until } from '../../support/until.js'
@@ -32,7 +32,7 @@ it('no GET fails while providers are killed one by one, as long as one instance 
     providers.set(options.name, fork(program.file, [JSON.stringify(options)], { execArgv: [] }))
   }
   await gateway.waitForServices([Shop], { min: PROVIDERS })
-  const url = await servers.listen(createEdge(gateway, [Shop]).listener)
+  const url = await servers.listen(createGateway(gateway, [Shop]).listener)
 
   const failures: string[] = []
   let answered = 0

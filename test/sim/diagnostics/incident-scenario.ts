@@ -6,7 +6,7 @@
 import { z } from 'zod'
 import { randomInt, seededRandom } from '../../../src/base/random.js'
 import { currentCall, defineService, method, type NodeOptions, RpcError, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork } from '../../../src/testing/index.js'
 import { pool } from '../../support/rpc/overload-scene.js'
 import { askDoctor, askMap, type FirstCause } from './incident-tools.js'
 

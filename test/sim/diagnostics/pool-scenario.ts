@@ -4,7 +4,7 @@
  */
 import { randomInt, seededRandom } from '../../../src/base/random.js'
 import { defineService, method, type ShoalNode, stream } from '../../../src/index.js'
-import { createTestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork } from '../../../src/testing/index.js'
 import { askDoctor, type FirstCause, firstCauseOf, watchMap } from './incident-tools.js'
 
 export const WORKLOADS = [

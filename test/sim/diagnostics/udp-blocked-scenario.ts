@@ -4,8 +4,8 @@
  */
 import { seededRandom } from '../../../src/base/random.js'
 import { isShoalError, type ShoalNode } from '../../../src/index.js'
+import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.js'
 import { MemoryDatagrams } from '../../../src/testing/memory-datagrams.js'
-import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../support/nodes/test-network.js'
 
 export interface Cluster {
   readonly net: TestNetwork

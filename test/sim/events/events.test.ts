@@ -7,7 +7,7 @@
 import { afterAll, expect, it } from 'vitest'
 import { type Random, randomInt, seededRandom } from '../../../src/base/random.js'
 import type { EventDelivery, ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { seeds } from '../../support/suite-size.js'
 import { type ChooseDefaults, defaultsChooser, noNodes } from '../defaults-choice.js'
 

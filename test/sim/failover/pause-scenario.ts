@@ -5,7 +5,7 @@
 import { randomInt, seededRandom } from '../../../src/base/random.js'
 import { defineService, method, type ShoalNode, stream } from '../../../src/index.js'
 import { HEAD_BYTES, LENGTH_BYTES } from '../../../src/rpc/wire/frame.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 
 const LIMIT_MS = 2_000
 const PAUSE_MS_MIN = 1_000

@@ -1,6 +1,6 @@
 /** A caller or a provider is paused at any moment of a connection's life. See `pause-scenario.ts`. */
 import { describe, expect, it } from 'vitest'
-import { createTestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork } from '../../../src/testing/index.js'
 import { longerForRelease, seeds } from '../../support/suite-size.js'
 import { describePlan, type PausePlan, PHASES, planPause, ROLES, simulatePause } from './pause-scenario.js'
 

@@ -4,7 +4,7 @@
  */
 import { afterEach, expect, it } from 'vitest'
 import type { ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { lastMethodOf, provideAll, servicesOfRole } from '../../support/registry/realistic-provider.js'
 import { longerForRelease } from '../../support/suite-size.js'
 

@@ -5,7 +5,7 @@
 import { type Random, randomInt, seededRandom, shuffle } from '../../../src/base/random.js'
 import { defineService, method, type RpcError, type ShoalNode } from '../../../src/index.js'
 import { keepOne } from '../../../src/once/index.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { provideAll, servicesOfRole } from '../../support/registry/realistic-provider.js'
 import type { ZoneLossPlan } from './zone-loss-plan.js'
 

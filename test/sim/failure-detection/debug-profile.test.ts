@@ -1,7 +1,7 @@
 /** With `profile: 'debug'`, a process that is paused at a breakpoint stays a member, and its work runs exactly once. */
 import { afterEach, describe, expect, it } from 'vitest'
 import { currentCall, defineService, method, type NodeOptions, stream } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { cases, IS_FULL_SUITE } from '../../support/suite-size.js'
 
 const PAUSE_MINUTES = IS_FULL_SUITE ? 20 : 2

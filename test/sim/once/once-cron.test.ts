@@ -7,7 +7,7 @@ import { afterAll, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.js'
 import { isShoalError, type ShoalNode } from '../../../src/index.js'
 import { cronCoordinator } from '../../../src/once/index.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { longerForRelease, seeds } from '../../support/suite-size.js'
 import { assertBothKinds, type ChooseDefaults, defaultsChooser, noNodes } from '../defaults-choice.js'
 

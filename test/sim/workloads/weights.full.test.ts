@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, test } from 'vitest'
 import { createGateway } from '../../../src/http/index.js'
 import { defineService, method, type Registration, type ShoalNode, type StubOptions } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 
 const Work = defineService('work', { version: '1.0.0' }, { run: method<[], null>({ http: 'GET /work' }) })
 /** With this many calls, 2 percentage points are more than three standard deviations of a fair random choice. */

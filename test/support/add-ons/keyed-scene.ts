@@ -10,11 +10,11 @@ import {
   type Stream,
   stream,
 } from '../../../src/index.js'
-import { type KeyedState, type KeyedStateOptions, keyedState, type Stored } from '../../../src/keyed/index.js'
-import { createTestNetwork, type TestNetwork } from '../nodes/test-network.js'
+import { type KeyedLoadSaveOptions, type KeyedState, keyedState, type Stored } from '../../../src/keyed/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 
 export type List = readonly unknown[]
-type Options = KeyedStateOptions<List, string | number>
+type Options = KeyedLoadSaveOptions<List, string | number>
 
 type Add = Method<[id: string, item: unknown], List>
 

@@ -11,7 +11,7 @@ import {
   type SavedRow,
   withAlarms,
 } from '../../../src/keyed/index.js'
-import { createTestNetwork, type TestNetwork } from '../nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 
 export interface Lot {
   readonly price?: unknown

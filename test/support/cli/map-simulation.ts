@@ -10,7 +10,7 @@ import type { ServiceMapView } from '../../../src/cli/service-map/service-map-vi
 import { StatsBoard } from '../../../src/cli/stats-board.js'
 import type { ClusterClient } from '../../../src/client/cluster-client.js'
 import { currentCall, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork } from '../nodes/test-network.js'
+import { createTestNetwork } from '../../../src/testing/index.js'
 
 export const FAULTS = [
   'none',

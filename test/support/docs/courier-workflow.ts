@@ -1,7 +1,7 @@
 /** Runs the manual's workflow for two orders that compete for two couriers, with a fault at one step. Virtual time. */
 import { defineService, method, type ShoalNode } from '../../../src/index.js'
 import { type KeyedStore, keyedState, memoryStore, withAlarms } from '../../../src/keyed/index.js'
-import { createTestNetwork } from '../nodes/test-network.js'
+import { createTestNetwork } from '../../../src/testing/index.js'
 import { recipeText, runCode } from './recipe.js'
 
 export const WORKFLOW: string = recipeText('keyed-recipes', 'type Order = ')

@@ -2,7 +2,7 @@
 import { onTestFinished } from 'vitest'
 import { type Contract, defineService, type Method, method, type ShoalNode } from '../../../src/index.js'
 import { type KeyedStore, memoryStore } from '../../../src/keyed/index.js'
-import { createTestNetwork, type TestNetwork } from '../nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 
 export const Service: Contract<{ change: Method<[key: string, value: number], unknown> }> = defineService(
   'service',

@@ -35,7 +35,7 @@ import { appendFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { closeOnSignal, createNode } from 'shoal'
 appendFileSync('started', process.pid + ' ')
-const node = await createNode({ defaults: '1.5' })
+const node = await createNode()
 closeOnSignal(node)
 ${setUp}
 await node.provide('users', { pid: () => sleep(200, process.pid) }, {

@@ -74,7 +74,7 @@ function startCron(node: ShoalNode): Promise<void> {
 
 serveRequests({
   async start({ role, name, cluster, seeds, databaseFile, relaySource, mailServerUrl }) {
-    const node = await createNode({ defaults: '1.5', cluster, name, bind: '127.0.0.1:0', seeds })
+    const node = await createNode({ cluster, name, bind: '127.0.0.1:0', seeds })
     node.on('fault', ({ message }) => report({ type: 'fault', message }))
     closeOnSignal(node)
     if (role === 'outbox') await loadRelay(relaySource)(node, new SqliteDatabase(databaseFile))

@@ -27,7 +27,7 @@ process.on('worker', (worker) => {
   const { threadId } = worker
   worker.on('exit', () => console.log('stopped thread ' + threadId))
 })
-const node = await createNode({ defaults: '1.5' })
+const node = await createNode()
 ${main.replace(CALLER, '').replace('await node.provide(', 'const registration = $&')}
 await node.provide('control', {
   deactivate: () => registration.deactivate({ timeout: 30_000 }),

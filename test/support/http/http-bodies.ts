@@ -2,7 +2,7 @@
 import { onTestFinished } from 'vitest'
 import { createGateway, type GatewayOptions } from '../../../src/http/index.js'
 import { type Contract, defineService } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 
 type Definition = Contract['methods'][string]
 type Body = NonNullable<RequestInit['body']>

@@ -16,7 +16,7 @@ import {
   type ShoalNode,
   stream,
 } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { EVENTS } from './feed-source.js'
 
 const RECONNECT_MS = 1_000

@@ -24,7 +24,6 @@ export const privateAddress = (host: number): string => `10.0.0.${host}`
 
 /** Without a logger, a fault would use up a process warning that appears only once an hour. */
 const NODE_OPTIONS: NodeOptions = {
-  defaults: '1.5',
   cluster: 'shop',
   insecure: true,
   logger: { debug() {}, info() {}, warn() {}, error() {} },

@@ -2,7 +2,7 @@ import { format, stripVTControlCharacters } from 'node:util'
 import debug from 'debug'
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
 import { DebugLog } from '../../../src/base/log.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 
 const originalLog = debug.log
 let originalNames: string

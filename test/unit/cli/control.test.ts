@@ -6,7 +6,7 @@ import { nextRotationStep } from '../../../src/cli/keys/rotation-plan.js'
 import type { ShoalNode } from '../../../src/index.js'
 import type { FaultBatch } from '../../../src/node/diagnostics/fault-log.js'
 import { runOnce } from '../../../src/once/index.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 
 let network: TestNetwork
 

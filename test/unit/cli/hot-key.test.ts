@@ -9,8 +9,8 @@ import { tryParseUnfinished, type Unfinished } from '../../../src/cli/unfinished
 import { currentCall, type NodeOptions, type ProvideOptions, type ShoalNode } from '../../../src/index.js'
 import type { NodeReport } from '../../../src/node/diagnostics/report.js'
 import { NODE_MODULE } from '../../../src/node/diagnostics/stats-service.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { probe, watchMap } from '../../sim/diagnostics/incident-tools.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
 
 const KEY = 'private-room'
 const HOT = 'one key has \\d+ of the \\d+ running calls'

@@ -5,8 +5,8 @@ import { IN_FLIGHT_MAX, type LoadOptions, parseLoadOptions } from '../../../src/
 import { createReport, exceededLimits, printReport } from '../../../src/cli/load/load-report.js'
 import { type Failure, LoadResults } from '../../../src/cli/load/load-results.js'
 import { defineService, method } from '../../../src/index.js'
+import { createTestNetwork } from '../../../src/testing/index.js'
 import { recordingScreen } from '../../support/cli/recording-screen.js'
-import { createTestNetwork } from '../../support/nodes/test-network.js'
 
 interface Outcome {
   readonly node: string | undefined

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { z } from 'zod'
 import { type Client, defineService, method, RpcError, type ShoalNode, type StubOptions } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.js'
 
 interface Shop {
   who(): string

@@ -5,7 +5,8 @@ import v8, { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { currentCall, type OutgoingMiddleware, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork, WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
 
 setFlagsFromString('--expose-gc')
 const gc = runInNewContext('gc') as () => void

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.js'
 import { isShoalError } from '../../../src/index.js'
-import { createTestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork } from '../../../src/testing/index.js'
 
 /** Publishes to a group that handles two events a second, and returns the minutes in which faults were emitted. */
 async function faultMinutes(

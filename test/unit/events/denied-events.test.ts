@@ -1,7 +1,8 @@
 /** A consumer group whose `authorize` hook denies a single event, in virtual time. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import type { ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork, WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
 
 let net: TestNetwork
 let shop: ShoalNode

@@ -1,7 +1,7 @@
 /** The limits for events in a container that is smaller than the heap limit. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import type { ShoalNode, SubscribeOptions } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { type Container, simulateContainer } from '../../support/observability/container.js'
 
 const FULL = { usedMib: 250, reportedMib: 256 }

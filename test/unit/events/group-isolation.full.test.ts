@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { HeldBudget } from '../../../src/events/groups/held-budget.js'
 import type { ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { rejection } from '../../support/nodes/test-nodes.js'
 
 const DOCUMENT = new Uint8Array(1_000_000)

@@ -2,7 +2,7 @@
 import { getEventListeners } from 'node:events'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { PublishOptions, ShoalNode, SubscribeOptions } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { rejection } from '../../support/nodes/test-nodes.js'
 
 const MAILER: SubscribeOptions = { group: 'mailer', retries: 20 }

@@ -1,7 +1,7 @@
 /** The warning about an event whose name almost matches a subscription. */
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
 import { isNearMatch, MisspelledEvents } from '../../../src/events/diagnostics/misspelled-events.js'
-import { createTestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork } from '../../../src/testing/index.js'
 
 let warnings: string[]
 

@@ -1,7 +1,7 @@
 /** When `publish` rejects, no subscriber has received the event. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import type { OutgoingMiddleware, ShoalNode, SubscribeOptions } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { rejection } from '../../support/nodes/test-nodes.js'
 
 const MESSAGE_BYTES_MAX = 16 * 1024 * 1024 + 64 * 1024

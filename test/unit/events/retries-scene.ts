@@ -1,6 +1,6 @@
 /** The cluster of the redelivery tests: the publisher `shop`, and the nodes `b` and `c` for its subscribers. */
 import type { EventDelivery, ShoalNode, SubscribeOptions } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 
 export const MAILER: SubscribeOptions = { group: 'mailer', retries: 3 }
 

@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { createGateway, type GatewayOptions, setResponse } from '../../../src/http/index.js'
 import { type Contract, currentCall, defineService, isShoalError, method, stream } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 
 let net: TestNetwork
 beforeEach(() => {

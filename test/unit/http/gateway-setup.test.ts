@@ -4,7 +4,8 @@ import { z } from 'zod'
 import { createGateway } from '../../../src/http/index.js'
 import { defineService, isShoalError, method, type ShoalNode } from '../../../src/index.js'
 import { ShoalServer } from '../../../src/nestjs/index.js'
-import { createTestNetwork, type TestNetwork, WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
 
 const VERSION = { version: '1.0.0' }
 const Shop = defineService('shop', VERSION, {

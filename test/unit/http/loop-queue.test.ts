@@ -3,7 +3,7 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import { createGateway } from '../../../src/http/index.js'
 import { LoopQueue } from '../../../src/http/loop-queue.js'
 import { createNode, defineService, method } from '../../../src/index.js'
-import { createTestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork } from '../../../src/testing/index.js'
 
 const TIMEOUT_MS = 500
 

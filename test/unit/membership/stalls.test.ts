@@ -4,11 +4,11 @@ import type { Clock } from '../../../src/base/clock.js'
 import { seededRandom } from '../../../src/base/random.js'
 import { isShoalError, type ShoalNode } from '../../../src/index.js'
 import { startNode } from '../../../src/node/create-node.js'
+import { createTestNetwork } from '../../../src/testing/index.js'
 import { MemoryHost } from '../../../src/testing/memory-host.js'
 import { MemoryNetwork } from '../../../src/testing/memory-network.js'
 import { SimulatedLinks } from '../../../src/testing/simulated-links.js'
 import { VirtualTime } from '../../../src/testing/virtual-time.js'
-import { createTestNetwork } from '../../support/nodes/test-network.js'
 
 let pace: VirtualTime
 let network: MemoryNetwork

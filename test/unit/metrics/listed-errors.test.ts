@@ -3,7 +3,7 @@ import { afterEach, beforeEach, expect, it } from 'vitest'
 import { z } from 'zod'
 import { defineService, method, type ShoalNode, stream } from '../../../src/index.js'
 import { NODE_MODULE, type NodeStats } from '../../../src/node/diagnostics/stats-service.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { parseMetrics } from '../../support/observability/prometheus.js'
 
 const Lots = defineService(

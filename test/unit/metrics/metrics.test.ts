@@ -4,7 +4,7 @@ import { type CollectionResult, MeterProvider, MetricReader } from '@opentelemet
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import type { Metric, ShoalNode } from '../../../src/index.js'
 import { INSTRUMENTS, prometheusName } from '../../../src/metrics/instruments.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { type Families, parseMetrics, sampleValue } from '../../support/observability/prometheus.js'
 
 class ManualReader extends MetricReader {

@@ -5,7 +5,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { z } from 'zod'
 import { defineService, method, type ShoalNode } from '../../../src/index.js'
 import { keepOne } from '../../../src/once/index.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { RecordedSpans } from '../../support/observability/recorded-spans.js'
 
 const recorded = new RecordedSpans()

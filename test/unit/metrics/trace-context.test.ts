@@ -20,7 +20,7 @@ import {
 import { AlwaysOffSampler, BasicTracerProvider, SamplingDecision } from '@opentelemetry/sdk-trace-base'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { currentCall, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { RecordedSpans } from '../../support/observability/recorded-spans.js'
 
 const recorded = new RecordedSpans()

@@ -6,7 +6,8 @@ import { concat, finalize, firstValueFrom, lastValueFrom, NEVER, of, throwError 
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { ShoalNode } from '../../../src/index.js'
 import { ShoalClient, type ShoalContext, ShoalServer } from '../../../src/nestjs/index.js'
-import { createTestNetwork, type TestNetwork, WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
 import { invoice, types } from '../../support/rpc/application-types.js'
 
 interface Entry {

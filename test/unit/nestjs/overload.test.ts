@@ -4,7 +4,7 @@ import { afterEach, beforeEach, expect, it } from 'vitest'
 import { defineService, type ShoalNode, stream } from '../../../src/index.js'
 import { ShoalClient, ShoalServer } from '../../../src/nestjs/index.js'
 import { NODE_MODULE, type NodeStats } from '../../../src/node/diagnostics/node-stats.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { itInFullSuite } from '../../support/suite-size.js'
 
 let net: TestNetwork

@@ -1,7 +1,7 @@
 /** The members of a node that libraries build on: `clock`, `bootIdOf` and `onLeave`. Virtual time. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { Member, ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 
 const never = new Promise<never>(() => {})
 let net: TestNetwork

@@ -2,7 +2,8 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import type { ShoalNode } from '../../../src/index.js'
 import { keepOne, type WorkContext } from '../../../src/once/index.js'
-import { createTestNetwork, type TestNetwork, WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
 
 let net: TestNetwork
 let node: ShoalNode

@@ -4,7 +4,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import type { ShoalError, ShoalNode } from '../../../src/index.js'
 import { type CronOptions, cronCoordinator } from '../../../src/once/index.js'
 import type { JobStatus } from '../../../src/once/job-log.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 
 const logger = { info() {}, warn() {}, error() {}, debug() {} }
 const OBSERVED: CronOptions = { tasks: cron.getTasks }

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import type { OutgoingMiddleware, ShoalError, ShoalNode } from '../../../src/index.js'
 import { cronCoordinator, runOnce } from '../../../src/once/index.js'
 import type { Lease } from '../../../src/once/lease.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 
 const ID = 'invoices:2026-12'
 

@@ -4,7 +4,7 @@ import { mergeJobs } from '../../../src/cli/commands/runs.js'
 import { runOnce } from '../../../src/once/index.js'
 import { JobLog, WORKER_HEALTHY_MS } from '../../../src/once/job-log.js'
 import type { Lease } from '../../../src/once/lease.js'
-import { createTestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork } from '../../../src/testing/index.js'
 import { parseMetrics, sampleValue } from '../../support/observability/prometheus.js'
 
 const NOW = 1_800_000_000_000

@@ -4,7 +4,7 @@ import { randomInt, seededRandom } from '../../../src/base/random.js'
 import { cronCoordinator, keepOne, runOnce, type Worker } from '../../../src/once/index.js'
 import { LeaseTable } from '../../../src/once/lease-table.js'
 import { Roster } from '../../../src/once/roster.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { FakeCluster } from './fake-cluster.js'
 
 let net: TestNetwork

@@ -3,7 +3,7 @@ import { afterEach, beforeEach, expect, it } from 'vitest'
 import { type Member, type Middleware, RpcError } from '../../../src/index.js'
 import { runOnce } from '../../../src/once/index.js'
 import { LeaseClock } from '../../../src/once/lease-clock.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 
 let net: TestNetwork
 beforeEach(() => {

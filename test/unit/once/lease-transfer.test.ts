@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import type { Middleware, ShoalError, ShoalNode } from '../../../src/index.js'
 import { runOnce } from '../../../src/once/index.js'
-import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.js'
 
 const NOT_HANDED_OVER = expect.stringMatching(/^old SERVICE_FAILED .*could not hand over.*may run again/)
 let net: TestNetwork

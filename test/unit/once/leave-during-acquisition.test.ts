@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import type { ShoalNode } from '../../../src/index.js'
 import { cronCoordinator } from '../../../src/once/index.js'
-import { createTestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork } from '../../../src/testing/index.js'
 
 const KEY = 'tick:2026-01-01T00:00:00.000Z'
 /** With a latency of 2 ms, these fall into the claim, the confirmation, and the same two steps for the lock. */

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { Middleware, ShoalError, ShoalNode } from '../../../src/index.js'
 import { cronCoordinator, keepOne, type OnceOptions, runOnce, type WorkContext } from '../../../src/once/index.js'
-import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.js'
 
 let net: TestNetwork
 /** The faults of `shoal/once` on nodes that have not crashed, as `CODE message`. */

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import type { Middleware, ShoalError, ShoalNode } from '../../../src/index.js'
 import { cronCoordinator, keepOne, runOnce } from '../../../src/once/index.js'
 import type { Lease } from '../../../src/once/lease.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 
 const KEY = 'billing:2026-01-01T00:00:00.000Z'
 

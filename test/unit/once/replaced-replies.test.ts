@@ -2,7 +2,8 @@
 import { expect, it, onTestFinished } from 'vitest'
 import { isShoalError, type NodeOptions } from '../../../src/index.js'
 import { runOnce } from '../../../src/once/index.js'
-import { createTestNetwork, WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
+import { createTestNetwork } from '../../../src/testing/index.js'
+import { WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
 
 const replacing = (change: (result: unknown) => unknown) => [
   async (_call: unknown, next: () => unknown) => change(await next()),

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { ShoalNode } from '../../../src/index.js'
 import { type KeepOptions, keepOne, type WorkContext } from '../../../src/once/index.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { parseMetrics, sampleValue } from '../../support/observability/prometheus.js'
 import { WorkerLog } from './worker-log.js'
 

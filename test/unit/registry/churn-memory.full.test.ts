@@ -2,7 +2,7 @@
 import { expect, it, onTestFinished } from 'vitest'
 import { randomInt, seededRandom } from '../../../src/base/random.js'
 import { defineService, stream } from '../../../src/index.js'
-import { createTestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork } from '../../../src/testing/index.js'
 import { listOf, liveMegabytes } from '../../support/observability/retained-heap.js'
 import { longerForRelease, TEST_SEED } from '../../support/suite-size.js'
 

@@ -1,7 +1,7 @@
 /** Tests what nodes know while subscriptions and services constantly come and go. */
 import { expect, it, onTestFinished } from 'vitest'
 import type { Subscription } from '../../../src/index.js'
-import { createTestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork } from '../../../src/testing/index.js'
 import { newRegistry, provideRunning } from '../../support/registry/registry-cluster.js'
 import { itInFullSuite } from '../../support/suite-size.js'
 

@@ -1,6 +1,6 @@
 /** When all providers of a service restart, waiting calls go promptly to the first provider that returns. */
 import { describe, expect, it } from 'vitest'
-import { createTestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork } from '../../../src/testing/index.js'
 import { expectPromptRecovery, type Scenario } from '../../support/rpc/returning-providers.js'
 
 describe('calls reach a restarted provider promptly', () => {

@@ -3,7 +3,8 @@ import fastify from 'fastify'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { createGateway } from '../../../src/http/index.js'
 import { currentCall, defineService, method, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork, WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
 
 const Shop = defineService(
   'shop',

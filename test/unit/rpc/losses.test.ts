@@ -4,7 +4,7 @@ import { runGuarded } from '../../../src/base/promises.js'
 import type { ShoalNode } from '../../../src/index.js'
 import type { RemoteAttempt } from '../../../src/rpc/channel/attempt.js'
 import { SentOneWayCalls } from '../../../src/rpc/channel/pending-calls.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 
 let net: TestNetwork
 let faults: Error[]

@@ -1,6 +1,6 @@
 /** Clients on the test network. */
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 
 interface Echo {
   who(): string

@@ -1,7 +1,7 @@
 /** Fault injection in a test network: crashes, partitions, loss and latency, and the validation of its options. */
 import { afterEach, describe, expect, it } from 'vitest'
 import type { ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork, type TestNetworkOptions } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork, type TestNetworkOptions } from '../../../src/testing/index.js'
 import { rejection, stateOf } from '../../support/nodes/test-nodes.js'
 
 const networks: TestNetwork[] = []

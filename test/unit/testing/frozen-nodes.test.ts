@@ -3,11 +3,11 @@ import type { Socket } from 'node:net'
 import { afterEach, describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.js'
 import type { ShoalNode } from '../../../src/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { MemoryHost } from '../../../src/testing/memory-host.js'
 import { MemoryNetwork } from '../../../src/testing/memory-network.js'
 import { SimulatedLinks } from '../../../src/testing/simulated-links.js'
 import { VirtualTime } from '../../../src/testing/virtual-time.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
 
 describe('a frozen node', () => {
   let net: TestNetwork

@@ -1,7 +1,7 @@
 /** The public API of `shoal/testing`: real nodes in a time that the test controls. */
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { currentCall, defineService, method, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork, type TestNetworkOptions } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork, type TestNetworkOptions } from '../../../src/testing/index.js'
 import { rejection, stateOf } from '../../support/nodes/test-nodes.js'
 
 const networks: TestNetwork[] = []

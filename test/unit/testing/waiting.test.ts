@@ -1,6 +1,6 @@
 /** What `settled` and `until` wait for. */
 import { afterEach, expect, test, vi } from 'vitest'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 
 const meta = { text: 'x'.repeat(1_000) }
 

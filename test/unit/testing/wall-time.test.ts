@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { defineService, method } from '../../../src/index.js'
 import { keyedState, memoryStore, withAlarms } from '../../../src/keyed/index.js'
-import { createTestNetwork, type TestNetwork } from '../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 
 const DAY_MS = 86_400_000
 const Billing = defineService(

@@ -4,9 +4,9 @@ import { diagnose } from '../../../../src/cli/doctor/diagnosis.js'
 import { reportOf } from '../../../../src/cli/doctor/snapshot.js'
 import { defineService, method } from '../../../../src/index.js'
 import type { NodeReport } from '../../../../src/node/diagnostics/report.js'
+import { createTestNetwork } from '../../../../src/testing/index.js'
 import { probe } from '../../../sim/diagnostics/incident-tools.js'
 import { provider, runAllChecks, runChecks } from '../../../support/cli/doctor-simulation.js'
-import { createTestNetwork } from '../../../support/nodes/test-network.js'
 
 const ignore = (): void => {}
 const Users = defineService('users', { version: '1.0.0' }, { get: method({ maxInFlight: 1 }), archive: method() })

@@ -5,9 +5,9 @@ import { tryParseReport } from '../../../../src/cli/doctor/responses.js'
 import { defineService, method, ShoalError, type ShoalNode } from '../../../../src/index.js'
 import { NODE_MODULE } from '../../../../src/node/diagnostics/stats-service.js'
 import { CallerShares } from '../../../../src/rpc/api/caller-shares.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 import { probe } from '../../../sim/diagnostics/incident-tools.js'
 import { lines, runAllChecks } from '../../../support/cli/doctor-simulation.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
 
 const ignore = (): void => {}
 

@@ -2,8 +2,8 @@
 import { expect, it } from 'vitest'
 import { diagnose } from '../../../../src/cli/doctor/diagnosis.js'
 import { defineService, type Instance, method, type ShoalNode } from '../../../../src/index.js'
+import { createTestNetwork } from '../../../../src/testing/index.js'
 import { probeNodes } from '../../../support/cli/doctor-simulation.js'
-import { createTestNetwork } from '../../../support/nodes/test-network.js'
 
 interface Provider {
   readonly version: string

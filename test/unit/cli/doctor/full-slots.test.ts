@@ -3,8 +3,8 @@ import { describe, expect, it, vi } from 'vitest'
 import { nameSubscriber } from '../../../../src/cli/doctor/subscriber-names.js'
 import { tryParseUnfinished } from '../../../../src/cli/unfinished-calls.js'
 import { currentCall, defineService, method, type ShoalNode, stream } from '../../../../src/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 import { lines, runChecks } from '../../../support/cli/doctor-simulation.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
 
 const HOUR = 3_600_000
 const ignore = () => {}

@@ -3,8 +3,8 @@ import { expect, it } from 'vitest'
 import { diagnose } from '../../../../src/cli/doctor/diagnosis.js'
 import { defineService, method, type ShoalNode } from '../../../../src/index.js'
 import { type KeyedStore, keyedState, memoryStore } from '../../../../src/keyed/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 import { probe } from '../../../sim/diagnostics/incident-tools.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
 
 const STORE = "the store of keyed state is slow or failing on 'shop'"
 const ignore = () => {}

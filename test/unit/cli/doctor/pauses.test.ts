@@ -3,8 +3,8 @@ import { expect, it } from 'vitest'
 import type { ShoalNode } from '../../../../src/index.js'
 import { StallReporter } from '../../../../src/membership/stall-reporter.js'
 import type { NodeStats } from '../../../../src/node/diagnostics/stats-service.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 import { checkProbes, lines, probeNodes } from '../../../support/cli/doctor-simulation.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
 
 const STATS: NodeStats = {
   version: '1.0.0',

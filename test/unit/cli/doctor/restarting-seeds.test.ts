@@ -4,8 +4,8 @@ import { diagnose } from '../../../../src/cli/doctor/diagnosis.js'
 import { confirmFindings, failAbsentSeeds } from '../../../../src/cli/doctor/finding.js'
 import type { Probe } from '../../../../src/cli/doctor/snapshot.js'
 import type { ShoalNode } from '../../../../src/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 import { checkProbes, lines, probeNodes } from '../../../support/cli/doctor-simulation.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
 
 const NOTE = "^note seeds: \\S+ accepts no connection, and 'api' at that address left gracefully \\d+ s ago$"
 const FAILURE = '^FAIL seeds: .*nothing is listening'

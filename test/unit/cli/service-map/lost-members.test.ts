@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { LostInstances } from '../../../../src/cli/lost-instances.js'
 import { serviceMapOf } from '../../../../src/cli/service-map/service-map.js'
-import { createTestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork } from '../../../../src/testing/index.js'
 
 it('lists a member that has died as lost', async () => {
   await using net = createTestNetwork()

@@ -2,8 +2,8 @@
 import { expect, it } from 'vitest'
 import { renderMapTable } from '../../../../src/cli/service-map/service-map-table.js'
 import type { ServiceMapView } from '../../../../src/cli/service-map/service-map-view.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 import { watchMap } from '../../../sim/diagnostics/incident-tools.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
 
 const ignore = (): void => {}
 const LONG = { timeout: 600_000 }

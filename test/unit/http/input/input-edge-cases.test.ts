@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { createGateway } from '../../../../src/http/index.js'
 import { defineService, method, type StandardSchemaV1 } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 
 let net: TestNetwork
 beforeEach(() => {

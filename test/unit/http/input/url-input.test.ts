@@ -7,9 +7,10 @@ import qs from 'qs'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import type { StandardSchemaV1 } from '../../../../src/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 import { startEcho } from '../../../support/http/http-echo.js'
 import { json } from '../../../support/http/http-shop.js'
-import { createTestNetwork, type TestNetwork, WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
+import { WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
 
 let net: TestNetwork
 beforeEach(() => {

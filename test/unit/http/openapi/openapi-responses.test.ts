@@ -3,7 +3,7 @@ import { afterEach, beforeEach, expect, it } from 'vitest'
 import { z } from 'zod'
 import { createGateway, setResponse } from '../../../../src/http/index.js'
 import { type Contract, defineService, method, stream } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 
 interface Document {
   readonly paths: Record<string, Record<string, { responses: Record<string, { content?: object }> }>>

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { createGateway } from '../../../../src/http/index.js'
 import { type Contract, defineService, isShoalError, method, RpcError, stream } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 
 type Definition = Contract['methods'][string]
 type Failure = 'absent' | 'overloaded' | 'slow' | 'crashed' | 'throwing' | 'denied'

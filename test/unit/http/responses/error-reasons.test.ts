@@ -4,7 +4,7 @@ import { problemOfCall } from '../../../../src/http/responses/problem.js'
 import { type Route, routesOf } from '../../../../src/http/routes.js'
 import { defineService, method, RpcError } from '../../../../src/index.js'
 import { runOnce } from '../../../../src/once/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 
 let net: TestNetwork
 beforeEach(() => {

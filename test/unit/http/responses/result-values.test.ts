@@ -4,7 +4,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { createGateway } from '../../../../src/http/index.js'
 import { toJson } from '../../../../src/http/values.js'
 import { defineService, method, stream } from '../../../../src/index.js'
-import { createTestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork } from '../../../../src/testing/index.js'
 
 class Box {
   readonly #data: unknown

@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, expectTypeOf, it } from 'vites
 import { z } from 'zod'
 import { createGateway, type ResponseOptions, setResponse } from '../../../../src/http/index.js'
 import { addReplyMetadata, type Contract, defineService, method, stream } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 
 let net: TestNetwork
 beforeEach(() => {

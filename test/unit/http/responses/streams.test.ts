@@ -11,7 +11,7 @@ import {
   type Stream,
   stream,
 } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 
 const FETCH_CLIENT = { accept: 'text/event-stream' }
 /** The headers that a browser sends for an `EventSource`. */

@@ -4,8 +4,8 @@ import { afterEach, beforeEach, expect, it } from 'vitest'
 import { diagnose } from '../../../../src/cli/doctor/diagnosis.js'
 import type { ShoalNode } from '../../../../src/index.js'
 import { type KeyedStore, memoryStore } from '../../../../src/keyed/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 import { probe } from '../../../sim/diagnostics/incident-tools.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
 import {
   bidOnEveryLot,
   type LotsOptions,

@@ -3,7 +3,7 @@ import { getEventListeners } from 'node:events'
 import { expect, it, onTestFinished } from 'vitest'
 import { defineService, method } from '../../../../src/index.js'
 import { keyedState } from '../../../../src/keyed/index.js'
-import { createTestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork } from '../../../../src/testing/index.js'
 
 it('feeds that share a signal add one listener to it, and all remaining feeds fail when it is aborted', async () => {
   const net = createTestNetwork()

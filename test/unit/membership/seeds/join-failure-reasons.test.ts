@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { PendingJoins } from '../../../../src/membership/pending-joins.js'
 import { absentSeeds, NO_OTHER_NODE, SeedReports } from '../../../../src/membership/seeds/seed.js'
-import { createTestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork } from '../../../../src/testing/index.js'
 
 const SEED = { seed: 'a:1', address: '10.0.0.1:1' }
 

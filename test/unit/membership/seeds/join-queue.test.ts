@@ -4,8 +4,8 @@ import { formatHostPort } from '../../../../src/base/address.js'
 import { seededRandom } from '../../../../src/base/random.js'
 import type { JoinResult } from '../../../../src/membership/index.js'
 import { SeedJoiner, SnapshotMembers } from '../../../../src/membership/seeds/seed-joiner.js'
+import { createTestNetwork } from '../../../../src/testing/index.js'
 import { VirtualTime } from '../../../../src/testing/virtual-time.js'
-import { createTestNetwork } from '../../../support/nodes/test-network.js'
 
 const REPLY_MS = 10
 const HOSTS = Array.from({ length: 32 }, (_, index) => `10.0.0.${index}`)

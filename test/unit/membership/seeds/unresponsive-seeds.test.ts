@@ -2,7 +2,7 @@
 import { afterEach, expect, it } from 'vitest'
 import type { ShoalNode } from '../../../../src/index.js'
 import { NO_OTHER_NODE, SeedReports } from '../../../../src/membership/seeds/seed.js'
-import { createTestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork } from '../../../../src/testing/index.js'
 
 const networks: ReturnType<typeof createTestNetwork>[] = []
 function newNetwork(): ReturnType<typeof createTestNetwork> {

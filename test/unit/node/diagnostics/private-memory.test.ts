@@ -1,7 +1,7 @@
 /** `doctor` and the memory utilization compare private memory with the limit of the container. */
 import { afterEach, expect, it, vi } from 'vitest'
+import { createTestNetwork } from '../../../../src/testing/index.js'
 import { lines, runAllChecks } from '../../../support/cli/doctor-simulation.js'
-import { createTestNetwork } from '../../../support/nodes/test-network.js'
 import { simulateContainer } from '../../../support/observability/container.js'
 
 afterEach(() => void vi.restoreAllMocks())

@@ -4,7 +4,7 @@ import { z } from 'zod'
 import { defineService, method } from '../../../../src/index.js'
 import { Percentiles } from '../../../../src/node/diagnostics/percentiles.js'
 import { NODE_MODULE, type NodeStats } from '../../../../src/node/diagnostics/stats-service.js'
-import { createTestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork } from '../../../../src/testing/index.js'
 
 describe('the stats of a node', () => {
   it('cover the incoming calls since the previous sample', async () => {

@@ -6,7 +6,7 @@ import { Percentiles } from '../../../../src/node/diagnostics/percentiles.js'
 import type { NodeReport } from '../../../../src/node/diagnostics/report.js'
 import { NODE_MODULE, type NodeStats } from '../../../../src/node/diagnostics/stats-service.js'
 import { type Party, TRAFFIC_ROWS_MAX, type Traffic } from '../../../../src/node/diagnostics/traffic.js'
-import { createTestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork } from '../../../../src/testing/index.js'
 import { parseMetrics } from '../../../support/observability/prometheus.js'
 
 const ignore = (): void => {}

@@ -2,7 +2,7 @@ import { format } from 'node:util'
 import Fastify from 'fastify'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { type LogFields, type Logger, ShoalError } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 
 /** Its methods need `this`, like those of pino and winston. */
 class RecordingLogger implements Logger {

@@ -5,7 +5,8 @@ import { createGateway } from '../../../../src/http/index.js'
 import { createClient, defineService, method } from '../../../../src/index.js'
 import { resolveOptions } from '../../../../src/node/options/resolve-options.js'
 import { Rpc } from '../../../../src/rpc/index.js'
-import { createTestNetwork, WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
+import { createTestNetwork } from '../../../../src/testing/index.js'
+import { WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
 import { TestNodes } from '../../../support/nodes/test-nodes.js'
 
 const Vault = defineService('vault', { version: '1.0.0' }, { read: method<[], string>({ http: 'GET /read' }) })

@@ -3,7 +3,8 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { NodeOptions, ShoalNode } from '../../../../src/index.js'
 import type { Environment } from '../../../../src/node/options/environment.js'
 import { resolveOptions } from '../../../../src/node/options/resolve-options.js'
-import { createTestNetwork, type TestNetwork, WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
 
 const TOKEN = 'operator-token-0123456789'
 const REFUSED = { code: 'UNAUTHORIZED', executed: 'no' }

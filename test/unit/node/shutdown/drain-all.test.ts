@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { ShoalNode } from '../../../../src/index.js'
 import type { DrainState } from '../../../../src/node/diagnostics/control.js'
 import { cronCoordinator, keepOne, runOnce } from '../../../../src/once/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 import { gate } from '../../../support/until.js'
 
 let net: TestNetwork

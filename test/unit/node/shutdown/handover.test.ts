@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import type { Authorize, ShoalNode } from '../../../../src/index.js'
 import { RecordSet, SET_SIZE_MAX } from '../../../../src/node/shutdown/handover-records.js'
-import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../../src/testing/index.js'
 
 const BAN = { data: 'user-42', ttl: 60_000 }
 let net: TestNetwork

@@ -11,8 +11,8 @@ import {
   type Registration,
   type ShoalNode,
 } from '../../../../src/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 import { MemoryHost } from '../../../../src/testing/memory-host.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
 
 let net: TestNetwork
 let node: ShoalNode

@@ -3,7 +3,7 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { isCompatible } from '../../../../src/base/versions.js'
 import { createGateway } from '../../../../src/http/index.js'
 import { defineService, method, type NodeOptions, stream } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 import { rejection } from '../../../support/nodes/test-nodes.js'
 
 const contract = (version: string, versions?: NodeOptions['versions']) =>

@@ -1,9 +1,9 @@
 /** The `key` function of a contract's method routes calls as an explicit `key` option does. */
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { z } from 'zod'
-import { createEdge } from '../../../../src/http/index.js'
+import { createGateway } from '../../../../src/http/index.js'
 import { defineService, method, type ShoalNode, stream } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 
 const Email = z.object({ email: z.string().toLowerCase() })
 const Users = defineService(
@@ -61,7 +61,7 @@ async function first(items: AsyncIterable<string>): Promise<string | undefined> 
 }
 
 async function overHttp(path: string, init?: RequestInit): Promise<Response> {
-  return createEdge(caller, [Users]).fetch(new Request(`http://localhost${path}`, init))
+  return createGateway(caller, [Users]).fetch(new Request(`http://localhost${path}`, init))
 }
 
 it.each<[string, (id: number) => Promise<unknown>]>([

@@ -1,7 +1,8 @@
 /** Which versions of a service the calls of a contract reach. */
 import { afterEach, describe, expect, it } from 'vitest'
 import { defineService, method, type ShoalNode, stream } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork, WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
 import { rejection } from '../../../support/nodes/test-nodes.js'
 
 const contract = (version: string) =>

@@ -10,7 +10,7 @@ import {
   refusalFromPayload,
   remoteFailureFromPayload,
 } from '../../../../src/rpc/codec/remote-payload.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.js'
 
 describe.each(['local', 'remote'])('a %s call that authorize refuses', (where) => {

@@ -5,7 +5,8 @@ import { PassThrough, Readable } from 'node:stream'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { defineService, method, RpcError, type ShoalNode, stream } from '../../../../src/index.js'
 import { openStream } from '../../../../src/rpc/api/user-streams.js'
-import { createTestNetwork, type TestNetwork, WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
 
 type Chunks = AsyncIterable<string | Uint8Array>
 const upload = method<[chunks: Chunks], string>()

@@ -2,9 +2,10 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
 import { defineService, method, type ShoalNode } from '../../../../src/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 import { stopWatchingAttempts, watchAttempts } from '../../../sim/app/app-rollout-attempts.js'
 import { lines, runChecks } from '../../../support/cli/doctor-simulation.js'
-import { createTestNetwork, type TestNetwork, WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
+import { WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
 
 const contract = (version: string, versions?: 'compatible') =>
   defineService('users', { version, versions }, { get: method<[id: string], string>({ idempotent: true }) })

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { currentCall, RpcError, type ShoalNode, type StubOptions } from '../../../../src/index.js'
 import { RetryBudget } from '../../../../src/rpc/calls/retry-budget.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 
 type Api = Record<'get' | 'pay', () => Promise<string>>
 

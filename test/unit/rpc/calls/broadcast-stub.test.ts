@@ -11,7 +11,7 @@ import {
   type OutgoingMiddleware,
   type ShoalNode,
 } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.js'
 
 const Cache = defineService(

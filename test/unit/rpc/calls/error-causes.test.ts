@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { createGateway } from '../../../../src/http/index.js'
 import { defineService, method, type RpcError, type ShoalNode } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 
 let net: TestNetwork
 let web: ShoalNode

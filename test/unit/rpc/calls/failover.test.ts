@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { type CallErrorCode, type Executed, RpcError } from '../../../../src/base/errors.js'
 import type { CallRequest } from '../../../../src/rpc/api/call-request.js'
 import { runInCall } from '../../../../src/rpc/serving/current-call.js'
-import { createTestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork } from '../../../../src/testing/index.js'
 import {
   callingUsers,
   candidate,

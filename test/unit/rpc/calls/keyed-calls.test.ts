@@ -1,7 +1,8 @@
 /** Calls with a `key`: every node routes a key to the same instance, as long as that instance responds. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { defineService, method, RpcError, type ShoalNode } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork, WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
 
 const KEY = 'customer-7'
 let net: TestNetwork

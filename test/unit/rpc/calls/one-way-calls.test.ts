@@ -1,7 +1,8 @@
 /** The call option `oneWay`, on every calling function, and its conflicts with other options. */
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { type CallOptions, defineService, method, type ShoalNode, stream } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork, WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
 import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.js'
 
 const Audit = defineService(

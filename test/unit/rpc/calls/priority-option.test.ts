@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { createGateway } from '../../../../src/http/index.js'
 import { type CallOptions, defineService, detached, method, type ShoalNode, stream } from '../../../../src/index.js'
 import { activeCall } from '../../../../src/rpc/serving/current-call.js'
-import { createTestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork } from '../../../../src/testing/index.js'
 
 const Probe = defineService(
   'probe',

@@ -2,7 +2,7 @@
 import { expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
 import { defineService, type Middleware, method, RpcError, type StubOptions } from '../../../../src/index.js'
-import { createTestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork } from '../../../../src/testing/index.js'
 import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.js'
 
 const Search = defineService(

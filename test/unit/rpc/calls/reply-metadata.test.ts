@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { addReplyMetadata, defineService, method, type ReplyMetadata, RpcError, stream } from '../../../../src/index.js'
 import { Feature, FrameKind, OWN_FEATURES } from '../../../../src/rpc/wire/frame.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 import { rawFrame, SessionPair } from '../../../support/rpc/session-pair.js'
 
 const Prices = defineService(

@@ -1,7 +1,7 @@
 /** The option `onEnd` of `streamCb`, which reports why a stream ended without an error. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { currentCall, defineService, type ShoalNode, type StreamEndReason, stream } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 
 const Counter = defineService('counter', { version: '1.0.0' }, { count: stream<[watchesDrain: boolean], number>() })
 const Relay = defineService('relay', { version: '1.0.0' }, { count: stream<[passes: number], number>() })

@@ -1,7 +1,7 @@
 /** When thousands of calls settle at once, they do so in batches, so that the caller's event loop is not blocked. */
 import { afterEach, describe, expect, it } from 'vitest'
 import type { ShoalNode } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 import { itInFullSuite } from '../../../support/suite-size.js'
 
 const CALLS = 2_000

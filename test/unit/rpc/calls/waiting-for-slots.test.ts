@@ -1,7 +1,7 @@
 /** When there are more calls than concurrency slots, calls wait for a slot as long as their deadline allows. */
 import { afterEach, describe, expect, it } from 'vitest'
 import { isRpcError, type ShoalNode } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 import { rejection } from '../../../support/nodes/test-nodes.js'
 
 let net: TestNetwork

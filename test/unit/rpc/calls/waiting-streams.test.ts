@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { currentCall } from '../../../../src/index.js'
 import { resolveRpcLimits } from '../../../../src/rpc/wire/limits.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 import { itInFullSuite } from '../../../support/suite-size.js'
 
 let net: TestNetwork

@@ -10,7 +10,7 @@ import { ApplicationTypes, RevivalError } from '../../../../src/rpc/codec/applic
 import { findChangedType } from '../../../../src/rpc/codec/changed-type.js'
 import { MsgpackCodec, type PayloadCodec, PayloadError, PlainCodec } from '../../../../src/rpc/codec/codec.js'
 import { Extension } from '../../../../src/rpc/codec/extensions.js'
-import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../../src/testing/index.js'
 import { invoice, invoiceAsJson, Money, money, types } from '../../../support/rpc/application-types.js'
 
 const options = { types: new ApplicationTypes(types) }

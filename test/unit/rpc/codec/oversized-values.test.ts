@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { ShoalNode } from '../../../../src/index.js'
 import { PlainCodec } from '../../../../src/rpc/codec/codec.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 import { rejection } from '../../../support/nodes/test-nodes.js'
 
 interface Reports {

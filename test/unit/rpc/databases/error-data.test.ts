@@ -8,7 +8,8 @@ import { z } from 'zod'
 import { createGateway } from '../../../../src/http/index.js'
 import { defineService, method, stream } from '../../../../src/index.js'
 import type { StandardSchemaV1 } from '../../../../src/rpc/api/schemas.js'
-import { createTestNetwork, WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
+import { createTestNetwork } from '../../../../src/testing/index.js'
+import { WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
 
 class Entity {
   id = 1

@@ -3,7 +3,8 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { Readable } from 'node:stream'
 import { describe, expect, it } from 'vitest'
 import { currentCall, defineService, detached, stream } from '../../../../src/index.js'
-import { createTestNetwork, WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
+import { createTestNetwork } from '../../../../src/testing/index.js'
+import { WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
 
 /** Records the tenant each time that it is started. */
 class Query {

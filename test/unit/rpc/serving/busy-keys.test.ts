@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { currentCall } from '../../../../src/index.js'
 import { BusyKeys } from '../../../../src/rpc/serving/busy-keys.js'
 import type { IncomingCall } from '../../../../src/rpc/serving/incoming-call.js'
-import { createTestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork } from '../../../../src/testing/index.js'
 
 it('a flood of new keys is quiet only until the average falls below four calls per key', () => {
   const keys = new BusyKeys()

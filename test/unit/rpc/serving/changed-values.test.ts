@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { defineService, isRpcError, method, type ShoalNode, stream } from '../../../../src/index.js'
 import type { LogFields } from '../../../../src/node/logging/logger.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 import { RecordedSpans } from '../../../support/observability/recorded-spans.js'
 
 class Decimal {

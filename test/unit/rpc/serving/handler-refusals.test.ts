@@ -4,7 +4,7 @@
  */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { currentCall, RpcError, type ShoalNode } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.js'
 
 const away = (code: 'UNAVAILABLE' | 'OVERLOADED' | 'UNAUTHORIZED' = 'UNAVAILABLE'): RpcError =>

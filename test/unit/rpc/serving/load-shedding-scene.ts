@@ -1,6 +1,6 @@
 /** The cluster of the load shedding tests: the provider `shop` and its `callers`, the first of which is `web`. */
 import type { NodeOptions, ShoalNode } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 import { type OpenLoad, pool, sendLoad } from '../../../support/rpc/overload-scene.js'
 
 export let net: TestNetwork

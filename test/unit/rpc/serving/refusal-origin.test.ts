@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { RpcError as InternalRpcError, invalidArgument } from '../../../../src/base/errors.js'
 import { RpcError, type ShoalNode } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 
 let net: TestNetwork | undefined
 afterEach(() => net?.close())

@@ -1,7 +1,8 @@
 /** A node stops a service and provides another version while a call to the first version is on its way. */
 import { expect, it } from 'vitest'
 import { defineService, method } from '../../../../src/index.js'
-import { createTestNetwork, WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
+import { createTestNetwork } from '../../../../src/testing/index.js'
+import { WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
 
 function refunds(version: string, idempotent: boolean, versions?: 'compatible') {
   return defineService('refunds', { version, versions }, { refund: method<[], string>({ idempotent }) })

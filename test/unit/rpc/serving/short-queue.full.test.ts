@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../../src/base/random.js'
 import type { CallCbOptions, ShoalNode } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 import {
   type CallResult,
   goodput,

@@ -3,7 +3,7 @@ import { afterEach, expect, it, vi } from 'vitest'
 import { isBundled } from '../../../../src/rpc/codec/bundle.js'
 import { type CodecChoice, PlainCodec } from '../../../../src/rpc/codec/codec.js'
 import { Feature, OWN_FEATURES, PREAMBLE_BYTES } from '../../../../src/rpc/wire/frame.js'
-import { createTestNetwork } from '../../../support/nodes/test-network.js'
+import { createTestNetwork } from '../../../../src/testing/index.js'
 import { oldHello, oldWelcome, SessionPair } from '../../../support/rpc/session-pair.js'
 
 const TEXT = 'Съешь же ещё этих мягких французских булок. '.repeat(5)
