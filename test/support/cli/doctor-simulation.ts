@@ -50,9 +50,7 @@ export function checkProbes(probes: readonly Probe[], ...nodes: ShoalNode[]): st
   )
   return diagnose(probes, 'test', instances as unknown as Parameters<typeof diagnose>[2]).flatMap(
     ({ check, ok, remark, text }) =>
-      (ok && !remark) || check === 'access' || check === 'defaults'
-        ? []
-        : [`${ok ? 'note' : 'FAIL'} ${check}: ${text}`],
+      (ok && !remark) || check === 'access' ? [] : [`${ok ? 'note' : 'FAIL'} ${check}: ${text}`],
   )
 }
 

@@ -1,7 +1,9 @@
 /** Test vectors from Go's memberlist, sample messages and byte helpers for the tests of the wire format. */
+
 import { readFileSync } from 'node:fs'
+import { crc32 } from 'node:zlib'
 import { encodeCompressed } from '../../../src/membership/wire/compress.js'
-import { CRC_HEADER_BYTES, crc32 } from '../../../src/membership/wire/crc.js'
+import { CRC_HEADER_BYTES } from '../../../src/membership/wire/crc.js'
 import {
   type Alive,
   type DecodedPacket,
@@ -52,7 +54,7 @@ export function toHex(bytes: Uint8Array): string {
 /** Prepends memberlist's CRC header. */
 export function withCrc(bytes: Uint8Array): Uint8Array {
   const packet = Buffer.alloc(CRC_HEADER_BYTES + bytes.length, MESSAGE_TYPE.crc)
-  packet.writeUInt32BE(crc32(bytes, 0), 1)
+  packet.writeUInt32BE(crc32(bytes), 1)
   packet.set(bytes, CRC_HEADER_BYTES)
   return new Uint8Array(packet)
 }

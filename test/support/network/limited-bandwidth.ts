@@ -2,7 +2,7 @@
  * Limits the bandwidth of a test network, which has no option for that. Each direction of a TCP connection carries one
  * segment after another. Datagrams are not limited. The limit applies to all simulated sockets until it is disposed of.
  */
-import { inEmptyContext } from '../../../src/base/async-context.js'
+import { inIsolatedContext } from '../../../src/base/async-context.js'
 import type { TestNetwork } from '../../../src/testing/index.js'
 import { MemorySocket } from '../../../src/testing/memory-socket.js'
 
@@ -26,7 +26,7 @@ export function limitBandwidth(net: TestNetwork, bytesPerMs: number): LimitedBan
       receive.call(this, segment)
     }
     // In the context of a handler, `sleep` would use the clock of a node, which can freeze.
-    lastArrivals.set(this, inEmptyContext(carry))
+    lastArrivals.set(this, inIsolatedContext(carry))
   }
   return {
     bytesPerMs,
