@@ -14,11 +14,12 @@ import { type ResolvedAddress, resolveAdvertise, resolveBind } from './advertise
 import { resolveSwimConfig, type SwimConfig, versionsFor } from './core/config.js'
 import { broadcastBytesMax } from './gossip/gossip.js'
 import { resolveAllowList } from './net/allow-list.js'
+import { GossipCipher } from './net/cipher.js'
 import { Envelope } from './net/envelope.js'
 import { Keyring } from './net/keyring.js'
 import { type StreamOptions, StreamTransport } from './net/stream-transport.js'
 import { UdpTransport } from './net/udp-transport.js'
-import { type MembershipOptions, resolveEncryption } from './options.js'
+import type { MembershipOptions } from './options.js'
 import { hostsOfSeeds } from './seeds/seed-lookup.js'
 
 export const DEFAULT_PORT = 7_946
@@ -49,14 +50,14 @@ export interface Bound {
 /** Returns the size of the largest broadcast that fits into a packet with these options. Throws INVALID_OPTION. */
 export function broadcastRoom(options: Pick<MembershipOptions, 'cluster' | 'keys' | 'profile' | 'tuning'>): number {
   const { packetBytesMax } = resolveSwimConfig(options.profile ?? 'lan', options.tuning)
-  const { overhead } = new Envelope(options.cluster, resolveEncryption(options, new Keyring(options.keys)))
+  const { overhead } = new Envelope(options.cluster, options.keys && new GossipCipher(new Keyring(options.keys)))
   return broadcastBytesMax({ packetBytesMax: packetBytesMax - overhead })
 }
 
 /** Binds both sockets. Rejects with INVALID_OPTION or the socket's error, and leaves nothing open. */
 export async function bindAll(options: MembershipOptions, { clock, sockets }: Runtime): Promise<Bound> {
   const keyring = new Keyring(options.keys)
-  const envelope = new Envelope(options.cluster, resolveEncryption(options, keyring), options.compress ?? false)
+  const envelope = new Envelope(options.cluster, options.keys && new GossipCipher(keyring), options.compress ?? false)
   const isAllowed = resolveAllowList(options.allow)
   const profile = resolveSwimConfig(options.profile ?? 'lan', options.tuning)
   const vsn = versionsFor(options.delegateProtocol ?? 'plain')

@@ -8,9 +8,7 @@ import type { AdmissionHooks } from './admission/hooks.js'
 import type { DelegateProtocol, Profile, SwimConfig } from './core/config.js'
 import type { JoinResult, MemberEvent, Notice } from './core/effects.js'
 import type { SwimStats } from './core/swim-contract.js'
-import { GossipCipher } from './net/cipher.js'
-import type { Encryption } from './net/envelope.js'
-import type { GossipKey, Keyring } from './net/keyring.js'
+import type { GossipKey } from './net/keyring.js'
 import type { PacketStats } from './net/udp-transport.js'
 import type { Resolver } from './seeds/resolver.js'
 import type { Seeds } from './seeds/seed.js'
@@ -59,14 +57,6 @@ export interface MembershipOptions extends AdmissionHooks {
    */
   readonly keys?: readonly GossipKey[] | undefined
   /**
-   * Drops gossip that is not encrypted with one of the keys. Default true if there are keys. To encrypt a running
-   * plaintext cluster, restart all nodes with `keys` and both `verify` options false, then all with `verifyOutgoing`
-   * true, then all with both true.
-   */
-  readonly verifyIncoming?: boolean
-  /** Encrypts what this node sends. Default true if there are keys. */
-  readonly verifyOutgoing?: boolean
-  /**
    * Only accepts packets, streams and members from these CIDR blocks, such as `10.0.0.0/8`; others are dropped and
    * counted. This node's own address need not be listed. Default: all addresses.
    */
@@ -101,26 +91,6 @@ export interface MembershipStats extends SwimStats, PacketStats {
   readonly snapshotErrors: number
   /** Exceptions thrown by `onEvent` and `onNotice`. */
   readonly listenerErrors: number
-}
-
-/**
- * Returns the encryption settings, or undefined for plaintext. Throws INVALID_OPTION if a `verify` option is set
- * without keys.
- */
-export function resolveEncryption(
-  { keys, verifyIncoming, verifyOutgoing }: Pick<MembershipOptions, 'keys' | 'verifyIncoming' | 'verifyOutgoing'>,
-  keyring: Keyring,
-): Encryption | undefined {
-  if (keys !== undefined) {
-    return {
-      cipher: new GossipCipher(keyring),
-      verifyIncoming: verifyIncoming ?? true,
-      verifyOutgoing: verifyOutgoing ?? true,
-    }
-  }
-  if (verifyIncoming === true || verifyOutgoing === true)
-    throw new ShoalError('INVALID_OPTION', 'verifyIncoming and verifyOutgoing need the option keys')
-  return undefined
 }
 
 /** Throws INVALID_OPTION if the name is empty or too long. */

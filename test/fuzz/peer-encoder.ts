@@ -7,22 +7,21 @@ import { type Random, randomInt } from '../../src/base/random.js'
 import { Envelope } from '../../src/membership/net/envelope.js'
 import { ENCRYPTION_OVERHEAD_BYTES, encryptedHeader, streamAad } from '../../src/membership/wire/encryption.js'
 import { labelHeader } from '../../src/membership/wire/label.js'
-import { encryptionWith, envelopeOf, KEY_A, KEY_B, KEY_C } from '../support/membership/gossip-encryption.js'
+import { encryptedEnvelope, envelopeOf, KEY_A, KEY_B, KEY_C } from '../support/membership/gossip-encryption.js'
 import { pick } from '../support/network/hostile-bytes.js'
 
 interface Setup {
   readonly label: string
   readonly keys: readonly Uint8Array[]
-  readonly verifyIncoming: boolean
 }
 
 const SETUPS: readonly Setup[] = [
-  { label: '', keys: [], verifyIncoming: false },
-  { label: 'shop', keys: [], verifyIncoming: false },
-  { label: '', keys: [KEY_A, KEY_B], verifyIncoming: true },
-  { label: '', keys: [], verifyIncoming: false },
-  { label: 'shop', keys: [], verifyIncoming: false },
-  { label: 'shop', keys: [KEY_C, KEY_B], verifyIncoming: false },
+  { label: '', keys: [] },
+  { label: 'shop', keys: [] },
+  { label: '', keys: [KEY_A, KEY_B] },
+  { label: '', keys: [] },
+  { label: 'shop', keys: [] },
+  { label: 'shop', keys: [KEY_C, KEY_B] },
 ]
 
 const ALL_KEYS = [KEY_A, KEY_B, KEY_C]
@@ -35,10 +34,10 @@ export class PeerEncoder {
 
   constructor(index: number) {
     this.#setup = SETUPS[index % SETUPS.length] as Setup
-    const { label, keys, verifyIncoming } = this.#setup
+    const { label, keys } = this.#setup
     this.#label = utf8Encode(label)
     this.#header = labelHeader(label)
-    this.envelope = new Envelope(label, keys.length === 0 ? undefined : encryptionWith(keys, { verifyIncoming }))
+    this.envelope = keys.length === 0 ? new Envelope(label) : encryptedEnvelope(label, ...keys)
   }
 
   /** Whether the cluster has no keys. */

@@ -1,6 +1,6 @@
 /**
- * Wraps outgoing messages in compression, encryption and the cluster label, and unwraps incoming ones. Decides what is
- * sent encrypted and when plaintext is accepted. The SWIM core sees only plaintext, and the cipher is injected.
+ * Wraps outgoing messages in compression, encryption and the cluster label, and unwraps incoming ones. With a cipher,
+ * plaintext is never sent or accepted. The SWIM core sees only plaintext, and the cipher is injected.
  */
 import { concatBytes, EMPTY_BYTES, utf8Encode } from '../../base/bytes.js'
 import { encodeCompressed } from '../wire/compress.js'
@@ -26,13 +26,9 @@ export interface Decryptor {
   readonly decrypt: (envelope: Uint8Array, aad: Uint8Array) => Uint8Array | undefined
 }
 
-/** The encryption settings of a cluster with keys. */
-export interface Encryption {
-  readonly cipher: Decryptor & { readonly encrypt: (request: EncryptRequest) => Uint8Array }
-  /** Whether incoming plaintext is dropped. */
-  readonly verifyIncoming: boolean
-  /** Whether outgoing messages are encrypted. */
-  readonly verifyOutgoing: boolean
+/** The cipher of a cluster with keys. */
+export interface Cipher extends Decryptor {
+  readonly encrypt: (request: EncryptRequest) => Uint8Array
 }
 
 /** The same limit as memberlist's. It fits a push/pull of twenty thousand members with full metadata. */
@@ -45,38 +41,37 @@ export class Envelope {
   readonly #label: string
   readonly #labelBytes: Uint8Array
   readonly #header: Uint8Array
-  readonly #encryption: Encryption | undefined
+  readonly #cipher: Cipher | undefined
   readonly #compresses: boolean
 
-  /** Throws INVALID_OPTION for an invalid label. Without `encryption`, everything is plaintext. */
-  constructor(label: string, encryption?: Encryption, compresses: boolean = false) {
+  /** Throws INVALID_OPTION for an invalid label. Without `cipher`, everything is plaintext. */
+  constructor(label: string, cipher?: Cipher, compresses: boolean = false) {
     assertLabel(label)
     this.#compresses = compresses
     this.#label = label
     this.#labelBytes = utf8Encode(label)
     this.#header = labelHeader(label)
-    this.#encryption = encryption
+    this.#cipher = cipher
   }
 
   /** The bytes that the label and encryption add to each packet. */
   get overhead(): number {
-    return this.#header.length + (this.#encryption === undefined ? 0 : ENCRYPTION_OVERHEAD_BYTES)
+    return this.#header.length + (this.#cipher === undefined ? 0 : ENCRYPTION_OVERHEAD_BYTES)
   }
 
   wrapPacket(message: Uint8Array): Uint8Array {
     const plain = this.#compress(message)
-    const encryption = this.#encryption
-    if (encryption?.verifyOutgoing !== true) return withPrefix(this.#header, plain)
-    return encryption.cipher.encrypt({ plain, aad: this.#labelBytes, prefix: this.#header })
+    const cipher = this.#cipher
+    if (cipher === undefined) return withPrefix(this.#header, plain)
+    return cipher.encrypt({ plain, aad: this.#labelBytes, prefix: this.#header })
   }
 
   unwrapPacket(bytes: Uint8Array): LabelResult {
     const stripped = stripLabel(bytes, this.#label)
-    const encryption = this.#encryption
-    if (encryption === undefined || !stripped.ok) return stripped
-    const plain = encryption.cipher.decrypt(stripped.rest, this.#labelBytes)
-    if (plain !== undefined) return { ok: true, rest: plain }
-    return encryption.verifyIncoming ? { ok: false, drop: 'bad-seal' } : stripped
+    const cipher = this.#cipher
+    if (cipher === undefined || !stripped.ok) return stripped
+    const plain = cipher.decrypt(stripped.rest, this.#labelBytes)
+    return plain === undefined ? { ok: false, drop: 'bad-seal' } : { ok: true, rest: plain }
   }
 
   /** Wraps the request on a stream that we opened. */
@@ -94,7 +89,7 @@ export class Envelope {
    */
   errorReplyFor(drop: WireDrop): Uint8Array | undefined {
     // With keys this drop means one encrypted message inside another, which no configuration causes.
-    const message = drop === 'encrypted' && this.#encryption !== undefined ? undefined : ERROR_REPLIES[drop]
+    const message = drop === 'encrypted' && this.#cipher !== undefined ? undefined : ERROR_REPLIES[drop]
     return message === undefined ? undefined : this.wrapReply(encodeErrorReply(message))
   }
 
@@ -124,10 +119,10 @@ export class Envelope {
 
   #wrapStream(message: Uint8Array, header: Uint8Array): Uint8Array {
     const plain = this.#compress(message)
-    const encryption = this.#encryption
-    if (encryption?.verifyOutgoing !== true) return withPrefix(header, plain)
+    const cipher = this.#cipher
+    if (cipher === undefined) return withPrefix(header, plain)
     const head = encryptedHeader(ENCRYPTION_OVERHEAD_BYTES + plain.length)
-    return encryption.cipher.encrypt({
+    return cipher.encrypt({
       plain,
       aad: streamAad(head, this.#labelBytes),
       prefix: withPrefix(header, head),
@@ -137,20 +132,18 @@ export class Envelope {
   /** The first byte after the label tells whether a stream is encrypted. */
   #detectEncryption(): StreamReader {
     const decoder = new StreamDecoder({ maxBytes: STREAM_BYTES_MAX, maxNodes: STREAM_NODES_MAX })
-    const encryption = this.#encryption
-    if (encryption === undefined) return decoder
+    const cipher = this.#cipher
+    if (cipher === undefined) return decoder
     let chosen: StreamReader | undefined
     const push = (chunk: Uint8Array): StreamResult => {
-      if (chosen === undefined && chunk.length > 0) {
-        chosen = chunk[0] === MESSAGE_TYPE.encrypt ? this.#encryptedReader(encryption, decoder) : decoder
-        if (chosen === decoder && encryption.verifyIncoming) chosen = REFUSE_PLAINTEXT
-      }
+      if (chosen === undefined && chunk.length > 0)
+        chosen = chunk[0] === MESSAGE_TYPE.encrypt ? this.#encryptedReader(cipher, decoder) : REFUSE_PLAINTEXT
       return chosen?.push(chunk) ?? { done: false }
     }
     return { push }
   }
 
-  #encryptedReader({ cipher }: Encryption, decoder: StreamDecoder): StreamReader {
+  #encryptedReader(cipher: Cipher, decoder: StreamDecoder): StreamReader {
     return new EncryptedStreamReader({
       label: this.#labelBytes,
       maxBytes: STREAM_BYTES_MAX,

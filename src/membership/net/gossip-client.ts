@@ -38,11 +38,7 @@ export class GossipClient {
   /** Throws INVALID_OPTION for an invalid cluster name or key. */
   constructor(cluster: string, keys: readonly GossipKey[] | undefined, runtime: Runtime = systemRuntime) {
     this.#runtime = runtime
-    const encryption =
-      keys === undefined
-        ? undefined
-        : { cipher: new GossipCipher(new Keyring(keys)), verifyIncoming: true, verifyOutgoing: true }
-    this.#envelope = new Envelope(cluster, encryption)
+    this.#envelope = new Envelope(cluster, keys && new GossipCipher(new Keyring(keys)))
   }
 
   /**

@@ -62,37 +62,6 @@ it.each(strangers)(
   },
 )
 
-it('a plaintext cluster can be migrated to encryption in three rolling restarts without losing a member', async () => {
-  const cluster = newCluster()
-  const nodes = await form(cluster, {}, {}, {})
-  const stages: readonly Options[] = [
-    { keys: [KEY_C], verifyIncoming: false, verifyOutgoing: false },
-    { keys: [KEY_C], verifyIncoming: false, verifyOutgoing: true },
-    { keys: [KEY_C] },
-  ]
-  for (const [stage, options] of stages.entries()) {
-    for (const [index, old] of nodes.entries()) {
-      const { name, address } = old.membership
-      const others = nodes.filter((node) => node !== old)
-      const seeds = others.map(({ membership }) => membership.address)
-      await old.membership.leave(20_000)
-      await old.membership.close()
-      const restarted = await cluster.start(name, { bind: address, seeds, ...options })
-      nodes[index] = restarted
-      const results = await restarted.membership.joinSeeds()
-      expect(
-        results.map(({ error }) => error),
-        `${name} in stage ${stage + 1}`,
-      ).toEqual([undefined, undefined])
-      await Promise.all(nodes.map((node) => node.until(seesAlive(3))))
-    }
-  }
-  const bystander = await cluster.start('bystander')
-  const [refused] = await bystander.membership.join([nodes[0]!.membership.address])
-  expect(refused?.error).toContain('no keys')
-  for (const node of nodes) expect(node.events.filter(({ type }) => type === 'dead')).toEqual([])
-})
-
 it('keys can be rotated in a running cluster without any member being suspected', async () => {
   const keys = [KEY_A]
   const nodes = await form(newCluster(), { keys }, { keys }, { keys })
@@ -143,8 +112,6 @@ it('keys can be rotated in a running cluster without any member being suspected'
 it.each([
   [{ keys: ['too-short'] }, 'keys[0]'],
   [{ keys: [] }, 'keys is empty'],
-  [{ verifyIncoming: true }, 'need the option keys'],
-  [{ verifyOutgoing: true }, 'need the option keys'],
 ])('rejects the options %j with an explanation', async (options, message) => {
   const failure: unknown = await newCluster()
     .start('a', options)

@@ -2,7 +2,7 @@
 import { createCipheriv } from 'node:crypto'
 import { concatBytes, EMPTY_BYTES } from '../../../src/base/bytes.js'
 import { GossipCipher } from '../../../src/membership/net/cipher.js'
-import { type Encryption, Envelope } from '../../../src/membership/net/envelope.js'
+import { Envelope } from '../../../src/membership/net/envelope.js'
 import { type GossipKey, Keyring } from '../../../src/membership/net/keyring.js'
 import type { StreamResult } from '../../../src/membership/wire/stream.js'
 
@@ -14,15 +14,8 @@ export function base64(key: Uint8Array): string {
   return Buffer.from(key).toString('base64')
 }
 
-export function encryptionWith(
-  keys: readonly GossipKey[],
-  verify: Partial<Omit<Encryption, 'cipher'>> = {},
-): Encryption {
-  return { cipher: new GossipCipher(new Keyring(keys)), verifyIncoming: true, verifyOutgoing: true, ...verify }
-}
-
 export function encryptedEnvelope(label: string, ...keys: readonly GossipKey[]): Envelope {
-  return new Envelope(label, encryptionWith(keys))
+  return new Envelope(label, new GossipCipher(new Keyring(keys)))
 }
 
 /** Feeds bytes to a stream decoder in chunks of the given size, until the decoder is done. */

@@ -10,7 +10,6 @@ import { stripLabel } from '../../../../src/membership/wire/label.js'
 import {
   base64,
   encryptedEnvelope,
-  encryptionWith,
   feedStream,
   KEY_A,
   KEY_B,
@@ -21,7 +20,7 @@ import { compressed, hex, pushPullSample, toHex, typed, vectors } from '../../..
 
 const ping = typed(0, 'ping1')
 const user = encodeStreamUser(utf8Encode('over a stream'))
-const userMessage = { type: 'user', payload: Uint8Array.from(utf8Encode('over a stream')) }
+const _userMessage = { type: 'user', payload: Uint8Array.from(utf8Encode('over a stream')) }
 
 /** Encrypts bytes with the given version byte, without adding padding. */
 function envelopeOf(version: number, plain: Uint8Array, key = KEY_A): Uint8Array {
@@ -153,36 +152,13 @@ describe('an encrypted packet', () => {
   })
 })
 
-describe('during a migration to encryption', () => {
+test('a node with keys drops plaintext packets, requests and replies', () => {
   const plain = new Envelope('shop')
-  const listening = new Envelope('shop', encryptionWith([KEY_A], { verifyIncoming: false, verifyOutgoing: false }))
-  const sending = new Envelope('shop', encryptionWith([KEY_A], { verifyIncoming: false }))
-  const strict = encryptedEnvelope('shop', KEY_A)
-
-  test('each stage can communicate with the previous and the next stage', () => {
-    for (const [from, to] of [
-      [plain, listening],
-      [listening, plain],
-      [listening, sending],
-      [sending, listening],
-      [sending, strict],
-      [strict, sending],
-    ] as const) {
-      const packet = to.unwrapPacket(from.wrapPacket(ping))
-      expect(packet.ok && toHex(packet.rest)).toBe(toHex(ping))
-      expect(feedStream(to, from.wrapRequest(user))).toMatchObject({ message: userMessage })
-      expect(feedStream(to, from.wrapReply(user), { side: 'dialled' })).toMatchObject({ message: userMessage })
-    }
-  })
-
-  test('the last stage drops plaintext', () => {
-    expect(strict.unwrapPacket(plain.wrapPacket(ping))).toEqual({ ok: false, drop: 'bad-seal' })
-    expect(feedStream(strict, plain.wrapRequest(user))).toEqual({ done: true, drop: 'plaintext' })
-    expect(feedStream(strict, listening.wrapReply(user), { side: 'dialled' })).toEqual({
-      done: true,
-      drop: 'plaintext',
-    })
-  })
+  const encrypted = encryptedEnvelope('shop', KEY_A)
+  const dropped = { done: true, drop: 'plaintext' }
+  expect(encrypted.unwrapPacket(plain.wrapPacket(ping))).toEqual({ ok: false, drop: 'bad-seal' })
+  expect(feedStream(encrypted, plain.wrapRequest(user))).toEqual(dropped)
+  expect(feedStream(encrypted, plain.wrapReply(user), { side: 'dialled' })).toEqual(dropped)
 })
 
 describe('an encrypted stream', () => {
@@ -271,7 +247,7 @@ describe('the error reply', () => {
 
 test('a keyring change applies from the next packet on', () => {
   const ring = new Keyring([KEY_A])
-  const envelope = new Envelope('', { cipher: new GossipCipher(ring), verifyIncoming: true, verifyOutgoing: true })
+  const envelope = new Envelope('', new GossipCipher(ring))
   const [onlyA, onlyB] = [encryptedEnvelope('', KEY_A), encryptedEnvelope('', base64(KEY_B))]
   const readers = (): boolean[] => {
     const packet = envelope.wrapPacket(ping)
