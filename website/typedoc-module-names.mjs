@@ -8,6 +8,6 @@ const IRREGULAR = { index: 'shoal', 'socket-io': 'shoal/socket.io' }
 export function load(app) {
   app.converter.on(Converter.EVENT_RESOLVE_BEGIN, ({ project }) => {
     for (const module of project.getChildrenByKind(ReflectionKind.Module))
-      module.name = IRREGULAR[module.name] ?? `shoal/${module.name.replace('/public', '')}`
+      module.name = IRREGULAR[module.name] ?? `shoal/${module.name}`
   })
 }

@@ -1,12 +1,10 @@
 /** The API reference: one module for each entry point in the `exports` of the package. */
-import { existsSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 
 const { exports } = JSON.parse(readFileSync(new URL('../package.json', import.meta.url), 'utf8'))
 const entryPoints = Object.values(exports)
   .filter((target) => typeof target === 'object')
-  .map((target) => target.import.default.replace('./dist/', '../src/').replace('index.js', ''))
-  // In a folder that has a `public.ts`, the index is internal.
-  .map((folder) => folder + (existsSync(new URL(`${folder}public.ts`, import.meta.url)) ? 'public.ts' : 'index.ts'))
+  .map((target) => target.import.default.replace('./dist/', '../src/').replace('index.js', 'index.ts'))
 
 /** @type {Partial<import('typedoc').TypeDocOptions & import('typedoc-plugin-markdown').PluginOptions>} */
 export default {

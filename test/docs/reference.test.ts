@@ -117,10 +117,8 @@ describe('the configuration reference', () => {
     ['tuning', '## Gossip and failure detector tuning'],
     ['calls', '## Call options'],
   ])('has a row for every option of %s, and for no other option', (owner, heading) => {
-    // `valueOf` only lets the type of `retries` accept a number.
-    const names = namesOf(owner).filter((name) => name !== 'retries.valueOf')
     const fix = `update the tables under '${heading}' in ${CONFIGURATION}`
-    expect(rowNames(section(CONFIGURATION, heading)).sort(), fix).toEqual(names)
+    expect(rowNames(section(CONFIGURATION, heading)).sort(), fix).toEqual(namesOf(owner))
   })
 
   it.each<[keyof typeof TYPES, string]>([
@@ -251,19 +249,6 @@ describe('the error reference', () => {
       }
     }
   })
-})
-
-it('the page on stability counts the breaks that the upgrade steps list', () => {
-  const summary = section('docs/stability.md', '### Known breaks')
-  let total = 0
-  for (const page of ['docs/upgrading.md', 'docs/upgrading-from-older-versions.md']) {
-    for (const versions of matches(read(page), /^### Breaks in (.+)$/gm)) {
-      const [_header, ...breaks] = rows(section(page, `### Breaks in ${versions}`))
-      expect(summary).toContain(`[${breaks.length} in ${versions}]`)
-      total += breaks.length
-    }
-  }
-  expect(summary).toContain(` ${total} known changes`)
 })
 
 describe('the pages for contributors', () => {

@@ -11,8 +11,6 @@ interface Group {
 }
 
 export const API_LINK = { text: 'API', link: '/api/' } as const
-/** Few readers need this page, and they reach it through docs/upgrading.md or the search. */
-const OLDER_UPGRADES = 'docs/upgrading-from-older-versions.md'
 
 /** Returns a group for each section of `contents` that has a list. Throws if the lists omit a required page. */
 function groupsOf(contents: string, required: readonly string[]): Group[] {
@@ -31,9 +29,7 @@ function groupsOf(contents: string, required: readonly string[]): Group[] {
 }
 
 export function manualSidebar(): Group[] {
-  const pages = sourcePages().filter(
-    (page) => page.startsWith('docs/') && !isForContributors(page) && page !== OLDER_UPGRADES,
-  )
+  const pages = sourcePages().filter((page) => page.startsWith('docs/') && !isForContributors(page))
   const groups = groupsOf('docs/README.md', pages.map(sitePath))
   groups.find(({ text }) => text === 'Reference')?.items.push(API_LINK)
   // VitePress also opens the group of the current page.
