@@ -70,10 +70,10 @@ export const SIMULATIONS: readonly Simulation[] = [
   {
     name: 'releases',
     file: 'releases/seeds.ts',
-    summary: 'A comparison with earlier releases',
+    summary: 'A comparison with the latest release',
     runsFromSource: true,
     options: {
-      '--release VERSION': 'Compare with this release or commit. The option can be repeated.',
+      '--release VERSION': 'Compare with this release or commit.',
       '--candidate VERSION': 'Test this release or commit instead of the working tree.',
       '--only healthy|faults': 'Run only one kind of program.',
     },

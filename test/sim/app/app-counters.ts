@@ -1,5 +1,4 @@
 /** The counters of the application simulation. They show that a range of seeds has reached each limit and each fault. */
-import { NODE_KINDS, type NodeKind } from '../defaults-choice.js'
 import { ENDPOINT_KINDS, type EndpointKind } from './app-plan.js'
 
 export const FAULTS = ['crash', 'freeze', 'partition', 'one-way cut', 'deploy'] as const
@@ -37,7 +36,7 @@ const SITUATIONS = [
 
 export const CALL_STYLES = ['plain call', 'hedged call', 'stream', 'one-way call'] as const
 export type CallStyle = (typeof CALL_STYLES)[number]
-const ROUTINGS = ['default', 'compatible node', 'compatible contract', 'by name'] as const
+const ROUTINGS = ['any version', 'compatible node', 'compatible contract', 'by name'] as const
 export type Routing = (typeof ROUTINGS)[number]
 
 const ROLLOUT_SITUATIONS = [
@@ -45,8 +44,8 @@ const ROLLOUT_SITUATIONS = [
   'services replaced in place',
   'warning older-provider',
   'warning other-major',
-  'wrong answer by default: 0.x',
-  'wrong answer by default: 1.x',
+  'wrong answer from any version: 0.x',
+  'wrong answer from any version: 1.x',
   'no compatible instance: 0.x',
   'no compatible instance: 1.x',
   'call ran on both releases',
@@ -105,7 +104,6 @@ const DIFFERENCES = ['filter', 'all', 'key', 'lost host'] as const
 export type Difference = (typeof DIFFERENCES)[number]
 
 export type Counter =
-  | NodeKind
   | `fault: ${(typeof FAULTS)[number]}`
   | `aimed at: ${Moment}`
   | `limit: ${(typeof LIMITS)[number]}`
@@ -121,7 +119,6 @@ export type Counter =
   | `oracle: allowed difference: ${Difference}`
 
 export const COUNTERS: readonly Counter[] = [
-  ...NODE_KINDS,
   ...FAULTS.map((fault) => `fault: ${fault}` as const),
   ...MOMENTS.map((moment) => `aimed at: ${moment}` as const),
   ...LIMITS.map((limit) => `limit: ${limit}` as const),

@@ -10,7 +10,6 @@
 import { type Random, seededRandom, shuffle } from '../../../src/base/random.js'
 import type { Client, Registration, ShoalNode } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { type ChooseDefaults, defaultsChooser } from '../defaults-choice.js'
 import { type AppClient, type ClientStage, ClientUser } from './app-client.js'
 import { type Counter, HABITS, PAIR_STYLES, type PairStyle } from './app-counters.js'
 import { checkHistory, emptyHistory, type ProcessRecord } from './app-history.js'
@@ -42,6 +41,9 @@ interface Provider {
   period?: InstancePeriod
 }
 
+/** The client and the member route alike. Only the contract of the style `compatible version` restricts the versions. */
+const ROUTING = { versions: 'any' } as const
+
 /** Returns the problems. */
 export async function simulateOracle(
   seed: number,
@@ -51,14 +53,13 @@ export async function simulateOracle(
   const random = seededRandom(seed ^ 0x5555_5555)
   const latencyMs = 1 + 9 * random()
   await using net = createTestNetwork({ seed, latencyMs, jitterMs: latencyMs * random() })
-  const scenario = new OracleScenario(net, seed, random, count, (line) => log(`${Math.round(net.now())} ${line}`))
+  const scenario = new OracleScenario(net, random, count, (line) => log(`${Math.round(net.now())} ${line}`))
   return await net.run(scenario.run(latencyMs), { timeout: 600_000 }).catch((error: Error) => [error.message])
 }
 
 class OracleScenario {
   readonly #net: TestNetwork
   readonly #random: Random
-  readonly #chooseDefaults: ChooseDefaults
   readonly #count: (counter: Counter) => void
   readonly #log: (line: string) => void
   readonly #history = emptyHistory()
@@ -77,16 +78,9 @@ class OracleScenario {
   #quietUntil = 0
   #isOver = false
 
-  constructor(
-    net: TestNetwork,
-    seed: number,
-    random: Random,
-    count: (counter: Counter) => void,
-    log: (line: string) => void,
-  ) {
+  constructor(net: TestNetwork, random: Random, count: (counter: Counter) => void, log: (line: string) => void) {
     this.#net = net
     this.#random = random
-    this.#chooseDefaults = defaultsChooser(seed)
     this.#count = count
     this.#log = log
     this.#paddingBytes = pick(random, [0, 0, 700, 5_000])
@@ -128,7 +122,7 @@ class OracleScenario {
       log: this.#log,
       pauseMsMax: 40_000,
       optionsOf: (usesVia) => ({
-        ...this.#chooseOptions(),
+        ...ROUTING,
         ...(usesVia ? { via: pick(random, [...this.#providers]).node.name } : { seeds: this.#seeds }),
       }),
       isGone: (node) => this.#gone.has(node),
@@ -292,18 +286,13 @@ class OracleScenario {
     this.#log(`the member suspected ${loss.node} at ${Math.round(loss.suspectedAt)}, and now declares it dead`)
   }
 
-  /** A client can be compared with the member only if both route alike, so `defaults` must not change `versions`. */
-  #chooseOptions(): ReturnType<ChooseDefaults> & { readonly versions: 'any' } {
-    return { ...this.#chooseDefaults(), versions: 'any' }
-  }
-
   async #startNode(name: string): Promise<Provider> {
     const { processes } = this.#history
     const process = `${name}#${processes.length}`
     const record: ProcessRecord = { process, version: 'current', zone: undefined, freezes: [], minorities: [] }
     processes.push(record)
     const seeds = name === 'member' ? {} : { seeds: ['member'] }
-    const node = await this.#net.node({ name, ...seeds, ...this.#chooseOptions() })
+    const node = await this.#net.node({ name, ...seeds, ...ROUTING })
     node.on('fault', (error) => this.#log(`${process} reports: ${error.message}`))
     return { node, record }
   }

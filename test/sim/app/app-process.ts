@@ -56,13 +56,13 @@ export class AppProcess implements Caller {
   readonly #inFlight = new Map<Endpoint, number>()
   #isStopping = false
 
-  constructor(world: World, node: ShoalNode, replica: number, hasDefaults: boolean) {
+  constructor(world: World, node: ShoalNode, replica: number) {
     const { plan, history } = world
     this.#world = world
     this.node = node
     this.replica = replica
     const process = `${node.name}#${history.processes.length}`
-    this.record = { process, version: 'current', hasDefaults, zone: plan.zones[replica], freezes: [], minorities: [] }
+    this.record = { process, version: 'current', zone: plan.zones[replica], freezes: [], minorities: [] }
     history.processes.push(this.record)
     this.stub = node.stub.bind(node) as Client['stub']
     this.clock = node.clock
@@ -157,7 +157,8 @@ export class AppProcess implements Caller {
       this.#log(`starts ${job.id}`)
       try {
         await this.#work(endpoint, signal)
-        run.outcome ??= this.#distrusts(signal) ? 'aborted' : 'succeeded'
+        // A job that has read its signal, and returns after the abort, has failed.
+        run.outcome ??= signal.aborted ? 'aborted' : 'succeeded'
         if (run.outcome === 'succeeded') count('succeeded: job')
       } catch (error) {
         run.outcome ??= signal.aborted ? 'aborted' : 'failed'
@@ -228,7 +229,8 @@ export class AppProcess implements Caller {
     try {
       const signal = this.#world.random() < 0.5 ? currentCall()?.signal : undefined
       await this.#work(endpoint, signal)
-      if (!(isEvent(endpoint) && this.#distrusts(signal))) operation.handledAt ??= this.node.clock.now()
+      // An event handler that has read its signal, and returns after the abort, has failed.
+      if (!(isEvent(endpoint) && signal?.aborted)) operation.handledAt ??= this.node.clock.now()
     } finally {
       this.pending--
       this.#inFlight.set(endpoint, (this.#inFlight.get(endpoint) ?? 1) - 1)
@@ -251,11 +253,6 @@ export class AppProcess implements Caller {
     else for (const step of endpoint.steps) await perform(step)
     this.#assertRunning()
     if (random() < endpoint.failureRate) throw new Error(`${endpoint.name} failed`)
-  }
-
-  /** With `defaults`, a job or an event handler that has read its signal, and returns after the abort, has failed. */
-  #distrusts(signal: AbortSignal | undefined): boolean {
-    return this.record.hasDefaults === true && signal?.aborted === true
   }
 
   /** Rejects with the unchanged error of the operation. */

@@ -34,7 +34,7 @@ function call(fields: Partial<VersionedCall>, warnings: VersionWarning[] = []): 
     caller: a,
     service: refunds,
     style: 'plain call',
-    routing: 'default',
+    routing: 'any version',
     release: 'new',
     ranOn,
     executors: ranOn.map(() => b),

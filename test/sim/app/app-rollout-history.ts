@@ -55,8 +55,8 @@ export function checkRollout({ calls, warnings }: RolloutHistory): string[] {
     forbid("'compatible' gave no wrong answer and reached no incompatible version", (call) => {
       return isRestricted(call) && (isWrong(call) || hasIncompatibleRun(call))
     }),
-    forbid('The default gave no wrong answer without a warning', (call) => {
-      if (call.routing !== 'default' || !isWrong(call) || hasUndiscoveredChange(call)) return false
+    forbid("'any' gave no wrong answer without a warning", (call) => {
+      if (call.routing !== 'any version' || !isWrong(call) || hasUndiscoveredChange(call)) return false
       return !warnings.some((warning) => explains(warning, call))
     }),
     forbid('Calls succeeded after the rollback', (call) => {
@@ -79,7 +79,7 @@ export function* countersOfRollout({ calls, warnings }: RolloutHistory): Generat
       yield `rollout: reached the other release: ${style}`
       yield `rollout: reached the other release: ${routing}`
     }
-    if (routing === 'default' && isWrong(call)) yield `rollout: wrong answer by default: ${numbering}`
+    if (routing === 'any version' && isWrong(call)) yield `rollout: wrong answer from any version: ${numbering}`
     if (isRestricted(call) && answer?.code === 'NO_INSTANCES') yield `rollout: no compatible instance: ${numbering}`
     if (new Set(ranOn).size > 1) yield 'rollout: call ran on both releases'
     // The caller's contract alone would allow a second run of these calls.
@@ -127,7 +127,9 @@ function mismatchOf({ service: { change }, release }: VersionedCall): VersionWar
 
 /** The call need not have run, because a node warns when it sends a call. */
 function explains({ process, service, kind }: VersionWarning, call: VersionedCall): boolean {
-  return call.caller === process && call.service === service && call.routing === 'default' && mismatchOf(call) === kind
+  return (
+    call.caller === process && call.service === service && call.routing === 'any version' && mismatchOf(call) === kind
+  )
 }
 
 function describeCall(call: VersionedCall): string {

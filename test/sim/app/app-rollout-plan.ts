@@ -36,7 +36,7 @@ export interface VersionedService extends Readonly<Record<Release, Revision>> {
 export interface RolloutPlan {
   readonly services: readonly VersionedService[]
   /** The option `versions` of the node of each replica. */
-  readonly nodeVersions: readonly ('compatible' | undefined)[]
+  readonly nodeVersions: readonly ('any' | 'compatible' | undefined)[]
   /** Whether running processes replace their services. Otherwise the processes are replaced. */
   readonly isInPlace: boolean
 }
@@ -72,7 +72,7 @@ export function generateRolloutPlan(random: Random, size: number): RolloutPlan {
   }
   return {
     services: (['addition', pick(random, ['patch', 'addition', 'break'] as const)] as const).map(generateService),
-    nodeVersions: replicas.map(() => (random() < 0.3 ? 'compatible' : undefined)),
+    nodeVersions: replicas.map(() => pick(random, ['compatible', undefined, 'any'] as const)),
     isInPlace: random() < 0.25,
   }
 }

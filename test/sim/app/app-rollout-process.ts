@@ -100,9 +100,8 @@ export class RolloutProcess {
   }
 
   #routingOf(service: VersionedService, release: Release): Routing {
-    const { record, replica } = this.#process
-    if (record.hasDefaults || this.#rollout.plan.nodeVersions[replica] === 'compatible') return 'compatible node'
-    return service[release].versions === 'compatible' ? 'compatible contract' : 'default'
+    if (this.#rollout.plan.nodeVersions[this.#process.replica] !== 'any') return 'compatible node'
+    return service[release].versions === 'compatible' ? 'compatible contract' : 'any version'
   }
 
   /** A warning counts only if it names the service to its reader. */

@@ -15,7 +15,6 @@ import type { OutgoingMiddleware } from '../../../src/index.js'
 import { type Lease, ONCE_SERVICE } from '../../../src/once/lease.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { limitBandwidth } from '../../support/network/limited-bandwidth.js'
-import { type ChooseDefaults, defaultsChooser } from '../defaults-choice.js'
 import { checkBurstRecovery } from '../events/burst-recovery.js'
 import { hasOutcome, type Job, type Period } from '../once/once-history.js'
 import { AppCaller } from './app-caller.js'
@@ -73,7 +72,7 @@ export async function simulateApp(seed: number, options: AppOptions = {}): Promi
   await using net = createTestNetwork({ seed, latencyMs: plan.latencyMs, jitterMs: plan.latencyMs * random() })
   using links = hasBursts ? limitBandwidth(net, 500 + randomInt(random, 1_500)) : undefined
   const rolloutPlan = generateRolloutPlan(seededRandom(~seed), plan.zones.length)
-  const simulation = new Simulation(net, seed, plan, rolloutPlan, random, log)
+  const simulation = new Simulation(net, plan, rolloutPlan, random, log)
   const run = async (): Promise<string[]> => {
     const problems = [...(await simulation.run()), ...(hasRollout ? await simulation.rollForwardAndBack() : [])]
     await simulation.closeClients()
@@ -92,7 +91,6 @@ class Simulation {
   readonly counts = emptyCounts()
   readonly #net: TestNetwork
   readonly #world: World
-  readonly #chooseDefaults: ChooseDefaults
   readonly #running = new Set<AppProcess>()
   /** The processes that are frozen, or that a deploy is replacing. Only network faults hit them again. */
   readonly #taken = new Set<AppProcess>()
@@ -112,16 +110,8 @@ class Simulation {
   #extraProcesses = 0
   #leaving = 0
 
-  constructor(
-    net: TestNetwork,
-    seed: number,
-    plan: Plan,
-    rolloutPlan: RolloutPlan,
-    random: Random,
-    log: (line: string) => void,
-  ) {
+  constructor(net: TestNetwork, plan: Plan, rolloutPlan: RolloutPlan, random: Random, log: (line: string) => void) {
     this.#net = net
-    this.#chooseDefaults = defaultsChooser(seed, (kind) => this.counts[kind]++)
     this.#rollout = { plan: rolloutPlan, history: { calls: [], warnings: [] } }
     this.#world = {
       plan,
@@ -218,10 +208,7 @@ class Simulation {
         if (names.length === 0) return undefined
         const zone = pick(random, plan.zones)
         const access = usesVia ? { via: pick(random, names) } : {}
-        // Every client routes by version, which `defaults` implies.
-        const chosen = this.#chooseDefaults()
-        const routing = chosen.defaults === undefined ? ({ versions: 'compatible' } as const) : chosen
-        return { ...access, ...(zone === undefined ? {} : { zone }), ...routing }
+        return { ...access, ...(zone === undefined ? {} : { zone }) }
       },
       isGone: (name) => !net.nodes().some((node) => node.name === name),
       untilTraffic: async () => {
@@ -322,16 +309,14 @@ class Simulation {
     }
     const zone = plan.zones[replica]
     const versions = this.#rollout.plan.nodeVersions[replica]
-    const chosen = this.#chooseDefaults()
     const node = await this.#net.node({
       name,
-      ...chosen,
       ...(zone === undefined ? {} : { zone }),
       ...(versions === undefined ? {} : { versions }),
       ...(plan.hasMiddleware ? { use: [(_call, next) => next()], useOutgoing: [watchLeases] } : {}),
     })
-    const process = new AppProcess(this.#world, node, replica, chosen.defaults !== undefined)
-    log(`${process.record.process} starts as replica ${replica} with ${JSON.stringify(chosen)}`)
+    const process = new AppProcess(this.#world, node, replica)
+    log(`${process.record.process} starts as replica ${replica}`)
     await process.start()
     if (this.#release !== undefined) await this.#joinRollout(process, this.#release)
     this.#running.add(process)

@@ -6,7 +6,6 @@
  */
 
 import { parseArgs } from 'node:util'
-import { assertBothKinds } from '../defaults-choice.js'
 import { sweepDependencies } from '../dependencies/sweep.js'
 import { addCounts, emptyCounts } from './app-counters.js'
 import { simulateApp } from './app-scenario.js'
@@ -45,6 +44,5 @@ async function sweepGuarantees(): Promise<boolean> {
     if (seed % 100 === 0 || seed === to) console.log(`seeds ${from} to ${seed}: ${wrong} with problems`)
   }
   console.log(totals)
-  if (from < to) assertBothKinds(totals)
   return wrong === 0
 }

@@ -36,8 +36,7 @@ export async function runSeed(setup: Setup, seed: number): Promise<SeedResult> {
 export async function sweepDependencies(from: number, to: number, options: SweepOptions): Promise<boolean> {
   const { defaults = false, candidate } = options
   const shoal = candidate === undefined ? RECOMMENDED.shoal : await importRevision(candidate)
-  const failsFast = !defaults && (candidate === undefined || (await acceptsFailFastAfter(shoal)))
-  const setup = { shoal, usesRemedies: !defaults, failFastAfter: failsFast ? FAIL_FAST_AFTER_MS : undefined }
+  const setup = { shoal, usesRemedies: !defaults, failFastAfter: defaults ? undefined : FAIL_FAST_AFTER_MS }
   console.log(
     `Seeds ${from} to ${to} on ${candidate ?? 'the working tree'}, ${defaults ? 'without' : 'with'} the remedies ` +
       `of the manual. failFastAfter is ${setup.failFastAfter ?? 'not set'}.`,
@@ -59,18 +58,4 @@ async function importRevision(revision: string): Promise<builds.Shoal> {
   const url = pathToFileURL(resolve('test/sim/releases/builds.ts')).href
   const { importBuild }: typeof builds = await tsImport(url, import.meta.url)
   return (await importBuild(revision)).shoal
-}
-
-/** Version 1.1.0 and earlier versions reject the option. */
-async function acceptsFailFastAfter(shoal: builds.Shoal): Promise<boolean> {
-  const net = shoal.createTestNetwork()
-  try {
-    await net.node({ failFastAfter: FAIL_FAST_AFTER_MS })
-    return true
-  } catch (error) {
-    if (error instanceof shoal.ShoalError && error.code === 'INVALID_OPTION') return false
-    throw error
-  } finally {
-    await net.close()
-  }
 }

@@ -10,12 +10,10 @@ import { type Random, randomInt, seededRandom, shuffle } from '../../../src/base
 import { type EventDelivery, isRpcError, type ShoalNode } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { limitBandwidth } from '../../support/network/limited-bandwidth.js'
-import { type ChooseDefaults, defaultsChooser, type NodeKind, noNodes } from '../defaults-choice.js'
 import { checkBurstRecovery } from './burst-recovery.js'
 
 /** How often each situation occurred, which shows that a sweep has tested it. */
 export type DeployCounts = Record<
-  | NodeKind
   | 'events'
   | 'awaited'
   | 'leaves'
@@ -47,7 +45,6 @@ const DRAINS_MS = [0, 100, 500, 2_000]
 
 export function noCounts(): DeployCounts {
   return {
-    ...noNodes(),
     events: 0,
     awaited: 0,
     leaves: 0,
@@ -66,7 +63,7 @@ export async function simulateDeploys(seed: number, hasBursts = false): Promise<
   const net = createTestNetwork({ seed, latencyMs: 5 * random(), jitterMs: 5 * random() })
   try {
     using links = hasBursts ? limitBandwidth(net, 200 + randomInt(random, 800)) : undefined
-    const { problems, counts } = await new Deployment(net, seed, random, hasBursts).run()
+    const { problems, counts } = await new Deployment(net, random, hasBursts).run()
     if (links === undefined) return { problems, counts }
     const recoveryProblems = await net.run(checkBurstRecovery(net, links, random), { timeout: 600_000 })
     return { problems: [...problems, ...recoveryProblems], counts }
@@ -78,7 +75,6 @@ export async function simulateDeploys(seed: number, hasBursts = false): Promise<
 class Deployment {
   readonly #net: TestNetwork
   readonly #random: Random
-  readonly #chooseDefaults: ChooseDefaults
   readonly #hasBursts: boolean
   readonly #processes = new Set<Process>()
   readonly #closed = new Set<ShoalNode>()
@@ -92,10 +88,9 @@ class Deployment {
   #isMailServerUp = true
   #isOver = false
 
-  constructor(net: TestNetwork, seed: number, random: Random, hasBursts: boolean) {
+  constructor(net: TestNetwork, random: Random, hasBursts: boolean) {
     this.#net = net
     this.#random = random
-    this.#chooseDefaults = defaultsChooser(seed, (kind) => this.#counts[kind]++)
     this.#hasBursts = hasBursts
   }
 
@@ -113,7 +108,7 @@ class Deployment {
   }
 
   async #start(role: Role, name = `${role}-${++this.#started}`): Promise<void> {
-    const node = await this.#net.node({ name, ...this.#chooseDefaults() })
+    const node = await this.#net.node({ name })
     node.on('fault', () => {})
     node.onDeadLetter(({ id, message }) => this.#problems.push(`${name} gave up ${id}: ${message}`))
     if (role === 'mailer') {

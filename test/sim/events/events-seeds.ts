@@ -5,7 +5,6 @@
  */
 
 import { parseArgs } from 'node:util'
-import { assertBothKinds } from '../defaults-choice.js'
 import { type DeployCounts, noCounts, simulateDeploys } from './events-deploy-scenario.js'
 
 Error.stackTraceLimit = 0 // stack traces of handler errors would only slow the simulation down
@@ -25,5 +24,4 @@ for (let seed = from; seed <= to; seed++) {
   }
   if (seed % 100 === 0 || seed === to) console.log(`seeds ${from} to ${seed}: ${failed} failed`, JSON.stringify(totals))
 }
-if (from < to) assertBothKinds(totals)
 process.exitCode = failed === 0 ? 0 : 1

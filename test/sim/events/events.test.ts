@@ -9,29 +9,26 @@ import { type Random, randomInt, seededRandom } from '../../../src/base/random.j
 import type { EventDelivery, ShoalNode } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { seeds } from '../../support/suite-size.js'
-import { type ChooseDefaults, defaultsChooser, noNodes } from '../defaults-choice.js'
 
 const ORDERS = 400
 const MAILERS = 3
 const SEEDS = process.env['SEED'] === undefined ? seeds(8) : [Number(process.env['SEED'])]
-const seen = { crashes: 0, leaves: 0, cuts: 0, retries: 0, doubles: 0, ...noNodes() }
+const seen = { crashes: 0, leaves: 0, cuts: 0, retries: 0, doubles: 0 }
 
 class Mailers {
   /** The event IDs with which each order was mailed. */
   readonly mails = new Map<number, string[]>()
   readonly #net: TestNetwork
   readonly #random: Random
-  readonly #chooseDefaults: ChooseDefaults
   readonly #nodes: (ShoalNode | undefined)[] = []
 
-  constructor(net: TestNetwork, random: Random, chooseDefaults: ChooseDefaults) {
+  constructor(net: TestNetwork, random: Random) {
     this.#net = net
     this.#random = random
-    this.#chooseDefaults = chooseDefaults
   }
 
   async start(at: number): Promise<void> {
-    const node = await this.#net.node({ name: `mailer-${at}`, ...this.#chooseDefaults() })
+    const node = await this.#net.node({ name: `mailer-${at}` })
     node.on('fault', () => {})
     this.#nodes[at] = node
     const send = async (order: number, _event: string, { id, retry }: EventDelivery): Promise<void> => {
@@ -78,11 +75,10 @@ it.each(SEEDS)(
   async (seed) => {
     await using net = createTestNetwork({ seed })
     const random = seededRandom(seed)
-    const chooseDefaults = defaultsChooser(seed, (kind) => seen[kind]++)
-    const shop = await net.node({ name: 'shop', ...chooseDefaults() })
+    const shop = await net.node({ name: 'shop' })
     const faults: string[] = []
     shop.on('fault', ({ message }) => faults.push(message))
-    const mailers = new Mailers(net, random, chooseDefaults)
+    const mailers = new Mailers(net, random)
     for (let at = 0; at < MAILERS; at++) await mailers.start(at)
     await net.settled()
     net.setLoss(0.05 * random())

@@ -9,7 +9,6 @@
 import { type Random, randomInt, seededRandom, shuffle } from '../../../src/base/random.js'
 import { type Client, defineService, event, isShoalError, type ShoalNode } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { type ChooseDefaults, defaultsChooser, type NodeKind } from '../defaults-choice.js'
 import {
   type CallKind,
   type EventKind,
@@ -47,16 +46,11 @@ const DEAD_SUBSCRIBER_MS = 300_000
 const PADDING = new Uint8Array(2 ** 21)
 const SILENT = { debug() {}, info() {}, warn() {}, error() {} }
 
-/** `count` is called for each process that starts. */
-export async function simulateLosses(
-  seed: number,
-  count: (kind: NodeKind) => void,
-  log: (line: string) => void = () => {},
-): Promise<History> {
+export async function simulateLosses(seed: number, log: (line: string) => void = () => {}): Promise<History> {
   const random = seededRandom(seed)
   const net = createTestNetwork({ seed, latencyMs: 10 * random(), jitterMs: 5 * random() })
   try {
-    return await net.run(new Scenario(net, random, defaultsChooser(seed, count), log).run(), { timeout: 3_600_000 })
+    return await net.run(new Scenario(net, random, log).run(), { timeout: 3_600_000 })
   } finally {
     await net.close()
   }
@@ -65,7 +59,6 @@ export async function simulateLosses(
 class Scenario {
   readonly #net: TestNetwork
   readonly #random: Random
-  readonly #chooseDefaults: ChooseDefaults
   readonly #log: (line: string) => void
   readonly #processes: Process[] = []
   readonly #work: Work[] = []
@@ -76,10 +69,9 @@ class Scenario {
   #pauseMs = 250
   #isSending = true
 
-  constructor(net: TestNetwork, random: Random, chooseDefaults: ChooseDefaults, log: (line: string) => void) {
+  constructor(net: TestNetwork, random: Random, log: (line: string) => void) {
     this.#net = net
     this.#random = random
-    this.#chooseDefaults = chooseDefaults
     this.#log = (line) => log(`${Math.round(net.now())} ms: ${line}`)
     this.#isClean = random() < 0.2
     this.#throwChance = this.#isClean ? 0 : this.#pick([0, 0.05, 0.3])
@@ -120,11 +112,7 @@ class Scenario {
     }
     const write = (message: string, { code }: Record<string, unknown>): unknown => code && onFault(code, message)
     const logger = { ...SILENT, warn: write, error: write }
-    const chosen = this.#chooseDefaults()
-    const starting =
-      role === 'client'
-        ? this.#net.client({ name, logger, ...chosen })
-        : this.#net.node({ name, logger: SILENT, ...chosen })
+    const starting = role === 'client' ? this.#net.client({ name, logger }) : this.#net.node({ name, logger: SILENT })
     const peer = await starting.catch((error: unknown) => {
       if (this.#isClean || !isShoalError(error, 'JOIN_FAILED')) throw error
     })
@@ -136,9 +124,7 @@ class Scenario {
       calls: this.#isClean ? 'balanced' : this.#pick(['balanced', 'queued'] as const),
       ...{ known: new Set(), knowsRetriedGroup: false, state: 'running', deadLetters: 0, reported },
     }
-    this.#log(
-      `${id} starts with ${JSON.stringify(chosen)}, and sends ${process.events} events and ${process.calls} calls`,
-    )
+    this.#log(`${id} starts and sends ${process.events} events and ${process.calls} calls`)
     node?.metrics() // starts the measurement of handlers
     node?.on('fault', (fault) => {
       if (process.crashedAt !== undefined) return

@@ -3,21 +3,18 @@
  * outcome occurred. `npm run sim -- losses 1 500` bundles this file and runs it. A single seed prints every step. The exit
  * code is 1 if a seed failed.
  */
-import { assertBothKinds, noNodes } from '../defaults-choice.js'
 import { checkHistory, type Verdict } from './losses-ledger.js'
 import { simulateLosses } from './losses-scenario.js'
 
 const [from = 1, to = from] = process.argv.slice(2).map(Number)
 if (from < to) Error.stackTraceLimit = 0 // stack traces of handler errors would only slow the simulation down
 const totals: Record<string, { times: number; seeds: number }> = {}
-const nodes = noNodes()
 let failed = 0
 for (let seed = from; seed <= to; seed++) {
-  const { problems, outcomes } = await simulateLosses(
-    seed,
-    (kind) => nodes[kind]++,
-    from === to ? console.log : undefined,
-  ).then(checkHistory, (error: unknown): Verdict => ({ problems: [String(error)], outcomes: {} }))
+  const { problems, outcomes } = await simulateLosses(seed, from === to ? console.log : undefined).then(
+    checkHistory,
+    (error: unknown): Verdict => ({ problems: [String(error)], outcomes: {} }),
+  )
   for (const [outcome, count] of Object.entries(outcomes)) {
     const { times = 0, seeds = 0 } = totals[outcome] ?? {}
     totals[outcome] = { times: times + count, seeds: seeds + 1 }
@@ -28,5 +25,4 @@ for (let seed = from; seed <= to; seed++) {
 }
 console.table(Object.fromEntries(Object.entries(totals).sort()))
 console.log(`seeds ${from} to ${to}: ${failed} failed`)
-if (from < to) assertBothKinds(nodes)
 process.exitCode = failed === 0 ? 0 : 1

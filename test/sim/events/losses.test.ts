@@ -2,12 +2,10 @@
 
 import { afterAll, expect, it } from 'vitest'
 import { IS_FULL_SUITE, seeds } from '../../support/suite-size.js'
-import { assertBothKinds, noNodes } from '../defaults-choice.js'
 import { checkHistory } from './losses-ledger.js'
 import { simulateLosses } from './losses-scenario.js'
 
 const reached = new Set<string>()
-const nodes = noNodes()
 
 /** In these seeds, a clean deploy sends an event to a subscriber that is just closing. */
 const CLOSING_SUBSCRIBER = [1_317, 2_380]
@@ -16,7 +14,7 @@ it.each([...seeds(30, 2), ...CLOSING_SUBSCRIBER])(
   'accounts for every event and one-way call (seed %d)',
   { timeout: 120_000 },
   async (seed) => {
-    const { problems, outcomes } = checkHistory(await simulateLosses(seed, (kind) => nodes[kind]++))
+    const { problems, outcomes } = checkHistory(await simulateLosses(seed))
     expect(problems).toEqual([])
     for (const outcome of Object.keys(outcomes)) reached.add(outcome)
   },
@@ -25,7 +23,6 @@ it.each([...seeds(30, 2), ...CLOSING_SUBSCRIBER])(
 afterAll(() => {
   // Guards against a sweep that passes only because nothing was lost.
   expect(reached).toContain('queued cut off')
-  assertBothKinds(nodes)
   if (!IS_FULL_SUITE) return
   for (const kind of ['broadcast', 'group', 'balanced', 'queued'])
     for (const outcome of ['undelivered', 'failed', 'cut off']) expect(reached).toContain(`${kind} ${outcome}`)

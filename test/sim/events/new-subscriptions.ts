@@ -6,7 +6,6 @@
 import { randomInt, seededRandom } from '../../../src/base/random.js'
 import { isRpcError, isShoalError, type ShoalNode } from '../../../src/index.js'
 import { createTestNetwork } from '../../../src/testing/index.js'
-import { defaultsChooser, type NodeKind } from '../defaults-choice.js'
 
 const STEPS = ['call', 'one-way call', 'stream', 'event', 'held event', 'background'] as const
 const SUBSCRIPTIONS = [{}, {}, { group: 'plain' }, { group: 'retried', retries: 3 }]
@@ -39,12 +38,10 @@ export function checkLogins({ logins, publishers }: LoginHistory): string[] {
   })
 }
 
-/** `count` is called for each node that starts. */
-export async function simulateLogins(seed: number, count?: (kind: NodeKind) => void): Promise<LoginHistory> {
+export async function simulateLogins(seed: number): Promise<LoginHistory> {
   const random = seededRandom(seed)
   const pick = <T>(items: readonly T[]): T => items[randomInt(random, items.length)]!
   const net = createTestNetwork({ seed, latencyMs: 2, jitterMs: 2 })
-  const chooseDefaults = defaultsChooser(seed, count)
   const nodes: ShoalNode[] = []
   const faults: string[][] = []
   const logins: Login[] = []
@@ -84,7 +81,7 @@ export async function simulateLogins(seed: number, count?: (kind: NodeKind) => v
   }
 
   for (let n = 0; n < 5; n++) {
-    const node = await net.node({ name: `n${n}`, ...chooseDefaults() })
+    const node = await net.node({ name: `n${n}` })
     // A failed step is not retried, because that would publish its events again.
     const run = (ids: number[], steps: Step[]): Promise<void> => follow(node, ids, steps).catch(ignoreFailedCall)
     const started = new Set<string>()

@@ -2,7 +2,6 @@
 import { inIsolatedContext } from '../../../src/base/async-context.js'
 import { unreachable } from '../../../src/base/errors.js'
 import type { ShoalNode } from '../../../src/index.js'
-import type { ChooseDefaults } from '../defaults-choice.js'
 import type { Application } from './application.js'
 import type { ClusterFault } from './counters.js'
 import type { Shape } from './shapes.js'
@@ -17,17 +16,15 @@ export class Cluster {
   readonly #servers = new Set<ShoalNode>()
   readonly #world: World
   readonly #application: Application
-  readonly #chooseDefaults: ChooseDefaults
   readonly #restarts: Promise<void>[] = []
   #startedServers = 0
   #minorVersion = 0
   #shape: Shape = 0
   #isRolledBack = false
 
-  constructor(world: World, application: Application, chooseDefaults: ChooseDefaults) {
+  constructor(world: World, application: Application) {
     this.#world = world
     this.#application = application
-    this.#chooseDefaults = chooseDefaults
   }
 
   get callers(): ShoalNode[] {
@@ -113,7 +110,7 @@ export class Cluster {
   }
 
   #startNode(name: string): Promise<ShoalNode> {
-    return this.#world.net.node({ name, logger: SILENT, ...this.#chooseDefaults() })
+    return this.#world.net.node({ name, logger: SILENT })
   }
 
   async #startServer(name = `server-${++this.#startedServers}`): Promise<void> {

@@ -1,5 +1,4 @@
 /** The faults and outcomes that a sweep must produce. Without them, the checkers would pass and prove little. */
-import { NODE_KINDS } from '../defaults-choice.js'
 
 export const CLUSTER_FAULTS = [
   'scale up',
@@ -20,7 +19,6 @@ export const DATABASE_FAULTS = ['database down', 'hung query', 'lost reply', 'de
 export type DatabaseFault = (typeof DATABASE_FAULTS)[number]
 
 const REQUIRED = [
-  ...NODE_KINDS,
   ...CLUSTER_FAULTS,
   ...SHAPE_FAULTS,
   ...DATABASE_FAULTS,

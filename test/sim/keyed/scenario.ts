@@ -5,7 +5,6 @@
  *
  * The simulation does not judge how many calls fail during a fault.
  */
-import { defaultsChooser } from '../defaults-choice.js'
 import { Application, type Viewer } from './application.js'
 import { checkHistory, DAY_MS, dueAlarms, pendingAlarms, stalenessMs, timesStored } from './checkers.js'
 import { Cluster } from './cluster.js'
@@ -62,8 +61,7 @@ class Scenario {
     this.#world = world
     this.#database = new Database(world)
     this.#application = new Application(world, this.#database)
-    const chooseDefaults = defaultsChooser(seed, (kind) => world.counters.add(kind))
-    this.#cluster = new Cluster(world, this.#application, chooseDefaults)
+    this.#cluster = new Cluster(world, this.#application)
     this.#keys = ['a', 'b', 'c', 'd'].map((letter) => `${letter}${seed}`)
     world.counters.add(world.usesStore ? 'seed with store' : 'seed with load and save')
     if (world.tracksAttempts) world.counters.add('seed with trackAttempts')

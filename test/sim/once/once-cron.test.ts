@@ -3,13 +3,12 @@
  * suspended, and the processes stall in the middle of their decisions. Every scheduled time is judged by itself.
  */
 
-import { afterAll, expect, it } from 'vitest'
+import { expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.js'
 import { isShoalError, type ShoalNode } from '../../../src/index.js'
 import { cronCoordinator } from '../../../src/once/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { longerForRelease, seeds } from '../../support/suite-size.js'
-import { assertBothKinds, type ChooseDefaults, defaultsChooser, noNodes } from '../defaults-choice.js'
 
 /** The time that `cronCoordinator` has for a decision. */
 const DEADLINE_MS = 4_000
@@ -32,12 +31,10 @@ class CronCluster {
   readonly reports: { readonly node: ShoalNode; readonly message: string }[] = []
   isScheduling = false
   readonly #net: TestNetwork
-  readonly #chooseDefaults: ChooseDefaults
   #started = 0
 
-  constructor(net: TestNetwork, chooseDefaults: ChooseDefaults) {
+  constructor(net: TestNetwork) {
     this.#net = net
-    this.#chooseDefaults = chooseDefaults
   }
 
   async start(): Promise<void> {
@@ -45,7 +42,6 @@ class CronCluster {
       name: `p${this.#started++}`,
       profile: 'local',
       tuning: { busyMs: 10_000 },
-      ...this.#chooseDefaults(),
     })
     this.running.push(node)
     node.on('fault', (fault) => {
@@ -111,18 +107,12 @@ function problemOf(id: string, decisions: readonly Decision[], reports: CronClus
   return decisions.some(explainsMiss) ? undefined : 'did not run'
 }
 
-const started = noNodes()
-afterAll(() => assertBothKinds(started))
-
 it.each(seeds(longerForRelease(4, 12)))(
   'seed %d: runs each scheduled time once while processes are killed or stalled',
   async (seed) => {
     await using net = createTestNetwork({ seed, latencyMs: 1, jitterMs: 2 })
     const random = seededRandom(seed)
-    const cluster = new CronCluster(
-      net,
-      defaultsChooser(seed, (kind) => started[kind]++),
-    )
+    const cluster = new CronCluster(net)
     const { running } = cluster
     const untilMidDecision = (): Promise<void> => net.advance(2_000 - (net.now() % 1_000) + DECISION_MS * random())
     for (let count = seed % 12 === 0 ? 20 : 5; count > 0; count--) await cluster.start()

@@ -10,7 +10,6 @@ import type { OutgoingMiddleware, ShoalError, ShoalNode } from '../../../src/ind
 import { cronCoordinator, keepOne, type QuorumOptions, runOnce, type WorkContext } from '../../../src/once/index.js'
 import { isLease, isWorkerId } from '../../../src/once/lease.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { type ChooseDefaults, defaultsChooser, NODE_KINDS } from '../defaults-choice.js'
 import { checkJob, type Fault, hasOutcome, type Job, type JobRun, type Period } from './once-history.js'
 
 const FAILURES = ['crash', 'leave', 'deploy', 'freeze', 'partition'] as const
@@ -26,9 +25,9 @@ const RESULTS = [
   'cutConfirmations',
   'distrusted',
 ] as const
-export type Counts = Record<(typeof FAILURES | typeof RESULTS | typeof NODE_KINDS)[number], number>
+export type Counts = Record<(typeof FAILURES | typeof RESULTS)[number], number>
 /** What a simulation counts, so that a test can show that its seeds have exercised each case. */
-export const COUNTED: readonly (keyof Counts)[] = [...FAILURES, ...RESULTS, ...NODE_KINDS]
+export const COUNTED: readonly (keyof Counts)[] = [...FAILURES, ...RESULTS]
 
 export interface OnceFindings {
   readonly problems: readonly string[]
@@ -52,8 +51,6 @@ class Simulation {
   readonly counts = emptyCounts()
   readonly #net: TestNetwork
   readonly #random: Random
-  readonly #chooseDefaults: ChooseDefaults
-  readonly #withDefaults = new Set<ShoalNode>()
   readonly #log: (line: string) => void
   readonly #hasWorker: boolean
   readonly #hasQuorum: boolean
@@ -72,11 +69,10 @@ class Simulation {
   /** The process whose confirmation cannot reach a quorum until the partition heals, and the ID of its job. */
   #withoutQuorum: { readonly node: ShoalNode; readonly jobId: string } | undefined
 
-  constructor(net: TestNetwork, seed: number, random: Random, hasQuorum: boolean, log: (line: string) => void) {
+  constructor(net: TestNetwork, random: Random, hasQuorum: boolean, log: (line: string) => void) {
     this.#hasQuorum = hasQuorum
     this.#net = net
     this.#random = random
-    this.#chooseDefaults = defaultsChooser(seed, (kind) => this.counts[kind]++)
     this.#log = (line) => log(`${Math.round(net.now())} ${line}`)
     this.#hasWorker = random() < 0.25
   }
@@ -117,10 +113,8 @@ class Simulation {
       return next()
     }
     const useOutgoing = this.#hasQuorum ? [observe] : []
-    const chosen = this.#chooseDefaults()
-    const node: ShoalNode = await this.#net.node({ name: `p${this.#started++}`, useOutgoing, ...chosen })
-    if (chosen.defaults !== undefined) this.#withDefaults.add(node)
-    this.#log(`${node.name} starts with ${JSON.stringify(chosen)}, and ${mode}`)
+    const node: ShoalNode = await this.#net.node({ name: `p${this.#started++}`, useOutgoing })
+    this.#log(`${node.name} starts and ${mode}`)
     this.#running.set(node, CLOCK_SKEW_MS_MAX * this.#random())
     node.on('fault', (error) => {
       if (!this.#running.has(node)) return // a crashed process reports nothing
@@ -178,8 +172,8 @@ class Simulation {
     const hasThrown = job.behaviour === 'throws' || (job.behaviour === 'obeys' && signal?.aborted)
     if (!this.#running.has(node)) run.outcome = 'lost'
     else if (hasThrown) run.outcome = signal?.aborted ? 'aborted' : 'failed'
-    else if (signal?.aborted && this.#withDefaults.has(node)) {
-      // With `defaults`, work that has read its signal, and returns after the abort, has not succeeded.
+    else if (signal?.aborted) {
+      // Work that has read its signal, and returns after the abort, has not succeeded.
       run.outcome = 'aborted'
       this.counts.distrusted++
     } else run.outcome = 'succeeded'
@@ -283,7 +277,7 @@ function isUnfinished(job: Job): boolean {
 /** Every fourth seed uses a majority quorum. `log` receives a line for each step, to debug a seed. */
 export async function simulateOnce(seed: number, log: (line: string) => void = () => {}): Promise<OnceFindings> {
   await using net = createTestNetwork({ seed, latencyMs: 1, jitterMs: 2 })
-  const simulation = new Simulation(net, seed, seededRandom(seed), seed % 4 === 0, log)
+  const simulation = new Simulation(net, seededRandom(seed), seed % 4 === 0, log)
   await net.run(simulation.run(), { timeout: 300_000 })
   return { problems: [...simulation.problems], counts: simulation.counts }
 }

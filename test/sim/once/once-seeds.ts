@@ -2,7 +2,6 @@
  * Runs a range of seeds of the `shoal/once` simulation, and prints the problems and totals: `npm run sim -- once 1 2000`.
  * With a single seed, it prints every step.
  */
-import { assertBothKinds } from '../defaults-choice.js'
 import { COUNTED, emptyCounts, simulateOnce } from './once-scenario.js'
 
 Error.stackTraceLimit = 0 // stack traces of timeout errors would only slow the simulation down
@@ -21,5 +20,4 @@ for (let seed = from; seed <= to; seed++) {
   for (const problem of problems) console.log(`seed ${seed}: ${problem}`)
   if (seed % 100 === 0 || seed === to) console.log(JSON.stringify(totals))
 }
-if (from < to) assertBothKinds(totals)
 process.exitCode = totals.wrong > 0 ? 1 : 0

@@ -2,7 +2,7 @@
 import { afterAll, expect, it } from 'vitest'
 import { COUNTED, emptyCounts, simulateOnce } from './once-scenario.js'
 
-/** In few seeds does a job on a node with `defaults` return after its abort, so one that does is added. */
+/** In few seeds does a job return after its abort, so one that does is added. */
 const DISTRUSTED_SEED = 94
 const SEEDS = [...Array.from({ length: 60 }, (_, index) => index + 1), DISTRUSTED_SEED]
 const totals = emptyCounts()

@@ -16,16 +16,10 @@ export interface Finding {
     | 'schema work'
   /** The index of the activity, if the finding belongs to one. */
   readonly activity?: number
-  /** The error code of a failure, the name of a header, or the observer of a latency. */
+  /** The name of a header. */
   readonly subject?: string
-  /** Whether the release had no value for this header or context. */
-  readonly isAdded?: boolean
   /** Whether the candidate has no value for this header. */
   readonly isRemoved?: boolean
-  /** For a latency: whether the release has lost a part of the activity that the candidate has completed. */
-  readonly hasReleaseLost?: boolean
-  /** For a latency: how much higher it is. */
-  readonly addedMs?: number
   readonly detail: string
 }
 
@@ -67,7 +61,7 @@ export function compareRuns(release: Observations, candidate: Observations, netw
 function compareObservations(before: Observation, after: Observation | undefined, hasSameRoute: boolean): Finding[] {
   if (after === undefined) return [{ kind: 'lost', detail: 'never arrived' }]
   if (after.failure !== undefined)
-    return [{ kind: 'failed', subject: after.failure.code, detail: `${after.failure.code}: ${after.failure.message}` }]
+    return [{ kind: 'failed', detail: `${after.failure.code}: ${after.failure.message}` }]
   const findings: Finding[] = []
   if (after.result !== before.result)
     findings.push({ kind: 'result', detail: `${after.result} instead of ${before.result}` })
@@ -78,7 +72,6 @@ function compareObservations(before: Observation, after: Observation | undefined
       findings.push({
         kind: 'header',
         subject: name,
-        isAdded: was === undefined,
         isRemoved: is === undefined,
         detail: `${name} is ${is} instead of ${was}`,
       })
@@ -86,33 +79,29 @@ function compareObservations(before: Observation, after: Observation | undefined
   if (after.context !== before.context)
     findings.push({
       kind: 'context',
-      isAdded: before.context === undefined,
       detail: `the ${after.route} handler saw ${after.context} instead of ${before.context}`,
     })
   return findings
 }
 
 function compareLatencies(release: Observations, candidate: Observations, marginMs: number): Finding[] {
-  const series = new Map<string, { activity: number; observer: string; before: number[]; after: number[] }>()
+  const series = new Map<string, { activity: number; before: number[]; after: number[] }>()
   for (const [id, { activity, observer, latencyMs, failure }] of release.byId) {
     const other = candidate.byId.get(id)
     if (latencyMs === undefined || other?.latencyMs === undefined || failure || other.failure) continue
     const name = `${activity} at ${observer}`
-    const latencies = series.get(name) ?? { activity, observer, before: [], after: [] }
+    const latencies = series.get(name) ?? { activity, before: [], after: [] }
     series.set(name, latencies)
     latencies.before.push(latencyMs)
     latencies.after.push(other.latencyMs)
   }
-  return [...series].flatMap(([name, { activity, observer, before, after }]) =>
+  return [...series].flatMap(([name, { activity, before, after }]) =>
     [50, 90].flatMap((percent): Finding[] => {
       if ((before.length * (100 - percent)) / 100 < SAMPLES_MIN) return []
       const [was, is] = [quantile(before, percent / 100), quantile(after, percent / 100)]
       if (is <= FACTOR * was + marginMs) return []
       const detail = `${name}: p${percent} is ${is.toFixed(1)} ms instead of ${was.toFixed(1)} ms`
-      const hasReleaseLost = [...candidate.byId].some(
-        ([id, each]) => each.activity === activity && !release.byId.has(id),
-      )
-      return [{ kind: 'slower', activity, subject: observer, hasReleaseLost, addedMs: is - was, detail }]
+      return [{ kind: 'slower', activity, detail }]
     }),
   )
 }

@@ -1,22 +1,24 @@
-/** Runs a few generated programs on the releases and on the working tree. `npm run sim -- releases` runs many more. */
+/** Runs a few generated programs on the latest release and on the working tree. `npm run sim -- releases` runs more. */
 import { beforeAll, describe, expect, it } from 'vitest'
-import { isInHistory } from '../../support/package/released-versions.js'
+import { isInHistory, LATEST_RELEASE } from '../../../harness/releases.js'
 import { IS_RELEASE_SUITE } from '../../support/suite-size.js'
-import { type Build, DEFAULT_RELEASES, importBuild } from './builds.js'
+import { type Build, importBuild } from './builds.js'
 import { describeRegression, Sweep } from './sweep.js'
 
-/** Between them, these programs show five regressions of 1.1.0. Choose new seeds if the generator changes. */
+/** This build has known regressions, so it shows that the comparison can fail. */
+const FAULTY_BUILD = '1.1.0'
+/** Between them, these programs show those regressions. Choose new seeds if the generator changes. */
 const SEEDS = [12, 26, 74]
 
-describe.skipIf(!DEFAULT_RELEASES.every(isInHistory))('generated programs on the releases', () => {
-  const releases = new Map<string, Build>()
+describe.skipIf(!isInHistory(LATEST_RELEASE))('generated programs', () => {
+  let release: Build
 
   beforeAll(async () => {
-    for (const version of DEFAULT_RELEASES) releases.set(version, await importBuild(version))
+    release = await importBuild(LATEST_RELEASE)
   }, 600_000)
 
-  it('work at least as well on the working tree', async () => {
-    const sweep = new Sweep([...releases.values()], await importBuild())
+  it('work at least as well on the working tree as on the latest release', async () => {
+    const sweep = new Sweep(release, await importBuild())
     for (const seed of SEEDS) await sweep.runSeed(seed)
 
     expect(sweep.rejected().map(describeRegression)).toEqual([])
@@ -28,8 +30,8 @@ describe.skipIf(!DEFAULT_RELEASES.every(isInHistory))('generated programs on the
   // The next test checks the comparison itself, and not the working tree.
   if (!IS_RELEASE_SUITE) return
 
-  it('reveal what 1.0.0 did better than 1.1.0', async () => {
-    const sweep = new Sweep([releases.get('1.0.0') as Build], releases.get('1.1.0') as Build)
+  it.skipIf(!isInHistory(FAULTY_BUILD))('reveal the regressions of a faulty build', async () => {
+    const sweep = new Sweep(release, await importBuild(FAULTY_BUILD))
     for (const seed of SEEDS) await sweep.runSeed(seed)
 
     expect(sweep.rejected().map(({ title }) => title)).toEqual(

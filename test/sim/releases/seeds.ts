@@ -1,14 +1,14 @@
 /**
- * Runs generated programs on released builds and on a candidate, and prints whatever a release did better.
- * `npm run sim -- releases 1 300` compares the working tree with 1.0.0 and every later release. `--release VERSION`,
- * which can be repeated, and `--candidate VERSION` choose other builds, and also accept a commit.
+ * Runs generated programs on a release and on a candidate, and prints whatever the release did better.
+ * `npm run sim -- releases 1 300` compares the working tree with the latest release. `--release VERSION`
+ * and `--candidate VERSION` choose other builds, and also accept a commit.
  * Each seed has a program without faults and a program with a fault. `--only healthy` and `--only faults` choose one.
  * A single seed prints its program and the details. The exit code is 1 if a regression is not excluded.
  */
 import { inspect, parseArgs } from 'node:util'
-import { DEFAULT_RELEASES, importBuild } from './builds.js'
+import { LATEST_RELEASE } from '../../../harness/releases.js'
+import { importBuild } from './builds.js'
 import { EXCLUSIONS } from './exclusions.js'
-import { FAULT_EXCLUSIONS } from './faults/exclusions.js'
 import { generateFaultProgram } from './faults/generate.js'
 import { FaultSweep } from './faults/sweep.js'
 import { generateProgram } from './generate.js'
@@ -18,7 +18,11 @@ const DETAILS_MAX = 10
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
-  options: { release: { type: 'string', multiple: true }, candidate: { type: 'string' }, only: { type: 'string' } },
+  options: {
+    release: { type: 'string', default: LATEST_RELEASE },
+    candidate: { type: 'string' },
+    only: { type: 'string' },
+  },
 })
 const [from = 1, to = from] = positionals.map(Number)
 if (!Number.isInteger(from) || !Number.isInteger(to) || from > to)
@@ -26,21 +30,24 @@ if (!Number.isInteger(from) || !Number.isInteger(to) || from > to)
 if (values.only !== undefined && values.only !== 'healthy' && values.only !== 'faults')
   throw new Error(`'${values.only}' is not a kind of program: pass --only healthy or --only faults`)
 
-const releases = []
-for (const revision of values.release ?? DEFAULT_RELEASES) releases.push(await importBuild(revision))
+const release = await importBuild(values.release)
 const candidate = await importBuild(values.candidate)
 
 Error.stackTraceLimit = 0 // Stack traces of provoked errors would only slow the simulation down.
 if (values.only !== 'faults') {
-  const sweep = new Sweep(releases, candidate)
+  const sweep = new Sweep(release, candidate)
   await runSeeds(sweep, generateProgram)
-  printCounts('Operations that failed on a release', [...sweep.releaseFailures])
-  report('Without faults', sweep, EXCLUSIONS)
+  printCounts('Operations that failed on the release', [...sweep.releaseFailures])
+  printCounts(
+    'Seeds that match each exclusion',
+    EXCLUSIONS.map(({ name }) => [name, countSeeds(sweep.regressions.filter(({ exclusion }) => exclusion === name))]),
+  )
+  report('Without faults', sweep.features, sweep.rejected())
 }
 if (values.only !== 'healthy') {
-  const sweep = new FaultSweep(releases, candidate)
+  const sweep = new FaultSweep(release, candidate)
   await runSeeds(sweep, generateFaultProgram)
-  report('Under faults', sweep, FAULT_EXCLUSIONS)
+  report('Under faults', sweep.features, sweep.regressions)
 }
 
 async function runSeeds(sweep: Sweep | FaultSweep, generate: (seed: number) => object): Promise<void> {
@@ -52,20 +59,14 @@ async function runSeeds(sweep: Sweep | FaultSweep, generate: (seed: number) => o
   }
 }
 
-function report(condition: string, sweep: Sweep | FaultSweep, exclusions: readonly { name: string }[]): void {
-  const rejected = sweep.rejected()
-  printCounts('Features that the programs exercised', [...sweep.features])
-  printCounts(
-    'Seeds that match each exclusion',
-    exclusions.map(({ name }) => [name, countSeeds(sweep.regressions.filter(({ exclusion }) => exclusion === name))]),
-  )
-  for (const each of rejected) if (each.exclusion !== undefined) console.log(describeRegression(each))
+function report(condition: string, features: ReadonlyMap<string, number>, rejected: readonly Regression[]): void {
+  printCounts('Features that the programs exercised', [...features])
   const titles = new Set(rejected.map(({ title }) => title))
   printCounts(
     'Seeds with each regression',
     [...titles].map((name) => [name, countSeeds(rejected.filter(({ title }) => title === name))]),
   )
-  console.log(`\n${condition}, a release did better in ${countSeeds(rejected)} of ${to - from + 1} seeds.`)
+  console.log(`\n${condition}, the release did better in ${countSeeds(rejected)} of ${to - from + 1} seeds.`)
   if (rejected.length > 0) process.exitCode = 1
 }
 

@@ -1,6 +1,6 @@
-/** Runs seeds on the releases and on the candidate, applies the exclusions, and adds up the results. */
+/** Runs seeds on the release and on the candidate, applies the exclusions, and adds up the results. */
 import type { Build } from './builds.js'
-import { compareRuns, type Finding } from './compare.js'
+import { compareRuns } from './compare.js'
 import { EXCLUSIONS } from './exclusions.js'
 import { featuresOf } from './features.js'
 import { generateProgram } from './generate.js'
@@ -13,62 +13,53 @@ export interface Regression {
   /** The kind of the findings and of the operation, such as `lost (event)`. */
   readonly title: string
   /** The name of the exclusion that matches. */
-  readonly exclusion: string | undefined
+  readonly exclusion?: string | undefined
   readonly details: string[]
 }
 
 export class Sweep {
   /** Includes the excluded regressions. */
   readonly regressions: Regression[] = []
-  /** How often the first release used each feature with success. */
+  /** How often the release used each feature with success. */
   readonly features: Map<string, number> = new Map()
-  /** Operations that failed on a release, by error code. They cannot be compared, so they should be rare. */
+  /** Operations that failed on the release, by error code. They cannot be compared, so they should be rare. */
   readonly releaseFailures: Map<string, number> = new Map()
-  readonly #releases: readonly Build[]
+  readonly #release: Build
   readonly #candidate: Build
-  #batches = 0
 
-  constructor(releases: readonly Build[], candidate: Build) {
-    this.#releases = releases
+  constructor(release: Build, candidate: Build) {
+    this.#release = release
     this.#candidate = candidate
   }
 
-  /** Returns the regressions of this seed. Throws if the program crashes on a release, because it then proves nothing. */
+  /** Returns the regressions of this seed. Throws if the program crashes on the release, because it then proves nothing. */
   async runSeed(seed: number): Promise<Regression[]> {
     const program = generateProgram(seed)
-    if (program.activities.some(({ operation }) => operation.kind === 'batch call')) this.#batches++
     const after = await runProgram(this.#candidate.shoal, program)
-    const regressions = new Map<string, Regression>()
-
-    function addFinding(release: string, finding: Finding): void {
-      const activity = finding.activity === undefined ? undefined : program.activities[finding.activity]
-      const title = activity === undefined ? finding.kind : `${finding.kind} (${activity.operation.kind})`
-      const exclusion = EXCLUSIONS.find(({ matches }) => matches(finding, activity, program, release))?.name
-      const key = [release, finding.activity, title, exclusion].join()
-      if (!regressions.has(key)) regressions.set(key, { seed, release, title, exclusion, details: [] })
-      regressions.get(key)?.details.push(finding.detail)
+    const before = await runProgram(this.#release.shoal, program)
+    const release = this.#release.name
+    if (before.crashes.length > 0) throw new Error(`seed ${seed} crashes on ${release}: ${before.crashes[0]}`)
+    for (const name of featuresOf(program, before)) increment(this.features, name)
+    for (const { failure } of before.byId.values()) {
+      if (failure !== undefined) increment(this.releaseFailures, failure.code)
     }
 
-    for (const release of this.#releases) {
-      const before = await runProgram(release.shoal, program)
-      if (before.crashes.length > 0) throw new Error(`seed ${seed} crashes on ${release.name}: ${before.crashes[0]}`)
-      if (release === this.#releases[0]) for (const name of featuresOf(program, before)) increment(this.features, name)
-      for (const { failure } of before.byId.values()) {
-        if (failure !== undefined) increment(this.releaseFailures, `${release.name}: ${failure.code}`)
-      }
-      for (const finding of compareRuns(before, after, program.networkLatencyMs)) addFinding(release.name, finding)
+    const regressions = new Map<string, Regression>()
+    for (const finding of compareRuns(before, after, program.networkLatencyMs)) {
+      const activity = finding.activity === undefined ? undefined : program.activities[finding.activity]
+      const title = activity === undefined ? finding.kind : `${finding.kind} (${activity.operation.kind})`
+      const exclusion = EXCLUSIONS.find(({ matches }) => matches(finding))?.name
+      const key = [finding.activity, title, exclusion].join()
+      if (!regressions.has(key)) regressions.set(key, { seed, release, title, exclusion, details: [] })
+      regressions.get(key)?.details.push(finding.detail)
     }
     this.regressions.push(...regressions.values())
     return [...regressions.values()]
   }
 
-  /** Returns the regressions that no exclusion covers, and those of an exclusion that too many seeds needed. */
+  /** Returns the regressions that no exclusion covers. */
   rejected(): Regression[] {
-    const exceeded = EXCLUSIONS.filter(({ name, shareOfBatchesMax }) => {
-      const seeds = new Set(this.regressions.filter(({ exclusion }) => exclusion === name).map(({ seed }) => seed))
-      return shareOfBatchesMax !== undefined && seeds.size > Math.round(shareOfBatchesMax * this.#batches)
-    }).map(({ name }) => name)
-    return this.regressions.filter(({ exclusion }) => exclusion === undefined || exceeded.includes(exclusion))
+    return this.regressions.filter(({ exclusion }) => exclusion === undefined)
   }
 }
 

@@ -91,8 +91,7 @@ class BatchRun {
   }
 
   async #startCallers({ callers }: Batch): Promise<Caller[]> {
-    // The test network of 1.0.0 has no clients, and the judge also runs against that source.
-    if (callers === 'client') return [await (this.#net.client?.() ?? this.#startNode())]
+    if (callers === 'client') return [await this.#net.client()]
     const nodes: Caller[] = []
     while (nodes.length < callers) nodes.push(await this.#startNode())
     return nodes

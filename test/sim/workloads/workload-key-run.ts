@@ -24,7 +24,7 @@ export async function runKeyWorkload(
   sendsKeys: boolean = true,
 ): Promise<KeyResult[]> {
   const { seed, slots, utilization, latencyMs, distribution, timeoutMs, pattern, burstCalls } = workload
-  await using net = createNetwork({ defaults: '1.5', seed, latencyMs: 0.5 })
+  await using net = createNetwork({ seed, latencyMs: 0.5 })
   const callers = await deploy(net, workload)
   const random = seededRandom(1_000 * seed)
   const nextKeys = keySource(workload, random)

@@ -42,8 +42,6 @@ export interface CallOutcome {
   readonly flow: Flow
   readonly atMs: number
   readonly latencyMs: number
-  /** How long the newest replacement process had run when the call started. */
-  readonly replacementAgeMs: number | undefined
   readonly errorCode: string | undefined
 }
 

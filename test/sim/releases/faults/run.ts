@@ -60,7 +60,6 @@ class Run {
   readonly #executed = new Set<number>()
   #callCount = 0
   #nodeCount = 0
-  #replacedAt: number | undefined
 
   constructor(shoal: Shoal, program: FaultProgram, net: TestNetwork) {
     const { services, methods } = program.application
@@ -91,7 +90,6 @@ class Run {
     const fault = coldStart && { kind: coldStart.fault, untilMs: this.#net.now() + coldStart.durationMs }
     const instance: Instance = { service, node, pool: new Pool(service.poolSize), fault }
     this.#instances.push(instance)
-    if (coldStart !== undefined) this.#replacedAt = this.#net.now()
     const handlers = application.methods
       .filter((method) => method.service === service)
       .map((method) => [method.name, (request: number, id: number) => this.#handle(instance, method, request, id)])
@@ -190,14 +188,13 @@ class Run {
 
   async #observe(web: ShoalNode, flow: Flow, request: number, atMs: number): Promise<void> {
     const startedAt = this.#net.now()
-    const replacementAgeMs = this.#replacedAt === undefined ? undefined : startedAt - this.#replacedAt
     const errorCode = await this.#call(web, flow, request).then(
       () => undefined,
       ({ code }: RpcError) => String(code),
     )
     // An overdue request fails on every build, so it would only add noise.
     if (this.#isOverdue(flow.method, request)) return
-    this.result.calls.push({ flow, atMs, latencyMs: this.#net.now() - startedAt, replacementAgeMs, errorCode })
+    this.result.calls.push({ flow, atMs, latencyMs: this.#net.now() - startedAt, errorCode })
   }
 
   #call(node: ShoalNode, call: Call, request: number, timeout?: number): Promise<void> {
