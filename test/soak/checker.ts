@@ -37,8 +37,6 @@ const FAULTS_MAX = 10
 export interface ProcessId {
   readonly process: string
   readonly version: Version
-  /** Whether the process sets the option `defaults`. */
-  readonly hasDefaults?: boolean
 }
 
 export interface Journal extends ProcessId {
@@ -157,7 +155,7 @@ export function checkOperations(operations: readonly Operation[], finished: Read
   ]
 }
 
-/** An event that a login caused on a publisher of the current version. Released versions can miss it silently. */
+/** An event that a login caused. */
 interface LoginEvent {
   readonly event: Operation
   readonly publishedAt: number
@@ -170,7 +168,7 @@ export function loginEventsOf(journals: readonly Journal[], operations: readonly
   const byId = new Map(operations.map((operation) => [operation.id, operation]))
   return journals.flatMap((publisher) =>
     publisher.entries.flatMap((entry) => {
-      if (entry.type !== 'started' || entry.cause === undefined || publisher.version !== 'current') return []
+      if (entry.type !== 'started' || entry.cause === undefined) return []
       const [event, login] = [byId.get(entry.id)!, byId.get(entry.cause)]
       const { outcome, code = '' } = event.answer ?? {}
       const hasResolved = outcome === 'accepted' || code === NO_SUBSCRIBER || code === 'MISSED'
@@ -298,11 +296,6 @@ function missingCoverage(
   ]) {
     need(`no call went from the ${from} version to the ${to} version`, ({ kind, caller, executors }) => {
       return kind === 'call' && caller.version === from && executors[0]?.version === to
-    })
-  }
-  for (const hasDefaults of [true, false]) {
-    need(`no call ran on the current version ${hasDefaults ? 'with' : 'without'} defaults`, ({ kind, executors }) => {
-      return kind === 'call' && executors.some((it) => it.version === 'current' && !!it.hasDefaults === hasDefaults)
     })
   }
   return missing

@@ -2,6 +2,8 @@
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import type { ManagedProcess, ProcessOwner } from '../../harness/process.js'
+import { optionsFor } from '../../harness/release-options.js'
+import { LATEST_RELEASE } from '../../harness/releases.js'
 import { type Random, randomInt } from '../../src/base/random.js'
 import { until } from '../support/until.js'
 import type { Certificates } from './certificates.js'
@@ -22,7 +24,6 @@ export interface SoakProcess {
   readonly id: string
   readonly name: string
   readonly version: Version
-  readonly hasDefaults: boolean
   readonly journal: string
   readonly child: ManagedProcess<Requests>
 }
@@ -64,13 +65,11 @@ export class Cluster {
   async start(host: number, version: Version, name?: string): Promise<void> {
     const { owner, network, program, libraries, folder, random, certificates, limitMemory } = this.#parts
     const id = `p${this.processes.length + 1}`
-    // Half of the hosts set the option, including one of the two whose heap is measured.
-    const hasDefaults = version === 'current' && host % 2 === 0
     const settings: Settings = {
       id,
       name: name ?? id,
       library: libraries[version],
-      options: hasDefaults ? { defaults: '1.5' } : {},
+      options: version === 'previous' ? optionsFor(LATEST_RELEASE) : {},
       journal: join(folder, `${id}.ndjson`),
       databaseFolder: folder,
       host: network.address(host),
@@ -99,7 +98,7 @@ export class Cluster {
         ...variables,
       ],
     })
-    const started = { id, name: settings.name, version, hasDefaults, journal: settings.journal, child }
+    const started = { id, name: settings.name, version, journal: settings.journal, child }
     this.processes.push(started)
     this.#byHost.set(host, started)
     await this.request(host, 'members')
@@ -135,17 +134,13 @@ export class Cluster {
     for (const observer of HOSTS) for (const subject of HOSTS) await this.untilSeen(observer, subject, 'alive')
   }
 
-  /**
-   * Subscribes to a new topic on every node of the current version, and waits until an event from each of these nodes
-   * reaches all of them. The previous version can stay behind for as long as subscriptions keep changing.
-   */
+  /** Subscribes to a new topic on every node, and waits until an event from each node reaches all of them. */
   async untilSubscriptionsSpread(topic: string): Promise<void> {
-    const hosts = HOSTS.filter((host) => this.at(host).version === 'current')
-    await Promise.all(hosts.map((host) => this.request(host, 'subscribe', topic)))
-    for (const host of hosts) {
+    await Promise.all(HOSTS.map((host) => this.request(host, 'subscribe', topic)))
+    for (const host of HOSTS) {
       await until(
-        `an event from ${this.at(host).name} reaches all ${hosts.length} subscribers of ${topic}`,
-        async () => (await this.request(host, 'publish', topic)) === hosts.length,
+        `an event from ${this.at(host).name} reaches all ${HOSTS.length} subscribers of ${topic}`,
+        async () => (await this.request(host, 'publish', topic)) === HOSTS.length,
         { within: PATIENCE_MS, every: 250 },
       )
     }

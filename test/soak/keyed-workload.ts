@@ -118,7 +118,10 @@ export async function startKeyedWorkload(parts: WorkloadParts): Promise<KeyedWor
       )
     },
   }
-  return { operations, feedGateway: isLongLived ? shoal.createEdge(node, [Accounts], { headers }).listener : undefined }
+  return {
+    operations,
+    feedGateway: isLongLived ? shoal.createGateway(node, [Accounts], { headers }).listener : undefined,
+  }
 }
 
 /** As in the manual, the error of an update or a deletion says whether it was saved. */

@@ -6,7 +6,7 @@ import { getHeapCodeStatistics } from 'node:v8'
 import { newOrders } from '../../harness/orders.mjs'
 import { serveRequests } from '../../harness/serve-requests.js'
 import { seededRandom } from '../../src/base/random.js'
-import type { NodeOptions, RpcNodeOptions, Subscription } from '../../src/index.js'
+import type { RpcNodeOptions, Subscription } from '../../src/index.js'
 import { privateBytes } from '../../src/node/diagnostics/process-usage.js'
 import type { Sample } from './checker.js'
 import { Database } from './database.js'
@@ -22,8 +22,8 @@ export interface Settings {
   readonly name: string
   /** The path of the bundle of shoal that this process runs. */
   readonly library: string
-  /** The option `defaults` of the node and its clients. */
-  readonly options: Pick<NodeOptions, 'defaults'>
+  /** The options that this version needs for the node and its clients. */
+  readonly options: object
   readonly journal: string
   readonly databaseFolder: string
   readonly host: string

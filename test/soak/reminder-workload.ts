@@ -27,46 +27,43 @@ export async function startReminderWorkload(parts: WorkloadParts): Promise<Opera
     return shoal.withAlarms<ReminderList>({ ...list, pending }, { remind: pending[0]?.dueAt })
   }
 
-  // A release without alarms only calls the service.
-  if (shoal.withAlarms !== undefined) {
-    const lists = shoal.keyedState<ReminderList>(node, Reminders, {
-      store: reminderStore(databaseFolder, random),
-      alarms: {
-        // The handler does not read the clock, which would hide an early call.
-        async remind(_key, { pending }, { update }) {
-          if (random() < 0.02) throw new Error('the alarm failed on purpose')
-          const earliest = pending[0]!
-          write({ type: 'reminded', ...earliest })
-          await sleep(random() * HANDLER_MAX_MS)
-          await update((list) =>
-            withPending(
-              list,
-              list.pending.filter(({ id }) => id !== earliest.id),
-            ),
-          )
-        },
+  const lists = shoal.keyedState<ReminderList>(node, Reminders, {
+    store: reminderStore(databaseFolder, random),
+    alarms: {
+      // The handler does not read the clock, which would hide an early call.
+      async remind(_key, { pending }, { update }) {
+        if (random() < 0.02) throw new Error('the alarm failed on purpose')
+        const earliest = pending[0]!
+        write({ type: 'reminded', ...earliest })
+        await sleep(random() * HANDLER_MAX_MS)
+        await update((list) =>
+          withPending(
+            list,
+            list.pending.filter(({ id }) => id !== earliest.id),
+          ),
+        )
       },
-    })
-    await node.provide(Reminders, {
-      async add(key, { id }, dueAt) {
-        await lists.update(key, (list = { id, pending: [] }) => withPending(list, [...list.pending, { id, dueAt }]))
-      },
-      async deleteIfEmpty(key, { id }) {
-        let accepted = 'no list'
-        const isErased = await lists.delete(key, (list) => {
-          if (list.pending.length > 0) return false
-          accepted = list.id
-          write({ type: 'erasing', id, list: accepted })
-          return true
-        })
-        if (isErased) {
-          write({ type: 'executed', id })
-          write({ type: 'erased', list: accepted })
-        }
-        return isErased
-      },
-    })
-  }
+    },
+  })
+  await node.provide(Reminders, {
+    async add(key, { id }, dueAt) {
+      await lists.update(key, (list = { id, pending: [] }) => withPending(list, [...list.pending, { id, dueAt }]))
+    },
+    async deleteIfEmpty(key, { id }) {
+      let accepted = 'no list'
+      const isErased = await lists.delete(key, (list) => {
+        if (list.pending.length > 0) return false
+        accepted = list.id
+        write({ type: 'erasing', id, list: accepted })
+        return true
+      })
+      if (isErased) {
+        write({ type: 'executed', id })
+        write({ type: 'erased', list: accepted })
+      }
+      return isErased
+    },
+  })
 
   const reminders = node.stub(Reminders)
   const pickKey = (): string => REMINDER_KEYS[randomInt(random, REMINDER_KEYS.length)]!

@@ -75,12 +75,7 @@ cgroups.remove()
 
 const journals = cluster.processes
   .filter(({ journal }) => existsSync(journal))
-  .map(({ id, version, hasDefaults, journal }) => ({
-    process: id,
-    version,
-    hasDefaults,
-    entries: readJournal(journal),
-  }))
+  .map(({ id, version, journal }) => ({ process: id, version, entries: readJournal(journal) }))
 const entries = journals.flatMap((journal) => journal.entries)
 const histories = readHistories(folder)
 const savedUpdates = [...new Database(folder).latestStates().flat(), ...savedReminders(histories)]

@@ -143,7 +143,7 @@ export async function startWorkload(parts: WorkloadParts): Promise<Workload> {
   const keyed = await startKeyedWorkload(parts)
   return {
     feedGateway: keyed.feedGateway,
-    gateway: shoal.createEdge(node, [Ledger]).listener,
+    gateway: shoal.createGateway(node, [Ledger]).listener,
     operations: {
       ...keyed.operations,
       ...(await startReminderWorkload(parts)),
@@ -194,7 +194,7 @@ export async function startWorkload(parts: WorkloadParts): Promise<Workload> {
           write({ type: 'executed', id, job })
           return sleep(waitMs)
         }
-        const { ran } = await shoal.runOnce(node, job, work, { remember: 120_000, atLeast: majority })
+        const { ran } = await shoal.runOnce(node, job, work, { remember: 120_000, quorum: majority })
         return ran ? { outcome: 'ok' } : { outcome: 'no', code: 'NOT_THIS_NODE' }
       },
       'HTTP request': (task) => post(hosts[Math.floor(random() * hosts.length)]!, task),

@@ -41,7 +41,7 @@ function evidenceOf(stories: readonly Story[]): Evidence {
   const journals: Journal[] = [
     { process: 'old', version: 'previous', entries: [...entries.old, { at: 0, type: 'finished' }] },
     { process: 'new', version: 'current', entries: [...entries.new, { at: 0, type: 'finished' }] },
-    { process: 'killed', version: 'current', hasDefaults: true, entries: entries.killed },
+    { process: 'killed', version: 'current', entries: entries.killed },
   ]
   return { journals, savedUpdates: [], faults: FAULTS, samples: { new: samplesOf([1, 1, 1]) }, minutes: 30 }
 }
@@ -121,15 +121,6 @@ describe('the soak checker', () => {
     expect(failuresAfter(30, 20.5, 111)).toEqual([])
   })
 
-  it.each([
-    ['with', false],
-    ['without', true],
-  ])('reports a run in which no node %s defaults served a call', (kind, hasDefaults) => {
-    const evidence = evidenceOf(HEALTHY)
-    const journals = evidence.journals.map((journal) => ({ ...journal, hasDefaults }))
-    expect(failuresOf({ ...evidence, journals })).toEqual([expect.stringContaining(`version ${kind} defaults`)])
-  })
-
   it('reports a runOnce that took over 60 s, and shows the longest duration', () => {
     const slow = (kind: Kind, tookMs: number): Story => ({ kind, ranOn: ['new'], answer: OK, tookMs })
     const evidence = evidenceOf([slow('job', 60_001), slow('job', 60_000), slow('HTTP request', 90_000), ...HEALTHY])
@@ -184,7 +175,7 @@ describe('the soak checker', () => {
       ['accepts a crash of the subscriber', { entries: [FINISHED] }, [], 0],
       ['ignores a much later crash', { entries: [counted(100_000)] }, [counted(100_000)], 2],
       ['accepts a subscriber that left', { entries: [FINISHED] }, [{ at: 2_000, type: 'leaving' }, FINISHED], 0],
-      ['accepts a released publisher', { version: 'previous', entries: [FINISHED] }, [FINISHED], 0],
+      ['reports a publisher of the previous release', { version: 'previous', entries: [FINISHED] }, [FINISHED], 1],
     ])('%s', (_, publisher, ofSubscriber, expected) => {
       const at = 1_000
       const logins = ['a', 'b'].map((id): TimedEntry => ({ at, type: 'started', id, kind: 'login' }))
