@@ -25,7 +25,11 @@ const Orders = defineService(
 export type Ports = Readonly<Record<'open' | 'guarded', readonly [plain: number, gateway: number]>>
 
 const [seed] = process.argv.slice(2)
-const node = await createNode({ cluster: 'edge', bind: '127.0.0.1:0', seeds: seed === undefined ? [] : [seed] })
+const node = await createNode({
+  cluster: 'gateway-bench',
+  bind: '127.0.0.1:0',
+  seeds: seed === undefined ? [] : [seed],
+})
 
 function jsonOf(request: IncomingMessage): Promise<never> {
   return new Promise<Buffer>((resolve, reject) => {

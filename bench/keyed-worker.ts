@@ -53,7 +53,6 @@ const SERVICES = {
 const node = await createNode({
   cluster: 'keyed-bench',
   bind: '127.0.0.1:0',
-  defaults: '1.5',
   seeds: process.argv.slice(2),
 })
 let pool: Pool

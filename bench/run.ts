@@ -15,7 +15,7 @@ import type { Suite } from './lib/suite.js'
 import { runRegressions } from './regressions/command.js'
 import { COMPARE_DEFAULTS, compareResults, renderComparison } from './report/compare.js'
 import { renderTerminal } from './report/terminal.js'
-import { DEFAULT_SUITE, helpText, replacementNotes, SUITE_NAMES, suitesNamed, unusedFlags } from './suites/catalog.js'
+import { DEFAULT_SUITE, helpText, SUITE_NAMES, suitesNamed, unusedFlags } from './suites/catalog.js'
 import { probeSuite } from './suites/probe.js'
 
 const REPEATED_SIGNAL_MS = 1_000
@@ -41,8 +41,6 @@ async function main(args: readonly string[]): Promise<number> {
     case 'probe':
     case 'run': {
       const suites = command.do === 'probe' ? [probeSuite(command.settings)] : suitesNamed(command.suites)
-      if (command.do === 'run')
-        for (const note of replacementNotes(command.suites)) process.stderr.write(`Note: ${note}\n`)
       for (const warning of unusedFlags(command.flags, suites)) process.stderr.write(`Warning: ${warning}\n`)
       return run(suites, command.options, command.json)
     }

@@ -44,7 +44,7 @@ const Lots = defineService(
 
 // Fastify requires modules at run time, which fails in an ESM bundle.
 const load = createRequire(import.meta.url)
-const startNode = (seeds: string[]) => createNode({ cluster: 'viewers', bind: '127.0.0.1:0', defaults: '1.5', seeds })
+const startNode = (seeds: string[]) => createNode({ cluster: 'viewers', bind: '127.0.0.1:0', seeds })
 let publish: (state: object) => Promise<unknown>
 let redis: RedisFeed
 

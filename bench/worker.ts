@@ -116,7 +116,8 @@ async function start(options: WorkerOptions): Promise<Started> {
     bind,
     seeds,
     profile,
-    ...(keys === undefined ? {} : { keys }),
+    // Without keys, a node in a network namespace needs `insecure`, because its address is not a loopback address.
+    ...(keys === undefined ? { insecure: true } : { keys }),
     ...(handicapUs > 0 ? { use: [handicap] } : {}),
   })
   const { running } = node.getServices()

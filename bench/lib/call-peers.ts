@@ -49,7 +49,7 @@ const ERLANG_VERSION = 'io:format("Erlang/OTP ~s", [erlang:system_info(otp_relea
 
 /** `library` is the path of the bundled build of shoal. */
 export function callPeers(library: string, runId: string): readonly CallPeer[] {
-  const env = { BENCH_SHOAL_ENTRY: library, BENCH_SHOAL_CLUSTER: `bench-${runId}`, BENCH_SHOAL_DEFAULTS: '1.5' }
+  const env = { BENCH_SHOAL_ENTRY: library, BENCH_SHOAL_CLUSTER: `bench-${runId}` }
   const jsonOverTls = { format: 'JSON', validation: 'zod', encryption: 'TLS 1.3', timeout: 'client' }
   return [
     {

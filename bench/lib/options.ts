@@ -137,10 +137,8 @@ export function parseCommandLine(
       profile: { type: 'string' },
       seed: { type: 'string' },
       repeats: { type: 'string' },
-      rounds: { type: 'string' }, // Another name for --repeats.
       pairs: { type: 'string' },
       'handicap-us': { type: 'string' },
-      sub: { type: 'string' }, // An option of a removed suite.
       jobs: { type: 'string' },
       system: { type: 'string' },
       handler: { type: 'string' },
@@ -165,13 +163,11 @@ export function parseCommandLine(
       ...CONNECTION_OPTIONS,
       ...LOAD_OPTIONS,
       quick: { type: 'boolean', default: false },
-      full: { type: 'boolean', default: false }, // An option of a removed suite.
       check: { type: 'boolean', default: false },
       json: { type: 'boolean', default: false },
       patient: { type: 'boolean', default: false },
       compare: { type: 'boolean', default: false },
       charts: { type: 'boolean', default: false },
-      peers: { type: 'boolean', default: false }, // Another way to name the suite.
       help: { type: 'boolean', default: false },
     },
   })
@@ -196,8 +192,7 @@ export function parseCommandLine(
     if (positionals.length === 0) throw new Error('--charts takes one or more result files')
     return { do: 'charts', files: positionals }
   }
-  const givenRepeats = values.repeats ?? values.rounds
-  const repeats = integer('repeats', givenRepeats, quick ? 2 : 5)
+  const repeats = integer('repeats', values.repeats, quick ? 2 : 5)
   const simulated = integer('simulated', values.simulated, quick ? 40 : 100, 3)
   const nodes = integer('nodes', values.nodes, quick ? 10 : 30)
   if (nodes < 3 || nodes > NODES_MAX) throw new Error(`--nodes ${nodes} must be 3 to ${NODES_MAX}`)
@@ -209,7 +204,7 @@ export function parseCommandLine(
     seed: integer('seed', values.seed, 1, 0),
     repeats,
     explicit: {
-      ...(givenRepeats !== undefined && { repeats }),
+      ...(values.repeats !== undefined && { repeats }),
       ...(values.simulated !== undefined && { simulated }),
       ...(values.pairs !== undefined && { pairs: integer('pairs', values.pairs, 1) }),
     },
@@ -236,8 +231,11 @@ export function parseCommandLine(
     const env = withEnvFiles(process.env, values.env ?? [], (message) => process.stderr.write(`Warning: ${message}\n`))
     return { do: 'probe', settings: resolveSettings(parsed, argv, env), ...measuring }
   }
-  const named = values.peers ? ['peers', ...positionals] : positionals
-  return { do: 'run', suites: named.length === 0 ? standard(quick) : checkSuites(named, known), ...measuring }
+  return {
+    do: 'run',
+    suites: positionals.length === 0 ? standard(quick) : checkSuites(positionals, known),
+    ...measuring,
+  }
 }
 
 /** Returns the value of `--repeats` if the command line gave one, and otherwise the measurement's own default. */

@@ -7,8 +7,6 @@ import type { ProgramName } from './program.js'
 
 export interface Suite {
   readonly name: string
-  /** Another name that selects the suite on the command line. The help omits it, and results are saved under `name`. */
-  readonly alias?: string
   /** The description shown by `--help`. */
   readonly description: string
   /**

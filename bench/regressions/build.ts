@@ -19,10 +19,7 @@ const run = promisify(execFile)
 
 /** `folder` must be empty. */
 export async function buildCommit(commit: string, folder: string): Promise<Build> {
-  // Older commits have no `scripts` folder, and `git archive` fails on a missing path.
-  const { stdout } = await run('git', ['ls-tree', '--name-only', commit, ...INPUTS], { cwd: ROOT })
-  const inputs = stdout.trim().split('\n')
-  await run('git', ['archive', '--output', join(folder, 'inputs.tar'), commit, ...inputs], { cwd: ROOT })
+  await run('git', ['archive', '--output', join(folder, 'inputs.tar'), commit, ...INPUTS], { cwd: ROOT })
   await run('tar', ['-xf', 'inputs.tar'], { cwd: folder })
   return build(folder)
 }

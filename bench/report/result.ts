@@ -4,7 +4,6 @@
  * misread a newer file.
  */
 import type { Environment } from '../lib/environment.js'
-import { withCurrentLabels } from './former-labels.js'
 
 export const RESULT_FORMAT = 'shoal-bench'
 export const RESULT_VERSION = 1
@@ -104,8 +103,7 @@ export function parseResult(text: string, name: string): Result {
       `${name} has version ${version} of the result format, but this benchmark reads version ${RESULT_VERSION}`,
     )
   }
-  const result = value as Result
-  return { ...result, figures: result.figures.map(withCurrentLabels) }
+  return value as Result
 }
 
 /** Skips a byte order mark, and the banner that `npm run` prints before redirected output. */

@@ -1,4 +1,4 @@
-/** Lists the suites, with the names that select them and the options that they use. */
+/** Lists the suites and the options that they use. */
 import { OPTIONS_HELP } from '../lib/options.js'
 import type { Suite } from '../lib/suite.js'
 import { balanceSuite } from './balance.js'
@@ -39,20 +39,8 @@ const ALL: readonly Suite[] = [
   massStartSuite,
   sizingSuite,
 ]
-/** The name of a removed suite selects the nearest suite that remains. */
-const REPLACEMENTS: ReadonlyMap<string, Suite> = new Map([
-  ['flood', overloadSuite],
-  ['import', sizingSuite],
-  ['lifeguard', growthSuite],
-  ['registry', growthSuite],
-  ['restarts', callsSuite],
-  ['scale', growthSuite],
-  ['selection', balanceSuite],
-  ['sim', growthSuite],
-  ['stops', convergenceSuite],
-])
 
-export const SUITE_NAMES: readonly string[] = [...ALL.flatMap(namesOf), ...REPLACEMENTS.keys()]
+export const SUITE_NAMES: readonly string[] = ALL.map(({ name }) => name)
 
 const WITH_WORKERS = ['summary', 'convergence', 'calls', 'balance', 'starts', 'events']
 const SIMULATED = ['growth', 'mass-start']
@@ -67,7 +55,6 @@ const USERS: readonly (readonly [flags: readonly string[], suites: readonly stri
   [['seed'], [...SEEDED, 'summary', 'convergence']],
   [['jobs'], [...SIMULATED, 'balance', 'overload']],
   [['pairs'], ['peers', 'gateway', 'nestjs']],
-  [['sub', 'full'], []],
   [['check'], ['peers', 'nestjs', 'keyed', 'viewers', 'balance', 'overload']],
   [['system', 'handler', 'load', 'callers', 'instances', 'callers-from', 'instances-from'], ['overload']],
   [['event', 'quota', 'discovery', 'speed'], ['mass-start']],
@@ -76,15 +63,7 @@ const USERS: readonly (readonly [flags: readonly string[], suites: readonly stri
 ]
 
 export function suitesNamed(names: readonly string[]): Suite[] {
-  return ALL.filter((suite) => names.some((name) => namesOf(suite).includes(name) || REPLACEMENTS.get(name) === suite))
-}
-
-/** Returns a note for each name of a removed suite. */
-export function replacementNotes(names: readonly string[]): string[] {
-  return names.flatMap((name) => {
-    const suite = REPLACEMENTS.get(name)
-    return suite === undefined ? [] : [`the suite '${name}' has been removed, so '${suite.name}' runs instead`]
-  })
+  return ALL.filter(({ name }) => names.includes(name))
 }
 
 /** Returns a warning for each flag that none of the selected suites uses. */
@@ -99,8 +78,4 @@ export function unusedFlags(flags: readonly string[], selected: readonly Pick<Su
 export function helpText(): string {
   const list = ALL.map(({ name, description }) => `  ${name.padEnd(17)}  ${description}`).join('\n')
   return `npm run bench -- [suite ...] [options]\n\nSuites (default: ${DEFAULT_SUITE}):\n${list}\n\n${OPTIONS_HELP}`
-}
-
-function namesOf({ name, alias }: Suite): string[] {
-  return alias === undefined ? [name] : [name, alias]
 }

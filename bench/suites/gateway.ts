@@ -26,7 +26,6 @@ const ANSWER_MS = 30_000
 
 export const gatewaySuite: Suite = {
   name: 'gateway',
-  alias: 'edge',
   description: 'shoal/http: CPU time per request, compared with a plain node:http handler',
   plan: (options) => {
     const { pairs, rounds } = pairsOf(options)

@@ -19,7 +19,6 @@ A packet costs 0.1 ms plus 0.25 ms per kilobyte. A TCP message costs 0.4 ms, plu
 
 export const massStartSuite: Suite = {
   name: 'mass-start',
-  alias: 'crowd',
   description: 'simulated: many nodes start, resume, merge or leave at once, on slow CPUs and in small pods',
   plan: (options) => ({ steps: jobsFor(options).length, seconds: options.quick ? 40 : 540 }),
   run: runMassStarts,

@@ -1,17 +1,16 @@
 /** Runs `npm run bench -- regressions` with real processes. */
 import { expect, it, onTestFinished } from 'vitest'
 import { ProcessOwner } from '../../harness/process.js'
-import { isInHistory } from '../../harness/releases.js'
+import { isInHistory, LATEST_RELEASE } from '../../harness/releases.js'
 import { runRegressions } from '../regressions/command.js'
 import type { Ratios } from '../regressions/ratios.js'
 
-const COMMIT = '229a40d'
 const NAMES = ['production', 'keyed', 'narrow-rows', 'event', 'local-commonjs', 'join']
 
-it.skipIf(!isInHistory(COMMIT))('measures the working tree against an earlier release', async () => {
+it.skipIf(!isInHistory(LATEST_RELEASE))('measures the working tree against the latest release', async () => {
   const owner = new ProcessOwner()
   onTestFinished(() => owner.stop())
-  const args = ['--against', COMMIT, '--only', NAMES.join(), '--quick', '--rounds', '1', '--unpinned', '--json']
+  const args = ['--against', LATEST_RELEASE, '--only', NAMES.join(), '--quick', '--rounds', '1', '--unpinned', '--json']
   const { text, code } = await runRegressions(args, owner)
 
   const { results, failures } = JSON.parse(text) as { results: Ratios[]; failures: string[] }

@@ -5,7 +5,7 @@ import { disagreements } from '../report/agreement.js'
 import { docsCharts } from '../report/docs-charts.js'
 import { emptyCharts, renderHtml } from '../report/html.js'
 import { renderMarkdown } from '../report/markdown.js'
-import { type Chart, type Metric, metricId, parseResult, SUMMARY_COLUMN } from '../report/result.js'
+import { type Chart, type Metric, parseResult, SUMMARY_COLUMN } from '../report/result.js'
 import { renderTerminal } from '../report/terminal.js'
 import { benchResult } from './sample-result.js'
 
@@ -82,20 +82,6 @@ describe('the summary', () => {
     expect(html.match(/kill/g)).toHaveLength(1)
     expect(renderMarkdown(result).match(/^\|.*/gm)?.[2]).toBe('| From <a> kill (ms) | 20.0 | 10.0 | 30.0 | 3 |')
   })
-})
-
-it('a saved result with former labels is read with the current labels', () => {
-  const former = {
-    ...KEY,
-    suite: 'crowd',
-    table: '100 nodes, until all know all',
-    row: 'cut off: dead (target: at most 1.25)',
-    column: 'heard',
-  }
-  const saved = JSON.stringify(benchResult({ figures: [{ ...former, unit: '', values: [1] }] }))
-  expect(parseResult(saved, 'a.json').figures.map(metricId)).toEqual([
-    'mass-start / 100 nodes, until convergence / host unreachable: dead / received',
-  ])
 })
 
 describe('the charts of the docs', () => {

@@ -4,7 +4,7 @@ import { ProcessOwner } from '../../harness/process.js'
 import { type BenchOptions, hasTimeBudget, parseCommandLine, seedsOr } from '../lib/options.js'
 import { runSuites } from '../lib/run-suites.js'
 import type { Bench, Suite } from '../lib/suite.js'
-import { DEFAULT_SUITE, helpText, replacementNotes, SUITE_NAMES, suitesNamed, unusedFlags } from '../suites/catalog.js'
+import { DEFAULT_SUITE, helpText, SUITE_NAMES, suitesNamed, unusedFlags } from '../suites/catalog.js'
 
 const CELL = { table: 't', row: 'r', column: 'c', unit: 'ms', better: 'lower' } as const
 
@@ -110,23 +110,11 @@ function selectedBy(...args: string[]): string[] {
   return suitesNamed(command.suites).map(({ name }) => name)
 }
 
-it('runs only the summary by default, and accepts the options of a removed suite with a warning', () => {
+it('runs only the summary by default', () => {
   expect(selectedBy()).toEqual(['summary'])
-  expect(selectedBy('--sub', '96', '--full')).toEqual(['summary'])
-  expect(unusedFlags(['sub'], suitesNamed(['lifeguard']))).toEqual(['--sub has no effect on growth'])
 })
 
-it('the name of a removed suite selects the nearest remaining suite once, with a note', () => {
-  const removed = ['flood', 'import', 'lifeguard', 'registry', 'restarts', 'scale', 'selection', 'sim', 'stops']
-  expect(selectedBy(...removed)).toEqual(['convergence', 'calls', 'overload', 'balance', 'growth', 'sizing'])
-  expect(replacementNotes(['calls', 'sim'])).toEqual(["the suite 'sim' has been removed, so 'growth' runs instead"])
-})
-
-it('accepts other names for suites and options, but omits them from the help', () => {
-  expect(selectedBy('crowd', 'edge')).toEqual(['gateway', 'mass-start'])
-  expect(selectedBy('--peers', '--only', 'calls')).toEqual(['peers'])
-  expect(optionsOf('--rounds', '7')).toEqual(optionsOf('--repeats', '7'))
-  expect(helpText()).not.toMatch(/^ +(crowd|edge|scale|registry|sim|--rounds)\b/m)
+it('lists the suites in the help', () => {
   expect(helpText()).toMatch(/^ +mass-start /m)
 })
 

@@ -15,6 +15,8 @@ serveCommands({
       bind: `${host}:0`,
       seeds: seeds === '' ? [] : seeds.split(','),
       profile,
+      // The other systems do not encrypt either, and a network namespace has no loopback address that peers can reach.
+      insecure: true,
     })
     const saw = (what, member) => sendReport({ event: 'saw', what, name: member.name, at: machineMs() })
     for (const member of node.members()) if (member.state === 'alive') saw('join', member)

@@ -4,12 +4,10 @@ import { orderSchema } from '../../../harness/orders.mjs'
 import { runCallPeer } from '../calls.mjs'
 import { isProduction, newHeaders, requireHeaders, sharedKey } from '../production.mjs'
 import { newChunk, newObject } from '../streams.mjs'
-import { loadShoal } from './load.mjs'
+import { buildOptions, loadShoal } from './load.mjs'
 
 const { createNode, currentCall, defineService, method } = await loadShoal()
 const cluster = process.env.BENCH_SHOAL_CLUSTER
-// `regressions` leaves this variable unset, because releases before 1.5 reject the option.
-const defaults = process.env.BENCH_SHOAL_DEFAULTS ? { defaults: process.env.BENCH_SHOAL_DEFAULTS } : {}
 let caller
 let provided = false
 
@@ -23,7 +21,7 @@ function place(order) {
 
 async function startNode(name, seeds) {
   const encryption = isProduction ? { keys: [sharedKey().toString('base64')] } : {}
-  const node = await createNode({ name, cluster, bind: '127.0.0.1:0', seeds, ...defaults, ...encryption })
+  const node = await createNode({ name, cluster, bind: '127.0.0.1:0', seeds, ...buildOptions, ...encryption })
   // A node times its calls from the first use of `metrics()`.
   if (isProduction) node.metrics()
   return node
