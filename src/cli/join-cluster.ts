@@ -53,7 +53,7 @@ export async function joinCluster(
     // A seed has answered without keys, so the cluster is not encrypted.
     ...(keys === undefined ? { insecure: true } : { keys }),
     ...(name === undefined ? {} : { name }),
-    ...(tls === undefined ? {} : { rpc: { tls: await readTls(tls) } }),
+    ...(tls === undefined ? {} : { rpc: { tls: readTls(tls) } }),
   }
   // A cluster on loopback does not need this node to be reachable from other hosts.
   const bindHost = hostIn(env, 'SHOAL_BIND') ?? (isLoopback(host) ? host : host.includes(':') ? '::' : '0.0.0.0')

@@ -135,7 +135,7 @@ class Caller {
 
   static async connect(view: ClusterClient, settings: LoadSettings, target: LoadOptions): Promise<Caller> {
     const { cluster, keys, tls, callTimeoutMs } = settings
-    const rpc = tls === undefined ? {} : { tls: await readTls(tls) }
+    const rpc = tls === undefined ? {} : { tls: readTls(tls) }
     const callOptions = { headers: checkHeaders(settings), timeout: callTimeoutMs }
     const seeds = [view.source.address, ...settings.seeds]
     const client = await startClient(
