@@ -103,34 +103,25 @@ const SEPARATE = {
 const JOINED = { ...SEPARATE, rollbackAfterCall: [], rollbackBesideSubscriber: [], commitAfterFailedSubscriber: [] }
 const LOCALLY_JOINED = { local: JOINED, remote: SEPARATE }
 
-it('with MikroORM, the option defaults or the middleware keeps local handlers out of a transaction', async () => {
-  const [withOption, withNeither, withMiddleware] = await run('transactions', { ORM: 'mikroOrm' })
-  expect(withOption).toEqual(everywhere(SEPARATE))
-  expect(withNeither).toEqual(LOCALLY_JOINED)
-  expect(withMiddleware).toEqual(everywhere(SEPARATE))
+it('with MikroORM, local handlers stay out of a transaction, with or without middleware', async () => {
+  expect(await run('transactions', { ORM: 'mikroOrm' })).toEqual([everywhere(SEPARATE), everywhere(SEPARATE)])
 })
 
 it('with Sequelize on cls-hooked, only the middleware keeps local handlers out of a transaction', async () => {
-  const [withOption, withNeither, withMiddleware, withBoth] = await run('transactions', { ORM: 'sequelize' })
-  expect(withOption).toEqual(LOCALLY_JOINED)
-  expect(withNeither).toEqual(LOCALLY_JOINED)
-  expect(withMiddleware).toEqual(everywhere(SEPARATE))
-  expect(withBoth).toEqual(everywhere(SEPARATE))
+  expect(await run('transactions', { ORM: 'sequelize' })).toEqual([LOCALLY_JOINED, everywhere(SEPARATE)])
 })
 
-it.each([
-  { driver: 'CLS_HOOKED', effect: 'does not keep', withOption: LOCALLY_JOINED },
-  { driver: 'ASYNC_LOCAL_STORAGE', effect: 'keeps', withOption: everywhere(SEPARATE) },
-])(
-  'with TypeORM on $driver, the option defaults $effect transactions apart, and NOT_SUPPORTED loses a commit',
-  async ({ driver, withOption }) => {
-    expect(await run('transactions', { ORM: 'typeorm', STORAGE_DRIVER: driver })).toEqual([
-      withOption,
-      LOCALLY_JOINED,
-      { local: expect.objectContaining({ commitAfterFailedSubscriber: ['subscriber'] }), remote: SEPARATE },
-    ])
-  },
-)
+it('with TypeORM on cls-hooked, local handlers join a transaction, and NOT_SUPPORTED loses a commit', async () => {
+  expect(await run('transactions', { ORM: 'typeorm', STORAGE_DRIVER: 'CLS_HOOKED' })).toEqual([
+    LOCALLY_JOINED,
+    { local: expect.objectContaining({ commitAfterFailedSubscriber: ['subscriber'] }), remote: SEPARATE },
+  ])
+})
+
+it('with TypeORM on AsyncLocalStorage, local handlers stay out of a transaction', async () => {
+  const results = await run('transactions', { ORM: 'typeorm', STORAGE_DRIVER: 'ASYNC_LOCAL_STORAGE' })
+  expect(results).toEqual([everywhere(SEPARATE), everywhere(SEPARATE)])
+})
 
 it('a registered Decimal keeps its class and digits as an argument and as a result', async () => {
   expect(await run('types')).toEqual([everywhere({ total: '18014398509481986.02', isDecimal: true })])

@@ -8,7 +8,7 @@ it.skipIf(networkMissing() !== undefined)('nodes start before their network, and
   const [network, processes] = await Promise.all([SwitchedHosts.make(2), NodeProcesses.prepare()])
   try {
     const [seed, own] = [`${network.address(1)}:7946`, network.address(2)]
-    const options = { cluster: 'boot', seeds: [seed], bind: '0.0.0.0:7946' }
+    const options = { cluster: 'boot', seeds: [seed], bind: '0.0.0.0:7946', insecure: true }
     const first = await processes.start('first', options, network.enter(1))
     await first.process.request('provide', 'on-first')
 

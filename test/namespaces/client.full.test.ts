@@ -22,7 +22,7 @@ describe.skipIf(networkMissing() !== undefined)('a client in a private network',
       const seeds = [`${network.address(1)}:7946`]
       const options = { bind: `${host}:7946`, rpc: { bind: `${host}:7947` }, seeds, keys: [KEY] }
       const { process } = await processes.start(`${service}-1`, options, network.enter(index + 1))
-      await process.request('provide', service)
+      await process.request('provide', service, { version: '1.0.0' })
     }
     await processes.untilAll('both services are known', processes.running, ({ services }) =>
       ['orders', 'stock'].every((service) => services[service]?.length === 1),

@@ -35,7 +35,8 @@ it.skipIf(networkMissing() !== undefined)('a cluster on one host follows every c
     connect('192.168.1')
     const nodes: NodeProcess[] = []
     for (const name of ['a', 'b', 'c']) {
-      const { process } = await processes.start(name, { bind: '0.0.0.0:7946-7950' }, network.enter(1))
+      const options = { bind: '0.0.0.0:7946-7950', insecure: true }
+      const { process } = await processes.start(name, options, network.enter(1))
       await process.request('provide', name)
       nodes.push(process)
     }

@@ -24,7 +24,7 @@ export async function typeorm() {
   const { DataSource, EntitySchema } = await import('typeorm')
   const transactional = await import('typeorm-transactional')
   transactional.initializeTransactionalContext({ storageDriver: process.env.STORAGE_DRIVER })
-  // The manual warns against this middleware.
+  // With cls-hooked, this middleware restores the transaction while a subscriber is still running.
   const isolate = (_, next) => transactional.runInTransaction(next, { propagation: 'NOT_SUPPORTED' })
   class User {}
   const columns = { name: { type: 'text', primary: true }, hash: { type: 'text' } }

@@ -1,4 +1,4 @@
-/** Calls and publishes inside transactions: with the option `defaults`, without it, and with middleware instead. */
+/** Calls and publishes inside transactions, first without middleware and then with the ORM's `isolate`. */
 import assert from 'node:assert/strict'
 import { EventEmitter, once } from 'node:events'
 import { Users } from './guide/entities.js'
@@ -53,11 +53,7 @@ async function scenario(caller) {
   }
 }
 
-const use = [orm.isolate]
-const setups = [{}, { defaults: undefined }, { defaults: undefined, use }]
-if (process.env.ORM === 'sequelize') setups.push({ use })
-
-for (const options of setups) {
+for (const options of [{}, { use: [orm.isolate] }]) {
   const provider = await startProvider(options)
   await provider.subscribe('slow', async () => {
     await orm.insert('subscriber')

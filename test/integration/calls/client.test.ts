@@ -256,10 +256,15 @@ describe('a client with via', () => {
     expect(faults).not.toContain('CALLER_REFUSED')
   })
 
+  /** A client learns the versions of a node's services only through inspect. */
+  const versionOptions = (isAllowed: boolean): ClientOptions => (isAllowed ? {} : { versions: 'any' })
+
   it.each([true, false])('follows the port to restarted and renamed nodes (inspect allowed: %s)', async (isAllowed) => {
     const options: NodeOptions = { authorize: ({ service }) => isAllowed || service === 'bank' }
     let node = await startBank('a', options)
-    const bank = (await open({ via: (await forward()).via })).stub(Bank, { retryDelay: 300 })
+    const bank = (await open({ via: (await forward()).via, ...versionOptions(isAllowed) })).stub(Bank, {
+      retryDelay: 300,
+    })
     for (const name of ['a', 'b']) {
       await cluster.crash(node)
       node = await startBank(name, options)
@@ -278,13 +283,16 @@ describe('a client with via', () => {
         paid.push(id)
       },
     })
-    const cards = (await open({ via })).stub(contract(true), { retries: { error: 2 }, retryDelay: 300 })
+    const cards = (await open({ via, ...versionOptions(isAllowed) })).stub(contract(true), {
+      retries: { error: 2 },
+      retryDelay: 300,
+    })
     await expect(cards.charge(1)).rejects.toMatchObject({ executed: 'maybe' })
     await cards.$with({ idempotent: true }).charge(2)
     expect(paid).toEqual([1, 2, 2])
   })
 
-  it('with defaults, says how to call a node that denies inspect', async () => {
+  it('says how to call a node that denies inspect', async () => {
     const node = await startBank('a', { authorize: ({ service }) => service === 'bank' })
     const options = { via: node.rpcAddress } as const
     await expect((await open(options)).stub(Bank, { retries: 0 }).pay(1)).rejects.toThrow("versions: 'any'")
@@ -365,7 +373,7 @@ describe('a client with via', () => {
     cluster.keys = KEYS
     const node = await cluster.start('a', { rpc: { tls: issue('a', 48) } })
     const notes = Array.from({ length: 1_000 }, (_, i) => `note ${i}`)
-    await node.provide('reports', { build: () => 'built' }, { meta: { tier: 'gold', notes } })
+    await node.provide('reports', { build: () => 'built' }, { version: '1.0.0', meta: { tier: 'gold', notes } })
     let aheadMs = 0
     const clock = { ...systemRuntime.clock, wallMs: () => Date.now() + aheadMs }
     const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() }
@@ -381,15 +389,11 @@ describe('a client with via', () => {
     expect(await reports.build()).toBe('built')
   })
 
-  it('warns of an unknown SHOAL_PROFILE and works, but rejects an unknown profile in its options', async () => {
+  it('rejects an unknown profile in its options or in SHOAL_PROFILE', async () => {
     const { address } = await startBank('a')
-    const emitWarning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-    onTestFinished(() => emitWarning.mockRestore())
+    const refusal = { code: 'INVALID_OPTION', message: expect.stringContaining("profile 'debgu' is invalid") }
+    await expect(open({ seeds: [address], profile: 'debgu' as 'debug' })).rejects.toMatchObject(refusal)
     vi.stubEnv('SHOAL_PROFILE', 'debgu')
-    await (await open({ seeds: [address] })).waitForServices(['bank'])
-    expect(emitWarning).toHaveBeenCalledWith(expect.stringContaining("profile 'debgu' is invalid"), {
-      code: 'SHOAL_UNKNOWN_VARIABLE',
-    })
-    await expect(open({ seeds: [address], profile: 'debgu' as 'debug' })).rejects.toThrow("profile 'debgu' is invalid")
+    await expect(open({ seeds: [address] })).rejects.toMatchObject(refusal)
   })
 })

@@ -40,18 +40,33 @@ it('--node and --via override --routing-key', async () => {
       expect((await cluster.shoal(`call rooms.host --routing-key x ${option}`)).out).toBe(`"${name}"`)
 })
 
-it('an empty --node calls any node with a warning', async () => {
-  const outcome = await cluster.shoal(['call', 'rooms.host', '--node', ''])
-  expect(outcome).toMatchObject({ code: 0, err: expect.stringContaining('--node is empty') })
+it('an empty --node is a usage error, and calls no node', async () => {
+  received = []
+  const outcome = await cluster.shoal(['call', 'rooms.echo', '1', '--node', ''])
+  expect(outcome).toEqual({ code: 2, out: '', err: expect.stringContaining('--node is empty: name a node') })
+  expect(received).toEqual([])
 })
 
 it.each([
-  ['--json true', '[]', expect.stringContaining('true is read as the value of --json')],
-  ['true --json', '[true]', ''],
-  ['--json=true', '[]', ''],
-  ['--json=false', '[]', ''],
-])('a call with %s passes %s, and warns only if that is ambiguous', async (words, out, err) => {
-  expect(await cluster.shoal(`call rooms.echo ${words}`)).toEqual({ code: 0, out, err })
+  ['true --json', '[true]'],
+  ['--json 1', '[1]'],
+  ['--json -- true', '[true]'],
+  ['--json=true', '[]'],
+  ['--json=false', '[]'],
+])('a call with %s passes %s', async (words, out) => {
+  expect(await cluster.shoal(`call rooms.echo ${words}`)).toEqual({ code: 0, out, err: '' })
+})
+
+it.each([
+  ['call', '--json', 'true'],
+  ['call', '--json', 'false'],
+  ['bench', '--force', 'false'],
+])('%s with %s %s is a usage error, and calls no node', async (command, flag, word) => {
+  received = []
+  const outcome = await cluster.shoal([command, 'rooms.echo', '1', flag, word])
+  const err = expect.stringContaining(`${flag} ${word} is ambiguous: write ${flag}=${word}`)
+  expect(outcome).toEqual({ code: 2, out: '', err })
+  expect(received).toEqual([])
 })
 
 it('wait accepts a fractional timeout', async () => {

@@ -5,7 +5,7 @@ import { expect, it } from 'vitest'
 import { CertificateAuthority } from '../../../harness/certificates.js'
 import { createNode, type NodeOptions } from '../../../src/index.js'
 import { recordingScreen } from '../../support/cli/recording-screen.js'
-import { eventually, runCli } from '../../support/cli/run-cli.js'
+import { eventually, OPERATOR_TOKEN, runCli } from '../../support/cli/run-cli.js'
 import { temporaryFolder } from '../../support/temporary-file.js'
 import { until } from '../../support/until.js'
 
@@ -23,7 +23,11 @@ async function commands(): Promise<string[][]> {
 /** Runs a command and returns its output. Long-running commands are interrupted once they have started. */
 async function run(words: readonly string[], seed: string): Promise<readonly string[]> {
   const screen = recordingScreen()
-  const running = runCli(words, { SHOAL_SEEDS: seed, SHOAL_CLUSTER: 'shop' }, screen)
+  const running = runCli(
+    words,
+    { SHOAL_SEEDS: seed, SHOAL_CLUSTER: 'shop', SHOAL_OPERATOR_TOKENS: OPERATOR_TOKEN },
+    screen,
+  )
   if (['listen', 'watch', 'ui'].includes(words[0] ?? '')) {
     await until('the command has started', () => screen.notes.length > 0)
     screen.interrupt()
@@ -44,7 +48,7 @@ async function withNode(options: NodeOptions, use: (seed: string) => Promise<voi
 }
 
 it('each example runs and prints the documented result', () =>
-  withNode({}, async (seed) => {
+  withNode({ operators: { tokens: [OPERATOR_TOKEN] } }, async (seed) => {
     const simple = (await commands()).filter((words) => !words.includes('--cert'))
     const names = ['doctor', 'ui', 'top', 'members', 'services', 'call', 'drain', 'resume', 'publish', 'listen']
     expect(simple.map(([name]) => name)).toEqual(names)

@@ -70,19 +70,16 @@ it('uses the certificate of the command, and ends when authorize refuses its nam
   expect(await runAs('ops')).toMatchObject({ code: 0 })
 })
 
-it.each(['utf8', 'utf16le'] as const)(
-  'takes the arguments in turn from a %s file with a BOM, CRLF and empty lines',
-  async (encoding) => {
-    await provider('api')
-    const file = fileWith(Buffer.from('\uFEFF["a"]\r\n\r\n  \r\n["broken"]\r\n', encoding))
-    const words = ['bench', 'users.get', '--file', file, '--rate', '40/s', '--duration', '0.1']
-    const { code, out, err } = await cluster.shoal(words)
-    expect(calls.map(({ id }) => id)).toEqual(['a', 'broken', 'a', 'broken'])
-    expect(out).toMatch(/^REMOTE +yes +2 +.*no database/m)
-    expect([code, err]).toEqual([1, expect.stringContaining('2 of 4 calls failed, and --max-failed allows 0%')])
-    expect((await cluster.shoal([...words, '--max-failed', '50%'])).code).toBe(0)
-  },
-)
+it('takes the arguments in turn from a file with a BOM, CRLF and empty lines', async () => {
+  await provider('api')
+  const file = fileWith('\uFEFF["a"]\r\n\r\n  \r\n["broken"]\r\n')
+  const words = ['bench', 'users.get', '--file', file, '--rate', '40/s', '--duration', '0.1']
+  const { code, out, err } = await cluster.shoal(words)
+  expect(calls.map(({ id }) => id)).toEqual(['a', 'broken', 'a', 'broken'])
+  expect(out).toMatch(/^REMOTE +yes +2 +.*no database/m)
+  expect([code, err]).toEqual([1, expect.stringContaining('2 of 4 calls failed, and --max-failed allows 0%')])
+  expect((await cluster.shoal([...words, '--max-failed', '50%'])).code).toBe(0)
+})
 
 it.each([
   ['["a"]\n\n["b",]', 2, /line 3 of .*JSON/],
@@ -159,18 +156,23 @@ it.each([
   expect(calls.map(({ node }) => node)).toEqual(calls.map(({ id }) => seed.getNodes(Users, { key: id })[0]))
 })
 
+it('a script whose routingKey returns null sends its calls without a key', async () => {
+  await provider('api')
+  const script = fileWith('export default () => ["a"]; export const routingKey = () => null', 'ids.mjs')
+  const { code, err } = await cluster.shoal([...'bench users.get --rate 30 --duration 0.1 --script'.split(' '), script])
+  expect([code, calls.length, err]).toEqual([0, 3, expect.not.stringContaining('routingKey')])
+})
+
 it.each([
-  ['() => null', []],
-  ['"orders.created"', [/is ignored: export a function/]],
-  ['(id) => id.room.name', [/failed for call 0 of .*Cannot read/]],
-  ['async (id) => id', [/got a promise/]],
-  ['() => ""', [/an empty string/]],
-])('a script whose routingKey is %s sends its calls, and warns at most once', async (source, warnings) => {
+  ['"orders.created"', 2, /the routingKey of .* must be a function/],
+  ['(id) => id.room.name', 1, /routingKey failed for call 0 of .*Cannot read/],
+  ['async (id) => id', 1, /routingKey failed for call 0 of .*got a promise/],
+  ['() => ""', 1, /routingKey returned an empty string for call 0/],
+])('a script whose routingKey is %s ends the run before any handler runs', async (source, code, message) => {
   await provider('api')
   const script = fileWith(`export default () => ["a"]; export const routingKey = ${source}`, 'ids.mjs')
-  const { code, err } = await cluster.shoal([...'bench users.get --rate 30 --duration 0.1 --script'.split(' '), script])
-  expect([code, calls.length]).toEqual([0, 3])
-  expect(err.match(/warning: .*routingKey.*/g) ?? []).toEqual(warnings.map((text) => expect.stringMatching(text)))
+  const outcome = await cluster.shoal([...'bench users.get --rate 30 --duration 0.1 --script'.split(' '), script])
+  expect([outcome.code, outcome.err, calls]).toEqual([code, expect.stringMatching(message), []])
 })
 
 it.each([

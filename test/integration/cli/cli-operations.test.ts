@@ -159,8 +159,7 @@ it('reads certificates from environment variables, and the variables from an --e
     file,
     [...lines, `SHOAL_CA=${ca}`, `SHOAL_CERT="${ops.cert}"`, `SHOAL_CERT_KEY="${ops.key}"`].join('\n'),
   )
-  for (const option of ['--env', '--env-file'])
-    expect(await cluster.shoal(['inspect', 'api', option, file], { SHOAL_SEEDS: undefined })).toMatchObject({ code: 0 })
+  expect(await cluster.shoal(['inspect', 'api', '--env', file], { SHOAL_SEEDS: undefined })).toMatchObject({ code: 0 })
   expect(await cluster.shoal(['members', '--env', `${file}.none`])).toMatchObject(
     failed(2, 'cannot read the --env file'),
   )

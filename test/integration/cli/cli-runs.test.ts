@@ -24,7 +24,7 @@ it('runs shows the latest run of each job and its node, even after that node has
   })
   await Promise.all([runOnce(one, 'report:monday', () => {}), runOnce(two, 'report:monday', () => {})])
   await runOnce(two, 'report:tuesday', () => {})
-  await runOnce(one, 'backup:1', () => {}, { atLeast: 3 })
+  await runOnce(one, 'backup:1', () => {}, { quorum: 3 })
   await runOnce(one, 'import:2', () => Promise.reject(new Error('no database'))).catch(() => {})
   await until('the worker works', () => works)
   await two.leave()

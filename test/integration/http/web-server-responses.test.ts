@@ -63,7 +63,13 @@ const SCENARIOS: readonly Scenario[] = [
     uploadHeaders: { expect: '100-continue' },
     bytes: BOTH,
   },
-  { name: 'ends an event stream early by default', respond: twoChunks(EVENTS), bytes: CHUNK.length },
+  { name: 'finishes the event stream of a POST by default', respond: twoChunks(EVENTS), bytes: BOTH },
+  {
+    name: 'ends an event stream early with drainEventStreams: false',
+    respond: twoChunks(EVENTS),
+    options: { drainEventStreams: false },
+    bytes: CHUNK.length,
+  },
   {
     name: 'finishes an event stream with drainEventStreams',
     respond: twoChunks(EVENTS),

@@ -99,7 +99,12 @@ describe.skipIf(missing !== undefined)('over IPv6', () => {
   it('a node bound to [::] gossips with peers of both families and exchanges calls with an IPv4 peer', async () => {
     const nodes = newNodes()
     const four = await nodes.start('four', { bind: '127.0.0.1:0' })
-    const both = await nodes.start('both', { bind: '[::]:0', advertise: '127.0.0.1', seeds: [four.address] })
+    const both = await nodes.start('both', {
+      bind: '[::]:0',
+      insecure: true,
+      advertise: '127.0.0.1',
+      seeds: [four.address],
+    })
     await until('they see each other', () => stateOf(four, 'both') === 'alive' && stateOf(both, 'four') === 'alive')
     await both.provide('six', { who: () => 'both' })
     await four.provide('old', { who: () => 'four' })
@@ -112,7 +117,7 @@ describe.skipIf(missing !== undefined)('over IPv6', () => {
     expect(both.inspect().membership.sendErrors).toBe(0)
     // The same socket takes IPv6.
     const port = both.address.split(':').at(-1)
-    const six = await nodes.start('six', { bind: '[::]:0', seeds: [`[::1]:${port}`] })
+    const six = await nodes.start('six', { bind: '[::]:0', insecure: true, seeds: [`[::1]:${port}`] })
     await until('by IPv6 too', () => stateOf(six, 'both') === 'alive' && stateOf(both, 'six') === 'alive')
   })
 

@@ -139,9 +139,10 @@ describe('seeds', () => {
   it('doctor checks members outside the seed list, however many ports of the seed ranges are vacant', async () => {
     const range = await freePortRange(110)
     const seed = await start({ bind: range.at(0) })
-    const member = await start({ bind: '127.0.0.1:0', seeds: [seed.address] })
+    // doctor names a member that refuses to send its report.
+    const member = await start({ name: 'outside', bind: '127.0.0.1:0', seeds: [seed.address], authorize: () => false })
     await until('the seed lists the member', () => stateOf(seed, member.name) === 'alive')
     const findings = await doctorFindings(range.text)
-    expect(findings.find(({ check }) => check === 'access')?.text).toContain(member.name)
+    expect(findings.find(({ check }) => check === 'access')?.text).toContain(`not checked: '${member.name}'`)
   })
 })

@@ -90,7 +90,7 @@ it("does not apply the variables of the application's node to a test network", a
   const network = createTestNetwork()
   onTestFinished(() => network.close())
   const node = await network.node()
-  expect([node.healthAddress, node.keyring.list()]).toEqual([undefined, [KEY]])
+  expect([node.healthAddress, node.keyring.list()]).toEqual([undefined, []])
 })
 
 it('names the variables that options override in a join failure', async () => {

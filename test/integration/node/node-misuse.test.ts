@@ -231,7 +231,7 @@ describe('the error for an address that cannot be bound names the option and the
     ['bind', 'EADDRINUSE', (taken: string) => ({ bind: taken })],
     ['rpc.bind', 'EADDRINUSE', (taken: string) => ({ rpc: { bind: taken } })],
     ['health.bind', 'EADDRINUSE', (taken: string) => ({ health: { bind: taken } })],
-    ['bind', 'EADDRNOTAVAIL', () => ({ bind: '192.0.2.1:0', advertise: '127.0.0.1' })],
+    ['bind', 'EADDRNOTAVAIL', () => ({ bind: '192.0.2.1:0', advertise: '127.0.0.1', insecure: true })],
   ])('%s: %s', async (option, code, given) => {
     const taken = await nodes.start('taken')
     const error = await rejection(nodes.start('b', given(taken.address)))

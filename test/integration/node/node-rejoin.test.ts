@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { isShoalError, type MemberEvent, type ShoalNode } from '../../../src/index.js'
 import { memberOf, onFault, rejection, stateOf, TestNodes } from '../../support/nodes/test-nodes.js'
-import { until } from '../../support/until.js'
+import { gate, until } from '../../support/until.js'
 
 const nodes = new TestNodes()
 afterEach(() => nodes.close())
@@ -113,5 +113,20 @@ describe('a name that is taken', () => {
       await until('all see the older', () => memberOf(node, 'twin')?.address === older.address)
       expect(stateOf(node, 'twin')).toBe('alive')
     }
+  })
+
+  it('makes the newer node fail its liveness check until it rejoins, and a later leave does not', async () => {
+    const older = await nodes.start('twin')
+    const newer = await nodes.start('twin', { seeds: [] })
+    const lost = gate()
+    newer.on('fault', (fault) => isShoalError(fault, 'NAME_CONFLICT') && lost.open())
+    await newer.join([older.address])
+    await lost.opened
+    expect([older.health().live, newer.health().live]).toEqual([true, false])
+    await older.close()
+    await newer.join([])
+    expect(newer.health().live).toBe(true)
+    await newer.leave()
+    expect(newer.health().live).toBe(true)
   })
 })

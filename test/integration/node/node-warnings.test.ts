@@ -4,7 +4,6 @@ import { CertificateAuthority } from '../../../harness/certificates.js'
 import { createNode, defineService, method, ShoalError } from '../../../src/index.js'
 import { warnOfFault } from '../../../src/node/logging/fault-warnings.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
 import { until } from '../../support/until.js'
 
 let net: TestNetwork
@@ -23,8 +22,8 @@ afterEach(async () => {
   vi.unstubAllEnvs()
 })
 
-it('warns once if a contract reaches another major version', WITHOUT_DEFAULTS, async () => {
-  const [web, shop] = [await net.node({ name: 'web' }), await net.node({ name: 'shop' })]
+it('warns once if a contract reaches another major version', async () => {
+  const [web, shop] = [await net.node({ name: 'web', versions: 'any' }), await net.node({ name: 'shop' })]
   await shop.provide('users', { get: () => 'Ada' }, { version: '1.0.0' })
   await net.settled()
   const users = web.stub(defineService('users', { version: '2.0.0' }, { get: method<[], string>() }))

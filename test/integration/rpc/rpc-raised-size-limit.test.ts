@@ -1,9 +1,9 @@
-/** A node calls a server that is assembled from `shoal/membership` and `shoal/rpc`, and has raised its size limit. */
+/** A node calls a server that is assembled from `Membership` and `Rpc`, and has raised its size limit. */
 import { expect, it } from 'vitest'
 import { createNode } from '../../../src/index.js'
-import { Membership, TAG_BOOT_ID, TAG_RPC_ADDRESS } from '../../../src/membership/public.js'
-import { makeBootId } from '../../../src/registry/public.js'
-import { Rpc } from '../../../src/rpc/public.js'
+import { Membership, TAG_BOOT_ID, TAG_RPC_ADDRESS } from '../../../src/membership/index.js'
+import { makeBootId } from '../../../src/registry/index.js'
+import { Rpc } from '../../../src/rpc/index.js'
 
 const MIB = 1_048_576
 

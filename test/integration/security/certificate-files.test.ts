@@ -130,7 +130,7 @@ describe.skipIf(process.platform === 'win32')('certificate files', () => {
     expect(await serial()).toBe(serialOf(next))
   })
 
-  it('a changed CA file is reported and not loaded, and does not block renewals by the CA in use', async () => {
+  it('a certificate from a CA that is added at the same time is refused, and the CA in use can still renew', async () => {
     const { first, update, runForMinute, serial, faults } = await start('node')
     const ca = root.ca + other.ca
     update({ ...other.issue({ names: [NAME] }), ca })
@@ -140,8 +140,7 @@ describe.skipIf(process.platform === 'win32')('certificate files', () => {
     update({ ...renewed, ca })
     runForMinute()
     expect(await serial()).toBe(serialOf(renewed))
-    const reported = ['not among the CAs', 'SHOAL_TLS_CA_FILE has changed']
-    await expect.poll(faults).toEqual(reported.map((text) => expect.stringContaining(text)))
+    await expect.poll(faults).toEqual([expect.stringContaining('not among the CAs')])
   })
 
   it('a node does not read a pipe again, because that would block its event loop', async () => {

@@ -184,7 +184,11 @@ it('inspect() reports when the certificate, CA and CRL expire, and a fault warns
     crl: expect.closeTo(2, 1),
   })
   a.setTls(tls(identities.a))
-  expect(Object.keys(a.inspect().rpc.expires ?? {})).toEqual(['cert', 'ca'])
+  const renewed = a.inspect().rpc.expires
+  expect(renewed).toEqual({ cert: expect.any(String), ca: expect.any(String), crl: expires?.crl })
+  expect(renewed?.cert).not.toBe(expires?.cert)
+  const b = await start('b', tls(identities.b))
+  expect(Object.keys(b.inspect().rpc.expires ?? {})).toEqual(['cert', 'ca'])
 })
 
 it('refuses a caller that hides its revoked intermediate CA behind an expired copy', async () => {
@@ -201,15 +205,6 @@ it('refuses a caller that hides its revoked intermediate CA behind an expired co
   socket.on('error', () => {})
   await until('the caller is refused', () => faults.length > 0)
   expect(faults[0]).toMatchObject({ reason: 'tls-untrusted', message: expect.stringContaining('is revoked') })
-})
-
-it('emits one fault when setTls drops the revocation list', async () => {
-  const a = await start('a', tls(identities.a, { crl: root.crl() }))
-  const faults: Error[] = []
-  onFault(a, (fault) => faults.push(fault))
-  for (const change of [{ crl: root.crl() }, {}, {}]) a.setTls(tls(identities.a, change))
-  await until('the fault is emitted', () => faults.length > 0)
-  expect(faults).toMatchObject([{ code: 'TLS_NOT_RENEWED', reason: 'crl-dropped' }])
 })
 
 it('accepts a CA without a subject, and explains a certificate that this CA did not issue', async () => {

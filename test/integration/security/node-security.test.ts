@@ -180,24 +180,6 @@ describe('a cluster with certificates', () => {
   })
 })
 
-describe('a node that other hosts can reach', () => {
-  it('warns once when gossip or calls are in plaintext, and names which', async () => {
-    const warnings: (Error & { code?: string })[] = []
-    const onWarning = (warning: Error): unknown => warning.name === 'SecurityWarning' && warnings.push(warning)
-    process.on('warning', onWarning)
-    const reachable = { bind: '0.0.0.0:0', advertise: '10.99.99.99', seeds: [] }
-    await nodes.start('a', { ...reachable, keys: [OLD] })
-    await new Promise((resolve) => setImmediate(resolve))
-    expect(warnings).toEqual([])
-    await nodes.start('b', { ...reachable, rpc: { tls: certificate('b') } })
-    await nodes.start('c', reachable)
-    await until('it warned', () => warnings.length > 0)
-    process.off('warning', onWarning)
-    expect(warnings).toMatchObject([{ name: 'SecurityWarning', code: 'SHOAL_INSECURE' }])
-    expect(warnings[0]?.message).toMatch(/^no encryption or authentication for gossip at 10\.99\.99\.99:/)
-  })
-})
-
 describe('authorize', () => {
   it('decides on every remote and local call, by caller, service and method', async () => {
     const seen: unknown[] = []

@@ -16,14 +16,14 @@ beforeAll(async () => {
 afterAll(() => rm(program.folder, { recursive: true, force: true }))
 
 /** Returns the tenant that each kind of handler reads, for a local and for a remote caller. */
-async function readTenants(flags: readonly string[], options: object): Promise<unknown> {
+async function readTenants(flags: readonly string[]): Promise<unknown> {
   const source = `
     import { AsyncLocalStorage } from 'node:async_hooks'
     import { randomBytes } from 'node:crypto'
     const tenants = new AsyncLocalStorage()
     const { createNode } = await tenants.run('importer', () => import(${JSON.stringify(pathToFileURL(program.file).href)}))
     const keys = [randomBytes(32).toString('base64')]
-    const options = { cluster: 'shop', bind: '127.0.0.1:0', keys, loadShedding: false, ...${JSON.stringify(options)} }
+    const options = { cluster: 'shop', bind: '127.0.0.1:0', keys, loadShedding: false }
     const read = () => tenants.getStore() ?? 'none'
     let report
     const local = await createNode({ ...options, seeds: [] })
@@ -51,16 +51,9 @@ async function readTenants(flags: readonly string[], options: object): Promise<u
 describe.for(FLAGS.map((flags) => ({ flags })))(
   'after an import during a request, with the flags $flags',
   ({ flags }) => {
-    it("handlers and subscribers start in an empty async context with defaults: '1.5'", async () => {
+    it('handlers and subscribers start in an empty async context', async () => {
       const empty = { method: 'none', stream: 'none', subscriber: 'none', group: 'none' }
-      expect(await readTenants(flags, { defaults: '1.5' })).toEqual({ local: empty, remote: empty })
-    })
-
-    it('a remote handler keeps the async context of the import without defaults', async () => {
-      expect(await readTenants(flags, {})).toMatchObject({
-        local: { method: 'caller' },
-        remote: { method: 'importer' },
-      })
+      expect(await readTenants(flags)).toEqual({ local: empty, remote: empty })
     })
   },
 )

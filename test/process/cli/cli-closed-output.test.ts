@@ -8,6 +8,7 @@ import { promisify } from 'node:util'
 import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest'
 import type { ShoalNode } from '../../../src/index.js'
 import { CliCluster } from '../../support/cli/cli-cluster.js'
+import { OPERATOR_TOKEN } from '../../support/cli/run-cli.js'
 import { temporaryFolder } from '../../support/temporary-file.js'
 
 const CLI = resolve(import.meta.dirname, '../../../dist/cli.js')
@@ -34,7 +35,13 @@ beforeEach(async () => {
     },
   })
   cwd = temporaryFolder()
-  env = { SHOAL_CLUSTER: 'shop', SHOAL_SEEDS: node.address, SHOAL_KEYS: OLD_KEY, SHOAL_NEW_KEY: NEW_KEY }
+  env = {
+    SHOAL_CLUSTER: 'shop',
+    SHOAL_SEEDS: node.address,
+    SHOAL_KEYS: OLD_KEY,
+    SHOAL_NEW_KEY: NEW_KEY,
+    SHOAL_OPERATOR_TOKENS: OPERATOR_TOKEN,
+  }
 })
 afterEach(() => cluster.close())
 

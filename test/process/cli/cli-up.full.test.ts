@@ -26,7 +26,7 @@ beforeAll(async () => {
 })
 afterAll(() => Promise.all([folder, program.folder].map((path) => rm(path, { recursive: true, force: true }))))
 
-async function up(text: string | Buffer, screen = recordingScreen()): Promise<void> {
+async function up(text: string, screen = recordingScreen()): Promise<void> {
   const file = join(folder, 'Procfile')
   await writeFile(file, text)
   return runCommand(['up', file], { PATH: process.env['PATH'], SHOAL_CLUSTER: `up-${process.pid}` }, screen)
@@ -62,12 +62,10 @@ it('shows one line for each important record of `logger: console`, and no joins'
   expect(screen.printed.filter((line) => /joined the cluster|event:/.test(line))).toEqual([])
 })
 
-it('reads a Procfile with a BOM or in UTF-16, and explains an invalid Procfile', async () => {
-  for (const encoding of ['utf8', 'utf16le'] as const) {
-    const screen = recordingScreen()
-    await up(Buffer.from('\ufeffweb: echo $SHOAL_BIND', encoding), screen)
-    expect(screen.printed).toEqual([expect.stringMatching(/^web \| 127\.0\.0\.1:\d+$/)])
-  }
+it('reads a Procfile with a BOM and CRLF, and explains an invalid Procfile', async () => {
+  const screen = recordingScreen()
+  await up('\ufeffweb: echo $SHOAL_BIND\r\n', screen)
+  expect(screen.printed).toEqual([expect.stringMatching(/^web \| 127\.0\.0\.1:\d+$/)])
   await expect(up('web: true\nnode web.js')).rejects.toThrow(
     /line 2 of .* is 'node web.js', but each line must have a name/,
   )
@@ -247,7 +245,7 @@ it('reads variables from a pipe in the built CLI, and never continues without th
   // The input of a spawned process is a socket, and `cat` turns it into a pipe.
   expect(run('"$0" "$1" up "$2" --env /dev/stdin').stdout).toBe('web | piped\n')
   expect(run('cat | "$0" "$1" up "$2" --env /dev/stdin').stdout).toBe('web | piped\n')
-  expect(run('true | "$0" "$1" up "$2" --env-file /dev/stdin')).toMatchObject({
+  expect(run('true | "$0" "$1" up "$2" --env /dev/stdin')).toMatchObject({
     status: 2,
     stderr: expect.stringContaining('the pipe /dev/stdin is empty'),
   })

@@ -7,12 +7,12 @@ import { bundle } from '../../../harness/bundle.js'
 
 const FLAGS = ['--expose-gc', '--min-semi-space-size=4', '--max-semi-space-size=4']
 
-const SCENARIOS = ['sleeps', 'jobs', 'jobs with defaults', 'acknowledgements']
+const SCENARIOS = ['sleeps', 'jobs', 'acknowledgements']
 
 it.each(SCENARIOS)('an aged process frees the payloads of finished %s', async (name) => {
   const program = await bundle('test/support/add-ons/retention-program.ts')
   onTestFinished(() => rm(program.folder, { recursive: true, force: true }))
-  const { stdout } = await promisify(execFile)(process.execPath, [...FLAGS, program.file, ...name.split(' with ')], {
+  const { stdout } = await promisify(execFile)(process.execPath, [...FLAGS, program.file, name], {
     timeout: 500_000,
   })
   const { withPayload, control } = JSON.parse(stdout)

@@ -100,7 +100,7 @@ describe.for(COMBINATIONS)('a bundle by $name as $format', ({ bundle, format }) 
       form: { name: 'Ada' },
       once: { ran: true, value: 'done' },
       simulated: 'simulated',
-      classes: ['function', 'function', 'function', 'function'],
+      swim: 'function',
     })
   })
 

@@ -90,9 +90,6 @@ import { ShoalClient, ShoalServer } from 'shoal/nestjs'
 import { runOnce } from 'shoal/once'
 import { createAdapter } from 'shoal/socket.io'
 import { z } from 'zod'
-export { Membership } from 'shoal/membership'
-export { Registry } from 'shoal/registry'
-export { Rpc } from 'shoal/rpc'
 export const Orders = defineService('orders', { version: '1.0.0' }, {
   total: method({ http: 'GET /orders/:id', input: z.object({ id: z.string() }), output: z.number() }),
   placed: event<{ id: string }>(),

@@ -12,10 +12,22 @@ beforeAll(async () => {
 afterAll(() => built?.remove())
 
 it('can be required where Node.js cannot require ES modules', async () => {
-  const source = `for (const name of ['', '/membership', '/registry', '/rpc', '/swim', '/testing']) require('shoal' + name)
+  const source = `for (const name of ['', '/http', '/keyed', '/once', '/swim', '/testing']) require('shoal' + name)
 console.log('done')`
   const env = { NODE_OPTIONS: '--no-experimental-require-module' }
   expect(await built.run('cjs', source, { env })).toMatchObject({ code: 0, stdout: 'done\n', stderr: '' })
+})
+
+it.each([
+  ['cjs', 'require(name)'],
+  ['mjs', 'await import(name)'],
+] as const)('does not let a %s program load the internal layers', async (format, load) => {
+  const source = `for (const name of ['shoal/membership', 'shoal/registry', 'shoal/rpc'])
+  try { ${load} } catch (error) { console.log(error.code) }`
+  expect(await built.run(format, source)).toMatchObject({
+    code: 0,
+    stdout: 'ERR_PACKAGE_PATH_NOT_EXPORTED\n'.repeat(3),
+  })
 })
 
 /**

@@ -181,7 +181,6 @@ it('nodes of both builds in one program call each other and share errors and con
     `
 import { createRequire } from 'node:module'
 import * as esm from 'shoal'
-import * as parts from 'shoal/rpc'
 const cjs = createRequire(import.meta.url)('shoal')
 if (cjs.createNode === esm.createNode) throw new Error('one build only')
 const options = { cluster: 'both', bind: '127.0.0.1:0' }
@@ -189,7 +188,7 @@ const a = await esm.createNode({ ...options, name: 'esm' })
 const b = await cjs.createNode({ ...options, name: 'cjs', seeds: [a.address], requireSeed: true })
 const Greeter = cjs.defineService('greeter', { version: '1.0.0' }, { greet: cjs.method(), refuse: cjs.method() })
 const handlers = (name) => ({
-  greet: (to) => name + ' greets ' + to + ' of ' + parts.currentCall()?.caller.node,
+  greet: (to) => name + ' greets ' + to + ' of ' + esm.currentCall()?.caller.node,
   refuse: () => { throw Object.assign(new Error('refused by ' + name), { code: 'REFUSED' }) },
 })
 await a.provide(Greeter, handlers('esm'))
@@ -219,13 +218,17 @@ console.log('done')
 it('a program with unclosed clients stays alive for its calls and streams, and then exits by itself', async () => {
   const options = { cluster: 'exit', keys: [Buffer.alloc(32, 1).toString('base64')] }
   await using node = await createNode({ ...options, bind: '127.0.0.1:0' })
-  await node.provide('slow', {
-    get: () => pause(200).then(() => 1),
-    async *items() {
-      yield 2
-      yield await pause(200).then(() => 3)
+  await node.provide(
+    'slow',
+    {
+      get: () => pause(200).then(() => 1),
+      async *items() {
+        yield 2
+        yield await pause(200).then(() => 3)
+      },
     },
-  })
+    { version: '1.0.0' },
+  )
   const source = `import { createClient, defineService, method, stream } from 'shoal'
 const Slow = defineService('slow', { version: '1.0.0' }, { get: method(), items: stream() })
 for (const route of [{ seeds: ['${node.address}'] }, { via: '${node.rpcAddress}' }]) {

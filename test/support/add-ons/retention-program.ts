@@ -1,7 +1,6 @@
 /**
  * Repeats one operation of an add-on with a payload of 10 kB, and prints how many bytes of each operation reach the old
- * generation, with and without the payload. The first argument names the scenario, and a second argument sets the option
- * `defaults`. The process needs `--expose-gc`.
+ * generation, with and without the payload. The argument names the scenario. The process needs `--expose-gc`.
  */
 import { createRequire } from 'node:module'
 import { setImmediate } from 'node:timers/promises'
@@ -16,8 +15,7 @@ const TEXT = JSON.stringify({ text: 'x'.repeat(10_000) })
 
 type Operation = (payload: object) => Promise<unknown>
 
-const defaults = process.argv[3] === undefined ? {} : ({ defaults: '1.5' } as const)
-const node = await createNode({ ...defaults, cluster: `retention-${process.pid}`, bind: '127.0.0.1:0', seeds: [] })
+const node = await createNode({ cluster: `retention-${process.pid}`, bind: '127.0.0.1:0', seeds: [] })
 
 const scenarios: Record<string, () => Promise<Operation>> = {
   async sleeps() {

@@ -1,11 +1,11 @@
-/** A cluster of nodes on loopback, with a helper that runs CLI commands against it in this process. */
+/** A cluster of nodes on loopback, with a helper that runs CLI commands against it in this process as an operator. */
 
 import type { CliError } from '../../../src/cli/cli-error.js'
 import { createNode, type NodeOptions, type ShoalNode } from '../../../src/index.js'
 import type { Environment } from '../../../src/node/options/environment.js'
 import { until } from '../until.js'
 import { type RecordingScreen, recordingScreen } from './recording-screen.js'
-import { runCli } from './run-cli.js'
+import { OPERATOR_TOKEN, runCli } from './run-cli.js'
 
 export interface Outcome {
   readonly code: number
@@ -24,7 +24,8 @@ export class CliCluster {
   async start(name: string, options: NodeOptions = {}): Promise<ShoalNode> {
     const seeds = this.nodes.slice(0, 1).map(({ address }) => address)
     const keys = this.keys === undefined ? {} : { keys: this.keys }
-    const node = await createNode({ cluster: 'shop', name, bind: '127.0.0.1:0', seeds, ...keys, ...options })
+    const own = { cluster: 'shop', name, bind: '127.0.0.1:0', seeds, operators: { tokens: [OPERATOR_TOKEN] } }
+    const node = await createNode({ ...own, ...keys, ...options })
     this.#all.push(node.on('fault', () => {}))
     this.nodes.push(node)
     await this.waitForState(name, 'alive')
@@ -48,7 +49,12 @@ export class CliCluster {
     env: Environment = {},
     screen: RecordingScreen = recordingScreen(),
   ): Promise<Outcome> {
-    const own = { SHOAL_CLUSTER: 'shop', SHOAL_SEEDS: this.nodes[0]?.address, SHOAL_KEYS: this.keys?.join(',') }
+    const own = {
+      SHOAL_CLUSTER: 'shop',
+      SHOAL_SEEDS: this.nodes[0]?.address,
+      SHOAL_KEYS: this.keys?.join(','),
+      SHOAL_OPERATOR_TOKENS: OPERATOR_TOKEN,
+    }
     const words = typeof line === 'string' ? line.split(' ') : line
     const failure = await runCli(words, { ...own, ...env }, screen).catch((error: CliError) => error)
     const err = [...screen.notes, failure?.message ?? ''].join('\n')

@@ -4,6 +4,9 @@ import { type AddressInfo, connect, createServer } from 'node:net'
 import { onTestFinished, vi } from 'vitest'
 import { runCommand } from '../../../src/cli/command-line.js'
 
+/** The token with which tests run the commands that change nodes. */
+export const OPERATOR_TOKEN = 'operator-token-0123456789'
+
 /** For these commands, `--timeout` does not limit single requests. */
 const WITHOUT_REQUEST_TIMEOUT = ['wait', 'drain', '__complete']
 

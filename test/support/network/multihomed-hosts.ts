@@ -73,7 +73,7 @@ export class MultihomedHosts {
   async start(host: number, { name = `h${host}`, script, env = {}, ...options }: StartOptions): Promise<NodeProcess> {
     const variables = Object.entries(env).map(([key, value]) => `${key}=${value}`)
     const node = this.#processes.fork(name, [...this.#network.enter(host), 'env', ...variables])
-    await node.request('start', { cluster: 'shop', name, ...options }, script)
+    await node.request('start', { cluster: 'shop', name, insecure: true, ...options }, script)
     await node.request('provide', name)
     this.#nodes.push(node)
     return node

@@ -95,8 +95,9 @@ export class NetworkedNodes {
     const seed = this.#endpoint(1)
     const bind = this.#endpoint(host)
     const seeds = permanentSeeds ? [seed] : []
+    const options = { bind, seeds, insecure: true, tuning: QUICK, ...node }
     const enter = this.network.enter(host)
-    const { process } = await this.#processes.start(nameOf(host), { bind, seeds, tuning: QUICK, ...node }, enter)
+    const { process } = await this.#processes.start(nameOf(host), options, enter)
     this.#nodes.set(host, process)
     // The seed may not be listening yet, so the join is retried.
     if (!permanentSeeds && host !== 1) {

@@ -14,7 +14,7 @@ export interface NodeRequests {
   /**
    * Provides a service whose `who()` returns the node's name and pid, and whose `work(ms)` returns the name after `ms`.
    */
-  provide(service: string): Promise<void>
+  provide(service: string, options?: { readonly version: string }): Promise<void>
   call(service: string, method: string, args: readonly unknown[]): Promise<unknown>
   /** Makes one call with options. A failure is returned as a result instead of being thrown. */
   attempt(

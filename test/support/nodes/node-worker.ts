@@ -30,13 +30,13 @@ const handlers: NodeRequests = {
   async publishSeeds(published) {
     seeds.addresses = published
   },
-  async provide(service) {
+  async provide(service, options) {
     const { name } = started()
     const work = async (ms: number): Promise<string> => {
       await new Promise((resolve) => setTimeout(resolve, ms))
       return name
     }
-    await started().provide(service, { work, who: () => ({ node: name, pid: process.pid }) })
+    await started().provide(service, { work, who: () => ({ node: name, pid: process.pid }) }, options)
   },
   call: (service, method, args) => started().callCb(service, method, args),
   async attempt(service, method, args, options) {

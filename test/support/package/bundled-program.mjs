@@ -6,10 +6,7 @@ import { EventEmitter, once } from 'node:events'
 import { createServer } from 'node:http'
 import { createNode, defineService, isRpcError, method } from 'shoal'
 import { createGateway } from 'shoal/http'
-import { Membership } from 'shoal/membership'
 import { runOnce } from 'shoal/once'
-import { Registry } from 'shoal/registry'
-import { Rpc } from 'shoal/rpc'
 import Swim from 'shoal/swim'
 import { createTestNetwork } from 'shoal/testing'
 
@@ -66,7 +63,7 @@ async function main() {
     form: await postForm(client),
     once: await runOnce(client, 'job', () => 'done'),
     simulated: simulated.name,
-    classes: [Membership, Registry, Rpc, Swim].map((each) => typeof each),
+    swim: typeof Swim,
   }
   await Promise.all([network.close(), client.close(), server.close()])
   console.log(JSON.stringify(observed))

@@ -25,9 +25,7 @@ export const REAL_TIME: string[] = ['test/{integration,process}/**/*.test.ts']
  * These files need a fresh process, because they depend on warnings that a process emits only once, or on the stack usage
  * of code that is not yet optimized.
  */
-export const ISOLATED: string[] = [
-  'test/integration/*/{node-isolated,node-security,node-warnings,rpc-exhausted-stack}.test.ts',
-]
+export const ISOLATED: string[] = ['test/integration/*/{node-isolated,node-warnings,rpc-exhausted-stack}.test.ts']
 
 const sourceOf = (path: string): string => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8')
 

@@ -1,31 +1,24 @@
-/** The address that a node advertises for calls, with and without the option `defaults`. */
+/** The address that a node advertises for calls. */
 import { afterEach, describe, expect, it } from 'vitest'
-import { hasNetwork } from '../../../src/membership/advertise/interfaces.js'
 import { TestNodes } from '../../support/nodes/test-nodes.js'
 
 const KEYS = [Buffer.alloc(32, 1).toString('base64')]
 const WILDCARD = { keys: KEYS, rpc: { bind: '0.0.0.0:0' } }
-const SAFE = { ...WILDCARD, defaults: '1.5' } as const
 const nodes = new TestNodes()
 afterEach(() => nodes.close())
 
 const hostOf = (address: string): string => address.replace(/:\d+$/, '')
 
-describe('advertisesGossipHost', () => {
+describe('with a wildcard in rpc.bind', () => {
   it.each(['127.0.0.1:0', 'localhost:0'])('calls go to the host of gossip at %s', async (bind) => {
-    const node = await nodes.start('a', { ...SAFE, bind })
+    const node = await nodes.start('a', { ...WILDCARD, bind })
     expect(hostOf(node.rpcAddress)).toBe(hostOf(node.address))
-  })
-
-  it.runIf(hasNetwork())('without the option, calls go to the main address of the machine', async () => {
-    const node = await nodes.start('a', WILDCARD)
-    expect(hostOf(node.rpcAddress)).not.toBe(hostOf(node.address))
   })
 
   it.each([{ advertise: '127.0.0.2' }, { rpc: { ...WILDCARD.rpc, advertise: '127.0.0.2' } }])(
     'an explicit address wins: %j',
     async (options) => {
-      const node = await nodes.start('a', { ...SAFE, ...options })
+      const node = await nodes.start('a', { ...WILDCARD, ...options })
       expect(hostOf(node.rpcAddress)).toBe('127.0.0.2')
     },
   )

@@ -1,4 +1,4 @@
-/** How CAs and revocation lists change on a running node or client, with and without the option `defaults`. */
+/** How CAs and revocation lists change on a running node or client. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { CertificateAuthority, type Identity } from '../../../harness/certificates.js'
 import { systemRuntime } from '../../../src/base/runtime.js'
@@ -9,7 +9,6 @@ import { recordingScreen } from '../../support/cli/recording-screen.js'
 import { runCli } from '../../support/cli/run-cli.js'
 import { createSkippingClock, createVolume } from '../../support/nodes/certificate-volume.js'
 
-const SAFE = { defaults: '1.5' } as const
 const CLUSTER = 'certificates'
 const root = new CertificateAuthority('root')
 const next = new CertificateAuthority('next')
@@ -20,7 +19,7 @@ const issue = (name: string, authority = root): Identity & { ca: string } => ({
 })
 
 /** Starts the node 'server' with its certificates in files. `poll` runs checks of these files. */
-async function startServer(options: NodeOptions, files: Parameters<typeof createVolume>[0]) {
+async function startServer(files: Parameters<typeof createVolume>[0], options: NodeOptions = {}) {
   const { env, update } = createVolume(files)
   const { clock, runForMinute } = createSkippingClock()
   const common = { cluster: CLUSTER, name: 'server', bind: '127.0.0.1:0' }
@@ -48,48 +47,41 @@ async function serves({ address }: ShoalNode, identity: Identity): Promise<boole
   return await canCall(client.stub<{ get(): string }>('users', CALL))
 }
 
-describe.skipIf(process.platform === 'win32')('keepsRevocations', () => {
-  it.each([
-    ['keeps the list with the option', SAFE, false],
-    ['drops the list and emits a fault without the option', {}, true],
-  ])('setTls without crl %s', async (_name, options, isDropped) => {
+describe.skipIf(process.platform === 'win32')('setTls', () => {
+  it('keeps the revocation list if crl is omitted, and emits no fault', async () => {
     const api = issue('api')
-    const { server, faults } = await startServer(options, { ...issue('server'), crl: root.crl([api]) })
+    const { server, faults } = await startServer({ ...issue('server'), crl: root.crl([api]) })
     server.setTls(Object.create(issue('server')))
-    expect(await serves(server, api)).toBe(isDropped)
-    expect(faults).toEqual(isDropped ? [expect.stringContaining('without crl')] : [])
+    expect([await serves(server, api), await serves(server, issue('api'))]).toEqual([false, true])
+    expect(faults).toEqual([])
   })
 
-  it('setTls replaces a list that it is given, and keeps no verifyName', async () => {
+  it('replaces a list that it is given, and keeps no verifyName', async () => {
     const api = issue('api')
-    const { server } = await startServer(SAFE, { ...issue('server'), crl: root.crl([api]) })
+    const { server } = await startServer({ ...issue('server'), crl: root.crl([api]) })
     server.setTls({ ...issue('server'), crl: root.crl(), verifyName: false })
     expect(await serves(server, issue('other'))).toBe(true)
     server.setTls(issue('server'))
     expect([await serves(server, api), await serves(server, issue('other'))]).toEqual([true, false])
   })
 
-  it.each([
-    ['fetches no metadata from a revoked node with the option', SAFE, false],
-    ['calls a revoked node again without the option', {}, true],
-  ])('after setTls without crl, a client %s', async (_name, options, isDropped) => {
+  it('without crl does not let a client call a revoked node or fetch its metadata', async () => {
     const identity = issue('server')
     const authorize = vi.fn(() => true)
-    const { server } = await startServer({ authorize }, identity)
+    const { server } = await startServer(identity, { authorize })
     const rpc = { tls: { ...issue('api'), crl: root.crl([identity]) } }
     const logger = { debug() {}, info() {}, warn() {}, error() {} }
-    const common = { cluster: CLUSTER, name: 'api', seeds: [server.address], rpc, logger }
-    await using client = await createClient({ ...common, ...options })
+    await using client = await createClient({ cluster: CLUSTER, name: 'api', seeds: [server.address], rpc, logger })
     client.setTls(issue('api'))
     const where = ({ meta }: { meta: Record<string, unknown> }): boolean => meta['notes'] !== undefined
-    expect(await canCall(client.stub<{ get(): string }>('users', { ...CALL, where }))).toBe(isDropped)
-    expect(authorize.mock.calls.length > 0).toBe(isDropped)
+    expect(await canCall(client.stub<{ get(): string }>('users', { ...CALL, where }))).toBe(false)
+    expect(authorize).not.toHaveBeenCalled()
   })
 })
 
-describe.skipIf(process.platform === 'win32')('reloadsCas', () => {
+describe.skipIf(process.platform === 'win32')('SHOAL_TLS_CA_FILE', () => {
   it('a node follows a rotation in three steps', async () => {
-    const { server, update, poll, faults } = await startServer(SAFE, issue('server'))
+    const { server, update, poll, faults } = await startServer(issue('server'))
     const renewed = issue('server', next)
     const served = []
     for (const files of [{ ca: BOTH }, { ...renewed, ca: BOTH }, renewed]) {
@@ -105,16 +97,8 @@ describe.skipIf(process.platform === 'win32')('reloadsCas', () => {
     expect(faults).toEqual([])
   })
 
-  it('a node without the option only reports a changed CA file', async () => {
-    const { server, update, poll, faults } = await startServer({}, issue('server'))
-    update({ ca: BOTH })
-    poll(3)
-    expect(await serves(server, issue('api', next))).toBe(false)
-    expect(faults).toEqual([expect.stringContaining('call setTls or restart')])
-  })
-
   it('a node keeps its CA if all three files switch at once', async () => {
-    const { server, update, poll, faults } = await startServer(SAFE, issue('server'))
+    const { server, update, poll, faults } = await startServer(issue('server'))
     update(issue('server', next))
     poll(4)
     expect(await serves(server, issue('api'))).toBe(true)
@@ -122,7 +106,7 @@ describe.skipIf(process.platform === 'win32')('reloadsCas', () => {
   })
 
   it('a node does not load half of a bundle that only one check has read', async () => {
-    const { server, update, poll } = await startServer(SAFE, { ...issue('server'), ca: BOTH })
+    const { server, update, poll } = await startServer({ ...issue('server'), ca: BOTH })
     poll(1)
     update({ ca: BOTH.slice(0, -100) })
     poll(1)
@@ -131,9 +115,9 @@ describe.skipIf(process.platform === 'win32')('reloadsCas', () => {
 })
 
 describe.skipIf(process.platform === 'win32')('SHOAL_TLS_CRL_FILE', () => {
-  it('a node without the option loads a changed list, and keeps it if the file becomes empty', async () => {
+  it('a node loads a changed list, and keeps it if the file becomes empty', async () => {
     const [first, second] = [issue('api'), issue('api')]
-    const { server, update, poll, faults } = await startServer({}, { ...issue('server'), crl: root.crl([first]) })
+    const { server, update, poll, faults } = await startServer({ ...issue('server'), crl: root.crl([first]) })
     expect([await serves(server, first), await serves(server, second)]).toEqual([false, true])
     for (const crl of [root.crl([second]), '']) {
       update({ ...issue('server'), crl })
@@ -145,7 +129,7 @@ describe.skipIf(process.platform === 'win32')('SHOAL_TLS_CRL_FILE', () => {
 
   it('a client stops calling a node that a changed list revokes', async () => {
     const identity = issue('server')
-    const { server } = await startServer({}, identity)
+    const { server } = await startServer(identity)
     const { env, update } = createVolume({ ...issue('api'), crl: root.crl() })
     const { clock, runForMinute } = createSkippingClock()
     const options = { cluster: CLUSTER, name: 'api', seeds: [server.address] }
@@ -160,7 +144,7 @@ describe.skipIf(process.platform === 'win32')('SHOAL_TLS_CRL_FILE', () => {
 
   it('the CLI does not call a revoked node', async () => {
     const identity = issue('server')
-    const { server } = await startServer({}, identity)
+    const { server } = await startServer(identity)
     const { cert, key, ca } = issue('ops')
     const own = { SHOAL_CERT: cert, SHOAL_CERT_KEY: key, SHOAL_CA: ca, SHOAL_CERT_NAME: 'ops' }
     const env = { SHOAL_CLUSTER: CLUSTER, SHOAL_SEEDS: server.address, ...own }
