@@ -59,12 +59,14 @@ export function canonicalHost(host: string): string {
 }
 
 /**
- * Explains common mistakes: a placeholder, a port without a host, and an IPv6 zone ID (`fe80::1%eth0`). Returns
- * undefined for any other text.
+ * Explains common mistakes: a placeholder, pasted typography, a port without a host, and an IPv6 zone ID
+ * (`fe80::1%eth0`). Returns undefined for any other text.
  */
 export function addressProblem(text: string): string | undefined {
   const placeholder = placeholderProblem(text)
   if (placeholder !== undefined) return placeholder
+  if (/\p{Cf}|[\u2010-\u201f]/u.test(text))
+    return 'contains an invisible character, or a typographic dash or quote: type it again instead of pasting it'
   if (/^:?\d{1,5}$/.test(text)) {
     const port = text.replace(':', '')
     return `is only a port: add a host, as in 127.0.0.1:${port}, or 0.0.0.0:${port} to listen on all addresses`

@@ -6,7 +6,6 @@ describe('parseBind', () => {
     ['0.0.0.0:7946-7961', { host: '0.0.0.0', port: 7946, lastPort: 7961 }],
     ['[::]:7946-7961', { host: '::', port: 7946, lastPort: 7961 }],
     ['web-1:7946 - 7961', { host: 'web-1', port: 7946, lastPort: 7961 }],
-    ['web-1:7946–7961', { host: 'web-1', port: 7946, lastPort: 7961 }],
     ['web-1:7946-7946', { host: 'web-1', port: 7946 }],
     ['ip-10-0-0-5', { host: 'ip-10-0-0-5', port: 1 }],
   ])('reads %s', (text, expected) => {
@@ -20,6 +19,7 @@ describe('parseBind', () => {
     ['host:0-10', 'from 1 to 65535'],
     ['host:65530-65536', 'from 1 to 65535'],
     ['host:2000-3024', '1025 ports, but the limit is 1024'],
+    ['host:7946–7961', 'typographic dash'],
     ['host:7946-', 'a range such as host:7946-7961'],
     ['host:7946..7961', 'a range such as host:7946-7961'],
   ])('rejects %s and shows the fix', (text, fix) => {

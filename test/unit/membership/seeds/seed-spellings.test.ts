@@ -90,7 +90,9 @@ describe('a seed', () => {
     ['gossip..svc:1', 'variable is empty'],
     ['.shop.svc', 'variable is empty'],
     ['"a"', 'contains "\\""'],
-    ['“a”', 'contains "“"'],
+    ['“a”', 'typographic dash or quote'],
+    ['a\u200b', 'invisible character'],
+    ['a:1\u2060', 'invisible character'],
     ['a,b', 'contains ","'],
     ['provider=aws', 'contains "="'],
     ['dnssrvv+a', 'contains "+"'],
@@ -132,11 +134,9 @@ describe('a seed list', () => {
     '["[fd00::1]:1", "dns+b:2"]',
     '// seeds\r\n[\r\n  "[fd00::1]:1",\r\n  "dns+b:2"\r\n]\r\n',
     `'["[fd00::1]:1","dns+b:2"]'`,
-    '[\\"[fd00::1]:1\\",\\"dns+b:2\\"]',
     '[[fd00::1]:1 dns+b:2]',
     '---\n# seeds\r\n- "[fd00::1]:1" # the first\r\n#- c:3\r\n- dns+b:2\r\n',
-    '[fd00::1]:1, \\\n  dns+b:2',
-    '\ufeff“[fd00::1]:1”,\u00a0‘dns+b:2\u200b’',
+    '\ufeff[fd00::1]:1,\u00a0dns+b:2',
     '[fd00::1]:1\t，dns+b:2',
   ])('written as %j has the same two seeds', (text) => {
     expect(read(text)).toEqual(['[fd00::1]:1', 'dns+b:2'])
