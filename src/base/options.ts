@@ -113,7 +113,8 @@ export function withoutPrototype<Options>(rules: Rules<Options>): Rules<Options>
 }
 
 function explainUnknown(name: string, rules: object, owner: string): string {
-  const nearest = nearestName(name, Object.keys(rules))
+  // `atLeast` is a synonym that no similarity of spelling would find.
+  const nearest = nearestName(name === 'atLeast' ? 'quorum' : name, Object.keys(rules))
   const suggestion = nearest === undefined ? '' : `. Did you mean '${nearest}'?`
   return `unknown option of ${owner}: '${name}'; the names are ${namesIn(rules)}${suggestion}`
 }

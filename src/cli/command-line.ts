@@ -72,6 +72,8 @@ export async function runCommand(words: readonly string[], env: Environment, scr
     if (changesNodes(cli)) screen.beginChange?.()
     await cli.runMatchedCommand()
   } catch (error) {
+    if (error instanceof Error && error.name === 'CACError' && error.message.includes('`--envFile`'))
+      throw new CliError('usage', 'the flag --env-file belongs to Node.js: write --env instead')
     if (error instanceof Error && error.name === 'CACError')
       throw new CliError(
         'usage',

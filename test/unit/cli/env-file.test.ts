@@ -77,13 +77,14 @@ describe('an .env file', () => {
     expect(withEnvFiles({ A: 'set', C: undefined }, files, () => {})).toEqual({ A: 'set', B: 'second', C: 'first' })
   })
 
-  it.each(['--env', '--env-file'])('is read with %s, and an unknown variable gets a warning', async (option) => {
+  it('is not read with --env-file, whose error names the right flag', async () => {
+    const running = runCommand(['members', '--env-file', temporaryFile('A=1')], {}, recordingScreen())
+    await expect(running).rejects.toThrow('write --env instead')
+  })
+
+  it('is read with --env, and an unknown variable gets a warning', async () => {
     const screen = recordingScreen()
-    const running = runCommand(
-      ['members', `${option}=${temporaryFile(`SHOAL_KEY=${KEY}\nSHOAL_CA=ca.pem`)}`],
-      {},
-      screen,
-    )
+    const running = runCommand(['members', `--env=${temporaryFile(`SHOAL_KEY=${KEY}\nSHOAL_CA=ca.pem`)}`], {}, screen)
     await expect(running).rejects.toThrow('must be used together')
     expect(screen.notes).toEqual([expect.stringMatching(/^warning: .* SHOAL_KEY .* Did you mean SHOAL_KEYS\?$/)])
   })

@@ -201,7 +201,8 @@ describe('a rolling deploy to processes that have not used shoal/once', () => {
 })
 
 describe('the option quorum', () => {
-  it.each([{ quorum: 2 }, { atLeast: 2 }, { quorum: 2, atLeast: 2 }])('is accepted as %o', async (options) => {
+  it('keeps a job, a worker and a cron task from running on too few nodes', async () => {
+    const options = { quorum: 2 }
     const node = await start('a')
     const worker = await keepOne(node, 'worker', () => started.push('worker'), options)
     const message = expect.stringMatching(/only 1 of the nodes .* the quorum is 2/)
@@ -211,10 +212,10 @@ describe('the option quorum', () => {
     expect(started).toEqual([])
   })
 
-  it('is rejected if atLeast has another value', async () => {
+  it('is suggested in place of the unknown option atLeast', async () => {
     const node = await start('a')
-    const options = { quorum: 2, atLeast: 3 }
-    const error = /quorum is 2 and atLeast is 3, but they are two names for one option/
+    const options = { atLeast: 3 } as never
+    const error = /unknown option .*'atLeast'.* Did you mean 'quorum'/
     await expect(runOnce(node, 'job', () => {}, options)).rejects.toThrow(error)
     await expect(keepOne(node, 'worker', () => {}, options)).rejects.toThrow(error)
     expect(() => cronCoordinator(node, options)).toThrow(error)

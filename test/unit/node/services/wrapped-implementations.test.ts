@@ -59,15 +59,12 @@ it.each([
   expect(await net.run(node.stub(Users).find())).toBe('from the trap')
 })
 
-it('a frozen method that a get trap cannot wrap runs directly, with one fault', async () => {
+it('a call of a frozen method that a get trap cannot wrap fails with the remedy, and skips no check', async () => {
   await using net = createTestNetwork()
   const node = await net.node()
-  const faults: Error[] = []
-  node.on('fault', (fault) => faults.push(fault))
   const get = (_: object, name: unknown) => (name === 'find' ? () => 'wrapped' : undefined)
   await node.provide(Users, new Proxy<typeof users>(Object.freeze({ ...users }), { get }))
-  for (let i = 0; i < 2; i++) expect(await net.run(node.stub(Users).find())).toBe('Ada')
-  expect(faults).toMatchObject([{ code: 'HOOK_FAILED', message: expect.stringContaining('unfrozen copy') }])
+  await expect(net.run(node.stub(Users).find())).rejects.toThrow("frozen method 'find', give it an unfrozen target")
 })
 
 it('a get trap around a frozen object can refuse a call by throwing', async () => {
