@@ -14,7 +14,7 @@ import {
   parseImports,
   type Source,
 } from './checks.js'
-import { CORE, EFFECTIVELY_PURE, SHELLS, STATELESS_UTILITIES } from './layers.js'
+import { ADD_ONS, CORE, EFFECTIVELY_PURE, SHELLS, STATELESS_UTILITIES } from './layers.js'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
 
@@ -38,9 +38,20 @@ it('files import only the folders that the table permits, and other modules only
 })
 
 it('add-ons import only entry points and stateless utilities', () => {
-  // The deprecated names of an `entry-point.ts` are not for add-ons.
-  const entryPoints = Object.values(entry).map((path) => path.replace('entry-point.ts', 'public.ts'))
-  expect(checkAddOns(sources, [...entryPoints, ...STATELESS_UTILITIES])).toEqual([])
+  expect(checkAddOns(sources, [...Object.values(entry), 'src/rpc/index.ts', ...STATELESS_UTILITIES])).toEqual([])
+})
+
+it('add-ons take only public names and two pure checks from RPC, which they import to avoid loading all of shoal', () => {
+  const permitted = new Set([
+    'isContract',
+    'tryHeadersBytes',
+    ...readFileSync(`${root}src/index.ts`, 'utf8').split(/\W+/),
+  ])
+  const names = ADD_ONS.flatMap((folder) => projectFiles(`src/${folder}`, '.ts'))
+    .flatMap((path) => [...readFileSync(`${root}${path}`, 'utf8').matchAll(/\{([^}]*)\} from '[./]*rpc\/index\.js'/g)])
+    .flatMap(([, list = '']) => list.match(/\w+/g) ?? [])
+  expect(names).toContain('currentCall')
+  expect(names.filter((name) => !permitted.has(name))).toEqual([])
 })
 
 it('only the Nest transport, which creates nodes, loads the main entry point', () => {

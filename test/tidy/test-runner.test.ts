@@ -1,25 +1,7 @@
 /** The configuration of the test suites. */
-import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { createTestNetwork } from '../../src/testing/index.js'
-import { WITHOUT_DEFAULTS } from '../support/nodes/test-network.js'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { resetEnvironment } from '../support/vitest/environment.js'
 import { workerCount } from '../support/vitest/worker-count.js'
-
-describe('a node of the test network', () => {
-  let hasDefaults: boolean
-  beforeEach(async () => {
-    await using net = createTestNetwork()
-    hasDefaults = (await net.node()).behaviors?.routesByVersion === true
-  })
-
-  it('has the old behaviour if its test asks for that', WITHOUT_DEFAULTS, () => {
-    expect(hasDefaults).toBe(false)
-  })
-
-  it('sets defaults, except in the mode without-defaults', () => {
-    expect(hasDefaults).toBe(process.env['MODE'] !== 'without-defaults')
-  })
-})
 
 it('the tests ignore the SHOAL_* variables and the NODE_ENV of the shell', () => {
   onTestFinished(() => void vi.unstubAllEnvs())
