@@ -7,14 +7,15 @@ import type { Guard } from '../base/faults.js'
 import { type Attributes, BUCKET_BOUNDS, type DurationSink } from './histogram.js'
 import type { Instrument, NodeState, Reading } from './instruments.js'
 
-interface InstrumentOptions {
+/** The options with which shoal creates an OpenTelemetry instrument. */
+export interface InstrumentOptions {
   description?: string
   unit?: string
   advice?: { explicitBucketBoundaries?: number[] }
 }
 
 /** An instrument that is read by a callback. */
-interface ObservableLike {
+export interface ObservableLike {
   addCallback(callback: (result: { observe(value: number, attributes?: Attributes): void }) => void): void
 }
 

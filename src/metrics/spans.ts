@@ -21,6 +21,7 @@ import {
 
 type SpanAttributes = Record<string, string | string[]>
 
+/** The part of OpenTelemetry's `Span` interface that shoal uses. */
 export interface SpanLike {
   spanContext(): SpanContextLike
   setAttributes(attributes: SpanAttributes): unknown
@@ -30,7 +31,8 @@ export interface SpanLike {
   isRecording?(): boolean
 }
 
-interface SpanOptionsLike {
+/** The options with which shoal starts a span. */
+export interface SpanOptionsLike {
   kind?: number
   attributes?: SpanAttributes
   links?: { context: SpanIds }[]

@@ -15,6 +15,7 @@ export interface SpanIds {
   readonly isRemote?: boolean
 }
 
+/** The part of OpenTelemetry's `SpanContext` interface that shoal uses. */
 export interface SpanContextLike extends SpanIds {
   readonly traceState?: { serialize(): string }
 }

@@ -15,7 +15,8 @@ export interface CronTask {
 
 type CronEvent = 'execution:started' | 'execution:finished' | 'execution:failed' | 'execution:overlap' | 'task:stopped'
 
-interface CronContext {
+/** What node-cron passes to the listeners of a task. */
+export interface CronContext {
   readonly date: Date
   readonly execution?: { readonly id: string; readonly reason: string; readonly startedAt?: Date }
 }

@@ -1,7 +1,7 @@
 /** `shoal/once`: scheduled jobs that run on one node of the cluster, and best-effort leader election. */
 
 export { type CronOptions, cronCoordinator, type RunCoordinator } from './cron-coordinator.js'
-export type { CronTask } from './cron-task.js'
+export type { CronContext, CronTask } from './cron-task.js'
 export { type KeepOptions, keepOne, type Worker } from './keep-one.js'
 export {
   type NotRunReason,

@@ -21,6 +21,7 @@ interface HashCheckParts {
 /** The maximum number of push/pulls per tick that received hashes can trigger. About one in ten seconds is normal. */
 const MISMATCHES_MAX = 4
 
+/** The counters of the periodic comparison of service records with other nodes. */
 export interface RecheckCounts {
   /** Hashes sent to peers. */
   readonly begun: number

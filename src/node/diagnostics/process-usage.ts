@@ -8,6 +8,7 @@ import { builtinModule, runtimeName } from '../../base/platform.js'
 import { version1Limits } from './cgroup-limit.js'
 import { oldGenerationLimit } from './heap-limit.js'
 
+/** The memory that the process uses, and its limits. */
 export interface MemoryUsage {
   readonly residentBytes: number
   /** The memory limit of the container, or undefined if there is none. */

@@ -4,7 +4,8 @@
  */
 import { checkValue, fields, integer } from '../../base/options.js'
 
-interface MethodLimit {
+/** The concurrency limit of one method. */
+export interface MethodLimit {
   /** Calls of this method that may run at once on this instance. */
   readonly maxInFlight?: number | undefined
 }

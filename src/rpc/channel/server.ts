@@ -33,6 +33,7 @@ export interface RpcServerOptions extends Transport {
   readonly isMember?: ServerOptions['isMember']
 }
 
+/** The state of the connections that a node has accepted. */
 export interface RpcServerStats {
   readonly address: string | undefined
   readonly running: number
