@@ -46,7 +46,11 @@ expectTypeOf<ReturnType<ShoalNode['stub']>>().toEqualTypeOf<ApiStub<object>>()
 
 declare const retries: number
 const options: StubOptions = { retries }
-expectTypeOf(options.retries?.unavailable).toEqualTypeOf<number | undefined>()
-node.stub(Cache, { ...options, retries: { ...options.retries, error: 1 } })
+node.stub(Cache, options)
+node.stub(Cache, { retries: { unavailable: retries, error: 1 } })
+// @ts-expect-error a number has no fields
+void options.retries?.unavailable
 // @ts-expect-error not a number
 node.stub(Cache).$with({ retries: '3' })
+
+expectTypeOf<StubOptions['key']>().toEqualTypeOf<string | number | bigint | undefined>()

@@ -39,12 +39,12 @@ describe('the async context', () => {
 
   it('of an isolated call does not belong to the request that loaded the package', async () => {
     const freshCopy = '../../../src/base/async-context.js?during-a-request'
-    const { inEmptyContext, inIsolatedContext } = await request.run('first request', () => import(freshCopy))
+    const { outsideCalls, inIsolatedContext } = await request.run('first request', () => import(freshCopy))
     const read = async (): Promise<string | undefined> => {
       await Promise.resolve()
       return request.getStore()
     }
-    expect(await request.run('second request', () => inEmptyContext(read))).toBe('first request')
+    expect(await request.run('second request', () => outsideCalls(read))).toBe('first request')
     expect(await request.run('second request', () => inIsolatedContext(read))).toBeUndefined()
   })
 

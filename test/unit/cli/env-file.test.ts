@@ -19,11 +19,9 @@ function read(content: string | Buffer, env: Environment = {}): { variables: Env
 describe('an .env file', () => {
   it.each([
     ['CRLF', CLEAN.replaceAll('\n', '\r\n')],
+    ['CRLF and a byte order mark', `\uFEFF${CLEAN.replaceAll('\n', '\r\n')}`],
     ['CR', CLEAN.replaceAll('\n', '\r')],
     ['a byte order mark on each line', `\uFEFF${CLUSTER}\n\uFEFF${KEYS}`],
-    ['UTF-16', Buffer.from(`\uFEFF${CLEAN}`, 'utf16le')],
-    ['UTF-16 without a byte order mark', Buffer.from(CLEAN, 'utf16le')],
-    ['big-endian UTF-16', Buffer.from(`\uFEFF${CLEAN}`, 'utf16le').swap16()],
     ['a line that holds a space', `${CLUSTER}\n \n${KEYS}`],
     ['indentation', `\t${CLUSTER}\n  # the secret\n\t${KEYS}`],
     ['export, quotes and spaces', `export SHOAL_CLUSTER = "shop"\nSHOAL_KEYS='${KEY}'\nexport SHOAL_KEYS`],
@@ -51,9 +49,13 @@ describe('an .env file', () => {
     ['a missing line break', `${CLUSTER}${KEYS}`, /line 1 .* is part of the value/],
     ['two quoted settings on a line', `SHOAL_CLUSTER="shop" SHOAL_KEYS="${KEY}"`, /is part of the value/],
     ['an unfinished line before the setting', `DEBUG:\n${KEYS}`, /line 2 .* is part of the value/],
+    ['Latin-1 in the setting of another program', Buffer.from(`${CLEAN}PASSWORD=café`, 'latin1'), /is not UTF-8/],
     ['Latin-1', Buffer.from('SHOAL_CLUSTER=café', 'latin1'), /is not UTF-8/],
-    ['UTF-16 after UTF-8', Buffer.concat([Buffer.from(`${CLUSTER}\n`), Buffer.from(KEYS, 'utf16le')]), /mixes/],
-    ['UTF-8 after UTF-16', Buffer.concat([Buffer.from(`\uFEFF${CLUSTER}\n`, 'utf16le'), Buffer.from(KEYS)]), /mixes/],
+    ['UTF-16', Buffer.from(`\uFEFF${CLEAN}`, 'utf16le'), /is not UTF-8/],
+    ['UTF-16 without a byte order mark', Buffer.from(CLEAN, 'utf16le'), /is not UTF-8/],
+    ['big-endian UTF-16', Buffer.from(`\uFEFF${CLEAN}`, 'utf16le').swap16(), /is not UTF-8/],
+    ['UTF-16 after UTF-8', Buffer.concat([Buffer.from(`${CLUSTER}\n`), Buffer.from(KEYS, 'utf16le')]), /is not UTF-8/],
+    ['UTF-8 after UTF-16', Buffer.concat([Buffer.from(`\uFEFF${CLUSTER}\n`, 'utf16le'), Buffer.from(KEYS)]), /is not UTF-8/],
   ])('with %s is rejected, and the key is not printed', (_form, content, message) => {
     expect(() => read(content)).toThrow(
       expect.objectContaining({ exitCode: 2, message: expect.stringMatching(message) }),

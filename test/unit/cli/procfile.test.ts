@@ -19,12 +19,18 @@ it('numbers the processes and their ports as foreman does', () => {
 
 it.each([
   ['CRLF and a byte order mark', `\uFEFF${CLEAN.replaceAll('\n', '\r\n')}`],
-  ['UTF-16', Buffer.from(`\uFEFF${CLEAN}`, 'utf16le')],
-  ['big-endian UTF-16', Buffer.from(`\uFEFF${CLEAN}`, 'utf16le').swap16()],
   ['tabs and spaces', CLEAN.replaceAll(': ', ' :\t').replaceAll('\n', '\n \n  ')],
   ['comments and separators', `---\n# a\n  // b\n; c\n=====\n${CLEAN}`],
 ])('reads a Procfile with %s like a clean one', (_form, content) => {
   expect(read(content)).toEqual(read(CLEAN))
+})
+
+it.each([
+  ['UTF-16', Buffer.from(`\uFEFF${CLEAN}`, 'utf16le')],
+  ['big-endian UTF-16', Buffer.from(`\uFEFF${CLEAN}`, 'utf16le').swap16()],
+  ['Latin-1', Buffer.from('web: node café.js', 'latin1')],
+])('rejects a Procfile in %s, and gives the remedy', (_encoding, content) => {
+  expect(() => read(content)).toThrow('is not UTF-8 text: save it as UTF-8')
 })
 
 it('skips a name without a command, and warns of it', () => {
@@ -38,5 +44,4 @@ it('rejects a line that is not a process, without printing a key', () => {
     /^line 4 of .* is 'SHOAL_KEYS=\*\*\* node web.js'/,
   )
   expect(() => read('SHOAL_HEADERS="authorization: Bearer abc" shoal top')).toThrow("'SHOAL_HEADERS=*** shoal top'")
-  expect(() => read(Buffer.from('web: node café.js', 'latin1'))).toThrow('save the file as UTF-8')
 })

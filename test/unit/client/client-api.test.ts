@@ -2,7 +2,6 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { defineService, type Logger, method, type ShoalNode } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
 
 const METHODS = { pay: method<[], string>() }
 const Bank = defineService('bank', { version: '1.0.0' }, METHODS)
@@ -67,10 +66,10 @@ describe.each([
     await expect(net.run(client.waitForServices([NextBank]))).rejects.toThrow('1.0.0')
   })
 
-  it('logs a service once, a call to another major version, and an outage once', WITHOUT_DEFAULTS, async () => {
+  it('logs a service once, a call to another major version, and an outage once', async () => {
     await a.provide(Bank, impl)
     const { logger, lines } = recordingLogger()
-    const client = await net.client({ ...route, name: 'script', logger })
+    const client = await net.client({ ...route, name: 'script', logger, versions: 'any' })
     await net.run(client.stub(NextBank).pay())
     await expect(net.run(client.waitForServices(['mail']))).rejects.toMatchObject({ code: 'WAIT_TIMEOUT' })
     net.crash(a)

@@ -48,10 +48,12 @@ it('all methods of a client start at the same instance', async () => {
   }
 })
 
-it('every new node starts at the first instance by name', async () => {
-  for (let i = 0; i < 5; i++) {
+it('new nodes start at different instances and then call each instance in turn', async () => {
+  const orders = new Set<string>()
+  for (let i = 0; i < 12; i++) {
     const node = await net.node()
     await net.settled()
-    expect(await callOrder(node)).toBe('abca')
+    orders.add(await callOrder(node))
   }
+  expect([...orders].sort()).toEqual(['abca', 'bcab', 'cabc'])
 })

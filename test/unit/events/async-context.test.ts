@@ -6,7 +6,6 @@ import { runInNewContext } from 'node:vm'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { currentCall, type OutgoingMiddleware, type ShoalNode } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
 
 setFlagsFromString('--expose-gc')
 const gc = runInNewContext('gc') as () => void
@@ -70,7 +69,7 @@ it('client middleware sees the context of each held event in every attempt', asy
   expect(seen.sort()).toEqual(['a a 0', 'a a 1', 'b b 0', 'b b 1'])
 })
 
-it('a local handler sees the context of a held event in every attempt', WITHOUT_DEFAULTS, async () => {
+it('a local handler sees the context of a held event in no attempt', async () => {
   const publisher = await start()
   const handle = (): void => {
     if (seen.push(requests.getStore()?.tenant) === 1) throw new Error('the first attempt fails')
@@ -78,7 +77,7 @@ it('a local handler sees the context of a held event in every attempt', WITHOUT_
   await publisher.subscribe('job', handle, RETRYING)
   await publishAs(publisher, 'a')
   await net.until(() => seen.length === 2)
-  expect(seen).toEqual(['a', 'a'])
+  expect(seen).toEqual([undefined, undefined])
 })
 
 it('client middleware sees the context of each queued event', async () => {
@@ -92,7 +91,7 @@ it('client middleware sees the context of each queued event', async () => {
   expect(seen).toEqual(['a', 'b'])
 })
 
-it('a local handler sees the context of a queued event that fails over to it', WITHOUT_DEFAULTS, async () => {
+it('a local handler does not see the context of a queued event that fails over to it', async () => {
   const publisher = await start()
   const { node } = await startStalled(publisher)
   await node.subscribe('job', () => {}, { group: 'workers' })
@@ -103,13 +102,13 @@ it('a local handler sees the context of a queued event that fails over to it', W
   expect(seen.length).toBeLessThan(10)
   net.crash(node)
   await net.until(() => seen.length === 10)
-  expect(seen).toEqual(Array(10).fill('a'))
+  expect(seen).toEqual(Array(10).fill(undefined))
 })
 
 it.each([
   { kind: 'held', options: RETRYING },
   { kind: 'queued', options: {} },
-])('a $kind event that reaches neither middleware nor a local handler keeps no context', async ({ options }) => {
+])('a $kind event that reaches no middleware keeps no context', async ({ options }) => {
   const publisher = await start()
   const { node, resume } = await startStalled(publisher)
   await node.subscribe('job', (data) => void seen.push(data), options)
@@ -192,19 +191,18 @@ it('held events keep their context beside a cache that has grown since the previ
   expect(faults).toEqual([])
 })
 
-it(
-  'an event for a healthy group keeps its context while the backlog of another group fills the heap',
-  WITHOUT_DEFAULTS,
-  async () => {
-    const { publisher, resume } = await startBacklog(RETRYING)
-    await publisher.subscribe('mail', () => void seen.push(requests.getStore()), { group: 'mailer', retries: 2 })
-    for (const used of [0.1, 0.8]) await publishWithHeap(publisher, 'a', used)
-    await net.run(requests.run({ tenant: 'b' }, () => publisher.publish('mail', null)))
-    await net.until(() => seen.length === 1)
-    expect(seen).toEqual([{ tenant: 'b' }])
-    resume()
-  },
-)
+it('an event for a healthy group keeps its context while the backlog of another group fills the heap', async () => {
+  const { publisher, resume } = await startBacklog(RETRYING)
+  await publisher.subscribe('mail', () => void seen.push(currentCall()?.headers['tenant']), {
+    group: 'mailer',
+    retries: 2,
+  })
+  for (const used of [0.1, 0.8]) await publishWithHeap(publisher, 'a', used)
+  await net.run(requests.run({ tenant: 'b' }, () => publisher.publish('mail', null)))
+  await net.until(() => seen.length === 1)
+  expect(seen).toEqual(['b'])
+  resume()
+})
 
 it('events in flight to a frozen node count as its backlog', async () => {
   const [publisher, subscriber] = [await start({ useOutgoing: [addTenant] }), await start()]
@@ -233,7 +231,7 @@ it.each([
   ['a short, steady backlog keeps its contexts while a cache grows', 60, 0.8, 'b'],
   ['a short, steady backlog loses its contexts before the heap is exhausted', 60, 0.95, 'none'],
   ['a long, steady backlog loses its contexts while the heap grows', 160, 0.8, 'none'],
-])('%s', WITHOUT_DEFAULTS, async (_name, length, used, tenant) => {
+])('%s', async (_name, length, used, tenant) => {
   const [publisher, subscriber] = [await start({ useOutgoing: [addTenant] }), await start()]
   const running: (() => void)[] = []
   const handle = (): Promise<void> => {

@@ -6,7 +6,6 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { currentCall, defineService, event, type ShoalNode } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
 import { rejection } from '../../support/nodes/test-nodes.js'
 
 let net: TestNetwork
@@ -182,7 +181,7 @@ describe('a handler', () => {
     expect(faults).toEqual(["shoal.events.tick on 'b' failed: no luck"])
   })
 
-  it('runs inside the middleware of its node', WITHOUT_DEFAULTS, async () => {
+  it('runs inside the middleware of its node', async () => {
     const seen: string[] = []
     const d = await net.node({
       name: 'd',
@@ -197,7 +196,7 @@ describe('a handler', () => {
     await d.subscribe('order.*', logAs('d'))
     await net.settled()
     expect(await net.run(a.publish('order.placed', 1))).toBe(1)
-    expect(seen).toEqual(['shoal.events deliver', 'shoal.events order.*'])
+    expect(seen).toEqual(['shoal.events order.*'])
     expect(takeReceived()).toEqual(['d:1'])
   })
 })
@@ -340,7 +339,7 @@ describe('a subscription', () => {
     }
   })
 
-  it('can be stopped after its node has left or closed, even if a handler hangs', WITHOUT_DEFAULTS, async () => {
+  it('can be stopped after its node has left or closed, even if a handler hangs', async () => {
     const hanging = await b.subscribe('tick', () => new Promise(() => {}), { timeout: 3_600_000 })
     const idle = await b.subscribe('tock', logAs('b'))
     await net.settled()
@@ -350,7 +349,7 @@ describe('a subscription', () => {
     await net.run(idle.stop())
     await net.run(b.close())
     await net.run(Promise.all([stopped, hanging.stop(), idle.stop()]))
-    expect(await b.publish('tock')).toBe(0)
+    await expect(b.publish('tock')).rejects.toMatchObject({ code: 'CLOSED' })
   })
 
   it('is announced in one batch with the others of the same tick', async () => {

@@ -1,11 +1,10 @@
 /** What a gateway reports about its routes and their providers, and which options it accepts. */
-import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { createGateway } from '../../../src/http/index.js'
 import { defineService, isShoalError, method, type ShoalNode } from '../../../src/index.js'
 import { ShoalServer } from '../../../src/nestjs/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
 
 const VERSION = { version: '1.0.0' }
 const Shop = defineService('shop', VERSION, {
@@ -30,10 +29,10 @@ describe('a route with a schema', () => {
   }
 
   it.each<[string, number, (provider: ShoalNode) => Promise<unknown>]>([
-    ['has no contract', 1, (provider) => provider.provide('shop', handlers)],
+    ['has no contract', 1, (provider) => provider.provide('shop', handlers, VERSION)],
     ['is a Nest server with a version', 1, provideWithNest],
     ['has the contract', 0, (provider) => provider.provide(Shop, handlers)],
-  ])('whose provider starts later and %s causes %i fault(s)', WITHOUT_DEFAULTS, async (_name, count, provide) => {
+  ])('whose provider starts later and %s causes %i fault(s)', async (_name, count, provide) => {
     const faults: Error[] = []
     node.on('fault', (fault) => isShoalError(fault, 'CONTRACT_MISMATCH') && faults.push(fault))
     const gateway = createGateway(node, [Shop])
@@ -49,18 +48,14 @@ describe('a route with a schema', () => {
   })
 })
 
-it('createGateway warns of the routes that timeout: 0 makes one-way', () => {
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  onTestFinished(() => warn.mockRestore())
-  const Jobs = defineService('jobs', VERSION, {
-    start: method({ http: 'POST /jobs', timeout: 0 }),
-    log: method({ timeout: 0 }),
-  })
-  createGateway(node, [Shop])
-  createGateway(node, [Shop, Jobs])
-  expect(warn.mock.calls).toEqual([
-    [expect.stringContaining("of 'POST /jobs' one-way"), { code: 'SHOAL_ZERO_TIMEOUT' }],
-  ])
+it('createGateway refuses timeout: 0 in a method only if the method has a route', () => {
+  const Logs = defineService('logs', VERSION, { add: method({ timeout: 0 }) })
+  const Jobs = defineService('jobs', VERSION, { start: method({ http: 'POST /jobs', timeout: 0 }) })
+  expect(() => createGateway(node, [Shop, Logs])).not.toThrow()
+  const message = expect.stringMatching(/'POST \/jobs' has timeout: 0.*set a timeout above 0/)
+  expect(() => createGateway(node, [Shop, Jobs])).toThrow(
+    expect.objectContaining({ code: 'INVALID_ARGUMENT', message }),
+  )
 })
 
 it('the OpenAPI info can consist of proxies', async () => {

@@ -298,7 +298,7 @@ it('measure() rejects an invalid metric, and reports invalid samples as a fault 
   expect(faults).toEqual([expect.stringMatching(/^a value of 'shop.open' must be/)])
 })
 
-it('measure() reads the getters of a class, except unit, which would rename the metric', async () => {
+it('measure() reads the getters of a class', async () => {
   class QueueAge implements Metric {
     get name() {
       return 'shop.queue.age'
@@ -320,9 +320,9 @@ it('measure() reads the getters of a class, except unit, which would rename the 
   const node = await net.node()
   node.measure(new QueueAge())
   expect(node.metrics().match(/^.*shop_queue_age.*$/gm)).toEqual([
-    '# HELP shop_queue_age The age of the oldest job.',
-    '# TYPE shop_queue_age gauge',
-    'shop_queue_age 3',
+    '# HELP shop_queue_age_seconds The age of the oldest job.',
+    '# TYPE shop_queue_age_seconds gauge',
+    'shop_queue_age_seconds 3',
   ])
 })
 
@@ -356,16 +356,15 @@ it.each([
 it.each([
   ['shop.orders', 'shop.orders.total'],
   ['shop.orders.total', 'shop.orders'],
-])('measure() exports the counters %s and %s separately, although they differ only in a suffix', async (...names) => {
+  ['shop.orders', 'shop_orders'],
+])('measure() accepts the counter %s, and then refuses %s, which has the same Prometheus name', async (first, second) => {
   net = createTestNetwork()
   const node = await net.node()
   const measure = (name: string, value: number): unknown =>
     node.measure({ name, kind: 'counter', about: 'Any.', read: () => [{ value, attributes: {} }] })
-  for (const name of names) measure(name, name === 'shop.orders' ? 2 : 250)
-  const families = read(node)
-  expect(sampleValue(families, 'shop_orders_total')).toBe(2)
-  expect(sampleValue(families, 'shop_orders_total_total')).toBe(250)
-  expect(() => measure('shop_orders', 1)).toThrow("already has a metric named 'shop_orders'")
+  measure(first, 2)
+  expect(() => measure(second, 250)).toThrow("already has a metric named 'shop_orders_total'")
+  expect(node.metrics().match(/^shop_orders.*$/gm)).toEqual(['shop_orders_total 2'])
 })
 
 describe('an OpenTelemetry meter', () => {

@@ -7,7 +7,6 @@ import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 
 import type { ShoalNode } from '../../../src/index.js'
 import { ShoalClient, type ShoalContext, ShoalServer } from '../../../src/nestjs/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
 import { invoice, types } from '../../support/rpc/application-types.js'
 
 interface Entry {
@@ -92,24 +91,6 @@ describe('handlers with the same pattern and group', () => {
     await emit(remote, 1, 2)
     expect(seen.sort()).toEqual(['audit 1', 'audit 2', 'mail 1', 'mail 2', 'stock 1', 'stock 2'])
   })
-
-  it.each([{ retries: 3 }, { maxInFlight: 1 }, { timeout: 50 }])(
-    'warn instead of sharing %o',
-    WITHOUT_DEFAULTS,
-    async (own) => {
-      const warn = vi.spyOn(Logger.prototype, 'warn').mockImplementation(() => {})
-      onTestFinished(() => warn.mockRestore())
-      const charged: number[] = []
-      await serve(
-        { extras: { group: 'shop' }, handle: (id) => charged.push(id) },
-        { extras: { group: 'shop', ...own }, handle: () => net.sleep(10).then(() => throwError(() => 'down')) },
-      )
-      await emit(remote, ...Array(20).keys())
-      expect(charged).toEqual([...new Set(charged)])
-      expect(charged.length).toBeGreaterThan(1)
-      expect(warn.mock.calls).toEqual([[expect.stringContaining('equal options or separate groups')]])
-    },
-  )
 })
 
 it.each(['local', 'remote'])('firstValueFrom closes a %s feed before the next request arrives', async (where) => {

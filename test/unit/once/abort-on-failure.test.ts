@@ -1,9 +1,8 @@
-/** The signal of a `keepOne` worker that fails, with and without `abortOnFailure`. Virtual time. */
+/** The signal of a `keepOne` worker that fails. Virtual time. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import type { ShoalNode } from '../../../src/index.js'
 import { keepOne, type WorkContext } from '../../../src/once/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
 
 let net: TestNetwork
 let node: ShoalNode
@@ -25,28 +24,28 @@ async function work({ signal }: WorkContext): Promise<void> {
   if (attempt > 3) await node.clock.sleep(1_000_000, { signal })
 }
 
-it.each([true, false])(
-  'with abortOnFailure: %s, that option decides whether failures abort',
-  WITHOUT_DEFAULTS,
-  async (isSet) => {
-    const worker = await keepOne(node, 'relay', work, isSet ? { abortOnFailure: true } : {})
-    await net.until(() => signals.length === 4)
-    expect(signals.map(({ aborted }) => aborted)).toEqual([isSet, isSet, isSet, false])
-    expect(faults.map((message) => message.includes('abortOnFailure'))).toEqual([!isSet, !isSet, !isSet])
-    await net.run(worker.stop())
-    expect(signals[3]?.reason.message).toContain('the worker was stopped')
-  },
-)
+it.each([
+  [{}, true],
+  [{ abortOnFailure: true }, true],
+  [{ abortOnFailure: false }, false],
+])('with the options %j, a failure aborts the signal of its attempt: %s', async (options, isAborted) => {
+  const worker = await keepOne(node, 'relay', work, options)
+  await net.until(() => signals.length === 4)
+  expect(signals.map(({ aborted }) => aborted)).toEqual([isAborted, isAborted, isAborted, false])
+  expect(faults).toHaveLength(3)
+  await net.run(worker.stop())
+  expect(signals[3]?.reason.message).toContain('the worker was stopped')
+})
 
 it('a failure is reported even if an abort listener stops the worker', async () => {
   const stopOnAbort = ({ signal }: WorkContext): void => signal.addEventListener('abort', () => void worker.stop())
-  const worker = await keepOne(node, 'relay', stopOnAbort, { abortOnFailure: true })
+  const worker = await keepOne(node, 'relay', stopOnAbort)
   await net.advance(5_000)
   expect(faults).toEqual([expect.stringContaining("'relay' returned")])
 })
 
 it("an attempt's signal shows an expired lease before any timer has fired", async () => {
-  await keepOne(node, 'relay', work, { abortOnFailure: true, lease: 2_000 })
+  await keepOne(node, 'relay', work, { lease: 2_000 })
   await net.until(() => signals.length === 4)
   const afterStall = node.clock.now() + 2_000
   const now = vi.spyOn(node.clock, 'now').mockReturnValue(afterStall)

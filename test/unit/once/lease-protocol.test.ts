@@ -11,7 +11,7 @@ beforeEach(() => {
 })
 afterEach(() => net.close())
 
-it('sends the claim, confirmation, renewal and release of a run in the format of released versions', async () => {
+it('sends the claim, confirmation, renewal and release of a run in their wire format', async () => {
   const received: unknown[] = []
   const record: Middleware = (call, next) => {
     received.push([call.service, call.method, ...call.args])

@@ -8,7 +8,6 @@ import { cronCoordinator, keepOne, runOnce, type WorkContext, type Worker } from
 import { JOBS_MAX, JobLog } from '../../../src/once/job-log.js'
 import { ID_LENGTH_MAX, type Lease } from '../../../src/once/lease.js'
 import { LEASES_MAX, LeaseTable } from '../../../src/once/lease-table.js'
-import { WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
 import { parseMetrics, sampleValue } from '../../support/observability/prometheus.js'
 import { faults, net, start, startAll, startNetwork } from './once-scene.js'
 import { WorkerLog } from './worker-log.js'
@@ -90,7 +89,7 @@ describe('runOnce', () => {
     await net.advance(20_000)
     expect(await net.run(runOnce(node, 'job', () => 1))).toMatchObject({ ran: false, reason: 'not-allowed' })
     expect(faults).toContainEqual(expect.stringMatching(/'job' was not run here: this node is alone/))
-    expect(await net.run(runOnce(node, 'job', () => 1, { atLeast: 1 }))).toEqual({ ran: true, value: 1 })
+    expect(await net.run(runOnce(node, 'job', () => 1, { quorum: 1 }))).toEqual({ ran: true, value: 1 })
   })
 
   it.each([0, 20_000])('runs work after %i ms on a node whose allow list excludes its seed', async (afterMs) => {
@@ -110,7 +109,7 @@ describe('runOnce', () => {
     expect(await net.run(runOnce(node, 'job', () => 1))).toMatchObject({ ran: false, reason: 'not-allowed' })
   })
 
-  it('aborts the signal when the node leaves, and makes leave wait for the work', WITHOUT_DEFAULTS, async () => {
+  it('aborts the signal when the node leaves, and makes leave wait for the work', async () => {
     const [a, b] = (await startAll('a', 'b')) as [ShoalNode, ShoalNode]
     await net.run(runOnce(b, 'first', () => {})) // from now on it takes part
     let reason: unknown
@@ -124,7 +123,7 @@ describe('runOnce', () => {
     const running = runOnce(a, 'job', work)
     await net.advance(3_000)
     const left = a.leave().then(() => 'left')
-    expect(await net.run(Promise.race([left, running]))).toEqual({ ran: true, value: 'tidied up' })
+    expect(await net.run(Promise.race([left, running]))).toMatchObject({ ran: false, reason: 'aborted' })
     await net.run(left)
     expect(reason).toMatchObject({ message: 'this node is leaving' })
     expect(await net.run(runOnce(b, 'job', () => 1))).toEqual({ ran: false })
@@ -141,7 +140,7 @@ describe('runOnce', () => {
     await expect(runOnce(node, '', broken)).rejects.toThrow(/id must be a string of 1 to 256 characters/)
     await expect(runOnce(node, 'x'.repeat(ID_LENGTH_MAX + 1), broken)).rejects.toThrow(/id must be/)
     await expect(runOnce(node, 'x', broken, { remember: -1 })).rejects.toThrow(/remember must be/)
-    await expect(runOnce(node, 'x', broken, { atLeast: 0 })).rejects.toThrow(/atLeast must be/)
+    await expect(runOnce(node, 'x', broken, { quorum: 0 })).rejects.toThrow(/quorum must be/)
     await expect(net.run(node.callCb('shoal.once', 'ask', [{ id: 5 }]))).rejects.toThrow(/not a valid lease/)
   })
 })
@@ -238,28 +237,24 @@ describe('keepOne', () => {
     expect(warnings).toEqual([])
   })
 
-  it(
-    'restarts work that returns or throws with exponential backoff, and emits a fault each time',
-    WITHOUT_DEFAULTS,
-    async () => {
-      const node = await start('a')
-      const at: number[] = []
-      const work = (): void => {
-        at.push(Math.round(net.now() / 1_000))
-        if (at.length > 1) throw new Error('no mail server')
-      }
-      const worker = await keepOne(node, 'outbox', work)
-      await net.until(() => at.length === 5)
-      expect(at.slice(1).map((time, index) => time - (at[index] ?? 0))).toEqual([1, 2, 4, 8])
-      expect(faults.slice(0, 2)).toEqual([
-        "the work of keepOne 'outbox' returned; restarting it in 1000 ms. To stop what a failed attempt leaves running, set the option 'abortOnFailure'",
-        "the work of keepOne 'outbox' failed: no mail server; restarting it in 2000 ms. To stop what a failed attempt leaves running, set the option 'abortOnFailure'",
-      ])
-      await net.run(worker.stop())
-      await net.advance(60_000)
-      expect(at).toHaveLength(5)
-    },
-  )
+  it('restarts work that returns or throws with exponential backoff, and emits a fault each time', async () => {
+    const node = await start('a')
+    const at: number[] = []
+    const work = (): void => {
+      at.push(Math.round(net.now() / 1_000))
+      if (at.length > 1) throw new Error('no mail server')
+    }
+    const worker = await keepOne(node, 'outbox', work)
+    await net.until(() => at.length === 5)
+    expect(at.slice(1).map((time, index) => time - (at[index] ?? 0))).toEqual([1, 2, 4, 8])
+    expect(faults.slice(0, 2)).toEqual([
+      "the work of keepOne 'outbox' returned; restarting it in 1000 ms",
+      "the work of keepOne 'outbox' failed: no mail server; restarting it in 2000 ms",
+    ])
+    await net.run(worker.stop())
+    await net.advance(60_000)
+    expect(at).toHaveLength(5)
+  })
 })
 
 it('cronCoordinator lets one node run a task, and remembers its key after the task has completed', async () => {
@@ -315,7 +310,7 @@ describe('the metrics', () => {
 
   it('count missed runs, and show no last run for a job that never ran', async () => {
     const node = await start('a')
-    for (const day of ['monday', 'tuesday']) await net.run(runOnce(node, `report:${day}`, () => {}, { atLeast: 2 }))
+    for (const day of ['monday', 'tuesday']) await net.run(runOnce(node, `report:${day}`, () => {}, { quorum: 2 }))
     expect(metricValue(node, 'shoal_once_missed_total')).toBe(2)
     expect(metricValue(node, 'shoal_once_last_run_seconds')).toBeUndefined()
   })

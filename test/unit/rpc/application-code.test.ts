@@ -4,7 +4,6 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { createGateway } from '../../../src/http/index.js'
 import { currentCall, defineService, method, type ShoalNode } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
 
 const Shop = defineService(
   'shop',
@@ -79,13 +78,14 @@ describe.each(['use', 'useOutgoing'])('middleware in %s', (option) => {
     await next()
   }
 
-  it('is named in one warning when it drops results that a caller waits for', WITHOUT_DEFAULTS, async () => {
+  it('fails the calls whose result it drops, and is named in one fault', async () => {
     await start({ [option]: [pass, timing, pass] })
     await net.run(web.stub(Shop).echo())
     await net.run(web.stub(Shop, { oneWay: true }).echo(1))
     await net.advance(100)
     expect(faults).toEqual([])
-    for (const value of [false, 1]) expect(await net.run(web.stub(Shop).echo(value))).toBeUndefined()
+    for (const value of [false, 1])
+      await expect(net.run(web.stub(Shop).echo(value))).rejects.toThrow('dropped the result')
     await net.advance(100)
     expect(faults).toEqual([
       expect.stringContaining(`'timing' (number 2 in '${option}') dropped the result of shop.echo`),

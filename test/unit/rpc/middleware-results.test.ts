@@ -3,7 +3,6 @@ import { PassThrough, Readable } from 'node:stream'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { defineService, type Middleware, method, stream } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { WITHOUT_DEFAULTS } from '../../support/nodes/test-network.js'
 
 const Orders = defineService(
   'orders',
@@ -66,9 +65,9 @@ describe('middleware that catches the failure of a stream', () => {
     expect(await read([])).toEqual([])
   })
 
-  it('ends the stream normally with an empty value, a primitive or a writable stream', WITHOUT_DEFAULTS, async () => {
+  it('ends the stream normally with null, an empty array, a primitive or a writable stream', async () => {
     const logger = new PassThrough()
-    const values = [undefined, null, [], 'logged', logger, new WritableStream()]
+    const values = [null, [], 'logged', logger, new WritableStream()]
     const { read, dropped } = await start((_call, next) => next().catch(() => values.pop()))
     while (values.length > 0) expect(await read([])).toEqual([])
     expect([logger.destroyed, dropped]).toEqual([false, []])
@@ -81,19 +80,19 @@ describe('middleware that does not await next()', () => {
   const fault = expect.stringContaining("'hasty' (number 2")
 
   it.each([
-    ['saved', [fault]],
-    [undefined, []],
-  ])('is reported only if it drops a result: %s', WITHOUT_DEFAULTS, async (result, faults) => {
+    ['saved', 'RESULT_DROPPED', [fault]],
+    [undefined, undefined, []],
+  ])('fails the call and is reported only if it drops a result: %s', async (result, code, faults) => {
     const { orders, dropped, finish } = await start(correct, hasty, correct)
-    await net.run(orders.echo(result))
     finish()
-    await net.run(orders.echo(undefined))
+    const outcome = await net.run(orders.echo(result).catch((error) => error.remote.code))
+    expect(outcome).toBe(code)
     expect(dropped).toEqual(faults)
   })
 
-  it('is reported if it cuts off a stream', WITHOUT_DEFAULTS, async () => {
+  it('fails a stream that it cuts off, and is reported', async () => {
     const { read, dropped } = await start(correct, hasty, correct)
-    await read([1])
+    await expect(read([1])).rejects.toMatchObject({ remote: { code: 'RESULT_DROPPED' } })
     expect(dropped).toEqual([fault])
   })
 })

@@ -15,23 +15,24 @@ afterEach(() => {
   return net.close()
 })
 
-test('a test client reaches a test node that has read SHOAL_KEYS and SHOAL_ZONE', async () => {
-  vi.stubEnv('SHOAL_KEYS', Buffer.alloc(32, 7).toString('base64'))
+test('a test client reaches a test node that has read SHOAL_ZONE', async () => {
   vi.stubEnv('SHOAL_ZONE', 'east')
   await (await net.node()).provide('users', { count: () => 7 })
   const client = await net.client({ zone: 'east' })
   expect(await net.run(client.stub<{ count(): number }>('users', { zone: 'only' }).count())).toBe(7)
 })
 
-test('the keyring of a test node holds the keys in SHOAL_KEYS', async () => {
-  const key = Buffer.alloc(32, 7).toString('base64')
-  vi.stubEnv('SHOAL_KEYS', key)
-  expect((await net.node()).keyring.list()).toEqual([key])
-})
 
-test('a test client reaches a test node that started before SHOAL_KEYS was set', async () => {
-  await (await net.node()).provide('users', { count: () => 7 })
-  vi.stubEnv('SHOAL_KEYS', Buffer.alloc(32, 7).toString('base64'))
+
+test.each([
+  ['SHOAL_KEYS', Buffer.alloc(32, 7).toString('base64')],
+  ['SHOAL_RPC_ADVERTISE', '192.0.2.1:7000'],
+])('test nodes and clients ignore %s', async (name, value) => {
+  vi.stubEnv(name, value)
+  const node = await net.node()
+  await node.provide('users', { count: () => 7 })
+  expect(node.keyring.list()).toEqual([])
+  expect(JSON.stringify(node.inspect())).not.toContain(value)
   expect(await net.run((await net.client()).stub<{ count(): number }>('users').count())).toBe(7)
 })
 

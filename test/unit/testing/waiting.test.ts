@@ -1,14 +1,11 @@
 /** What `settled` and `until` wait for. */
-import { afterEach, expect, test, vi } from 'vitest'
+import { afterEach, expect, test } from 'vitest'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 
 const meta = { text: 'x'.repeat(1_000) }
 
 let net: TestNetwork
-afterEach(() => {
-  vi.restoreAllMocks()
-  return net.close()
-})
+afterEach(() => net.close())
 
 test('settled() waits for a meta that is too large for gossip', async () => {
   net = createTestNetwork({ seed: 1, latencyMs: 50 })
@@ -46,14 +43,12 @@ test.each(['virtual', 'real'] as const)('until() accepts a truthy object in %s t
   await expect(net.until(() => ({}) as never, { timeout: 100 })).resolves.toBeUndefined()
 })
 
-test.each([
-  ['virtual', 'WAIT_TIMEOUT'],
-  ['real', undefined],
-] as const)('until() warns once about an async condition in %s time', async (time, outcome) => {
+test.each(['virtual', 'real'] as const)('until() refuses an async condition in %s time', async (time) => {
   net = createTestNetwork({ time })
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  expect(await net.until((async () => false) as never, { timeout: 100 }).catch(({ code }) => code)).toBe(outcome)
-  expect(warn.mock.calls).toEqual([[expect.stringContaining('returned a promise'), { code: 'SHOAL_ASYNC_CONDITION' }]])
+  await expect(net.until((async () => false) as never, { timeout: 100 })).rejects.toMatchObject({
+    code: 'INVALID_ARGUMENT',
+    message: expect.stringContaining('use a synchronous function'),
+  })
 })
 
 test('settled() stops waiting for a meta when the node that lacks it closes', async () => {

@@ -10,7 +10,6 @@ import type { StandardSchemaV1 } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 import { startEcho } from '../../../support/http/http-echo.js'
 import { json } from '../../../support/http/http-shop.js'
-import { WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
 
 let net: TestNetwork
 beforeEach(() => {
@@ -87,7 +86,7 @@ describe('query strings', () => {
     expect(await (await routeWith('GET /', Search.strict()))('/?_=1')).toEqual(refusal('Unrecognized key'))
   })
 
-  it('a query that would be misread is refused with its cause', WITHOUT_DEFAULTS, async () => {
+  it('a query that would be misread is refused with its cause', async () => {
     const ask = await routeWith('DELETE /', Search)
     for (const [query, cause] of [
       ['filter[totl][gte]=1', "'filter[totl]' is unknown; the known keys are: tags, total"],

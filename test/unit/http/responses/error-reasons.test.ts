@@ -24,7 +24,7 @@ describe('the HTTP status of a call that authorize rejected', () => {
     expect(await statusOf(`${DENIED}: 401`, 'not an admin')).toBe(403)
   })
 
-  it('follows the message of a released node, which sends no reason', async () => {
+  it('follows the message if the error has no reason', async () => {
     expect(await statusOf(`${DENIED}: 401 no token`)).toBe(401)
     expect(await statusOf(`${DENIED}: order 401 is not yours`)).toBe(403)
     expect(await statusOf(DENIED)).toBe(403)

@@ -1,7 +1,7 @@
 /** The option `trackAttempts`: which attempts get a record, how a record delays an alarm, and when it is removed. */
 import { beforeEach, describe, expect, it } from 'vitest'
 import type { NodeClock, ShoalNode } from '../../../../src/index.js'
-import { type KeyedStore, memoryStore, postgresStore, withAlarms } from '../../../../src/keyed/index.js'
+import { type KeyedStore, memoryStore, withAlarms } from '../../../../src/keyed/index.js'
 import type { Attempt, AttemptStore } from '../../../../src/keyed/stores/store.js'
 import {
   fail,
@@ -448,14 +448,10 @@ describe('the queries of records', () => {
   })
 })
 
-it('memoryStore refuses an invalid value of its option, and ignores the other arguments of a factory', () => {
-  expect(() => memoryStore({ trackAttempts: 'yes' })).toThrow(/trackAttempts.*"yes"|trackAttempts.*'yes'/)
-  // A dependency injection container, such as Awilix, passes a proxy that throws for each unknown name.
-  const container = new Proxy({}, { get: (_, name) => expect.fail(`could not resolve ${String(name)}`) })
-  for (const given of [{ kind: 'memory' }, 'lots', null, container])
-    expect(Object.keys(memoryStore(given))).toEqual(['load', 'save', 'due', 'purge'])
-})
-
-it('a container that reads the parameters of a store factory sees that the options are optional', () => {
-  expect([memoryStore.length, postgresStore.length]).toEqual([0, 2])
+it.each<[unknown, string]>([
+  [{ trackAttempts: 'yes' }, 'trackAttempts must be true or false'],
+  [{ trackAttempt: true }, "Did you mean 'trackAttempts'?"],
+  ['lots', 'must be an object'],
+])('memoryStore refuses the options %o', (options, message) => {
+  expect(() => memoryStore(options as never)).toThrow(message)
 })

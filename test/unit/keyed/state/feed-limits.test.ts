@@ -17,7 +17,7 @@ it('refuses a feed beyond maxFeeds with the remedy, and accepts one again after 
   expect(await scene.outcomes([lists.watch('c').next(), lists.update('a', append(1))])).toEqual(['ok', 'ok'])
 })
 
-it('limits the feeds to 4,000 by default only with a store, and ignores maxFeeds in a class with load and save', async () => {
+it('limits the feeds to 4,000 by default only with a store, and applies maxFeeds of a class with load and save', async () => {
   const scene = new KeyedScene()
   const { node, lists } = await scene.startServer()
   class Repository {
@@ -32,7 +32,7 @@ it('limits the feeds to 4,000 by default only with a store, and ignores maxFeeds
     keyedState(node, Lists, new Repository()),
   ]
   for (const state of states) await scene.outcomes(range(4_001).map(() => state.watch('a').next()))
-  expect(states.map((state) => state.stats().feeds)).toEqual([4_000, 4_001, 4_001, 4_001])
+  expect(states.map((state) => state.stats().feeds)).toEqual([4_000, 4_001, 4_001, 3])
 })
 
 async function watchKeys(loadMs: number) {

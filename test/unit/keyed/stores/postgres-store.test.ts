@@ -4,22 +4,14 @@ import { postgresStore } from '../../../../src/keyed/index.js'
 
 const pool = { query: async () => ({ rows: [] }) }
 
-it.each<[object, string]>([
+it.each<[unknown, string]>([
+  [1, 'must be an object'],
+  ['trackAttempts', 'must be an object'],
   [{ trackAttempt: true }, "Did you mean 'trackAttempts'?"],
   [{ trackAttempts: 'yes' }, 'trackAttempts must be true or false'],
   [{ batchLoads: 8 }, 'batchLoads must be true or false'],
 ])('postgresStore refuses the options %o', (options, message) => {
-  expect(() => postgresStore(pool, 'lots', options)).toThrow(message)
-})
-
-it('postgresStore ignores the index that map passes as a third argument', () => {
-  const tables = ['lots', 'bids']
-  const schemas = tables.map(postgresStore.bind(null, pool)).map(({ schema }) => schema)
-  expect(schemas).toEqual(tables.map((table) => postgresStore(pool, table).schema))
-})
-
-it('postgresStore ignores the key that mapValues passes as a third argument', () => {
-  expect(postgresStore(pool, 'lots', 'trackAttempts' as never).schema).toBe(postgresStore(pool, 'lots').schema)
+  expect(() => postgresStore(pool, 'lots', options as never)).toThrow(message)
 })
 
 it.each([

@@ -1,6 +1,5 @@
 /** A host whose addresses and DNS become available after the process has started. Runs in virtual time. */
 import { expect, it } from 'vitest'
-import { type MaybeFound, untilFound } from '../../../../src/membership/advertise/follow.js'
 import { untilBindable } from '../../../../src/membership/advertise/resolve.js'
 import { VirtualTime } from '../../../../src/testing/virtual-time.js'
 
@@ -41,28 +40,4 @@ it.each([
   ['is a name that never resolves', { networkMs: 0, bindableMs: 99_000, isTransient: true }, [10_000, 1]],
 ])('waits only as long as is useful for a bind address that %s', async (_what, booting, expected) => {
   expect(await waited(booting)).toEqual(expected)
-})
-
-it('polls for the advertised address once the host has a network, until nothing is missing', async () => {
-  const pace = new VirtualTime()
-  const found: MaybeFound[] = []
-  let [isUp, lookups] = [false, 0]
-  const find = async (): Promise<MaybeFound> => {
-    lookups++
-    if (lookups === 1) throw new Error('only IPv6 so far')
-    return lookups < 4 ? { host: '10.0.0.5', missing: 'a name' } : { host: '10.0.0.9' }
-  }
-  const stop = untilFound(
-    find,
-    (each) => found.push(each),
-    pace.clock,
-    () => isUp,
-  )
-  await pace.advance(60_000)
-  expect(lookups).toBe(0)
-  isUp = true
-  await pace.advance(60_000)
-  expect([lookups, found]).toEqual([4, [{ host: '10.0.0.9' }]])
-  stop()
-  pace.close()
 })

@@ -232,8 +232,8 @@ it.each([
   ['an Ed25519 key', [0x30, 0x2e, 2, 1, 0]],
 ])('advises converting %s from DER to PEM', (_what, bytes) => {
   const message = errorOf({ SHOAL_TLS_CERT_FILE: temporaryFile(Buffer.from(bytes)) })
-  expect(message).toContain('is DER or PFX, not PEM')
-  expect(message).not.toMatch(/UTF-8|permissions/)
+  expect(message).toContain('convert DER or PFX to PEM')
+  expect(message).not.toContain('permissions')
 })
 
 describe('SHOAL_KEYS_FILE', () => {
@@ -245,9 +245,17 @@ describe('SHOAL_KEYS_FILE', () => {
     ['comments', `# since May\n${KEY} # primary\n\n${OTHER_KEY}`],
     ['a JSON array', JSON.stringify([KEY, OTHER_KEY], null, 2)],
     ['a byte order mark', `\uFEFF${lines}`],
-    ['UTF-16', Buffer.from(`\uFEFF${lines}`, 'utf16le')],
   ])('reads a file with %s', (_form, content) => {
     expect(resolved({ SHOAL_KEYS_FILE: temporaryFile(content) }).keys).toEqual([KEY, OTHER_KEY])
+  })
+
+  it.each([
+    ['UTF-16', Buffer.from(`\uFEFF${lines}`, 'utf16le')],
+    ['Latin-1', Buffer.from(`# café\n${lines}`, 'latin1')],
+  ])('rejects a file in %s, and does not print a key', (_encoding, content) => {
+    const message = errorOf({ SHOAL_KEYS_FILE: temporaryFile(content) })
+    expect(message).toContain('the file is not UTF-8 text')
+    expect(message).not.toContain(KEY.slice(0, 10))
   })
 
   it('may be set together with SHOAL_KEYS only if one is empty or both hold the same keys', () => {

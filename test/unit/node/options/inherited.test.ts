@@ -1,12 +1,12 @@
-/** Protections apply if the options inherit them, for example from a class. */
+/** Options apply if they are inherited or not enumerable, for example as members of a class. */
 import { expect, it, onTestFinished, vi } from 'vitest'
+import { z } from 'zod'
 import { seededRandom } from '../../../../src/base/random.js'
 import { createGateway } from '../../../../src/http/index.js'
 import { createClient, defineService, method } from '../../../../src/index.js'
 import { resolveOptions } from '../../../../src/node/options/resolve-options.js'
 import { Rpc } from '../../../../src/rpc/index.js'
 import { createTestNetwork } from '../../../../src/testing/index.js'
-import { WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
 import { TestNodes } from '../../../support/nodes/test-nodes.js'
 
 const Vault = defineService('vault', { version: '1.0.0' }, { read: method<[], string>({ http: 'GET /read' }) })
@@ -25,13 +25,6 @@ function hidden(values: object): object {
     {},
     Object.fromEntries(Object.entries(values).map(([name, value]) => [name, { value }])),
   )
-}
-
-/** Returns a function that lists the options about which the process has warned. */
-function watchIgnoredOptions(): () => (string | undefined)[] {
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  onTestFinished(() => warn.mockRestore())
-  return () => warn.mock.calls.flatMap(([message]) => /'(.+)' is ignored/.exec(String(message))?.[1] ?? [])
 }
 
 it.each(['authorize', 'admitMember', 'admitMerge'] as const)('an inherited %s keeps its this', (name) => {
@@ -88,40 +81,23 @@ it('a getter sees the options that come from the environment', () => {
 })
 
 it.each([
-  ['keys', hidden({ keys })],
-  ['use', hidden({ use })],
-  ['useOutgoing', hidden({ useOutgoing: use })],
-  ['rpc.tls', { rpc: hidden({ tls }) }],
-])('a node ignores %s that is not enumerable, and warns', (name, given) => {
-  const ignored = watchIgnoredOptions()
+  ['are inherited', Object.create({ keys, use, useOutgoing: use, rpc: Object.create({ tls }) })],
+  ['are not enumerable', hidden({ keys, use, useOutgoing: use, rpc: hidden({ tls }) })],
+])('a node applies keys, middleware and rpc.tls if they %s', (_, given) => {
   const resolved = resolve(given)
-  expect([resolved.keys, resolved.rpc?.tls, resolved.use, resolved.useOutgoing]).toEqual([undefined, undefined, [], []])
-  expect(ignored()).toEqual([name])
+  expect([resolved.keys, resolved.use, resolved.useOutgoing, resolved.rpc?.tls]).toEqual([keys, use, use, tls])
 })
 
 it.each([
-  ['are inherited', Object.create({ keys, use, rpc: Object.create({ tls }) })],
-  ['are own properties, beside an rpc that is not enumerable', Object.assign(hidden({ rpc: { tls } }), { keys, use })],
-])('a node applies keys, use and rpc.tls without a warning if they %s', (_, given) => {
-  const ignored = watchIgnoredOptions()
-  const resolved = resolve(given)
-  expect([resolved.keys, resolved.use, resolved.rpc?.tls, ignored()]).toEqual([keys, use, tls, []])
-})
-
-it.each([
-  ['inherited keys and rpc.tls', Object.create({ keys, use, rpc: { tls } }), ['keys', 'rpc.tls']],
-  ['keys that are not enumerable', hidden({ keys }), ['keys']],
-  ['an rpc.tls that is not enumerable', { rpc: hidden({ tls }) }, ['rpc.tls']],
-  ['empty inherited values', Object.create({ keys: [], rpc: {} }), []],
-  ['an inherited method named keys', Object.create({ keys: () => [] }), []],
-  ['a getter that throws', Object.defineProperty({}, 'keys', { get: () => JSON.parse('') }), []],
-])('a client with %s connects without encryption, and warns of what it ignores', async (_, given, names) => {
+  ['inherited', Object.create({ keys })],
+  ['not enumerable', hidden({ keys })],
+])('a client applies keys that are %s', async (_, given) => {
   const nodes = new TestNodes()
   onTestFinished(() => nodes.close())
-  const node = await nodes.start('node')
-  const ignored = watchIgnoredOptions()
-  await using _client = await createClient(Object.assign(given, { cluster: nodes.cluster, seeds: [node.address] }))
-  expect(ignored()).toEqual(names)
+  const node = await nodes.start('node', { keys })
+  await node.provide(Vault, vault)
+  await using client = await createClient(Object.assign(given, { cluster: nodes.cluster, seeds: [node.address] }))
+  expect(await client.stub(Vault).read()).toBe('secret')
 })
 
 it('operators apply if the property is not enumerable', () => {
@@ -129,20 +105,64 @@ it('operators apply if the property is not enumerable', () => {
   expect(resolve(Object.defineProperty({}, 'operators', { value })).operators).toEqual(value)
 })
 
-it('a node applies inherited middleware, but ignores an inherited profile and a method named allow', () => {
-  const resolved = resolve(Object.create({ use, profile: 'production', allow: () => true }))
-  expect([resolved.use, resolved.profile, resolved.allow]).toEqual([use, undefined, undefined])
-})
-
-it('a test node applies an inherited authorize, and warns of inherited middleware', WITHOUT_DEFAULTS, async () => {
+it('a test node applies getters, methods and inherited middleware of a class, without a warning', async () => {
   const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   onTestFinished(() => warn.mockRestore())
+  class Settings {
+    readonly #allowed = 'get'
+    readonly #rack = '7'
+    get tags() {
+      return { rack: this.#rack }
+    }
+    get use() {
+      return [() => 'intercepted']
+    }
+    authorize(call: { readonly method: string }) {
+      return call.method === this.#allowed
+    }
+  }
   await using net = createTestNetwork()
-  const provider = await net.node(Object.create({ authorize: () => false, use }))
-  await provider.provide(Vault, vault)
-  const caller = await net.node()
-  await expect(net.run(caller.stub(Vault).read())).rejects.toMatchObject({ code: 'UNAUTHORIZED' })
-  expect(warn).toHaveBeenCalledWith(expect.stringContaining("'use'"), { code: 'SHOAL_INHERITED_OPTION' })
+  const node = await net.node(new Settings())
+  await node.provide('users', { get: () => 'Ada', erase: () => {} })
+  expect(await net.run(node.callCb('users', 'get', []))).toBe('intercepted')
+  await expect(net.run(node.callCb('users', 'erase', []))).rejects.toMatchObject({ code: 'UNAUTHORIZED' })
+  expect(node.members()[0]?.tags).toMatchObject({ rack: '7' })
+  expect(warn).not.toHaveBeenCalled()
+})
+
+it('a test node keeps the static methods of an inherited logger class', async () => {
+  const info = vi.fn()
+  const logger = Object.assign(class {}, { debug() {}, info, warn() {}, error() {} })
+  await using net = createTestNetwork()
+  await net.node(Object.create({ logger }))
+  expect(info).toHaveBeenCalled()
+})
+
+it('a test client ignores the inherited options that only a node has', async () => {
+  await using net = createTestNetwork()
+  await net.node()
+  await net.client(Object.create({ tags: {}, rpc: Object.create({ exposeStacks: true }) }))
+})
+
+it.each([
+  ['profile', Object.create({ profile: 'production' }), 'INVALID_OPTION'],
+  ['requireSeed', hidden({ requireSeed: true }), 'JOIN_FAILED'],
+  ['rpc.codec', { rpc: Object.create({ codec: 'xml' }) }, 'INVALID_OPTION'],
+  ['tuning.gossipNodes', { tuning: hidden({ gossipNodes: -1 }) }, 'INVALID_OPTION'],
+  ['operators.tokens', { operators: Object.assign(hidden({ tokens: ['short'] }), { names: [] }) }, 'INVALID_OPTION'],
+])('an inherited or non-enumerable %s can fail the start of a test node', async (_name, given, code) => {
+  await using net = createTestNetwork()
+  await expect(net.node(given)).rejects.toMatchObject({ code })
+})
+
+it('a test node does not start if the getter of an option throws', async () => {
+  class Settings {
+    get tags(): never {
+      throw new Error('not loaded')
+    }
+  }
+  await using net = createTestNetwork()
+  await expect(async () => net.node(new Settings())).rejects.toThrow('not loaded')
 })
 
 it('provide applies inherited middleware, and the gateway applies an inherited headers method', async () => {
@@ -158,6 +178,29 @@ it('provide applies inherited middleware, and the gateway applies an inherited h
   expect(await net.run(node.stub(Vault).read())).toBe('intercepted')
   const gateway = createGateway(node, [Vault], new Settings())
   expect((await net.run(gateway.fetch(new Request('http://localhost/read')))).status).toBe(401)
+})
+
+it('the gateway applies a maxBodyBytes that comes from a getter', async () => {
+  class Settings {
+    readonly #bytes = 20
+    get maxBodyBytes() {
+      return this.#bytes
+    }
+  }
+  const Notes = defineService(
+    'notes',
+    { version: '1.0.0' },
+    { add: method({ http: 'POST /notes', input: z.string() }) },
+  )
+  await using net = createTestNetwork()
+  const node = await net.node()
+  await node.provide(Notes, { add: () => {} })
+  const gateway = createGateway(node, [Notes], new Settings())
+  const statusOf = async (note: string): Promise<number> => {
+    const init = { method: 'POST', body: JSON.stringify(note), headers: { 'content-type': 'application/json' } }
+    return (await net.run(gateway.fetch(new Request('http://localhost/notes', init)))).status
+  }
+  expect([await statusOf('short'), await statusOf('x'.repeat(30))]).toEqual([204, 413])
 })
 
 it('Rpc applies an inherited authorize that reads a private field', async () => {

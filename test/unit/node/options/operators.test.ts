@@ -4,7 +4,6 @@ import type { NodeOptions, ShoalNode } from '../../../../src/index.js'
 import type { Environment } from '../../../../src/node/options/environment.js'
 import { resolveOptions } from '../../../../src/node/options/resolve-options.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
 
 const TOKEN = 'operator-token-0123456789'
 const REFUSED = { code: 'UNAUTHORIZED', executed: 'no' }
@@ -59,18 +58,27 @@ describe('a call to shoal.node', () => {
     await expect(control('resume')).rejects.toMatchObject(REFUSED)
   })
 
-  it('is allowed for any caller by default', WITHOUT_DEFAULTS, async () => {
-    await start({})
-    expect(await control('drain')).toMatchObject({ drained: true })
+  it.each([undefined, TOKEN])(
+    'is refused by default with the token %s, and the error gives the remedy',
+    async (token) => {
+      await start({})
+      const message = expect.stringMatching(/no operators.*'shoal up'.*SHOAL_OPERATOR_TOKENS/)
+      await expect(control('drain', token)).rejects.toMatchObject({ ...REFUSED, message })
+    },
+  )
+
+  it('is refused if only the authorize hook allows it', async () => {
+    await start({ authorize: () => true })
+    await expect(control('drain')).rejects.toMatchObject(REFUSED)
   })
 
   it.each([
-    ['anyone', {}],
+    ['no option', {}],
     ['authorize', { authorize: (): boolean => true }],
-    ['operators', { authorize: (): boolean => true, operators: {} }],
-  ])('for the report says that access depends on %s', WITHOUT_DEFAULTS, async (access, options) => {
+    ['operators', { operators: {} }],
+  ])('for the report says that access depends on operators if the node has %s', async (_name, options) => {
     await start(options)
-    expect(await control('report')).toMatchObject({ control: access })
+    expect(await control('report')).toMatchObject({ control: 'operators' })
   })
 })
 

@@ -124,7 +124,7 @@ describe('the order of instances', () => {
   })
 
   it('rotates through all instances with round-robin, separately for each service', () => {
-    const turns = new RoundRobinCounters()
+    const turns = new RoundRobinCounters(seededRandom(1))
     const others = eight.filter(({ local }) => !local)
     const round = (service: string): string =>
       select(others, { policy: 'round-robin' }, { turn: () => turns.next(service) })[0] as string
@@ -139,7 +139,7 @@ describe('the order of instances', () => {
   it.each([0, 1, 2, 3])(
     'rotates separately for each method with round-robin, while %i instances are suspected',
     (count) => {
-      const turns = new RoundRobinCounters()
+      const turns = new RoundRobinCounters(seededRandom(1))
       const others = eight.filter(({ local }) => !local)
       const suspects = new Set(others.slice(0, count).map(({ node }) => node))
       const healthy = others.slice(count).map(({ node }) => node)

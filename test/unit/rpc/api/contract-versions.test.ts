@@ -2,7 +2,6 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { defineService, method, type ShoalNode, stream } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
 import { rejection } from '../../../support/nodes/test-nodes.js'
 
 const contract = (version: string) =>
@@ -53,8 +52,13 @@ describe("with versions: 'major'", () => {
     expect(faults).toMatchObject([{ reason: 'older-provider' }])
   })
 
+  it('a contract whose version begins with a v reaches its own major version only', async () => {
+    const { web } = await scene('major')
+    expect(await reached(web, contract('v1.2.0'))).toEqual(['1.4.0'])
+  })
+
   it('NO_INSTANCES does not mention the option versions when that option excluded no instance', async () => {
-    const { web } = await scene()
+    const { web } = await scene('major')
     const missing = defineService('orders', { version: '1.0.0' }, { get: method() })
     const error = await rejection(web.callCb(missing, 'get', []))
     expect(error).toMatchObject({ code: 'NO_INSTANCES', message: expect.not.stringContaining('major') })
@@ -72,9 +76,9 @@ describe("with versions: 'major'", () => {
   })
 })
 
-describe('without the option versions', () => {
-  it('a contract reaches all versions, and one fault reports each kind of mismatch', WITHOUT_DEFAULTS, async () => {
-    const { web, faults } = await scene()
+describe("with versions: 'any'", () => {
+  it('a contract reaches all versions, and one fault reports each kind of mismatch', async () => {
+    const { web, faults } = await scene('any')
     expect(await reached(web, V1)).toEqual(['1.4.0', '2.0.0'])
     await reached(web, V2)
     await net.advance(1_000)
@@ -85,15 +89,33 @@ describe('without the option versions', () => {
   })
 
   it('no fault is reported if all versions match or the call has a version range', async () => {
-    const { web, faults } = await scene()
+    const { web, faults } = await scene('any')
     await web.callCb('users', 'get', [])
     await web.callCb(V1, 'get', [], { version: '^2.0.0' })
     await net.advance(1_000)
     expect(faults).toEqual([])
   })
+})
 
-  it('an unknown value is rejected', async () => {
+it('an unknown value of versions is rejected', async () => {
+  net = createTestNetwork()
+  expect(await rejection(net.node({ versions: 'minor' as 'major' }))).toMatchObject({ code: 'INVALID_OPTION' })
+})
+
+describe.each(['node', 'client'] as const)('a %s with a contract that is newer than the only instance', (kind) => {
+  async function callOlder(options: { readonly versions?: 'any' }): Promise<string> {
     net = createTestNetwork()
-    expect(await rejection(net.node({ versions: 'minor' as 'major' }))).toMatchObject({ code: 'INVALID_OPTION' })
+    await (await net.node()).provide('users', { get: () => 'Ada' }, { version: '1.0.0' })
+    const caller: Pick<ShoalNode, 'stub'> = await net[kind](options)
+    return net.run(caller.stub(contract('1.1.0'), { timeout: 1_000 }).get())
+  }
+
+  it('refuses the call by default, and gives the remedy', async () => {
+    const message = expect.stringMatching(/1\.0\.0.*deploy a compatible provider/)
+    await expect(callOlder({})).rejects.toMatchObject({ code: 'NO_INSTANCES', message })
+  })
+
+  it("calls the instance with versions: 'any'", async () => {
+    expect(await callOlder({ versions: 'any' })).toBe('Ada')
   })
 })

@@ -26,7 +26,7 @@ describe.each(['local', 'remote'])('a %s call that authorize refuses', (where) =
     return rpcErrorOf(caller.remote('users', 'get', []))
   }
 
-  it('has the returned string as its reason, and keeps the phrase that released HTTP gateways look for', async () => {
+  it('has the returned string as its reason, and has the phrase that HTTP gateways look for', async () => {
     const error = await refusal('401 expired')
     expect(error).toMatchObject({ code: 'UNAUTHORIZED', reason: '401 expired' })
     expect(error.message).toContain(` to '${where === 'local' ? 'provider' : 'web'}': 401`)
@@ -59,7 +59,7 @@ it('a call that failed on several instances has the reason that its last attempt
 describe('the payload with the details of an error', () => {
   const codec = new PlainCodec()
 
-  it('is ignored by the decoders that released versions use', () => {
+  it('is ignored by the decoders of other error payloads', () => {
     const details = { limit: 'method', reason: 'busy' } as const
     const payload = Uint8Array.from(detailsToPayload(codec, details, 1_000))
     expect(remoteFailureFromPayload(codec, payload)).toBeUndefined()

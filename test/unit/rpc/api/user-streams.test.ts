@@ -6,7 +6,6 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { defineService, method, RpcError, type ShoalNode, stream } from '../../../../src/index.js'
 import { openStream } from '../../../../src/rpc/api/user-streams.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
 
 type Chunks = AsyncIterable<string | Uint8Array>
 const upload = method<[chunks: Chunks], string>()
@@ -185,7 +184,7 @@ describe.each(['local', 'remote'])('a %s call', (place) => {
     expect(await net.run(files().put(body))).toBe('abc')
   })
 
-  it('shares an observed queue with another call, and each item arrives once', WITHOUT_DEFAULTS, async () => {
+  it('shares an observed queue with another call, and each item arrives once', async () => {
     const queue = new PassThrough({ objectMode: true }).on('data', ignore)
     const results = Promise.all([files().put(queue), files().put(queue)])
     for (const letter of 'abcd') {
@@ -196,8 +195,8 @@ describe.each(['local', 'remote'])('a %s call', (place) => {
     expect([...(await net.run(results)).join('')].sort().join('')).toBe('abcd')
   })
 
-  it('ends the second loop of a handler without an error', WITHOUT_DEFAULTS, async () => {
-    expect(await net.run(files().peek(letters()))).toBe('')
+  it('fails the second loop of a handler', async () => {
+    await expect(net.run(files().peek(letters()))).rejects.toThrow('collect its items in an array first')
   })
 
   it("closes an unread stream after its other readers have made up for the pause, on the node's clock", async () => {

@@ -5,9 +5,8 @@ import { defineService, method, type ShoalNode } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 import { stopWatchingAttempts, watchAttempts } from '../../../sim/app/app-rollout-attempts.js'
 import { lines, runChecks } from '../../../support/cli/doctor-simulation.js'
-import { WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
 
-const contract = (version: string, versions?: 'compatible') =>
+const contract = (version: string, versions?: 'any' | 'compatible') =>
   defineService('users', { version, versions }, { get: method<[id: string], string>({ idempotent: true }) })
 
 const provide = (node: ShoalNode, version: string) => node.provide(contract(version), { get: () => version })
@@ -51,11 +50,10 @@ describe('provide', () => {
 })
 
 it.each([
-  [undefined, '2.0.0', [{ code: 'OTHER_MAJOR', message: expect.stringMatching(/1\.0\.0.*2\.0\.0 on 'b'/) }]],
+  ['any', '2.0.0', [{ code: 'OTHER_MAJOR', message: expect.stringMatching(/1\.0\.0.*2\.0\.0 on 'b'/) }]],
   ['compatible', 'slow', []],
 ] as const)(
   'a hedge to an instance that changed its version during the call (%s)',
-  WITHOUT_DEFAULTS,
   async (versions, answer, faults) => {
     await using net = createTestNetwork()
     const [web, b] = [await start(net, 'web'), await start(net, 'b')]
@@ -94,42 +92,40 @@ it("with versions: 'compatible' in the contract, a rollback fails only the newer
 describe('shoal doctor', () => {
   const MISMATCH = "'web' called 'users' with version 1.0.0 of its contract, but 2.0.0 runs on 'a'"
 
-  it('gives the two contract versions as the cause of rejected calls', WITHOUT_DEFAULTS, async () => {
+  it('gives the two contract versions as the cause of rejected calls', async () => {
     await using net = createTestNetwork()
     const [web, a] = [await start(net, 'web'), await start(net, 'a')]
     const current = defineService('users', { version: '2.0.0' }, { get: method({ input: z.number() }) })
     await a.node.provide(current, { get: () => {} })
     await net.settled()
-    await net.run(Promise.allSettled(Array.from({ length: 20 }, () => web.node.stub(contract('1.0.0')).get('1'))))
+    await net.run(
+      Promise.allSettled(Array.from({ length: 20 }, () => web.node.stub(contract('1.0.0', 'any')).get('1'))),
+    )
     expect(await runChecks(net, web.node, a.node)).toEqual(
       lines(`FAIL calls: 20 of 20 .*INVALID_ARGUMENT.*${MISMATCH}`, `note versions: ${MISMATCH}`),
     )
   })
 
-  it.each(['the calls stop', 'the provider is rolled back'])(
-    'notes calls that succeed, until %s',
-    WITHOUT_DEFAULTS,
-    async (end) => {
-      await using net = createTestNetwork()
-      const [web, a] = [await start(net, 'web'), await start(net, 'a')]
-      const registration = await provide(a.node, '2.0.0')
-      for (let calls = 0; calls < 3; calls++) {
-        await net.advance(40_000)
-        await net.run(web.node.stub(contract('1.0.0')).get('1'))
-      }
-      expect(await runChecks(net, web.node, a.node)).toEqual(lines(`note versions: ${MISMATCH}`))
-      if (end === 'the calls stop') await net.advance(61_000)
-      else await net.run(registration.stop().then(() => provide(a.node, '1.0.0')))
-      expect(await runChecks(net, web.node, a.node)).toEqual([])
-    },
-  )
+  it.each(['the calls stop', 'the provider is rolled back'])('notes calls that succeed, until %s', async (end) => {
+    await using net = createTestNetwork()
+    const [web, a] = [await start(net, 'web'), await start(net, 'a')]
+    const registration = await provide(a.node, '2.0.0')
+    for (let calls = 0; calls < 3; calls++) {
+      await net.advance(40_000)
+      await net.run(web.node.stub(contract('1.0.0', 'any')).get('1'))
+    }
+    expect(await runChecks(net, web.node, a.node)).toEqual(lines(`note versions: ${MISMATCH}`))
+    if (end === 'the calls stop') await net.advance(61_000)
+    else await net.run(registration.stop().then(() => provide(a.node, '1.0.0')))
+    expect(await runChecks(net, web.node, a.node)).toEqual([])
+  })
 
   it('says nothing about a provider with a newer minor version', async () => {
     await using net = createTestNetwork()
     const [web, a] = [await start(net, 'web'), await start(net, 'a')]
     await provide(a.node, '1.1.0')
     await net.settled()
-    await net.run(web.node.stub(contract('1.0.0')).get('1'))
+    await net.run(web.node.stub(contract('1.0.0', 'any')).get('1'))
     expect(await runChecks(net, web.node, a.node)).toEqual([])
   })
 })

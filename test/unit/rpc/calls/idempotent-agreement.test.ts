@@ -2,7 +2,6 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { defineService, method, type ShoalNode, type StubOptions } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
 
 const contract = (idempotent: boolean) =>
   defineService('payments', { version: '1.0.0' }, { charge: method<[], string>({ idempotent }) })
@@ -26,7 +25,7 @@ async function charge(providers: Provider[], event: 'crash' | 'pause' | 'hedge',
       },
     }
     await (kind === 'no contract'
-      ? node.provide('payments', impl)
+      ? node.provide('payments', impl, { version: contract(true).version })
       : node.provide(contract(kind === 'idempotent'), impl))
     nodes.push(node)
   }
@@ -68,7 +67,7 @@ describe.each(['crash', 'pause', 'hedge'] as const)(
       expect(runs).toEqual([0, 3])
     })
 
-    it('is repeated on providers without a contract', WITHOUT_DEFAULTS, async () => {
+    it('is repeated on providers without a contract', async () => {
       expect((await charge(['no contract', 'no contract', 'no contract'], event)).runs).toHaveLength(2)
     })
 

@@ -2,7 +2,6 @@
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { defineService, method, RpcError, type ShoalNode } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
 
 const KEY = 'customer-7'
 let net: TestNetwork
@@ -24,7 +23,7 @@ beforeEach(async () => {
       await work(shop)
       return name
     }
-    await shop.provide('carts', { add }, { maxInFlight: 2 })
+    await shop.provide('carts', { add }, { maxInFlight: 2, version: '1.0.0' })
     shops.push(shop)
   }
   callers = [await net.node({ name: 'web-1' }), await net.node({ name: 'web-2' })]
@@ -43,7 +42,7 @@ it('every node routes a key to the same instance, even a node that provides the 
   for (const node of [...callers, ...shops]) expect(await add(node)).toBe(owner.name)
 })
 
-it('a contract that prefers the local instance does not move a key', WITHOUT_DEFAULTS, async () => {
+it('a contract that prefers the local instance does not move a key', async () => {
   const Carts = defineService('carts', { version: '1.0.0', localFirst: true }, { add: method<[], string>() })
   for (const node of shops) expect(await node.callCb(Carts, 'add', [], { key: KEY })).toBe(owner.name)
 })

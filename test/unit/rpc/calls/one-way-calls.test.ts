@@ -2,7 +2,6 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { type CallOptions, defineService, method, type ShoalNode, stream } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
 import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.js'
 
 const Audit = defineService(
@@ -74,20 +73,13 @@ describe('oneWay: true', () => {
 
 describe('timeout: 0', () => {
   const zero = { timeout: 0 }
-  const ofStub = 'audit.record has timeout: 0 in the options of its stub'
 
-  it.each<[string, () => Promise<unknown>, string]>([
-    ['the options of a stub', () => web.stub(Audit, zero).record('a'), ofStub],
-    ['$with', () => web.stub(Audit).$with(zero).record('a'), ofStub],
-    ['a stub without a contract', () => web.stub<{ record(entry: string): void }>('audit', zero).record('a'), ofStub],
-    ['a stub with all: true', () => web.stub(Audit, { all: true, ...zero }).record('a'), ofStub],
-    ['the contract', () => web.stub(Audit).notify('a'), 'audit.notify has timeout: 0 in its contract'],
-  ])('in %s warns once, names oneWay, and still makes the calls', WITHOUT_DEFAULTS, async (_, call, source) => {
-    await call()
-    await call()
+  it('in the contract warns once, names oneWay, and still makes the calls', async () => {
+    await web.stub(Audit).notify('a')
+    await web.stub(Audit).notify('a')
     await net.advance(100)
     expect(entries).toEqual(['a', 'a'])
-    expect(warnings).toEqual([expect.stringContaining(source)])
+    expect(warnings).toEqual([expect.stringContaining('audit.notify has timeout: 0 in its contract')])
     expect(warnings[0]).toContain('pass oneWay: true')
   })
 

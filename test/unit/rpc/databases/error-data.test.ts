@@ -9,7 +9,6 @@ import { createGateway } from '../../../../src/http/index.js'
 import { defineService, method, stream } from '../../../../src/index.js'
 import type { StandardSchemaV1 } from '../../../../src/rpc/api/schemas.js'
 import { createTestNetwork } from '../../../../src/testing/index.js'
-import { WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
 
 class Entity {
   id = 1
@@ -72,8 +71,8 @@ describe.each<[string, StandardSchemaV1]>([
   ['asynchronous valibot', v.objectAsync({ id: v.number() })],
   ['arktype', type({ id: 'number', '+': 'delete' })],
 ])('a typed error with a schema of %s', (_name, schema) => {
-  it('loses its unlisted fields at the gateway, but not between nodes', WITHOUT_DEFAULTS, async () => {
-    expect(await received(schema, row)).toEqual({ http: { id: 1 }, rpc: { id: 1, secret: 'hash' }, faults: [] })
+  it('loses its unlisted fields at the gateway and between nodes', async () => {
+    expect(await received(schema, row)).toEqual({ http: { id: 1 }, rpc: { id: 1 }, faults: [] })
   })
 
   it.each(['remote', 'clone'])('carries the listed fields of an entity (%s)', async (placement) => {
@@ -124,7 +123,7 @@ it.each<[string, StandardSchemaV1]>([
   ['rejects the entity', z.string()],
   ['keeps unlisted fields', type({ id: 'number' })],
   ['copies unlisted fields', type({ id: type('number').pipe(String) })],
-])('the provider sends no entity and emits NOT_SENDABLE if the schema %s', WITHOUT_DEFAULTS, async (_name, schema) => {
+])('the provider sends no entity and emits NOT_SENDABLE if the schema %s', async (_name, schema) => {
   const { rpc, faults } = await received(schema, new Entity())
   expect(rpc).toBeUndefined()
   expect(faults[0]).toMatchObject({ code: 'NOT_SENDABLE', message: expect.stringContaining('users.add threw TAKEN') })

@@ -4,7 +4,6 @@ import { Readable } from 'node:stream'
 import { describe, expect, it } from 'vitest'
 import { currentCall, defineService, detached, stream } from '../../../../src/index.js'
 import { createTestNetwork } from '../../../../src/testing/index.js'
-import { WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
 
 /** Records the tenant each time that it is started. */
 class Query {
@@ -62,7 +61,7 @@ describe.each(['local', 'remote'])('a %s handler', (placement) => {
     expect(query.tenants).toEqual(['north'])
   })
 
-  it('passes the store of enterWith neither to its caller nor to a later call', WITHOUT_DEFAULTS, async () => {
+  it('passes the store of enterWith neither to its caller nor to a later call', async () => {
     const store = new AsyncLocalStorage<string>()
     await using cluster = await start(() => {
       const inherited = store.getStore()
@@ -71,8 +70,7 @@ describe.each(['local', 'remote'])('a %s handler', (placement) => {
     })
     const find = () => cluster.caller.callCb('rows', 'find', [])
     const request = async () => [await find(), await find(), store.getStore()]
-    const inherited = placement === 'local' ? 'caller' : undefined
-    expect(await cluster.net.run(store.run('caller', request))).toEqual([inherited, inherited, 'caller'])
+    expect(await cluster.net.run(store.run('caller', request))).toEqual([undefined, undefined, 'caller'])
     store.disable()
   })
 })

@@ -2,9 +2,8 @@
 import { expect, it } from 'vitest'
 import { defineService, method } from '../../../../src/index.js'
 import { createTestNetwork } from '../../../../src/testing/index.js'
-import { WITHOUT_DEFAULTS } from '../../../support/nodes/test-network.js'
 
-function refunds(version: string, idempotent: boolean, versions?: 'compatible') {
+function refunds(version: string, idempotent: boolean, versions: 'any' | 'compatible' = 'any') {
   return defineService('refunds', { version, versions }, { refund: method<[], string>({ idempotent }) })
 }
 
@@ -20,7 +19,7 @@ it.each([
   ['refuses a repeatable call if it is not idempotent', refunds('1.0.0', true), refunds('1.0.1', false), REFUSED],
   ['runs a call that it fits', refunds('1.1.0', true, 'compatible'), refunds('1.2.0', true), 'replacement'],
   ['runs a call that needs no version', refunds('1.1.0', false), refunds('1.0.0', false), 'replacement'],
-])('the replacement %s', WITHOUT_DEFAULTS, async (_name, first, second, expected) => {
+])('the replacement %s', async (_name, first, second, expected) => {
   await using net = createTestNetwork({ seed: 1, latencyMs: 5 })
   const [provider, caller] = [await net.node(), await net.node()]
   const registration = await provider.provide(first, { refund: () => 'first' })

@@ -1,9 +1,8 @@
-/** What the option `defaults` changes about the options of a stub. */
+/** The options `headers` and `timeout: 0` of a stub. */
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { currentCall, defineService, method, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.js'
+import { currentCall, defineService, method, type ShoalNode } from '../../../../src/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 
-const DEFAULTS = { defaults: '1.5' } as const
 const methods = { read: method<[], unknown>(), audit: method<[], unknown>({ timeout: 0 }) }
 const Notes = defineService('notes', { version: '1.0.0' }, methods)
 
@@ -15,8 +14,8 @@ beforeEach(() => {
 })
 afterEach(() => net.close())
 
-async function start(options: TestNodeOptions): Promise<ShoalNode> {
-  const node = await net.node(options)
+async function start(): Promise<ShoalNode> {
+  const node = await net.node()
   const handle = () => {
     runs++
     return { ...currentCall()?.headers }
@@ -25,20 +24,20 @@ async function start(options: TestNodeOptions): Promise<ShoalNode> {
   return node
 }
 
-describe('mergesStubHeaders', () => {
+describe('headers', () => {
   const headers = { tenant: 'acme', language: 'en' }
 
-  it.each([
-    ['adds to the headers of the stub with the option', DEFAULTS, { tenant: 'acme', language: 'de' }],
-    ['replaces the headers of the stub without the option', {}, { language: 'de' }],
-  ])('$with %s', async (_name, options, expected) => {
-    const notes = (await start(options)).stub(Notes, { headers })
-    expect(await net.run(notes.$with({ headers: { language: 'de' } }).read())).toEqual(expected)
+  it('$with adds to the headers of the stub', async () => {
+    const notes = (await start()).stub(Notes, { headers })
+    expect(await net.run(notes.$with({ headers: { language: 'de' } }).read())).toEqual({
+      tenant: 'acme',
+      language: 'de',
+    })
     expect(await net.run(notes.read())).toEqual(headers)
   })
 
   it('a chain of copies merges Headers and Map objects', async () => {
-    const notes = (await start(DEFAULTS)).stub(Notes, { headers: new Headers({ a: '1' }) })
+    const notes = (await start()).stub(Notes, { headers: new Headers({ a: '1' }) })
     const copy = notes
       .$with({ headers: new Map([['b', '2']]) })
       .$with({ timeout: 500 })
@@ -47,20 +46,20 @@ describe('mergesStubHeaders', () => {
   })
 
   it('headers: undefined removes the headers of the stub', async () => {
-    const notes = (await start(DEFAULTS)).stub(Notes, { headers })
+    const notes = (await start()).stub(Notes, { headers })
     expect(await net.run(notes.$with({ headers: undefined }).read())).toEqual({})
   })
 
   it.each([[{ id: 7 }], ['id'], [['id']]])(
     'the invalid headers %j reject the call, and $with does not throw',
     async (bad) => {
-      const copy = (await start(DEFAULTS)).stub(Notes, { headers }).$with({ headers: bad as never })
+      const copy = (await start()).stub(Notes, { headers }).$with({ headers: bad as never })
       await expect(net.run(copy.read())).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
     },
   )
 })
 
-describe('refusesZeroTimeout', () => {
+describe('timeout: 0', () => {
   beforeEach(() => {
     const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
     onTestFinished(() => warn.mockRestore())
@@ -69,24 +68,22 @@ describe('refusesZeroTimeout', () => {
   it.each<[string, (node: ShoalNode) => Promise<unknown>]>([
     ['stub', (node) => node.stub(Notes, { timeout: 0 }).read()],
     ['$with', (node) => node.stub(Notes).$with({ timeout: 0 }).read()],
+    ['a stub without a contract', (node) => node.stub<{ read(): Promise<unknown> }>('notes', { timeout: 0 }).read()],
     ['a stub with all: true', (node) => node.stub(Notes, { all: true, timeout: 0 }).read()],
-  ])('timeout: 0 in %s rejects the call with the option, and is one-way without it', async (_name, call) => {
+  ])('in %s rejects the call', async (_name, call) => {
     const refusal = { code: 'INVALID_ARGUMENT', executed: 'no', message: expect.stringMatching(/notes\.read.*oneWay/) }
-    const node = await start(DEFAULTS)
+    const node = await start()
     await expect(net.run(call(node))).rejects.toMatchObject(refusal)
     await net.run(node.shutdown())
     expect(runs).toBe(0)
-    await net.run(call(await start({})))
-    await net.advance(100)
-    expect(runs).toBe(1)
   })
 
   it.each<[string, (node: ShoalNode) => Promise<unknown>]>([
-    ['timeout: 0 in a contract', (node) => node.stub(Notes).audit()],
-    ['timeout: 0 in a call by name', (node) => node.callCb('notes', 'read', [], { timeout: 0 })],
-    ['timeout: 0 together with oneWay', (node) => node.stub(Notes, { timeout: 0, oneWay: true }).read()],
-  ])('%s makes a one-way call with the option', async (_name, call) => {
-    expect(await net.run(call(await start(DEFAULTS)))).toBeUndefined()
+    ['in a contract', (node) => node.stub(Notes).audit()],
+    ['in a call by name', (node) => node.callCb('notes', 'read', [], { timeout: 0 })],
+    ['together with oneWay', (node) => node.stub(Notes, { timeout: 0, oneWay: true }).read()],
+  ])('%s makes a one-way call', async (_name, call) => {
+    expect(await net.run(call(await start()))).toBeUndefined()
     await net.advance(100)
     expect(runs).toBe(1)
   })

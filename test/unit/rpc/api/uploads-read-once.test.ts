@@ -1,9 +1,8 @@
 /** Tests uploads that a handler reads twice, and streams that two calls share. */
 import { Readable } from 'node:stream'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 
-const SET = { defaults: '1.5' } as const
 type Upload = AsyncIterableIterator<number>
 
 let net: TestNetwork
@@ -22,10 +21,10 @@ async function* numbers(count = 3): AsyncGenerator<number> {
   for (let number = 1; number <= count; number++) yield await net.sleep(10).then(() => number)
 }
 
-describe.each(['local', 'remote'])('readsUploadsOnce in a %s call', (where) => {
-  async function start(options: { defaults?: '1.5' }) {
-    const store = await net.node(options)
-    const caller = where === 'local' ? store : await net.node(options)
+describe.each(['local', 'remote'])('a %s call', (where) => {
+  async function start() {
+    const store = await net.node()
+    const caller = where === 'local' ? store : await net.node()
     const call = (method: string, items: AsyncIterable<number>): Promise<unknown> =>
       caller.callCb('files', method, [items])
     await store.provide('files', {
@@ -45,19 +44,12 @@ describe.each(['local', 'remote'])('readsUploadsOnce in a %s call', (where) => {
   }
 
   it.each(['twice', 'afterBreak', 'forwardAfterLoop'])('fails the second read of an upload: %s', async (method) => {
-    const call = await start(SET)
+    const call = await start()
     await expect(net.run(call(method, numbers()))).rejects.toThrow('collect its items in an array first')
   })
 
-  it('gives a second loop and a second call no items without the option', async () => {
-    const call = await start({})
-    const items = numbers()
-    expect(await net.run(call('twice', items))).toEqual([])
-    expect(await net.run(call('collect', items))).toEqual([])
-  })
-
   it('lets a handler take the first item and then loop, forward its upload, or read an empty one twice', async () => {
-    const call = await start(SET)
+    const call = await start()
     expect(await net.run(call('peek', numbers()))).toEqual([1, [2, 3]])
     expect(await net.run(call('peek', numbers(1)))).toEqual([1, []])
     expect(await net.run(call('forward', numbers()))).toEqual([1, 2, 3])
@@ -68,7 +60,7 @@ describe.each(['local', 'remote'])('readsUploadsOnce in a %s call', (where) => {
     ['a generator', () => numbers()],
     ['a stream of objects', () => Readable.from(numbers())],
   ])('gives all of %s to the call that reads first, and fails other calls that read it', async (_, create) => {
-    const call = await start(SET)
+    const call = await start()
     const items = create()
     const first = call('collect', items)
     await net.advance(15)
@@ -78,7 +70,7 @@ describe.each(['local', 'remote'])('readsUploadsOnce in a %s call', (where) => {
   })
 
   it('does not cut off the reading call when another call ignores the stream', async () => {
-    const call = await start(SET)
+    const call = await start()
     const items = numbers(5)
     const first = call('collect', items)
     await net.advance(15)
@@ -86,7 +78,7 @@ describe.each(['local', 'remote'])('readsUploadsOnce in a %s call', (where) => {
   })
 
   it('lets two calls read an iterable that starts again for each reader', async () => {
-    const call = await start(SET)
+    const call = await start()
     const items = { [Symbol.asyncIterator]: () => numbers(1) }
     expect(await net.run(Promise.all([call('collect', items), call('collect', items)]))).toEqual([[1], [1]])
   })

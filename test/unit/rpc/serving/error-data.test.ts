@@ -1,13 +1,11 @@
-/** What the option `defaults` changes about the data of typed errors. */
+/** The provider reduces the data of a typed error to the fields of its schema. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { defineService, isRpcError, method, type RpcError, stream } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.js'
+import { defineService, isRpcError, method, type RpcError, stream } from '../../../../src/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 
-const DEFAULTS = { defaults: '1.5' } as const
-let schemaRuns = 0
 const errors = {
-  LOCKED: z.object({ id: z.string(), since: z.date() }).refine(() => ++schemaRuns > 0),
+  LOCKED: z.object({ id: z.string(), since: z.date() }),
   SLOW: z.object({ id: z.string().refine(async () => true) }),
   NO_DATA: z.void(),
 }
@@ -23,9 +21,9 @@ beforeEach(() => {
 })
 afterEach(() => net.close())
 
-/** Returns the errors of a call and of a stream, for a local and a remote caller. Only the provider has `options`. */
-async function failuresOf(options: TestNodeOptions, thrown: () => unknown): Promise<RpcError[]> {
-  const [provider, other] = [await net.node(options), await net.node()]
+/** Returns the errors of a call and of a stream, for a local and a remote caller. */
+async function failuresOf(thrown: () => unknown): Promise<RpcError[]> {
+  const [provider, other] = [await net.node(), await net.node()]
   provider.on('fault', (fault) => faults.push(fault))
   const get = () => Promise.reject(thrown())
   async function* list() {
@@ -45,29 +43,23 @@ const dataOf = (failures: RpcError[]) => failures.map(({ remote }) => remote?.da
 const everywhere = (data: unknown) => Array(4).fill(data)
 const withCode = (code: string, data: unknown) => Object.assign(new Error('locked'), { code, data })
 
-describe('filtersErrorData', () => {
+describe('the data of errors', () => {
   it.each([
     ['that the contract created', () => Users.errors.LOCKED(ROW)],
     ['with a listed code and matching data', () => withCode('LOCKED', ROW)],
   ])('an error %s carries only the fields of its schema', async (_name, thrown) => {
-    const failures = await failuresOf(DEFAULTS, thrown)
+    const failures = await failuresOf(thrown)
     expect(dataOf(failures)).toEqual(everywhere(LISTED))
     expect(failures.map((error) => isRpcError(error, Users.errors.LOCKED))).toEqual(everywhere(true))
     expect(faults).toEqual([])
   })
 
-  it('without the option, an error carries all fields, and its schema does not run', async () => {
-    schemaRuns = 0
-    expect(dataOf(await failuresOf({}, () => Users.errors.LOCKED(ROW)))).toEqual(everywhere(ROW))
-    expect(schemaRuns).toBe(0)
-  })
-
   it('an asynchronous schema filters the data', async () => {
-    expect(dataOf(await failuresOf(DEFAULTS, () => Users.errors.SLOW(ROW)))).toEqual(everywhere({ id: '7' }))
+    expect(dataOf(await failuresOf(() => Users.errors.SLOW(ROW)))).toEqual(everywhere({ id: '7' }))
   })
 
   it('data that the schema refuses becomes null, and is reported once for each method', async () => {
-    const failures = await failuresOf(DEFAULTS, () => Users.errors.LOCKED({ ...ROW, id: 7 as never }))
+    const failures = await failuresOf(() => Users.errors.LOCKED({ ...ROW, id: 7 as never }))
     expect(failures).toMatchObject(everywhere({ remote: { code: 'LOCKED', data: null } }))
     const fault = { code: 'NOT_SENDABLE', message: expect.stringContaining('correct the data or the schema') }
     expect(faults).toMatchObject([fault, fault])
@@ -82,7 +74,7 @@ describe('filtersErrorData', () => {
       { table: 'users' },
     ],
   ])('%s is unchanged', async (_name, thrown, data) => {
-    expect(dataOf(await failuresOf(DEFAULTS, thrown))).toEqual(everywhere(data))
+    expect(dataOf(await failuresOf(thrown))).toEqual(everywhere(data))
     expect(faults).toEqual([])
   })
 })

@@ -3,12 +3,11 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { context, trace } from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest'
-import { currentCall, type Middleware } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { RecordedSpans } from '../../support/observability/recorded-spans.js'
-import { liveMegabytes } from '../../support/observability/retained-heap.js'
+import { currentCall, type Middleware } from '../../../../src/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { RecordedSpans } from '../../../support/observability/recorded-spans.js'
+import { liveMegabytes } from '../../../support/observability/retained-heap.js'
 
-const SET = { defaults: '1.5' } as const
 const storage = new AsyncLocalStorage<unknown>()
 const read = (): unknown => storage.getStore() ?? 'empty'
 
@@ -21,11 +20,8 @@ afterEach(async () => {
   storage.disable()
 })
 
-describe('isolatesLocalCalls', () => {
-  it.each([
-    ['an empty context with the option', SET, 'empty'],
-    ["their caller's context without the option", {}, 'caller'],
-  ])('runs all kinds of local handlers in %s', async (_, options, expected) => {
+describe('a node that calls itself', () => {
+  it('runs all kinds of handlers in an empty context', async () => {
     const seen: Record<string, unknown> = {}
     const record = (name: string): void => {
       seen[name] = read()
@@ -36,7 +32,7 @@ describe('isolatesLocalCalls', () => {
         return next()
       },
     ]
-    const node = await net.node(options)
+    const node = await net.node()
     const handlers = {
       record,
       async *list() {
@@ -66,11 +62,11 @@ describe('isolatesLocalCalls', () => {
     await net.advance(100)
     const served = ['middleware', 'call', 'oneWay', 'upload', 'stream', 'subscriber', 'group']
     const own = { source: 'caller', reader: 'caller', afterwards: 'caller' }
-    expect(seen).toEqual({ ...Object.fromEntries(served.map((name) => [name, expected])), ...own })
+    expect(seen).toEqual({ ...Object.fromEntries(served.map((name) => [name, 'empty'])), ...own })
   })
 
   it("gives a queued call neither its caller's context nor that of the call ahead", async () => {
-    const node = await net.node(SET)
+    const node = await net.node()
     const take = async (): Promise<unknown> => {
       const found = read()
       storage.enterWith('handler')
@@ -82,8 +78,8 @@ describe('isolatesLocalCalls', () => {
     expect(await net.run(Promise.all(calls))).toEqual(['empty', 'empty', 'empty'])
   })
 
-  it('still passes on references, headers, the deadline and the cancellation', async () => {
-    const node = await net.node(SET)
+  it('passes on references, headers, the deadline and the cancellation', async () => {
+    const node = await net.node()
     const order = {}
     const seen: unknown[] = []
     const wait = (given: unknown): Promise<void> => {
@@ -106,7 +102,7 @@ describe('isolatesLocalCalls', () => {
     ['at once', {}],
     ['after an asynchronous authorize hook', { authorize: async () => true }],
   ])('admits the calls of handlers and stop hooks during a shutdown %s, and no others', async (_, options) => {
-    const node = await net.node({ ...SET, ...options })
+    const node = await net.node(options)
     const written: string[] = []
     const write = (text: string): Promise<unknown> => node.callCb('store', 'write', [text], { timeout: 300 })
     await node.provide(
@@ -124,7 +120,7 @@ describe('isolatesLocalCalls', () => {
   })
 
   it('lets a health check reach its delisted service through another local handler', async () => {
-    const node = await net.node(SET)
+    const node = await net.node()
     let isUp = false
     const ping = (): void => {
       if (!isUp) throw new Error('the database is down')
@@ -144,7 +140,7 @@ describe('isolatesLocalCalls', () => {
     onTestFinished(() => context.disable())
     const recorded = new RecordedSpans()
     const { tracer } = recorded
-    const node = await net.node({ ...SET, tracer })
+    const node = await net.node({ tracer })
     await node.provide('db', { find: () => tracer.startSpan('query').end() })
     const request = tracer.startSpan('request')
     await net.run(context.with(trace.setSpan(context.active(), request), () => node.callCb('db', 'find', [])))
@@ -154,7 +150,7 @@ describe('isolatesLocalCalls', () => {
   })
 
   it('releases earlier calls when a handler schedules its own next call', async () => {
-    const node = await net.node(SET)
+    const node = await net.node()
     const first = new WeakRef({})
     let ticks = 0
     const tick = (): void => {

@@ -1,12 +1,11 @@
-/** What the option `defaults` changes about the input of HTTP routes. */
+/** What the gateway sends to the provider for preprocessed fields, and for the query of a DELETE route. */
 import { type } from 'arktype'
 import { afterEach, beforeEach, describe, expect, it, type MockInstance, vi } from 'vitest'
 import { z } from 'zod'
-import { createGateway } from '../../../src/http/index.js'
-import { defineService, method, type StandardSchemaV1 } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.js'
+import { createGateway } from '../../../../src/http/index.js'
+import { defineService, method, type StandardSchemaV1 } from '../../../../src/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 
-const DEFAULTS = { defaults: '1.5' } as const
 type Input = StandardSchemaV1 | undefined
 
 let net: TestNetwork
@@ -24,8 +23,8 @@ const contractOf = (http: string, input: Input) =>
   defineService('shop', { version: '1.0.0' }, { run: input === undefined ? method({ http }) : method({ http, input }) })
 
 /** Returns the response, and the input of each call as the gateway has sent it, before the schema runs. */
-async function send(options: TestNodeOptions, route: string, input: Input, path: string, init: RequestInit = {}) {
-  const node = await net.node(options)
+async function send(route: string, input: Input, path: string, init: RequestInit = {}) {
+  const node = await net.node()
   const Shop = contractOf(route, input)
   await net.run(node.provide(Shop, { run: (given?: unknown) => given as never }))
   const call = vi.spyOn(node, 'callCb')
@@ -35,21 +34,13 @@ async function send(options: TestNodeOptions, route: string, input: Input, path:
   return { response, sent: call.mock.calls.map(([, , args]) => (args as unknown[])[0]) }
 }
 
-describe('passesTextToPreprocess', () => {
+describe('z.preprocess', () => {
   const pre = (schema: z.ZodType) => z.preprocess((value) => value, schema)
   const flag = z.preprocess((value) => value === 'true', z.boolean())
 
-  it.each([
-    ['with', DEFAULTS, true],
-    ['without', {}, false],
-  ])('%s the option, a function that compares text returns its own result', async (_name, options, inStock) => {
-    const { response } = await send(
-      options,
-      'GET /',
-      z.object({ inStock: flag, page: z.int() }),
-      '/?inStock=true&page=2',
-    )
-    expect(await response.json()).toEqual({ inStock, page: 2 })
+  it('a function that compares text returns its own result', async () => {
+    const { response } = await send('GET /', z.object({ inStock: flag, page: z.int() }), '/?inStock=true&page=2')
+    expect(await response.json()).toEqual({ inStock: true, page: 2 })
   })
 
   it.each<[string, z.ZodType, string, unknown]>([
@@ -66,11 +57,11 @@ describe('passesTextToPreprocess', () => {
     ['an object', pre(z.object({ b: z.int() })), 'a[b]=1', { b: '1' }],
     ['one field of an object', z.object({ b: pre(z.int()), c: z.int() }), 'a[b]=1&a[c]=2', { b: '1', c: 2 }],
   ])('the function of %s receives the text', async (_name, a, query, expected) => {
-    expect((await send(DEFAULTS, 'GET /', z.object({ a }), `/?${query}`)).sent).toEqual([{ a: expected }])
+    expect((await send('GET /', z.object({ a }), `/?${query}`)).sent).toEqual([{ a: expected }])
   })
 
   it('an input that is one path parameter stays text', async () => {
-    expect((await send(DEFAULTS, 'GET /:id', pre(z.int()), '/7')).sent).toEqual(['7'])
+    expect((await send('GET /:id', pre(z.int()), '/7')).sent).toEqual(['7'])
   })
 
   it('a preprocessed field still selects the branch of a union', async () => {
@@ -78,12 +69,12 @@ describe('passesTextToPreprocess', () => {
       z.object({ kind: pre(z.literal(1)), a: z.string() }),
       z.object({ kind: pre(z.literal(2)), a: z.int() }),
     ])
-    expect((await send(DEFAULTS, 'GET /', input, '/?kind=2&a=5')).sent).toEqual([{ kind: '2', a: 5 }])
+    expect((await send('GET /', input, '/?kind=2&a=5')).sent).toEqual([{ kind: '2', a: 5 }])
   })
 
   it('the fields of a JSON body are converted, even if a function wraps the whole input', async () => {
     const init = { body: JSON.stringify({ at: new Date(0) }), headers: { 'content-type': 'application/json' } }
-    const { sent } = await send(DEFAULTS, 'PUT /:id', pre(z.object({ id: z.int(), at: z.date() })), '/7', init)
+    const { sent } = await send('PUT /:id', pre(z.object({ id: z.int(), at: z.date() })), '/7', init)
     expect(sent).toEqual([{ id: '7', at: new Date(0) }])
   })
 
@@ -93,41 +84,21 @@ describe('passesTextToPreprocess', () => {
     const body = new FormData()
     body.append('on', 'on')
     body.append('file', new Blob(['a']), 'a.txt')
-    const { response } = await send(DEFAULTS, 'POST /', input, '/', { body })
+    const { response } = await send('POST /', input, '/', { body })
     expect(await response.json()).toEqual({ on: true, off: false, plain: false, file: 'YQ==' })
   })
 
-  it('without the option, createGateway names the converted fields once, and calls no function', async () => {
+  it('createGateway passes no text or number to a function', async () => {
     const preprocess = vi.fn((value: unknown) => value)
-    const [count, name] = [z.preprocess(preprocess, z.int()), z.preprocess(preprocess, z.string())]
-    const Tree: z.ZodType = z.lazy(() => z.object({ name, children: z.array(Tree) }))
-    const Shop = defineService(
-      'shop',
-      { version: '1.0.0' },
-      {
-        find: method({
-          http: 'GET /find',
-          input: z.object({ inStock: flag, name, tree: Tree, range: z.object({ to: count }) }),
-        }),
-        get: method({ http: 'GET /items/:id', input: count }),
-        save: method({ http: 'PUT /items/:id', input: z.object({ id: count, inBody: count }) }),
-      },
-    )
-    createGateway(await net.node(), [Shop])
-    const fields =
-      "'inStock' of 'GET /find', 'range' of 'GET /find', 'id' of 'GET /items/:id', 'id' of 'PUT /items/:id'"
-    expect(warn.mock.calls).toEqual([
-      [expect.stringContaining(`text of ${fields} before`), { code: 'SHOAL_PREPROCESS' }],
-    ])
-    expect(preprocess.mock.calls.filter(([value]) => typeof value === 'string' || typeof value === 'number')).toEqual(
-      [],
-    )
+    const input = z.object({ count: z.preprocess(preprocess, z.int()), name: z.preprocess(preprocess, z.string()) })
+    createGateway(await net.node(), [contractOf('GET /', input)])
+    expect(preprocess.mock.calls.filter(([value]) => ['string', 'number'].includes(typeof value))).toEqual([])
   })
 
-  it('createGateway does not warn with the option or without a usable node, and writes the same document', async () => {
+  it('createGateway writes the same document without a usable node, and does not warn', async () => {
     const unusable = new Proxy({}, { get: () => expect.unreachable() })
     const Shop = contractOf('GET /', z.object({ inStock: flag }))
-    const documents = [await net.node(DEFAULTS), undefined, {}, unusable].map((node) =>
+    const documents = [await net.node(), undefined, {}, unusable].map((node) =>
       JSON.stringify(createGateway(node as never, [Shop]).openapi({ title: 'Shop', version: '1.0.0' })),
     )
     expect(warn).not.toHaveBeenCalled()
@@ -136,7 +107,7 @@ describe('passesTextToPreprocess', () => {
   })
 })
 
-describe('refusesUnknownDeleteQuery', () => {
+describe('the query of a DELETE request', () => {
   const Filter = z.object({ status: z.string().optional() })
 
   it.each<[string, string, Input, string]>([
@@ -145,15 +116,11 @@ describe('refusesUnknownDeleteQuery', () => {
     ['a union', 'DELETE /', z.union([z.object({ id: z.int() }), Filter]), '/'],
     ['one path parameter', 'DELETE /:id', z.int(), '/7'],
     ['void', 'DELETE /', z.void(), '/'],
-  ])(
-    'a route whose input is %s refuses an unknown parameter only with the option',
-    async (_name, route, input, path) => {
-      const { response, sent } = await send(DEFAULTS, route, input, `${path}?staus=old`)
-      const detail = expect.stringMatching(/'staus' is unknown.*input schema/)
-      expect([response.status, await response.json(), sent]).toMatchObject([400, { detail }, []])
-      expect((await send({}, route, input, `${path}?staus=old`)).response.ok).toBe(true)
-    },
-  )
+  ])('a route whose input is %s refuses an unknown parameter', async (_name, route, input, path) => {
+    const { response, sent } = await send(route, input, `${path}?staus=old`)
+    const detail = expect.stringMatching(/'staus' is unknown.*input schema/)
+    expect([response.status, await response.json(), sent]).toMatchObject([400, { detail }, []])
+  })
 
   it.each<[string, string, Input, string]>([
     [
@@ -169,7 +136,7 @@ describe('refusesUnknownDeleteQuery', () => {
     ['any parameter of a preprocessed input', 'DELETE /', z.preprocess((value) => value, Filter), '?other=1'],
     ['any parameter of an arktype object', 'DELETE /', type({ 'status?': 'string' }), '?other=1'],
     ['an unknown parameter of another HTTP method', 'POST /', Filter, '?other=1'],
-  ])('the option accepts %s', async (_name, route, input, query) => {
-    expect((await send(DEFAULTS, route, input, `/${query}`)).response.ok).toBe(true)
+  ])('a route accepts %s', async (_name, route, input, query) => {
+    expect((await send(route, input, `/${query}`)).response.ok).toBe(true)
   })
 })

@@ -27,7 +27,7 @@ const FAULT = { code: 'CONTRACT_MISMATCH', reason: 'older-skipped', message: exp
 let net: TestNetwork
 let faults: Error[]
 beforeEach(() => {
-  net = createTestNetwork({ defaults: '1.5' })
+  net = createTestNetwork()
   faults = []
 })
 afterEach(() => net.close())

@@ -1,10 +1,9 @@
 /** Tests which outcomes middleware can drop or change, in the calls of the application and in shoal's own calls. */
 import { Readable } from 'node:stream'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { runOnce } from '../../../src/once/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { runOnce } from '../../../../src/once/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 
-const SET = { defaults: '1.5' } as const
 type Layer = (call: { service: string; method: string }, next: () => Promise<unknown>) => unknown
 type Options = Parameters<TestNetwork['node']>[0]
 
@@ -40,10 +39,10 @@ async function start(options: Options) {
   return { caller, provider, faults, call, list, inspect }
 }
 
-describe('keepsOutcomeOfNext', () => {
+describe('middleware that does not return the outcome of next()', () => {
   describe.each(['use', 'useOutgoing'])('in %s', (option) => {
     it('fails a call whose result is dropped, does not reveal the result, and emits one fault', async () => {
-      const { call, faults } = await start({ ...SET, [option]: [forgetful] })
+      const { call, faults } = await start({ [option]: [forgetful] })
       const error = await call('echo', 'secret').catch((thrown: unknown) => thrown)
       expect(String(error)).toMatch(/'forgetful'.*orders\.echo.*return the result of next\(\), or null/)
       expect(JSON.stringify(error)).not.toContain('secret')
@@ -52,20 +51,15 @@ describe('keepsOutcomeOfNext', () => {
     })
 
     it('keeps an error that middleware swallows', async () => {
-      await expect((await start({ ...SET, [option]: [swallowing] })).call('fail')).rejects.toThrow('disk full')
+      await expect((await start({ [option]: [swallowing] })).call('fail')).rejects.toThrow('disk full')
     })
 
     it('answers with null if middleware returns null for an error', async () => {
-      expect(await (await start({ ...SET, [option]: [answeringNull] })).call('fail')).toBeNull()
-    })
-
-    it('drops results and errors without the option', async () => {
-      const { call } = await start({ [option]: [forgetful, swallowing] })
-      expect([await call('echo', 1), await call('fail')]).toEqual([undefined, undefined])
+      expect(await (await start({ [option]: [answeringNull] })).call('fail')).toBeNull()
     })
 
     it('leaves methods without a result, one-way calls and event handlers alone', async () => {
-      const { caller, provider, call, faults } = await start({ ...SET, [option]: [forgetful] })
+      const { caller, provider, call, faults } = await start({ [option]: [forgetful] })
       let handled = 0
       await net.run(provider.subscribe('paid', () => ++handled, { group: 'mail', retries: 2 }))
       await net.settled()
@@ -78,15 +72,15 @@ describe('keepsOutcomeOfNext', () => {
   })
 
   it('fails a stream whose error is swallowed', async () => {
-    await expect((await start({ ...SET, use: [swallowing] })).list(2, true)).rejects.toThrow('disk full')
+    await expect((await start({ use: [swallowing] })).list(2, true)).rejects.toThrow('disk full')
   })
 
   it('ends a failed stream normally with null, even inside middleware that returns nothing', async () => {
-    expect(await (await start({ ...SET, use: [forgetful, answeringNull] })).list(2, true)).toEqual([0, 1])
+    expect(await (await start({ use: [forgetful, answeringNull] })).list(2, true)).toEqual([0, 1])
   })
 
   it('fails a stream if middleware returns while the handler is still sending', async () => {
-    const { list } = await start({ ...SET, use: [(_call, next) => void next()] })
+    const { list } = await start({ use: [(_call, next) => void next()] })
     await expect(list(3)).rejects.toMatchObject({ code: 'REMOTE', remote: { code: 'RESULT_DROPPED' } })
   })
 
@@ -95,7 +89,7 @@ describe('keepsOutcomeOfNext', () => {
     [null, 'stops waiting', 100, []],
   ])('if the timer of a middleware returns %s, the call %s', async (answer, _, expectedMs, expectedFaults) => {
     const timed: Layer = (_call, next) => Promise.race([next(), net.sleep(100).then(() => answer)])
-    const { caller, provider, faults } = await start({ ...SET, use: [timed] })
+    const { caller, provider, faults } = await start({ use: [timed] })
     await provider.provide('reports', { build: () => net.sleep(5_000) })
     await net.settled()
     for (let count = 0; count < 2; count++) {
@@ -108,22 +102,19 @@ describe('keepsOutcomeOfNext', () => {
 
   it('fails a stream whose fallback is dropped, and closes the fallback', async () => {
     const fallback = Readable.from([7])
-    const { list } = await start({ ...SET, use: [forgetful, (_call, next) => next().catch(() => fallback)] })
+    const { list } = await start({ use: [forgetful, (_call, next) => next().catch(() => fallback)] })
     await expect(list(0, true)).rejects.toMatchObject({ code: 'REMOTE', remote: { code: 'RESULT_DROPPED' } })
     expect(fallback.destroyed).toBe(true)
   })
 
   it('opens a stream through outgoing middleware that returns nothing, and keeps an error in opening it', async () => {
-    const { list } = await start({ ...SET, useOutgoing: [forgetful, swallowing] })
+    const { list } = await start({ useOutgoing: [forgetful, swallowing] })
     expect(await list(2)).toEqual([0, 1])
     await expect(list(0, true)).rejects.toThrow('disk full')
   })
 
-  it.each([
-    ['retries', SET, 2],
-    ['does not retry without the option', {}, 1],
-  ])('%s an event whose error is swallowed', async (_, options, expected) => {
-    const { caller, provider } = await start({ ...options, use: [swallowing] })
+  it('retries an event whose error is swallowed', async () => {
+    const { caller, provider } = await start({ use: [swallowing] })
     let attempts = 0
     const handler = (): void => {
       if (++attempts === 1) throw new Error('disk full')
@@ -132,14 +123,14 @@ describe('keepsOutcomeOfNext', () => {
     await net.settled()
     await net.run(caller.publish('paid', 1))
     await net.advance(10_000)
-    expect(attempts).toBe(expected)
+    expect(attempts).toBe(2)
   })
 })
 
-describe('protectsOwnCalls', () => {
+describe("middleware around shoal's own calls", () => {
   describe.each(['use', 'useOutgoing'])('in %s', (option) => {
     it("changes the replies of the application, but not shoal's own", async () => {
-      const { caller, provider, call, inspect } = await start({ ...SET, [option]: [wrapping] })
+      const { caller, provider, call, inspect } = await start({ [option]: [wrapping] })
       expect(await call('echo', 1)).toEqual({ data: 1 })
       expect(await inspect()).not.toHaveProperty('data')
       let runs = 0
@@ -150,26 +141,21 @@ describe('protectsOwnCalls', () => {
       expect(runs).toBe(1)
     })
 
-    it("changes shoal's own replies without the option", async () => {
-      expect(await (await start({ [option]: [wrapping] })).inspect()).toHaveProperty('data')
-    })
-
     it("can refuse shoal's own calls", async () => {
-      await expect((await start({ ...SET, [option]: [refusing] })).inspect()).rejects.toThrow('no token')
+      await expect((await start({ [option]: [refusing] })).inspect()).rejects.toThrow('no token')
     })
   })
 
   it('lets server middleware refuse a call after next()', async () => {
-    await expect((await start({ ...SET, use: [failingAfterwards] })).inspect()).rejects.toThrow('no token')
+    await expect((await start({ use: [failingAfterwards] })).inspect()).rejects.toThrow('no token')
   })
 
   it('ignores an error that outgoing middleware throws after next()', async () => {
-    expect(await (await start({ ...SET, useOutgoing: [failingAfterwards] })).inspect()).toBeTypeOf('object')
+    expect(await (await start({ useOutgoing: [failingAfterwards] })).inspect()).toBeTypeOf('object')
   })
 
   it('sends the headers that outgoing middleware sets', async () => {
     const { inspect } = await start({
-      ...SET,
       authorize: ({ headers }) => headers['token'] === 'valid',
       useOutgoing: [
         (call, next) => {
@@ -181,25 +167,22 @@ describe('protectsOwnCalls', () => {
     expect(await inspect()).toBeTypeOf('object')
   })
 
-  it.each([
-    ['only around the event handler', SET, 0],
-    ['also around the delivery without the option', {}, 1],
-  ])('runs use %s', async (_, options, deliveries) => {
+  it('runs use only around the event handler', async () => {
     const methods: string[] = []
     const recording: Layer = ({ method }, next) => {
       methods.push(method)
       return next()
     }
-    const { caller, provider } = await start({ ...options, use: [recording] })
+    const { caller, provider } = await start({ use: [recording] })
     await net.run(provider.subscribe('paid', () => {}))
     await net.settled()
     await net.run(caller.publish('paid', 1))
     await net.advance(100)
-    expect(methods).toEqual([...Array(deliveries).fill('deliver'), 'paid'])
+    expect(methods).toEqual(['paid'])
   })
 
   it('lets use keep an event from its handler, and refuse to adopt events', async () => {
-    const { caller, provider } = await start({ ...SET, use: [refusing] })
+    const { caller, provider } = await start({ use: [refusing] })
     let handled = 0
     await net.run(provider.subscribe('paid', () => handled++))
     await net.settled()
