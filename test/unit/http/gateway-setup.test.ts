@@ -29,10 +29,12 @@ describe('a route with a schema', () => {
   }
 
   it.each<[string, number, (provider: ShoalNode) => Promise<unknown>]>([
-    ['has no contract', 1, (provider) => provider.provide('shop', handlers, VERSION)],
+    ['has no contract', 1, (provider) => provider.provide('shop', handlers)],
     ['is a Nest server with a version', 1, provideWithNest],
     ['has the contract', 0, (provider) => provider.provide(Shop, handlers)],
   ])('whose provider starts later and %s causes %i fault(s)', async (_name, count, provide) => {
+    // By default, a contract does not reach a provider that has no version.
+    const node = await net.node({ versions: 'any' })
     const faults: Error[] = []
     node.on('fault', (fault) => isShoalError(fault, 'CONTRACT_MISMATCH') && faults.push(fault))
     const gateway = createGateway(node, [Shop])

@@ -80,14 +80,13 @@ describe('middleware that does not await next()', () => {
   const fault = expect.stringContaining("'hasty' (number 2")
 
   it.each([
-    ['saved', 'RESULT_DROPPED', [fault]],
-    [undefined, undefined, []],
-  ])('fails the call and is reported only if it drops a result: %s', async (result, code, faults) => {
+    ['saved', 'RESULT_DROPPED'],
+    [undefined, undefined],
+  ])('is reported, and fails the call only if it drops a result: %s', async (result, code) => {
     const { orders, dropped, finish } = await start(correct, hasty, correct)
     finish()
-    const outcome = await net.run(orders.echo(result).catch((error) => error.remote.code))
-    expect(outcome).toBe(code)
-    expect(dropped).toEqual(faults)
+    expect(await net.run(orders.echo(result).catch((error) => error.remote.code))).toBe(code)
+    expect(dropped).toEqual([fault])
   })
 
   it('fails a stream that it cuts off, and is reported', async () => {

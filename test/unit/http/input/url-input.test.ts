@@ -87,7 +87,7 @@ describe('query strings', () => {
   })
 
   it('a query that would be misread is refused with its cause', async () => {
-    const ask = await routeWith('DELETE /', Search)
+    const ask = await routeWith('POST /', Search)
     for (const [query, cause] of [
       ['filter[totl][gte]=1', "'filter[totl]' is unknown; the known keys are: tags, total"],
       ['filter.total.gte=1', "'filter.total.gte' is not understood"],

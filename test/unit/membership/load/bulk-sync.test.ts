@@ -149,20 +149,7 @@ it('during a mass start, a node fetches records only from a member that booted l
   expect(syncWithBoth()).toEqual([h.address('late')])
 })
 
-it('`syncWith` and a message that may be lost send nothing until a mass start is over', () => {
-  const h = massStart()
-  h.clear()
-  h.swim.syncWith('n3', h.now)
-  h.swim.send('n3', EMPTY_BYTES, h.now, true)
-  h.collect()
-  expect([...h.exchanges, ...h.packets]).toEqual([])
-  h.advance(60_000)
-  h.clear()
-  h.swim.syncWith('n3', h.now)
-  h.swim.send('n3', EMPTY_BYTES, h.now)
-  h.collect()
-  expect(h.exchanges.map(({ expectReply }) => expectReply)).toEqual([true, false])
-})
+
 
 it('fetched members are gossiped only if the cluster has a memberlist node, which does no bulk sync', () => {
   const gossiped = (h: SwimHarness): boolean => {

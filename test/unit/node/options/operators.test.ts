@@ -90,7 +90,7 @@ describe('the option operators', () => {
   it('takes each list from its variable, unless the code sets the list', () => {
     const env = { SHOAL_OPERATOR_TOKENS: `"${TOKEN}, ${TOKEN}-new"\n`, SHOAL_OPERATOR_NAMES: 'ops' }
     const tokens = [TOKEN, `${TOKEN}-new`]
-    expect(resolve({})).toBeUndefined()
+    expect(resolve({})).toEqual({})
     expect(resolve({ rpc: { tls } }, env)).toEqual({ tokens, names: ['ops'] })
     expect(resolve({ operators: { names: [] } }, env)).toEqual({ tokens, names: [] })
   })

@@ -184,15 +184,15 @@ describe.each(['local', 'remote'])('a %s call', (place) => {
     expect(await net.run(files().put(body))).toBe('abc')
   })
 
-  it('shares an observed queue with another call, and each item arrives once', async () => {
+  it('fails if another call reads the same observed queue, and that call gets every item', async () => {
     const queue = new PassThrough({ objectMode: true }).on('data', ignore)
-    const results = Promise.all([files().put(queue), files().put(queue)])
+    const results = Promise.allSettled([files().put(queue), files().put(queue)])
     for (const letter of 'abcd') {
       queue.write(letter)
       await net.advance(60)
     }
     queue.end()
-    expect([...(await net.run(results)).join('')].sort().join('')).toBe('abcd')
+    expect(await net.run(results)).toMatchObject([{ value: 'abcd' }, { reason: { message: expect.stringContaining(REMEDY) } }])
   })
 
   it('fails the second loop of a handler', async () => {

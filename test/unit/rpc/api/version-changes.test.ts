@@ -6,13 +6,13 @@ import { createTestNetwork, type TestNetwork } from '../../../../src/testing/ind
 import { stopWatchingAttempts, watchAttempts } from '../../../sim/app/app-rollout-attempts.js'
 import { lines, runChecks } from '../../../support/cli/doctor-simulation.js'
 
-const contract = (version: string, versions?: 'any' | 'compatible') =>
+const contract = (version: string, versions?: 'compatible') =>
   defineService('users', { version, versions }, { get: method<[id: string], string>({ idempotent: true }) })
 
 const provide = (node: ShoalNode, version: string) => node.provide(contract(version), { get: () => version })
 
-async function start(net: TestNetwork, name: string) {
-  const node = await net.node({ name })
+async function start(net: TestNetwork, name: string, versions?: 'any') {
+  const node = await net.node({ name, versions })
   const faults: Error[] = []
   node.on('fault', (error) => faults.push(error))
   return { node, faults }
@@ -50,13 +50,13 @@ describe('provide', () => {
 })
 
 it.each([
-  ['any', '2.0.0', [{ code: 'OTHER_MAJOR', message: expect.stringMatching(/1\.0\.0.*2\.0\.0 on 'b'/) }]],
+  [undefined, '2.0.0', [{ code: 'OTHER_MAJOR', message: expect.stringMatching(/1\.0\.0.*2\.0\.0 on 'b'/) }]],
   ['compatible', 'slow', []],
 ] as const)(
   'a hedge to an instance that changed its version during the call (%s)',
   async (versions, answer, faults) => {
     await using net = createTestNetwork()
-    const [web, b] = [await start(net, 'web'), await start(net, 'b')]
+    const [web, b] = [await start(net, 'web', 'any'), await start(net, 'b')]
     const old = await provide(b.node, '1.0.0')
     await web.node.provide(contract('1.0.0'), { get: () => web.node.clock.sleep(9_000).then(() => 'slow') })
     await net.settled()
@@ -94,12 +94,12 @@ describe('shoal doctor', () => {
 
   it('gives the two contract versions as the cause of rejected calls', async () => {
     await using net = createTestNetwork()
-    const [web, a] = [await start(net, 'web'), await start(net, 'a')]
+    const [web, a] = [await start(net, 'web', 'any'), await start(net, 'a')]
     const current = defineService('users', { version: '2.0.0' }, { get: method({ input: z.number() }) })
     await a.node.provide(current, { get: () => {} })
     await net.settled()
     await net.run(
-      Promise.allSettled(Array.from({ length: 20 }, () => web.node.stub(contract('1.0.0', 'any')).get('1'))),
+      Promise.allSettled(Array.from({ length: 20 }, () => web.node.stub(contract('1.0.0')).get('1'))),
     )
     expect(await runChecks(net, web.node, a.node)).toEqual(
       lines(`FAIL calls: 20 of 20 .*INVALID_ARGUMENT.*${MISMATCH}`, `note versions: ${MISMATCH}`),
@@ -108,11 +108,11 @@ describe('shoal doctor', () => {
 
   it.each(['the calls stop', 'the provider is rolled back'])('notes calls that succeed, until %s', async (end) => {
     await using net = createTestNetwork()
-    const [web, a] = [await start(net, 'web'), await start(net, 'a')]
+    const [web, a] = [await start(net, 'web', 'any'), await start(net, 'a')]
     const registration = await provide(a.node, '2.0.0')
     for (let calls = 0; calls < 3; calls++) {
       await net.advance(40_000)
-      await net.run(web.node.stub(contract('1.0.0', 'any')).get('1'))
+      await net.run(web.node.stub(contract('1.0.0')).get('1'))
     }
     expect(await runChecks(net, web.node, a.node)).toEqual(lines(`note versions: ${MISMATCH}`))
     if (end === 'the calls stop') await net.advance(61_000)
@@ -122,10 +122,10 @@ describe('shoal doctor', () => {
 
   it('says nothing about a provider with a newer minor version', async () => {
     await using net = createTestNetwork()
-    const [web, a] = [await start(net, 'web'), await start(net, 'a')]
+    const [web, a] = [await start(net, 'web', 'any'), await start(net, 'a')]
     await provide(a.node, '1.1.0')
     await net.settled()
-    await net.run(web.node.stub(contract('1.0.0', 'any')).get('1'))
+    await net.run(web.node.stub(contract('1.0.0')).get('1'))
     expect(await runChecks(net, web.node, a.node)).toEqual([])
   })
 })

@@ -125,7 +125,7 @@ it.each<[string, StandardSchemaV1]>([
   ['copies unlisted fields', type({ id: type('number').pipe(String) })],
 ])('the provider sends no entity and emits NOT_SENDABLE if the schema %s', async (_name, schema) => {
   const { rpc, faults } = await received(schema, new Entity())
-  expect(rpc).toBeUndefined()
+  expect(rpc).toBeNull()
   expect(faults[0]).toMatchObject({ code: 'NOT_SENDABLE', message: expect.stringContaining('users.add threw TAKEN') })
 })
 
