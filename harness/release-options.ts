@@ -1,13 +1,26 @@
-/** Gives a release or a commit the options with which it behaves like the working tree. */
+/**
+ * Gives a build the options with which its nodes, clients and test networks behave like those of the working tree.
+ * Versions 1.5 to 1.8 need `defaults` for that. Earlier versions reject the option, and later versions ignore it.
+ */
 import { spawnSync } from 'node:child_process'
-import { resolve } from 'node:path'
+import { existsSync } from 'node:fs'
+import { join, resolve } from 'node:path'
 import { commitOf } from './releases.js'
 
-/**
- * Returns options for the nodes, clients and test networks of a version or commit. Versions 1.5 to 1.8 need `defaults`
- * for today's behaviour. Earlier versions reject that option, and later versions ignore it.
- */
-export function optionsFor(revision: string): { readonly defaults?: '1.5' } {
-  const args = ['cat-file', '-e', `${commitOf(revision)}:src/base/defaults.ts`]
-  return spawnSync('git', args, { cwd: resolve(import.meta.dirname, '..') }).status === 0 ? { defaults: '1.5' } : {}
+export interface BuildOptions {
+  readonly defaults?: '1.5'
+}
+
+/** Only the builds that need `defaults` have this file. */
+const MARKER = 'src/base/defaults.ts'
+const ROOT = resolve(import.meta.dirname, '..')
+
+/** Returns the options for a version or a commit. */
+export function optionsFor(revision: string): BuildOptions {
+  const { status } = spawnSync('git', ['cat-file', '-e', `${commitOf(revision)}:${MARKER}`], { cwd: ROOT })
+  return status === 0 ? { defaults: '1.5' } : {}
+}
+
+export function optionsForCheckout(folder: string): BuildOptions {
+  return existsSync(join(folder, MARKER)) ? { defaults: '1.5' } : {}
 }

@@ -36,12 +36,13 @@ const COMPILER_OPTIONS = {
   skipLibCheck: true,
   noEmit: true,
 }
-/** The examples import these entry points by relative paths into `src`. */
+/** The examples and the globals of the guides import these entry points by relative paths into `src`. */
 const ENTRY_POINTS = {
   src: 'shoal',
   'src/http': 'shoal/http',
   'src/keyed': 'shoal/keyed',
   'src/nestjs': 'shoal/nestjs',
+  'src/testing': 'shoal/testing',
 }
 /** This example is a project with its own dependencies and compiler options. */
 const SHOP = 'examples/shop'

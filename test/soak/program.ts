@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { getHeapCodeStatistics } from 'node:v8'
 import { newOrders } from '../../harness/orders.mjs'
+import type { BuildOptions } from '../../harness/release-options.js'
 import { serveRequests } from '../../harness/serve-requests.js'
 import { seededRandom } from '../../src/base/random.js'
 import type { RpcNodeOptions, Subscription } from '../../src/index.js'
@@ -23,7 +24,7 @@ export interface Settings {
   /** The path of the bundle of shoal that this process runs. */
   readonly library: string
   /** The options that this version needs for the node and its clients. */
-  readonly options: object
+  readonly options: BuildOptions
   readonly journal: string
   readonly databaseFolder: string
   readonly host: string

@@ -38,7 +38,7 @@ describe.skipIf(!isInHistory(LATEST_RELEASE))('generated programs', () => {
       expect.arrayContaining([
         'failed (batch call)',
         'header (handled event)',
-        'context (handled event)',
+        'context (event)',
         'lost (event)',
         'schema work',
         'slower (validated call)',
