@@ -175,7 +175,7 @@ describe('the soak checker', () => {
       ['accepts a crash of the subscriber', { entries: [FINISHED] }, [], 0],
       ['ignores a much later crash', { entries: [counted(100_000)] }, [counted(100_000)], 2],
       ['accepts a subscriber that left', { entries: [FINISHED] }, [{ at: 2_000, type: 'leaving' }, FINISHED], 0],
-      ['reports a publisher of the previous release', { version: 'previous', entries: [FINISHED] }, [FINISHED], 1],
+      ['reports a publisher of the previous release', { version: 'previous', entries: [FINISHED] }, [FINISHED], 2],
     ])('%s', (_, publisher, ofSubscriber, expected) => {
       const at = 1_000
       const logins = ['a', 'b'].map((id): TimedEntry => ({ at, type: 'started', id, kind: 'login' }))
