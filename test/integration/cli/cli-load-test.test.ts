@@ -275,3 +275,11 @@ it('--join measures convergence beside a node whose variables it sees, and its p
   expect(node.inspect().rpc.handlers.refused).toBe(0)
   expect(node.metrics()).not.toContain('NO_METHOD')
 })
+
+it('--join binds to all interfaces in a cluster without keys', async () => {
+  await provider('api')
+  const env = { SHOAL_BIND: '0.0.0.0:0', SHOAL_ADVERTISE: '127.0.0.1' }
+  const { code, out, err } = await cluster.shoal('bench --join --calls 1 --json', env)
+  expect(code, err).toBe(0)
+  expect(JSON.parse(out).summary).toMatchObject({ joinMs: expect.any(Number), leaveMs: expect.any(Number) })
+})

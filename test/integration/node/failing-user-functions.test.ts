@@ -395,8 +395,8 @@ const EXEMPT: Record<string, string> = {
   ),
   'ShoalNode.off': 'It never calls the listener.',
   'ShoalServer.listen': 'NestJS supplies the callback.',
-  'Swim_2.bootstrap': 'As in swim-js and Node.js, an error in the callback is an uncaught exception.',
-  'Swim_2.join': 'As in swim-js and Node.js, an error in the callback is an uncaught exception.',
+  'Swim.bootstrap': 'As in swim-js and Node.js, an error in the callback is an uncaught exception.',
+  'Swim.join': 'As in swim-js and Node.js, an error in the callback is an uncaught exception.',
   detached: 'It returns or throws whatever the function does.',
   isRpcError: 'It takes a declared error, whose schema has a scenario.',
 }

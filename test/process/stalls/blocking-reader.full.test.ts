@@ -26,11 +26,15 @@ it.concurrent.for([
   async ([, security, count], { expect }) => {
     const options = { cluster: 'reader', ...security }
     await using node = await createNode({ ...options, bind: '127.0.0.1:0' })
-    await node.provide('numbers', {
-      async *upTo(last: number) {
-        for (let number = 1; number <= last; number++) yield number
+    await node.provide(
+      'numbers',
+      {
+        async *upTo(last: number) {
+          for (let number = 1; number <= last; number++) yield number
+        },
       },
-    })
+      { version: '1.0.0' },
+    )
     const source = `import { createClient, defineService, stream } from 'shoal'
 const Numbers = defineService('numbers', { version: '1.0.0' }, { upTo: stream({ timeout: Infinity }) })
 const numbers = (await createClient(${JSON.stringify({ ...options, seeds: [node.address] })})).stub(Numbers)
@@ -55,11 +59,15 @@ process.stdout.write(String(total))`
 
 it.concurrent('a timeout signal does not cancel a reader that needs only buffered items', async ({ expect }) => {
   await using node = await createNode({ cluster: 'reader', bind: '127.0.0.1:0' })
-  await node.provide('numbers', {
-    async *upTo(last: number) {
-      for (let number = 1; number <= last; number++) yield number
+  await node.provide(
+    'numbers',
+    {
+      async *upTo(last: number) {
+        for (let number = 1; number <= last; number++) yield number
+      },
     },
-  })
+    { version: '1.0.0' },
+  )
   const source = `import { createClient, defineService, stream } from 'shoal'
 const Numbers = defineService('numbers', { version: '1.0.0' }, { upTo: stream({ timeout: Infinity }) })
 const client = await createClient(${JSON.stringify({ cluster: 'reader', seeds: [node.address] })})
@@ -84,17 +92,21 @@ it.runIf(process.platform === 'linux').concurrent(
     // The reader cannot send anything while it blocks, so it removes this folder to show that it has begun.
     const marker = mkdtempSync(join(tmpdir(), 'shoal-reader-'))
     await using node = await createNode({ cluster: 'reader', bind: '127.0.0.1:0' })
-    await node.provide('numbers', {
-      async *upTo(last: number) {
-        for (let number = 1; number <= last; number++) yield number
+    await node.provide(
+      'numbers',
+      {
+        async *upTo(last: number) {
+          for (let number = 1; number <= last; number++) yield number
+        },
+        async *inTwoPages() {
+          yield* Array(40).fill('first')
+          await vi.waitUntil(() => !existsSync(marker), 60_000)
+          yield 'last'
+          setImmediate(() => void node.close())
+        },
       },
-      async *inTwoPages() {
-        yield* Array(40).fill('first')
-        await vi.waitUntil(() => !existsSync(marker), 60_000)
-        yield 'last'
-        setImmediate(() => void node.close())
-      },
-    })
+      { version: '1.0.0' },
+    )
     const source = `import { rmdirSync } from 'node:fs'
 import { createClient, defineService, stream } from 'shoal'
 const Numbers = defineService('numbers', { version: '1.0.0' }, { upTo: stream(), inTwoPages: stream({ timeout: Infinity }) })

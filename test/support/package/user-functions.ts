@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 
 const REPORT = readFileSync(new URL('../../api/shoal.api.md', import.meta.url), 'utf8').replace(/^ *\/\/.*\n/gm, '')
 
-/** The entry points for applications. The other three export the layers of which a node is built. */
+/** The names that the entry points have in the report. */
 const ENTRY_POINTS = ['shoal', 'http', 'keyed', 'nestjs', 'once', 'socketIo', 'swim', 'testing']
 
 /** Exported types with function members that shoal implements, and the application only calls. */
