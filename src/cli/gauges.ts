@@ -42,7 +42,6 @@ const RECENT_WINDOW_MS = 10_000
 
 const STATUS_LABELS: ReadonlyMap<string, string> = new Map([
   ['UNAUTHORIZED', 'refuses'],
-  ['NOT_PROVIDED', 'older'],
   ['SILENT', 'silent'],
   ['SKIPPED', 'skipped'],
   ['LEAVING', 'leaving'],
@@ -140,7 +139,7 @@ export function assessNode(row: NodeRow, failedServices: readonly string[] = [],
   if (label === 'suspect' || label === 'silent' || label === 'lost') return { mark: 'bad', problems, rank: 0, load }
   const [worst] = problems
   if (worst === undefined && label === 'garbled') return { mark: 'odd', problems, rank: 3, load }
-  // A node that runs an older version, does not authorize this CLI or was skipped may well be healthy.
+  // A node that does not authorize this CLI or was skipped may well be healthy.
   if (worst === undefined)
     return { mark: label === 'alive' ? 'good' : 'off', problems, rank: label === 'alive' ? 8 : 7, load }
   // A node whose outgoing calls fail or are slow ranks after the callee that causes the problem.

@@ -113,11 +113,10 @@ async function nodesOfProcess(
   const connection = { rpc: await client.rpc(), timeoutMs }
   const results = await mapNodes(nodes, (node) => callControl(connection, node, ['drainState']))
   const matching = results.filter(({ value }) => value?.pid === pid).map(({ node }) => node)
-  const unknown = results.find(({ value }) => value?.pid === undefined)
-  if (matching.length > 0 || unknown === undefined) return matching
-  const cause =
-    unknown.error === undefined ? 'its version of shoal does not support --pid' : formatFailure(unknown.error)
-  throw new CliError('failed', `cannot read the process ID of '${unknown.node}': ${cause} (nothing was changed)`)
+  const failed = results.find(({ error }) => error !== undefined)
+  if (matching.length > 0 || failed?.error === undefined) return matching
+  const cause = formatFailure(failed.error)
+  throw new CliError('failed', `cannot read the process ID of '${failed.node}': ${cause} (nothing was changed)`)
 }
 
 function noMatch(local: readonly Member[], criteria: readonly string[]): string {

@@ -88,11 +88,12 @@ const SAMPLES_MAX = 80
 /** Larger values are rejected, so that sums stay finite. */
 const VALUE_MAX = 1e15
 
-const REQUIRED_FIELDS = ['at', 'callsPerSecond', 'refusedPerSecond', 'inFlight', 'loopLagMs'] as const
-const OPTIONAL_FIELDS: readonly (keyof NodeStats)[] = [
-  ...(['p50Ms', 'p99Ms', 'failedPerSecond', 'madePerSecond', 'madeFailedPerSecond'] as const),
-  ...(['madeP50Ms', 'madeP99Ms', 'loopBusy', 'memoryBytes', 'memoryUsed', 'madeStreamsFailedPerSecond'] as const),
+const NUMBER_FIELDS: readonly (keyof NodeStats)[] = [
+  ...(['at', 'callsPerSecond', 'refusedPerSecond', 'failedPerSecond', 'inFlight', 'loopLagMs', 'loopBusy'] as const),
+  ...(['madePerSecond', 'madeFailedPerSecond', 'madeStreamsFailedPerSecond', 'memoryBytes', 'memoryUsed'] as const),
 ]
+/** These fields are `null` in an interval without calls. */
+const PERCENTILE_FIELDS: readonly (keyof NodeStats)[] = ['p50Ms', 'p99Ms', 'madeP50Ms', 'madeP99Ms']
 
 export class StatsBoard {
   readonly #client: ClusterClient
@@ -241,7 +242,7 @@ export class StatsBoard {
   async #fetchHistory(name: string, subscription: Subscription): Promise<void> {
     const askedAt = systemClock.monotonicMs()
     const options = { nodes: [name], timeout: RETRY_MS, signal: this.#signal }
-    // Older versions lack this method, and any other failure also shows up on the stream.
+    // A failure also shows up on the stream.
     const response: unknown = await this.#rpc.callCb(NODE_MODULE, 'recent', [], options).catch(() => [])
     const steps = Array.isArray(response) ? response.slice(-HISTORY_MS / STEP_MS) : []
     // Timestamps are derived from the position in the list, because the node's clock may be wrong.
@@ -259,15 +260,15 @@ export function skippedNotice(rows: readonly NodeRow[]): string | undefined {
   return length === 0 ? undefined : `${pluralize(length, 'node')} skipped: ${DESCRIPTORS_SHORTAGE}`
 }
 
-/** Validates stats from a node. Returns undefined if a required field is invalid, and omits invalid optional fields. */
+/** Validates stats from a node. Returns undefined if a field is invalid. An invalid percentile becomes `null`. */
 export function parseStats(response: unknown): NodeStats | undefined {
   if (typeof response !== 'object' || response === null) return undefined
   const fields = response as Readonly<Record<string, unknown>>
   const isValid = (value: unknown): boolean => typeof value === 'number' && value >= 0 && value <= VALUE_MAX
-  if (typeof fields['version'] !== 'string' || !REQUIRED_FIELDS.every((key) => isValid(fields[key]))) return undefined
-  const kept = [...REQUIRED_FIELDS, ...OPTIONAL_FIELDS].filter(
-    (key) => isValid(fields[key]) || (fields[key] === null && /Ms$/.test(key)),
-  )
-  const numbers = Object.fromEntries(kept.map((key) => [key, fields[key]]))
-  return { version: fields['version'].slice(0, 64), p50Ms: null, p99Ms: null, ...numbers } as NodeStats
+  if (typeof fields['version'] !== 'string' || !NUMBER_FIELDS.every((key) => isValid(fields[key]))) return undefined
+  const numbers = [...NUMBER_FIELDS, ...PERCENTILE_FIELDS].map((key) => [
+    key,
+    isValid(fields[key]) ? fields[key] : null,
+  ])
+  return { version: fields['version'].slice(0, 64), ...Object.fromEntries(numbers) }
 }

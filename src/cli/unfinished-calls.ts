@@ -55,7 +55,7 @@ const ROW_SHAPE = {
   successes: null,
 }
 
-/** Drops invalid rows. Returns undefined if the value is not a list, because earlier versions send none. */
+/** Drops invalid rows. Returns undefined if the value is not a list. */
 export function tryParseUnfinished(value: unknown): UnfinishedCalls[] | undefined {
   if (!Array.isArray(value)) return undefined
   return value.slice(0, TRAFFIC_ROWS_MAX).flatMap((given): UnfinishedCalls | [] => {
@@ -70,16 +70,14 @@ export function tryParseUnfinished(value: unknown): UnfinishedCalls[] | undefine
 }
 
 /**
- * Returns the stuck methods first, then the full ones. `hasUnreported` says whether a service or group also runs on a
- * node that does not report its unfinished calls. Such a node may be doing the work, so nothing is known to be stuck.
+ * Returns the stuck methods first, then the full ones. `hasUnreported` says that the service or group of the rows
+ * also runs on a node that sends no traffic, for example because it has too many readers. Such a node may be doing the
+ * work, so nothing is known to be stuck.
  */
-export function sumUnfinished(
-  all: readonly Unfinished[],
-  hasUnreported: (row: Unfinished) => boolean,
-): UnfinishedSum[] {
+export function sumUnfinished(all: readonly Unfinished[], hasUnreported = false): UnfinishedSum[] {
   const rankOf = ({ full }: UnfinishedSum): number => (full === undefined ? 2 : Number(!full.isStuck))
   return splitBy(all, ({ kind, name }) => `${kind} ${name}`)
-    .flatMap((rows) => sumByMethod(rows, rows[0].kind !== 'pattern' && hasUnreported(rows[0])))
+    .flatMap((rows) => sumByMethod(rows, rows[0].kind !== 'pattern' && hasUnreported))
     .sort((a, b) => rankOf(a) - rankOf(b))
 }
 
@@ -124,9 +122,8 @@ function sumByMethod(all: readonly Unfinished[], hasUnreported: boolean): Unfini
   })
 }
 
-/** A node of an earlier version reports no count, so one success is enough for such a node. */
 function hasEnoughSuccesses({ slowestMs, successes }: Unfinished): boolean {
-  return slowestMs !== null && (successes ?? SUCCESSES_MIN) >= SUCCESSES_MIN
+  return slowestMs !== null && (successes ?? 0) >= SUCCESSES_MIN
 }
 
 function oneOf<const Value>(value: unknown, ...allowed: Value[]): Value | undefined {

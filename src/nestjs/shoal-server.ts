@@ -204,11 +204,9 @@ export class ShoalServer extends Server<ShoalEvents> implements CustomTransportS
       }
       if (isEvent) continue // an event handler receives `emit` through its subscription
       methods[target.method] = method({ idempotent, timeout, loadShedding })
-      // Clients of earlier versions pass `wantsAll` to get all responses in one array.
-      handlers[target.method] = async (data, wantsAll, requestedPattern = route) => {
-        const responses = await this.#collectResponses(run, data, String(requestedPattern))
-        return wantsAll === true ? responses : responses.at(-1)
-      }
+      // The second argument is unused. It keeps the pattern in the position in which `emit` of 1.8 sends it.
+      handlers[target.method] = async (data, _unused, requestedPattern = route) =>
+        (await this.#collectResponses(run, data, String(requestedPattern))).at(-1)
     }
     return services
   }

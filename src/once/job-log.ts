@@ -13,7 +13,7 @@ import {
   WORKER_ID_PREFIX,
 } from './lease.js'
 
-/** An element of the result of the method `jobs`. Older versions do not send the optional fields. */
+/** An element of the result of the method `jobs`. */
 export interface JobStatus {
   readonly job: string
   /** Null before the first run. */
@@ -21,11 +21,11 @@ export interface JobStatus {
   /** The number of runs that this node has reported with the fault `NOT_RUN`. */
   readonly missed: number
   /** In ms since 1970, or null if this node knows of no successful run. */
-  readonly lastSuccessAt?: number | null
+  readonly lastSuccessAt: number | null
   /** In ms since 1970, or null if this node knows of no run whose work threw. */
-  readonly lastFailureAt?: number | null
+  readonly lastFailureAt: number | null
   /** Each run is counted on one node: a lost run on the node that reports it, and any other run on its own node. */
-  readonly outcomes?: Readonly<Record<Outcome, number>>
+  readonly outcomes: Readonly<Record<Outcome, number>>
 }
 
 export interface LastRun {
@@ -35,7 +35,7 @@ export interface LastRun {
   readonly at: number
   readonly isOver: boolean
   /** Null while the run is in progress, and if its outcome is unknown. */
-  readonly outcome?: Outcome | null
+  readonly outcome: Outcome | null
 }
 
 export const JOBS_MAX = 100
@@ -107,7 +107,7 @@ export class JobLog {
     this.#job(id).outcomes[outcome]++
   }
 
-  all(): Required<JobStatus>[] {
+  all(): JobStatus[] {
     return Array.from(this.#jobs, ([name, job]) => ({
       job: name,
       last: this.#lastRun(job),
@@ -119,7 +119,7 @@ export class JobLog {
   }
 
   metrics(): Metric[] {
-    const seconds = (select: (status: Required<JobStatus>) => number | null) => () =>
+    const seconds = (select: (status: JobStatus) => number | null) => () =>
       this.all().flatMap((status) => {
         const at = select(status)
         return at === null ? [] : [{ value: at / 1_000, attributes: { 'shoal.job': status.job } }]

@@ -39,11 +39,11 @@ export interface Lease extends LeaseOwner {
   readonly keepMs: number
   /** When the owner sent the lease, in ms since 1970. It is shown to operators, and no decision depends on it. */
   readonly at?: number
-  /** Set in the phases `ended` and `free` if the outcome is known. Older versions neither send nor read it. */
+  /** Set in the phases `ended` and `free` if the outcome is known. */
   readonly outcome?: Outcome
   /** Set in the phase `free` if the owner held the lease but did not start the work. Only the job log reads it. */
   readonly skipped?: true
-  /** Set only in an arbiter's reply to a standby that should poll less often. Older versions neither send nor read it. */
+  /** Set only in an arbiter's reply to a standby that should poll less often. */
   readonly reserve?: true
 }
 

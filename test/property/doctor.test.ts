@@ -8,17 +8,10 @@ import type { Member } from '../../src/index.js'
 import { TAG_BOOT_ID, TAG_ZONE } from '../../src/membership/wire/tags.js'
 import type { NodeReport } from '../../src/node/diagnostics/report.js'
 import type { Instance } from '../../src/registry/index.js'
-import { instanceAt, memberNamed, STATS } from '../support/cli/cli-fixtures.js'
+import { EMPTY_REPORT, instanceAt, memberNamed, STATS } from '../support/cli/cli-fixtures.js'
 
 const REPORT: NodeReport = {
-  served: [],
-  made: [],
-  deaths: [],
-  lost: [],
-  loopBusy: 0,
-  stalls: [],
-  expiring: [],
-  control: 'operators',
+  ...EMPTY_REPORT,
   limits: ['heap', 'descriptors'].map((of) => ({ of, used: 1, limit: 100 })),
 }
 const NO_ANSWER = { own: undefined, members: [], udp: undefined, stats: undefined, report: undefined, error: 'failed' }

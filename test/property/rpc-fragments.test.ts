@@ -42,7 +42,6 @@ it(`messages arrive intact and streams in order under any fragmentation and inte
     fc.property(fc.array(step, { maxLength: 24 }), fc.integer({ min: 700, max: 90_000 }), (steps, chunk) => {
       const link = new ManualLink()
       const writer = writerTo(link, { flusher: link.flusher })
-      writer.sendsFragments = true
       const sent = new Map<string, string[]>()
       const came = new Map<string, string[]>()
       const put = (to: Map<string, string[]>, key: string, bytes: Uint8Array): void => {

@@ -28,7 +28,6 @@ export async function drain(action: Context, target: DrainTarget, waitMs: number
   const { node, service, all = false } = target
   assertLive(client, node)
   const connection = { ...settings, rpc: await client.rpc() }
-  if (all) assertCanDrainAll(action, await callControl(connection, node, ['drainState']))
   for (const last of lastInstances(action, target))
     screen.note(sanitize(`warning: no other node runs '${last}', so its calls will fail until you resume it`))
   const started = await callControl(connection, node, ['drain', service ?? null, { all }])
@@ -55,19 +54,10 @@ export async function drain(action: Context, target: DrainTarget, waitMs: number
   screen.note(sanitize(`drained until it is resumed or restarted; ${howToEnd}`))
   if (service !== undefined) return
   const background =
-    state.background === 'active' || state.background === undefined
+    state.background === 'active'
       ? 'its event subscribers and shoal/once jobs keep running'
       : 'it accepts no group events and starts no shoal/once work'
   screen.note(`the node reports that it is not ready; ${background}`)
-}
-
-/** A node of an earlier version would ignore the option and drain only its services, so it is checked first. */
-function assertCanDrainAll({ screen, settings }: Context, { node, value, error }: NodeResult<DrainState>): void {
-  if (value?.background !== undefined) return
-  const message = 'this version of shoal does not support --all: upgrade the node, or shut it down to move its work'
-  const failure = { ...(error ?? { code: 'OLDER', message }), executed: 'no' } as const
-  if (settings.json) screen.print(jsonLine({ node, error: failure }))
-  throw new CliError('failed', `${node}: ${formatFailure(failure)} (nothing was changed)`)
 }
 
 /** Prints and returns the drain state. Throws a CliError if the request failed. */

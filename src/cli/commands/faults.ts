@@ -15,11 +15,6 @@ import { pollChanges } from './watch.js'
 interface Subscription {
   readonly node: string
   readonly bootId: string | undefined
-  /**
-   * A dedicated client that can be closed separately. On earlier versions with encryption, an open connection delays
-   * `leave`.
-   */
-  readonly rpc: Rpc
   /** The number of the node's faults that were already read or skipped. It is null until the node first answers. */
   count: number | null
   /** The error code of the last read, if it failed. It prevents repeated messages about the same outage. */
@@ -33,50 +28,48 @@ const RETRY_MS = 2_000
 /** Throws a CliError if the first read fails on every node. */
 export async function followFaults(action: Context): Promise<void> {
   const { client, screen } = action
+  const rpc = await client.rpc()
   const subscriptions = new Map<string, Subscription>()
   const follow = async (subscription: Subscription): Promise<void> => {
-    while (subscriptions.get(subscription.node) === subscription && subscription.failure !== 'OLDER') {
+    while (subscriptions.get(subscription.node) === subscription) {
       // A node that was declared dead may come back with faults that have not been printed yet.
       const isLive = client.live.some(({ name }) => name === subscription.node)
-      if (isLive) await read(action, subscription)
+      if (isLive) await read(action, rpc, subscription)
       if (!(await delay(isLive && subscription.failure === undefined ? READ_DELAY_MS : RETRY_MS, screen.signal))) break
     }
-    await subscription.rpc.close()
   }
-  const subscribeToNewNodes = async (count: number | null): Promise<Subscription[]> => {
+  const subscribeToNewNodes = (count: number | null): Subscription[] => {
     const listed = new Set(client.members.map(({ name }) => name))
     for (const name of subscriptions.keys()) if (!listed.has(name)) subscriptions.delete(name)
     const added: Subscription[] = []
     for (const { name: node, tags } of client.live) {
       const bootId = tags[TAG_BOOT_ID]
       if (subscriptions.has(node) && subscriptions.get(node)?.bootId === bootId) continue
-      const subscription = { node, bootId, rpc: await client.createRpc(), count, failure: undefined }
+      const subscription = { node, bootId, count, failure: undefined }
       subscriptions.set(node, subscription)
       added.push(subscription)
     }
     return added
   }
   try {
-    const first = await subscribeToNewNodes(null)
-    await mapNodes([...subscriptions.keys()], (node) => read(action, subscriptions.get(node) as Subscription))
+    const first = subscribeToNewNodes(null)
+    await mapNodes([...subscriptions.keys()], (node) => read(action, rpc, subscriptions.get(node) as Subscription))
     const readable = first.filter(({ failure }) => failure === undefined).length
     if (readable === 0) throw new CliError('failed', 'could not read the faults of any node')
     screen.note(`following the faults of ${pluralize(readable, 'node')}; press Ctrl-C to stop`)
     for (const subscription of first) void follow(subscription)
     for await (const changes of pollChanges(client, screen.signal)) {
       for (const { kind, what, detail } of changes) if (kind === 'watch') screen.note(sanitize(`${what}: ${detail}`))
-      for (const subscription of await subscribeToNewNodes(0)) void follow(subscription)
+      for (const subscription of subscribeToNewNodes(0)) void follow(subscription)
     }
   } finally {
-    const open = [...subscriptions.values()]
     subscriptions.clear()
-    await Promise.all(open.map(({ rpc }) => rpc.close()))
   }
 }
 
 /** Waits for the next batch of faults from a node and prints it. Never rejects. */
-async function read({ screen, settings }: Context, subscription: Subscription): Promise<void> {
-  const { node, rpc, count } = subscription
+async function read({ screen, settings }: Context, rpc: Rpc, subscription: Subscription): Promise<void> {
+  const { node, count } = subscription
   const timeout = count === null ? settings.timeoutMs : Number.POSITIVE_INFINITY
   const options = { nodes: [node], timeout, signal: screen.signal }
   try {

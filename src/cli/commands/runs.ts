@@ -36,20 +36,20 @@ export async function showRuns(
     screen.note(sanitize(`${refusals.length} of ${answers.length} nodes did not respond; ${refusals[0]}`))
 }
 
-function formatRow({ job, last, missed, lastSuccessAt, outcomes }: Required<JobStatus>, now: number): string[] {
+function formatRow({ job, last, missed, lastSuccessAt, outcomes }: JobStatus, now: number): string[] {
   const ago = (at: number | null): string => (at === null ? '' : formatDuration(now - at))
   const totals = [ago(lastSuccessAt), `${outcomes.failed}`, `${missed}`]
   if (last === null) return [job, 'never', '', '', ...totals, '']
   return [job, last.isOver ? (last.outcome ?? 'ended') : 'running', ago(last.at), last.node, ...totals, last.id]
 }
 
-/** Merges the answers of all nodes into one status per job. Drops invalid values, and fills in what older nodes omit. */
-export function mergeJobs(reported: readonly unknown[], now: number): Required<JobStatus>[] {
+/** Merges the answers of all nodes into one status per job. Drops invalid values. */
+export function mergeJobs(reported: readonly unknown[], now: number): JobStatus[] {
   const byJob = splitBy(reported.filter(isJobStatus), ({ job }) => job)
   return byJob.map((reports) => mergeJob(reports[0].job, reports, now)).sort((a, b) => (a.job < b.job ? -1 : 1))
 }
 
-function mergeJob(job: string, reports: readonly JobStatus[], now: number): Required<JobStatus> {
+function mergeJob(job: string, reports: readonly JobStatus[], now: number): JobStatus {
   // A time in the future comes from a wrong clock, and is used only if no node reports a plausible time.
   const isInFuture = (at: number): number => Number(at > now + CLOCK_SKEW_MS_MAX)
   const newestFirst = (a: number, b: number): number => isInFuture(a) - isInFuture(b) || b - a

@@ -107,7 +107,7 @@ export interface ClusterState {
 
 export function viewOf(input: ClusterState): Pick<PageView, 'map' | 'nodes' | 'services' | 'groups' | 'trend'> {
   const histories = input.rows.map(({ samples = [] }) => samples)
-  const trend = trendOf(histories, ({ callsPerSecond, failedPerSecond = 0 }) => [callsPerSecond, failedPerSecond])
+  const trend = trendOf(histories, ({ callsPerSecond, failedPerSecond }) => [callsPerSecond, failedPerSecond])
   const map = serviceMapOf(input)
   return { map, nodes: nodesOf(input), services: servicesOf(input, map), groups: groupsOf(input, map), trend }
 }
@@ -186,8 +186,8 @@ function baseViewOf(member: Member, row: NodeRow | undefined): NodeView {
     marks: {},
     tags: Object.entries(tags).map(([tag, value]) => `${tag}=${value}`),
     trend: trendOf([row?.samples ?? []], (stats) => [
-      stats.callsPerSecond + (stats.madePerSecond ?? 0),
-      (stats.failedPerSecond ?? 0) + (stats.madeFailedPerSecond ?? 0) + (stats.madeStreamsFailedPerSecond ?? 0),
+      stats.callsPerSecond + stats.madePerSecond,
+      stats.failedPerSecond + stats.madeFailedPerSecond + stats.madeStreamsFailedPerSecond,
     ]),
   }
 }

@@ -27,7 +27,7 @@ interface Backlog {
 }
 
 export function alarmFindings({ reports }: Snapshot): Finding[] {
-  const gauges = reports.flatMap(({ name, report }) => report.alarms?.map((each) => ({ ...each, node: name })) ?? [])
+  const gauges = reports.flatMap(({ name, report }) => report.alarms.map((each) => ({ ...each, node: name })))
   const overdue = splitBy(gauges, ({ service, alarm }) => `${service}\0${alarm}`)
     .map(backlogOf)
     .filter(({ ageMs }) => ageMs >= OVERDUE_MS)

@@ -49,7 +49,7 @@ export function deathFindings(snapshot: Snapshot, lost: readonly InstanceLoss[],
 
 /** Finds crash loops, and restarts that no node saw as a death. A process may get a new name with each restart. */
 function restartProblems({ reports, members }: Snapshot, lost: readonly InstanceLoss[], dead: Set<string>): Problem[] {
-  const reported = reports.flatMap(({ report }) => report.crashes ?? []).filter(({ node }) => members.has(node))
+  const reported = reports.flatMap(({ report }) => report.crashes).filter(({ node }) => members.has(node))
   const crashes = splitBy(reported, ({ bootId }) => bootId).map(([crash]) => crash)
   const roleOf = ({ node }: Crash): string =>
     lost.find((each) => each.node === node && !isBuiltIn(each.service))?.service ?? node

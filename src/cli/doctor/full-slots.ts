@@ -1,27 +1,17 @@
 /** Names the methods and subscribers whose concurrency slots are all taken, for the `calls` check of `doctor`. */
 import { pluralize } from '../text.js'
-import { type FullSlots, sumUnfinished, type Unfinished, type UnfinishedSum } from '../unfinished-calls.js'
+import { type FullSlots, sumUnfinished, type UnfinishedSum } from '../unfinished-calls.js'
 import { formatSpan, type Problem, quoteNames } from './finding.js'
 import type { Snapshot } from './snapshot.js'
 
 export function fullSlotProblems(snapshot: Snapshot): Problem[] {
-  const rows = snapshot.reports.flatMap(
-    ({ name, report }) => report.unfinished?.map((row) => ({ ...row, node: name })) ?? [],
-  )
-  const sums = sumUnfinished(rows, (row) => hasUnreported(row, snapshot))
+  const rows = snapshot.reports.flatMap(({ name, report }) => report.unfinished.map((row) => ({ ...row, node: name })))
+  const sums = sumUnfinished(rows)
   const callers = sums.flatMap(({ full, callers }) => (full?.isStuck ? callers : []))
   // Handlers that wait for a stuck method are not the cause, so they come last.
   const rankOf = ({ kind, name }: UnfinishedSum): number =>
     Number(callers.some(({ from }) => from.kind === kind && from.name === name))
   return sums.sort((a, b) => rankOf(a) - rankOf(b)).flatMap((sum) => (sum.full ? problemOf(sum, sum.full) : []))
-}
-
-function hasUnreported({ kind, name }: Unfinished, { reports, instances }: Snapshot): boolean {
-  const earlier = reports.filter(({ report }) => report.unfinished === undefined)
-  if (kind === 'group')
-    return earlier.some(({ report }) => report.groups?.some(({ group, members }) => group === name && members > 0))
-  const running = instances.filter(({ service, status }) => service === name && status === 'running')
-  return running.some(({ node }) => earlier.some((each) => each.name === node))
 }
 
 function problemOf({ kind, name, method, running, oldestMs }: UnfinishedSum, full: FullSlots): Problem {

@@ -7,9 +7,7 @@ import { type Finding, formatSpan, type Problem, quoteNames, toFindings } from '
 import { reportOf, type Snapshot } from './snapshot.js'
 
 export function groupFindings(snapshot: Snapshot): Finding[] {
-  const backlogs = snapshot.reports.flatMap(
-    ({ name, report }) => report.groups?.map((each) => ({ ...each, name })) ?? [],
-  )
+  const backlogs = snapshot.reports.flatMap(({ name, report }) => report.groups.map((each) => ({ ...each, name })))
   if (backlogs.length === 0) return []
   const stranded = backlogs.filter(({ heldWithoutMember }) => heldWithoutMember > 0)
   const problems = splitBy(stranded, ({ group }) => group).map((held): Problem => {
@@ -38,7 +36,7 @@ export function groupFindings(snapshot: Snapshot): Finding[] {
     return count < BACKLOG_MIN ? [] : { text, remark: true }
   })
   const claim = passed(snapshot, {
-    covers: (probe) => reportOf(probe)?.groups !== undefined,
+    covers: (probe) => reportOf(probe) !== undefined,
     text: (node) => `no ${node} holds a backlog of events for a group`,
   })
   return toFindings('groups', [...problems, ...behind], claim)

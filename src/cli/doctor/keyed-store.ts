@@ -2,7 +2,6 @@
  * Recognizes a slow or failing store of `shoal/keyed`, whose queries count as the own time of the handlers. Other
  * services may be slow for their own reasons, so the checks still name the slow methods of the same node.
  */
-import type { NodeReport } from '../../node/diagnostics/report.js'
 import { quoteNames } from './finding.js'
 import type { Snapshot } from './snapshot.js'
 
@@ -13,15 +12,11 @@ const FAULT_AGE_MS_MAX = 45_000
 /** Returns the problem with its fix, or undefined if none of these nodes has recently reported its store. */
 export function slowStore(nodes: readonly string[], { reports }: Snapshot): string | undefined {
   const names = reports
-    .filter(({ report }) => storeFaults(report).some(({ agoMs }) => agoMs <= FAULT_AGE_MS_MAX))
+    .filter(({ report }) =>
+      report.keyedFaults.some(({ kind, agoMs }) => REASONS.has(kind) && agoMs <= FAULT_AGE_MS_MAX),
+    )
     .map(({ name }) => name)
     .filter((name) => nodes.includes(name))
   if (names.length === 0) return undefined
   return `the store of keyed state is slow or failing on ${quoteNames(names)}: check the database for locks or an outage, and the size of its pool`
-}
-
-/** An older node sends only the reason of its latest fault, which is also `store-failed` for an invalid row. */
-function storeFaults({ faults = [], keyedFaults = [] }: NodeReport): readonly { readonly agoMs: number }[] {
-  if (keyedFaults.length === 0) return faults.filter(({ text }) => REASONS.has(text))
-  return keyedFaults.filter(({ kind }) => REASONS.has(kind))
 }

@@ -21,7 +21,7 @@ export function haveCallersSucceeded(service: string, snapshot: Snapshot): boole
         name === caller && !report.made.some((each) => each.service === service && isLoadFailure(each.code)),
     )
   return refusingNodes(service, snapshot).every(({ report }) => {
-    const refused = report.callers?.filter((each) => each.service === service && each.wasRefused) ?? []
+    const refused = report.callers.filter((each) => each.service === service && each.wasRefused)
     return refused.length > 0 && refused.every(({ caller }) => hasSucceeded(caller))
   })
 }
@@ -84,7 +84,7 @@ function hotKey(
   known?: string,
 ): string | undefined {
   const unfinished = snapshot.reports
-    .flatMap(({ name, report }) => report.unfinished?.map((row) => ({ ...row, node: name })) ?? [])
+    .flatMap(({ name, report }) => report.unfinished.map((row) => ({ ...row, node: name })))
     .filter(({ kind, name }) => kind === 'service' && name === service)
   const hot = findHotKey(unfinished, methodsOf(service, snapshot).flat(), failingNodes)
   if (hot === undefined) return undefined
@@ -106,7 +106,7 @@ function missingInstances(service: string, snapshot: Snapshot): string | undefin
 
 /** Returns the callers with their shares of the calls, with the largest first. The caller '' stands for many. */
 function callersOf(service: string, { reports }: Snapshot): [caller: string, share: number][] {
-  const tables = reports.map(({ report }) => report.callers?.filter((each) => each.service === service) ?? [])
+  const tables = reports.map(({ report }) => report.callers.filter((each) => each.service === service))
   const count = tables.filter(({ length }) => length > 0).length
   const shares = new Map<string, number>()
   for (const { caller, share } of tables.flat()) shares.set(caller, (shares.get(caller) ?? 0) + share / count)

@@ -195,11 +195,6 @@ export function isCallFailure(answer: object | undefined): answer is CallFailure
   return answer !== undefined && 'code' in answer
 }
 
-/** Whether the call failed because the node runs a version of shoal that does not have the diagnostic method. */
-export function lacksMethod(answer: object | undefined): boolean {
-  return isCallFailure(answer) && /^(NOT_PROVIDED|NO_METHOD)$/.test(answer.code)
-}
-
 /**
  * Whether the process has run out of file descriptors, in which case Node.js accepts connections and closes them
  * immediately. The UDP reply rules out a wrong cluster name, key or address.

@@ -9,7 +9,7 @@ export interface ServiceMapView {
   readonly vertices: readonly MapVertex[]
   /** Sorted by ID. Both ends of each edge are in `vertices`. Edges may form cycles, but none leads to its own start. */
   readonly edges: readonly MapEdge[]
-  /** The number of live nodes that report no traffic, for example because they run an earlier version. */
+  /** The number of live nodes that report no traffic, for example because they have too many readers. */
   readonly nodesWithoutTraffic: number
   /** Whether some traffic is left out because a limit on the number of names was reached. */
   readonly isTruncated: boolean
@@ -42,7 +42,7 @@ export interface MapVertex {
   readonly backlog: number | null
   /**
    * The sum of all methods. For a process, it counts the running handlers of its subscribers and its own calls that
-   * wait. It is `null` if no node reports it. Nodes of earlier versions are not counted.
+   * wait. It is `null` if no node reports it.
    */
   readonly unfinished: UnfinishedStats | null
 }

@@ -35,7 +35,7 @@ export interface TrafficSample {
   readonly forMs: number
   readonly rows: readonly TrafficRow[]
   readonly groups: readonly Backlog[]
-  /** Undefined if the node's version does not report them. */
+  /** Undefined if the reader has not passed them, or if the node's list is malformed. */
   readonly unfinished?: readonly UnfinishedCalls[] | undefined
   /** Whether the node or this process left something out. */
   readonly isTruncated: boolean

@@ -25,8 +25,8 @@ export class RecentProblems {
   handleReport(report: NodeReport, now: number): void {
     for (const entries of [this.#errors, this.#crashes])
       for (const [key, { at }] of entries) if (now - at >= RECENT_MS || entries.size > ENTRIES_MAX) entries.delete(key)
-    for (const { bootId, node, agoMs } of report.crashes ?? []) this.#crashes.set(bootId, { node, at: now - agoMs })
-    const { served, made } = report.lastErrors ?? report
+    for (const { bootId, node, agoMs } of report.crashes) this.#crashes.set(bootId, { node, at: now - agoMs })
+    const { served, made } = report.lastErrors
     const ofHandlers = served.filter(({ code }) => HANDLER_CODES.includes(code))
     // A caller without the contract cannot distinguish a typed error from a failure of the handler.
     for (const { service, code, message, agoMs } of [...ofHandlers, ...made.filter(({ code }) => code !== 'REMOTE')]) {
@@ -36,7 +36,7 @@ export class RecentProblems {
       if (error.rank >= (this.#errors.get(service) ?? error).rank) this.#errors.set(service, error)
       // All event handlers count as one service, and the message of a failure begins with the pattern of its handler.
       const hasFailed = (pattern: string): boolean => message.startsWith(`${EVENTS_SERVICE}.${pattern} `)
-      const [only, other] = report.groups?.filter(({ members, events }) => members > 0 && events.some(hasFailed)) ?? []
+      const [only, other] = report.groups.filter(({ members, events }) => members > 0 && events.some(hasFailed))
       if (only !== undefined && other === undefined) this.#errors.set(`group:${only.group}`, error)
     }
   }

@@ -1,7 +1,7 @@
 /**
  * Hands the held events of a leaving node to other nodes. `adoption.ts` is the receiving side.
  *
- * The node asks a few members whether they can adopt events, so that no event is sent to a frozen, leaving or older
+ * The node asks a few members whether they can adopt events, so that no event is sent to a frozen or leaving
  * node. It then sends the events in batches to the member with the highest rank, and to further members if that one
  * reaches its limits or fails. An event is removed only after its adoption was confirmed. A lost confirmation can
  * therefore duplicate an event, but cannot lose it.

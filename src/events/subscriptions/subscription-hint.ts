@@ -1,11 +1,11 @@
 /**
  * Lets a new subscriber receive the events that its own calls cause on other nodes.
  *
- * A call can be faster than gossip. For a short time after subscribing, a node therefore adds headers to its calls with
- * the version of its latest subscription list. Nested calls inherit the headers, and `publish` briefly waits until its
+ * A call can be faster than gossip. For a short time after subscribing, a node therefore adds a header to its calls with
+ * the version of its latest subscription list. Nested calls inherit the header, and `publish` briefly waits until its
  * own node has received that version. If the wait is too short, `late-subscribers.ts` keeps the event.
  */
-import { HINT_HEADERS, tryHeadersBytes } from '../../rpc/index.js'
+import { HINT_HEADER, tryHeadersBytes } from '../../rpc/index.js'
 
 type Headers = Readonly<Record<string, string>>
 
@@ -15,16 +15,14 @@ export interface SubscriptionHint {
   readonly version: number
 }
 
-/** The second header has the hints of all nodes in a chain of calls. Older nodes replace the hint in the first. */
-const [NEWEST_HEADER, ALL_HEADER] = HINT_HEADERS
 /** An endless chain of events must not fill the headers. The oldest lists are the most likely to have spread. */
 const HINTS_MAX = 16
 
 /** Returns the valid hints in the headers of a call, with the newest hint of each node, newest first. */
 export function hintsOf(headers: Headers | undefined, ...added: SubscriptionHint[]): SubscriptionHint[] {
-  if (headers === undefined) return added
-  const { [NEWEST_HEADER]: newest = '', [ALL_HEADER]: all = newest } = headers
-  for (const text of all === newest ? [newest] : [newest, ...all.split(/,(?=\d+ )/, HINTS_MAX)]) {
+  const hints = headers?.[HINT_HEADER]
+  if (hints === undefined) return added
+  for (const text of hints.split(/,(?=\d+ )/, HINTS_MAX)) {
     const match = /^(\d{1,16}) (.+)$/s.exec(text)
     if (match !== null) added.push({ node: match[2] as string, version: Number(match[1]) })
   }
@@ -36,6 +34,6 @@ export function hintsOf(headers: Headers | undefined, ...added: SubscriptionHint
 /** Adds the hint to the headers, unless they would exceed the size limit. */
 export function withHint(headers: Headers | undefined, hint: SubscriptionHint): Headers | undefined {
   const texts = hintsOf(headers, hint).map(({ version, node }) => `${version} ${node}`)
-  const changed = { ...headers, [NEWEST_HEADER]: texts[0] as string, [ALL_HEADER]: texts.join(',') }
+  const changed = { ...headers, [HINT_HEADER]: texts.join(',') }
   return tryHeadersBytes(changed) === undefined ? headers : changed
 }

@@ -64,11 +64,6 @@ export class SubscriptionIndex {
     for (const { node, metaPending } of instances) if (metaPending) this.#initiallyPending.add(node)
   }
 
-  /** False for nodes of the earliest version with events. They announce no version, and reply before a handler has run. */
-  confirmsHandling(node: string): boolean {
-    return this.#versions.get(node) !== 0
-  }
-
   /** Whether the node has announced the end of all its subscriptions. A node that crashes does not do that. */
   hasWithdrawn(node: string): boolean {
     return this.#withdrawn.has(node)

@@ -76,7 +76,7 @@ export async function problemOfCall(
     const status = errors[own] as number
     const declared = Object.hasOwn(contract.errors, own) ? contract.errors[own] : undefined
     let data = declared !== undefined && isRpcError(error, declared) ? remote.data : undefined
-    // A contract from an earlier version of shoal does not expose its schemas.
+    // A provider may send unfiltered data, as a node of 1.8 without `defaults` does.
     const schema = errorSchemaOf(declared)
     const onUnfiltered = (): void => report?.(route, own)
     if (data !== undefined && schema)
@@ -134,16 +134,16 @@ function statusOf(error: RpcError, route: Route, caller: string): number {
   }
   if (code === 'REMOTE') return 500
   if (code === 'DEADLINE_EXCEEDED') return 504
-  if (code === 'UNAUTHORIZED')
-    return (error.reason ?? reasonFromReleasedNode(error, caller))?.startsWith('401') ? 401 : 403
+  if (code === 'UNAUTHORIZED') return (error.reason ?? reasonFromMessage(error, caller))?.startsWith('401') ? 401 : 403
   if (code === 'INVALID_ARGUMENT') return executed === 'no' ? 400 : 500
   if (code === 'TOO_LARGE') return executed === 'no' ? 413 : 500
   return executed === 'no' ? 503 : 502
 }
 
 /**
- * Older nodes send no `reason`. Their message ends with the caller's name and the string that `authorize` returned.
+ * A custom codec may be unable to carry `reason`. The message ends with the caller's name and the string that
+ * `authorize` returned.
  */
-function reasonFromReleasedNode({ message }: RpcError, caller: string): string | undefined {
+function reasonFromMessage({ message }: RpcError, caller: string): string | undefined {
   return message.split(` to '${caller}': `)[1]
 }

@@ -1,8 +1,8 @@
 /**
  * Spreads push/pull requests over the cluster when too many arrive at one node.
  *
- * The problem: in a mass start, all nodes join the same seed. Nodes of version 1.1.0 and earlier also all fetch the
- * state from the oldest member. The work of such a node grows with the square of the cluster size.
+ * The problem: in a mass start, all nodes join the same seed. The work of that seed grows with the square of the
+ * cluster size.
  *
  * The rule: a node sends a limited number of list entries per second. Beyond that, it replies with a few other members
  * to ask, if the request allows it (the `refer` flag on the wire). A join is redirected to random members, and a fetch

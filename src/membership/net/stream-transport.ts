@@ -35,9 +35,9 @@ const MIB = 1024 * 1024
  * closed after the reply. The lower limit for joining nodes reserves slots for monitors during a mass start.
  */
 const IDLE_CONNECTIONS_MAX: Readonly<Record<StaysFor, number>> = { watcher: 64, joiner: 48 }
-/** Announces that the sender closes an idle connection on purpose. Older versions ignore this byte. */
+/** Announces that the sender closes an idle connection on purpose. memberlist never sends this byte. */
 const CLOSING_BYTE = Uint8Array.of(0)
-/** Announces that a node which has joined keeps the connection open. Older versions close the connection instead. */
+/** Announces that a node which has joined keeps the connection open. memberlist closes the connection instead. */
 const KEEP_OPEN_BYTE = Uint8Array.of(1)
 /** After this time other members know and monitor a node that has joined, even during a mass start. */
 const JOIN_CONNECTION_MS = 5_000

@@ -35,11 +35,11 @@ export interface DrainState {
   readonly drained: boolean
   /**
    * The state of the background work, such as group events and `shoal/once` jobs. In `draining`, no new work starts but
-   * some is still running. Absent on nodes of earlier versions, which cannot drain background work.
+   * some is still running.
    */
-  readonly background?: 'active' | 'draining' | 'drained'
-  /** The process ID, by which `--local --pid` finds the node. Absent on nodes of earlier versions. */
-  readonly pid?: number
+  readonly background: 'active' | 'draining' | 'drained'
+  /** The process ID, by which `--local --pid` finds the node. */
+  readonly pid: number
   /** The node's services, except built-in services. `running` is the number of calls in flight. */
   readonly services: readonly {
     readonly service: string

@@ -27,23 +27,22 @@ export interface NodeStats {
   readonly inFlight: number
   /** The longest event loop delay. The samples of `recent` include only stalls that delayed the sampling timer. */
   readonly loopLagMs: number
-  // Earlier versions do not send the following fields.
   /** Incoming calls that failed or timed out. Errors that the contract declares do not count. */
-  readonly failedPerSecond?: number
+  readonly failedPerSecond: number
   /** Outgoing calls. `madeFailedPerSecond` counts those that failed after all attempts. */
-  readonly madePerSecond?: number
-  readonly madeFailedPerSecond?: number
+  readonly madePerSecond: number
+  readonly madeFailedPerSecond: number
   /** Outgoing streams that failed after their first item or by `itemTimeout`. `madeFailedPerSecond` leaves them out. */
-  readonly madeStreamsFailedPerSecond?: number
+  readonly madeStreamsFailedPerSecond: number
   /** The median duration of outgoing calls, or `null` if there were none. */
-  readonly madeP50Ms?: number | null
-  readonly madeP99Ms?: number | null
+  readonly madeP50Ms: number | null
+  readonly madeP99Ms: number | null
   /** The event loop utilization, from 0 to 1. */
-  readonly loopBusy?: number
+  readonly loopBusy: number
   /** Resident memory of the process. */
-  readonly memoryBytes?: number
+  readonly memoryBytes: number
   /** Memory usage as a fraction of the heap limit or the container limit, whichever is higher (0 to 1). */
-  readonly memoryUsed?: number
+  readonly memoryUsed: number
   /** Present if the reader of the stats stream asked for it. */
   readonly traffic?: Traffic
   /** The running and waiting calls at the end of the interval. Present if the reader asked for `traffic`. */

@@ -1,7 +1,7 @@
 /**
  * The traffic of one node by service, method and consumer group. A reader of the stats stream asks for it with
- * `figures(intervalMs, { traffic: true })`, and finds it in the field `traffic` of each item. Older nodes ignore
- * the request. The field names are part of the wire protocol.
+ * `figures(intervalMs, { traffic: true })`, and finds it in the field `traffic` of each item. The field names are
+ * part of the wire protocol.
  *
  * Calls that are still running after a second have separate rows, with counts of 0 and the durations so far.
  */
@@ -51,9 +51,9 @@ export interface ServedTraffic {
   readonly latency: Durations
   /** The part of `latency` in which the handler was not waiting for a shoal call or for `publish`. */
   readonly own: Durations
-  /** The same two durations for uploads. Waiting for the caller's data is not own time. Earlier versions omit this. */
+  /** The same two durations for uploads. Waiting for the caller's data is not own time. Absent without uploads. */
   readonly uploads?: { readonly latency: Durations; readonly own: Durations }
-  /** The running calls of a method at the end of the interval, however old. Earlier versions do not send it. */
+  /** The running calls of a method at the end of the interval, however old. Absent in the other rows. */
   readonly inFlight?: number
 }
 

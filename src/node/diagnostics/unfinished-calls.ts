@@ -31,7 +31,7 @@ export interface UnfinishedCalls {
   readonly quietMs: number | null
   /** The slowest finished call since the service started, or `null` if no call has succeeded. */
   readonly slowestMs: number | null
-  /** The number of successful calls. It is set together with `slowestMs`, but earlier versions omit it. */
+  /** The number of successful calls. It is set together with `slowestMs`. */
   readonly successes?: number | null
 }
 

@@ -86,7 +86,7 @@ export class RecordHandover {
       return false
     }
     const copies = (await Promise.all(Array.from({ length: COPIES }, sendCopy))).filter(Boolean).length
-    // Other failures are normal: the other nodes may be leaving too, or may run an older version.
+    // Other failures are normal: the other nodes may be leaving too.
     if (copies === 0 && refusal !== undefined) {
       const message = `no node accepted the records of '${service}'; the authorize hooks must allow calls to that service`
       onFault(createFault('SERVICE_FAILED', 'records-unauthorized', message, refusal))

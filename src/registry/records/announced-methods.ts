@@ -1,7 +1,7 @@
 /**
  * Encodes and parses the method options that a service's contract declares: idempotency, timeouts and the stream
  * window. Announcing them lets callers that know only the service's name apply them too. They are appended to a message
- * as a separate list after the records, which nodes of earlier versions ignore.
+ * as a separate list after the records. A service without a contract has no entry.
  */
 
 import { TIMER_MS_MAX } from '../../base/options.js'

@@ -1,6 +1,6 @@
 /**
  * A record is an object whose keys travel as one string, once in each payload, which saves both sides the work for each
- * key. The two sides share no state. Only peers that announce `Feature.records` receive records.
+ * key. The two sides share no state. Only payloads in the form `'records'` contain records.
  *
  *     record = an array of: head | value...
  *     head   = an extension of the type `Extension.record`: number of keys u8 | index of the shape u8 | keys?

@@ -13,7 +13,6 @@ import type { PayloadCodec } from './codec.js'
 /** The bytes are valid until the codec is used again. */
 export function remoteFailureToPayload(codec: PayloadCodec, failure: RemoteFailure, bytesMax: number): Uint8Array {
   const { name, message, code, data, stack, service, method, executed } = failure
-  // Earlier versions ignore these further elements.
   const call = executed === undefined ? [] : [service, method, executed]
   const whole = tryEncode(codec, [name, message, code ?? null, data, stack ?? null, ...call], bytesMax)
   return whole ?? tryEncode(codec, [name, message, code ?? null, undefined, null, ...call], bytesMax) ?? EMPTY_BYTES
@@ -38,7 +37,7 @@ export function remoteFailureFromPayload(codec: PayloadCodec, payload: Uint8Arra
   }
 }
 
-/** Uses the layout of a remote failure with `null` as its name, which earlier versions ignore. */
+/** Uses the layout of a remote failure with `null` as its name, so that it is not read as a handler's error. */
 export function refusalToPayload(codec: PayloadCodec, data: RefusalData | undefined, bytesMax: number): Uint8Array {
   if (data === undefined) return EMPTY_BYTES
   return tryEncode(codec, [null, null, null, data], bytesMax) ?? EMPTY_BYTES
@@ -59,7 +58,7 @@ interface ErrorDetails {
   readonly statedName?: string | undefined
 }
 
-/** The payload is an object. Earlier versions ignore every error payload that is not an array. */
+/** The payload is an object, which distinguishes it from the other error payloads. Those are arrays. */
 export function detailsToPayload(codec: PayloadCodec, details: ErrorDetails, bytesMax: number): Uint8Array {
   return tryEncode(codec, details, bytesMax) ?? EMPTY_BYTES
 }

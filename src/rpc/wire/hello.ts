@@ -5,6 +5,7 @@
  */
 import type { FaultReasons } from '../../base/fault-reasons.js'
 import { ByteReader, type ByteWriter, type Span } from './bytes.js'
+import { OWN_FEATURES } from './frame.js'
 
 /** `SHRP`, read as a little-endian u32. */
 const MAGIC = 0x50524853
@@ -94,6 +95,12 @@ function decodeFields<T>(reader: ByteReader, fields: Fields<T>): T | undefined {
   return reader.failed ? undefined : (Object.fromEntries(values) as T)
 }
 
+/** Why this node cannot exchange calls with a peer that announces these features; `undefined` if it can. */
+export function featureMismatch({ node, features }: Pick<Hello, 'node' | 'features'>): string | undefined {
+  if ((features & OWN_FEATURES) === OWN_FEATURES) return undefined
+  return `'${node}' runs shoal 1.5 or earlier, which cannot exchange calls with shoal 2: upgrade it to 1.8.1 first`
+}
+
 /** Why this node rejects the caller; `undefined` if it accepts it. */
 export function helloMismatch(hello: Hello, self: RpcIdentity, codec: string): Refusal | undefined {
   const { node, bootId } = self
@@ -110,7 +117,9 @@ export function helloMismatch(hello: Hello, self: RpcIdentity, codec: string): R
       `protocol version: ${supported}, the caller supports ${hello.protocolMin} to ${hello.protocolMax}`,
     )
   }
-  // Older clients read the name from this text, so its wording is part of the wire protocol.
+  const outdated = featureMismatch(hello)
+  if (outdated !== undefined) return refusal('wrong-version', outdated)
+  // A client that cannot decode the details reads the name from this text, so the wording must not change.
   if (hello.expectedNode !== node)
     return refusal(
       hello.expectedNode === '' ? 'name-query' : 'wrong-node',

@@ -445,9 +445,8 @@ it('rejects unknown options, such as a serializer', () => {
   expect(() => new ShoalClient(options)).toThrow("unknown option of ShoalClient: 'serializer'")
 })
 
-it('answers clients of earlier releases, which request all values at once', async () => {
+it('returns the last value of a handler to a caller that is not a Nest client', async () => {
   const client = await startApp(['jobs.steps', () => of(1, 2)])
   const node = await client.connect()
-  expect(await node.callCb('jobs', 'steps', ['', true])).toEqual([1, 2])
   expect(await node.callCb('jobs', 'steps', [''])).toBe(2)
 })

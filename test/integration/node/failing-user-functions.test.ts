@@ -388,7 +388,7 @@ const EXEMPT: Record<string, string> = {
   'KeyedLoadSaveOptions.save': 'The tests in unit/keyed cover it.',
   'ObservableLike.addCallback': 'shoal never calls it.',
   ...Object.fromEntries(
-    ['decodePart', 'decodedBytes', 'forEarlier', 'giveAway', 'takeBack'].map((name) => [
+    ['decodePart', 'decodedBytes', 'giveAway', 'takeBack'].map((name) => [
       `PayloadCodec.${name}`,
       'shoal calls it only on the built-in codecs.',
     ]),

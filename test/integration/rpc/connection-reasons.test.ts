@@ -40,7 +40,7 @@ describe('a failed handshake', () => {
     expect(await failedCalls(caller(), callee())).toMatchObject([failure, failure])
   })
 
-  it("reports that the caller's certificate was rejected, with the phrase that released CLIs search for", async () => {
+  it("reports that the caller's certificate was rejected, with the phrase that a caller with another codec searches for", async () => {
     const [failure] = await failedCalls(expired('caller'), valid('callee'))
     expect(failure).toMatchObject({
       reason: 'tls-own-certificate-rejected',
@@ -65,7 +65,7 @@ describe('the error frame that refuses a hello', () => {
     expect(reasonOf("node name: this is 'certificate-service'", 'wrong-node')).toBe('hello-refused')
   })
 
-  it('is classified by its message if a released node sent it', () => {
+  it('is classified by its message if it has no readable details', () => {
     expect(reasonOf('your certificate is revoked')).toBe('tls-own-certificate-rejected')
     expect(reasonOf('this node requires a certificate, and the caller showed none')).toBe('tls-refused')
     expect(reasonOf("codec: node b uses 'msgpack', the caller 'json'")).toBe('hello-refused')

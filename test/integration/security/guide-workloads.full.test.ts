@@ -336,8 +336,8 @@ describe.each([SPIFFE, WILDCARD])('the $name recipe', (recipe) => {
     expect(node.health().ready).toBe(false)
   })
 
-  it.skipIf(!isInHistory('1.3.0'))('authorizes callers of version 1.3.0 by their workload', async () => {
-    const release = await importRelease('1.3.0')
+  it.skipIf(!isInHistory('1.8.0'))('authorizes callers of version 1.8.0 by their workload', async () => {
+    const release = await importRelease('1.8.0')
     const shop = new Shop(recipe)
     await shop.billing()
     for (const app of ['api', 'web']) {

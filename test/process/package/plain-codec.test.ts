@@ -44,7 +44,7 @@ it.each([
     const usedBytes = () => { gc(); gc(); const { heapUsed, external } = process.memoryUsage(); return heapUsed + external }
     const bytesPerString = [5, 12, 13, 30].map((length) => {
       const value = { filler: '${letter}'.repeat(900), kept: '${letter}'.repeat(length) }
-      const payload = codec.encodeAs('bundled', value, 'v').slice()
+      const payload = codec.encodeAs('records', value, 'v').slice()
       const before = usedBytes()
       const kept = Array.from({ length: 10_000 }, () => codec.decode(payload.slice()).kept)
       return payload[0] === 0xc1 ? (usedBytes() - before) / kept.length : 'not bundled'

@@ -1,5 +1,5 @@
 /** The only differences that the simulation accepts. Apart from shoal's own headers, an entry needs an upgrade step. */
-import { HINT_HEADERS } from '../../../src/rpc/serving/current-call.js'
+import { HINT_HEADER } from '../../../src/rpc/serving/current-call.js'
 import type { Finding } from './compare.js'
 
 interface Exclusion {
@@ -17,6 +17,6 @@ export const EXCLUSIONS: readonly Exclusion[] = [
   {
     // A node adds these headers for 10 s after it has subscribed, so a call that starts a little later lacks them.
     name: 'the absence of the headers that announce a new subscription',
-    matches: ({ kind, subject }) => kind === 'header' && HINT_HEADERS.some((name) => name === subject),
+    matches: ({ kind, subject }) => kind === 'header' && (subject === HINT_HEADER || subject === 'shoal-subscribed'),
   },
 ]

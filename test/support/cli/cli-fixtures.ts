@@ -6,12 +6,12 @@ import type { NodeRow } from '../../../src/cli/stats-board.js'
 import type { PageView } from '../../../src/cli/ui/page-view.js'
 import { RecentProblems } from '../../../src/cli/ui/recent-problems.js'
 import type { Member } from '../../../src/index.js'
+import type { NodeReport } from '../../../src/node/diagnostics/report.js'
 import type { NodeStats } from '../../../src/node/diagnostics/stats-service.js'
 import type { Instance } from '../../../src/registry/index.js'
 
-/** Stats from an earlier version, which sends only the required fields. */
-export const OLD_STATS: NodeStats = {
-  version: '0.1.0',
+export const STATS: NodeStats = {
+  version: '2.0.0',
   at: 0,
   callsPerSecond: 100,
   p50Ms: 0.5,
@@ -19,17 +19,42 @@ export const OLD_STATS: NodeStats = {
   refusedPerSecond: 0,
   inFlight: 3,
   loopLagMs: 2,
-}
-
-export const STATS: NodeStats = {
-  ...OLD_STATS,
   failedPerSecond: 0,
   madePerSecond: 0,
   madeFailedPerSecond: 0,
+  madeStreamsFailedPerSecond: 0,
+  madeP50Ms: null,
   madeP99Ms: null,
   loopBusy: 0.2,
   memoryBytes: 200 * 2 ** 20,
   memoryUsed: 0.3,
+}
+
+/** The report of a node on which nothing has happened. */
+export const EMPTY_REPORT: NodeReport = {
+  served: [],
+  made: [],
+  deaths: [],
+  lost: [],
+  loopBusy: 0,
+  stalls: [],
+  lags: 0,
+  pauses: [],
+  limits: [],
+  expiring: [],
+  control: 'operators',
+  groups: [],
+  lastErrors: { served: [], made: [] },
+  leaves: [],
+  itemTimeouts: [],
+  crashes: [],
+  unreachable: [],
+  mismatches: [],
+  faults: [],
+  keyedFaults: [],
+  alarms: [],
+  callers: [],
+  unfinished: [],
 }
 
 export function memberNamed(name: string, state: Member['state'] = 'alive', tags: Member['tags'] = {}): Member {

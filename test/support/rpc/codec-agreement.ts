@@ -110,7 +110,7 @@ const encodedAs = (form: PayloadForm, by: PlainCodec, each: unknown): { value?: 
 /** Puts the value behind a string that is long enough to start a bundle, in Latin-1 or in UTF-16. */
 function bundledSample(each: unknown, index: number): { value?: unknown } {
   const first = index % 2 === 0 ? 'é'.repeat(90) : 'я'.repeat(90)
-  return encodedAs('bundled', new PlainCodec(limits), [
+  return encodedAs('records', new PlainCodec(limits), [
     first,
     new Uint8Array(85),
     each,
@@ -124,7 +124,7 @@ function recordSample(each: unknown): { value?: unknown } {
   return encodedAs('records', new PlainCodec(limits, 2), [...records, each, each, each])
 }
 
-const SAMPLERS: Record<PayloadForm, (each: unknown, index: number) => { value?: unknown }> = {
+const SAMPLERS: Record<PayloadForm | 'bundled', (each: unknown, index: number) => { value?: unknown }> = {
   plain: (each) => outcome(() => reference.encode(each, 'v').slice()),
   bundled: bundledSample,
   records: recordSample,
@@ -168,7 +168,7 @@ export function codecsAgree(scale: number): void {
       fc.assert(fc.property(value, check), { numRuns: 600 * scale, seed })
     })
 
-    it.each(['bundled', 'records'] as const)('preserves and refuses the same values in the form %s', (form) => {
+    it('preserves and refuses the same values with bundled strings and records', () => {
       const codec = new PlainCodec(limits, learnEvery)
       let padding = 0
       let bundledCount = 0
@@ -176,7 +176,7 @@ export function codecsAgree(scale: number): void {
         codec.giveAway(codec.encode(1, 'v'))
         for (const each of [sent, [new Uint8Array(3_300 + (padding++ % 790)), sent, 'after it']]) {
           const theirs = encoded(reference, each)
-          const ours = encodedAs(form, codec, each)
+          const ours = encodedAs('records', codec, each)
           if (theirs.refused !== undefined) expect(ours).toStrictEqual(theirs)
           else if (isBundled(ours.value as Uint8Array, 0)) bundledCount++
           if (theirs.value === undefined) continue
@@ -190,7 +190,7 @@ export function codecsAgree(scale: number): void {
     })
 
     it.each(['plain', 'bundled', 'records'] as const)(
-      'decodes and refuses corrupted payloads of the form %s like the reference codec',
+      'decodes and refuses corrupted %s payloads like the reference codec',
       (form) => {
         const random = seededRandom(seed)
         const samples = fc

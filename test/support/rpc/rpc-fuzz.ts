@@ -9,7 +9,7 @@ import type { ServerSide } from '../../../src/rpc/channel/server-side.js'
 import { PlainCodec } from '../../../src/rpc/codec/codec.js'
 import { ByteWriter } from '../../../src/rpc/wire/bytes.js'
 import { encodeErrorHead, encodeRequestHead, NO_HEADERS } from '../../../src/rpc/wire/envelope.js'
-import { FrameKind } from '../../../src/rpc/wire/frame.js'
+import { FrameKind, OWN_FEATURES } from '../../../src/rpc/wire/frame.js'
 import { encodeHello, encodeWelcome } from '../../../src/rpc/wire/hello.js'
 import { FRAME_BYTES_MAX, resolveRpcLimits } from '../../../src/rpc/wire/limits.js'
 import { Memory } from '../../../src/rpc/wire/memory.js'
@@ -110,7 +110,7 @@ const helloBody = body((writer) =>
     ...identity,
     protocolMin: 1,
     protocolMax: 1,
-    features: 0,
+    features: OWN_FEATURES,
     frameBytesMax: FRAME_BYTES_MAX,
     codec: 'msgpack',
     expectedNode: 'n2',
@@ -126,7 +126,13 @@ const requestWith = (payload: Uint8Array): Uint8Array =>
 const requestBody = requestWith(codec.encode([1, { a: 2 }], 'args'))
 const bundledRequestBody = requestWith(bundledPayload)
 const welcomeBody = body((writer) =>
-  encodeWelcome(writer, { protocol: 1, features: 0, frameBytesMax: FRAME_BYTES_MAX, node: 'n2', bootId: 'b2' }),
+  encodeWelcome(writer, {
+    protocol: 1,
+    features: OWN_FEATURES,
+    frameBytesMax: FRAME_BYTES_MAX,
+    node: 'n2',
+    bootId: 'b2',
+  }),
 )
 const errorBody = body((writer) => encodeErrorHead(writer, { code: 'REMOTE', executed: 'yes', message: 'x' }))
 

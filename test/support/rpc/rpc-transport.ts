@@ -8,7 +8,7 @@ import { Peers } from '../../../src/rpc/channel/peers.js'
 import type { RpcServer } from '../../../src/rpc/channel/server.js'
 import { type Dial, dialSecured } from '../../../src/rpc/channel/socket.js'
 import type { ChannelSecurity } from '../../../src/rpc/tls/channel-security.js'
-import { FrameKind } from '../../../src/rpc/wire/frame.js'
+import { FrameKind, OWN_FEATURES } from '../../../src/rpc/wire/frame.js'
 import { encodeWelcome } from '../../../src/rpc/wire/hello.js'
 import type { RpcLimits } from '../../../src/rpc/wire/limits.js'
 import { bodyOf } from './scripted-callee.js'
@@ -133,7 +133,7 @@ export class RpcTestbed {
 
 /** Returns a welcome frame from the node `raw`, for use with `rawServer`. */
 export function welcomeFrame(): Uint8Array {
-  const welcome = { protocol: 1, features: 0, frameBytesMax: 1 << 24, node: 'raw', bootId: 'x' }
+  const welcome = { protocol: 1, features: OWN_FEATURES, frameBytesMax: 1 << 24, node: 'raw', bootId: 'x' }
   const body = bodyOf((writer) => encodeWelcome(writer, welcome))
   return rawFrame(FrameKind.welcome, 0, body)
 }

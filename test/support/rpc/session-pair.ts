@@ -14,7 +14,7 @@ import { type ServerOptions, ServerSide } from '../../../src/rpc/channel/server-
 import type { Link, LinkHandler } from '../../../src/rpc/channel/socket.js'
 import { MsgpackCodec } from '../../../src/rpc/codec/codec.js'
 import { ByteWriter } from '../../../src/rpc/wire/bytes.js'
-import { FrameKind, HEAD_BYTES } from '../../../src/rpc/wire/frame.js'
+import { FrameKind, HEAD_BYTES, OWN_FEATURES } from '../../../src/rpc/wire/frame.js'
 import { encodeHello, encodeWelcome, NOTHING_PROVEN } from '../../../src/rpc/wire/hello.js'
 import { FRAME_BYTES_MAX, type RpcLimits, resolveRpcLimits } from '../../../src/rpc/wire/limits.js'
 import { Memory } from '../../../src/rpc/wire/memory.js'
@@ -98,7 +98,8 @@ export class ManualLink implements Link {
 export function writerTo(link: Link, options: Partial<FrameWriterOptions> = {}): FrameWriter {
   const noCallbacks = { onFlushed() {}, onDrained() {}, onPeerRead() {} }
   const parts = { flusher: new Flusher(), slabs: new Slabs(), codec: {}, isLive: () => true }
-  const input = { isInputPaused: () => false, steadyNow: () => 0 }
+  // No peer acknowledges the fragments of this writer, and its window does not apply while input is paused.
+  const input = { isInputPaused: () => true, steadyNow: () => 0 }
   return new FrameWriter({ link, ...parts, ...input, ...noCallbacks, ...options }, 0)
 }
 
@@ -254,8 +255,8 @@ export function creditBody(items: number, bytes: number): Uint8Array {
   return writer.bytes.slice(0, 8)
 }
 
-/** The hello of an earlier version, by default one without fragments and streams. */
-export function oldHello(features = 0): Uint8Array {
+/** The hello of the caller `n1`. */
+export function helloFrame(features = OWN_FEATURES): Uint8Array {
   const writer = new ByteWriter(256)
   encodeHello(writer, {
     cluster: 'c',
@@ -272,8 +273,8 @@ export function oldHello(features = 0): Uint8Array {
   return rawFrame(FrameKind.hello, 0, writer.bytes.slice(0, writer.length))
 }
 
-/** The welcome of an earlier version, by default one without fragments and streams. */
-export function oldWelcome(features = 0): Uint8Array {
+/** The welcome of the callee `n2`. */
+export function welcomeFrame(features = OWN_FEATURES): Uint8Array {
   const writer = new ByteWriter(256)
   encodeWelcome(writer, { protocol: 1, features, frameBytesMax: FRAME_BYTES_MAX, node: 'n2', bootId: 'b2' })
   return rawFrame(FrameKind.welcome, 0, writer.bytes.slice(0, writer.length))

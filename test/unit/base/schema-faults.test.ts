@@ -17,7 +17,7 @@ it('normalizes and truncates the issues from schema libraries and other nodes', 
   expect(schemaFaults('none')).toEqual([])
 })
 
-it('encodes the issues of a refusal so that nodes of earlier versions ignore them', () => {
+it("encodes the issues of a refusal so that they are not read as a handler's error", () => {
   const codec = new PlainCodec()
   const data = { issues: [{ path: ['email'], message: 'invalid' }] }
   const payload = Uint8Array.from(refusalToPayload(codec, data, 1_000))

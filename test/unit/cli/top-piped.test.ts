@@ -2,10 +2,10 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { top } from '../../../src/cli/commands/top.js'
 import type { ClusterClient } from '../../../src/client/cluster-client.js'
-import { memberNamed } from '../../support/cli/cli-fixtures.js'
+import { STATS as BASE_STATS, memberNamed } from '../../support/cli/cli-fixtures.js'
 import { recordingScreen } from '../../support/cli/recording-screen.js'
 
-const STATS = { version: '1.5.0', at: 0, callsPerSecond: 7, refusedPerSecond: 0, inFlight: 0, loopLagMs: 0 }
+const STATS = { ...BASE_STATS, callsPerSecond: 7 }
 
 /** Runs `top --json` in virtual time, against a node that sends its first stats after `delayMs`. */
 async function runTop(delayMs: number, timeoutMs?: number) {

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { renderTable } from '../../../src/cli/commands/top.js'
 import type { NodeRow } from '../../../src/cli/stats-board.js'
 import { widthOf } from '../../../src/cli/text.js'
-import { OLD_STATS, rowNamed, STATS } from '../../support/cli/cli-fixtures.js'
+import { rowNamed, STATS } from '../../support/cli/cli-fixtures.js'
 
 const ALL = Number.POSITIVE_INFINITY
 const textsOf = (rows: readonly NodeRow[], columns = 80, height = ALL): string[] =>
@@ -74,12 +74,11 @@ it('adds the failed streams to the failed outgoing calls', () => {
   expect(row?.[header!.indexOf('MFAIL%')]).toBe('40')
 })
 
-it('prints all columns and the plain state for scripts, with dashes for stats that an older node lacks', () => {
+it('prints all columns and the plain state for scripts', () => {
   const web = rowNamed('web', { callsPerSecond: 0, madePerSecond: 200, madeFailedPerSecond: 50, madeP99Ms: 40 })
-  const lines = textsOf([web, { ...rowNamed('old'), stats: OLD_STATS }], ALL)
+  const lines = textsOf([web], ALL)
   expect(lines.map((line) => cellsOf(line).join(' '))).toEqual([
     'NODE STATE CALLS/S P50ms P99ms RUNNING REFUSED LAGms FAIL% MADE/S MFAIL% MP99ms BUSY% MEMmb MEM%',
     'web alive 0 0.50 12.3 3 0 2 0 200 25 40 20 200 30',
-    'old alive 100 0.50 12.3 3 0 2 - - - - - - -',
   ])
 })

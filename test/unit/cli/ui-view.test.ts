@@ -11,7 +11,6 @@ import {
   goneMembers,
   instanceAt,
   memberNamed,
-  OLD_STATS,
   pageOf,
   rowNamed,
   STATS,
@@ -162,22 +161,24 @@ it('takes earlier deaths from a report, and ignores entries about live members',
 
 it('accepts only plausible numbers as stats', () => {
   expect(parseStats(STATS)).toEqual(STATS)
-  expect(parseStats({ ...OLD_STATS, memoryBytes: 5n, loopBusy: -1, madePerSecond: null })).toEqual(OLD_STATS)
+  expect(parseStats({ ...STATS, p99Ms: -1 })).toEqual({ ...STATS, p99Ms: null })
+  for (const field of [{ memoryBytes: 5n }, { loopBusy: -1 }, { madePerSecond: null }])
+    expect(parseStats({ ...STATS, ...field })).toBeUndefined()
   const wrong = ['9', Number.NaN, -1, 1e300, null].map((callsPerSecond) => ({ ...STATS, callsPerSecond }))
   for (const sample of [null, 7, [], ...wrong]) expect(parseStats(sample)).toBeUndefined()
 })
 
-it('fills the last minute from the history of a node, and tolerates an older node and malformed responses', async () => {
+it('fills the last minute from the history of a node, and tolerates a refused history and malformed responses', async () => {
   const members = ['new', 'old', 'mad'].map((name) => memberNamed(name))
   const minute = Array.from({ length: 12 }, (_, step) => ({ ...STATS, callsPerSecond: step, failedPerSecond: 1 }))
   type To = { readonly nodes: readonly string[] }
   const rpc = {
     callCb: async (_module: string, _name: string, _args: unknown, { nodes: [node] }: To) => {
-      if (node === 'old') throw new Error('no such function')
+      if (node === 'old') throw new Error('not authorized')
       return node === 'new' ? minute : [null, 'x']
     },
     async *streamCb(_module: string, _name: string, _args: unknown, { nodes: [node] }: To) {
-      if (node !== 'new') yield node === 'old' ? { ...OLD_STATS, callsPerSecond: 0 } : null
+      if (node !== 'new') yield node === 'old' ? { ...STATS, callsPerSecond: 0 } : null
       await new Promise(() => {})
     },
   }

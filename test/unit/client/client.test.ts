@@ -5,7 +5,7 @@ import { connectClient } from '../../../src/cli/connect-client.js'
 import { resolveSettings } from '../../../src/cli/settings.js'
 import { ClientCalls } from '../../../src/client/client-calls.js'
 import { readWelcome } from '../../../src/rpc/channel/requests.js'
-import { FrameKind } from '../../../src/rpc/wire/frame.js'
+import { FrameKind, OWN_FEATURES } from '../../../src/rpc/wire/frame.js'
 import { encodeWelcome, PROTOCOL_MAX } from '../../../src/rpc/wire/hello.js'
 import { bodyOf } from '../../support/rpc/scripted-callee.js'
 
@@ -19,7 +19,7 @@ it('rejects a welcome without a node name, for which no certificate name was ver
   const answerOf = (node: string): unknown => {
     const target = { node, bootId: 'boot', address: '' }
     const bytes = bodyOf((writer) =>
-      encodeWelcome(writer, { ...target, protocol: PROTOCOL_MAX, features: 0, frameBytesMax: 65_536 }),
+      encodeWelcome(writer, { ...target, protocol: PROTOCOL_MAX, features: OWN_FEATURES, frameBytesMax: 65_536 }),
     )
     return readWelcome(FrameKind.welcome, { bytes, start: 0, end: bytes.length }, target)
   }

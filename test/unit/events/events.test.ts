@@ -325,7 +325,7 @@ describe('a subscription', () => {
       },
     })
     await net.settled()
-    const options = { headers: { 'shoal-subscribed': `9000000000000000 ${subscriber}` }, timeout: callTimeout }
+    const options = { headers: { 'shoal-subscribers': `9000000000000000 ${subscriber}` }, timeout: callTimeout }
     expect(await net.run(c.callCb('jobs', 'start', [], options))).toBe(waitMs)
     expect(await net.run(c.callCb('jobs', 'start', [], options))).toBe(0)
   })
@@ -391,39 +391,14 @@ describe('a subscription', () => {
   })
 })
 
-describe('a node of an earlier version', () => {
-  it('receives events, even in a group whose other members use retries', async () => {
-    const deliver = (_event: string, data: unknown, groups: readonly string[]): unknown => {
-      for (const group of groups) received.push(`${group}:${String(data)}`)
-      return [groups.length, []]
-    }
-    const listed = {
-      events: [
-        ['tick', 'g'],
-        ['*', ''],
-      ],
-    }
-    await b.provide('shoal.events', { deliver }, { meta: listed })
-    await net.settled()
-    expect(await net.run(a.publish('tick', 1))).toBe(2)
-    expect(takeReceived()).toEqual([':1', 'g:1'])
-    let newer = 0
-    await c.subscribe('tick', () => void newer++, { group: 'g', retries: 3 })
-    await net.settled()
-    for (let n = 0; n < 20; n++) expect(await net.run(a.publish('tick', 2))).toBe(2)
-    await net.advance(60_000)
-    const older = takeReceived().filter((each) => each === 'g:2').length
-    expect([older > 0, newer > 0, older + newer]).toEqual([true, true, 20])
-    expect(a.inspect().events).toMatchObject({ held: 0, lost: 0 })
-  })
-
-  it('can publish without an event ID, and each delivery gets a unique ID', async () => {
+describe('a delivery without an event ID', () => {
+  it('is refused, and starts no handler', async () => {
     const ids: string[] = []
     await b.subscribe('tick', (_data, _event, { id }) => ids.push(id), { group: 'g', retries: 3 })
     await net.settled()
-    const deliver = (): Promise<unknown> => a.callCb('shoal.events', 'deliver', ['tick', 1, ['g']], { nodes: ['b'] })
-    for (let n = 0; n < 2; n++) expect(await net.run(deliver())).toEqual([1, []])
-    expect(new Set(ids).size).toBe(2)
+    const delivered = a.callCb('shoal.events', 'deliver', ['tick', 1, ['g']], { nodes: ['b'] })
+    await expect(net.run(delivered)).rejects.toMatchObject({ remote: { code: 'INVALID_ARGUMENT' } })
+    expect(ids).toEqual([])
   })
 })
 

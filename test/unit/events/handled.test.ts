@@ -68,7 +68,7 @@ describe('publish with handled', () => {
     })
     await net.settled()
     // The header names a subscription list that never arrives, as after the crash of a new subscriber.
-    const headers = { 'shoal-subscribed': '9000000000000000 crashed' }
+    const headers = { 'shoal-subscribers': '9000000000000000 crashed' }
     const result = await net.run(worker.callCb('orders', 'place', [], { headers }))
     expect(result).toEqual({ code: 'DEADLINE_EXCEEDED', executed, ms: timeout })
   })
@@ -157,14 +157,6 @@ describe('publish with handled', () => {
     expect(attempts).toBe(0)
   })
 
-  it('does not deliver to a member of an earlier version that replies before its handler has run', async () => {
-    const deliver = (): unknown => [++attempts, []]
-    await worker.provide('shoal.events', { deliver }, { meta: { events: [['order.placed', 'mailer']] } })
-    await net.settled()
-    const error = await net.run(rejection(publish({ timeout: 1_500 })))
-    expect(error).toMatchObject({ code: 'DEADLINE_EXCEEDED', executed: 'no' })
-    expect(attempts).toBe(0)
-  })
 
   it.each<[PublishOptions, string]>([
     [{ handled: [] }, 'a list of group names'],

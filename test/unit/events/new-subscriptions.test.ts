@@ -127,5 +127,5 @@ it('a call from background work inherits the subscription hints, but no other he
   await web.subscribe('done', () => {})
   await net.run(web.callCb('jobs', 'start', [], { headers: { tenant: 'a' } }))
   await net.advance(100)
-  expect(names).toEqual(['shoal-subscribed', 'shoal-subscribers'])
+  expect(names).toEqual(['shoal-subscribers'])
 })

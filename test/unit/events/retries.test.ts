@@ -203,14 +203,6 @@ describe('a publisher', () => {
     expect(new Set(ids).size).toBe(2)
   })
 
-  it('of an earlier version sends no IDs, so the receiving nodes generate distinct ones', async () => {
-    for (const node of [b, c]) await mailer(node)
-    await net.settled()
-    for (const node of ['b', 'c'])
-      await net.run(shop.callCb('shoal.events', 'deliver', ['order.placed', node, ['mailer']], { nodes: [node] }))
-    expect(new Set(attempts.map(({ delivery }) => delivery.id)).size).toBe(2)
-  })
-
   it.each([
     ['not a string', { tenant: 5 as unknown as string }],
     ['too long', { tenant: 'x'.repeat(100_000) }],

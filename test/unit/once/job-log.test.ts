@@ -90,26 +90,26 @@ describe('JobLog', () => {
 
 describe('shoal runs', () => {
   const last = { id: 'report:1', node: 'a', at: NOW, isOver: true }
-  const ofOlderNode = { job: 'report', last, missed: 1 }
+  const incomplete = { job: 'report', last, missed: 1 }
 
-  it('accepts the answer of an older node, which has no outcomes', () => {
+  it('drops invalid answers, and fills in the fields that an answer lacks', () => {
     const outcomes = { succeeded: 0, failed: 0, aborted: 0, lost: 0 }
-    expect(mergeJobs([ofOlderNode, null, { job: 5 }], NOW)).toEqual([
-      { ...ofOlderNode, last: { ...last, outcome: null }, lastSuccessAt: null, lastFailureAt: null, outcomes },
+    expect(mergeJobs([incomplete, null, { job: 5 }], NOW)).toEqual([
+      { ...incomplete, last: { ...last, outcome: null }, lastSuccessAt: null, lastFailureAt: null, outcomes },
     ])
   })
 
   it('prefers the answer that knows the outcome of a run, and adds up the counts', () => {
-    const ofNewerNode = { ...ofOlderNode, last: { ...last, outcome: 'failed' }, outcomes: { failed: 2, lost: 'x' } }
-    expect(mergeJobs([ofOlderNode, ofNewerNode, ofNewerNode], NOW)).toMatchObject([
+    const ofNewerNode = { ...incomplete, last: { ...last, outcome: 'failed' }, outcomes: { failed: 2, lost: 'x' } }
+    expect(mergeJobs([incomplete, ofNewerNode, ofNewerNode], NOW)).toMatchObject([
       { last: { outcome: 'failed' }, missed: 3, outcomes: { failed: 4, lost: 0 } },
     ])
   })
 
   it('prefers plausible times to times in the future', () => {
     const at = NOW + YEAR_MS
-    const ahead = { ...ofOlderNode, last: { ...last, id: 'report:0', at }, lastSuccessAt: at }
-    expect(mergeJobs([ahead, { ...ofOlderNode, lastSuccessAt: NOW - 5 }], NOW)).toMatchObject([
+    const ahead = { ...incomplete, last: { ...last, id: 'report:0', at }, lastSuccessAt: at }
+    expect(mergeJobs([ahead, { ...incomplete, lastSuccessAt: NOW - 5 }], NOW)).toMatchObject([
       { last: { id: 'report:1' }, lastSuccessAt: NOW - 5 },
     ])
   })

@@ -8,7 +8,7 @@ import { concatBytes } from '../../../../src/base/bytes.js'
 import { type Random, randomInt } from '../../../../src/base/random.js'
 import { MsgpackCodec } from '../../../../src/rpc/codec/codec.js'
 import { encodeCredit, encodeRequestHead, NO_HEADERS } from '../../../../src/rpc/wire/envelope.js'
-import { FrameKind, MORE_FLAG } from '../../../../src/rpc/wire/frame.js'
+import { FrameKind, MORE_FLAG, OWN_FEATURES } from '../../../../src/rpc/wire/frame.js'
 import { encodeHello } from '../../../../src/rpc/wire/hello.js'
 import { FRAME_BYTES_MAX } from '../../../../src/rpc/wire/limits.js'
 import { bodyOf, rawFrame } from './raw-frames.js'
@@ -44,7 +44,7 @@ export class FloodAttacks {
   constructor(target: Target, random: Random) {
     this.#target = target
     this.#random = random
-    this.#hello = helloOf(target, 3)
+    this.#hello = helloOf(target)
   }
 
   /** Returns one attack of each kind, with new random contents each time. */
@@ -120,8 +120,8 @@ export class FloodAttacks {
         { neverReads: true, staysOpen: true },
       ),
       {
-        name: 'streams of long items to one that reads no pieces, deaf',
-        parts: [concatBytes([helloOf(this.#target, 0), ...this.#repeated(5, (id) => this.#stream(id, 'vast'))])],
+        name: 'streams of long items, deaf',
+        parts: [concatBytes([this.#hello, ...this.#repeated(5, (id) => this.#stream(id, 'vast'))])],
         frames: 5,
         staysOpen: true,
         neverReads: true,
@@ -189,14 +189,14 @@ export class FloodAttacks {
 }
 
 /** Builds a hello frame. `features` is the bit set of supported protocol features. */
-function helloOf({ cluster, node }: Target, features: number): Uint8Array {
+function helloOf({ cluster, node }: Target): Uint8Array {
   const hello = {
     cluster,
     node: 'flooder',
     bootId: 'f',
     protocolMin: 1,
     protocolMax: 1,
-    features,
+    features: OWN_FEATURES,
     frameBytesMax: FRAME_BYTES_MAX,
     codec: 'msgpack',
     expectedNode: node,

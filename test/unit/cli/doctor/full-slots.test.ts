@@ -1,5 +1,5 @@
 /** Tests what `doctor` says about methods and subscribers whose concurrency slots are all taken. */
-import { describe, expect, it, vi } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { nameSubscriber } from '../../../../src/cli/doctor/subscriber-names.js'
 import { tryParseUnfinished } from '../../../../src/cli/unfinished-calls.js'
 import { currentCall, defineService, method, type ShoalNode, stream } from '../../../../src/index.js'
@@ -65,13 +65,6 @@ function start(count: number, call: () => PromiseLike<unknown>): void {
 /** Makes three calls, because a method cannot be stuck before its third success. */
 async function warmUp(net: TestNetwork, call: () => Promise<unknown>): Promise<void> {
   for (let index = 0; index < 3; index++) await net.run(call())
-}
-
-/** Makes the node report to `runChecks` as an earlier version does. */
-function omitUnfinished(node: ShoalNode): void {
-  const call = node.call.bind(node) as (...args: unknown[]) => Promise<object>
-  const withoutField = async (...args: unknown[]) => ({ ...(await call(...args)), unfinished: undefined })
-  vi.spyOn(node, 'call').mockImplementation(withoutField as never)
 }
 
 describe('a method whose slots are all taken', () => {
@@ -212,18 +205,6 @@ describe('a method whose slots are all taken', () => {
     start(50, () => builds.run(1_000))
     await net.advance(15_500)
     expect(await check()).toEqual(lines("^note .*4 running.*seems to be stuck on 'hung'\\."))
-  })
-
-  it('is not stuck while an instance of an earlier version may be doing the work', async () => {
-    await using net = createTestNetwork()
-    const { web, builds, workers, check } = await startPool(net, { names: ['new', 'old'] })
-    await warmUp(net, () => builds.$with({ nodes: ['new'] }).run(20))
-    start(9, () => builds.run(HOUR))
-    await net.advance(15_000)
-    omitUnfinished(web)
-    expect(await check()).toEqual(lines('^FAIL'))
-    omitUnfinished(workers[1] as ShoalNode)
-    expect(await check()).toEqual(lines("^note .*seems to be stuck on 'new'"))
   })
 
   it('is stuck if the callers send no report', async () => {

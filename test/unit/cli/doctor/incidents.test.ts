@@ -4,6 +4,7 @@ import { z } from 'zod'
 import { tryParseAddresses, tryParseReport, tryParseStats } from '../../../../src/cli/doctor/responses.js'
 import { defineService, method } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { EMPTY_REPORT, STATS } from '../../../support/cli/cli-fixtures.js'
 import { lines, provider, runChecks, USERS } from '../../../support/cli/doctor-simulation.js'
 import { pool, sendLoad } from '../../../support/rpc/overload-scene.js'
 import { cases, itInFullSuite } from '../../../support/suite-size.js'
@@ -270,9 +271,9 @@ describe('the calls check', () => {
 })
 
 it('rejects malformed responses and truncates long strings', () => {
-  const stats = { version: '1', at: 1, callsPerSecond: 0, refusedPerSecond: 0, inFlight: 0, loopLagMs: 0 }
-  const report = { served: [], made: [], deaths: [], lost: [], loopBusy: 0, stalls: [], limits: [], expiring: [] }
-  expect(tryParseStats({ ...stats, code: 'X', loopBusy: 'all' })).toEqual({ ...stats, p50Ms: null, p99Ms: null })
+  const [stats, report] = [STATS, EMPTY_REPORT]
+  expect(tryParseStats({ ...stats, code: 'X', p50Ms: 'all' })).toEqual({ ...stats, p50Ms: null })
+  expect(tryParseReport(report)).toEqual(report)
   expect(tryParseReport({ ...report, stalls: ['x'.repeat(10_000)] })?.stalls[0]).toHaveLength(401)
   for (const junk of [null, undefined, true, Number.NaN, -1, [null], [[]], {}, new Map(), 1n]) {
     expect([tryParseStats(junk), tryParseReport(junk), tryParseAddresses(junk)]).toEqual([
@@ -280,8 +281,11 @@ it('rejects malformed responses and truncates long strings', () => {
       undefined,
       undefined,
     ])
-    for (const name of Object.keys(stats)) expect(tryParseStats({ ...stats, [name]: junk })).toBeUndefined()
-    for (const name of Object.keys(report)) expect(tryParseReport({ ...report, [name]: junk })).toBeUndefined()
+    for (const name of Object.keys(stats).filter((each) => !/P\d\dMs$/i.test(each)))
+      expect(tryParseStats({ ...stats, [name]: junk })).toBeUndefined()
+    // The invalid rows of `unfinished` are dropped one by one.
+    for (const name of Object.keys(report).filter((each) => each !== 'unfinished' || !Array.isArray(junk)))
+      expect(tryParseReport({ ...report, [name]: junk })).toBeUndefined()
   }
 })
 

@@ -2,20 +2,9 @@
 import { expect, it } from 'vitest'
 import type { ShoalNode } from '../../../../src/index.js'
 import { StallReporter } from '../../../../src/membership/stall-reporter.js'
-import type { NodeStats } from '../../../../src/node/diagnostics/stats-service.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { STATS } from '../../../support/cli/cli-fixtures.js'
 import { checkProbes, lines, probeNodes } from '../../../support/cli/doctor-simulation.js'
-
-const STATS: NodeStats = {
-  version: '1.0.0',
-  at: 0,
-  callsPerSecond: 0,
-  p50Ms: null,
-  p99Ms: null,
-  refusedPerSecond: 0,
-  inFlight: 0,
-  loopLagMs: 0,
-}
 
 async function checkLoops(net: TestNetwork, node: ShoalNode, stats = STATS): Promise<string[]> {
   const probes = (await probeNodes(net, node)).map((probe) => ({ ...probe, stats }))

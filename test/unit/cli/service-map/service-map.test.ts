@@ -112,10 +112,10 @@ describe('the service map', () => {
 
   it.each([
     ['reports its unfinished calls', [], '2 calls stuck for 20s; 5 waiting'],
-    ['runs an earlier version', undefined, '2 calls running at the concurrency limit; 5 waiting'],
+    ['sends no traffic', undefined, '2 calls running at the concurrency limit; 5 waiting'],
   ])('judges a full instance while another instance %s', (_, others, reason) => {
     const counts = { running: 2, waiting: 5, dropped: 0, oldestMs: 20_000, quietMs: 20_000, slowestMs: 20 }
-    const full = { kind: 'service', name: 'builds', method: 'run', fullLimit: 'own', ...counts } as const
+    const full = { kind: 'service', name: 'builds', method: 'run', fullLimit: 'own', successes: 3, ...counts } as const
     const rows = [
       { ...rowNamed('a'), traffic: [{ ...sampleOf({}), unfinished: [full] }] },
       { ...rowNamed('b'), traffic: [{ ...sampleOf({}), unfinished: others }] },
@@ -131,7 +131,7 @@ describe('the service map', () => {
     expect(edges).toMatchObject([{ from: 'process:web', to: 'process:cache', kind: 'event' }])
   })
 
-  it('shows a service of an earlier version without stats, and judges it by its callers', () => {
+  it('shows a service whose node sends no traffic without stats, and judges it by its callers', () => {
     const map = mapOf([reporting('web', { edges: [edge(PROCESS, service('old'), 700)] }), rowNamed('old')], 'old')
     expect(map).toMatchObject({ nodesWithoutTraffic: 1, vertices: [{}, { stats: null, instances: [{ stats: null }] }] })
     expect(verdictsOf(map)).toEqual([
@@ -230,13 +230,13 @@ describe('the service map', () => {
     expect(verdictsOf(mapOf([cart, db], 'cart', 'db'))).toEqual(['cart waiting waits for db', 'db cause 100% fail'])
   })
 
-  it('mentions earlier versions only for the nodes that send stats without traffic', () => {
+  it('mentions other readers only for the nodes that send stats without traffic', () => {
     const frozen = { ...rowNamed('frozen'), stats: undefined, missing: 'SILENT' }
     const noticeOf = (...rows: NodeRow[]): string | undefined => mapNotice(mapOf(rows), rows)
     expect([noticeOf(frozen), noticeOf(rowNamed('old')), noticeOf(frozen, rowNamed('old'))]).toEqual([
       'no stats from 1 node',
-      'no details from 1 node; earlier versions of shoal do not report them',
-      'no stats from 1 node; no details from 1 node; earlier versions of shoal do not report them',
+      "no details from 1 node, probably because too many commands are watching: close another 'shoal top' or 'shoal ui'",
+      "no stats from 1 node; no details from 1 node, probably because too many commands are watching: close another 'shoal top' or 'shoal ui'",
     ])
   })
 

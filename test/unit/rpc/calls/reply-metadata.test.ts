@@ -1,7 +1,7 @@
 /** Reply metadata travels from a handler to the callers that ask for it, locally and between nodes. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { addReplyMetadata, defineService, method, type ReplyMetadata, RpcError, stream } from '../../../../src/index.js'
-import { Feature, FrameKind, OWN_FEATURES } from '../../../../src/rpc/wire/frame.js'
+import { FrameKind } from '../../../../src/rpc/wire/frame.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 import { rawFrame, SessionPair } from '../../../support/rpc/session-pair.js'
 
@@ -137,20 +137,6 @@ it.each(['the same node', 'another node'])(
     expect((await net.run(first)).value).toBe(1)
   },
 )
-
-it('a callee sends no metadata frame to a caller that lacks the feature', () => {
-  const pair = new SessionPair()
-  pair.caller.handleOpen()
-  const hello = pair.callerLink.take()
-  hello[15] = OWN_FEATURES & ~Feature.replyMetadata // the first byte of the feature bits
-  pair.sendToCallee(hello)
-  pair.answer()
-  pair.start()
-  pair.deliver()
-  pair.callee.replyMetadataChanged(pair.arrived[0]!.call, [['a', '1']])
-  pair.callee.flush()
-  expect(pair.calleeLink.take()).toHaveLength(0)
-})
 
 it.each([
   ['is truncated', Uint8Array.of(1, 5, 0)],

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { type CallContext, currentCall } from '../../../../src/rpc/index.js'
 import type { ByteWriter } from '../../../../src/rpc/wire/bytes.js'
 import { encodeRequestHead, type RequestHead } from '../../../../src/rpc/wire/envelope.js'
-import { FrameKind } from '../../../../src/rpc/wire/frame.js'
+import { FrameKind, OWN_FEATURES } from '../../../../src/rpc/wire/frame.js'
 import { encodeHello, type Hello, PROTOCOL_MAX, PROTOCOL_MIN } from '../../../../src/rpc/wire/hello.js'
 import { FRAME_BYTES_MAX } from '../../../../src/rpc/wire/limits.js'
 import { bodyOf } from '../../../support/rpc/scripted-callee.js'
@@ -13,7 +13,7 @@ import { ManualLink, rawFrame, SessionPair } from '../../../support/rpc/session-
 const HELLO: Hello = {
   protocolMin: PROTOCOL_MIN,
   protocolMax: PROTOCOL_MAX,
-  features: 0,
+  features: OWN_FEATURES,
   frameBytesMax: FRAME_BYTES_MAX,
   codec: 'msgpack',
   cluster: 'c',

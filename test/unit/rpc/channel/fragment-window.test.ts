@@ -4,11 +4,9 @@ import { describe, expect, it } from 'vitest'
 import { randomInt, seededRandom } from '../../../../src/base/random.js'
 import { FRAGMENT_BYTES } from '../../../../src/rpc/channel/fragment-queue.js'
 import { FragmentWindow, WINDOW_FRAGMENTS_MAX } from '../../../../src/rpc/channel/fragment-window.js'
-import { Feature, FrameKind, MORE_FLAG, OWN_FEATURES } from '../../../../src/rpc/wire/frame.js'
+import { FrameKind, MORE_FLAG } from '../../../../src/rpc/wire/frame.js'
 import {
   type ManualLink,
-  oldHello,
-  oldWelcome,
   outcomeOf,
   type PairOptions,
   rawFrame,
@@ -292,17 +290,6 @@ it('a caller whose socket is full acknowledges discarded fragments later, in one
   pair.callerLink.unsent = 0
   pair.caller.handleDrain()
   expect([...pair.callerLink.take()]).toEqual([...rawFrame(FrameKind.fragmentAck, 0, ackBody(200))])
-})
-
-it('a peer without the feature bit gets no acknowledgements, and all fragments without a window', () => {
-  const features = OWN_FEATURES & ~Feature.fragmentAcks
-  const pair = new SessionPair()
-  pair.sendToCallee(oldHello(features))
-  pair.calleeLink.take()
-  pair.answer(oldWelcome(features))
-  pair.start({ args: [PATTERN.subarray(0, MIB)] })
-  for (let i = 0; i < 17; i++) pair.deliver()
-  expect([pair.arrived.length, pair.calleeLink.take().length]).toEqual([1, 0])
 })
 
 it.each([

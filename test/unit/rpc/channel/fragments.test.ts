@@ -13,11 +13,10 @@ import { ManualLink, writerTo } from '../../../support/rpc/session-pair.js'
 const span = (bytes: Uint8Array) => ({ bytes, start: 0, end: bytes.length })
 const filled = (length: number, value = 1): Uint8Array => new Uint8Array(length).fill(value)
 
-/** Creates a writer whose peer supports fragments. `flush` returns the frames sent, as "kind id size". */
+/** Creates a writer. `flush` returns the frames sent, as "kind id size". */
 function sender() {
   const link = new ManualLink()
   const writer = writerTo(link, { flusher: link.flusher })
-  writer.sendsFragments = true
   const flush = (): string[] => {
     writer.scheduleFlush(false)
     const frames: string[] = []
@@ -89,13 +88,6 @@ describe('a large message', () => {
     expect(send(2, UNFRAGMENTED_BYTES_MAX + 1)).toBeDefined()
   })
 
-  it('is sent whole to a peer that does not support fragments', () => {
-    const { writer, flush, send } = sender()
-    writer.sendsFragments = false
-    expect(send(1, 3 * FRAGMENT_BYTES)).toBeUndefined()
-    expect(flush()).toEqual([`4 1 ${3 * FRAGMENT_BYTES}`])
-  })
-
   it('can be dropped, and drop reports whether the peer has part of it', () => {
     const { writer, flush, send } = sender()
     send(1, 3 * FRAGMENT_BYTES)
@@ -111,7 +103,6 @@ describe('a large payload whose buffer the codec hands over', () => {
     const codec = new PlainCodec()
     const link = new ManualLink()
     const writer = writerTo(link, { codec, flusher: link.flusher })
-    writer.sendsFragments = true
     const encode = (fill: number) => codec.encode(filled(3 * FRAGMENT_BYTES, fill), 'result')
     const write = (id: number, payload: Uint8Array) =>
       writer.closeWith(writer.openFrame(FrameKind.reply, id, payload.length), payload)

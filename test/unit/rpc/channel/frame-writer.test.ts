@@ -91,7 +91,6 @@ it('wakes a stream that waits for room when the large message before it is dropp
   const { link } = slowLink()
   const writer = writerTo(link)
   let isTold = false
-  writer.sendsFragments = true
   writer.streamFrame(FrameKind.streamItem, 1, new Uint8Array(1_000_000))
   writer.whenItemRoom(() => {
     isTold = true
@@ -106,7 +105,6 @@ it('passes the buffer of a sent fragment on to other connections instead of keep
   const slabs = new Slabs()
   const [first, second] = [writerTo(slowLink().link, { slabs }), writerTo(slowLink().link, { slabs })]
   const queueLarge = (writer: typeof first) => {
-    writer.sendsFragments = true
     return writer.closeWith(writer.openFrame(FrameKind.reply, 1, 200_000), new Uint8Array(200_000))?.fragments ?? []
   }
   const sent = queueLarge(first)

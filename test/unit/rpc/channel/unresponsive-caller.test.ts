@@ -1,7 +1,7 @@
 /** Tests incoming connections whose callers have become unresponsive, in virtual time. */
 import { expect, it } from 'vitest'
 import { FrameKind, LENGTH_BYTES, MORE_FLAG } from '../../../../src/rpc/wire/frame.js'
-import { oldWelcome, rawFrame, SessionPair } from '../../../support/rpc/session-pair.js'
+import { rawFrame, SessionPair, welcomeFrame } from '../../../support/rpc/session-pair.js'
 
 const SWEEP_MS = 250
 
@@ -19,7 +19,7 @@ function accepted() {
   }
   pair.caller.handleOpen()
   pair.deliver()
-  pair.answer(oldWelcome())
+  pair.answer(welcomeFrame())
   pair.start({ deadlineAt: 2 ** 31 })
   pair.deliver()
   const run = (untilAt: number): void => {

@@ -14,7 +14,7 @@ const payload = (value: readonly number[], segments: readonly number[]): Uint8Ar
   Uint8Array.from([0xc1, ...u32(value.length), ...value, ...segments])
 
 function encodeBundled(value: unknown): Uint8Array {
-  return new PlainCodec().encodeAs('bundled', value, 'v')
+  return new PlainCodec().encodeAs('records', value, 'v')
 }
 
 describe('a payload with bundled strings', () => {
@@ -46,8 +46,8 @@ describe('a payload with bundled strings', () => {
 
   it('has none of the strings of a refused payload before it', () => {
     const codec = new PlainCodec()
-    expect(() => codec.encodeAs('bundled', [FIRST, 'secret', () => {}], 'v')).toThrow('v[2] is a function')
-    expect(codec.encodeAs('bundled', [FIRST], 'v')).toEqual(encodeBundled([FIRST]))
+    expect(() => codec.encodeAs('records', [FIRST, 'secret', () => {}], 'v')).toThrow('v[2] is a function')
+    expect(codec.encodeAs('records', [FIRST], 'v')).toEqual(encodeBundled([FIRST]))
   })
 
   it('is not used for a value that fits into 16 MiB only without it', () => {
@@ -59,13 +59,13 @@ describe('a payload with bundled strings', () => {
 
   it('is refused by the sender if the value would take too much memory', () => {
     const value = [FIRST, Array.from({ length: 1_000 }, () => ({}))]
-    expect(() => new PlainCodec({ decodedBytesMax: 10_000 }).encodeAs('bundled', value, 'v')).toThrow('MiB of memory')
+    expect(() => new PlainCodec({ decodedBytesMax: 10_000 }).encodeAs('records', value, 'v')).toThrow('MiB of memory')
   })
 
   it('is not multiplied without limit by shared references', () => {
     let value: unknown = 'x'.repeat(60_000)
     for (let i = 0; i < 50; i++) value = [value, value]
-    expect(() => new PlainCodec({ payloadBytesMax: 262_144 }).encodeAs('bundled', value, 'v')).toThrow(
+    expect(() => new PlainCodec({ payloadBytesMax: 262_144 }).encodeAs('records', value, 'v')).toThrow(
       'more than 262144',
     )
   })

@@ -6,7 +6,7 @@ const TEXT = '😀'.repeat(200)
 
 it.each([
   ['plain', new PlainCodec()],
-  ['bundling', new PlainCodec().withForm('bundled')],
+  ['bundling', new PlainCodec().withForm('records')],
   ['msgpack', new MsgpackCodec()],
 ])('the %s codec preserves slices that begin or end inside a surrogate pair', (_name, codec) => {
   let changed = 0

@@ -101,7 +101,7 @@ describe('a node', () => {
   )
 })
 
-describe.each(['plain', 'bundled', 'records'] as const)('the default codec in the form %s', (form) => {
+describe.each(['plain', 'records'] as const)('the default codec in the form %s', (form) => {
   const LIMIT = 10_000
   const encode = (value: unknown, bytesMax?: number): Uint8Array =>
     new PlainCodec({ payloadBytesMax: LIMIT }).encodeAs(form, value, 'v', bytesMax)

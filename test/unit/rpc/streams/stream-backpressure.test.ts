@@ -43,10 +43,6 @@ class Connection {
   readonly sent: number[] = []
   readonly #codec = new MsgpackCodec()
 
-  constructor() {
-    this.#writer.sendsFragments = true
-  }
-
   /** Starts an endless stream with ample credit. Its generator awaits `pause` before each item. */
   stream(id: number, pause: () => Promise<void> | undefined = () => undefined): ItemSender {
     const { drawn, sent } = this

@@ -4,26 +4,8 @@ import { findInput } from '../../../../src/rpc/api/user-streams.js'
 import { FRAGMENT_BYTES } from '../../../../src/rpc/channel/fragment-queue.js'
 import type { ReceivedItems } from '../../../../src/rpc/streams/received-items.js'
 import { ITEMS_WINDOW, windowFor } from '../../../../src/rpc/streams/stream-window.js'
-import { ByteWriter } from '../../../../src/rpc/wire/bytes.js'
-import { encodeRequestHead, NO_HEADERS } from '../../../../src/rpc/wire/envelope.js'
 import { FrameKind, MORE_FLAG } from '../../../../src/rpc/wire/frame.js'
-import {
-  creditBody,
-  oldHello,
-  oldWelcome,
-  outcomeOf,
-  SessionPair,
-  type StartedCall,
-} from '../../../support/rpc/session-pair.js'
-
-/** Encodes the head of a request for a stream, with ample credit. */
-function requestHeadOf(method: string): Uint8Array {
-  const writer = new ByteWriter(64)
-  const names = { service: 'users', method }
-  const stream = { items: 100, bytes: 1_000_000 }
-  encodeRequestHead(writer, { cast: false, ttlMs: 1_000, methodId: 0, names, headers: NO_HEADERS, stream })
-  return writer.bytes.slice(0, writer.length)
-}
+import { creditBody, outcomeOf, SessionPair, type StartedCall } from '../../../support/rpc/session-pair.js'
 
 function readerOf({ outcome }: StartedCall): ReceivedItems {
   if (outcome === undefined || 'error' in outcome) throw new Error('the stream has not begun')
@@ -153,54 +135,8 @@ describe('a fragmented reply', () => {
   })
 })
 
-describe('a peer of an earlier version', () => {
-  it('gets unfragmented requests, and a call with streams fails before it is sent', () => {
-    const pair = new SessionPair()
-    pair.caller.handleOpen()
-    pair.callerLink.take()
-    const welcome = oldWelcome()
-    pair.answer(welcome)
-    const stream = pair.start({ stream: true })
-    const up = pair.start({ input: findInput([(async function* () {})()]) })
-    expect([outcomeOf(stream), outcomeOf(up)]).toEqual(['NO_METHOD no', 'NO_METHOD no'])
-    pair.start({ args: [new Uint8Array(5 * FRAGMENT_BYTES)] })
-    expect(pair.callerLink.take().length).toBeGreaterThan(5 * FRAGMENT_BYTES)
-  })
-
-  it('gets queued stream items unfragmented once it reads again', async () => {
-    const pair = new SessionPair()
-    const hello = oldHello()
-    pair.sendToCallee(hello)
-    pair.caller.handleOpen()
-    pair.answer()
-    const body = Buffer.concat([requestHeadOf('endless'), Uint8Array.of(0x90)])
-    pair.forge(FrameKind.request, 1, body)
-    const { output } = pair.arrived[0]?.call ?? {}
-    pair.calleeLink.unsent = 1
-    for (let i = 0; i < 2; i++) output?.send(new Uint8Array(2 * FRAGMENT_BYTES))
-    pair.calleeLink.take()
-    pair.calleeLink.unsent = 0
-    pair.callee.handleDrain()
-    expect(pair.calleeLink.take().length).toBeGreaterThan(2 * FRAGMENT_BYTES)
-  })
-
-  it('gets unfragmented replies', () => {
-    const pair = new SessionPair()
-    const hello = oldHello()
-    pair.sendToCallee(hello)
-    pair.calleeLink.take()
-    pair.caller.handleOpen()
-    pair.callerLink.take()
-    const welcome = oldWelcome()
-    pair.answer(welcome)
-    const call = pair.start()
-    pair.deliver()
-    pair.arrived[0]?.settle({ ok: true, value: new Uint8Array(5 * FRAGMENT_BYTES) })
-    pair.answer()
-    expect(outcomeOf(call)).toBe('ok')
-  })
-
-  it('or a later version may send unknown frame kinds, which both sides skip', () => {
+describe('a peer of a later version', () => {
+  it('may send unknown frame kinds, which both sides skip', () => {
     const pair = connectedPair()
     for (const kind of [98, 99, 98 | MORE_FLAG]) {
       pair.forge(kind, 5, new Uint8Array(3))

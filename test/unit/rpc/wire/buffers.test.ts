@@ -1,10 +1,9 @@
-/** Buffers and URLs keep their type, except that versions without those extensions get Uint8Arrays and strings. */
+/** Buffers and URLs keep their type. */
 import { expect, it } from 'vitest'
 import { RpcError } from '../../../../src/base/errors.js'
 import { MsgpackCodec, PayloadError, PlainCodec } from '../../../../src/rpc/codec/codec.js'
 import type { ReceivedItems } from '../../../../src/rpc/streams/received-items.js'
-import { Feature, OWN_FEATURES } from '../../../../src/rpc/wire/frame.js'
-import { oldHello, oldWelcome, outcomeOf, SessionPair } from '../../../support/rpc/session-pair.js'
+import { SessionPair } from '../../../support/rpc/session-pair.js'
 
 const LENGTHS = [3, 16, 300, 200_000]
 
@@ -23,20 +22,6 @@ function summary(files: unknown): unknown[] {
   ])
 }
 
-/** Creates a pair in which each side believes that its peer has these features. */
-function pairWith(features: number | undefined): SessionPair {
-  const pair = new SessionPair()
-  if (features === undefined) pair.handshake()
-  else {
-    pair.caller.handleOpen()
-    pair.callerLink.take()
-    pair.sendToCallee(oldHello(features))
-    pair.calleeLink.take()
-    pair.answer(oldWelcome(features))
-  }
-  return pair
-}
-
 function move(pair: SessionPair): void {
   for (let i = 0; i < 8; i++) {
     pair.deliver()
@@ -44,14 +29,12 @@ function move(pair: SessionPair): void {
   }
 }
 
-it.each([
-  ['this version', undefined, 'Buffer'],
-  ['an earlier one', OWN_FEATURES & ~Feature.buffers, 'Uint8Array'],
-])('arguments, results, items and error data have the right binary type with %s', async (_other, features, name) => {
-  const pair = pairWith(features)
+it('arguments, results, items and error data keep their binary type', async () => {
+  const pair = new SessionPair()
+  pair.handshake()
   for (const length of LENGTHS) {
     const files = filesOf(length)
-    const expected = [name, 5 * length, 'Uint8Array', 6 * length]
+    const expected = ['Buffer', 5 * length, 'Uint8Array', 6 * length]
     const started = pair.start({ args: [files] })
     move(pair)
     const arrived = pair.arrived.at(-1)
@@ -69,59 +52,6 @@ it.each([
     expect(summary((await items.next()).value)).toEqual(expected)
     const error = await items.next().catch((caught: unknown) => caught as RpcError)
     expect(summary((error as RpcError).remote?.data)).toEqual(expected)
-  }
-})
-
-it.each([new MsgpackCodec(), new PlainCodec()])(
-  'Buffers and URLs are encoded for earlier versions as Uint8Arrays and strings',
-  (codec) => {
-    for (const length of [0, ...LENGTHS]) {
-      const { buffer, array } = filesOf(length)
-      const encoded = (bytes: Uint8Array): Buffer =>
-        Buffer.from(codec.encode([new Map([[127, bytes]]), { array }], 'v'))
-      const plain = encoded(new Uint8Array(buffer))
-      expect(plain.equals(encoded(buffer))).toBe(false)
-      expect(plain.equals(codec.forEarlier(encoded(buffer)))).toBe(true)
-      expect(plain.equals(codec.forEarlier(plain))).toBe(true)
-    }
-    const text = Buffer.from(codec.encode(['http://a.example/~b'], 'v'))
-    expect(text.equals(codec.forEarlier(codec.encode([new URL('http://a.example/~b')], 'v')))).toBe(true)
-  },
-)
-
-it.each([new MsgpackCodec(), new PlainCodec()])(
-  'a payload without a Buffer or URL is sent to earlier versions unchanged',
-  (codec) => {
-    for (const value of [
-      [],
-      '~',
-      126,
-      127,
-      new Uint8Array(300).fill(127),
-      new Map([[127, '~'.repeat(126)]]),
-      [1n, { '~': -0 }],
-    ]) {
-      const encoded = codec.encode([value], 'v')
-      expect(codec.forEarlier(encoded)).toBe(encoded)
-    }
-  },
-)
-
-it('a payload that cannot be converted for an earlier version fails only its own call', () => {
-  const pair = pairWith(OWN_FEATURES & ~Feature.buffers)
-  const colliding = new Set(Array.from({ length: 6_000 }, (_, i) => BigInt(i) << 64n))
-  const refused = pair.start({ args: [Buffer.of(1), colliding] })
-  move(pair)
-  expect(outcomeOf(refused)).toBe('TOO_LARGE no')
-  for (const [value, outcome] of [
-    [colliding, 'TOO_LARGE yes'],
-    [1, 'ok'],
-  ]) {
-    const started = pair.start()
-    move(pair)
-    pair.arrived.at(-1)?.settle({ ok: true, value: [Buffer.of(1), value] })
-    move(pair)
-    expect(outcomeOf(started)).toBe(outcome)
   }
 })
 

@@ -2,9 +2,9 @@
 import { afterEach, expect, it, vi } from 'vitest'
 import { isBundled } from '../../../../src/rpc/codec/bundle.js'
 import { type CodecChoice, PlainCodec } from '../../../../src/rpc/codec/codec.js'
-import { Feature, OWN_FEATURES, PREAMBLE_BYTES } from '../../../../src/rpc/wire/frame.js'
+import { PREAMBLE_BYTES } from '../../../../src/rpc/wire/frame.js'
 import { createTestNetwork } from '../../../../src/testing/index.js'
-import { oldHello, oldWelcome, SessionPair } from '../../../support/rpc/session-pair.js'
+import { SessionPair } from '../../../support/rpc/session-pair.js'
 
 const TEXT = 'Съешь же ещё этих мягких французских булок. '.repeat(5)
 
@@ -53,18 +53,10 @@ function resultIsBundled(pair: SessionPair): boolean {
   return isBundled(pair.calleeLink.take(), PREAMBLE_BYTES)
 }
 
-it.each([
-  [OWN_FEATURES, 'records'],
-  [OWN_FEATURES & ~Feature.records, 'bundled'],
-  [OWN_FEATURES & ~Feature.bundledStrings, 'plain'],
-])('a result for a caller with the features %i has the form %s', (features, expected) => {
+it('a result is bundled for a caller with the default size limit', () => {
   const pair = new SessionPair({ callee: { codec: new PlainCodec() } })
-  pair.caller.handleOpen()
-  pair.callerLink.take()
-  pair.sendToCallee(oldHello(features))
-  pair.calleeLink.take()
-  pair.answer(oldWelcome(features))
-  expect([resultIsBundled(pair), pair.caller.payloadForm]).toEqual([expected !== 'plain', expected])
+  pair.handshake()
+  expect([resultIsBundled(pair), pair.caller.payloadForm]).toEqual([true, 'records'])
 })
 
 it('a result is not bundled for a caller with a lowered size limit', () => {
