@@ -8,6 +8,7 @@ import { TAG_BOOT_ID } from '../../../src/membership/index.js'
 import type { NodeReport } from '../../../src/node/diagnostics/report.js'
 import { RECENT_MS } from '../../../src/node/diagnostics/retention.js'
 import {
+  EMPTY_REPORT,
   goneMembers,
   instanceAt,
   memberNamed,
@@ -61,7 +62,7 @@ it('remembers the last error and the restarts for 15 minutes, and ignores the re
     crashes: ['first', 'second', 'current'].map((bootId) => ({ node: 'api-1', bootId, agoMs: 1_000, upMs: 0 })),
   }
   const problems = new RecentProblems()
-  for (const each of [report, report, { served: [], made: [] }]) problems.handleReport(each as NodeReport, 0)
+  for (const each of [report, report, {}]) problems.handleReport({ ...EMPTY_REPORT, ...each }, 0)
   const members = [memberNamed('api-1', 'alive', { [TAG_BOOT_ID]: 'current' })]
   const after = (minutes: number) =>
     pageOf({ problems, members, instances: [instanceAt('api-1', 'users')], now: minutes * 60_000 })
@@ -74,7 +75,7 @@ it('remembers the last error and the restarts for 15 minutes, and ignores the re
 
 it("keeps a service's failure as its last error when a user then sends invalid input", () => {
   const errorOf = (code: string, agoMs: number) => ({ service: 'users', node: 'api-1', message: 'why', code, agoMs })
-  const reportOf = (...made: object[]) => ({ lastErrors: { served: [], made } }) as unknown as NodeReport
+  const reportOf = (...made: object[]) => ({ ...EMPTY_REPORT, lastErrors: { served: [], made } }) as NodeReport
   const problems = new RecentProblems()
   problems.handleReport(reportOf(errorOf('INVALID_ARGUMENT', 0), errorOf('UNAVAILABLE', 5_000)), 0)
   expect(problems.lastError('users', 0)).toContain('UNAVAILABLE')
@@ -87,7 +88,7 @@ it("keeps a service's failure as its last error when a user then sends invalid i
 it('marks an error as old once the map no longer covers it', () => {
   const problems = new RecentProblems()
   const served = [{ service: 'users', node: 'api-1', message: 'why', code: 'REMOTE', agoMs: 0 }]
-  problems.handleReport({ served, made: [] } as unknown as NodeReport, 0)
+  problems.handleReport({ ...EMPTY_REPORT, lastErrors: { served, made: [] } }, 0)
   const isOldAt = (now: number) =>
     pageOf({ problems, instances: [instanceAt('api-1', 'users')], now }).services[0]?.isErrorOld
   expect([isOldAt(10_000), isOldAt(20_000)]).toEqual([false, true])
@@ -98,7 +99,7 @@ it('names a subscriber that timed out by its pattern, in the last error of its g
   const message = 'shoal.events.order.* did not answer before its deadline'
   const served = [{ service: 'shoal.events', node: 'mail-1', message, code: 'DEADLINE_EXCEEDED', agoMs: 0 }]
   const groups = [{ group: 'mail', members: 1, events: ['order.*'] }]
-  problems.handleReport({ served, made: [], groups } as unknown as NodeReport, 0)
+  problems.handleReport({ ...EMPTY_REPORT, lastErrors: { served, made: [] }, groups } as unknown as NodeReport, 0)
   expect(problems.lastError('group:mail', 0)).toBe(
     "last error 0s ago, DEADLINE_EXCEEDED: a subscriber of 'order.*' did not answer before its deadline",
   )
@@ -108,7 +109,7 @@ it('does not mistake a method of shoal.events for a subscriber', () => {
   const problems = new RecentProblems()
   const message = 'shoal.events.releaseTurn did not answer before its deadline'
   const served = [{ service: 'shoal.events', node: 'mail-1', message, code: 'DEADLINE_EXCEEDED', agoMs: 0 }]
-  problems.handleReport({ served, made: [] } as unknown as NodeReport, 0)
+  problems.handleReport({ ...EMPTY_REPORT, lastErrors: { served, made: [] } }, 0)
   expect(problems.lastError('shoal.events', 0)).toContain(message)
 })
 

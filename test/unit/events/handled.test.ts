@@ -157,7 +157,6 @@ describe('publish with handled', () => {
     expect(attempts).toBe(0)
   })
 
-
   it.each<[PublishOptions, string]>([
     [{ handled: [] }, 'a list of group names'],
     [{ handled: 'mailer' as never }, 'a list of group names'],

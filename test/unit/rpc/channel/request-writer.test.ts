@@ -8,7 +8,7 @@ function connection() {
   const requests = new RequestWriter(frames)
   const write = (id: number, method: string): void => {
     const request = { service: 'shop', method, cast: false, deadlineAt: 1_000 }
-    requests.write({ id, request } as never, Uint8Array.of(0x90), 0, undefined)
+    requests.write({ id, request, target: {} } as never, Uint8Array.of(0x90), 0, undefined)
   }
   return { frames, write, buffered: () => frames.body.bytes.slice(0, frames.body.length) }
 }
