@@ -39,6 +39,9 @@ export function releasesSince(first: string): string[] {
   return names.slice(names.indexOf(first))
 }
 
+/** The releases that can share a cluster with this version. Stored data must open from all of `RELEASES`. */
+export const WIRE_RELEASES: readonly string[] = releasesSince('1.8.0')
+
 const ROOT = resolve(import.meta.dirname, '..')
 const run = promisify(execFile)
 

@@ -1,16 +1,23 @@
-/** `shoal/keyed` with the SQL of its guide on PostgreSQL, with a table that 1.6.0 wrote, and with a caller that runs 1.5.0. */
+/** `shoal/keyed` with the SQL of its guide on PostgreSQL, with the tables that every release wrote, and with a caller that runs 1.8.0. */
 import type { Pool } from 'pg'
 import { expect, it, onTestFinished } from 'vitest'
 import { createNode, type ShoalNode } from '../../src/index.js'
+import type * as keyed from '../../src/keyed/index.js'
 import { type KeyedLoadSaveOptions, keyedState, postgresStore, withAlarms } from '../../src/keyed/index.js'
 import { append, type List, Lists } from '../support/add-ons/keyed-scene.js'
 import { freshDatabase, POSTGRES_MISSING } from '../support/docs/postgres.js'
 import { openPool } from '../support/docs/postgres-pool.js'
 import { recipeText, runRecipe } from '../support/docs/recipe.js'
-import { importRelease, importReleaseWithKeyed, isInHistory } from '../support/package/released-versions.js'
+import {
+  importRelease,
+  importReleaseWithKeyed,
+  isInHistory,
+  releasesSince,
+  type Shoal,
+} from '../support/package/released-versions.js'
 
 async function startNode(create: typeof createNode = createNode, seeds: string[] = []): Promise<ShoalNode> {
-  const node = await create({ defaults: '1.5', cluster: 'shop', bind: '127.0.0.1:0', seeds })
+  const node = await create({ cluster: 'shop', bind: '127.0.0.1:0', seeds })
   onTestFinished(() => node.close())
   return node
 }
@@ -101,8 +108,45 @@ it.skipIf(POSTGRES_MISSING || !isInHistory('1.6.0'))(
   },
 )
 
-it.skipIf(!isInHistory('1.5.0'))('a caller of 1.5.0 updates and watches a key, and learns of a doubt', async () => {
-  const released = await importRelease('1.5.0')
+for (const release of releasesSince('1.7.0'))
+  it.skipIf(POSTGRES_MISSING || !isInHistory(release))(
+    `postgresStore opens the states, deletions and alarms that ${release} has stored`,
+    async () => {
+      const released = (await importReleaseWithKeyed(release)) as Shoal & typeof keyed
+      const pool = openPool(await freshDatabase())
+      const oldStore = released.postgresStore(pool, 'lots')
+      await pool.query(oldStore.schema)
+      const oldNode = await startNode(released.createNode)
+      // The node does not provide the service, so it runs no alarm.
+      const oldLots = released.keyedState<Lot>(oldNode, Lists, {
+        store: oldStore,
+        timeout: 60_000,
+        alarms: { close() {} },
+      })
+      for (const key of ['lamp', 'vase', 'sold']) await oldLots.update(key, bid('é😀'))
+      await oldLots.update('lamp', (lot) => released.withAlarms(lot!, { close: 0 }))
+      await oldLots.delete('sold')
+      await oldNode.close()
+
+      const store = postgresStore(pool, 'lots')
+      await pool.query(store.schema)
+      const node = await startNode()
+      const lots = keyedState<Lot>(node, Lists, {
+        store,
+        timeout: 60_000,
+        alarms: {
+          close: (_id, _lot, { update }) => update((lot) => withAlarms(bid('last')(lot), { close: undefined })),
+        },
+      })
+      expect([await lots.get('vase'), await lots.get('sold')]).toEqual([{ bids: ['é😀'] }, undefined])
+      expect(await lots.update('sold', bid('again'))).toEqual({ bids: ['again'] })
+      await node.provide(Lists, { add: () => [], put: () => [], async *watch() {} })
+      await expect.poll(() => lots.get('lamp'), { timeout: 60_000 }).toMatchObject({ bids: ['é😀', 'last'] })
+    },
+  )
+
+it.skipIf(!isInHistory('1.8.0'))('a caller of 1.8.0 updates and watches a key, and learns of a doubt', async () => {
+  const released = await importRelease('1.8.0')
   const server = await startNode()
   const lists = keyedState<List>(server, Lists, {
     maxAge: Number.POSITIVE_INFINITY,

@@ -3,7 +3,7 @@ import { afterEach, describe, expect, it } from 'vitest'
 import type { NodeOptions, ShoalNode } from '../../src/index.js'
 import * as current from '../../src/index.js'
 import { SerfCluster, serfMissing } from '../support/membership/serf.js'
-import { importRelease, isInHistory, RELEASES, type Shoal } from '../support/package/released-versions.js'
+import { importRelease, isInHistory, type Shoal, WIRE_RELEASES } from '../support/package/released-versions.js'
 import { lastMethodOf, provideAll, servicesOfRole } from '../support/registry/realistic-provider.js'
 import { until } from '../support/until.js'
 
@@ -39,7 +39,7 @@ async function provideAndCall(versions: readonly Shoal[], options: NodeOptions):
 }
 
 describe('large records', () => {
-  for (const { name: release } of RELEASES) {
+  for (const release of WIRE_RELEASES) {
     it.skipIf(!isInHistory(release))(
       `pass in both directions between this version and release ${release}`,
       async () => {

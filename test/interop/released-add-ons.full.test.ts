@@ -1,4 +1,4 @@
-/** Jobs, events with retries and Socket.IO in a cluster that mixes release 229a40d with this version, on loopback. */
+/** Jobs, events with retries and Socket.IO in a cluster that mixes release 1.8.1 with this version, on loopback. */
 import { Server } from 'socket.io'
 import { afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import type { ShoalNode } from '../../src/index.js'
@@ -11,7 +11,7 @@ import { runCli } from '../support/cli/run-cli.js'
 import { importReleaseWithAddOns, isInHistory, type ShoalWithAddOns } from '../support/package/released-versions.js'
 import { gate, until } from '../support/until.js'
 
-const COMMIT = '229a40d'
+const RELEASE = '1.8.1'
 const CLUSTER = 'mixed'
 const PATIENT = { timeout: 60_000 }
 const current: ShoalWithAddOns = { ...main, ...once, ...socketIo }
@@ -21,13 +21,13 @@ interface Replica {
   readonly node: ShoalNode
 }
 
-describe.skipIf(!isInHistory(COMMIT))(`a cluster of release ${COMMIT} and this version`, () => {
+describe.skipIf(!isInHistory(RELEASE))(`a cluster of release ${RELEASE} and this version`, () => {
   let released: ShoalWithAddOns
   let replicas: Replica[] = []
   let started = 0
 
   beforeAll(async () => {
-    released = await importReleaseWithAddOns(COMMIT)
+    released = await importReleaseWithAddOns(RELEASE)
   })
   afterEach(async () => {
     await Promise.all(replicas.map(({ node }) => node.close()))
@@ -93,16 +93,12 @@ describe.skipIf(!isInHistory(COMMIT))(`a cluster of release ${COMMIT} and this v
     await offerEverywhere('rolled back')
   })
 
-  it('refuses drain --all for a released node, and leaves that node undrained', async () => {
+  it('drains a released node with drain --all', async () => {
     const { node } = await start(released)
     const env = { SHOAL_CLUSTER: CLUSTER, SHOAL_SEEDS: node.address }
-    await expect(
-      runCli(['drain', node.name, '--all', '--timeout', '60'], env, recordingScreen()),
-    ).rejects.toMatchObject({
-      exitCode: 1,
-      message: expect.stringMatching(/OLDER: .*does not support --all.*nothing was changed/),
-    })
-    expect(node.health().drained).toBeUndefined()
+    const screen = recordingScreen()
+    await runCli(['drain', node.name, '--all', '--json', '--timeout', '60'], env, screen)
+    expect(screen.printed.map((line) => JSON.parse(line))).toMatchObject([{ drained: true, background: 'drained' }])
   })
 
   describe.each(['sender', 'receiver'])('with the release as the %s', (role) => {

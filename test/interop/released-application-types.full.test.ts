@@ -1,7 +1,7 @@
-/** A node with application types beside each release that has events, on loopback. */
+/** A node with application types beside a node of each supported release that has registered none, on loopback. */
 import { describe, expect, it, onTestFinished } from 'vitest'
 import * as current from '../../src/index.js'
-import { importRelease, isInHistory, RELEASES_WITH_EVENTS } from '../support/package/released-versions.js'
+import { importRelease, isInHistory, WIRE_RELEASES } from '../support/package/released-versions.js'
 import { invoice, invoiceAsJson, types } from '../support/rpc/application-types.js'
 
 function contractOf({ defineService, method, stream }: typeof current) {
@@ -9,7 +9,7 @@ function contractOf({ defineService, method, stream }: typeof current) {
   return defineService('billing', { version: '1.0.0' }, methods)
 }
 
-describe.each(RELEASES_WITH_EVENTS)('release %s', (release) => {
+describe.each(WIRE_RELEASES)('release %s', (release) => {
   it.skipIf(!isInHistory(release))('receives the toJSON values of application types', async () => {
     const released = (await importRelease(release)) as typeof current
     const options = { cluster: 'mixed-types', bind: '127.0.0.1:0' }

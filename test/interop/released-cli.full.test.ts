@@ -1,4 +1,4 @@
-/** `doctor` and `top` of 1.7.0 with today's nodes, and today's commands with nodes of 1.7.0, during an incident of keyed state. */
+/** `doctor` and `top` of 1.8.1 with today's nodes, and today's commands with nodes of 1.8.1, during an incident of keyed state. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { runCommand } from '../../src/cli/command-line.js'
 import type { Finding } from '../../src/cli/doctor/finding.js'
@@ -10,7 +10,7 @@ import { Lists } from '../support/add-ons/keyed-scene.js'
 import { recordingScreen } from '../support/cli/recording-screen.js'
 import { importReleasedCli, importReleaseWithKeyed, isInHistory } from '../support/package/released-versions.js'
 
-const RELEASE = '1.7.0'
+const RELEASE = '1.8.1'
 const CURRENT = { createNode, keyedState }
 const WAIT = { timeout: 60_000, interval: 250 }
 const KEYS = 20
@@ -114,9 +114,9 @@ async function expectTopToWork(cli: Cli, seed: ShoalNode): Promise<void> {
 }
 
 describe.skipIf(!isInHistory(RELEASE))('doctor and top', { timeout: 180_000 }, () => {
-  const ONE_FAULT = [expect.stringMatching(/^'orders' reported SERVICE_FAILED, most recently .* ago: store-failed$/)]
+  const KEYED_FAULTS = [/cannot be read|invalid|row/, /alarm/].map((text) => expect.stringMatching(text))
 
-  it(`of ${RELEASE} ignore the new fields of a report, and name each node once`, async () => {
+  it(`of ${RELEASE} show the faults and the failing service of nodes of this version`, async () => {
     const released = await importReleasedCli(RELEASE)
     const orders = await startIncident(CURRENT)
     await expect
@@ -129,16 +129,18 @@ describe.skipIf(!isInHistory(RELEASE))('doctor and top', { timeout: 180_000 }, (
         leaves: [expect.anything()],
         pauses: expect.any(Array),
       })
-    expect(serviceFaults(await diagnose(released.runCommand, orders))).toEqual(ONE_FAULT)
+    const findings = await diagnose(released.runCommand, orders)
+    expect(serviceFaults(findings)).toEqual(expect.arrayContaining(KEYED_FAULTS))
+    // That version advises setting the option on every node whose report lacks it.
+    expect(findings.map(({ check }) => check)).not.toContain('defaults')
     await expectTopToWork(released.runCommand, orders)
   })
 
-  it(`show the fault and the failing service of nodes that run ${RELEASE}`, async () => {
+  it(`show the faults and the failing service of nodes that run ${RELEASE}`, async () => {
     const orders = await startIncident(await importReleaseWithKeyed(RELEASE))
-    expect(await reportOf(orders)).not.toHaveProperty('keyedFaults')
     const findings = await diagnose(runCommand, orders)
-    expect(serviceFaults(findings)).toEqual(ONE_FAULT)
-    expect(findings.filter(({ check }) => check === 'alarms')).toEqual([])
+    expect(serviceFaults(findings)).toEqual(expect.arrayContaining(KEYED_FAULTS))
+    expect(findings.filter(({ check }) => check === 'alarms')).not.toEqual([])
     await expectTopToWork(runCommand, orders)
   })
 })

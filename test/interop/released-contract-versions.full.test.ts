@@ -1,9 +1,9 @@
 /** A contract with `versions: 'major'` in clusters with released versions, on real sockets. */
 import { expect, it, onTestFinished } from 'vitest'
 import * as current from '../../src/index.js'
-import { importRelease, isInHistory, RELEASES } from '../support/package/released-versions.js'
+import { importRelease, isInHistory, WIRE_RELEASES } from '../support/package/released-versions.js'
 
-for (const { name: release } of RELEASES) {
+for (const release of WIRE_RELEASES) {
   it.skipIf(!isInHistory(release))(
     `a newer contract with versions: 'major' shares keys and broadcasts with release ${release}`,
     async () => {
@@ -17,7 +17,7 @@ for (const { name: release } of RELEASES) {
       const options = { bind: '127.0.0.1:0', cluster: 'mixed' }
       const old = await shoal.createNode({ ...options, name: 'old', seeds: [] })
       onTestFinished(() => old.close())
-      const node = await current.createNode({ ...options, defaults: '1.5', name: 'new', seeds: [old.address] })
+      const node = await current.createNode({ ...options, name: 'new', seeds: [old.address] })
       onTestFinished(() => node.close())
       await old.provide(Old, { get: () => 'old' })
       await node.provide(New, { get: () => 'new' })

@@ -1,14 +1,11 @@
-/** `shoal doctor` in clusters with released versions, whose reports lack the optional fields. */
+/** `shoal doctor` in clusters with released versions, both supported and unsupported. */
 import { once } from 'node:events'
-import { setImmediate } from 'node:timers/promises'
 import { expect, it, onTestFinished } from 'vitest'
-import { tryParseReport } from '../../src/cli/doctor/responses.js'
 import { createNode } from '../../src/index.js'
-import { NODE_MODULE } from '../../src/node/diagnostics/stats-service.js'
 import { doctorFindings } from '../support/cli/run-doctor.js'
-import { importRelease, importReleasedResponses, isInHistory, RELEASES } from '../support/package/released-versions.js'
+import { importRelease, isInHistory, WIRE_RELEASES } from '../support/package/released-versions.js'
 
-for (const { name: release } of RELEASES) {
+for (const release of WIRE_RELEASES) {
   it.skipIf(!isInHistory(release))(`finds the failing service of release ${release}`, { timeout: 90_000 }, async () => {
     const options = { cluster: 'shop', bind: '127.0.0.1:0' }
     const web = await createNode({ ...options, name: 'web', seeds: [] })
@@ -23,11 +20,11 @@ for (const { name: release } of RELEASES) {
   })
 }
 
-it.skipIf(!isInHistory('1.4.0'))('names a full method whose caller runs 1.4.0', { timeout: 90_000 }, async () => {
+it.skipIf(!isInHistory('1.8.0'))('names a full method whose caller runs 1.8.0', { timeout: 90_000 }, async () => {
   const options = { cluster: 'shop', bind: '127.0.0.1:0' }
   const worker = await createNode({ ...options, name: 'worker', seeds: [] })
   onTestFinished(() => worker.close())
-  const old = await (await importRelease('1.4.0')).createNode({ ...options, name: 'old', seeds: [worker.address] })
+  const old = await (await importRelease('1.8.0')).createNode({ ...options, name: 'old', seeds: [worker.address] })
   onTestFinished(() => old.close())
   const done = new AbortController()
   onTestFinished(() => done.abort())
@@ -41,24 +38,16 @@ it.skipIf(!isInHistory('1.4.0'))('names a full method whose caller runs 1.4.0', 
     .toMatchObject({ remark: true, text: expect.stringMatching(/^'builds.run' .* on 'worker' \(1 running/) })
 })
 
-it.skipIf(!isInHistory('1.5.0'))(
-  'this CLI and that of 1.5.0 read the keyed calls in the reports of both versions',
-  async () => {
-    const parsers = [tryParseReport, (await importReleasedResponses('1.5.0')).tryParseReport]
-    const counts: unknown[] = []
-    for (const create of [createNode, (await importRelease('1.5.0')).createNode]) {
-      const node = await create({ cluster: 'shop', bind: '127.0.0.1:0', seeds: [] })
-      onTestFinished(() => node.close())
-      await node.provide('rooms', {
-        edit: () => setImmediate().then(() => node.callCb(NODE_MODULE, 'report', [], { nodes: [node.name] })),
-      })
-      const report = await node.callCb('rooms', 'edit', [], { key: 'lobby' })
-      for (const parse of parsers) {
-        const rows = parse(report)?.unfinished
-        expect(rows).toMatchObject([{ name: 'rooms', method: 'edit', running: 1 }])
-        counts.push(rows?.[0]?.busiestKeyCalls)
-      }
-    }
-    expect(counts).toEqual([1, undefined, null, undefined])
-  },
-)
+it.for([
+  ['1.7.0', 'versions', "'old' runs shoal 1.7.0, which shoal 2 does not support: upgrade to 1.8.1 first"],
+  ['1.5.0', 'calls', /'old' runs shoal 1.5 or earlier, .*: upgrade it to 1.8.1 first$/],
+] as const)('fails for a node of %s, and advises the upgrade', async ([release, check, text], { skip }) => {
+  skip(!isInHistory(release), `release ${release} is not in the git history of this checkout`)
+  const old = await (await importRelease(release)).createNode({ cluster: 'shop', bind: '127.0.0.1:0', name: 'old' })
+  onTestFinished(() => old.close())
+  const findings = await doctorFindings(old.address)
+  // The node shares the event loop of the test, which a loaded machine can block.
+  const failures = findings.filter((finding) => !finding.ok && finding.check !== 'loops')
+  expect(failures).toMatchObject([{ check, text: expect.stringMatching(text) }])
+  expect(findings.filter((finding) => finding.text.includes('malformed'))).toEqual([])
+})

@@ -1,7 +1,7 @@
-/** Realistic documents between each release and this version, on loopback. No release supports records. */
+/** Realistic documents between each supported release and this version, on loopback. */
 import { afterEach, beforeAll, describe, expect, it } from 'vitest'
 import * as current from '../../src/index.js'
-import { importRelease, isInHistory, RELEASES, RELEASES_WITH_EVENTS } from '../support/package/released-versions.js'
+import { importRelease, isInHistory, WIRE_RELEASES } from '../support/package/released-versions.js'
 
 type Version = typeof current
 
@@ -34,8 +34,7 @@ function orderWith(total: unknown): unknown {
 const sent = orderWith(new Decimal())
 const received = orderWith('394.69')
 
-describe.each(RELEASES)('documents between release $name and this version', ({ name: release }) => {
-  const hasEvents = RELEASES_WITH_EVENTS.includes(release)
+describe.each(WIRE_RELEASES)('documents between release %s and this version', (release) => {
   const test = it.skipIf(!isInHistory(release))
   const nodes: current.ShoalNode[] = []
   let released: Version
@@ -55,21 +54,19 @@ describe.each(RELEASES)('documents between release $name and this version', ({ n
   test.each(['this version', 'the release'])('arguments, results and items arrive when %s calls', async (calling) => {
     const provider = await start(calling === 'the release' ? current : released, 'provider')
     const caller = await start(calling === 'the release' ? released : current, 'caller')
-    // The first releases cannot send an object with toJSON.
-    const [argument, result] = calling === 'the release' ? [received, sent] : [sent, received]
     const arrived: unknown[] = []
     await provider.provide('orders', {
       place(order: unknown) {
         arrived.push(order)
-        return result
+        return sent
       },
       async *feed() {
-        yield result
+        yield sent
       },
     })
     await caller.waitForServices(['orders'], PATIENT)
     // The first call is encoded before the handshake, and the second after it.
-    for (let i = 0; i < 2; i++) arrived.push(await caller.callCb('orders', 'place', [argument]))
+    for (let i = 0; i < 2; i++) arrived.push(await caller.callCb('orders', 'place', [sent]))
     for await (const item of caller.streamCb('orders', 'feed', [])) arrived.push(item)
     expect(arrived).toStrictEqual(new Array(5).fill(received))
   })
@@ -99,7 +96,7 @@ describe.each(RELEASES)('documents between release $name and this version', ({ n
     }
   })
 
-  it.skipIf(!hasEvents || !isInHistory(release))('an event arrives at subscribers of both versions', async () => {
+  test('an event arrives at subscribers of both versions', async () => {
     const publisher = await start(current, 'publisher')
     const arrived: unknown[] = []
     for (const [name, version] of Object.entries({ current, released }))

@@ -3,7 +3,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { createGateway } from '../../src/http/index.js'
 import { defineService, method } from '../../src/index.js'
 import { TestNodes } from '../support/nodes/test-nodes.js'
-import { importRelease, isInHistory, RELEASES } from '../support/package/released-versions.js'
+import { importRelease, isInHistory, WIRE_RELEASES } from '../support/package/released-versions.js'
 
 const VERSION = { version: '1.0.0' }
 const Stock = defineService('stock', VERSION, { reserve: method() })
@@ -13,7 +13,7 @@ const Shop = defineService('shop', VERSION, {
   imitation: method({ http: 'POST /imitation' }),
 })
 
-for (const { name: release } of RELEASES)
+for (const release of WIRE_RELEASES)
   it.skipIf(!isInHistory(release))(`maps the failed calls of a handler on ${release} to 502 and 504`, async () => {
     const released = await importRelease(release)
     const nodes = new TestNodes()

@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import * as current from '../../src/index.js'
-import { importRelease, isInHistory, RELEASES_WITH_EVENTS } from '../support/package/released-versions.js'
+import { importRelease, isInHistory, WIRE_RELEASES } from '../support/package/released-versions.js'
 import { until } from '../support/until.js'
 
 const nodes: current.ShoalNode[] = []
@@ -29,7 +29,7 @@ async function start(shoal: typeof current) {
 }
 
 describe('an event with a transforming schema', () => {
-  for (const release of RELEASES_WITH_EVENTS) {
+  for (const release of WIRE_RELEASES) {
     it.skipIf(!isInHistory(release))(`travels to and from release ${release} without a warning`, async () => {
       const released = await start((await importRelease(release)) as typeof current)
       const today = await start(current)
@@ -41,7 +41,6 @@ describe('an event with a transforming schema', () => {
       expect([...released.faults, ...today.faults]).not.toContainEqual(
         expect.objectContaining({ code: 'CONTRACT_MISMATCH' }),
       )
-      if (!('onDeadLetter' in released.node)) return
 
       await today.node.shutdown({ drain: 0 })
       expect(released.node.inspect().events.adopted).toBeGreaterThan(0)

@@ -1,4 +1,4 @@
-/** A handler's status and headers on real sockets, in a cluster that mixes release 229a40d with this version. */
+/** A handler's status and headers on real sockets, in a cluster that mixes release 1.8.1 with this version. */
 import { expect, it, onTestFinished } from 'vitest'
 import { createGateway, setResponse } from '../../src/http/index.js'
 import { defineService, method } from '../../src/index.js'
@@ -6,13 +6,13 @@ import { WebServers } from '../support/http/http-shop.js'
 import { TestNodes } from '../support/nodes/test-nodes.js'
 import { importReleaseWithGateway, isInHistory } from '../support/package/released-versions.js'
 
-const COMMIT = '229a40d'
+const RELEASE = '1.8.1'
 const VERSION = { version: '1.0.0' }
 
-it.skipIf(!isInHistory(COMMIT))(
-  `callers and gateways of ${COMMIT} get the plain result of a handler that calls setResponse`,
+it.skipIf(!isInHistory(RELEASE))(
+  `a gateway of ${RELEASE} applies setResponse, and a handler of ${RELEASE} that relays the result does not`,
   async () => {
-    const released = await importReleaseWithGateway(COMMIT)
+    const released = await importReleaseWithGateway(RELEASE)
     const [nodes, servers] = [new TestNodes(), new WebServers()]
     onTestFinished(() => servers.close().then(() => nodes.close()))
     const [provider, gateway] = await nodes.startAll('provider', 'gateway')
@@ -21,7 +21,7 @@ it.skipIf(!isInHistory(COMMIT))(
 
     const http = { route: 'POST /login', statuses: [201] }
     const Users = defineService('users', VERSION, { login: method<[], string>({ http }) })
-    const OldUsers = released.defineService('users', VERSION, { login: released.method({ http: http.route }) })
+    const OldUsers = released.defineService('users', VERSION, { login: released.method({ http }) })
     const Relay = released.defineService('relay', VERSION, { login: released.method({ http: 'POST /relay' }) })
     await provider.provide(Users, {
       login() {
@@ -32,14 +32,14 @@ it.skipIf(!isInHistory(COMMIT))(
     await old.provide(Relay, { login: () => old.stub(OldUsers).login() })
     await Promise.all([old.waitForServices(['users']), gateway.waitForServices(['users', 'relay'])])
     const url = await servers.listen(createGateway(gateway, [Users, Relay]).listener)
-    const oldUrl = await servers.listen(released.createEdge(old, [OldUsers]).listener)
+    const oldUrl = await servers.listen(released.createGateway(old, [OldUsers]).listener)
     const post = async (target: string): Promise<unknown[]> => {
       const response = await fetch(target, { method: 'POST' })
       return [response.status, response.headers.getSetCookie(), await response.json()]
     }
 
     expect(await post(`${url}/login`)).toEqual([201, ['a=1', 'b=2'], 'ada'])
-    expect(await post(`${oldUrl}/login`)).toEqual([200, [], 'ada'])
+    expect(await post(`${oldUrl}/login`)).toEqual([201, ['a=1', 'b=2'], 'ada'])
     expect(await post(`${url}/relay`)).toEqual([200, [], 'ada'])
     expect(JSON.stringify(old.inspect().rpc)).not.toContain('unknown-frame')
   },

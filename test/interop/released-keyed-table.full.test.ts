@@ -1,4 +1,4 @@
-/** 1.7.0 and this version, with `trackAttempts` and `batchLoads`, share one PostgreSQL table in one cluster. */
+/** 1.8.1 and this version, with `trackAttempts`, share one PostgreSQL table in one cluster. */
 import type { Pool } from 'pg'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import * as core from '../../src/index.js'
@@ -8,7 +8,7 @@ import { openPool } from '../support/docs/postgres-pool.js'
 import { importReleaseWithKeyed, isInHistory, type Shoal } from '../support/package/released-versions.js'
 import { until } from '../support/until.js'
 
-type Version = '1.7.0' | 'current'
+type Version = '1.8.1' | 'current'
 type Build = Shoal & typeof keyed
 
 interface Order {
@@ -39,13 +39,13 @@ function defineOrders({ defineService, method }: Shoal) {
 /** A database, a caller, and the servers of both versions. */
 async function createShop() {
   const pool = openPool(await freshDatabase())
-  const released = (await importReleaseWithKeyed('1.7.0')) as Build
-  const builds: Record<Version, Build> = { '1.7.0': released, current: { ...core, ...keyed } }
+  const released = (await importReleaseWithKeyed('1.8.1')) as Build
+  const builds: Record<Version, Build> = { '1.8.1': released, current: { ...core, ...keyed } }
   const options = { defaults: '1.5', cluster: 'shop', bind: '127.0.0.1:0', logger: SILENT } as const
   const web = await core.createNode(options)
   onTestFinished(() => web.close())
   const Orders = defineOrders(core)
-  /** What each version has done, such as `1.7.0 ship`. */
+  /** What each version has done, such as `1.8.1 ship`. */
   const actions = new Set<string>()
   const storeFaults: string[] = []
 
@@ -54,7 +54,7 @@ async function createShop() {
     const build = builds[version]
     const store =
       version === 'current'
-        ? build.postgresStore(pool, 'orders', { trackAttempts: true, batchLoads: true })
+        ? build.postgresStore(pool, 'orders', { trackAttempts: true })
         : build.postgresStore(pool, 'orders')
     await pool.query(store.schema)
     const node = await build.createNode({ ...options, seeds: [web.address] })
@@ -104,7 +104,7 @@ async function attemptRecords(pool: Pool): Promise<unknown[]> {
   return (await pool.query('SELECT id, alarm, count FROM orders_shoal_tries')).rows
 }
 
-describe.skipIf(POSTGRES_MISSING || !isInHistory('1.7.0'))('a table that 1.7.0 and this version share', () => {
+describe.skipIf(POSTGRES_MISSING || !isInHistory('1.8.1'))('a table that 1.8.1 and this version share', () => {
   it('loses no update, deletion or alarm through an upgrade and a rollback', async () => {
     const { pool, stub, start, actions, storeFaults } = await createShop()
     const items: string[] = []
@@ -147,16 +147,16 @@ describe.skipIf(POSTGRES_MISSING || !isInHistory('1.7.0'))('a table that 1.7.0 a
       })
       await Promise.all(writers)
       await untilShipped(pool)
-      const expected = ['1.7.0', 'current'].flatMap((name) => [`${name} add`, `${name} remove`, `${name} ship`])
+      const expected = ['1.8.1', 'current'].flatMap((name) => [`${name} add`, `${name} remove`, `${name} ship`])
       await expect.poll(() => [...actions].sort(), { timeout: TIMEOUT_MS }).toEqual(expected)
       await sendCallsDuring(old.node.shutdown())
       await sendCalls()
       return next
     }
 
-    const first = await start('1.7.0')
+    const first = await start('1.8.1')
     await sendCalls()
-    await replace(await replace(first, 'current'), '1.7.0')
+    await replace(await replace(first, 'current'), '1.8.1')
     await untilShipped(pool)
 
     const { shared, ...orders } = await storedOrders(pool)
@@ -173,7 +173,7 @@ describe.skipIf(POSTGRES_MISSING || !isInHistory('1.7.0'))('a table that 1.7.0 a
     const record = { id: 'lamp', alarm: 'ship', count: 1 }
 
     // The alarm is still due when the upgrade begins, so this version records its attempt. The node then dies.
-    const failing = await start('1.7.0', fail)
+    const failing = await start('1.8.1', fail)
     await stub.add('lamp', 'first')
     await failing.node.shutdown()
     let hasDied = false
@@ -185,7 +185,7 @@ describe.skipIf(POSTGRES_MISSING || !isInHistory('1.7.0'))('a table that 1.7.0 a
     expect(await attemptRecords(pool)).toEqual([record])
 
     let isCarrierDown = false
-    const rolledBack = await start('1.7.0', () => isCarrierDown && fail())
+    const rolledBack = await start('1.8.1', () => isCarrierDown && fail())
     await untilShipped(pool)
     expect(await storedOrders(pool)).toMatchObject({ lamp: { items: ['first'], shipped: 1 } })
     expect(await attemptRecords(pool)).toEqual([record])

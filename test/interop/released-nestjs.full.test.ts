@@ -1,17 +1,17 @@
-/** Nest clients and servers of each release that has `shoal/nestjs`, against those of this version, on loopback. */
+/** Nest clients and servers of each supported release, against those of this version, on loopback. */
 import { RpcException } from '@nestjs/microservices'
 import { concat, EMPTY, firstValueFrom, materialize, of, Subject, throwError, toArray } from 'rxjs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { createNode } from '../../src/index.js'
 import * as nestjs from '../../src/nestjs/index.js'
 import { moduleOf, NestApps } from '../support/add-ons/nest-apps.js'
-import { importReleaseWithNest, isInHistory, RELEASES } from '../support/package/released-versions.js'
+import { importReleaseWithNest, isInHistory, WIRE_RELEASES } from '../support/package/released-versions.js'
 import { until } from '../support/until.js'
 
 const current = { createNode, ...nestjs }
 const ERROR = { status: 'error', message: 'sold out' }
 
-for (const { name: release } of RELEASES.slice(1)) {
+for (const release of WIRE_RELEASES) {
   describe.skipIf(!isInHistory(release)).each(['client', 'server'])(`with a Nest %s of release ${release}`, (side) => {
     const apps = new NestApps()
     const updates = new Subject<number>()

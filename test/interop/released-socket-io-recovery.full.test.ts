@@ -3,10 +3,10 @@ import { Server } from 'socket.io'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { createNode } from '../../src/index.js'
 import { heard, SocketIoServers } from '../support/add-ons/socket-io-servers.js'
-import { importReleaseWithAddOns, isInHistory, releasesSince } from '../support/package/released-versions.js'
+import { importReleaseWithAddOns, isInHistory, WIRE_RELEASES } from '../support/package/released-versions.js'
 import { until } from '../support/until.js'
 
-describe.each(releasesSince('229a40d'))('a cluster of release %s and this version', (release) => {
+describe.each(WIRE_RELEASES)('a cluster of release %s and this version', (release) => {
   it.skipIf(!isInHistory(release))('replays events from the released server after a volatile event', async () => {
     const released = await importReleaseWithAddOns(release)
     const options = { cluster: 'mixed', bind: '127.0.0.1:0' }

@@ -1,4 +1,4 @@
-/** Streams and uploads between release 229a40d and this version, on loopback. */
+/** Streams and uploads between release 1.8.1 and this version, on loopback. */
 import { once } from 'node:events'
 import { afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { createGateway } from '../../src/http/index.js'
@@ -7,7 +7,7 @@ import { importRelease, isInHistory } from '../support/package/released-versions
 
 type Version = typeof current
 
-const COMMIT = '229a40d'
+const RELEASE = '1.8.1'
 const EVENT_SOURCE = { accept: 'text/event-stream', 'cache-control': 'no-cache', pragma: 'no-cache' }
 
 function contractOf({ defineService, method, stream }: Version) {
@@ -21,12 +21,12 @@ function contractOf({ defineService, method, stream }: Version) {
   )
 }
 
-describe.skipIf(!isInHistory(COMMIT))(`streams between release ${COMMIT} and this version`, () => {
+describe.skipIf(!isInHistory(RELEASE))(`streams between release ${RELEASE} and this version`, () => {
   const nodes: current.ShoalNode[] = []
   let released: Version
 
   beforeAll(async () => {
-    released = (await importRelease(COMMIT)) as Version
+    released = (await importRelease(RELEASE)) as Version
   })
   afterEach(() => Promise.all(nodes.splice(0).map((node) => node.close())))
 

@@ -6,16 +6,7 @@ import type { ClusterClient } from '../../src/client/cluster-client.js'
 import type { ShoalNode } from '../../src/index.js'
 import * as current from '../../src/index.js'
 import { NODE_MODULE, type NodeStats } from '../../src/node/diagnostics/stats-service.js'
-import {
-  importRelease,
-  isInHistory,
-  RELEASES,
-  releasesSince,
-  type Shoal,
-} from '../support/package/released-versions.js'
-
-/** The release that has no stats stream. */
-const WITHOUT_STATS = '854cc6f'
+import { importRelease, isInHistory, type Shoal, WIRE_RELEASES } from '../support/package/released-versions.js'
 
 let nodes: ShoalNode[] = []
 afterEach(async () => {
@@ -43,8 +34,7 @@ async function firstOf(
 }
 
 describe('the traffic of a node', () => {
-  for (const { name: release } of RELEASES) {
-    const reportsTraffic = releasesSince('40c64d2').includes(release)
+  for (const release of WIRE_RELEASES) {
     it.skipIf(!isInHistory(release))(`includes calls from and to release ${release}`, async () => {
       const node = await start(current, 'current')
       await node.provide('front', { get: () => node.callCb('old', 'get', []) })
@@ -52,12 +42,11 @@ describe('the traffic of a node', () => {
       await released.provide('old', { get: () => Promise.reject(Object.assign(new Error('down'), { code: 'DOWN' })) })
       await Promise.all([node.waitForServices(['old']), released.waitForServices(['front'])])
 
-      const streams = [openStats(released, node, [100])]
-      if (release !== WITHOUT_STATS) streams.push(openStats(node, released, [100, { traffic: true }]))
+      const streams = [openStats(released, node, [100]), openStats(node, released, [100, { traffic: true }])]
       for (const [index, stats] of (await Promise.all(streams.map((stream) => firstOf(stream)))).entries()) {
         expect(stats).toHaveProperty('callsPerSecond')
         // Only the second stream asks for traffic.
-        expect(stats?.traffic !== undefined).toBe(index === 1 && reportsTraffic)
+        expect(stats?.traffic !== undefined).toBe(index === 1)
       }
 
       const stream = openStats(node, node, [100, { traffic: true }])
@@ -71,9 +60,9 @@ describe('the traffic of a node', () => {
   }
 })
 
-it.skipIf(!isInHistory('1.4.0'))('the service map counts running calls only on nodes after 1.4.0', async () => {
+it.skipIf(!isInHistory('1.8.0'))('the service map counts the running calls of both versions', async () => {
   const node = await start(current, 'current')
-  const released = await start(await importRelease('1.4.0'), 'released', node)
+  const released = await start(await importRelease('1.8.0'), 'released', node)
   const stop = new AbortController()
   onTestFinished(() => stop.abort())
   const hold = vi.fn(() => new Promise<void>((resolve) => stop.signal.addEventListener('abort', () => resolve())))
@@ -93,7 +82,12 @@ it.skipIf(!isInHistory('1.4.0'))('the service map counts running calls only on n
     expect(nodesWithoutTraffic).toBe(0)
     expect(vertices.filter(({ kind }) => kind === 'service')).toMatchObject([
       { name: 'front', verdict: 'healthy', unfinished: { running: 1, waiting: 0 } },
-      { name: 'old', verdict: 'healthy', unfinished: null, stats: { meanMs: expect.any(Number) } },
+      {
+        name: 'old',
+        verdict: 'healthy',
+        unfinished: { running: 1, waiting: 0 },
+        stats: { meanMs: expect.any(Number) },
+      },
     ])
   }, 20_000)
   stop.abort()

@@ -1,15 +1,8 @@
-/** A node of each released version and a node of this version in one cluster, with real sockets on loopback. */
+/** A node of each supported release and a node of this version in one cluster, with real sockets on loopback. */
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import type { RpcError, ShoalNode } from '../../src/index.js'
 import * as current from '../../src/index.js'
-import {
-  importRelease,
-  isInHistory,
-  RELEASES,
-  RELEASES_WITH_EVENTS,
-  releasesSince,
-  type Shoal,
-} from '../support/package/released-versions.js'
+import { importRelease, isInHistory, type Shoal, WIRE_RELEASES } from '../support/package/released-versions.js'
 import { gate, until } from '../support/until.js'
 
 /** The longest wait for something that must happen. Only a failing test waits this long. */
@@ -45,7 +38,7 @@ function outcomeOf(call: Promise<unknown>): Promise<unknown> {
 }
 
 /**
- * Calls a method whose slots are all taken. Most versions queue the call and report OVERLOADED only at its deadline. On a slow
+ * Calls a method whose slots are all taken. The caller queues the call and reports OVERLOADED only at its deadline. On a slow
  * machine the deadline can pass before the refusal arrives, so such a call is repeated with a longer timeout.
  */
 async function callAtLimit(web: ShoalNode, method: string): Promise<{ id: string; error: RpcError }> {
@@ -68,31 +61,27 @@ function blockingHandler(): { started: string[]; handler: (id: string) => Promis
   return { started, handler, release: open }
 }
 
-it('nodes with defaults, without defaults and of every release exchange calls and events in one cluster', async ({
+it('this version and every supported release, with and without defaults, exchange calls and events in one cluster', async ({
   skip,
 }) => {
-  skip(!RELEASES.every(({ name }) => isInHistory(name)), 'a release is not in the git history of this checkout')
+  skip(!WIRE_RELEASES.every(isInHistory), 'a release is not in the git history of this checkout')
   const received: string[] = []
-  const withEvents: ShoalNode[] = []
-  const join = async (shoal: Shoal, name: string, hasEvents: boolean, options: current.NodeOptions = {}) => {
+  const join = async (shoal: Shoal, name: string, options: current.NodeOptions = {}) => {
     const seeds = nodes.map(({ address }) => address)
     const node = await shoal.createNode({ ...options, cluster: 'mixed', bind: '127.0.0.1:0', name, seeds })
     nodes.push(node)
     const Greeter = shoal.defineService(name, { version: '1.0.0' }, { greet: shoal.method<[from: string], string>() })
     await node.provide(Greeter, { greet: (from) => `${from} > ${name}` })
-    if (hasEvents) {
-      withEvents.push(node)
-      await node.subscribe('greeted', (from) => void received.push(`${from} > ${name}`))
-    }
+    await node.subscribe('greeted', (from) => void received.push(`${from} > ${name}`))
     return { shoal, node }
   }
-  const members = [await join(current, 'with', true, { defaults: '1.5' }), await join(current, 'without', true)]
-  for (const { name } of RELEASES) {
-    const hasEvents = RELEASES_WITH_EVENTS.includes(name)
-    members.push(await join(await importRelease(name), `release-${name.replaceAll('.', '-')}`, hasEvents))
+  const members = [await join(current, 'current')]
+  for (const release of WIRE_RELEASES) {
+    const [shoal, name] = [await importRelease(release), release.replaceAll('.', '-')]
+    members.push(await join(shoal, `with-${name}`, { defaults: '1.5' }), await join(shoal, `without-${name}`))
   }
 
-  // The calls use contracts, so that the node with defaults routes them by version.
+  // The calls use contracts, so that they are routed by version.
   const call = async ({ shoal, node }: (typeof members)[number], to: string): Promise<void> => {
     const Greeter = shoal.defineService(to, { version: '1.0.0' }, { greet: shoal.method<[from: string], string>() })
     await node.waitForServices([to], PATIENT)
@@ -100,21 +89,16 @@ it('nodes with defaults, without defaults and of every release exchange calls an
   }
   await Promise.all(members.flatMap((from) => nodes.map((to) => call(from, to.name))))
 
-  for (const node of withEvents) {
-    const knowsAll = async (): Promise<boolean> => (await node.publish('greeted', 'probe')) === withEvents.length
+  for (const node of nodes) {
+    const knowsAll = async (): Promise<boolean> => (await node.publish('greeted', 'probe')) === nodes.length
     await until(`${node.name} knows all subscriptions`, knowsAll, EVENTUALLY)
     await node.publish('greeted', node.name)
   }
-  const expected = withEvents.flatMap((from) => withEvents.map((to) => `${from.name} > ${to.name}`))
+  const expected = nodes.flatMap((from) => nodes.map((to) => `${from.name} > ${to.name}`))
   await expect.poll(() => received.filter((line) => !line.startsWith('probe')).sort(), PATIENT).toEqual(expected.sort())
 })
 
-describe.each(RELEASES)('release $name', ({ name: releaseName }) => {
-  const hasEvents = RELEASES_WITH_EVENTS.includes(releaseName)
-  // A client reads large metadata through the method `inspect` of `shoal.node`.
-  const servesInspect = releasesSince('229a40d').includes(releaseName)
-  const knowsLimits = releasesSince('633f2f7').includes(releaseName)
-
+describe.each(WIRE_RELEASES)('release %s', (releaseName) => {
   const isAvailable = isInHistory(releaseName)
   let released: Shoal
 
@@ -131,7 +115,7 @@ describe.each(RELEASES)('release $name', ({ name: releaseName }) => {
       await using client = await current.createClient({ cluster: 'mixed', ...route })
       expect(await client.stub<{ get(): number }>('shop').get()).toBe(1)
       const primary = client.stub<{ get(): number }>('shop', { where: (each) => each.meta['role'] === meta.role })
-      if (servesInspect) expect(await primary.get()).toBe(1)
+      expect(await primary.get()).toBe(1)
     }
   })
 
@@ -202,7 +186,17 @@ describe.each(RELEASES)('release $name', ({ name: releaseName }) => {
       expect(beforeError).toEqual([0])
     })
 
-    it.runIf(hasEvents)('exchanges events with this version', async () => {
+    it('receives the events that its call causes right after it has subscribed', async () => {
+      const { shop, web } = await start()
+      await shop.provide('shop', { order: (id: number) => shop.publish(`done.${id}`, id) })
+      await web.waitForServices(['shop'], PATIENT)
+      for (let id = 0; id < 3; id++) {
+        await web.subscribe(`done.${id}`, () => {})
+        expect(await web.callCb('shop', 'order', [id], PATIENT)).toBe(1)
+      }
+    })
+
+    it('exchanges events with this version', async () => {
       const { shop, web } = await start()
       const received: unknown[] = []
       await shop.subscribe('orders.*', (data, name) => void received.push([name, data]))
@@ -232,10 +226,7 @@ describe.each(RELEASES)('release $name', ({ name: releaseName }) => {
       release()
       expect(await first).toBe('first')
 
-      // Callers of the first release do not queue refused calls.
-      const isQueued = role === 'provider' || releaseName !== '854cc6f'
-      expect(await second).toEqual(isQueued ? 'second' : expect.objectContaining(REFUSED))
-      expect(started.includes('second')).toBe(isQueued)
+      expect(await second).toBe('second')
       expect(started).not.toContain(refused.id)
     })
   })
@@ -264,7 +255,7 @@ describe.each(RELEASES)('release $name', ({ name: releaseName }) => {
       expect([await stub.get('7'), await stub.export('8')]).toEqual(['item 7', 'export 8'])
     })
 
-    it("gets a plain OVERLOADED from a method's limit, and can still use the connection", async () => {
+    it("gets OVERLOADED from a method's limit, and can still use the connection", async () => {
       const { started, handler, release } = blockingHandler()
       const web = await startShop(handler)
       const first = web.callCb('shop', 'export', ['first'], PATIENT)
@@ -272,11 +263,7 @@ describe.each(RELEASES)('release $name', ({ name: releaseName }) => {
 
       const { id, error } = await callAtLimit(web, 'export')
       expect(error).toMatchObject({ ...REFUSED, message: expect.stringMatching(/of 1 calls .*shop\.export/) })
-      expect([error.remote, error.data, error.limit]).toEqual([
-        undefined,
-        undefined,
-        knowsLimits ? 'method' : undefined,
-      ])
+      expect([error.remote, error.data, error.limit]).toEqual([undefined, undefined, 'method'])
 
       expect(await web.callCb('shop', 'get', ['7'], PATIENT)).toBe('item 7')
       release()

@@ -4,9 +4,8 @@ import { cp, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { basename, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { bundleRelease, commitOf, releasesSince } from '../../../harness/releases.js'
+import { bundleRelease, commitOf } from '../../../harness/releases.js'
 import type * as commandLine from '../../../src/cli/command-line.js'
-import type * as responses from '../../../src/cli/doctor/responses.js'
 import type * as http from '../../../src/http/index.js'
 import type * as current from '../../../src/index.js'
 import type * as keyed from '../../../src/keyed/index.js'
@@ -19,10 +18,8 @@ export {
   isInHistory,
   RELEASES,
   releasesSince,
+  WIRE_RELEASES,
 } from '../../../harness/releases.js'
-
-/** The names of the releases that have events. */
-export const RELEASES_WITH_EVENTS: readonly string[] = releasesSince('86b4625')
 
 /** The exports of one version. They have today's types, so a test must use only what that version offers. */
 export type Shoal = Pick<typeof current, 'createNode' | 'defineService' | 'method'>
@@ -44,11 +41,11 @@ export function importReleaseWithAddOns(release: string): Promise<ShoalWithAddOn
 }
 
 /** Like `importRelease`, with `shoal/http` in the same bundle. */
-export function importReleaseWithGateway(release: string): Promise<Shoal & Pick<typeof http, 'createEdge'>> {
+export function importReleaseWithGateway(release: string): Promise<Shoal & Pick<typeof http, 'createGateway'>> {
   return importEntryPoints(release, ['src', 'src/http'])
 }
 
-/** Like `importRelease`, with `shoal/nestjs` in the same bundle. The first release does not have that add-on. */
+/** Like `importRelease`, with `shoal/nestjs` in the same bundle. */
 export function importReleaseWithNest(release: string): Promise<Shoal & typeof nestjs> {
   return importEntryPoints(release, ['src', 'src/nestjs'])
 }
@@ -56,11 +53,6 @@ export function importReleaseWithNest(release: string): Promise<Shoal & typeof n
 /** Like `importRelease`, with `shoal/keyed` in the same bundle. That add-on exists since 1.6.0. */
 export function importReleaseWithKeyed(release: string): Promise<Shoal & Pick<typeof keyed, 'keyedState'>> {
   return importEntryPoints(release, ['src', 'src/keyed'])
-}
-
-/** Imports the code with which the CLI of a release reads the responses of nodes. */
-export function importReleasedResponses(release: string): Promise<typeof responses> {
-  return importEntryPoints(release, ['src/cli/doctor/responses.js'])
 }
 
 /** Imports the CLI of a release. It lacks the command `ui`, whose page needs a plugin of the real build. */
