@@ -18,7 +18,7 @@ export class FakeCluster {
   readonly calls: { readonly from: string; readonly to: string; readonly at: number }[] = []
   /** The number of members and instances that nodes have read from the complete lists. */
   entriesListed = 0
-  /** Changes each reply, to imitate an arbiter of another version. */
+  /** Changes each reply, to imitate an arbiter that answers in another form. */
   mapReply = (reply: unknown): unknown => reply
   readonly #clock: NodeClock
   readonly #members = new Map<string, FakeMember>()

@@ -114,7 +114,7 @@ describe('the standbys of a worker', () => {
     expect((await pollsIn(2_002)).sort()).toEqual(['n198', 'n198', 'n199', 'n199'])
   })
 
-  it('poll once a second at an arbiter of an older version, which returns only the lease', async () => {
+  it('poll once a second at an arbiter that returns only the lease', async () => {
     cluster.mapReply = (reply) =>
       JSON.parse(JSON.stringify(reply, (key, value) => (key === 'reserve' ? undefined : value)))
     await startWorkers(60)

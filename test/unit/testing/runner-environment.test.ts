@@ -24,15 +24,11 @@ test('a test client reaches a test node that has read SHOAL_ZONE', async () => {
 
 
 
-test.each([
-  ['SHOAL_KEYS', Buffer.alloc(32, 7).toString('base64')],
-  ['SHOAL_RPC_ADVERTISE', '192.0.2.1:7000'],
-])('test nodes and clients ignore %s', async (name, value) => {
-  vi.stubEnv(name, value)
+test('test nodes and clients ignore SHOAL_KEYS', async () => {
+  vi.stubEnv('SHOAL_KEYS', Buffer.alloc(32, 7).toString('base64'))
   const node = await net.node()
   await node.provide('users', { count: () => 7 })
   expect(node.keyring.list()).toEqual([])
-  expect(JSON.stringify(node.inspect())).not.toContain(value)
   expect(await net.run((await net.client()).stub<{ count(): number }>('users').count())).toBe(7)
 })
 

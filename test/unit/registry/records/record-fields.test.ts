@@ -72,7 +72,7 @@ describe.each(Object.entries(SAMPLES))('the record field %s', (name, { value, de
     }
   })
 
-  it('is not appended to the array of a record, because released nodes read the ninth element as metaRef', () => {
+  it('is not appended to the array of a record, whose ninth element is metaRef', () => {
     const [, , , , records] = decode(encodeMessage(changeOf(changed)).subarray(4)) as unknown[][][]
     const { metaRef } = changed
     expect(records?.[0]?.slice(8)).toEqual(metaRef === undefined ? [] : [[metaRef.hash, metaRef.bytes]])

@@ -15,8 +15,8 @@ import {
   takeBroadcast,
 } from '../../../support/registry/registry-cluster.js'
 
-/** The hash of the released versions. It must never change, or callers of two versions would disagree about a key. */
-function releasedWeight(key: string, node: string): number {
+/** The hash of affinity keys. It must never change, or callers of two versions would disagree about a key. */
+function plainWeight(key: string, node: string): number {
   let hash = 0x811c9dc5
   for (const unit of `${key}\0${node}`.split('')) hash = Math.imul(hash ^ unit.charCodeAt(0), 0x01000193)
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b)
@@ -24,10 +24,14 @@ function releasedWeight(key: string, node: string): number {
   return (hash ^ (hash >>> 16)) >>> 0
 }
 
+/** The random number from which a caller derives its first turn of round-robin, and that turn. */
+const FIRST_DRAW = 0.37
+const FIRST_TURN = Math.floor(FIRST_DRAW * 2 ** 24)
+
 /** Counts the round-robin calls of each method, and of each set of healthy nodes that a filter selects. */
 function nextTurn(turns: Map<string, number>, method: string, subset?: string[]): number {
   const name = subset === undefined ? method : `${method}: ${subset}`
-  const turn = turns.get(name) ?? (subset === undefined ? 0 : nextTurn(turns, `sets of ${method}`))
+  const turn = turns.get(name) ?? (subset === undefined ? FIRST_TURN : nextTurn(turns, `sets of ${method}`))
   turns.set(name, turn + 1)
   return turn
 }
@@ -49,7 +53,7 @@ function plainOrder(
   const local = nodes.filter((node) => localFirst && node === 'caller')
   const others = nodes.filter((node) => !local.includes(node))
   if (key !== undefined)
-    return [...local, ...others.sort((a, b) => releasedWeight(key, b) - releasedWeight(key, a))].map((node) => [node])
+    return [...local, ...others.sort((a, b) => plainWeight(key, b) - plainWeight(key, a))].map((node) => [node])
   const groups = [local, others.filter((node) => !suspects.has(node)), others.filter((node) => suspects.has(node))]
   if (policy !== 'round-robin' || all.length === 0) return groups
   const turn = nextTurn(turns, method, (version ?? major ?? inZone ?? where) === undefined ? undefined : groups[1])
@@ -59,7 +63,9 @@ function plainOrder(
 it.each([1, 2, 3, 4, 45])('selects what a plain scan selects while the cluster changes (seed %i)', (seed) => {
   const random = seededRandom(seed)
   const pick = <const T>(...values: T[]): T => values[randomInt(random, values.length)] as T
-  const caller = newRegistry('caller', { zone: 'a' })
+  const callerRandom = seededRandom(1)
+  let isRoundRobin = false
+  const caller = newRegistry('caller', { zone: 'a', random: () => (isRoundRobin ? FIRST_DRAW : callerRandom()) })
   const providers = [caller, ...Array.from({ length: 6 + 2 * seed }, (_, i) => newRegistry(`n${(i * 7) % 101}`))]
   const suspects = new Set<string>()
   const turns = new Map<string, number>()
@@ -91,6 +97,7 @@ it.each([1, 2, 3, 4, 45])('selects what a plain scan selects while the cluster c
       localFirst: pick(undefined, true, false),
       where: pick(undefined, ({ meta }: Instance) => meta['n'] !== excluded),
     }
+    isRoundRobin = criteria.policy === 'round-robin'
     const all = caller.getInstances('users')
     const expected = plainOrder(all, criteria, suspects, turns)
     const first = caller.firstCandidate('users', criteria)

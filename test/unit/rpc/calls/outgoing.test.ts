@@ -210,15 +210,32 @@ describe('middleware around a stream', () => {
   const read = (caller: ReturnType<typeof setup>['caller'], options = {}) =>
     caller.streamCb('users', 'list', [], options)
 
-  it.each(['no', 'maybe', 'yes'] as const)('that swallows a failure still reports executed "%s"', async (executed) => {
-    const hiding: OutgoingMiddleware = (_call, next) => next().catch(() => undefined)
-    const { caller } = setup([hiding], { a: failure('REMOTE', executed) })
-    expect(await rpcErrorOf(read(caller).next())).toMatchObject({ code: 'CANCELLED', executed })
+  describe.each(['no', 'maybe', 'yes'] as const)('whose failure has executed "%s"', (executed) => {
+    it.each([
+      [undefined, 'REMOTE'],
+      [null, 'CANCELLED'],
+    ])('keeps that value if it returns %s for the failure, and fails with %s', async (answer, code) => {
+      const hiding: OutgoingMiddleware = (_call, next) => next().catch(() => answer)
+      const { caller } = setup([hiding], { a: failure('REMOTE', executed) })
+      expect(await rpcErrorOf(read(caller).next())).toMatchObject({ code, executed })
+    })
   })
 
-  it('that does not await next() reports executed maybe', async () => {
-    const { caller } = setup([(_call, next) => void next()], { a: never })
+  it('that returns null without awaiting next() reports executed maybe', async () => {
+    const hasty: OutgoingMiddleware = (_call, next) => {
+      void next()
+      return null
+    }
+    const { caller } = setup([hasty], { a: never })
     expect(await rpcErrorOf(read(caller).next())).toMatchObject({ code: 'CANCELLED', executed: 'maybe' })
+  })
+
+  it('that returns nothing without awaiting next() waits for the outcome of the attempt', async () => {
+    const late = () => new Promise((resolve) => setTimeout(resolve, 100)).then(() => Promise.reject(failure('REMOTE', 'yes')))
+    const { caller } = setup([(_call, next) => void next().catch(() => {})], { a: late })
+    const waiting = rpcErrorOf(read(caller).next())
+    await vi.advanceTimersByTimeAsync(200)
+    expect(await waiting).toMatchObject({ code: 'REMOTE', executed: 'yes' })
   })
 
   it('can return its own stream, which is also closed at the deadline', async () => {

@@ -84,6 +84,18 @@ describe.each<[string, StandardSchemaV1]>([
   })
 })
 
+it('the gateway removes the unlisted fields that a provider without the contract sends', async () => {
+  await using net = createTestNetwork()
+  const add = method<[], void>({ http: { route: 'GET /add', errors: { TAKEN: 409 } } })
+  const Users = defineService('users', { version: '1.0.0', errors: { TAKEN: Id } }, { add })
+  const [provider, caller] = [await net.node(), await net.node()]
+  await provider.provide('users', { add: () => Promise.reject(Users.errors.TAKEN(row)) }, { version: '1.0.0' })
+  await net.settled()
+  await expect(net.run(caller.callCb('users', 'add', []))).rejects.toMatchObject({ remote: { data: row } })
+  const response = await net.run(createGateway(caller, [Users]).fetch(new Request('http://localhost/add')))
+  expect([response.status, JSON.parse(await response.text()).data]).toEqual([409, { id: 1 }])
+})
+
 const Renamed = Id.partial().transform(({ id }) => ({ key: id }))
 
 it.each<[string, StandardSchemaV1, unknown, unknown]>([
