@@ -55,7 +55,11 @@ describe('an .env file', () => {
     ['UTF-16 without a byte order mark', Buffer.from(CLEAN, 'utf16le'), /is not UTF-8/],
     ['big-endian UTF-16', Buffer.from(`\uFEFF${CLEAN}`, 'utf16le').swap16(), /is not UTF-8/],
     ['UTF-16 after UTF-8', Buffer.concat([Buffer.from(`${CLUSTER}\n`), Buffer.from(KEYS, 'utf16le')]), /is not UTF-8/],
-    ['UTF-8 after UTF-16', Buffer.concat([Buffer.from(`\uFEFF${CLUSTER}\n`, 'utf16le'), Buffer.from(KEYS)]), /is not UTF-8/],
+    [
+      'UTF-8 after UTF-16',
+      Buffer.concat([Buffer.from(`\uFEFF${CLUSTER}\n`, 'utf16le'), Buffer.from(KEYS)]),
+      /is not UTF-8/,
+    ],
   ])('with %s is rejected, and the key is not printed', (_form, content, message) => {
     expect(() => read(content)).toThrow(
       expect.objectContaining({ exitCode: 2, message: expect.stringMatching(message) }),

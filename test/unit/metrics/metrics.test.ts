@@ -357,15 +357,18 @@ it.each([
   ['shop.orders', 'shop.orders.total'],
   ['shop.orders.total', 'shop.orders'],
   ['shop.orders', 'shop_orders'],
-])('measure() accepts the counter %s, and then refuses %s, which has the same Prometheus name', async (first, second) => {
-  net = createTestNetwork()
-  const node = await net.node()
-  const measure = (name: string, value: number): unknown =>
-    node.measure({ name, kind: 'counter', about: 'Any.', read: () => [{ value, attributes: {} }] })
-  measure(first, 2)
-  expect(() => measure(second, 250)).toThrow("already has a metric named 'shop_orders_total'")
-  expect(node.metrics().match(/^shop_orders.*$/gm)).toEqual(['shop_orders_total 2'])
-})
+])(
+  'measure() accepts the counter %s, and then refuses %s, which has the same Prometheus name',
+  async (first, second) => {
+    net = createTestNetwork()
+    const node = await net.node()
+    const measure = (name: string, value: number): unknown =>
+      node.measure({ name, kind: 'counter', about: 'Any.', read: () => [{ value, attributes: {} }] })
+    measure(first, 2)
+    expect(() => measure(second, 250)).toThrow("already has a metric named 'shop_orders_total'")
+    expect(node.metrics().match(/^shop_orders.*$/gm)).toEqual(['shop_orders_total 2'])
+  },
+)
 
 describe('an OpenTelemetry meter', () => {
   it('receives the same names and values as Prometheus', async () => {

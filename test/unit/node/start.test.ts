@@ -39,7 +39,13 @@ it('a node with a given address starts although it may not list the network inte
     interfaces.mockRestore()
     syncBuiltinESMExports()
   })
-  const node = await createNode({ cluster: 'sandbox', bind: '0.0.0.0:0', advertise: '127.0.0.1', seeds: [], insecure: true })
+  const node = await createNode({
+    cluster: 'sandbox',
+    bind: '0.0.0.0:0',
+    advertise: '127.0.0.1',
+    seeds: [],
+    insecure: true,
+  })
   onTestFinished(() => node.close())
   expect(node.address).toMatch(/^127\.0\.0\.1:/)
 })

@@ -126,7 +126,11 @@ describe('runOnce', () => {
     expect(await net.run(Promise.race([left, running]))).toMatchObject({ ran: false, reason: 'aborted' })
     await net.run(left)
     expect(reason).toMatchObject({ message: 'this node is leaving' })
-    expect(await net.run(runOnce(b, 'job', () => 1))).toEqual({ ran: false, reason: 'aborted', message: "'job' was aborted on node 'a'" })
+    expect(await net.run(runOnce(b, 'job', () => 1))).toEqual({
+      ran: false,
+      reason: 'aborted',
+      message: "'job' was aborted on node 'a'",
+    })
     expect(await net.run(runOnce(a, 'other', () => 1))).toMatchObject({ ran: false, reason: 'not-allowed' })
   })
 

@@ -22,8 +22,6 @@ test('a test client reaches a test node that has read SHOAL_ZONE', async () => {
   expect(await net.run(client.stub<{ count(): number }>('users', { zone: 'only' }).count())).toBe(7)
 })
 
-
-
 test('test nodes and clients ignore SHOAL_KEYS', async () => {
   vi.stubEnv('SHOAL_KEYS', Buffer.alloc(32, 7).toString('base64'))
   const node = await net.node()

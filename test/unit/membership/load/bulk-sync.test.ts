@@ -149,8 +149,6 @@ it('during a mass start, a node fetches records only from a member that booted l
   expect(syncWithBoth()).toEqual([h.address('late')])
 })
 
-
-
 it('fetched members are gossiped only if the cluster has a memberlist node, which does no bulk sync', () => {
   const gossiped = (h: SwimHarness): boolean => {
     const reply = h.pushNode('fetched', WIRE_STATE.alive, 1, SHOAL.meta)

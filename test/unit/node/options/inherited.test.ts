@@ -13,7 +13,11 @@ const Vault = defineService('vault', { version: '1.0.0' }, { read: method<[], st
 const vault = { read: () => 'secret' }
 const use = [() => 'intercepted']
 const resolve = (given: object) => ({
-  ...resolveOptions(plainOptions(given, NODE_OPTIONS), { env: { SHOAL_CLUSTER: 'shop' }, hostname: 'host', random: seededRandom(1) }),
+  ...resolveOptions(plainOptions(given, NODE_OPTIONS), {
+    env: { SHOAL_CLUSTER: 'shop' },
+    hostname: 'host',
+    random: seededRandom(1),
+  }),
 })
 
 const keys = ['a'.repeat(32)]
@@ -70,8 +74,6 @@ it('getters for other options, and inside rpc, can read private fields', () => {
   }
   expect(resolve(new Settings())).toMatchObject({ cluster: 'bank', exposeStacks: true })
 })
-
-
 
 it.each([
   ['are inherited', Object.create({ keys, use, useOutgoing: use, rpc: Object.create({ tls }) })],
@@ -195,5 +197,3 @@ it('the gateway applies a maxBodyBytes that comes from a getter', async () => {
   }
   expect([await statusOf('short'), await statusOf('x'.repeat(30))]).toEqual([204, 413])
 })
-
-

@@ -192,7 +192,10 @@ describe.each(['local', 'remote'])('a %s call', (place) => {
       await net.advance(60)
     }
     queue.end()
-    expect(await net.run(results)).toMatchObject([{ value: 'abcd' }, { reason: { message: expect.stringContaining(REMEDY) } }])
+    expect(await net.run(results)).toMatchObject([
+      { value: 'abcd' },
+      { reason: { message: expect.stringContaining(REMEDY) } },
+    ])
   })
 
   it('fails the second loop of a handler', async () => {

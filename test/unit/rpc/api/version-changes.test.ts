@@ -12,7 +12,7 @@ const contract = (version: string, versions?: 'compatible') =>
 const provide = (node: ShoalNode, version: string) => node.provide(contract(version), { get: () => version })
 
 async function start(net: TestNetwork, name: string, versions?: 'any') {
-  const node = await net.node({ name, versions })
+  const node = await net.node({ name, ...(versions && { versions }) })
   const faults: Error[] = []
   node.on('fault', (error) => faults.push(error))
   return { node, faults }
@@ -98,9 +98,7 @@ describe('shoal doctor', () => {
     const current = defineService('users', { version: '2.0.0' }, { get: method({ input: z.number() }) })
     await a.node.provide(current, { get: () => {} })
     await net.settled()
-    await net.run(
-      Promise.allSettled(Array.from({ length: 20 }, () => web.node.stub(contract('1.0.0')).get('1'))),
-    )
+    await net.run(Promise.allSettled(Array.from({ length: 20 }, () => web.node.stub(contract('1.0.0')).get('1'))))
     expect(await runChecks(net, web.node, a.node)).toEqual(
       lines(`FAIL calls: 20 of 20 .*INVALID_ARGUMENT.*${MISMATCH}`, `note versions: ${MISMATCH}`),
     )

@@ -231,7 +231,8 @@ describe('middleware around a stream', () => {
   })
 
   it('that returns nothing without awaiting next() waits for the outcome of the attempt', async () => {
-    const late = () => new Promise((resolve) => setTimeout(resolve, 100)).then(() => Promise.reject(failure('REMOTE', 'yes')))
+    const late = () =>
+      new Promise((resolve) => setTimeout(resolve, 100)).then(() => Promise.reject(failure('REMOTE', 'yes')))
     const { caller } = setup([(_call, next) => void next().catch(() => {})], { a: late })
     const waiting = rpcErrorOf(read(caller).next())
     await vi.advanceTimersByTimeAsync(200)
