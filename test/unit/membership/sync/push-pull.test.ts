@@ -419,7 +419,7 @@ function askOf(h: SwimHarness, name: string, join: boolean): PushPull {
   return decodePushPull(h.request(name, request)!)
 }
 
-it('bulk sync requests are redirected to the last members that got the list, up to a limit for each member', () => {
+it('bulk sync requests that allow a redirect are sent to the last members that got the list, up to a limit for each member', () => {
   const h = amongStarting(999)
   const replies = Array.from({ length: 999 }, (_, i) => askOf(h, `n${i}`, false))
   const servedCount = replies.findIndex(({ refer }) => refer === true)

@@ -89,7 +89,8 @@ it('the gateway removes the unlisted fields that a provider without the contract
   const add = method<[], void>({ http: { route: 'GET /add', errors: { TAKEN: 409 } } })
   const Users = defineService('users', { version: '1.0.0', errors: { TAKEN: Id } }, { add })
   const [provider, caller] = [await net.node(), await net.node()]
-  await provider.provide('users', { add: () => Promise.reject(Users.errors.TAKEN(row)) }, { version: '1.0.0' })
+  const taken = Object.assign(new Error('taken'), { code: 'TAKEN', data: row })
+  await provider.provide('users', { add: () => Promise.reject(taken) }, { version: '1.0.0' })
   await net.settled()
   await expect(net.run(caller.callCb('users', 'add', []))).rejects.toMatchObject({ remote: { data: row } })
   const response = await net.run(createGateway(caller, [Users]).fetch(new Request('http://localhost/add')))
