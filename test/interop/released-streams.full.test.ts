@@ -67,7 +67,8 @@ describe.skipIf(!isInHistory(RELEASE))(`streams between release ${RELEASE} and t
       text += Buffer.from(chunk).toString()
       if (text.endsWith('data: 1\n\n')) void service.pause()
     }
-    expect(text.replaceAll(/^:\n\n/gm, '')).toBe('data: 1\n\nevent: end\ndata:\n\n') // There is no reserved ID.
+    // There is no reserved ID, which would stop the reconnect.
+    expect(text.replaceAll(/^:\n\n/gm, '')).toMatch(/^data: 1\n\nevent: error\ndata: \{.*"status":503.*draining.*\}\n\n$/)
   })
 
   it('a released caller sees a normal end when a drain ends the stream', async () => {

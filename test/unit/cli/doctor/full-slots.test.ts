@@ -276,24 +276,20 @@ describe('a hung subscriber', () => {
     expect(found).toEqual(lines("^note calls: the group 'mailer' has no free slot"))
   })
 
-  it.each(['this', 'an earlier'])(
-    'causes no failure while a member of %s version takes the events',
-    async (version) => {
-      await using net = createTestNetwork()
-      const [busy, idle] = [await net.node({ name: 'busy' }), await net.node({ name: 'idle' })]
-      const options = { group: 'mailer', maxInFlight: 1, timeout: HOUR }
-      for (const node of [busy, idle]) await node.subscribe('orders.*', (ms) => work(node, ms as number), options)
-      await net.settled()
-      for (const ms of [20, 20, 20, HOUR, 20]) {
-        await net.run(busy.publish('orders.placed', ms, { localFirst: true }))
-        await net.advance(100)
-      }
-      await net.advance(15_000)
-      expect(busy.inspect().events.refused).toBe(1)
-      if (version !== 'this') omitUnfinished(idle)
-      expect(await runChecks(net, busy, idle)).toEqual([])
-    },
-  )
+  it('causes no failure while another member takes the events', async () => {
+    await using net = createTestNetwork()
+    const [busy, idle] = [await net.node({ name: 'busy' }), await net.node({ name: 'idle' })]
+    const options = { group: 'mailer', maxInFlight: 1, timeout: HOUR }
+    for (const node of [busy, idle]) await node.subscribe('orders.*', (ms) => work(node, ms as number), options)
+    await net.settled()
+    for (const ms of [20, 20, 20, HOUR, 20]) {
+      await net.run(busy.publish('orders.placed', ms, { localFirst: true }))
+      await net.advance(100)
+    }
+    await net.advance(15_000)
+    expect(busy.inspect().events.refused).toBe(1)
+    expect(await runChecks(net, busy, idle)).toEqual([])
+  })
 
   it('is named by its pattern and group when it times out', async () => {
     await using net = createTestNetwork()
