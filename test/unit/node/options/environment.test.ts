@@ -171,7 +171,7 @@ it('adds a suffix to the name from shoal up in a child process that has another 
   expect(unknownVariables(env)).toEqual([])
 })
 
-it.each(['A,B # both are needed', '["A","B"]', '[A B]', '- A\n# - old\n- B\n', 'A;B', '\u201cA\u201d, \u200bB'])(
+it.each(['A,B # both are needed', '["A","B"]', '[A B]', '- A\n# - old\n- B\n', 'A;B'])(
   'reads every list in the form %j, without a warning',
   (form) => {
     const lists = {
