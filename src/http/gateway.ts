@@ -170,8 +170,8 @@ const TRACEPARENT = /^(?!ff)[0-9a-f]{2}-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{
  *   that. Otherwise an optional field is omitted, but only in a form or in the query of a `GET` request.
  * - The input as a whole selects the branch of a union. Text that fits several types stays a string if it can.
  * - An unknown key inside a field gets status 400, unless the schema keeps unknown keys.
- * - So does an unknown query parameter of a `DELETE` route, and the text of a parameter or form
- *   field is not converted if a `z.preprocess` function receives it.
+ * - An unknown query parameter of a `DELETE` route also gets status 400.
+ * - The text of a parameter or form field is not converted if a `z.preprocess` function receives it.
  * - A multipart part with a JSON media type is parsed, unless its field takes the file or the text itself.
  * - The contents of a `Set` or `Map` are converted only with zod, and only if their schema is not recursive and has no
  *   `id`. The keys of a `Map` stay strings.

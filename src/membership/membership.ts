@@ -139,7 +139,7 @@ export class Membership {
     checkSeeds(seeds, DEFAULT_PORT)
   }
 
-  /** @internal Whether other members reach this node's gossip port at this IP address. */
+  /** Whether other members reach this node's gossip port at this IP address. */
   async isReachedAt(host: string): Promise<boolean> {
     return host === this.#advertised.address.host && this.#advertised.isReached()
   }
@@ -208,7 +208,7 @@ export class Membership {
     return this.#driver.onPacket(listener)
   }
 
-  /** @internal Sets the only listener for pauses of the event loop. It receives the delay of the gossip timer. */
+  /** Sets the only listener for pauses of the event loop. It receives the delay of the gossip timer. */
   onPause(listener: (ms: number) => void): void {
     this.#driver.onPause(listener)
   }

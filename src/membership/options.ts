@@ -32,7 +32,7 @@ export interface MembershipOptions extends AdmissionHooks {
   readonly seeds?: Seeds
   /** The ms between two calls of a seed function or the Kubernetes API in a healthy cluster. Default 60,000. */
   readonly seedInterval?: number
-  /** @internal The option of `createNode` with this name. */
+  /** The option of `createNode` with this name. */
   readonly readyAloneAfter?: number
   /** Resolves the host names of seeds. Default: the system's resolver. */
   readonly resolver?: Resolver
@@ -69,7 +69,7 @@ export interface MembershipOptions extends AdmissionHooks {
   readonly payload?: PayloadHandler
   /** The source of randomness. Pass a seeded one to make a run repeatable. Default: the system's. */
   readonly random?: Random
-  /** @internal Replaces the system's clock and sockets. */
+  /** Replaces the system's clock and sockets. */
   readonly runtime?: Runtime
   /** Called when a member joins, changes, leaves or dies. */
   readonly onEvent?: (event: MemberEvent) => void

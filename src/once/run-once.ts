@@ -48,8 +48,8 @@ export interface WorkContext {
  * Why `runOnce` did not complete the work, although no other call has completed it or is running it.
  * - `not-allowed`: this node is leaving, has not joined its cluster, or has no quorum. The work may have run nowhere.
  * - `failed`: the work threw an error in another call.
- * - `aborted`: the work was aborted in another call, without `retry`. It can also mean that the
- *   work of this call read its signal and returned after the abort.
+ * - `aborted`: the work was aborted in another call, without `retry`. It can also mean that the work of this call read
+ *   its signal and returned after the abort.
  * - `lost`: the process that was running the work exited or became unreachable, without `retry`.
  */
 export type NotRunReason = 'not-allowed' | 'failed' | 'aborted' | 'lost'

@@ -13,7 +13,7 @@ export interface RegistryOptions {
   readonly zone?: string | undefined
   /** Returns the SHA-256 of bytes, in hex. Large metadata is identified by this hash. */
   readonly sha256: Sha256
-  /** @internal False if no node can answer this registry's requests for large metadata. Default true. */
+  /** False if no node can answer this registry's requests for large metadata. Default true. */
   readonly fetchesMeta?: boolean | undefined
   /** The largest gossiped message, in bytes. Default 1,200. */
   readonly packetBytesMax?: number | undefined

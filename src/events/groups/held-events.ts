@@ -13,8 +13,8 @@
  * finished delivery starts two more, or only one once the members have refused an event. A timer retries the queues
  * every second, and a queue also asks busy members for its turn (`turn-requests.ts`).
  *
- * A refused event returns to the front of its queue. An event that `authorize` keeps
- * denying moves to a second queue instead, which is retried and expires like the main queue.
+ * A refused event returns to the front of its queue. An event that `authorize` keeps denying moves to a second queue
+ * instead, which is retried and expires like the main queue.
  */
 import { outsideCalls } from '../../base/async-context.js'
 import { ChurnSet } from '../../base/churn-map.js'

@@ -172,7 +172,7 @@ export function closeOnSignal(
     const answered = runStep('answer', Promise.resolve(), () => stopWebServer(times))
     // `leave` fails only if the node is already closed.
     const left = runStep('leave', answered, () => node.leave({ drain: times.drainMs }).catch(() => {}))
-    // `afterClose` is part of this step, so that older copies of this package in the process wait for it too.
+    // `afterClose` is part of this step, so that other copies of this package in the process wait for it too.
     const close = async (): Promise<void> => {
       await node.close()
       if (afterClose !== undefined) await runAfterClose(node, afterClose)

@@ -23,7 +23,7 @@ export interface SelectionWish {
   readonly version?: string | undefined
   /** Only instances of this major version. */
   readonly major?: number | undefined
-  /** @internal Only instances that are compatible with this version of the contract. It is never set with `major`. */
+  /** Only instances that are compatible with this version of the contract. It is never set with `major`. */
   readonly compatibleWith?: string | undefined
   readonly method?: string | undefined
   readonly where?: ((instance: Instance) => boolean) | undefined

@@ -42,8 +42,8 @@ export interface OutgoingContext {
 
 /**
  * Middleware for the calls that a node makes. `await next()` makes the call and returns its result. The middleware runs
- * once for each call, regardless of retries. Middleware that returns `undefined` in place of a
- * result fails the call, and an error of `next()` stands. Return `null` to answer with nothing.
+ * once for each call, regardless of retries. Middleware that returns `undefined` in place of a result fails the call, and
+ * an error of `next()` stands. Return `null` to answer with nothing.
  *
  * @example
  * ```ts

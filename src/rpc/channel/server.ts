@@ -29,7 +29,6 @@ export interface RpcServerOptions extends Transport {
   /** Called when callers are refused, at most once a minute for each reason. */
   readonly onFault?: ((error: ShoalError) => void) | undefined
   readonly sockets?: Sockets | undefined
-  /** @internal */
   readonly isMember?: ServerOptions['isMember']
 }
 
@@ -118,7 +117,6 @@ export class RpcServer {
     })
   }
 
-  /** @internal */
   isReached(): boolean {
     return this.wasReached || Array.from(this.#connections).some(({ value }) => value.isFromNode)
   }

@@ -15,8 +15,8 @@ export type Layer<Context> = (context: Context, next: () => Promise<unknown>) =>
 
 /**
  * Middleware for incoming calls. `await next()` runs the remaining middleware and the handler, and returns the result.
- * Return that result, or `null` to answer with nothing. Middleware that returns `undefined` in
- * place of a result fails the call, and an error of `next()` stands.
+ * Return that result, or `null` to answer with nothing. Middleware that returns `undefined` in place of a result fails
+ * the call, and an error of `next()` stands.
  *
  * @example
  * ```ts
