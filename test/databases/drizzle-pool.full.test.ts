@@ -1,4 +1,4 @@
-/** Drizzle on the pool of "Databases and ORMs", with the guide's transaction and the upgrade step's time limit. */
+/** Drizzle on the pool of "Databases and ORMs", with the guide's transaction and time limit. */
 import { existsSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
@@ -80,8 +80,8 @@ it('a backend that is killed in a transaction fails only that transaction, and c
   await expectRecovery()
 })
 
-it('the time limit of the upgrade step frees a pool of slow transactions, and loses no later write', async () => {
-  const [, option = ''] = /Pass the old limit as `(\w+)`/.exec(recipeText('../upgrading', '**Run transactions')) ?? []
+it('the time limit of the guide frees a pool of slow transactions, and loses no later write', async () => {
+  const [, option = ''] = /set `(\w+)`/.exec(recipeText('databases', 'To keep slow queries')) ?? []
   const { fillPool, expectRecovery } = await start({ [option]: 4_000 })
   expect(await fillPool('SELECT pg_sleep(12)')).toBe(0)
   await expectRecovery()

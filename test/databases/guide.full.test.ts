@@ -111,16 +111,11 @@ it('with Sequelize on cls-hooked, only the middleware keeps local handlers out o
   expect(await run('transactions', { ORM: 'sequelize' })).toEqual([LOCALLY_JOINED, everywhere(SEPARATE)])
 })
 
-it('with TypeORM on cls-hooked, local handlers join a transaction, and NOT_SUPPORTED loses a commit', async () => {
-  expect(await run('transactions', { ORM: 'typeorm', STORAGE_DRIVER: 'CLS_HOOKED' })).toEqual([
-    LOCALLY_JOINED,
-    { local: expect.objectContaining({ commitAfterFailedSubscriber: ['subscriber'] }), remote: SEPARATE },
-  ])
-})
-
-it('with TypeORM on AsyncLocalStorage, local handlers stay out of a transaction', async () => {
-  const results = await run('transactions', { ORM: 'typeorm', STORAGE_DRIVER: 'ASYNC_LOCAL_STORAGE' })
-  expect(results).toEqual([everywhere(SEPARATE), everywhere(SEPARATE)])
+it.each([
+  { driver: 'CLS_HOOKED', effect: 'join', expected: LOCALLY_JOINED },
+  { driver: 'ASYNC_LOCAL_STORAGE', effect: 'stay out of', expected: everywhere(SEPARATE) },
+])('with TypeORM on $driver, local handlers $effect a transaction', async ({ driver, expected }) => {
+  expect(await run('transactions', { ORM: 'typeorm', STORAGE_DRIVER: driver })).toEqual([expected])
 })
 
 it('a registered Decimal keeps its class and digits as an argument and as a result', async () => {

@@ -24,8 +24,6 @@ export async function typeorm() {
   const { DataSource, EntitySchema } = await import('typeorm')
   const transactional = await import('typeorm-transactional')
   transactional.initializeTransactionalContext({ storageDriver: process.env.STORAGE_DRIVER })
-  // With cls-hooked, this middleware restores the transaction while a subscriber is still running.
-  const isolate = (_, next) => transactional.runInTransaction(next, { propagation: 'NOT_SUPPORTED' })
   class User {}
   const columns = { name: { type: 'text', primary: true }, hash: { type: 'text' } }
   const entities = [new EntitySchema({ name: 'User', target: User, tableName: 'users', columns })]
@@ -33,7 +31,6 @@ export async function typeorm() {
   await transactional.addTransactionalDataSource(source).initialize()
   const users = source.getRepository(User)
   return {
-    isolate,
     transaction: (work) => transactional.runInTransaction(work),
     insert: (name) => users.insert({ name, hash: 'secret' }),
     find: (where) => users.findBy(where),

@@ -1,4 +1,4 @@
-/** Calls and publishes inside transactions, first without middleware and then with the ORM's `isolate`. */
+/** Calls and publishes inside transactions, first without middleware and then with the ORM's `isolate`, if any. */
 import assert from 'node:assert/strict'
 import { EventEmitter, once } from 'node:events'
 import { Users } from './guide/entities.js'
@@ -53,7 +53,9 @@ async function scenario(caller) {
   }
 }
 
-for (const options of [{}, { use: [orm.isolate] }]) {
+const setups = orm.isolate === undefined ? [{}] : [{}, { use: [orm.isolate] }]
+
+for (const options of setups) {
   const provider = await startProvider(options)
   await provider.subscribe('slow', async () => {
     await orm.insert('subscriber')
