@@ -68,7 +68,9 @@ describe.skipIf(!isInHistory(RELEASE))(`streams between release ${RELEASE} and t
       if (text.endsWith('data: 1\n\n')) void service.pause()
     }
     // There is no reserved ID, which would stop the reconnect.
-    expect(text.replaceAll(/^:\n\n/gm, '')).toMatch(/^data: 1\n\nevent: error\ndata: \{.*"status":503.*draining.*\}\n\n$/)
+    expect(text.replaceAll(/^:\n\n/gm, '')).toMatch(
+      /^data: 1\n\nevent: error\ndata: \{.*"status":503.*draining.*\}\n\n$/,
+    )
   })
 
   it('a released caller sees a normal end when a drain ends the stream', async () => {

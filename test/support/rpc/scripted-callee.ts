@@ -7,7 +7,7 @@ import type { CallErrorCode, Executed } from '../../../src/base/errors.js'
 import { MsgpackCodec } from '../../../src/rpc/codec/codec.js'
 import { ByteWriter } from '../../../src/rpc/wire/bytes.js'
 import { encodeErrorHead, encodeGoingAway } from '../../../src/rpc/wire/envelope.js'
-import { FrameKind, FrameReader } from '../../../src/rpc/wire/frame.js'
+import { FrameKind, FrameReader, OWN_FEATURES } from '../../../src/rpc/wire/frame.js'
 import { encodeWelcome } from '../../../src/rpc/wire/hello.js'
 import { FRAME_BYTES_MAX } from '../../../src/rpc/wire/limits.js'
 import { until } from '../until.js'
@@ -68,11 +68,11 @@ export class ScriptedCallee {
     this.#onConnection = take
   }
 
-  welcome(features = 3): void {
+  welcome(): void {
     const body = bodyOf((writer) =>
       encodeWelcome(writer, {
         protocol: 1,
-        features,
+        features: OWN_FEATURES,
         frameBytesMax: FRAME_BYTES_MAX,
         node: this.node,
         bootId: `boot-${this.node}`,

@@ -188,7 +188,7 @@ export class FloodAttacks {
   }
 }
 
-/** Builds a hello frame. `features` is the bit set of supported protocol features. */
+/** Builds a hello frame. */
 function helloOf({ cluster, node }: Target): Uint8Array {
   const hello = {
     cluster,
