@@ -114,11 +114,12 @@ describe('a call to a failing peer', () => {
       })
     })
     const { peers } = testbed.caller({ unsentBytesMax: 1_000_000, stallMs: 2_000, pingMs: 120_000 })
-    const payload = new Uint8Array(400_000)
+    // The requests are too small for fragments, so each is written to the socket at once.
+    const payload = new Uint8Array(100_000)
     const codes: string[] = []
     const calls: Promise<unknown>[] = []
     await peers.attempt(candidate, request('m', [], { cast: true }))
-    for (let i = 0; i < 60 && codes.length === 0; i++) {
+    for (let i = 0; i < 240 && codes.length === 0; i++) {
       calls.push(
         failureOf(peers.attempt(candidate, request('m', [payload]))).then((f) => codes.push(`${f[0]} ${f[1]}`)),
       )

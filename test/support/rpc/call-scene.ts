@@ -144,7 +144,8 @@ export class CallScene {
       'the connection is full',
       async () => {
         const sent = this.caller.stats().peers.peers[0]?.connections[0]?.sentBytes ?? 0
-        const isFull = sent === before && sent > 100_000
+        // The first fragments only fill the fragment window, which is lifted after a second without acknowledgements.
+        const isFull = sent === before && sent > 4 * FRAGMENT_BYTES
         before = sent
         return isFull
       },
