@@ -9,7 +9,8 @@ import { type Build, importBuild } from './builds.js'
 import { FaultSweep } from './faults/sweep.js'
 import { describeRegression } from './sweep.js'
 
-/** This build has known regressions, so it shows that the comparison can fail. */
+/** The faulty build has known regressions against its predecessor, so this pair shows that the comparison can fail. */
+const PREDECESSOR = '1.1.0'
 const FAULTY_BUILD = '1.2.0'
 /** The programs that show those regressions. Choose new seeds if a generator changes. */
 const REGRESSIONS = [
@@ -26,7 +27,7 @@ const REGRESSIONS = [
 /** These programs cover every scenario. */
 const SEEDS = [...REGRESSIONS.map(({ seed }) => seed), 1, 3, 6, 11, 30]
 
-describe.skipIf(![FAULTY_BUILD, LATEST_RELEASE].every(isInHistory))('generated programs with faults', () => {
+describe.skipIf(![PREDECESSOR, FAULTY_BUILD, LATEST_RELEASE].every(isInHistory))('generated programs with faults', () => {
   let release: Build
 
   beforeAll(async () => {
@@ -47,7 +48,8 @@ describe.skipIf(![FAULTY_BUILD, LATEST_RELEASE].every(isInHistory))('generated p
   if (!IS_RELEASE_SUITE) return
 
   it.each(REGRESSIONS)('reveal $cause in a faulty build', async ({ seed, title }) => {
-    const regressions = await new FaultSweep(release, await importBuild(FAULTY_BUILD)).runSeed(seed)
+    const sweep = new FaultSweep(await importBuild(PREDECESSOR), await importBuild(FAULTY_BUILD))
+    const regressions = await sweep.runSeed(seed)
 
     expect(regressions).toContainEqual(expect.objectContaining({ title }))
   })
