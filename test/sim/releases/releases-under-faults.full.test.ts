@@ -27,7 +27,9 @@ const REGRESSIONS = [
 /** These programs cover every scenario. */
 const SEEDS = [...REGRESSIONS.map(({ seed }) => seed), 1, 3, 6, 11, 30]
 
-describe.skipIf(![PREDECESSOR, FAULTY_BUILD, LATEST_RELEASE].every(isInHistory))('generated programs with faults', () => {
+const BUILDS = [PREDECESSOR, FAULTY_BUILD, LATEST_RELEASE]
+
+describe.skipIf(!BUILDS.every(isInHistory))('generated programs with faults', () => {
   let release: Build
 
   beforeAll(async () => {
