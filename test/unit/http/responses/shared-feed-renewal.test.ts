@@ -40,6 +40,45 @@ async function fail(instance: string): Promise<void> {
   await feeds.advance(HAND_OVER_MS)
 }
 
+describe('a shared call that brings an item after its key has moved', () => {
+  let early: Page
+
+  beforeEach(async () => {
+    early = await open()
+    await moveKeyTo(secondary)
+    await open()
+    await update(primary)
+  })
+
+  it('does not let a viewer who reloads go back to an older item', async () => {
+    early.leave()
+    await feeds.advance()
+    expect([early.prices, (await open()).prices]).toEqual([[0, 1], [1]])
+  })
+
+  it('costs new viewers no call while its viewers stay', async () => {
+    for (let count = 0; count < 3; count++) {
+      await update(primary)
+      await open()
+    }
+    expect(feeds.starts).toBe(2)
+  })
+})
+
+it('a change between positive weights checks the key of no feed', async () => {
+  await open()
+  const setWeight = async (weight: number): Promise<void> => {
+    feeds.instances.get(primary)?.setWeight(weight)
+    await feeds.net.until(() => feeds.web.getInstances(Prices).some((one) => one.weight === weight))
+  }
+  await setWeight(2)
+  const getNodes = vi.spyOn(feeds.web, 'getNodes')
+  await setWeight(3)
+  expect(getNodes).not.toHaveBeenCalled()
+  await setWeight(0)
+  expect(getNodes).toHaveBeenCalled()
+})
+
 describe('a shared call whose key has had another instance', () => {
   let early: Page
 
