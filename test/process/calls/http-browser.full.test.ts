@@ -12,6 +12,7 @@ import { createGateway, type RequestTarget } from '../../../src/http/index.js'
 import { currentCall, defineService, method, type ShoalNode, stream } from '../../../src/index.js'
 import { WebServer } from '../../../src/node/shutdown/web-server.js'
 import { Browser } from '../../support/cli/browser.js'
+import { recipeText } from '../../support/docs/recipe.js'
 import { WebServers } from '../../support/http/http-shop.js'
 import { TestNodes } from '../../support/nodes/test-nodes.js'
 import { until } from '../../support/until.js'
@@ -118,6 +119,57 @@ describe.skipIf(Browser.isMissing())('the HTTP gateway in Chromium', { timeout: 
     await page.read('document.forms[0].submit()')
     expect(await loaded(`${url}/login`)).toBe('"welcome"')
     expect(await visit(`${url}/me`)).toBe('"ada"')
+  })
+
+  describe("with the guide's script that reopens an EventSource", () => {
+    /** Records the sources of the page, and holds its timers until the test runs them. */
+    const SPY = `<script>
+      var sources = [], timers = []
+      setTimeout = (run) => timers.push(run)
+      EventSource = class extends EventSource {
+        constructor(url) { sources.push(super(url)) }
+      }
+    </script>`
+    const hasClosed = () => until('the source has closed', () => page.read('sources[0]?.readyState === 2'), PATIENT)
+    const shown = () => page.read(`document.querySelector('output').value`)
+
+    /** Opens the page behind a proxy, which responds with 502 while `isDown` returns true. */
+    async function open(idempotent: boolean, feed: () => AsyncGenerator<{ price: number }>, isDown = () => false) {
+      const definition = stream<[], { price: number }>({ http: 'GET /lots/7/feed', idempotent })
+      const Lots = defineService('lots', { version: '1.0.0' }, { page: pageOf('/'), feed: definition })
+      const node = await startNode('lots')
+      await node.provide(Lots, {
+        page: () => SPY + recipeText('http-streams', '<output></output>\n<script type="module">\n  function watch'),
+        feed,
+      })
+      const { listener } = createGateway(node, [Lots])
+      const url = await servers.listen((request, response) =>
+        request.url !== '/' && isDown() ? void response.writeHead(502).end() : listener(request, response),
+      )
+      await visit(`${url}/`)
+    }
+
+    it('reopens a feed that a proxy has refused', async () => {
+      let isDown = true
+      async function* feed() {
+        yield { price: 100 }
+      }
+      await open(true, feed, () => isDown)
+      await hasClosed()
+      isDown = false
+      expect(await page.read('timers.splice(0).map((run) => run()).length')).toBe(1)
+      await until('the page shows the price', async () => (await shown()) === '100', PATIENT)
+    })
+
+    it('does not reopen a stream that must run once, after it has failed', async () => {
+      let runs = 0
+      await open(false, async function* () {
+        yield { price: ++runs }
+        throw new Error('the database is down')
+      })
+      await hasClosed()
+      expect([await shown(), await page.read('timers.length'), runs]).toEqual(['1', 0, 1])
+    })
   })
 
   it('misses and repeats no event across restarts of the service and the gateway', async () => {
