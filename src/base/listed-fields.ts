@@ -1,8 +1,8 @@
 /**
- * Reduces the data of a typed error to the fields that its schema lists. Callers expect the schema's input type, so the
- * schema's output only shows which fields to keep, and no key or value is changed.
+ * Reduces a value to the fields that its schema lists. The receiver expects the schema's input type, so the schema's
+ * output only shows which fields to keep, and no key or value is changed.
  */
-import { isDate, isMap, isSet } from 'node:util/types'
+import { isMap, isSet } from 'node:util/types'
 import { tryOrUndefined } from './errors.js'
 import { builtinModule } from './platform.js'
 import { runSchema, type Schema } from './run-schema.js'
@@ -21,133 +21,112 @@ export function errorSchemaOf(owner: unknown): DataSchema | undefined {
   return tryOrUndefined(() => Object(owner)[SCHEMA])
 }
 
-/**
- * Resolves with `undefined` if the data is invalid. If a transform or `toJSON` hides which fields of an object are
- * listed, keeps the whole object and calls `onUnfiltered`. Never rejects.
- */
-export async function listedFields(schema: DataSchema, data: unknown, onUnfiltered?: () => void): Promise<unknown> {
-  const whole = await tryParse(schema, data)
-  if (whole === undefined) return undefined
-  for (const keepsRenamed of [false, true]) {
-    const copy = (isProbe: boolean): unknown =>
-      tryOrUndefined(() =>
-        reduce(data, whole.value, {
-          keepsRenamed,
-          isProbe,
-          onUnfiltered: isProbe ? undefined : onUnfiltered,
-          intact: new Map(),
-        }),
-      )
-    const probe = copy(true)
-    const parsed = probe === undefined ? undefined : await tryParse(schema, probe)
-    if (parsed === undefined) continue
-    // Another output means that a transform read a dropped field, unless the output always varies, as a generated ID does.
-    if (isSameData(whole, parsed) || !isSameData(whole, await tryParse(schema, data))) return copy(false)
-  }
-  return unfiltered(data, onUnfiltered)
+/** The runs of the schema that may be spent on finding the names that a transform has read. */
+const RUNS_MAX = 512
+
+type Parsed =
+  | { readonly kind: 'parsed'; readonly value: unknown }
+  | { readonly kind: 'invalid'; readonly issues: unknown }
+  | { readonly kind: 'threw'; readonly error: unknown }
+
+/** Valid data is `irreducible` if no copy without unlisted fields was found that gives the same output. */
+export type Listed =
+  | { readonly kind: 'listed'; readonly value: unknown }
+  | { readonly kind: 'irreducible' }
+  | Exclude<Parsed, { kind: 'parsed' }>
+
+const IRREDUCIBLE: Listed = { kind: 'irreducible' }
+
+/** Keeps the fields that the schema's output has or depends on. Never rejects. */
+export async function listedFields(schema: DataSchema, data: unknown): Promise<Listed> {
+  const json = tryOrUndefined(() => Object(data).toJSON())
+  if (json === undefined) return search(schema, data, RUNS_MAX)
+  // If the schema's output does not name the getters of a model, a search would find the internals that they read.
+  const ofModel = await search(schema, data, 0)
+  if (ofModel.kind === 'listed') return ofModel
+  const ofJson = await search(schema, json, RUNS_MAX)
+  return ofJson.kind === 'listed' ? ofJson : search(schema, data, RUNS_MAX)
 }
 
-async function tryParse(schema: DataSchema, data: unknown): Promise<{ readonly value: unknown } | undefined> {
-  try {
-    const result = await runSchema(schema, data)
-    return result.issues ? undefined : { value: result.value }
-  } catch {
-    return undefined
-  }
-}
-
-/** Also compares clones, because arktype keeps the class of an entity in its output. */
-function isSameData(first: unknown, second: unknown, depth = 0): boolean {
+/** Drops the fields that the output lacks, except those that a transform has read. `runsMax` limits the search for those. */
+async function search(schema: DataSchema, data: unknown, runsMax: number): Promise<Listed> {
+  const whole = await parse(schema, () => data)
+  if (whole.kind !== 'parsed') return whole
   const { isDeepStrictEqual } = builtinModule('node:util')
-  if (tryOrUndefined(() => isDeepStrictEqual(first, second))) return true
-  const isSame = tryOrUndefined(() => isDeepStrictEqual(structuredClone(first), structuredClone(second)))
-  // A Decimal has a function among its fields, so it cannot be cloned.
-  return isSame ?? tryOrUndefined(() => hasSameFields(first, second, depth)) === true
-}
-
-/** Ends the comparison of circular values. */
-const DEPTH_MAX = 16
-
-function hasSameFields(first: unknown, second: unknown, depth: number): boolean {
-  if (depth === DEPTH_MAX || !isObject(first) || !isObject(second)) return false
-  const keys = Object.keys(first)
-  if (keys.length === 0 || keys.length !== Object.keys(second).length) return false
-  return keys.every((key) => isSameData(first[key], second[key], depth + 1))
-}
-
-/** Keeps a value whole, and reports that unless its JSON form has no fields, as with a date or a Decimal. */
-function unfiltered(value: unknown, report: (() => void) | undefined): unknown {
-  if (report && isObject(value) && tryOrUndefined(() => JSON.stringify(value).includes('{')) !== false) report()
-  return value
-}
-
-interface Mode {
-  readonly keepsRenamed: boolean
-  readonly isProbe: boolean
-  readonly onUnfiltered: (() => void) | undefined
-  /** The result of `isIntact` for each output. */
-  readonly intact: Map<object, boolean>
-}
-
-/**
- * Copies `input` without the fields that `output` lacks. With `keepsRenamed`, an object that gained a key loses none.
- * A probe has NaN in those fields instead, so that a schema that lists one of them rejects it, even if it is optional.
- */
-function reduce(input: unknown, output: unknown, mode: Mode): unknown {
-  if (input === output || !isObject(input) || ArrayBuffer.isView(input)) return input
-  if (!isObject(output) || (isDate(output) && !isPlainObjectOfAnyRealm(input)))
-    return unfiltered(input, mode.onUnfiltered)
-  const inner = (value: unknown, parsed: unknown): unknown => reduce(value, parsed, mode)
-  if (Array.isArray(input)) return Array.from(input, (item, at) => inner(item, output[at]))
-  if (isSet(input) && isSet(output)) return new Set(inner([...input], [...output]) as unknown[])
-  if (isMap(input) && isMap(output)) return new Map(inner([...input], [...output]) as [unknown, unknown][])
-  return reduceFields(input, output, mode)
-}
-
-function reduceFields(input: Record<string, unknown>, output: Record<string, unknown>, mode: Mode): unknown {
-  const [given, listed] = [Object.keys(input), Object.keys(output)]
-  const isListed = (key: string): boolean => Object.hasOwn(output, key)
-  // The schema has only copied this instance, so its fields may be private.
-  if (
-    !isPlainObjectOfAnyRealm(input) &&
-    !isPlainObjectOfAnyRealm(output) &&
-    given.every(isListed) &&
-    isIntact(input, output, mode)
-  )
-    return input
-  const report = given.every(isListed) ? undefined : mode.onUnfiltered
-  const keepsAll = mode.keepsRenamed && listed.some((key) => !(key in input))
-  if (keepsAll) unfiltered(input, report)
-  if (keepsAll && !isPlainObjectOfAnyRealm(input)) return input
-  // The fields of an entity may be getters of its class.
-  const keys = [...new Set([...given, ...listed])].filter((key) => key in input && (keepsAll || isListed(key)))
-  const copy = Object.fromEntries(keys.map((key) => [key, reduce(input[key], output[key], mode)]))
-  if (mode.isProbe) return { ...Object.fromEntries(given.map((key) => [key, Number.NaN])), ...copy }
-  const { toJSON } = input
-  if (typeof toJSON !== 'function') return copy
-  const json: object = Object(toJSON.call(input))
-  // The schema does not describe the JSON form if `toJSON` renames a field, or unwraps a model that was kept whole.
-  const isReshaped = given.every(isListed) || Object.keys(json).some((key) => !(key in input))
-  if (isReshaped && keys.some((key) => copy[key] !== undefined && !(key in json))) return unfiltered(input, report)
-  // `toJSON` may hide or mask a listed field.
-  return Object.defineProperty(copy, 'toJSON', { value: () => reduce(toJSON.call(input), output, mode) })
-}
-
-/** Whether the schema has dropped no nested field of an instance. */
-function isIntact(input: Record<string, unknown>, output: Record<string, unknown>, mode: Mode): boolean {
-  const isKept = (key: string): boolean =>
-    isSameData(input[key], output[key]) || isSameData(input[key], reduce(input[key], output[key], mode))
-  if (!mode.intact.has(output)) {
-    mode.intact.set(output, true) // A circular reference ends here.
-    mode.intact.set(output, Object.keys(input).every(isKept))
+  // A schema rejects NaN in a field that it lists, even if the field is optional.
+  const isUnlisted = async (isDropped: (name: string) => boolean): Promise<boolean> => {
+    const parsed = await parse(schema, () => reduce(data, whole.value, isDropped, Number.NaN))
+    if (parsed.kind !== 'parsed') return false
+    // Another output means nothing if the output always varies, as a generated ID does.
+    return isDeepStrictEqual(whole, parsed) || !isDeepStrictEqual(whole, await parse(schema, () => data))
   }
-  return mode.intact.get(output) === true
+  const [names, read] = [new Set<string>(), new Set<string>()]
+  const isDropped = (name: string): boolean => names.add(name) && !read.has(name)
+  let runsLeft = runsMax
+  // Halving keeps a sender from buying one run with each unknown field.
+  const findRead = async (some: readonly string[]): Promise<void> => {
+    const among = new Set(some)
+    if (runsLeft-- <= 0 || (await isUnlisted((name) => names.add(name) && among.has(name)))) return
+    if (some.length <= 1) return void read.add(some[0] ?? '')
+    await findRead(some.slice(0, some.length >> 1))
+    await findRead(some.slice(some.length >> 1))
+  }
+  // A transform has renamed or unwrapped some of the fields. Each round reaches the fields inside those.
+  while (!(await isUnlisted(isDropped))) {
+    const known = read.size
+    await findRead([...names].filter((name) => !read.has(name)))
+    if (read.size === known) return IRREDUCIBLE
+  }
+  return tryOrUndefined((): Listed => ({ kind: 'listed', value: reduce(data, whole.value, isDropped) })) ?? IRREDUCIBLE
+}
+
+async function parse(schema: DataSchema, make: () => unknown): Promise<Parsed> {
+  try {
+    const { issues, value } = await runSchema(schema, make())
+    return issues ? { kind: 'invalid', issues } : { kind: 'parsed', value }
+  } catch (error) {
+    return { kind: 'threw', error }
+  }
+}
+
+/** Copies `input`. A field that `output` lacks and `isDropped` names is left out, or set to `filler`. */
+function reduce(input: unknown, output: unknown, isDropped: (name: string) => boolean, filler?: number): unknown {
+  if (input === output || !isObject(input) || isSingleValue(input)) return input
+  const listed: Record<string, unknown> = Object(output)
+  const inner = (value: unknown, parsed: unknown): unknown => reduce(value, parsed, isDropped, filler)
+  if (Array.isArray(input)) return Array.from(input, (item, at) => inner(item, listed[at]))
+  if (isSet(input)) return new Set(inner([...input], isSet(output) ? [...output] : output) as unknown[])
+  if (isMap(input)) return new Map(inner([...input], isMap(output) ? [...output] : output) as [unknown, unknown][])
+  // The fields of an entity may be getters of its class.
+  const fields = [...new Set([...Object.keys(input), ...Object.keys(listed)])].flatMap((key) => {
+    if (!(key in input)) return []
+    if (Object.hasOwn(listed, key) || !isDropped(key)) return [[key, inner(input[key], listed[key])]]
+    return filler === undefined ? [] : [[key, filler]]
+  })
+  const [copy, { toJSON }] = [Object.fromEntries(fields), input]
+  // arktype keeps the class of an entity in its output.
+  if (filler !== undefined) return Object.setPrototypeOf(copy, Object.getPrototypeOf(input))
+  if (typeof toJSON !== 'function') return isCopiedInstance(input, listed, copy) ? input : copy
+  const [own, json] = [Object.keys(input), Object(toJSON.call(input))]
+  // Only a schema that accepts every field keeps the internals of a model.
+  if (own.length > 0 && own.every((key) => Object.hasOwn(listed, key) && !(key in json))) return input
+  // `toJSON` may hide or mask a listed field.
+  return Object.defineProperty(copy, 'toJSON', { value: () => inner(json, output) })
+}
+
+/** Whether the schema has only copied an instance. Its fields may be private, so it must not become sendable data. */
+function isCopiedInstance(input: object, output: object, reduced: object): boolean {
+  const prototype: unknown = Object.getPrototypeOf(input)
+  if (prototype === Object.prototype || prototype !== Object.getPrototypeOf(output)) return false
+  return builtinModule('node:util').isDeepStrictEqual(reduced, { ...input })
+}
+
+/** Whether an object is sent without fields, as bytes, a date or a Decimal are. */
+function isSingleValue(value: Record<string, unknown>): boolean {
+  const { toJSON } = value
+  return ArrayBuffer.isView(value) || (typeof toJSON === 'function' && !isObject(toJSON.call(value)))
 }
 
 function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null
-}
-
-function isPlainObjectOfAnyRealm(value: object): boolean {
-  return Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value) === null
 }

@@ -25,19 +25,3 @@ export function createFaultReporter(node: ShoalNode): ReportFault {
     node.report(new ShoalError('REQUEST_FAILED', `'${route.route}' ${what}${more}`, { cause, reason: route.name }))
   }
 }
-
-/** Reports that the data of a typed error may contain unlisted fields, once for each error of a contract. */
-export type ReportUnfiltered = (route: Route, code: string) => void
-
-export function createUnfilteredReporter(node: ShoalNode): ReportUnfiltered {
-  const reported = new Set<string>()
-  return (route, code) => {
-    const error = `the error ${code} of '${route.contract.name}'`
-    if (reported.has(error)) return
-    reported.add(error)
-    const message =
-      `HTTP clients may receive unlisted fields of ${error}, because a transform or toJSON hides which fields are listed; ` +
-      'throw plain data, and use a schema that transforms no object'
-    node.report(new ShoalError('REQUEST_FAILED', message, { reason: route.name }))
-  }
-}

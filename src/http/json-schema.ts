@@ -118,6 +118,11 @@ export function accepts(schema: StandardSchemaV1 | undefined, value: unknown): b
   }
 }
 
+/** ArkType keeps undeclared keys by default. The other libraries remove them, unless the schema is open. */
+export function keepsUnlistedFields(schema: StandardSchemaV1 | undefined): boolean {
+  return schema?.['~standard'].vendor === 'arktype'
+}
+
 /** Resolves a `$ref` within `root`. A schema without `$ref` is returned unchanged. */
 export function resolved(schema: JsonSchema, root: JsonSchema): JsonSchema {
   if (schema.$ref === undefined) return schema

@@ -1,5 +1,7 @@
 /** The status of a route whose handler runs on a released node, and fails because one of its own calls has failed. */
+
 import { expect, it, onTestFinished } from 'vitest'
+import { z } from 'zod'
 import { createGateway } from '../../src/http/index.js'
 import { defineService, method } from '../../src/index.js'
 import { TestNodes } from '../support/nodes/test-nodes.js'
@@ -8,9 +10,9 @@ import { importRelease, isInHistory, WIRE_RELEASES } from '../support/package/re
 const VERSION = { version: '1.0.0' }
 const Stock = defineService('stock', VERSION, { reserve: method() })
 const Shop = defineService('shop', VERSION, {
-  absent: method({ http: 'POST /absent' }),
-  slow: method({ http: 'POST /slow' }),
-  imitation: method({ http: 'POST /imitation' }),
+  absent: method({ http: 'POST /absent', input: z.void() }),
+  slow: method({ http: 'POST /slow', input: z.void() }),
+  imitation: method({ http: 'POST /imitation', input: z.void() }),
 })
 
 for (const release of WIRE_RELEASES)

@@ -1,5 +1,6 @@
 /** A handler's status and headers on real sockets, in a cluster that mixes release 1.8.1 with this version. */
 import { expect, it, onTestFinished } from 'vitest'
+import { z } from 'zod'
 import { createGateway, setResponse } from '../../src/http/index.js'
 import { defineService, method } from '../../src/index.js'
 import { WebServers } from '../support/http/http-shop.js'
@@ -20,9 +21,11 @@ it.skipIf(!isInHistory(RELEASE))(
     onTestFinished(() => old.close())
 
     const http = { route: 'POST /login', statuses: [201] }
-    const Users = defineService('users', VERSION, { login: method<[], string>({ http }) })
+    // A gateway whose contract has no `input` sends an empty object, which `z.void()` would refuse.
+    const Users = defineService('users', VERSION, { login: method<[], string>({ http, input: z.any() }) })
     const OldUsers = released.defineService('users', VERSION, { login: released.method({ http }) })
-    const Relay = released.defineService('relay', VERSION, { login: released.method({ http: 'POST /relay' }) })
+    const login = released.method({ http: 'POST /relay', input: z.void() })
+    const Relay = released.defineService('relay', VERSION, { login })
     await provider.provide(Users, {
       login() {
         setResponse({ status: 201, headers: { 'set-cookie': ['a=1', 'b=2'] } })

@@ -1,6 +1,8 @@
 /** Streams and uploads between release 1.8.1 and this version, on loopback. */
+
 import { once } from 'node:events'
 import { afterEach, beforeAll, describe, expect, it } from 'vitest'
+import { z } from 'zod'
 import { createGateway } from '../../src/http/index.js'
 import * as current from '../../src/index.js'
 import { importRelease, isInHistory } from '../support/package/released-versions.js'
@@ -15,7 +17,7 @@ function contractOf({ defineService, method, stream }: Version) {
     'files',
     { version: '1.0.0' },
     {
-      put: method({ http: 'PUT /file', upload: true }),
+      put: method({ http: 'PUT /file', input: z.void(), upload: true }),
       feed: stream<[], number>({ http: 'GET /feed', timeout: Number.POSITIVE_INFINITY }),
     },
   )

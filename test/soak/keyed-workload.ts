@@ -3,6 +3,7 @@
 import { randomUUID } from 'node:crypto'
 import type { RequestListener } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { z } from 'zod'
 import { randomInt } from '../../src/base/random.js'
 import type { KeyedLoadSaveOptions } from '../../src/keyed/index.js'
 import { type Updates, unreliably } from './database.js'
@@ -35,6 +36,7 @@ export async function startKeyedWorkload(parts: WorkloadParts): Promise<KeyedWor
       watch: shoal.stream<[string, Task], Updates | undefined>({ key, timeout: Infinity }),
       view: shoal.stream<[{ account: string }], SharedItem>({
         http: { route: 'GET /feed', shared: true },
+        input: z.object({ account: z.string() }),
         key: ({ account }) => account,
         timeout: Infinity,
         window: 1,

@@ -1,7 +1,9 @@
 /** The handlers that every process provides, and one operation for each kind of traffic. Handlers wait instead of computing. */
+
 import { type IncomingMessage, type RequestListener, request } from 'node:http'
 import { json } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { z } from 'zod'
 import { realisticServices } from '../../harness/realistic-services.js'
 import type { Random } from '../../src/base/random.js'
 import type { ClientOptions, ShoalNode } from '../../src/index.js'
@@ -58,7 +60,7 @@ export async function startWorkload(parts: WorkloadParts): Promise<Workload> {
   const timeout = TIMEOUT_MS
   const majority = Math.floor(hosts.length / 2) + 1
   const Ledger = defineService('ledger', service, {
-    charge: method<[Task], string>({ timeout, http: 'POST /charges' }),
+    charge: method<[Task], string>({ timeout, http: 'POST /charges', input: z.any() }),
     relay: method<[Task], string>({ timeout }),
     notify: method<[Task, string], Answer>({ timeout }),
     read: method<[Task], string>({ timeout, idempotent: true }),

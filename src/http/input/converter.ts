@@ -7,7 +7,7 @@
  */
 import { describe } from '../../base/names.js'
 import type { StandardSchemaV1 } from '../../rpc/index.js'
-import { accepts, type JsonSchema, NATIVE } from '../json-schema.js'
+import { accepts, type JsonSchema, keepsUnlistedFields, NATIVE } from '../json-schema.js'
 import { isExactNumber, parseJsonScalar, parseText, toJson } from '../values.js'
 import { takesContent, takesFile } from './form-parts.js'
 import { FORM, isJsonPart, Param, type ParamValue, tryPathObjectOf } from './param-tree.js'
@@ -53,13 +53,12 @@ export class Converter {
   readonly #shape: Shape
   /** Whether the schema has types that JSON lacks. If not, JSON needs no conversion. */
   readonly #hasNatives: boolean
-  /** ArkType passes undeclared keys on to the handler. The other libraries remove them, unless the schema is open. */
   readonly #keepsUnknownKeys: boolean
 
   constructor(schema: StandardSchemaV1 | undefined, root: JsonSchema | undefined) {
     this.#shape = shapeOf(root ?? {})
     this.#hasNatives = toJson(root).includes(NATIVE)
-    this.#keepsUnknownKeys = schema?.['~standard'].vendor === 'arktype'
+    this.#keepsUnknownKeys = keepsUnlistedFields(schema)
     const fields = this.#shape.flatMap((branch) => [...branch.fields])
     this.literalNames = fields.filter((name) => name.includes('[')).sort((a, b) => b.length - a.length)
     this.isOptional = schema !== undefined && accepts(schema, undefined)

@@ -53,7 +53,7 @@ export function eventFormat(route: Route, isEventSource: boolean): StreamFormat 
   const mayResume = !runsOnce(route) || route.eventId !== undefined
   return {
     item: (item) => {
-      const json = toJson(item)
+      const json = toJson(route.listedOutput(item))
       const id = encodeEventId(mayResume ? dataOf(idOf(item) ?? idOf(dataOf(item))) : idOf(item))
       if (id !== undefined) fallbackId = ''
       return `${id === undefined ? fallbackId : `id: ${id}\n`}data: ${json}\n\n`

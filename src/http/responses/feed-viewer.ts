@@ -3,7 +3,7 @@ import type { Inbound } from '../adapters/inbound.js'
 import { eventFormat, isEventSource } from './event-source.js'
 import type { LastStep } from './open-stream.js'
 import type { SharedFeed } from './shared-feed.js'
-import { type Chunk, JSON_LINES } from './stream-format.js'
+import { type Chunk, linesFormat } from './stream-format.js'
 import { abortAfterFlush } from './stream-replies.js'
 
 export class FeedViewer {
@@ -77,7 +77,7 @@ export class FeedViewer {
   async *#lastChunk(last: LastStep): AsyncGenerator<Chunk, void> {
     const { route, isEvents } = this.#feed
     this.cancel()
-    const format = isEvents ? eventFormat(route, isEventSource(this.#request)) : JSON_LINES
+    const format = isEvents ? eventFormat(route, isEventSource(this.#request)) : linesFormat(route)
     const chunk = last.kind === 'end' ? format.end(last.reason) : format.error(last.problem)
     if (chunk !== '') yield chunk
     if (last.kind === 'failed' && !isEvents) await abortAfterFlush(last.problem)

@@ -8,7 +8,6 @@ import { type CallErrorCode, type Executed, isRpcError, type RemoteFailure, type
 import { errorSchemaOf, listedFields } from '../../base/listed-fields.js'
 import { HANDLER_THREW } from '../../base/message-phrases.js'
 import { within } from '../../base/promises.js'
-import type { ReportUnfiltered } from '../faults.js'
 import type { Route } from '../routes.js'
 import { toJson } from '../values.js'
 
@@ -61,32 +60,30 @@ export function badRequest(detail: string): Problem {
 }
 
 /** Maps the error of a failed call to a response. `caller` is the name of the gateway's node. */
-export async function problemOfCall(
-  error: RpcError,
-  route: Route,
-  caller: string,
-  report?: ReportUnfiltered,
-): Promise<Problem> {
+export async function problemOfCall(error: RpcError, route: Route, caller: string): Promise<Problem> {
   const { code, executed, remote, cause } = error
   // The gateway itself aborted the call, because the upload was too large or too slow.
   if (cause instanceof Problem) return new Problem(cause.status, cause.code, { ...JSON.parse(cause.json), executed })
   if (remote !== undefined && isListed(error, route)) {
-    const { contract, errors = {} } = route
     const own = String(remote.code)
-    const status = errors[own] as number
-    const declared = Object.hasOwn(contract.errors, own) ? contract.errors[own] : undefined
-    let data = declared !== undefined && isRpcError(error, declared) ? remote.data : undefined
-    // A provider may send unfiltered data, as a node of 1.8 without `defaults` does.
-    const schema = errorSchemaOf(declared)
-    const onUnfiltered = (): void => report?.(route, own)
-    if (data !== undefined && schema)
-      data = await within(listedFields(schema, data, onUnfiltered), SCHEMA_WAIT_MS, systemClock)
+    const status = route.errors?.[own] as number
+    const data = await errorDataOf(error, own, route)
     // The message of a failed downstream call contains node names, and possibly the reason that `authorize` gave.
     const message = isDownstreamOutage(remote) || isDownstreamFailure(remote) ? '' : remote.message
     return new Problem(status, own, { executed, detail: detailOf(own, message, status), data })
   }
   const status = statusOf(error, route, caller)
   return new Problem(status, code, { executed, issues: status < 500 ? error.data?.issues : undefined })
+}
+
+/** Resolves with the listed fields of a typed error's data. A provider may send all fields, as a node of 1.8 can. */
+async function errorDataOf(error: RpcError, code: string, { contract, listedErrors }: Route): Promise<unknown> {
+  const declared = Object.hasOwn(contract.errors, code) ? contract.errors[code] : undefined
+  const data = declared !== undefined && isRpcError(error, declared) ? error.remote.data : undefined
+  const schema = errorSchemaOf(declared)
+  if (data === undefined || schema === undefined) return data
+  const listed = await within(listedFields(schema, data), SCHEMA_WAIT_MS, systemClock)
+  return listed?.kind === 'listed' ? listedErrors.get(code)?.(listed.value) : undefined
 }
 
 /** Whether the handler threw an error whose code the route maps to a status. */

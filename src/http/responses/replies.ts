@@ -48,7 +48,11 @@ export function replyOf(route: Route, result: unknown, handlerType?: string): Re
   // Such a result could not come from another node, and its JSON form would be `{}`.
   if (isResponse(result) && 'status' in result)
     throw new TypeError(`${route.name} returned a Response; call setResponse, and return only the body`)
-  return { status, headers: { 'content-type': handlerType ?? 'application/json' }, body: toJson(body) }
+  return {
+    status,
+    headers: { 'content-type': handlerType ?? 'application/json' },
+    body: toJson(route.listedOutput(body)),
+  }
 }
 
 /**

@@ -23,7 +23,7 @@ import {
 import { OpenStream, type Step, type StreamErrors } from './open-stream.js'
 import type { Problem } from './problem.js'
 import { BYTES, contentOf, type Reply, rawHeaders } from './replies.js'
-import { type Chunk, JSON_LINES, rawFormat } from './stream-format.js'
+import { type Chunk, linesFormat, rawFormat } from './stream-format.js'
 
 export { EVENTS }
 export const LINES = 'application/x-ndjson'
@@ -83,7 +83,7 @@ export class StreamReplies {
     }
     const chunks = isEvents
       ? withKeepAlives(stream.chunks(next, eventFormat(route, isFromEventSource), onFailed), first === undefined)
-      : stream.chunks(next, isRaw ? rawFormat(route.type) : JSON_LINES, abortAfterFlush)
+      : stream.chunks(next, isRaw ? rawFormat(route) : linesFormat(route), abortAfterFlush)
     const headers = {
       ...rawHeaders(preferred ?? (isRaw ? (route.type ?? BYTES) : LINES), isText && route.type !== undefined),
       ...STREAM_HEADERS,

@@ -9,7 +9,7 @@ import { withoutStack } from '../../base/error-values.js'
 import { declaredCode, isRpcError, type RemoteFailure, RpcError } from '../../base/errors.js'
 import type { FaultReasons } from '../../base/fault-reasons.js'
 import { createFault } from '../../base/faults.js'
-import { errorSchemaOf, listedFields } from '../../base/listed-fields.js'
+import { errorSchemaOf, type Listed, listedFields } from '../../base/listed-fields.js'
 import { describe, messageOf } from '../../base/names.js'
 import { isThenable, whenSettled } from '../../base/promises.js'
 import { TokenBucket } from '../../base/token-bucket.js'
@@ -141,11 +141,9 @@ export class HandlerRunner {
     const problem = errorDataProblem(call, data)
     if (problem === undefined && schema === undefined) return undefined
     return Promise.resolve(schema && listedFields(schema, data)).then((listed) => {
-      // An error that the contract has not created, and whose data does not match, only has the same code.
-      const mismatch =
-        errorSchemaOf(thrown) && 'the schema of the error refuses the data; correct the data or the schema'
-      const why = listed === undefined ? (problem ?? mismatch) : errorDataProblem(call, listed)
-      if (why === undefined) return listed
+      const kept = listed?.kind === 'listed' ? listed.value : undefined
+      const why = listed?.kind === 'listed' ? errorDataProblem(call, kept) : (problem ?? schemaProblem(thrown, listed))
+      if (why === undefined) return kept
       const noData = schema === undefined ? undefined : null // With `undefined`, the original data would be sent.
       if (!this.#unsentErrors.tryAdd(nameOf(call), String(code))) return noData
       const message = `${nameOf(call)} threw ${code}, but its caller '${call.caller.node}' receives no error data: ${why}`
@@ -317,6 +315,14 @@ function errorDataProblem(call: IncomingCall, data: unknown): string | undefined
   } catch (error) {
     return messageOf(error, 'the data cannot be serialized')
   }
+}
+
+/** Says why the schema of an error gave no data to send. */
+function schemaProblem(thrown: unknown, listed: Listed | undefined): string | undefined {
+  if (listed?.kind === 'irreducible')
+    return 'a transform of its schema hides which fields are listed; throw only those fields, or remove the transform'
+  // An error that the contract has not created, and whose data does not match, only has the same code.
+  return errorSchemaOf(thrown) && 'the schema of the error refuses the data; correct the data or the schema'
 }
 
 /**

@@ -33,7 +33,7 @@ const Desk = defineService(
     me: method<[], string | null>({ http: 'GET /me' }),
     feed: stream({ http: 'GET /feed', output: z.int() }),
     name: method({ http: 'GET /names/:name', input: z.object({ name: z.string() }), output: z.string() }),
-    logIn: method({ http: 'POST /login' }),
+    logIn: method({ http: 'POST /login', input: z.void() }),
     download: stream({ http: 'GET /download', output: z.instanceof(Uint8Array), timeout: 200 }),
     order: method({ http: { route: 'POST /orders', forms: true }, input: order, output: order }),
     note: method({ http: 'POST /notes', input: z.string(), output: z.string() }),

@@ -70,7 +70,7 @@ describe('routes', () => {
         path,
         { title: 'Not Found', status: 404, code: 'NOT_FOUND', executed: 'no' },
       ])
-    expect((await ask('/api/orders/1/')).status).toBe(200)
+    expect((await ask('/api/orders/1')).status).toBe(200)
     const wrong = await ask('/api/orders')
     expect([wrong.status, wrong.headers.get('allow')]).toEqual([405, 'OPTIONS, POST'])
   })
@@ -90,10 +90,18 @@ describe('routes', () => {
   const ById = z.object({ id: z.string() })
   it.each<[RegExp, Contract['methods']]>([
     [
-      /'GET \/a\/:x' of own.a conflicts with 'get \/a\/:y\/' of own.b/,
-      { a: method({ http: 'GET /a/:x' }), b: method({ http: 'get /a/:y/' }) },
+      /'GET \/a\/:x' of own.a conflicts with 'get \/a\/:y' of own.b/,
+      { a: method({ http: 'GET /a/:x', input: z.string() }), b: method({ http: 'get /a/:y', input: z.string() }) },
     ],
-    [/same names/, { a: method({ http: 'GET /a/:x' }), b: method({ http: 'PUT /a/:y' }) }],
+    [
+      /same names/,
+      { a: method({ http: 'GET /a/:x', input: z.string() }), b: method({ http: 'PUT /a/:y', input: z.string() }) },
+    ],
+    [/own.a: 'GET \/a\/' ends with a slash.*remove the slash/, { a: method({ http: 'GET /a/' }) }],
+    [/own.a: .*add the option input/, { a: method({ http: 'GET /a/:id' }) }],
+    [/own.b: .*add the option input, such as z.void/, { b: method({ http: 'POST /a' }) }],
+    [/own.c: .*add the option input/, { c: stream({ http: 'DELETE /a' }) }],
+    [/own.d: .*add the option input/, { d: method({ http: 'PUT /a', upload: true }) }],
     [/conflicts with the option openapi/, { a: method({ http: 'GET /openapi.json' }) }],
     [/own.a: '\/a' must be GET, /, { a: method({ http: '/a' }) }],
     [/a path such as/, { a: method({ http: 'GET /a/{id}' }) }],
@@ -300,7 +308,10 @@ describe('failures', () => {
 
   it('responds 503 without an instance, 502 for a lost connection and 504 after the deadline, and names no node', async () => {
     const [gateway, provider] = await nodes.startAll('gateway', 'provider')
-    const Slow = service({ late: method({ http: 'POST /late', timeout: 30 }), lost: method({ http: 'POST /lost' }) })
+    const Slow = service({
+      late: method({ http: 'POST /late', input: z.void(), timeout: 30 }),
+      lost: method({ http: 'POST /lost', input: z.void() }),
+    })
     const ask = (path: string) =>
       createGateway(gateway, [Slow]).fetch(new Request(`http://shop.test${path}`, { method: 'POST' }))
     const none = await ask('/late')

@@ -2,12 +2,14 @@
  * Sends generated spellings of every path to Fastify, Hono and Express. Each route has a guard of its own, and the
  * guard of the route whose handler runs must have seen the request, with the same parameter.
  */
+
 import { Agent, type RequestListener, request } from 'node:http'
 import { createRequire } from 'node:module'
 import { getRequestListener } from '@hono/node-server'
 import Fastify, { type FastifyInstance, type FastifyRequest, type FastifyServerOptions } from 'fastify'
 import { Hono } from 'hono'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { z } from 'zod'
 import { createGateway } from '../../../src/http/index.js'
 import { defineService, method, type ShoalNode } from '../../../src/index.js'
 import { WebServers } from '../../support/http/http-shop.js'
@@ -20,7 +22,7 @@ const PATHS = ['/', '/orders', '/orders/export', '/orders/:id', '/orders/:id/ref
 const Orders = defineService(
   'orders',
   { version: '1.0.0' },
-  Object.fromEntries(PATHS.map((path, at) => [`m${at}`, method({ http: `GET ${path}` })])),
+  Object.fromEntries(PATHS.map((path, at) => [`m${at}`, method({ http: `GET ${path}`, input: z.unknown() })])),
 )
 const OWN_STATUS = 299
 
@@ -173,17 +175,17 @@ it.each<AppName>(['Fastify', 'Hono', 'Express with strict routing'])(
 )
 
 it.each<AppName>(['Fastify with a lenient router', 'Hono without strict', 'Express'])(
-  'a trailing slash is accepted in %s',
+  'a path with a trailing slash is redirected in %s',
   async (name) => {
-    expect(await (await start(name))('/api/orders/7/refund/')).toBe(204)
+    expect(await (await start(name))('/api/orders/7/refund/')).toBe(308)
   },
 )
 
-it('a trailing slash is accepted by listener and fetch on their own, and under a wildcard of Fastify', async () => {
+it('a path with a trailing slash is redirected by listener and fetch on their own, and under a wildcard of Fastify', async () => {
   const { listener, fetch } = gateway()
   for (const server of [listener, await fastifyWith({}, (app) => app.all('/*', listener))])
-    expect(await (await clientOf(server))('/orders/7/refund/')).toBe(204)
-  expect((await fetch(new Request('http://shop.test/orders/7/refund/'))).status).toBe(204)
+    expect(await (await clientOf(server))('/orders/7/refund/')).toBe(308)
+  expect((await fetch(new Request('http://shop.test/orders/7/refund/'))).status).toBe(308)
 })
 
 it('a doubled slash that Express 4 removes after the mount path reaches no handler', async () => {

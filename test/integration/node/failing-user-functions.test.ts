@@ -2,8 +2,10 @@
  * Every function that an application can hand to shoal fails in every way. No failure may exit the process, and every
  * operation must answer, with a result or an error.
  */
+
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { describe, expect, it, onTestFinished } from 'vitest'
+import { z } from 'zod'
 import { createGateway } from '../../../src/http/index.js'
 import {
   addReplyMetadata,
@@ -335,7 +337,7 @@ const SCENARIOS: Record<string, Scenario> = {
       { ...VERSION, errors: { GONE: schema } },
       {
         get: method({ input: schema, http: 'POST /get' }),
-        put: method({ output: schema, http: 'POST /put' }),
+        put: method({ output: schema, http: 'POST /put', input: z.void() }),
         fail: method(),
         list: stream({ output: schema }),
         placed: event({ input: schema }),

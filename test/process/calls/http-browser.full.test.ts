@@ -92,7 +92,7 @@ describe.skipIf(Browser.isMissing())('the HTTP gateway in Chromium', { timeout: 
       { version: '1.0.0' },
       {
         form: pageOf('/form'),
-        logIn: method<[], string>({ http: { route: 'POST /login', forms: true } }),
+        logIn: method<[], string>({ http: { route: 'POST /login', forms: true }, input: z.void() }),
         whoAmI: method<[], string>({ http: 'GET /me' }),
       },
     )

@@ -20,7 +20,7 @@ const PLACES = [
 ] as const
 
 const ANY = method({ http: 'POST /', input: z.looseObject({}) })
-const ANY_UPLOAD = method({ http: 'POST /', upload: true })
+const ANY_UPLOAD = method({ http: 'POST /', input: z.unknown(), upload: true })
 const refusal = (status: number, cause: string) => ({
   status,
   detail: expect.stringContaining(cause),
@@ -204,7 +204,7 @@ describe('a form on an upload route', () => {
   })
 
   it("stays unparsed with forms: 'raw', and is refused with forms: false", async () => {
-    const raw = await bodyGateway(method({ http: { route: 'POST /', forms: 'raw' }, upload: true }))
+    const raw = await bodyGateway(method({ http: { route: 'POST /', forms: 'raw' }, input: z.unknown(), upload: true }))
     expect((await raw.post(multipart(FILE), MULTIPART)).bytes).toEqual(multipart(FILE))
     const closed = await bodyGateway(ANY_UPLOAD, { forms: false })
     expect(await closed.post(multipart(FILE), MULTIPART)).toMatchObject(refusal(415, 'does not accept forms'))
@@ -216,7 +216,9 @@ describe('cross-site request forgery', () => {
 
   it('forms are refused unless the gateway or the route enables them, and the route takes precedence', async () => {
     const statusOf = async (ofGateway?: boolean, forms?: boolean) => {
-      const { post } = await bodyGateway(method({ http: { route: 'POST /', forms } }), { forms: ofGateway })
+      const { post } = await bodyGateway(method({ http: { route: 'POST /', forms }, input: z.unknown() }), {
+        forms: ofGateway,
+      })
       return (await post(formData(['a', '1']))).status
     }
     expect([await statusOf(), await statusOf(undefined, true), await statusOf(true, false)]).toEqual([415, 204, 415])
@@ -250,7 +252,9 @@ describe('cross-site request forgery', () => {
   it('an origin that could never match, and an invalid use of raw, are rejected', () => {
     for (const forms of [{ origins: ['https://app.test/'] }, { origins: ['https://*.test'] }, {}, 'raw'])
       expect(() => create(ANY, { forms })).toThrow('forms')
-    expect(() => create(method({ http: { route: 'POST /', forms: 'raw' } }), {})).toThrow('needs upload: true')
+    expect(() => create(method({ http: { route: 'POST /', forms: 'raw' }, input: z.unknown() }), {})).toThrow(
+      'needs upload: true',
+    )
   })
 })
 

@@ -55,8 +55,8 @@ describe('numbers', () => {
     expect((await send(input, `{"n":1,"id":${ID}}`)).input).toEqual({ n: 100 })
   })
 
-  it('a 64-bit integer is refused on a route without a schema', async () => {
-    const { post } = await bodyGateway(method({ http: 'POST /' }))
+  it('a 64-bit integer is refused on a route that accepts any input', async () => {
+    const { post } = await bodyGateway(method({ http: 'POST /', input: z.unknown() }))
     expect(await post(`{"a":[${ID}]}`, JSON_BODY)).toMatchObject({ status: 400, input: undefined })
   })
 
@@ -95,7 +95,7 @@ describe('headers', () => {
   })
 
   it('a compressed upload is refused, and the response names the accepted encoding', async () => {
-    const { post } = await bodyGateway(method({ http: 'POST /', upload: true }))
+    const { post } = await bodyGateway(method({ http: 'POST /', input: z.unknown(), upload: true }))
     const { status, headers } = await post('abc', { 'content-encoding': 'gzip' })
     expect([status, headers.get('accept-encoding')]).toEqual([415, 'identity'])
   })

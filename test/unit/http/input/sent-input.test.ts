@@ -6,7 +6,7 @@ import { createGateway } from '../../../../src/http/index.js'
 import { defineService, method, type StandardSchemaV1 } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 
-type Input = StandardSchemaV1 | undefined
+type Input = StandardSchemaV1
 
 let net: TestNetwork
 let warn: MockInstance
@@ -20,7 +20,7 @@ afterEach(async () => {
 })
 
 const contractOf = (http: string, input: Input) =>
-  defineService('shop', { version: '1.0.0' }, { run: input === undefined ? method({ http }) : method({ http, input }) })
+  defineService('shop', { version: '1.0.0' }, { run: method({ http, input }) })
 
 /** Returns the response, and the input of each call as the gateway has sent it, before the schema runs. */
 async function send(route: string, input: Input, path: string, init: RequestInit = {}) {
@@ -130,7 +130,7 @@ describe('the query of a DELETE request', () => {
       '?ids[]=1&page[size]=2',
     ],
     ['an empty query', 'DELETE /', Filter, '?'],
-    ['any parameter without a schema', 'DELETE /', undefined, '?other=1'],
+    ['any parameter of z.unknown()', 'DELETE /', z.unknown(), '?other=1'],
     ['any parameter of a loose object', 'DELETE /', Filter.loose(), '?other=1'],
     ['any parameter of a record', 'DELETE /', z.record(z.string(), z.string()), '?other=1'],
     ['any parameter of a preprocessed input', 'DELETE /', z.preprocess((value) => value, Filter), '?other=1'],

@@ -96,10 +96,10 @@ it('schemas with different names have different components, even if OpenAPI woul
   const twins = { x: z.string().meta({ id: 'x y' }), y: z.string().meta({ id: 'x:y' }) }
   const Shop = service({
     a: method({ http: 'POST /a', input: z.object({ order: z.literal('Order').meta({ id: 'Order' }) }) }),
-    b: method({ http: 'POST /b', output: z.object(fields) }),
-    c: method({ http: 'POST /c', output: z.object(fields) }),
-    d: method({ http: 'POST /d', output: z.object(twins) }),
-    e: method({ http: 'POST /e', output: z.string().meta({ id: 'Problem' }) }),
+    b: method({ http: 'POST /b', input: z.void(), output: z.object(fields) }),
+    c: method({ http: 'POST /c', input: z.void(), output: z.object(fields) }),
+    d: method({ http: 'POST /d', input: z.void(), output: z.object(twins) }),
+    e: method({ http: 'POST /e', input: z.void(), output: z.string().meta({ id: 'Problem' }) }),
   })
   const { paths, components } = createGateway(await net.node(), [Shop]).openapi(INFO) as unknown as Document
   const referencesOf = (path: string): string[] =>

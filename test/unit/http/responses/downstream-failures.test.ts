@@ -1,5 +1,7 @@
 /** The response of the gateway when a handler fails because one of its own calls has failed. */
+
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { z } from 'zod'
 import { createGateway } from '../../../../src/http/index.js'
 import { type Contract, defineService, isShoalError, method, RpcError, stream } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
@@ -17,7 +19,7 @@ interface Layout {
 const VERSION = { version: '1.0.0' }
 const EVENT_SOURCE = { accept: 'text/event-stream', 'cache-control': 'no-cache', pragma: 'no-cache' }
 const GET = method({ http: 'GET /' })
-const POST = method({ http: 'POST /' })
+const POST = method({ http: 'POST /', input: z.void() })
 
 let net: TestNetwork
 beforeEach(() => {
@@ -111,7 +113,7 @@ it.each<[string, boolean | undefined, number]>([
   ['GET /', false, 502],
   ['PUT /', undefined, 502],
 ])('answers %s with the option idempotent %s with %i', async (http, idempotent, status) => {
-  const { request } = await serve(method({ http, idempotent }), 'absent')
+  const { request } = await serve(method({ http, input: z.void(), idempotent }), 'absent')
   expect(await request()).toMatchObject({ status, retryAfter: status === 503 ? '1' : null })
 })
 
@@ -131,7 +133,7 @@ it.each<[string, number, boolean]>([
 ])('answers a stub that inherits the deadline, and whose service is %s, with %i', async (_what, status, isProvided) => {
   const node = await net.node({ name: 'gateway' })
   const Stock = defineService('stock', VERSION, { reserve: method() })
-  const Shop = defineService('shop', VERSION, { it: method({ http: 'POST /', timeout: 500 }) })
+  const Shop = defineService('shop', VERSION, { it: method({ http: 'POST /', input: z.void(), timeout: 500 }) })
   if (isProvided) await net.run(node.provide(Stock, { reserve: never }))
   await net.run(node.provide(Shop, { it: () => node.stub(Stock).reserve() }))
   node.on('fault', () => {})
@@ -142,7 +144,10 @@ it.each<[string, number, boolean]>([
 })
 
 describe("a route's own mapping", () => {
-  const Mapped = method({ http: { route: 'POST /', errors: { OVERLOADED: 429, DEADLINE_EXCEEDED: 500 } } })
+  const Mapped = method({
+    http: { route: 'POST /', errors: { OVERLOADED: 429, DEADLINE_EXCEEDED: 500 } },
+    input: z.void(),
+  })
 
   it.each<[Failure | Error, number, string, string]>([
     ['overloaded', 429, 'OVERLOADED', 'Overloaded'],
@@ -154,7 +159,7 @@ describe("a route's own mapping", () => {
   })
 
   describe.each<Layout>([{ isLocal: true }, {}, { isChain: true }])('of UNAUTHORIZED with the layout %o', (layout) => {
-    const Guarded = method({ http: { route: 'POST /', errors: { UNAUTHORIZED: 401 } } })
+    const Guarded = method({ http: { route: 'POST /', errors: { UNAUTHORIZED: 401 } }, input: z.void() })
 
     it.each<[Failure | Error, string]>([
       ['denied', 'Unauthorized'],
@@ -174,7 +179,7 @@ describe('a stream that fails before its first item', () => {
     ['POST /', 'absent', 502, false],
     ['GET /', 'slow', 504, false],
   ])('answers %s with a dependency that is %s with %i', async (http, failure, status, isLocal) => {
-    const { request } = await serve(stream({ http }), failure, { isLocal })
+    const { request } = await serve(stream({ http, input: z.void() }), failure, { isLocal })
     const retryAfter = status === 503 ? '1' : null
     expect(await request()).toMatchObject({ status, retryAfter, text: expect.stringContaining('"executed":"yes"') })
   })

@@ -117,7 +117,7 @@ describe.each([
 })
 
 it('a stub, middleware and the output schema see only the plain result, with its plain type', async () => {
-  const login = method({ http: 'POST /login', output: z.strictObject({ user: z.string() }) })
+  const login = method({ http: 'POST /login', input: z.void(), output: z.strictObject({ user: z.string() }) })
   const Users = defineService('users', { version: '1.0.0' }, { login })
   const seen: unknown[] = []
   const record = async (_call: unknown, next: () => Promise<unknown>) => seen[seen.push(await next()) - 1]
@@ -216,7 +216,7 @@ describe('conditional requests', () => {
   })
 
   it('a POST request gets its result even if the entity tag matches', async () => {
-    const { ask } = await serve(method({ http: 'POST /' }), setting({ headers }, 'result'))
+    const { ask } = await serve(method({ http: 'POST /', input: z.void() }), setting({ headers }, 'result'))
     expect((await ask({ method: 'POST', headers: { 'if-none-match': '"v,1"' } })).status).toBe(200)
   })
 

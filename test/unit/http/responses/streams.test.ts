@@ -376,18 +376,22 @@ describe('an upload', () => {
   }
 
   it('completes if it keeps moving for longer than 30 s', async () => {
-    expect(await upload(method({ http: 'PUT /', upload: true }), countBytes, 5)).toEqual([200, 5])
+    expect(await upload(method({ http: 'PUT /', input: z.void(), upload: true }), countBytes, 5)).toEqual([200, 5])
   })
 
   it('to a streaming method completes although the first item takes longer than 30 s', async () => {
     const handler = async function* (input: unknown, bytes: AsyncIterable<Uint8Array>) {
       yield await countBytes(input, bytes)
     }
-    expect(await upload(stream({ http: 'PUT /', upload: true }), handler, 5)).toEqual([200, 5])
+    expect(await upload(stream({ http: 'PUT /', input: z.void(), upload: true }), handler, 5)).toEqual([200, 5])
   })
 
   it('gets status 504 at an explicit timeout although it keeps moving', async () => {
-    const result = await upload(method({ http: 'PUT /', upload: true, timeout: 20_000 }), countBytes, 5)
+    const result = await upload(
+      method({ http: 'PUT /', input: z.void(), upload: true, timeout: 20_000 }),
+      countBytes,
+      5,
+    )
     expect(result).toMatchObject([504, { code: 'DEADLINE_EXCEEDED' }])
   })
 
@@ -397,7 +401,7 @@ describe('an upload', () => {
       signal = currentCall()?.signal
       return net.sleep(35_000)
     }
-    const result = await upload(method({ http: 'PUT /', upload: true }), stall, 1)
+    const result = await upload(method({ http: 'PUT /', input: z.void(), upload: true }), stall, 1)
     expect(result).toMatchObject([504, { code: 'DEADLINE_EXCEEDED', executed: 'maybe' }])
     expect(signal?.aborted).toBe(true)
   })

@@ -1,5 +1,7 @@
 /** The error of a call names its cause, also if that cause is several hops away. */
+
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { z } from 'zod'
 import { createGateway } from '../../../../src/http/index.js'
 import { defineService, method, type RpcError, type ShoalNode } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
@@ -79,7 +81,11 @@ it("error.remote names no call if the handler's own code has failed", async () =
 })
 
 it.each([{}, { NO_INSTANCES: 409 }])('the gateway does not name the nested call, with errors: %j', async (errors) => {
-  const Orders = defineService('orders', { version: '1.0.0' }, { place: method({ http: { route: 'POST /', errors } }) })
+  const Orders = defineService(
+    'orders',
+    { version: '1.0.0' },
+    { place: method({ http: { route: 'POST /', errors }, input: z.void() }) },
+  )
   await web.provide(Orders, { place: () => web.callCb('payments', 'charge', []) as Promise<void> })
   const response = await net.run(createGateway(web, [Orders]).fetch(new Request('http://shop/', { method: 'POST' })))
   const problem = await response.json()

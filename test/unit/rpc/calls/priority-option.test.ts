@@ -1,5 +1,7 @@
 /** How the option `priority` reaches a handler and the calls that the handler makes. */
+
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { z } from 'zod'
 import { createGateway } from '../../../../src/http/index.js'
 import { type CallOptions, defineService, detached, method, type ShoalNode, stream } from '../../../../src/index.js'
 import { activeCall } from '../../../../src/rpc/serving/current-call.js'
@@ -9,7 +11,7 @@ const Probe = defineService(
   'probe',
   { version: '1.0.0' },
   {
-    isLow: method<[], boolean>({ http: 'POST /low' }),
+    isLow: method<[], boolean>({ http: 'POST /low', input: z.unknown() }),
     follow: stream<[], boolean>(),
     relay: method<[CallOptions], boolean[]>(),
   },

@@ -105,23 +105,44 @@ it.each<[string, StandardSchemaV1, unknown, unknown]>([
   ['transforms no value', z.object({ id: z.number().transform(String) }), row, { id: 1 }],
   ['adds no generated default', Id.extend({ trace: z.number().default(Math.random) }), row, { id: 1 }],
   ['keeps the fields of a loose object', Id.loose(), row, row],
-  ['keeps an object whose keys are renamed', Renamed, row, row],
-  ['keeps an object that becomes a number', Id.transform(({ id }) => id), row, row],
+  ['reduces an object whose keys are renamed', Renamed, row, { id: 1 }],
+  ['reduces an object that becomes a number', Id.transform(({ id }) => id), row, { id: 1 }],
   [
     'reduces the sibling of a renamed object',
     z.object({ a: Renamed, b: Id }),
     { a: row, b: row },
-    { a: row, b: { id: 1 } },
+    { a: { id: 1 }, b: { id: 1 } },
   ],
-  ['keeps a renamed field that equals its fallback', Id.partial().transform(({ id = 1 }) => ({ key: id })), row, row],
-  ['keeps a renamed field beside a generated one', Renamed.transform((o) => ({ ...o, at: Math.random() })), row, row],
+  [
+    'keeps a renamed field that equals its fallback',
+    Id.partial().transform(({ id = 1 }) => ({ key: id })),
+    row,
+    { id: 1 },
+  ],
+  [
+    'keeps a renamed field beside a generated one',
+    Renamed.transform((o) => ({ ...o, at: Math.random() })),
+    row,
+    { id: 1 },
+  ],
   [
     'keeps the listed fields of a filtered array',
     z.array(Id.partial()).transform((all) => all.slice(1)),
     [{ id: 1 }, {}],
     [{ id: 1 }, {}],
   ],
-  ['keeps the keys that toJSON renames', Id, { ...row, toJSON: () => ({ key: 1 }) }, { key: 1 }],
+  [
+    'keeps the field that a preprocess reads',
+    z.preprocess((given: typeof row) => ({ key: given.id }), z.object({ key: z.number() })),
+    row,
+    { id: 1 },
+  ],
+  [
+    'removes the keys that arktype keeps',
+    type({ owner: { id: 'number' } }),
+    { ...row, owner: row },
+    { owner: { id: 1 } },
+  ],
   ['keeps the attributes of a model in a loose object', Id.loose(), new Model(), row],
   ['reduces the attributes of a model', Id, new Model(), { id: 1 }],
   ['reads inherited fields', Id, Object.create(row), { id: 1 }],
@@ -176,15 +197,35 @@ it.each<[string, StandardSchemaV1, object, object]>([
   expect(faults).not.toContainEqual(expect.objectContaining({ code: 'REQUEST_FAILED' }))
 })
 
-it.each<[string, number, StandardSchemaV1, unknown]>([
-  ['renamed keys', 1, Renamed, row],
-  ['an object that becomes a number', 1, Id.transform(({ id }) => id), row],
-  ['a transform that drops a required field', 1, Id.transform(() => ({})), row],
-  ['a toJSON that renames keys', 1, Id, { ...row, toJSON: () => ({ key: 1 }) }],
-  ['a loose object', 0, Id.loose(), new Model()],
-])('two routes that send an error with %s cause %i fault(s)', async (_name, count, schema, data) => {
-  const { faults } = await received(schema, data, 'local')
-  expect(faults.filter((fault) => String(fault).includes("fields of the error TAKEN of 'users'"))).toHaveLength(count)
+describe.each(['local', 'remote'])('a %s caller', (placement) => {
+  it.each<[string, StandardSchemaV1, unknown]>([
+    ['a transform that renames a field', Renamed, row],
+    ['a transform that unwraps a field', Id.transform(({ id }) => id), row],
+    ['a transform that drops a required field', Id.transform(() => ({})), row],
+    ['a transform of a model', Renamed, new Model()],
+    ['arktype and a model', ArkId, new Model()],
+  ])('gets only the listed fields with %s', async (_name, schema, data) => {
+    const { http, rpc, faults } = await received(schema, data, placement)
+    expect([http, JSON.stringify(rpc), faults]).toEqual([{ id: 1 }, '{"id":1}', []])
+  })
+})
+
+it('a caller gets no unlisted field that toJSON adds', async () => {
+  expect((await received(Id, { ...row, toJSON: () => ({ id: 1, key: 'hash' }) })).rpc).toEqual({ id: 1 })
+})
+
+describe('error data that arrives as null', () => {
+  it('is reported as refused if it is invalid', async () => {
+    const { rpc, faults } = await received(Id, { id: 'one' })
+    expect([rpc, String(faults[0])]).toEqual([null, expect.stringContaining('schema of the error refuses the data')])
+  })
+
+  it('is reported with its cause if it is valid, but a transform reads too many fields to find them all', async () => {
+    const fields = Object.fromEntries(Array.from({ length: 400 }, (_, at) => [`field${at}`, at]))
+    const count = z.record(z.string(), z.number()).transform((all) => Object.keys(all).length)
+    const { rpc, faults } = await received(count, fields)
+    expect([rpc, String(faults[0])]).toEqual([null, expect.stringMatching(/a transform .* remove the transform/)])
+  })
 })
 
 it('logs each code of a driver once an hour, although the errors share a source location', async () => {

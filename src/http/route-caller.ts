@@ -1,0 +1,105 @@
+/**
+ * Serves a request whose route is known. It runs the user's `headers` function, parses the input, calls the method, and
+ * builds the reply.
+ */
+import { systemClock } from '../base/clock.js'
+import { plainHeaders } from '../base/header-collections.js'
+import { describe } from '../base/names.js'
+import type { ShoalNode } from '../index.js'
+import { type CallCbOptions, tryHeadersBytes } from '../rpc/index.js'
+import type { Inbound } from './adapters/inbound.js'
+import { createFaultReporter } from './faults.js'
+import type { CallHeaders, GatewayOptions } from './gateway-options.js'
+import { readBody } from './input/body.js'
+import { tooLarge } from './input/body-bytes.js'
+import { resolveInexact } from './input/inexact-numbers.js'
+import { inputOf } from './input/input.js'
+import { truncateTracestate } from './input/tracestate.js'
+import { validatedInput } from './input/validated-input.js'
+import { LoopQueue } from './loop-queue.js'
+import type { ServedRoute } from './provider-check.js'
+import { badRequest, Problem } from './responses/problem.js'
+import { isResponse, type Reply } from './responses/replies.js'
+import { Responder } from './responses/responder.js'
+import { SharedReplies } from './responses/shared-replies.js'
+import { StreamReplies } from './responses/stream-replies.js'
+import { sheddingTimeouts } from './shed-routes.js'
+import { callWithUpload } from './transfer.js'
+
+/** Never rejects. `segments` are those of the request's path. */
+export type RouteCaller = (
+  request: Inbound,
+  route: ServedRoute,
+  segments: string[],
+  query: string,
+) => Promise<Reply | Response>
+
+const TRACEPARENT = /^(?!ff)[0-9a-f]{2}-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}$/
+
+export function createRouteCaller(node: ShoalNode, options: GatewayOptions): RouteCaller {
+  const { maxBodyBytes = 1_048_576, bodyTimeout: timeoutMs = 10_000, retry, ignoreQuery } = options
+  const streams = new StreamReplies(node)
+  const loopQueue = new LoopQueue({ clock: systemClock, timeoutOf: sheddingTimeouts(node) })
+  const responderContext = {
+    // A script that only writes the OpenAPI document has no node, so the node is not used before the first request.
+    get nodeName(): string {
+      return node.name
+    },
+    reportFault: createFaultReporter(node),
+  }
+  const feeds = new SharedReplies(node, responderContext)
+
+  return async (request, route, segments, query) => {
+    const { contract, method, definition } = route
+    const limits = { bytesMax: route.maxBodyBytes ?? maxBodyBytes, timeoutMs }
+    const responder = new Responder(responderContext, route, request)
+    loopQueue.recordRequest()
+    try {
+      if (Number(request.header('content-length')) > limits.bytesMax) throw tooLarge(limits)
+      const target = { service: contract.name, method, incoming: request.incoming, context: request.context }
+      const own = options.headers && (await options.headers(request.request(), target))
+      if (isResponse(own)) return responder.ofError(own)
+      const { body, upload, mayBeInexact } = await readBody(request, route, limits)
+      const merged = inputOf(route, { segments, query, body, ignoreQuery })
+      const checked = mayBeInexact ? await resolveInexact(definition.schemas?.input, merged) : { value: merged }
+      if ('refusal' in checked) throw badRequest(checked.refusal)
+      const input = route.mayLackContract() ? await validatedInput(node, route, checked.value) : checked.value
+      const args = upload === undefined ? [input] : [input, upload]
+      const callOptions: CallCbOptions = {
+        signal: request.signal,
+        headers: headersOf(request, plainHeaders(own)),
+        retry,
+        onReplyMetadata: responder.handleMetadata,
+      }
+      const queued = loopQueue.wait(route)
+      if (queued !== undefined) await queued
+      responder.isCalled = true
+      if (definition.kind === 'method' && upload === undefined)
+        return responder.ofResult(await node.callCb(contract, method, args, callOptions))
+      const planned = { route, args, options: callOptions }
+      if (definition.kind === 'method') return responder.ofResult(await callWithUpload(node, planned))
+      if (route.shared) return await feeds.reply(request, planned)
+      return responder.ofStream(await streams.reply(request, planned, responder))
+    } catch (error) {
+      return responder.ofError(error)
+    }
+  }
+}
+
+function headersOf(request: Inbound, own: Exclude<CallHeaders, Response>): Record<string, string> | undefined {
+  const parent = request.header('traceparent')
+  if (own === undefined && parent === undefined) return undefined
+  // A result such as `false` may be meant to reject the request, so it must not be treated as "no headers".
+  if (own !== undefined && Object.prototype.toString.call(own) !== '[object Object]')
+    throw new TypeError(`headers must return a plain object of strings, or throw a Response, got ${describe(own)}`)
+  const headers: Record<string, string> = {}
+  const state = truncateTracestate(request.header('tracestate') ?? '')
+  if (parent !== undefined && TRACEPARENT.test(parent) && !own?.['traceparent'])
+    Object.assign(headers, { traceparent: parent }, state !== '' && { tracestate: state })
+  for (const [name, value] of Object.entries(own ?? {})) {
+    if (typeof value === 'string') headers[name] = value
+    else if (value != null) throw new TypeError(`header '${name}' must be a string, got ${describe(value)}`)
+  }
+  if (tryHeadersBytes(headers) === undefined) throw new Problem(431, 'TOO_LARGE')
+  return headers
+}

@@ -1,0 +1,81 @@
+/** Finds the route of a request, and answers the requests that make no call. */
+import { groupBy } from '../base/group-by.js'
+import { type Inbound, ORIGIN, type RequestHandler } from './adapters/inbound.js'
+import type { ServedRoute } from './provider-check.js'
+import { Problem } from './responses/problem.js'
+import { failure, type Reply } from './responses/replies.js'
+import type { RouteCaller } from './route-caller.js'
+import { matches, type RoutePath, segmentsOf } from './routes.js'
+
+export const OPENAPI_PATH = '/openapi.json'
+export const OPENAPI_ROUTE: RoutePath = { verb: 'GET', segments: segmentsOf(OPENAPI_PATH) }
+const URL_LENGTH_MAX = 8_192
+
+interface RouterOptions {
+  /** The gateway's option, without a trailing slash. */
+  readonly prefix: string
+  /** The OpenAPI document, if the gateway serves it. */
+  readonly document: object | undefined
+}
+
+export function createRouter(
+  routes: readonly ServedRoute[],
+  call: RouteCaller,
+  options: RouterOptions,
+): RequestHandler {
+  const { prefix, document } = options
+  const byLength = groupBy(routes, ({ segments }) => segments.length)
+  return (request, mayPass, isRoutedTo) => {
+    const isAgreed = (route: RoutePath): boolean => isRoutedTo?.(route, `${prefix}/${route.segments.join('/')}`) ?? true
+    const { url, path, search } = targetOf(request, prefix)
+    if (document !== undefined && path === OPENAPI_PATH && isAgreed(OPENAPI_ROUTE))
+      return Promise.resolve(unrouted(request, url, ['GET'], options))
+    const segments = path[0] === '/' ? segmentsOf(path) : []
+    const verb = request.method === 'HEAD' ? 'GET' : request.method
+    const candidates = byLength.get(segments.length) ?? []
+    const route = candidates.find((one) => one.verb === verb && matches(one, segments))
+    const isRefused = route !== undefined && !isAgreed(route)
+    if (route !== undefined && !isRefused && url.length <= URL_LENGTH_MAX) {
+      if (path !== '/' && path.endsWith('/')) return Promise.resolve(withoutTrailingSlash(segments, search))
+      return call(request, route, segments, search.slice(1))
+    }
+    const others = isRefused ? [] : candidates.filter((one) => matches(one, segments) && isAgreed(one))
+    const verbs = others.map((one) => one.verb)
+    return verbs.length === 0 && mayPass ? undefined : Promise.resolve(unrouted(request, url, verbs, options))
+  }
+}
+
+/** `url` has no origin. `path` is the part below the prefix, and is empty if the URL lacks the prefix. */
+function targetOf(request: Inbound, prefix: string): { url: string; path: string; search: string } {
+  const url = request.url[0] === '/' ? request.url : request.url.replace(ORIGIN, '')
+  const at = url.includes('?') ? url.indexOf('?') : url.length
+  return { url, path: url.startsWith(prefix) ? url.slice(prefix.length, at) || '/' : '', search: url.slice(at) }
+}
+
+/**
+ * An access check that compares the exact path misses a path with a trailing slash, so the client must ask again. The
+ * location is relative, because a proxy may have removed the start of the path.
+ */
+function withoutTrailingSlash(segments: readonly string[], search: string): Reply {
+  return { status: 308, headers: { location: `../${segments.at(-1)}${search}` } }
+}
+
+/**
+ * Replies with 414, 404 or 405, to `OPTIONS`, or with the OpenAPI document. `verbs` are the HTTP methods that the path
+ * supports.
+ */
+function unrouted(
+  { method, base }: Inbound,
+  url: string,
+  verbs: readonly string[],
+  { prefix, document }: RouterOptions,
+): Reply {
+  const detail = `the URL must not be longer than ${URL_LENGTH_MAX} characters`
+  if (url.length > URL_LENGTH_MAX) return failure(new Problem(414, 'TOO_LARGE', { detail }))
+  if (verbs.length === 0) return failure(new Problem(404, 'NOT_FOUND'))
+  const all = [...new Set([...verbs, ...(verbs.includes('GET') ? ['HEAD'] : []), 'OPTIONS'])].sort()
+  if (method === 'OPTIONS') return { status: 204, headers: { allow: all.join(', ') } }
+  if (!all.includes(method)) return failure(new Problem(405, 'METHOD_NOT_ALLOWED'), { allow: all.join(', ') })
+  const body = JSON.stringify({ ...document, servers: [{ url: base + prefix || '/' }] })
+  return { status: 200, headers: { 'content-type': 'application/json' }, body }
+}

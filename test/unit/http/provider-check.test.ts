@@ -1,0 +1,119 @@
+/** When the gateway applies the schemas of a route itself, and what it leaves to a provider with the contract. */
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { z } from 'zod'
+import { createGateway, type GatewayOptions } from '../../../src/http/index.js'
+import { type Contract, currentCall, defineService, method, type ShoalNode, stream } from '../../../src/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { json } from '../../support/http/http-shop.js'
+
+const Id = z.object({ id: z.int() })
+const ROW = { id: 1, secret: 'hash' }
+
+let net: TestNetwork
+let web: ShoalNode
+let provider: ShoalNode
+beforeEach(async () => {
+  net = createTestNetwork({ latencyMs: 1 })
+  web = (await net.node()).on('fault', () => {})
+  provider = await net.node()
+})
+afterEach(() => net.close())
+
+/** With `versions: 'any'`, the contract also reaches a provider that has no version. */
+const contractOf = (run: Contract['methods'][string]): Contract =>
+  defineService('shop', { version: '1.0.0', versions: 'any' }, { run })
+
+async function provide(service: Contract | string, run: (input: never) => unknown) {
+  const registration = await net.run(provider.provide(service as string, { run }))
+  await net.settled()
+  return registration
+}
+
+function clientOf(contract: Contract, options?: GatewayOptions) {
+  const gateway = createGateway(web, [contract], options)
+  return async (init?: RequestInit): Promise<[status: number, body: string]> => {
+    const response = await net.run(gateway.fetch(new Request('http://shop.test/', init)))
+    return [response.status, await net.run(response.text())]
+  }
+}
+
+describe('for a provider without the contract, the gateway', () => {
+  it('runs no transform and adds no default, so that the handler can run the schemas', async () => {
+    const cents = z.object({ id: z.int().transform((euros) => euros * 100), note: z.string().default('') })
+    const received: unknown[] = []
+    await provide('shop', (input) => received.push(input) && ROW)
+    const send = clientOf(contractOf(method({ http: 'POST /', input: cents, output: cents })))
+    expect([await send(json(ROW)), received]).toEqual([[200, '{"id":1}'], [{ id: 1 }]])
+  })
+
+  it('needs few runs of a transform to remove many unknown fields', async () => {
+    let runs = 0
+    const input = Id.transform(({ id }) => ++runs && { key: id })
+    await provide('shop', (given) => given)
+    const unknown = Object.fromEntries(Array.from({ length: 300 }, (_, at) => [`extra${at}`, at]))
+    const send = clientOf(contractOf(method({ http: 'POST /', input })))
+    expect(await send(json({ ...unknown, id: 1 }))).toEqual([200, '{"id":1}'])
+    expect(runs).toBeLessThan(30)
+  })
+
+  it('responds with 500 if a check throws, and makes no call', async () => {
+    await provide('shop', () => 'called')
+    const input = Id.refine(() => Promise.reject(new Error('the database is down')))
+    const [status, body] = await clientOf(contractOf(method({ http: 'POST /', input })))(json(ROW))
+    expect([status, JSON.parse(body).executed]).toEqual([500, 'no'])
+  })
+
+  it.each([
+    ['lines', false, 'application/x-ndjson'],
+    ['events', false, 'text/event-stream'],
+    ['shared lines', true, 'application/x-ndjson'],
+    ['shared events', true, 'text/event-stream'],
+  ])('removes unlisted fields from %s', async (_name, shared, accept) => {
+    await provide('shop', async function* () {
+      yield ROW
+    })
+    const send = clientOf(contractOf(stream({ http: { route: 'GET /', shared }, output: Id, timeout: Infinity })))
+    expect(await send({ headers: { accept } })).toEqual([200, expect.stringContaining('{"id":1}\n')])
+  })
+
+  it('applies the schemas to a request that waits for the first instance', async () => {
+    const send = clientOf(contractOf(method({ http: 'POST /', input: Id, output: Id })), { retry: true })
+    const received: unknown[] = []
+    void web.clock
+      .sleep(100)
+      .then(() => provider.provide('shop', { run: (input: unknown) => received.push(input) && ROW }))
+    expect([await send(json(ROW)), received]).toEqual([[200, '{"id":1}'], [{ id: 1 }]])
+  })
+
+  it('begins to apply the schemas when that provider replaces one with the contract', async () => {
+    const Shop = contractOf(method({ http: 'GET /', output: Id }))
+    const [send, first] = [clientOf(Shop), await provide(Shop, () => ROW)]
+    expect(await send()).toEqual([200, '{"id":1}'])
+    await net.run(first.stop())
+    await provide('shop', () => ROW)
+    await net.advance(1_000)
+    expect(await send()).toEqual([200, '{"id":1}'])
+  })
+})
+
+describe('for a provider with the contract, the gateway', () => {
+  it('passes on a field that only a newer contract lists', async () => {
+    await provide(contractOf(method({ output: Id.extend({ added: z.int() }) })), () => ({ ...ROW, added: 2 }))
+    expect(await clientOf(contractOf(method({ http: 'GET /', output: Id })))()).toEqual([200, '{"id":1,"added":2}'])
+  })
+
+  it('blames no client for a check that reads the call, before the first instance or during a restart', async () => {
+    const input = Id.refine(() => currentCall() !== undefined)
+    const Shop = contractOf(method({ http: 'POST /', input }))
+    const send = clientOf(Shop)
+    const status = async (): Promise<number> => {
+      await net.advance(2_000)
+      return (await send(json(ROW)))[0]
+    }
+    const before = await status()
+    const registration = await provide(Shop, () => {})
+    const running = await status()
+    await net.run(registration.stop())
+    expect([before, running, await status()]).toEqual([503, 204, 503])
+  })
+})
