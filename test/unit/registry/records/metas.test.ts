@@ -48,6 +48,28 @@ describe('large metadata', () => {
     expect(a.getInstances('big')[0]).toMatchObject({ meta: { mark: 'one' }, metaPending: false, hash: early?.hash })
   })
 
+  test('arrives with more than 65,536 keys', () => {
+    const [a, b] = newCluster('a', 'b') as [Registry, Registry]
+    provideLarge(a, Object.fromEntries(Array.from({ length: 70_000 }, (_, at) => [`p${at}`, true])))
+    b.handleMessage(takeBroadcast(a))
+    settle([a, b])
+    expect(Object.keys(b.getInstances('big')[0]!.meta).length).toBe(70_000)
+  })
+
+  test.each<[string, (text: string) => ServiceMeta]>([
+    ['value', (text) => ({ templates: [text] })],
+    ['key', (text) => ({ [text]: true })],
+  ])('keeps the byte order mark of a %s of 200 bytes, and is refused with a longer one', (_, metaWith) => {
+    const [a, b] = newCluster('a', 'b') as [Registry, Registry]
+    const longest = `\ufeff${'ö'.repeat(98)};`
+    const meta = { ...large('one'), ...metaWith(longest) }
+    provideLarge(a, meta)
+    b.handleMessage(takeBroadcast(a))
+    settle([a, b])
+    expect(b.getInstances('big')[0]?.meta).toEqual(meta)
+    expect(() => provideLarge(a, metaWith(`${longest};`), 'other')).toThrow('of other begins with a byte order mark')
+  })
+
   test('causes an update event when it arrives', () => {
     const [a, b] = newCluster('a', 'b') as [Registry, Registry]
     provideLarge(a, large('one'))
