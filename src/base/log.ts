@@ -1,7 +1,7 @@
 /**
  * Debug logging through the `debug` package, enabled by the environment variable DEBUG. The package takes a few hundred
- * KiB of memory, so it is loaded on the first line, and lines are buffered until it has loaded. DEBUG may be set at any
- * time, including by `debug.enable`.
+ * KiB of memory, and an ES module from esbuild cannot import it without a banner, so it is loaded only if DEBUG is set.
+ * DEBUG may be set at any time, including by `debug.enable`. Lines are then buffered until the package has loaded.
  */
 import type { Debugger } from 'debug'
 import { escapeLine } from './log-text.js'
@@ -9,6 +9,9 @@ import { escapeLine } from './log-text.js'
 const RECHECK_MS = 1_000
 /** Local calls need no I/O, so a loop of them can keep `debug` from loading. Further lines are dropped meanwhile. */
 const BUFFERED_LINES_MAX = 10_000
+
+/** Logs are constants of their modules, so this list does not grow. */
+const allLogs: DebugLog[] = []
 
 export class DebugLog {
   readonly #namespace: string
@@ -18,6 +21,12 @@ export class DebugLog {
 
   constructor(namespace: string) {
     this.#namespace = namespace
+    allLogs.push(this)
+  }
+
+  /** Loads the package before the first line, because a short script may exit before a later import has finished. */
+  static async loadAll(): Promise<void> {
+    for (const log of allLogs) if (log.enabled) await log.#load()
   }
 
   /** False if lines would be dropped. Check it before you compute expensive values. */

@@ -2,6 +2,7 @@
 import { hostname } from 'node:os'
 import { outsideCalls } from '../base/async-context.js'
 import { invalidOption, ShoalError } from '../base/errors.js'
+import { DebugLog } from '../base/log.js'
 import { checkOptions, fields, plainOptions, type Rules, TIMER_MS_MAX, text, unchecked } from '../base/options.js'
 import { type Runtime, systemRuntime } from '../base/runtime.js'
 import { Keyring, resolveSwimConfig } from '../membership/index.js'
@@ -91,7 +92,9 @@ const VIEW_TIMEOUT_MS = 5_000
  */
 export async function createClient(options: ClientOptions = {}): Promise<Client> {
   warnOfUnknownVariables(process.env)
-  return startClient(plainOptions(options, CLIENT_OPTIONS), systemRuntime, process.env).catch((error: unknown) => {
+  const copy = plainOptions(options, CLIENT_OPTIONS)
+  if (process.env['DEBUG']) await DebugLog.loadAll()
+  return startClient(copy, systemRuntime, process.env).catch((error: unknown) => {
     throw explainWithVariables(error, process.env)
   })
 }
