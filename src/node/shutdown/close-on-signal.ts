@@ -90,6 +90,16 @@ const DEFAULT_SIGNALS: readonly NodeJS.Signals[] =
  */
 const KUBERNETES_DELAY_MS = 5_000
 
+type Limits = Pick<CloseOnSignalOptions, 'drain' | 'watchDrain' | 'delay'>
+
+interface SignalHandler {
+  readonly signals: readonly NodeJS.Signals[]
+  readonly limits: Limits
+}
+
+/** The calls of `closeOnSignal` that are in force for each node. */
+const handlersByNode = new WeakMap<NodeOrClient, Set<SignalHandler>>()
+
 const WATCH_DRAIN_MS = 250
 const AFTER_CLOSE_MS = 10_000
 const DISCONNECT_POLL_MS = 200
@@ -135,6 +145,9 @@ export function closeOnSignal(
     if (webServer === undefined) onDelayEnd()
     else await webServer.stop({ ...times, onDelayEnd })
   }
+  const handler = { signals, limits }
+  const handlers = handlersByNode.get(node) ?? new Set()
+  handlersByNode.set(node, handlers.add(handler))
   const stopDeferringNest = deferNestShutdownHooks()
   // Only a process with an IPC channel can be a worker, so other processes do not load the module.
   const worker = process.send === undefined ? undefined : (builtinModule('node:cluster') as unknown as Cluster).worker
@@ -148,6 +161,7 @@ export function closeOnSignal(
       ? setInterval(() => worker.exitedAfterDisconnect && onDisconnect(), DISCONNECT_POLL_MS).unref()
       : undefined
   const off = (): void => {
+    handlers.delete(handler)
     clearInterval(poll)
     worker?.removeListener('disconnect', onDisconnect)
     for (const signal of signals) process.removeListener(signal, onSignal)
@@ -168,7 +182,8 @@ export function closeOnSignal(
     processShutdown.mustExit ||= exit
     processShutdown.nodes.add(node)
     ignoreDuplicateSignals(signal)
-    const times = stopTimes(signal, limits)
+    const siblings = [...handlers].filter((each) => each.signals.includes(signal)).map((each) => each.limits)
+    const times = stopTimes(signal, limits, siblings)
     const answered = runStep('answer', Promise.resolve(), () => stopWebServer(times))
     // `leave` fails only if the node is already closed.
     const left = runStep('leave', answered, () => node.leave({ drain: times.drainMs }).catch(() => {}))
@@ -226,12 +241,19 @@ function isOptions(given: readonly NodeJS.Signals[] | CloseOnSignalOptions): giv
   return typeof given === 'object' && given !== null && !Array.isArray(given)
 }
 
-/** A file watcher restarts the process with SIGTERM. Ctrl-C stops it for good, so SIGINT keeps the full times. */
-function stopTimes(signal: NodeJS.Signals, options: CloseOnSignalOptions): StopTimes {
-  const { drain = DEFAULT_DRAIN_MS, delay, watchDrain = Math.min(drain, WATCH_DRAIN_MS) } = options
+/**
+ * The shortest drain of a node ends all of its drains, so an omitted time comes from the `siblings`, which are the limits
+ * of all calls of `closeOnSignal` for this node and signal.
+ */
+function stopTimes(signal: NodeJS.Signals, limits: Limits, siblings: readonly Limits[]): StopTimes {
+  const timeOf = (name: 'drain' | 'watchDrain'): number | undefined =>
+    [limits, ...siblings].find((each) => each[name] !== undefined)?.[name]
+  const drain = timeOf('drain') ?? DEFAULT_DRAIN_MS
+  const watchDrain = timeOf('watchDrain') ?? Math.min(drain, WATCH_DRAIN_MS)
+  // A file watcher restarts the process with SIGTERM. Ctrl-C stops it for good, so SIGINT keeps the full times.
   if (signal === 'SIGTERM' && runsUnderFileWatcher()) return { delayMs: 0, reuseMs: 0, drainMs: watchDrain }
   const { KUBERNETES_SERVICE_HOST: kubernetes } = process.env
-  return { delayMs: delay ?? (kubernetes === undefined ? 0 : KUBERNETES_DELAY_MS), drainMs: drain }
+  return { delayMs: limits.delay ?? (kubernetes === undefined ? 0 : KUBERNETES_DELAY_MS), drainMs: drain }
 }
 
 /** Node.js accepts a listener for any name, so a misspelt signal would otherwise go unnoticed. */

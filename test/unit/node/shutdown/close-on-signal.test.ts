@@ -117,6 +117,50 @@ describe('a signal', () => {
   })
 })
 
+describe('several calls for one node', () => {
+  const DEFAULT_MS = 5_000
+  let drains: number[]
+  let node: NodeOrClient
+
+  beforeEach(() => {
+    drains = []
+    const parts: Partial<NodeOrClient> = { leave: async ({ drain }) => void drains.push(drain), close: async () => {} }
+    node = parts as NodeOrClient
+  })
+
+  async function drainsAtSigterm(): Promise<number[]> {
+    send('SIGTERM')
+    await finish()
+    return drains.sort((a, b) => b - a)
+  }
+
+  it.each<[CloseOnSignalOptions[], number[]]>([
+    [
+      [{ drain: 20_000 }, {}],
+      [20_000, 20_000],
+    ],
+    [
+      [{}, { drain: 20_000 }],
+      [20_000, 20_000],
+    ],
+    [
+      [{ drain: 20_000 }, { drain: 1_000 }],
+      [20_000, 1_000],
+    ],
+  ])('with the options %j drain for %j ms', async (calls, expected) => {
+    for (const options of calls) cleanups.push(closeOnSignal(node, options))
+    expect(await drainsAtSigterm()).toEqual(expected)
+  })
+
+  it('inherit no drain from another signal, another node or a call that was removed', async () => {
+    cleanups.push(closeOnSignal(node, ['SIGINT'], { drain: 0 }))
+    register()
+    closeOnSignal(node, { drain: 1 })()
+    cleanups.push(closeOnSignal(node))
+    expect(await drainsAtSigterm()).toEqual([DEFAULT_MS])
+  })
+})
+
 describe('a worker of node:cluster', () => {
   function becomeWorker(state: 'connected' | 'disconnecting' | 'disconnected') {
     const worker = Object.assign(new EventEmitter(), {
