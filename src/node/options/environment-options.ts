@@ -8,7 +8,7 @@ import { placeholderProblem } from '../../base/placeholders.js'
 import { splitSeeds } from '../../membership/index.js'
 import { type Environment, flagFrom, listFrom, nonEmpty, optionalText, settingFrom } from './environment.js'
 import { keysFrom } from './environment-keys.js'
-import { tlsFrom } from './environment-tls.js'
+import { checkRevocationList, tlsFrom } from './environment-tls.js'
 import { checkSeparateVariables, UP_NODE_VARIABLE } from './known-variables.js'
 import type { NodeOptions } from './options.js'
 
@@ -27,6 +27,7 @@ export function withEnvironment(given: NodeOptions, env: Environment): NodeOptio
     advertise: () => settingFrom(env, 'SHOAL_RPC_ADVERTISE'),
     tls: () => tlsFrom(env),
   })
+  checkRevocationList(env, rpc.tls)
   const operatorList = (name: string) => () => required(name, listFrom(env, name), 'if you do not use it')
   const operators = withDefaults(given.operators ?? {}, {
     tokens: operatorList('SHOAL_OPERATOR_TOKENS'),

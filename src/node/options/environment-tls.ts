@@ -18,6 +18,16 @@ export function tlsFrom(env: Environment): RpcNodeOptions['tls'] {
   return { ...files, ...peerChecksFrom(env) }
 }
 
+/** Throws INVALID_OPTION if the variable names a revocation list, but the resolved option `tls` has no list. */
+export function checkRevocationList(env: Environment, tls: RpcNodeOptions['tls']): void {
+  if (tls?.crl !== undefined || optionalText(env, CRL_VARIABLE) === undefined) return
+  const problem =
+    tls === undefined
+      ? `has no effect without certificates: set ${TLS_VARIABLES.join(', ')}`
+      : 'does not apply to the option rpc.tls: pass the list as rpc.tls.crl'
+  throw invalidOption(`${CRL_VARIABLE} ${problem}, or remove ${CRL_VARIABLE}`)
+}
+
 /** Reads how the certificates of other nodes are checked. The CLI applies these variables to its own certificate too. */
 export function peerChecksFrom(env: Environment): { readonly crl?: string; readonly verifyName?: false } {
   const path = settingFrom(env, CRL_VARIABLE)

@@ -8,6 +8,7 @@ import { startNode } from '../../../src/node/create-node.js'
 import { recordingScreen } from '../../support/cli/recording-screen.js'
 import { runCli } from '../../support/cli/run-cli.js'
 import { createSkippingClock, createVolume } from '../../support/nodes/certificate-volume.js'
+import { temporaryFile } from '../../support/temporary-file.js'
 
 const CLUSTER = 'certificates'
 const root = new CertificateAuthority('root')
@@ -151,6 +152,23 @@ describe.skipIf(process.platform === 'win32')('SHOAL_TLS_CRL_FILE', () => {
     const files = createVolume({ cert, key, crl: root.crl([identity]) }).env
     await runCli(['call', 'users.get'], env, recordingScreen())
     await expect(runCli(['call', 'users.get'], { ...env, ...files }, recordingScreen())).rejects.toThrow('revoked')
+  })
+
+  it.each([
+    ['node', startNode, { bind: '127.0.0.1:0' }],
+    ['client', startClient, {}],
+  ])('a %s refuses to start if it would ignore the list', async (_, start, own) => {
+    const { server } = await startServer(issue('server'))
+    const tls = { ...issue('api'), ca: root.ca }
+    const crl = root.crl()
+    const env = { SHOAL_TLS_CRL_FILE: temporaryFile(crl) }
+    const options = { ...own, cluster: CLUSTER, name: 'api', seeds: [server.address] }
+    await expect(start(options, systemRuntime, env)).rejects.toThrow('has no effect without certificates')
+    await expect(start({ ...options, rpc: { tls } }, systemRuntime, env)).rejects.toThrow(
+      'pass the list as rpc.tls.crl',
+    )
+    await using caller = await start({ ...options, rpc: { tls: { ...tls, crl } } }, systemRuntime, env)
+    expect(await caller.stub<{ get(): string }>('users', CALL).get()).toBe('Ada')
   })
 
   it('an empty variable is an error', async () => {
