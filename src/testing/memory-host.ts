@@ -50,6 +50,10 @@ export class MemoryHost implements Sockets {
     return this.#datagrams.size > 0
   }
 
+  get hasCrashed(): boolean {
+    return this.#hasCrashed
+  }
+
   /** Simulates a crash of the process: closes its listeners and sockets, and resets its connections. */
   crash(): void {
     this.#hasCrashed = true

@@ -3,7 +3,6 @@
  * numbers. This file owns the nodes and hosts. `SimulatedLinks` decides what happens to packets, and `TimeSource`
  * defines how time passes.
  */
-import type { Clock } from '../base/clock.js'
 import { invalidInput, invalidOption, ShoalError } from '../base/errors.js'
 import { checkValue, plainOptions, ms as time } from '../base/options.js'
 import { ignoreRejection, isThenable } from '../base/promises.js'
@@ -88,6 +87,8 @@ export class TestNetwork implements AsyncDisposable {
   readonly #time: TimeSource
   readonly #network: MemoryNetwork
   readonly #hosts = new Map<string, MemoryHost>()
+  /** Finds the host that serves a call by its clock function, even after another host has taken over its address. */
+  readonly #hostsByClock = new WeakMap<() => number, MemoryHost>()
   readonly #nodes = new NodeTable()
   /** Crashed nodes that are still closing. */
   readonly #closing = new Set<Promise<void>>()
@@ -170,8 +171,9 @@ export class TestNetwork implements AsyncDisposable {
   }
 
   /**
-   * Simulates a crash: the node sends nothing more, and its connections are reset. Its own calls are rejected, and its
-   * stop hooks run, so that your test leaves nothing open. A new node with the same name gets the same address.
+   * Simulates a crash: the node sends nothing more, and its connections are reset. Its handlers never return from
+   * `sleep`. Its own calls are rejected, and its stop hooks run, so that your test leaves nothing open. A new node with
+   * the same name gets the same address.
    */
   crash(node: NodeRef | Client): void {
     this.#assertOpen()
@@ -275,11 +277,17 @@ export class TestNetwork implements AsyncDisposable {
 
   /**
    * Resolves after `ms` of network time, but does not advance time itself. Use it in handlers. It does not resolve
-   * while the handler's node is frozen.
+   * while the handler's node is frozen, or after that node has crashed.
    */
   sleep(ms: number): Promise<void> {
     const delayMs = checkValue('ms', ms, time(0))
-    return new Promise((resolve) => void this.#clockOfCaller().setTimeout(resolve, delayMs))
+    const host = this.#hostOfHandler()
+    const clock = host?.loop.clock ?? this.#time.clock
+    return new Promise((resolve) => {
+      clock.setTimeout(() => {
+        if (host?.hasCrashed !== true) resolve()
+      }, delayMs)
+    })
   }
 
   /**
@@ -366,6 +374,7 @@ export class TestNetwork implements AsyncDisposable {
     if (this.#hosts.get(address)?.isUp === true || this.#starting.has(address) || this.#nodes.clients.has(name))
       throw invalidOption(`a node named '${name}' is already running: crash or close it, or choose another name`)
     const host = new MemoryHost(this.#network, this.#hosts, address)
+    this.#hostsByClock.set(host.loop.clock.monotonicMs, host)
     return { host, runtime: { clock: host.loop.clock, random: seededRandom(this.#nextSeed()), sockets: host } }
   }
 
@@ -389,12 +398,10 @@ export class TestNetwork implements AsyncDisposable {
     throw waitTimeout(`the promise was not settled within ${limitMs} ms of network time`)
   }
 
-  /** The clock of the node whose handler is running. Outside a handler, the clock of the network. */
-  #clockOfCaller(): Clock {
-    const call = currentCall() as IncomingCall | undefined
-    if (call === undefined) return this.#time.clock
-    for (const { loop } of this.#hosts.values()) if (loop.clock.monotonicMs === call.holder?.now) return loop.clock
-    return this.#time.clock
+  /** The host of the node whose handler is running, or undefined outside a handler. */
+  #hostOfHandler(): MemoryHost | undefined {
+    const now = (currentCall() as IncomingCall | undefined)?.holder?.now
+    return now && this.#hostsByClock.get(now)
   }
 
   #disagreement(): string | undefined {

@@ -23,6 +23,64 @@ afterEach(async () => {
 })
 
 describe('crash', () => {
+  it.each<[string, (caller: ShoalNode, provider: ShoalNode) => Promise<unknown>]>([
+    ['a remote call', (caller) => caller.callCb('payments', 'charge', [])],
+    ['a local call', (_, provider) => provider.callCb('payments', 'charge', [])],
+    ['an event', (caller) => caller.publish('ordered', {})],
+  ])('stops the handler of %s in net.sleep, but not the handler of a successor', async (_, send) => {
+    const { net, nodes } = await cluster(['web'])
+    const steps: string[] = []
+    async function charge(): Promise<void> {
+      steps.push('charged')
+      await net.sleep(500)
+      steps.push('recorded')
+    }
+    async function startCharging(): Promise<void> {
+      const provider = await net.node({ name: 'payments' })
+      await net.run(Promise.all([provider.provide('payments', { charge }), provider.subscribe('ordered', charge)]))
+      await net.settled()
+      steps.length = 0
+      send(nodes[0]!, provider).catch(() => {})
+      await net.until(() => steps.length > 0)
+    }
+    await startCharging()
+    net.crash('payments')
+    await net.advance(5_000)
+    expect(steps).toEqual(['charged'])
+    await startCharging()
+    await net.advance(5_000)
+    expect(steps).toEqual(['charged', 'recorded'])
+  })
+
+  it('stops a handler that begins to sleep after its node has been replaced', async () => {
+    const { net, nodes } = await cluster(['a'])
+    const steps: string[] = []
+    let proceed: (() => void) | undefined
+    async function work(): Promise<void> {
+      await new Promise<void>((resolve) => (proceed = resolve))
+      steps.push('before')
+      await net.sleep(10)
+      steps.push('after')
+    }
+    await nodes[0]!.provide('work', { work })
+    nodes[0]!.callCb('work', 'work', []).catch(() => {})
+    await net.until(() => proceed !== undefined)
+    net.crash('a')
+    await net.node({ name: 'a' })
+    proceed?.()
+    await net.advance(1_000)
+    expect(steps).toEqual(['before'])
+  })
+
+  it('lets a stop hook return from net.sleep', async () => {
+    const { net, nodes } = await cluster(['a'])
+    let isStopped = false
+    await nodes[0]!.provide('work', { work() {} }, { stop: () => net.sleep(10).then(() => (isStopped = true)) })
+    net.crash('a')
+    await net.advance(1_000)
+    expect(isStopped).toBe(true)
+  })
+
   it('is seen as a death and not as a leave, and fails the calls in flight', async () => {
     const { net, nodes } = await cluster(['a', 'b', 'c'])
     const [a, b] = nodes as [ShoalNode, ShoalNode]
