@@ -83,9 +83,15 @@ export class HealthEndpoint {
     else {
       const health = this.#health?.() ?? { live: true, ready: false, services: {} }
       const isOk = path === '/live' ? health.live : health.ready
-      reply(response, isOk ? 200 : 503, health)
+      reply(response, isOk ? 200 : 503, withoutReasons(health))
     }
   }
+}
+
+/** The reason of a service can quote the error of a hook, and this endpoint has no authentication. */
+function withoutReasons(health: NodeHealth): NodeHealth {
+  const services = Object.entries(health.services).map(([name, state]) => [name, { ...state, reason: undefined }])
+  return { ...health, services: Object.fromEntries(services) }
 }
 
 function reply(response: ServerResponse, status: number, body: object): void {

@@ -46,7 +46,7 @@ export class JoinStatus {
    * members do not count, because nothing removes them from the snapshot when they are gone.
    */
   handleRound(others: number, now: number, awaited: readonly JoinResult[] = []): void {
-    const failed = awaited.filter((result) => result.seed !== 'snapshot' && isFailure(result))
+    const failed = awaited.filter((result) => result.seed !== 'snapshot' && isFailure(result)).map(withoutUserError)
     this.#whyWaiting = failed.length === 0 ? undefined : `no seed has answered yet: ${explainResults(failed)}`
     this.#hasJoined ||= this.whyOut(others, now) === undefined
   }
@@ -63,4 +63,9 @@ export class JoinStatus {
     if (this.#refusals.size < REFUSALS_MAX || this.#refusals.has(refusal.seed))
       this.#refusals.set(refusal.seed, refusal)
   }
+}
+
+/** The probes show the explanation without authentication, and the error of a seed function can quote a secret. */
+function withoutUserError(result: JoinResult): JoinResult {
+  return result.seed.startsWith('function ') ? { ...result, error: 'see the fault JOIN_FAILED' } : result
 }

@@ -132,12 +132,14 @@ function setDrained(sources: ControlSources, isDrained: boolean, service: string
 }
 
 function drainState({ services, rpc, drainHooks }: ControlSources): DrainState {
-  const own = Object.entries(services.health()).filter(([service]) => !isBuiltIn(service))
+  const own = [...services.registrations()].filter(([service]) => !isBuiltIn(service))
   return {
     drained: services.isDrained(),
     background: drainHooks.state,
     pid: process.pid,
-    services: own.map(([service, { status, reason = null }]) => {
+    services: own.map(([service, registration]) => {
+      const { status } = registration
+      const reason = registration.reason() ?? null
       const running = rpc.services.isBusy(service) ? rpc.services.running(service) : 0
       return { service, status, reason, drained: services.isDrained(service), running }
     }),

@@ -18,6 +18,7 @@ import { type CommandDetails, ServiceRunner, type ServiceRunnerParts } from './s
 
 /** The state of a service on this node. */
 export interface ServiceHealth {
+  /** Unlike the status of the registration, this is `starting` until the first health check has passed. */
   readonly status: ServiceStatus
   /** The state that the provider last requested: `active`, `pause` or `inactive`. */
   readonly adminStatus: AdminStatus
@@ -78,7 +79,7 @@ export class Registration implements AsyncDisposable {
   /** The state of the service, as in `node.health()`. */
   health(): ServiceHealth {
     const overdue = this.#parts.rpc.services.overdueOf(this.service)
-    const health = { status: this.status, adminStatus: this.adminStatus, reason: this.reason() }
+    const health = { status: this.#runner.healthStatus, adminStatus: this.adminStatus, reason: this.reason() }
     return overdue === 0 ? health : { ...health, overdue }
   }
 

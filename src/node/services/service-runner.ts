@@ -118,6 +118,11 @@ export class ServiceRunner {
     return this.#isOperatorDrained(this.#state) ? 'draining' : this.#state.status
   }
 
+  /** The status for readiness. A service that already takes calls is `starting` until its first health check passes. */
+  get healthStatus(): ServiceStatus {
+    return this.status === 'running' && this.#probe?.awaitsFirstPass === true ? 'starting' : this.status
+  }
+
   get reason(): string | undefined {
     return this.#isOperatorDrained(this.#state) ? OPERATOR_DRAIN_REASON : this.#reason
   }

@@ -176,3 +176,13 @@ it('readyAloneAfter waits for a failed lookup, but not for a first node or for s
   status.handleRound(0, 0, [{ seed: 'snapshot', address: '10.0.0.1:7946', error: 'no connection' }])
   expect(status.whyOut(0, 0)).toBeUndefined()
 })
+
+it('a node that waits for its seed function shows the error of that function only in a fault', async (context) => {
+  const findSeeds = () => Promise.reject(new Error('cannot connect to postgres://shop:secret@db'))
+  const node = await ownNodes(context).start('a', { seeds: findSeeds, readyAloneAfter: 600_000 })
+  const faults: string[] = []
+  node.on('fault', ({ message }) => faults.push(message))
+  await until('the fault has the error', () => faults.join().includes('secret'), { within: 60_000 })
+  await until('the join has a result', () => node.health().cluster?.why !== NO_SEED_ANSWERED)
+  expect(node.health().cluster?.why).toBe(`${NO_SEED_ANSWERED}: function findSeeds: see the fault JOIN_FAILED`)
+})

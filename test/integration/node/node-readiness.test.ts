@@ -75,3 +75,12 @@ it.each([['users'], [[1]], [7]])('an invalid health.services is rejected: %j', a
   const error = await rejection(nodes.start('a', { health: { bind: '127.0.0.1:0', services: services as never } }))
   expect(error).toMatchObject({ code: 'INVALID_OPTION', message: expect.stringMatching(/^health\.services must be/) })
 })
+
+it.each(['/live', '/ready'])('%s shows that a service has failed, but not the error of its hook', async (path) => {
+  const a = await nodes.start('a', { health: { bind: '127.0.0.1:0' } })
+  const check = () => Promise.reject(new Error('cannot connect to postgres://shop:secret@db'))
+  await a.provide('users', { get: () => 1 }, { healthCheck: { check, delay: 0 } })
+  await until('the node knows the reason', () => a.health().services['users']?.reason?.includes('secret'))
+  const body = await (await fetch(`http://${a.healthAddress}${path}`)).json()
+  expect(body).toEqual({ live: true, ready: false, services: { users: { status: 'failed', adminStatus: 'active' } } })
+})

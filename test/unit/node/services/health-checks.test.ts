@@ -199,3 +199,41 @@ it.each([11_000, 14_500, 20_000])(
     expect(registration.status).toBe('running')
   },
 )
+
+it('keeps the node unready until the first check has passed, although the service takes calls', async () => {
+  answer = () => net.sleep(2_000)
+  const registration = await provide()
+  expect(await net.run(node.callCb('stock', 'count', []))).toBe(1)
+  await net.advance(2_500)
+  expect(registration.status).toBe('running')
+  expect(node.health()).toMatchObject({ ready: false, services: { stock: { status: 'starting' } } })
+  await net.advance(1_000)
+  expect(node.health()).toMatchObject({ ready: true, services: { stock: { status: 'running' } } })
+})
+
+it('never makes the node ready if the first check hangs', async () => {
+  answer = () => new Promise(() => {})
+  await provide()
+  await expect(net.until(() => node.health().ready, { timeout: 60_000 })).rejects.toMatchObject({
+    code: 'WAIT_TIMEOUT',
+  })
+})
+
+it('keeps the node ready through a pause and a resume', async () => {
+  answer = () => true
+  const registration = await provide()
+  await net.until(() => node.health().ready)
+  await net.run(registration.pause())
+  await net.run(registration.resume())
+  expect(node.health().ready).toBe(true)
+})
+
+it('does not delay readiness with an explicit number of failures, so that a first call can connect', async () => {
+  await provide({ failures: 3 })
+  expect(node.health().ready).toBe(true)
+})
+
+it('reports a service as running in the metrics before its first check', async () => {
+  await provide()
+  expect(node.metrics()).toMatch(/^shoal_service_running\{.*"stock".*\} 1$/m)
+})
