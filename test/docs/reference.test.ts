@@ -226,12 +226,7 @@ describe('the error reference', () => {
 
   it('lists every process warning, and no other warning', () => {
     const direct = SOURCE_FILES.flatMap((path) => matches(read(`src/${path}`), /code: '(SHOAL_\w+)'/g))
-    const ofFaults = matches(read('src/node/logging/fault-warnings.ts'), /^ {2}'([A-Z_]+)',$/gm).map(
-      (code) => `SHOAL_${code}`,
-    )
-    const [table = '', prose = ''] = section(ERRORS, '## Process warnings').split('If a node has neither')
-    const documented = [...rowNames(table), ...matches(prose, /`(SHOAL_\w+)`/g)]
-    expect(documented.sort()).toEqual(sorted([...direct, ...ofFaults]))
+    expect(rowNames(section(ERRORS, '## Process warnings')).sort()).toEqual(sorted(direct))
   })
 
   it('is completed by the configuration reference, which has a row for every node event and every type of member event', () => {
