@@ -11,7 +11,7 @@ const Probe = defineService(
   'probe',
   { version: '1.0.0' },
   {
-    isLow: method<[], boolean>({ http: 'POST /low', input: z.unknown() }),
+    isLow: method<[], boolean>({ http: 'POST /low', input: z.any() }),
     follow: stream<[], boolean>(),
     relay: method<[CallOptions], boolean[]>(),
   },
