@@ -1,6 +1,6 @@
 /**
- * Runs the manual's handler for each row of "When to remove an alarm" through a deploy. The old and the new owner of a
- * key run that handler at the same time, while a call changes the key. Virtual time.
+ * Runs each alarm handler of the manual through a deploy. The old and the new owner of a key run that handler at the
+ * same time, while a call changes the key. Virtual time.
  */
 import { describe, expect, it } from 'vitest'
 import type { ShoalNode } from '../../src/index.js'
@@ -42,7 +42,7 @@ interface Row {
 
 const [AUCTION = ''] = recipeText('keyed-state', 'const lots = keyedState<Lot>').split('await node.provide')
 const INDEX = recipeText('keyed-state', 'const pages = ')
-const IS_INDEXED = 'isIndexed(page) ? undefined : node.clock.wallTime()'
+const IS_INDEXED = 'isIndexed(page) ? undefined : now'
 
 /** The second call gives a page this text, or deletes the page. The receiver ignores older revisions. */
 function indexTrial(lastText: string | null): Trial {
@@ -85,6 +85,28 @@ const ROWS: Row[] = [
     },
   },
   {
+    name: 'an effect that every change repeats',
+    code: AUCTION,
+    createTrial() {
+      const mails = new Set<string>()
+      return {
+        setUp(code, { scope, work }) {
+          const sendMail = (to: string, id: string) => work().then(() => mails.add(`${id} ${to}`))
+          const lots = runCode(code, 'lots', { ...scope, sendMail })
+          return (key, winner) => lots.update(key, (lot?: object) => withAlarms({ ...lot, winner }, { mail: 0 }))
+        },
+        isWorkDone: (key) => mails.has(`won-${key} 2`),
+      }
+    },
+    mistakes: {
+      'also changes another field': [
+        '(lot, { mail: undefined })',
+        '({ ...lot, isMailed: true }, { mail: undefined })',
+        'finishes first',
+      ],
+    },
+  },
+  {
     name: 'a deadline',
     // The handler has no effect, so its delay stands for a slow store.
     code: AUCTION.replace(/async close\(.*/, '$&\nawait work()'),
@@ -112,7 +134,7 @@ const ROWS: Row[] = [
     createTrial: () => indexTrial('final'),
     mistakes: {
       'checks isDue instead of the revision': [
-        /\{ update \}(.*)isIndexed\(page\) \? undefined : node.clock.wallTime\(\)/s,
+        /\{ update \}(.*)isIndexed\(page\) \? undefined : now/s,
         '{ update, isDue }$1isDue(page) ? undefined : page.$$alarms.index',
         'finishes first',
       ],

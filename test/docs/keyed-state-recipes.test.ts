@@ -3,6 +3,7 @@ import { expect, it } from 'vitest'
 import { z } from 'zod'
 import { createGateway } from '../../src/http/index.js'
 import { defineService, isRpcError, method, stream } from '../../src/index.js'
+import { keyedState, memoryStore, withAlarms } from '../../src/keyed/index.js'
 import { append, KeyedScene, Lists } from '../support/add-ons/keyed-scene.js'
 import { runRecipe } from '../support/docs/recipe.js'
 
@@ -118,4 +119,29 @@ it('the recipe for unsaved state forgets the keys that move away and return', as
   expect(new Set(expected).size).toBe(2)
   await net.run(second.shutdown())
   expect(await net.run(Promise.all(KEYS.map((key) => first.callCb(Typing, 'get', [key]))))).toEqual(expected)
+})
+
+it('an alarm that publishes stays due until a subscriber has handled its event', async () => {
+  const { net } = new KeyedScene()
+  const Auction = defineService('auction', { version: '1.0.0' }, {})
+  const logger = { debug() {}, info() {}, warn() {}, error() {} }
+  const [node, mailer] = [await net.node({ logger }), await net.node({ logger })]
+  const scope = { node, Auction, store: memoryStore(), keyedState, withAlarms }
+  const lots = runRecipe('keyed-state', 'const lots = keyedState<Lot>(node, Auction, {\n  store,', 'lots', scope)
+  await node.provide(Auction, {})
+  await net.run(lots.update('lamp', () => withAlarms({ winner: 'ada' }, { sold: 0 })))
+  await net.advance(10_000) // No subscriber runs yet.
+  const events: unknown[] = []
+  await net.run(
+    mailer.subscribe(
+      'lots.sold',
+      (event) => {
+        if (events.push(event) === 1) throw new Error('the mail server is down')
+      },
+      { group: 'mailer' },
+    ),
+  )
+  await net.advance(120_000)
+  expect(events).toEqual(Array(2).fill({ id: 'lamp', winner: 'ada' }))
+  expect(await net.run(lots.get('lamp'))).toEqual({ winner: 'ada', $alarms: {} })
 })

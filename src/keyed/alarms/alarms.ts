@@ -12,7 +12,10 @@ export type AlarmName<State> = unknown extends State
 
 /** The third argument of an alarm's handler. */
 export interface AlarmContext<State> {
-  /** Updates the key. If the key was deleted in the meantime, this saves nothing and resolves with `undefined`. */
+  /**
+   * Updates the key. If the key was deleted in the meantime, this saves nothing and resolves with `undefined`. If another
+   * update has set this alarm in the meantime, a change that only removes or postpones the alarm keeps it.
+   */
   readonly update: (change: (state: State) => State) => Promise<State | undefined>
   /** Whether this alarm is due in a state. Other updates can move the alarm, so call this inside a change. */
   readonly isDue: (state: State) => boolean
@@ -36,9 +39,9 @@ const TIME_MIN = 1e11
 const EDITS = Symbol.for('shoal.alarm-edits')
 
 /**
- * Returns a copy of `state` with the given alarms set, in ms since 1970. The time 0 means at once, and `undefined`
- * removes an alarm. The key's other alarms are kept, even if `state` is a new object without `$alarms`. In that case,
- * return the result as it is, because a deep copy of it replaces the other alarms. Throws INVALID_ARGUMENT.
+ * Returns a copy of `state` with the given alarms set, in ms since 1970. The time 0 means at once, and is saved
+ * as a time that is due. `undefined` removes an alarm. The key's other alarms are kept, even if `state` is a new object
+ * without `$alarms`. Return the result as it is, because a copy of it can lose alarms. Throws INVALID_ARGUMENT.
  *
  * @example
  * ```ts

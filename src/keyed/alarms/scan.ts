@@ -26,6 +26,11 @@ export interface Backlog {
   overdue?: DueAlarm
 }
 
+interface Sighting {
+  readonly time: number
+  readonly seenAt: number
+}
+
 export class Scan {
   readonly startedAt: number
   readonly backlogs: Map<string, Backlog> = new Map()
@@ -36,9 +41,9 @@ export class Scan {
   /** The polls that have ended at a row which was due when the scan began, less the polls that have ended at a newer row. */
   #sparePolls = 0
   readonly #unhandled: Backlog = { count: 0, since: Number.POSITIVE_INFINITY }
-  /** When a poll first listed each alarm. An alarm with the time 0 has no other age. */
-  readonly #firstSeen = new Map<string, number>()
-  readonly #seenBefore: ReadonlyMap<string, number> | undefined
+  /** When a poll first listed each alarm. An alarm that 1.8 has saved with the time 0 has no other age. */
+  readonly #firstSeen = new Map<string, Sighting>()
+  readonly #seenBefore: ReadonlyMap<string, Sighting> | undefined
 
   constructor(clock: NodeClock, handledNames: Iterable<string>, previous: Scan | undefined) {
     this.#clock = clock
@@ -62,9 +67,11 @@ export class Scan {
   add(alarm: DueAlarm): void {
     const { key, name, time } = alarm
     const now = this.#clock.now()
-    const id = `${key}\0${name}\0${time}`
-    const seenAt = this.#seenBefore?.get(id) ?? now
-    if (this.#firstSeen.size < TRACKED_MAX) this.#firstSeen.set(id, seenAt)
+    const id = `${key}\0${name}`
+    const before = this.#seenBefore?.get(id)
+    // Only a later time is progress. An update that sets a due alarm again makes its time a little earlier.
+    const seenAt = before !== undefined && time <= before.time ? before.seenAt : now
+    if (this.#firstSeen.size < TRACKED_MAX) this.#firstSeen.set(id, { time, seenAt })
     const backlog = this.backlogs.get(name) ?? this.#unhandled
     backlog.count++
     backlog.since = Math.min(backlog.since, time === 0 ? seenAt : now - (this.#clock.wallTime() - time))

@@ -26,9 +26,9 @@ describe('an alarm', () => {
   it('starts without a poll if a save makes it due, and gets its key as a string', async () => {
     const mail = vi.fn(removeMail)
     const { lots } = await scene.startServer({ store: { ...scene.store, due: () => [] }, alarms: { mail } })
-    await net.run(lots.update(7, () => MAIL_DUE))
+    const saved = await net.run(lots.update(7, () => MAIL_DUE))
     await net.advance(10)
-    expect(mail.mock.calls).toEqual([['7', MAIL_DUE, expect.anything()]])
+    expect(mail.mock.calls).toEqual([['7', saved, expect.anything()]])
   })
 
   it('runs once within a second of its time, and its row is not loaded earlier', async () => {

@@ -32,8 +32,8 @@ describe('a save', () => {
     ['keeps the alarms if the change omits them', () => ({ price: 2 }), '{"mail":0}'],
     [
       'keeps the alarms that withAlarms does not name',
-      (lot = {}) => withAlarms(lot, { close: 0 }),
-      '{"mail":0,"close":0}',
+      (lot = {}) => withAlarms(lot, { close: 2e12 }),
+      '{"mail":0,"close":2000000000000}',
     ],
     ['removes an alarm that is set to undefined', (lot = {}) => withAlarms(lot, { mail: undefined }), null],
     ['removes the alarms if the state becomes an array', () => [], null],
