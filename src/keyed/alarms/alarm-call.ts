@@ -7,7 +7,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { isDeepStrictEqual } from 'node:util'
 import type { NodeClock } from '../../index.js'
 import { isPlainObject } from '../plain-data.js'
-import { alarmsOf, keepAlarms } from './alarms.js'
+import { alarmsOf, keepAlarms, runChange } from './alarms.js'
 
 /** A due alarm that is set again becomes this much earlier, so that its time differs while it keeps its age. */
 const STEP_MS = 0.001
@@ -32,7 +32,7 @@ export function withAlarmRules<Before, State>(
   call: AlarmCall | undefined,
 ): (before: Before) => State {
   return (before) => {
-    const result = change(before)
+    const result = runChange(change, before)
     if (!isPlainObject(result)) return result
     const state = withoutZeros(result, before, clock)
     return call === undefined ? state : keepNewerAlarm(state, before, call, clock.wallTime())

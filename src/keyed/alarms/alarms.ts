@@ -1,4 +1,5 @@
 /** The alarms in a state. They are data, so every release saves the same times, whichever names it knows. */
+import { isDeepStrictEqual } from 'node:util'
 import { invalidInput } from '../../base/errors.js'
 import { describe } from '../../base/names.js'
 import { isPlainObject } from '../plain-data.js'
@@ -38,10 +39,13 @@ const TIME_MIN = 1e11
  */
 const EDITS = Symbol.for('shoal.alarm-edits')
 
+/** The arguments and results of the calls of `withAlarms` in the change that is running. */
+let editedStates: object[] | undefined
+
 /**
- * Returns a copy of `state` with the given alarms set, in ms since 1970. The time 0 means at once, and is saved
- * as a time that is due. `undefined` removes an alarm. The key's other alarms are kept, even if `state` is a new object
- * without `$alarms`. Return the result as it is, because a copy of it can lose alarms. Throws INVALID_ARGUMENT.
+ * Returns a copy of `state` with the given alarms set, in ms since 1970. The time 0 means at once, and is saved as a time
+ * that is due. `undefined` removes an alarm. The key's other alarms are kept, even if `state` is a new object without
+ * `$alarms`. Call this last in a change, after any schema or deep copy. Throws INVALID_ARGUMENT.
  *
  * @example
  * ```ts
@@ -58,7 +62,40 @@ export function withAlarms<State extends object>(
   const $alarms = checkedTimes({ ...alarmsOf(state), ...times })
   const edits = editsOf(state)
   if (edits !== undefined) Object.defineProperty($alarms, EDITS, { value: { ...edits, ...times } })
-  return { ...state, $alarms }
+  const result = { ...state, $alarms }
+  editedStates?.push(state, result)
+  return result
+}
+
+/** Runs a change. Throws INVALID_ARGUMENT if it returns a copy of the result of `withAlarms` that has lost alarms. */
+export function runChange<Before, State>(change: (before: Before) => State, before: Before): State {
+  const states: object[] = []
+  editedStates = states
+  try {
+    const result = change(before)
+    const edited = states.at(-1)
+    // A change may prepare a state with alarms, and then return an earlier state instead.
+    if (edited === undefined || !isPlainObject(result) || Object.is(result, before) || states.includes(result))
+      return result
+    if (!isCopyWithoutEdits(result, edited) || hasSameAlarms(result, edited, before)) return result
+    throw invalidInput(
+      'a change returned a copy of the result of withAlarms that has lost alarms; call withAlarms last, after any schema or deep copy',
+    )
+  } finally {
+    editedStates = undefined
+  }
+}
+
+/** A result with another value in a field is not a copy, but a state that the change has chosen instead. */
+function isCopyWithoutEdits(result: Record<string, unknown>, edited: object): boolean {
+  const hasLostEdits = omitsAlarms(result) || (editsOf(edited) !== undefined && editsOf(result) === undefined)
+  const isCopied = ([name, value]: [string, unknown]): boolean =>
+    name === '$alarms' || !(name in result) || isDeepStrictEqual(value, result[name])
+  return hasLostEdits && Object.entries(edited).every(isCopied)
+}
+
+function hasSameAlarms(a: object, b: object, before: unknown): boolean {
+  return isDeepStrictEqual(alarmsOf(keepAlarms(a, before)), alarmsOf(keepAlarms(b, before)))
 }
 
 /** Returns the alarms that are set in a state. Throws INVALID_ARGUMENT. */

@@ -1,8 +1,10 @@
 /** `withAlarms` changes only the alarms that it names, and refuses times that are not timestamps. */
 import { expect, it, vi } from 'vitest'
+import { z } from 'zod'
 import { keyedState, memoryStore, withAlarms } from '../../../../src/keyed/index.js'
 import { KeyedScene, Lists } from '../../../support/add-ons/keyed-scene.js'
 
+const SOON = Date.UTC(2029, 0)
 const LATER = Date.UTC(2030, 0)
 
 vi.resetModules()
@@ -10,21 +12,25 @@ const secondCopy = await import('../../../../src/keyed/alarms/alarms.js')
 
 function assignAfterwards(): object {
   const game = withAlarms<{ $alarms?: Record<string, number> }>({}, { expire: undefined })
-  Object.assign(game.$alarms ?? {}, { turn: 0 })
+  Object.assign(game.$alarms ?? {}, { turn: SOON })
   return game
 }
 
 it.each<[string, () => object, object]>([
-  ['sets an alarm', () => withAlarms({}, { turn: LATER }), { mail: 0, expire: LATER, turn: LATER }],
-  ['removes an alarm', () => withAlarms({}, { expire: undefined }), { mail: 0 }],
-  ['is nested', () => withAlarms({ ...withAlarms({}, { expire: undefined }) }, { turn: 0 }), { mail: 0, turn: 0 }],
-  ['comes from a second copy of shoal', () => secondCopy.withAlarms({}, { expire: undefined }), { mail: 0 }],
-  ['is followed by an assignment to $alarms', assignAfterwards, { mail: 0, turn: 0 }],
-  ['starts from empty $alarms', () => withAlarms<object>({ $alarms: {} }, { turn: 0 }), { turn: 0 }],
+  ['sets an alarm', () => withAlarms({}, { turn: LATER }), { mail: SOON, expire: LATER, turn: LATER }],
+  ['removes an alarm', () => withAlarms({}, { expire: undefined }), { mail: SOON }],
+  [
+    'is nested',
+    () => withAlarms({ ...withAlarms({}, { expire: undefined }) }, { turn: SOON }),
+    { mail: SOON, turn: SOON },
+  ],
+  ['comes from a second copy of shoal', () => secondCopy.withAlarms({}, { expire: undefined }), { mail: SOON }],
+  ['is followed by an assignment to $alarms', assignAfterwards, { mail: SOON, turn: SOON }],
+  ['starts from empty $alarms', () => withAlarms<object>({ $alarms: {} }, { turn: SOON }), { turn: SOON }],
 ])('withAlarms on a new object removes only what the change asks for if it %s', async (_what, change, $alarms) => {
   const { net } = new KeyedScene()
   const games = keyedState<object>(await net.node(), Lists, { store: memoryStore() })
-  await games.update('a', () => withAlarms({}, { mail: 0, expire: LATER }))
+  await games.update('a', () => withAlarms({}, { mail: SOON, expire: LATER }))
   expect(await games.update('a', change)).toEqual({ $alarms })
 })
 
@@ -33,4 +39,43 @@ it.each([
   ['a time in seconds', LATER / 1_000],
 ])('withAlarms refuses %s, which would be due at once', (_what, expire) => {
   expect(() => withAlarms({}, { expire })).toThrow('node.clock.wallTime() + delay')
+})
+
+interface Order {
+  readonly isPaid: boolean
+  readonly $alarms?: { cancel?: number; ship?: number }
+}
+
+const OrderSchema = z.object({ isPaid: z.boolean() })
+const UNPAID: Order = { isPaid: false, $alarms: { cancel: LATER } }
+const paid = (order: Order | undefined): Order =>
+  withAlarms<Order>({ ...order, isPaid: true }, { cancel: undefined, ship: SOON })
+
+async function unpaidOrder() {
+  const { net } = new KeyedScene()
+  const orders = keyedState<Order>(await net.node(), Lists, { store: memoryStore() })
+  await orders.update('a', () => UNPAID)
+  return orders
+}
+
+it.each<[string, (order: Order | undefined) => Order]>([
+  ['a schema that drops the edits', (order) => OrderSchema.parse(paid(order))],
+  [
+    'a deep copy that drops the earlier alarms',
+    () => structuredClone(withAlarms<Order>({ isPaid: true }, { ship: SOON })),
+  ],
+])('an update is refused if the result of withAlarms passes through %s', async (_what, change) => {
+  const orders = await unpaidOrder()
+  await expect(orders.update('a', change)).rejects.toThrow('call withAlarms last')
+  expect(await orders.get('a', { maxAge: 0 })).toEqual(UNPAID)
+})
+
+it.each<[string, (order: Order | undefined) => Order, Order]>([
+  ['a deep copy with all alarms', (order) => structuredClone(paid(order)), { isPaid: true, $alarms: { ship: SOON } }],
+  ['its argument', (order = UNPAID) => paid(order) && order, UNPAID],
+  ['another state', (order) => paid(order) && { isPaid: false }, UNPAID],
+  ['a copy that has lost nothing', () => OrderSchema.parse(withAlarms(UNPAID, { cancel: LATER })), UNPAID],
+])('a change may call withAlarms and then return %s', async (_what, change, expected) => {
+  const orders = await unpaidOrder()
+  expect(await orders.update('a', change)).toEqual(expected)
 })
