@@ -1,0 +1,30 @@
+/** Refuses a store that two services of one process use, because their equal keys would share one row. */
+import { invalidInput } from '../../base/errors.js'
+import type { KeyedStore } from './store.js'
+
+/** The service that uses some rows. The stores of one table share one claim. */
+interface Claim {
+  service?: string
+}
+
+const claimsByStore = new WeakMap<KeyedStore, Claim>()
+const claimsByDatabase = new WeakMap<object, Map<string, Claim>>()
+
+/** Records that a store uses the same rows as every other store with this database and table. */
+export function registerTable(store: KeyedStore, database: object, table: string): void {
+  const claims = claimsByDatabase.get(database) ?? new Map<string, Claim>()
+  const claim = claims.get(table) ?? {}
+  claimsByDatabase.set(database, claims.set(table, claim))
+  claimsByStore.set(store, claim)
+}
+
+/** Throws INVALID_ARGUMENT if another service uses the same rows. A wrapper is a new store, because it may change keys. */
+export function claimStore(store: KeyedStore, service: string): void {
+  const claim = claimsByStore.get(store) ?? {}
+  claimsByStore.set(store, claim)
+  claim.service ??= service
+  if (claim.service === service) return
+  throw invalidInput(
+    `'${service}' and '${claim.service}' use the same store, so equal keys would share one state; give each kind of state its own table or memoryStore(), or pass { ...store } to share the rows on purpose`,
+  )
+}
