@@ -14,8 +14,9 @@ const SIZES = {
   normal: { warmUp: 2_000, small: 10_000, large: 100_000, turnsWithoutBacklog: 40 },
   quick: { warmUp: 10, small: 100, large: 1_000, turnsWithoutBacklog: 2 },
 }
-const WITHOUT_OPTIONS: StoreOptions = {}
-const WITH_OPTIONS: readonly StoreOptions[] = [{ trackAttempts: true }, { trackAttempts: true, batchLoads: true }]
+const UNTRACKED: StoreOptions = { trackAttempts: false }
+/** Attempts are also tracked by default, but only `true` lets the server count the records. */
+const TRACKED: readonly StoreOptions[] = [{ trackAttempts: true }, { trackAttempts: true, batchLoads: true }]
 /** Each call is an update, so it competes with the alarms for the pool. */
 const CALLS: Workload = { keys: 100, updateEvery: 1, inFlight: 2 }
 const TURN_MS = 250
@@ -25,7 +26,7 @@ const TRACKED_RATE_RATIO_MIN = 0.5
 const TITLE = 'A backlog of due alarms in PostgreSQL'
 
 /** Each store drains three backlogs, and one step measures the calls alone. */
-export const BACKLOG_STEPS: number = 3 * (1 + WITH_OPTIONS.length) + 1
+export const BACKLOG_STEPS: number = 3 * (1 + TRACKED.length) + 1
 
 /** `newTable` names a table that is dropped at the end of the suite. */
 export async function measureBacklogs(bench: Bench, pair: Pair, database: Pool, newTable: () => string): Promise<void> {
@@ -58,11 +59,11 @@ export async function measureBacklogs(bench: Bench, pair: Pair, database: Pool, 
     bench.step('updates without a backlog')
     const table = newTable()
     await database.query(postgresStore(database, table).schema)
-    await pair.server.request('serveBacklog', table, WITHOUT_OPTIONS)
+    await pair.server.request('serveBacklog', table, UNTRACKED)
     const callRates: number[] = []
     while (callRates.length < turnsWithoutBacklog)
       callRates.push((await pair.caller.request('send', 'keyedState', CALLS, TURN_MS, 'call-0-')).perSecond)
-    recordCallRates(labelOf(0, WITHOUT_OPTIONS), callRates)
+    recordCallRates(labelOf(0, UNTRACKED), callRates)
   }
 
   async function measure(size: number, options: StoreOptions): Promise<number> {
@@ -77,10 +78,10 @@ export async function measureBacklogs(bench: Bench, pair: Pair, database: Pool, 
     return seconds
   }
 
-  /** Returns the duration without options. */
+  /** Returns the duration without tracked attempts. */
   async function compare(size: number): Promise<number> {
-    const seconds = await measure(size, WITHOUT_OPTIONS)
-    for (const options of WITH_OPTIONS) {
+    const seconds = await measure(size, UNTRACKED)
+    for (const options of TRACKED) {
       const ratio = seconds / (await measure(size, options))
       const miss = `the drain rate has a ratio of ${ratio.toFixed(2)} (target: ${TRACKED_RATE_RATIO_MIN} or higher)`
       if (ratio < TRACKED_RATE_RATIO_MIN) bench.missTarget(`${TITLE}, ${labelOf(size, options)}: ${miss}`)
@@ -88,7 +89,7 @@ export async function measureBacklogs(bench: Bench, pair: Pair, database: Pool, 
     return seconds
   }
 
-  for (const options of [WITHOUT_OPTIONS, ...WITH_OPTIONS]) await run(warmUp, options)
+  for (const options of [UNTRACKED, ...TRACKED]) await run(warmUp, options)
   const smallSeconds = await compare(small)
   const ratio = (await compare(large)) / smallSeconds
   await measureWithoutBacklog()
@@ -98,7 +99,8 @@ export async function measureBacklogs(bench: Bench, pair: Pair, database: Pool, 
 }
 
 function labelOf(size: number, options: StoreOptions): string {
-  return [`${size} alarms`, ...Object.keys(options)].join(', ')
+  const enabled = Object.entries(options).flatMap(([name, isOn]) => (isOn ? [name] : []))
+  return [`${size} alarms`, ...enabled].join(', ')
 }
 
 interface BacklogResult {

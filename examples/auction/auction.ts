@@ -3,12 +3,12 @@ import { keyedState, postgresStore } from '../../src/keyed/index.js'
 import { Auction, LOTS, type LotView } from './contract.js'
 import { announced, type Lot, NEW_LOT, reopened, sold, withBid } from './lot.js'
 import { startNode } from './node.js'
-import { EmbeddedDatabase, openPool, STORE_OPTIONS, TABLE } from './store.js'
+import { EmbeddedDatabase, openPool, TABLE } from './store.js'
 
 const { DATABASE_URL, ROUND_SECONDS } = process.env
 const node = await startNode()
 const database = DATABASE_URL ? openPool(DATABASE_URL) : node.stub(EmbeddedDatabase)
-const store = postgresStore(database, TABLE, STORE_OPTIONS)
+const store = postgresStore(database, TABLE)
 // A process that cannot reach the database must fail before any lot is routed to it.
 await store.load(LOTS[0])
 

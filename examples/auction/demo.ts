@@ -5,7 +5,7 @@ import { createInterface } from 'node:readline'
 import { postgresStore } from '../../src/keyed/index.js'
 import { keepBidding } from './bots.js'
 import { LOTS } from './contract.js'
-import { openPool, STORE_OPTIONS, TABLE } from './store.js'
+import { openPool, TABLE } from './store.js'
 
 const INSTANCES = 3
 const HELP = `Type a command, and watch the page:
@@ -73,7 +73,7 @@ console.log(`Starting the auction with ${DATABASE_URL ? 'the database in DATABAS
 if (DATABASE_URL) {
   const pool = openPool(DATABASE_URL)
   await pool
-    .query(postgresStore(pool, TABLE, STORE_OPTIONS).schema)
+    .query(postgresStore(pool, TABLE).schema)
     .catch((error) => fail(`${error.message || error.code}. Correct or unset DATABASE_URL.`))
   await pool.end()
 }

@@ -4,9 +4,6 @@ import { type Contract, defineService, type Method, method } from '../../src/ind
 
 export const TABLE = 'harbour_lots'
 
-/** The store delays an alarm that crashes its process. It records the attempts in a second table. */
-export const STORE_OPTIONS = { trackAttempts: true }
-
 /** Never run a transaction on this pool, because `query_timeout` can leave it open, and later saves are then lost. */
 export function openPool(url: string): Pool {
   const pool = new Pool({

@@ -1,4 +1,4 @@
-/** The option `trackAttempts` of `postgresStore` on a real server: its second table, and its two statements. */
+/** The attempts that `postgresStore` tracks, on a real server: their table, and their two statements. */
 import { randomBytes } from 'node:crypto'
 import { beforeEach, expect, it, onTestFinished } from 'vitest'
 import { postgresStore } from '../../src/keyed/index.js'
@@ -9,6 +9,7 @@ import { openPool } from '../support/docs/postgres-pool.js'
 const TABLES = "SELECT schemaname || '.' || relname AS name FROM pg_stat_user_tables ORDER BY 1"
 const RECORDS = 'SELECT id, alarm, count, started_at::integer FROM lots_shoal_tries ORDER BY 1, 2'
 const WAITING = 'SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = $1'
+const UNTRACKED = { trackAttempts: false }
 
 beforeEach(({ skip }) => skip(POSTGRES_MISSING !== undefined, POSTGRES_MISSING))
 
@@ -98,13 +99,32 @@ it('recordAttempts does not scan a table that a backlog has filled with dead row
   expect(await scans()).toEqual(before)
 })
 
-it('a store without trackAttempts has no second table and no further methods', async () => {
+it('a store with trackAttempts: false has no second table and no further methods', async () => {
   const { pool, tables } = await setUp()
-  for (const store of [postgresStore(pool, 'lots'), postgresStore(pool, 'lots', { trackAttempts: false })]) {
-    await pool.query(store.schema)
-    expect(Object.keys(store).sort()).toEqual(['due', 'load', 'purge', 'save', 'schema'])
-  }
+  const store = postgresStore(pool, 'lots', UNTRACKED)
+  await pool.query(store.schema)
+  expect(Object.keys(store).sort()).toEqual(['due', 'load', 'purge', 'save', 'schema'])
   expect(await tables()).toEqual(['public.lots'])
+})
+
+const PUBLISH = 'CREATE PUBLICATION everything FOR ALL TABLES;'
+const REFUSE_UNLOGGED = `CREATE FUNCTION refuse() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN
+  IF EXISTS (SELECT FROM pg_event_trigger_ddl_commands() JOIN pg_class ON oid = objid WHERE relpersistence = 'u')
+  THEN RAISE feature_not_supported; END IF;
+END $$; CREATE EVENT TRIGGER refuse ON ddl_command_end EXECUTE FUNCTION refuse();`
+
+it.each([
+  ['an unlogged table', 'publishes all tables', PUBLISH, ['u']],
+  ['a logged table', 'refuses unlogged tables', REFUSE_UNLOGGED, ['p']],
+  ['no table', 'publishes all tables and refuses unlogged tables', PUBLISH + REFUSE_UNLOGGED, []],
+  ['no table', 'is read-only', 'SET default_transaction_read_only = on', []],
+])('the schema creates %s of attempts if the database %s', async (_table, _database, sql, persistence) => {
+  const { pool } = await setUp(1)
+  await pool.query(postgresStore(pool, 'lots', UNTRACKED).schema)
+  await pool.query(sql)
+  await pool.query(postgresStore(pool, 'lots').schema)
+  const { rows } = await pool.query("SELECT relpersistence FROM pg_class WHERE relname = 'lots_shoal_tries'")
+  expect(rows.map(({ relpersistence }) => relpersistence)).toEqual(persistence)
 })
 
 it.each(['read\\ committed', 'repeatable\\ read', 'serializable'])(
@@ -133,7 +153,7 @@ it('the schema adds the second table without locking the first, and then takes n
         WHERE pid = pg_backend_pid() AND (relation::regclass::text IN ('lots', 'lots_shoal_tries') OR locktype = 'advisory')
         ORDER BY 1`)
     ).rows.map(({ name }) => name)
-  await pool.query(postgresStore(pool, 'lots').schema)
+  await pool.query(postgresStore(pool, 'lots', UNTRACKED).schema)
   await pool.query(`BEGIN; ${schema}`)
   expect(await locks()).toEqual(['advisory', 'lots_shoal_tries'])
   await pool.query(`COMMIT; BEGIN; ${schema}`)
@@ -142,7 +162,9 @@ it('the schema adds the second table without locking the first, and then takes n
 
 it('the schema creates the second table beside the first, wherever the search path finds that table', async () => {
   const { pool, schema, tables } = await setUp(1)
-  await pool.query(`CREATE SCHEMA "My Shop"; SET search_path = "My Shop"; ${postgresStore(pool, 'lots').schema}`)
+  await pool.query(
+    `CREATE SCHEMA "My Shop"; SET search_path = "My Shop"; ${postgresStore(pool, 'lots', UNTRACKED).schema}`,
+  )
   await pool.query(`SET search_path = public, "My Shop"; ${schema}`)
   const longName = 'x'.repeat(50)
   await pool.query(trackingStore(pool, longName).schema)
@@ -162,7 +184,8 @@ it('a restricted role gets the remedy for a missing table and a missing right, a
   const pool = openPool(url, { options: `-c role=${role}` })
   const { schema, recordAttempts, purgeAttempts } = trackingStore(pool, 'shop.order')
   const calls = [() => recordAttempts([attempt('a')], [attempt('b')], 1), () => purgeAttempts(1)]
-  await owner.query(postgresStore(owner, 'shop.order').schema)
+  await owner.query(postgresStore(owner, 'shop.order', UNTRACKED).schema)
+  await pool.query(schema) // The role may not create the second table, which must not stop its start.
   for (const call of calls) await expect(call()).rejects.toThrow(/"shop"."order_shoal_tries" is not set up.*'schema'/)
   await owner.query(schema)
   for (const call of calls) await expect(call()).rejects.toThrow(/"shop"."order_shoal_tries".*grant SELECT, INSERT/)

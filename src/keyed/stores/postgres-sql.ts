@@ -46,16 +46,16 @@ export function attemptStatementsFor(attempts: string): Readonly<Record<'record'
   const ownRecord = `FROM ${attempts} WHERE id = key AND alarm = name`
   return {
     record: `WITH begun AS (
-      SELECT * FROM json_to_recordset($1::text::json) AS (key text, name text, "waitedFor" integer)
+      SELECT * FROM json_to_recordset($2::text::json) AS (key text, name text, "waitedFor" integer)
     ), recorded AS (
       INSERT INTO ${attempts} AS earlier (id, alarm, count, started_at)
-      SELECT key, name, 1, $3::bigint FROM begun ORDER BY key, name
+      SELECT key, name, 1, $1::bigint FROM begun ORDER BY key, name
       ON CONFLICT (id, alarm) DO UPDATE SET count = earlier.count + 1, started_at = excluded.started_at
       WHERE earlier.count <= (SELECT "waitedFor" FROM begun WHERE key = earlier.id AND name = earlier.alarm) RETURNING 1
     ), removed AS (
       DELETE FROM ${attempts} WHERE (SELECT count(*) FROM recorded) >= 0 AND ctid = ANY (ARRAY(
         SELECT (SELECT ctid ${ownRecord} FOR UPDATE SKIP LOCKED)
-        FROM json_to_recordset($2::text::json) AS (key text, name text)
+        FROM json_to_recordset($3::text::json) AS (key text, name text)
       ))
     ) SELECT stored.* FROM begun,
       LATERAL (SELECT id, alarm, count, started_at ${ownRecord} AND count > "waitedFor" LIMIT 1) AS stored`,
@@ -103,18 +103,32 @@ BEGIN
 END $$;`
 }
 
-/** The search path may lead to the first table in any of its schemas, and the second table belongs in that schema. */
+/**
+ * The search path may lead to the first table in any of its schemas, and the second table belongs in that schema.
+ * Alarms also run without that table and report its absence, so a failure to create it must not stop a start.
+ *
+ * The table is unlogged, because a write to a published table that a logical replica lacks stops the replication of all
+ * tables. A database that refuses unlogged tables gets a logged table if it publishes nothing.
+ */
 function attemptsSchemaFor(table: string, attempts: string): string {
   return `
   DECLARE
     /* Unlike a query of pg_class, this function finds a new table under every isolation level. */
     attempts text := (pg_identify_object('pg_class'::regclass, '${table}'::text::regclass, 0)).schema
       || '.${attempts.split('.').at(-1)}';
+    definition text := 'TABLE IF NOT EXISTS ' || attempts
+      || ' (id text, alarm text, count integer NOT NULL, started_at bigint NOT NULL, PRIMARY KEY (id, alarm))';
   BEGIN
     IF to_regclass(attempts) IS NULL THEN
       ${TAKE_TURNS}
-      EXECUTE 'CREATE TABLE IF NOT EXISTS ' || attempts
-        || ' (id text, alarm text, count integer NOT NULL, started_at bigint NOT NULL, PRIMARY KEY (id, alarm))';
+      BEGIN
+        EXECUTE 'CREATE UNLOGGED ' || definition;
+      EXCEPTION WHEN OTHERS THEN
+        IF EXISTS (SELECT FROM pg_publication) THEN RAISE; END IF;
+        EXECUTE 'CREATE ' || definition;
+      END;
     END IF;
+  EXCEPTION WHEN OTHERS THEN
+    RAISE WARNING 'shoal did not create the table %: %', attempts, SQLERRM;
   END;`
 }

@@ -72,7 +72,7 @@ export interface AttemptRecord extends AlarmId {
   readonly startedAt: number
 }
 
-/** The methods that the option `trackAttempts` adds to a store. */
+/** The records of attempts. With `trackAttempts: true`, these methods are part of the store. */
 export interface AttemptStore {
   /**
    * Removes the records of `ended`, and records each attempt of `begun` by adding 1 to its count and setting `startedAt`
@@ -90,8 +90,25 @@ export function idOf({ key, name }: AlarmId): string {
   return `${key}\0${name}`
 }
 
-export function tracksAttempts(store: KeyedStore): store is KeyedStore & AttemptStore {
-  return 'recordAttempts' in store && 'purgeAttempts' in store
+/** The symbol is registered, because a program that uses both `import` and `require` has two copies of this module. */
+const ATTEMPTS = Symbol.for('shoal.attempts')
+
+/**
+ * Gives a store its records of attempts. By default they belong to its `due`. A wrapper that changes keys must replace
+ * that method, so the records never bypass such a wrapper.
+ */
+export function addAttempts(
+  store: Required<KeyedStore>,
+  attempts: AttemptStore,
+  trackAttempts: boolean | undefined,
+): void {
+  if (trackAttempts === undefined) Object.defineProperty(store.due, ATTEMPTS, { value: attempts })
+  else if (trackAttempts) Object.assign(store, attempts)
+}
+
+export function attemptsOf(store: KeyedStore): AttemptStore | undefined {
+  if ('recordAttempts' in store && 'purgeAttempts' in store) return store as KeyedStore & AttemptStore
+  return Object(store.due)[ATTEMPTS]
 }
 
 /** Throws INVALID_ARGUMENT if a store has left out a field, or has changed its type. */

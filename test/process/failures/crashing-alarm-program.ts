@@ -20,7 +20,7 @@ function crash(): never {
   throw new Error('the report is too large')
 }
 
-const store = postgresStore(new pg.Pool({ connectionString, max: 5 }), 'shops', { trackAttempts: true })
+const store = postgresStore(new pg.Pool({ connectionString, max: 5 }), 'shops')
 const node = await createNode({ cluster: 'shops', bind: '127.0.0.1:0', seeds: [seed] })
 node.on('fault', (fault) => {
   if ('reason' in fault && fault.reason === 'alarm-failed')

@@ -63,7 +63,7 @@ it.skipIf(POSTGRES_MISSING)(
   async () => {
     const url = await freshDatabase()
     const pool = openPool(url)
-    await pool.query(postgresStore(pool, 'shops', { trackAttempts: true }).schema)
+    await pool.query(postgresStore(pool, 'shops').schema)
     const logger = { debug() {}, info() {}, warn() {}, error() {} }
     const web = await createNode({ cluster: 'shops', bind: '127.0.0.1:0', logger })
     onTestFinished(() => web.close())

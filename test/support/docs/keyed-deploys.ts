@@ -21,7 +21,7 @@ const logger = { debug() {}, info() {}, warn() {}, error() {} }
 
 export class KeyedDeploys {
   readonly net: TestNetwork = createTestNetwork({ latencyMs: 1 })
-  readonly #store = memoryStore({ trackAttempts: true })
+  readonly #store = memoryStore()
   #instances: ShoalNode[] = []
   #caller: ShoalNode | undefined
 

@@ -1,4 +1,4 @@
-/** The option `trackAttempts`: which attempts get a record, how a record delays an alarm, and when it is removed. */
+/** The tracking of attempts: which attempts get a record, how a record delays an alarm, and when it is removed. */
 import { beforeEach, describe, expect, it } from 'vitest'
 import type { NodeClock, ShoalNode } from '../../../../src/index.js'
 import { type KeyedStore, memoryStore, withAlarms } from '../../../../src/keyed/index.js'
@@ -100,8 +100,8 @@ describe('an alarm that crashes its process', () => {
     }
   })
 
-  it('crashes each next owner at once in a store without the option', async () => {
-    scene = new KeyedStoreScene()
+  it('crashes each next owner at once with trackAttempts: false', async () => {
+    scene = new KeyedStoreScene(memoryStore({ trackAttempts: false }))
     scene.write('bad', MAIL_DUE)
     expect(Math.max(...(await waitsOf(4)))).toBeLessThan(3)
   })
@@ -446,6 +446,29 @@ describe('the queries of records', () => {
     await scene.net.advance(300_000)
     expect(count).toBe(1)
   })
+})
+
+const withOwnDue = (store: Required<KeyedStore>): KeyedStore => ({ ...store, due: (...args) => store.due(...args) })
+
+it.each<[string, 'delays' | 'does not delay', () => KeyedStore]>([
+  ['without options', 'delays', () => memoryStore()],
+  ['with trackAttempts: false', 'does not delay', () => memoryStore({ trackAttempts: false })],
+  ['whose wrapper keeps due', 'delays', () => ({ ...memoryStore() })],
+  ['whose wrapper replaces due', 'does not delay', () => withOwnDue(memoryStore())],
+  [
+    'with trackAttempts: true whose wrapper replaces due',
+    'delays',
+    () => withOwnDue(memoryStore({ trackAttempts: true })),
+  ],
+])('a store %s %s an alarm that has crashed its node', async (_store, effect, createStore) => {
+  scene = new KeyedStoreScene(createStore() as Required<KeyedStore>)
+  scene.write('k', MAIL_DUE)
+  await start(crash)
+  await scene.net.until(() => calls.length === 1)
+  await start()
+  const startedAt = scene.net.now()
+  await scene.net.until(() => calls.length === 2)
+  expect(scene.net.now() - startedAt > 2_500 ? 'delays' : 'does not delay').toBe(effect)
 })
 
 it.each<[unknown, string]>([
