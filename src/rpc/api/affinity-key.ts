@@ -2,7 +2,7 @@
  * Computes the affinity key of a call with the `key` function of its method. The function runs on the caller and gets
  * the arguments as the caller passed them, because schemas are applied only on the provider.
  */
-import { RpcError } from '../../base/errors.js'
+import { invalidInput, RpcError } from '../../base/errors.js'
 import { describe, messageOf } from '../../base/names.js'
 import { ignoreRejection } from '../../base/promises.js'
 import { type CallOptions, KEY_LENGTH_MAX } from './call-options.js'
@@ -12,6 +12,7 @@ import { checkArguments, type MethodSchemas } from './schemas.js'
  * What the `key` function of a method returns. A number or bigint is the same key as its decimal string. With
  * `undefined` or `null` the call has no affinity. Only the first 1,024 characters of a string count. If the function
  * throws or returns anything else, including a promise, the call fails with INVALID_ARGUMENT and `executed: 'no'`.
+ * The function must depend only on its arguments, so `currentCall()` throws inside it.
  */
 export type AffinityKey = string | number | bigint | null | undefined
 
@@ -19,6 +20,18 @@ export type AffinityKey = string | number | bigint | null | undefined
 export interface KeyedMethod {
   readonly key?: ((...args: never) => AffinityKey) | undefined
   readonly schemas?: MethodSchemas | undefined
+}
+
+/** The key function that is running, and the error with which `currentCall` has refused it. */
+let running: { readonly name: string; refusal?: Error } | undefined
+
+/** Throws INVALID_ARGUMENT inside a key function, which must give the same key wherever it runs. */
+export function assertOutsideKeyFunction(): void {
+  if (running === undefined) return
+  running.refusal = invalidInput(
+    `${running.name} was not called because its key function uses currentCall(), which differs between a gateway, a script and a handler, so one key would reach several instances; compute the key from the arguments alone, or pass it with $with({ key })`,
+  )
+  throw running.refusal
 }
 
 /** Whether the options of a call override the key of its method. */
@@ -35,14 +48,20 @@ export function affinityKeyOf(
   { key, schemas }: KeyedMethod,
   args: readonly unknown[],
 ): string | undefined {
+  running = { name }
   try {
     return keyText(key?.(...(args as never)))
   } catch (cause) {
+    // A gateway would answer an RpcError with 400, and so hide this mistake of the program.
+    if (running?.refusal !== undefined) throw running.refusal
+    running = undefined // A schema may use `currentCall`.
     // Invalid input is the usual cause, for example from an HTTP client. The provider's validation error explains it
     // better.
     if (schemas !== undefined && failsValidation(schemas, args)) return undefined
     const message = `${name} was not called because its key function failed: ${messageOf(cause, describe(cause))}`
     throw new RpcError('INVALID_ARGUMENT', message, { executed: 'no', cause })
+  } finally {
+    running = undefined
   }
 }
 

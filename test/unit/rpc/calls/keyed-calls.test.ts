@@ -1,6 +1,6 @@
 /** Calls with a `key`: every node routes a key to the same instance, as long as that instance responds. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { defineService, method, RpcError, type ShoalNode } from '../../../../src/index.js'
+import { currentCall, defineService, method, RpcError, type ShoalNode } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 
 const KEY = 'customer-7'
@@ -126,4 +126,18 @@ it('only the keys of an instance that leaves move to other instances', async () 
   const after = await ownersOfKeys()
   for (const [n, name] of before.entries()) if (name !== owner.name) expect(after[n]).toBe(name)
   expect(after).not.toContain(owner.name)
+})
+
+it('a key function that uses currentCall fails its call with the remedy, and leaves other code unaffected', async () => {
+  const key = (id: string) => `${currentCall()?.headers['tenant']}:${id}`
+  const Carts = defineService('carts', { version: '1.0.0' }, { add: method<[id: string], string>({ key }) })
+  const stub = (callers[0] as ShoalNode).stub(Carts)
+  const error = await stub.add('a').catch((reason: unknown) => reason)
+  expect(error).toMatchObject({
+    code: 'INVALID_ARGUMENT',
+    message: expect.stringContaining('from the arguments alone'),
+  })
+  expect(error).not.toBeInstanceOf(RpcError) // A gateway would blame its client for an RpcError with this code.
+  expect(currentCall()).toBeUndefined()
+  expect(await stub.$with({ key: KEY }).add('a')).toBe(owner.name)
 })
