@@ -31,10 +31,10 @@ export function keepsMovingError(service: string): RpcError {
   return withoutStack(keyFailure(service, 'UNAVAILABLE', what))
 }
 
-/** Ends a feed that began on a node that does not own its key. */
+/** Ends a feed that began on a node that owns neither its affinity key nor the key of its state. */
 export function notServedError(service: string): RpcError {
   const what =
-    'is not served by this node, so watch it again. If this error persists, give the method the same affinity key that it passes to watch'
+    'is not served by this node, so watch it again. If this error persists, give the method an affinity key, such as the key that it passes to watch'
   return withoutStack(keyFailure(service, 'UNAVAILABLE', what))
 }
 

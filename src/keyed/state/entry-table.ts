@@ -92,7 +92,7 @@ export class EntryTable<State, Key extends string | number> {
     throw keyFailure(this.#service.name, 'OVERLOADED', what)
   }
 
-  isOwner(key: Key): boolean {
+  isOwner(key: string | number): boolean {
     return this.#node.getNodes(this.#service, { key })[0] === this.#node.name
   }
 
@@ -187,9 +187,20 @@ export class EntryTable<State, Key extends string | number> {
     if (!this.#isRouting) void inIsolatedContext(() => this.#routeKeys())
   }
 
+  /** `errors` has the outcome for each affinity key that was already checked, so that a departure counts only once. */
+  #routeFeeds({ watchers }: Entry<State, Key>, errors: Map<string, Error | undefined>): void {
+    for (const watcher of watchers) {
+      for (const key of watcher.ownedKeys) {
+        if (!errors.has(key)) errors.set(key, this.isOwner(key) ? undefined : this.#recordDeparture(key))
+        if (errors.get(key) !== undefined) watcher.fail(errors.get(key))
+      }
+    }
+  }
+
   /** Returns the error for the feeds of a key that leaves this node. */
-  readonly #recordDeparture = (key: Key): Error =>
-    this.#departures.recordKey(String(key)) ? keepsMovingError(this.#service.name) : movedError(this.#service.name)
+  #recordDeparture(key: string): Error {
+    return this.#departures.recordKey(key) ? keepsMovingError(this.#service.name) : movedError(this.#service.name)
+  }
 
   /** Checks the owner of every key, and starts again if the instances have changed in the meantime. */
   async #routeKeys(): Promise<void> {
@@ -198,9 +209,11 @@ export class EntryTable<State, Key extends string | number> {
       this.#needsRouting = false
       const instances = this.#node.getNodes(this.#service).length
       const keysPerTurn = Math.min(TURN_MAX.keys, Math.ceil(TURN_MAX.instances / instances))
+      const errors = new Map<string, Error | undefined>()
       for (const [index, name] of [...this.#slots.keys()].entries()) {
         const entry = this.#slots.get(name)?.value.entry
-        entry?.handleRouting(this.isOwner(entry.key), this.#recordDeparture)
+        entry?.handleRouting(this.isOwner(entry.key))
+        if (entry !== undefined) this.#routeFeeds(entry, errors)
         if ((index + 1) % keysPerTurn === 0) await this.#node.clock.sleep(0)
       }
     }

@@ -1,6 +1,7 @@
 /** One call of `watch`. A feed buffers nothing: whenever its reader asks, it yields the latest saved state. */
 import type { AbortWatch } from '../../base/abort-watch.js'
-import type { NodeClock } from '../../index.js'
+import { tryOrUndefined } from '../../base/errors.js'
+import type { Contract, MiddlewareContext, NodeClock } from '../../index.js'
 import { currentCall } from '../../rpc/index.js'
 import { movedError, notServedError } from '../errors.js'
 import type { Entry, Watcher } from './entry.js'
@@ -9,13 +10,29 @@ interface FeedOptions<State, Key extends string | number> {
   readonly service: string
   readonly clock: NodeClock
   readonly signal: AbortSignal | undefined
+  /** The keys that may have routed the call to this node. */
+  readonly affinityKeys: readonly string[]
+  readonly isOwner: (key: string) => boolean
   /** Shared by all feeds, because Node.js can warn of a leak if a signal has more than ten listeners. */
   readonly aborts: AbortWatch<() => void>
   /** Called at the first read, so that a feed which nobody reads holds nothing. */
   readonly openEntry: () => Entry<State, Key>
 }
 
+/**
+ * Returns the keys that may have routed the current call to this node. A call does not carry its affinity key, which is
+ * usually the result of the contract's key function. A caller can also pass the key of the state with `$with`.
+ */
+export function affinityKeysOf({ name, methods }: Contract, stateKey: string): string[] {
+  const call = currentCall() as MiddlewareContext | undefined
+  if (call?.service !== name) return [stateKey]
+  // The key function can fail if the caller has overridden the key, or if a schema has transformed the arguments.
+  const key = tryOrUndefined(() => methods[call.method]?.key?.(...(call.args as never))) ?? stateKey
+  return String(key) === stateKey ? [stateKey] : [String(key), stateKey]
+}
+
 export class Feed<State, Key extends string | number> implements Watcher {
+  ownedKeys: readonly string[] = []
   readonly #options: FeedOptions<State, Key>
   readonly #call = currentCall()
   readonly #cleanups: (() => void)[] = []
@@ -53,8 +70,9 @@ export class Feed<State, Key extends string | number> implements Watcher {
     const entry = await this.#open()
     if (!this.#isOpen()) return
     let seen = entry.state
-    // A node that does not own the key yields one value, so that a reader which keeps reconnecting still advances.
-    if (!entry.isOwner) this.fail(notServedError(this.#options.service))
+    if (this.ownedKeys.length === 0) this.#findOwnedKeys()
+    // A node that owns none of the keys yields one value, so that a reader which keeps reconnecting still advances.
+    if (this.ownedKeys.length === 0) this.fail(notServedError(this.#options.service))
     yield seen
     while (this.#isOpen()) {
       const isSame = entry.hasState(seen)
@@ -68,6 +86,7 @@ export class Feed<State, Key extends string | number> implements Watcher {
   async #open(): Promise<Entry<State, Key>> {
     const { service, clock, signal, openEntry } = this.#options
     const entry = openEntry()
+    this.#findOwnedKeys()
     let isFresh = false
     const handleRead = (): void => {
       isFresh = true
@@ -80,6 +99,10 @@ export class Feed<State, Key extends string | number> implements Watcher {
     this.#failOnAbort(this.#call?.drainSignal, () => movedError(service))
     while (!isFresh && this.#end === undefined) await this.#untilWoken()
     return entry
+  }
+
+  #findOwnedKeys(): void {
+    this.ownedKeys = this.#options.affinityKeys.filter(this.#options.isOwner)
   }
 
   #failOnAbort(signal: AbortSignal | undefined, errorOf: () => unknown): void {

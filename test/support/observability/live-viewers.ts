@@ -5,21 +5,26 @@ import { defineService, method, type ShoalNode, stream } from '../../../src/inde
 import { type KeyedStore, keyedState } from '../../../src/keyed/index.js'
 
 const input = z.object({ id: z.string() })
-const key = ({ id }: { id: string }): string => id
-const Lots = defineService(
-  'lots',
-  { version: '1.0.0' },
-  {
-    watch: stream({ input, key, http: { route: 'GET /lots/:id/feed', shared: true }, timeout: Infinity, window: 1 }),
-    watchAlone: stream({ input, key, http: 'GET /lots/:id/own-feed', timeout: Infinity, window: 1 }),
-    bid: method({ input, output: z.number(), key }),
-  },
-)
+
+function defineLots(keyPrefix: string) {
+  const key = ({ id }: { id: string }): string => keyPrefix + id
+  return defineService(
+    'lots',
+    { version: '1.0.0' },
+    {
+      watch: stream({ input, key, http: { route: 'GET /lots/:id/feed', shared: true }, timeout: Infinity, window: 1 }),
+      watchAlone: stream({ input, key, http: 'GET /lots/:id/own-feed', timeout: Infinity, window: 1 }),
+      bid: method({ input, output: z.number(), key }),
+    },
+  )
+}
+
+const Lots = defineLots('')
 
 export const LOT_IDS: readonly string[] = Array.from({ length: 12 }, (_, index) => `lot-${index}`)
 
 export interface LotsOptions {
-  /** A prefix makes the key of the state differ from the affinity key. */
+  /** A prefix makes the provider's keys differ from the affinity keys of its callers, so feeds begin on wrong nodes. */
   readonly keyPrefix?: string
   readonly isHealthy?: () => boolean
   readonly bid?: () => Promise<number>
@@ -27,7 +32,7 @@ export interface LotsOptions {
 
 export async function provideLots(node: ShoalNode, store: KeyedStore, options: LotsOptions = {}): Promise<void> {
   const { keyPrefix = '', isHealthy, bid } = options
-  const lots = keyedState<number>(node, Lots, { store })
+  const lots = keyedState<number>(node, defineLots(keyPrefix), { store })
   await node.provide(
     Lots,
     {

@@ -112,7 +112,7 @@ it('a feed that began on the wrong node is a failed call, and names the affinity
   watchWithStub(web)
   await net.advance(10_000)
 
-  expect(await doctorFailures()).toContainEqual(expect.stringContaining('the same affinity key'))
+  expect(await doctorFailures()).toContainEqual(expect.stringContaining('give the method an affinity key'))
   for (const node of [web, provider]) {
     expect(endedFeeds(node).failed).toBeGreaterThan(0)
     expect(endedFeeds(node).typed).toBe(0)
