@@ -40,7 +40,7 @@ const POOL_SIZE = 10
 const contract = (name: string, routing: { key?: (key: string) => string }) =>
   defineService(
     name,
-    { version: '1.0.0', versions: 'major' },
+    { version: '1.0.0' },
     { get: method<[key: string], Document | undefined>(routing), add: method<[key: string], number>(routing) },
   )
 const SERVICES = {

@@ -53,7 +53,7 @@ export const Auction: Contract<
   { BID_REJECTED: ListedError<{ highest: number }> }
 > = defineService(
   'auction',
-  { version: '1.0.0', versions: 'major', errors: { BID_REJECTED: z.object({ highest: z.int() }) } },
+  { version: '1.0.0', errors: { BID_REJECTED: z.object({ highest: z.int() }) } },
   {
     get: method({ http: 'GET /lots/:lot', key, input: lotKey, output: lotView }),
     bid: method({

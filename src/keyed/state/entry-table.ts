@@ -4,7 +4,9 @@
  */
 import { inIsolatedContext } from '../../base/async-context.js'
 import { LinkedList, type ListNode } from '../../base/linked-list.js'
+import { isCompatible } from '../../base/versions.js'
 import type { Contract, NodeEvents, ShoalNode } from '../../index.js'
+import { defineService } from '../../rpc/index.js'
 import { closedError, feedLimitError, keepsMovingError, keyFailure, movedError } from '../errors.js'
 import { Departures } from './departures.js'
 import { Entry, type EntryContext } from './entry.js'
@@ -29,6 +31,8 @@ export class EntryTable<State, Key extends string | number> {
   refused = 0
   readonly #node: ShoalNode
   readonly #service: Contract
+  /** The service with routing to all minor versions, on which old and new instances agree. */
+  readonly #allMinors: Contract
   readonly #context: EntryContext<State, Key>
   /** Each slot is also in one of the two lists. */
   readonly #slots = new Map<string, ListNode<Slot<State, Key>>>()
@@ -50,12 +54,16 @@ export class EntryTable<State, Key extends string | number> {
   ) {
     this.#node = node
     this.#service = service
+    const { name, version, selection } = service
+    const includesOlder = selection.versions === 'major' || selection.versions === 'any'
+    this.#allMinors = includesOlder ? service : defineService(name, { version, versions: 'major' }, {})
     this.#departures = new Departures(node.clock)
     this.#context = {
       service: service.name,
       clock: node.clock,
       ...shared,
       feeds: 0,
+      twoOwnersUntil: Number.NEGATIVE_INFINITY,
       onUseChange: (entry) => this.#refile(entry),
     }
   }
@@ -94,6 +102,15 @@ export class EntryTable<State, Key extends string | number> {
 
   isOwner(key: string | number): boolean {
     return this.#node.getNodes(this.#service, { key })[0] === this.#node.name
+  }
+
+  /** During a deploy, old and new callers can send a key to two instances, but only this instance runs its alarms. */
+  alarmOwnerOf(key: string): string | undefined {
+    return this.#node.getNodes(this.#allMinors, { key })[0]
+  }
+
+  runsAlarmsOf(key: string): boolean {
+    return this.alarmOwnerOf(key) === this.#node.name
   }
 
   stats(): Record<'keys' | 'queued' | 'feeds', number> {
@@ -136,6 +153,7 @@ export class EntryTable<State, Key extends string | number> {
   async #run(): Promise<void> {
     this.#phase = 'running'
     this.#instances = undefined
+    this.#checkVersions()
     this.#node.on('service', this.#handleService)
     while (this.#phase === 'running') {
       if (await this.#node.clock.sleep(TICK_MS)) this.#tick()
@@ -175,6 +193,7 @@ export class EntryTable<State, Key extends string | number> {
 
   readonly #handleService = ({ type, instance }: NodeEvents['service']): void => {
     if (instance.service !== this.#service.name) return
+    this.#checkVersions()
     if (type === 'down') this.#departures.handleInstanceDown(instance.node)
     const instances = this.#node
       .getInstances(this.#service, { key: 0 })
@@ -185,6 +204,16 @@ export class EntryTable<State, Key extends string | number> {
     this.#instances = instances
     this.#needsRouting = true
     if (!this.#isRouting) void inIsolatedContext(() => this.#routeKeys())
+  }
+
+  #checkVersions(): void {
+    if (this.#allMinors === this.#service) return
+    const own = this.#service.version
+    const hasOtherMinor = this.#node
+      .getInstances(this.#allMinors, { key: 0 })
+      .some(({ version }) => !isCompatible(version, own) || !isCompatible(own, version))
+    const endedAt = Math.min(this.#context.twoOwnersUntil, this.#node.clock.now())
+    this.#context.twoOwnersUntil = hasOtherMinor ? Number.POSITIVE_INFINITY : endedAt
   }
 
   /** `errors` has the outcome for each affinity key that was already checked, so that a departure counts only once. */

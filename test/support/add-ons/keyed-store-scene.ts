@@ -19,7 +19,7 @@ export interface Lot {
 }
 export type Handler = AlarmHandler<Lot>
 
-export const Lots: Contract = defineService('lots', { version: '1.0.0', versions: 'major' }, {})
+export const Lots: Contract = defineService('lots', { version: '1.0.0' }, {})
 export const MAIL_DUE: Lot = { $alarms: { mail: 0 } }
 
 export const removeMail: Handler = (_key, _lot, { update }) => update((lot) => withAlarms(lot, { mail: undefined }))

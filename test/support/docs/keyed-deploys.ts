@@ -6,7 +6,7 @@ import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.
 
 export const Service: Contract<{ change: Method<[key: string, value: number], unknown> }> = defineService(
   'service',
-  { version: '1.0.0', versions: 'major' },
+  { version: '1.0.0' },
   { change: method<[key: string, value: number], unknown>({ key: (key) => key }) },
 )
 

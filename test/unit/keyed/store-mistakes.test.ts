@@ -1,6 +1,5 @@
 /** With the option `store`, each wrong option, time, key or row gets an error with the remedy. Virtual time. */
 import { beforeEach, describe, expect, it } from 'vitest'
-import { defineService } from '../../../src/index.js'
 import { keyedState, withAlarms } from '../../../src/keyed/index.js'
 import { outcomeOf } from '../../support/add-ons/keyed-scene.js'
 import { fail, KeyedStoreScene, type Lot, Lots, removeMail } from '../../support/add-ons/keyed-store-scene.js'
@@ -28,13 +27,6 @@ it.each<[string, object, string]>([
   ['no concurrency', { alarmConcurrency: 0 }, 'a whole number from 1'],
 ])('refuses options with %s', async (_mistake, options, text) => {
   await expect(scene.startNode(options)).rejects.toMatchObject(invalid(text))
-})
-
-it('refuses alarms, but not a store, if minor versions of the contract would choose different owners', async () => {
-  const [node, { store }] = [await net.node(), scene]
-  const service = defineService('lots', { version: '1.0.0' }, {})
-  expect(() => keyedState(node, service, { store, alarms: { mail: fail } })).toThrow("set versions: 'major'")
-  expect(() => keyedState(node, service, { store })).not.toThrow()
 })
 
 it.each<unknown>([-1, Number.NaN, Number.POSITIVE_INFINITY, 2 ** 53, '5', new Date(0), false])(
