@@ -27,11 +27,10 @@ type Request = [key: string, action: Action, callIndex: number]
 
 const RECONNECT_MS = 500
 
-/** Alarms need `versions: 'major'`. */
-function defineLists(minorVersion: number, hasAlarms: boolean) {
+function defineLists(minorVersion: number) {
   return defineService(
     'lists',
-    { version: `1.${minorVersion}.0`, versions: hasAlarms ? 'major' : 'compatible' },
+    { version: `1.${minorVersion}.0` },
     {
       run: method<Request, Answer>({ key: (key) => key }),
       runIdempotent: method<Request, Answer>({ key: (key) => key, idempotent: true }),
@@ -56,7 +55,7 @@ export class Application {
   constructor(world: World, database: Database) {
     this.#world = world
     this.#database = database
-    this.#firstContract = defineLists(0, world.usesStore)
+    this.#firstContract = defineLists(0)
     this.limits = {
       maxAge: world.pick([0, 300, 2_000, 2_000]),
       maxKeys: world.pick([0, 1, 10_000, 10_000]),
@@ -68,7 +67,7 @@ export class Application {
   /** An alarm handler calls `crash` to end the process of `node`. */
   async serve(node: ShoalNode, minorVersion: number, shape: Shape, crash: () => void): Promise<void> {
     const world = this.#world
-    const contract = defineLists(minorVersion, world.usesStore)
+    const contract = defineLists(minorVersion)
     const server = new Server({ world, database: this.#database, node, contract, limits: this.limits, shape, crash })
     const run = (...[key, action, callIndex]: Request): Promise<Answer> =>
       server.run(key, action, world.history.operations[callIndex] as Operation)

@@ -60,10 +60,11 @@ function withDeletions(last: State, ...parts: Partial<History>[]): Partial<Histo
 }
 const erased = (...parts: Partial<History>[]) => withDeletions([], ...parts)
 
-/** Update 11 sets an alarm, and update 12 removes it. */
+/** Update 11 sets an alarm, and update 12 removes it. Update 14 makes it due at once. */
 const alarmChanges: History['alarmChanges'] = new Map([
   [11, { name: 'mail', time: 500 }],
   [12, { name: 'mail', time: undefined }],
+  [14, { name: 'mail', time: 0 }],
 ])
 const alarmCall = (wallTime: number, state: State): Partial<History> => ({
   alarmChanges,
@@ -71,9 +72,16 @@ const alarmCall = (wallTime: number, state: State): Partial<History> => ({
 })
 const saves = (...all: Partial<Save>[]): Partial<History> => ({
   alarmChanges,
-  saves: all.map((save) => ({ key, state: [], shape: 0, releaseShape: 0, alarms: {}, ...save })),
+  saves: all.map((save) => ({ key, state: [], shape: 0, releaseShape: 0, alarms: {}, wallTime: 100, ...save })),
 })
 const WITH_ALARM = { state: [11], alarms: { mail: 500 } }
+const dueAtOnce = (mail: number) => saves({ state: [14], alarms: { mail } }, { state: [14, 12] })
+/** Two updates set the alarm of a page, and a third save removes it. A handler indexes `state` after `saveCount` saves. */
+const page = (state: State, saveCount: number): Partial<History> => ({
+  ...saves({ state: [1], alarms: { index: 100 } }, { state: [1, 2], alarms: { index: 99 } }, { state: [1, 2] }),
+  pageKeys: new Set([key]),
+  indexings: [{ key, state, saveCount }],
+})
 const crashes = (recorded: number, unrecorded = 0): Partial<History> => ({
   crashes: Array.from({ length: recorded + unrecorded }, (_, index) => ({
     node: 'server',
@@ -179,6 +187,11 @@ const CASES: Record<Violation['rule'], Case[]> = {
   'no alarm is lost': [
     ['an alarm that never runs', saves(WITH_ALARM), saves(WITH_ALARM, { state: [11, 12] })],
     ['an update that drops an alarm', saves(WITH_ALARM, { state: [11, 13] }), saves(WITH_ALARM, { state: [] })],
+    ['an alarm for at once that is saved for later', dueAtOnce(101), dueAtOnce(100)],
+  ],
+  'no alarm that is set again is lost': [
+    ['a removal by a handler that has missed an update', page([1], 2), page([1, 2], 2)],
+    ['a removal before the work', page([1, 2], 3), page([1, 2], 2)],
   ],
   'no alarm is early': [
     ['a call before its time', alarmCall(499, [11]), alarmCall(500, [11])],

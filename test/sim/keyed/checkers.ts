@@ -8,7 +8,7 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { isLinearizable } from './deletions.js'
-import type { Commit, History, Operation, Save, State } from './history.js'
+import { ALARM_NAMES, type Commit, type History, type Operation, type Save, type State } from './history.js'
 
 export interface Violation {
   readonly rule:
@@ -18,6 +18,7 @@ export interface Violation {
     | 'viewers catch up'
     | 'linearizable with deletions'
     | 'no alarm is lost'
+    | 'no alarm that is set again is lost'
     | 'no alarm is early'
     | 'crashes are bounded'
     | 'other alarms finish before the repair'
@@ -122,6 +123,7 @@ export function checkHistory(history: History): Violation[] {
     check('viewers catch up', view.state?.join() === stored.join(), { ...view, stored })
   }
   checkAlarms(history, check)
+  checkPages(history, check)
   checkCrashes(history, check)
   checkShapes(history, check)
   // A purge is not a commit, so the search of `deletions.ts` reports a state that a purge has lost or brought back.
@@ -131,12 +133,31 @@ export function checkHistory(history: History): Violation[] {
 }
 
 function checkAlarms(history: History, check: Check): void {
-  for (const save of history.saves)
-    check('no alarm is lost', isDeepStrictEqual(save.alarms, expectedAlarms(save.state, history)), save)
+  for (const save of history.saves) check('no alarm is lost', hasExpectedAlarms(save, history), save)
   for (const save of pendingAlarms(history)) check('no alarm is lost', false, save)
   for (const call of history.alarmCalls) {
     const time = expectedAlarms(call.state, history)[call.name]
     check('no alarm is early', time !== undefined && time <= call.wallTime, { ...call, time })
+  }
+}
+
+/** The time 0 must be saved as a time that is due. `checkPages` judges the alarm of a page. */
+function hasExpectedAlarms({ key, state, alarms, wallTime }: Save, history: History): boolean {
+  if (history.pageKeys.has(key)) return true
+  const expected = expectedAlarms(state, history)
+  for (const name of ALARM_NAMES)
+    if (expected[name] === 0) expected[name] = Math.min(alarms[name] ?? Number.POSITIVE_INFINITY, wallTime)
+  return isDeepStrictEqual(alarms, expected)
+}
+
+/** A page may be saved without its alarm only after a handler has indexed all its updates. */
+function checkPages({ saves, pageKeys, indexings }: History, check: Check): void {
+  for (const [position, save] of saves.entries()) {
+    if (!pageKeys.has(save.key) || save.alarms.index !== undefined) continue
+    const isIndexed = indexings.some(
+      ({ key, state, saveCount }) => key === save.key && saveCount <= position && startsWith(state, save.state),
+    )
+    check('no alarm that is set again is lost', isIndexed, save)
   }
 }
 

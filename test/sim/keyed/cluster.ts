@@ -53,8 +53,7 @@ export class Cluster {
         if (servers.length === 1) await this.#startServer()
         return this.#shutDown(target)
       case 'deploy':
-        if (world.chance(0.5)) this.#minorVersion++
-        return this.#deploy(this.#shape, durationMs)
+        return this.#deploy(this.#shape, durationMs, world.pick([0, 1]))
       case 'deploy of a new shape':
         return this.#deploy(1, durationMs)
       case 'rollback':
@@ -97,16 +96,18 @@ export class Cluster {
     await Promise.all(this.#restarts)
   }
 
-  async #deploy(shape: Shape, durationMs: number): Promise<void> {
+  async #deploy(shape: Shape, durationMs: number, minorStep: number = shape - this.#shape): Promise<void> {
     if (shape !== this.#shape) this.#isRolledBack = shape < this.#shape
-    this.#minorVersion += shape - this.#shape
+    this.#minorVersion += minorStep
     this.#shape = shape
     const servers = [...this.#servers]
     for (const server of servers) {
       await this.#startServer()
+      this.#world.runsTwoMinors = minorStep !== 0
       await this.#world.net.sleep(durationMs / servers.length / 2)
       await this.#shutDown(server)
     }
+    this.#world.runsTwoMinors = false
   }
 
   #startNode(name: string): Promise<ShoalNode> {

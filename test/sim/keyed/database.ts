@@ -228,9 +228,18 @@ export class Database {
       else if (next.shape > previous.shape) counters.add('row migrated')
     }
     if (usesStore)
-      history.saves.push({ key, state, shape: next.shape, alarms: JSON.parse(next.alarms ?? '{}'), releaseShape })
+      history.saves.push({
+        key,
+        state,
+        shape: next.shape,
+        alarms: JSON.parse(next.alarms ?? '{}'),
+        wallTime: sentAt,
+        releaseShape,
+      })
     // Before it repeats an alarm whose save has failed, shoal tests the store by saving the same state.
     if (usesStore && next.json !== null && next.json === previous?.json) counters.add('test write')
+    else if (history.pageKeys.has(key) && state.join() === listIn(previous).join())
+      counters.add('save of only an alarm')
     else history.commits.push({ key, at: net.now(), state })
     log?.(`version ${next.version} of ${key} has shape ${next.shape} and length ${state.length}, and adds [${added}]`)
     return true

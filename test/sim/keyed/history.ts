@@ -41,6 +41,16 @@ export interface View {
 
 export const ALARM_NAMES = ['close', 'mail'] as const
 export type AlarmName = (typeof ALARM_NAMES)[number]
+/** Every update of a page sets the alarm `index`, whose handler indexes the page and then only removes that alarm. */
+export type AlarmTimes = Partial<Record<AlarmName | 'index', number>>
+
+/** A handler has indexed a state of a page. */
+export interface Indexing {
+  readonly key: string
+  readonly state: State
+  /** How many saves came before. */
+  readonly saveCount: number
+}
 
 export interface AlarmCall {
   readonly key: string
@@ -54,7 +64,9 @@ export interface Save {
   readonly key: string
   readonly state: State
   readonly shape: number
-  readonly alarms: Partial<Record<AlarmName, number>>
+  readonly alarms: AlarmTimes
+  /** When the server sent the save. */
+  readonly wallTime: number
   /** The latest shape that the server's release knows. */
   readonly releaseShape: number
 }
@@ -95,6 +107,9 @@ export interface History {
   /** The alarm that an update sets or removes, by the ID of that update. */
   readonly alarmChanges: Map<number, { readonly name: AlarmName; readonly time: number | undefined }>
   readonly alarmCalls: AlarmCall[]
+  /** The keys whose updates set the alarm `index`. */
+  readonly pageKeys: Set<string>
+  readonly indexings: Indexing[]
   readonly saves: Save[]
   readonly crashes: Crash[]
   readonly repairs: Repair[]
@@ -112,6 +127,8 @@ export function emptyHistory(): History {
     deletableKeys: new Set(),
     alarmChanges: new Map(),
     alarmCalls: [],
+    pageKeys: new Set(),
+    indexings: [],
     saves: [],
     crashes: [],
     repairs: [],

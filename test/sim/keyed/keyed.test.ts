@@ -22,6 +22,7 @@ it('keeps the guarantees of keyed state while saves conflict and fail', async ()
     'seed with load and save',
     'delete: deleted',
     'alarm: updated',
+    'alarm set again while two minor versions run',
     'row migrated',
     'newer shape refused',
     'alarm crashed its node',

@@ -21,6 +21,8 @@ const RECOVERY_MS = 30_000
 /** The longest backoff of an alarm is 30 s, and a handler can fail once more after the faults. */
 const ALARM_RECOVERY_MS = 70_000
 const SINGLE_ALARMS_PER_ROUND = 8
+const PAGES_PER_ROUND = 4
+const EDITS_PER_PAGE = 4
 /** In a healthy cluster, a viewer may lag by `maxAge` plus this time, which covers one reconnection. */
 const VIEWER_LAG_MS = 1_000
 /** A crashing alarm is repaired once the other alarms have finished, but within these limits. */
@@ -64,7 +66,7 @@ class Scenario {
     this.#cluster = new Cluster(world, this.#application)
     this.#keys = ['a', 'b', 'c', 'd'].map((letter) => `${letter}${seed}`)
     world.counters.add(world.usesStore ? 'seed with store' : 'seed with load and save')
-    if (world.tracksAttempts) world.counters.add('seed with trackAttempts')
+    if (world.tracksAttempts) world.counters.add('seed that tracks attempts')
     if (world.usesStore) for (const key of this.#keys.slice(1, 3)) world.history.deletableKeys.add(key)
   }
 
@@ -218,6 +220,13 @@ class Scenario {
     for (let index = 0; world.usesStore && index < SINGLE_ALARMS_PER_ROUND; index++)
       at(index % 2 === 0 ? 0 : world.between(0, durationMs), () => this.#call(`${key}-${round}-${index}`, 'set alarm'))
     if (world.usesStore) at(world.between(0, durationMs), () => this.#deleteTwice(`${key}-${round}-deleted`))
+    // The edits of a page are so close together that they meet the handler of an earlier edit.
+    for (let index = 0; world.usesStore && index < PAGES_PER_ROUND; index++) {
+      const [page, fromMs] = [`page-${round}-${index}`, world.between(0, durationMs - 1_200)]
+      world.history.pageKeys.add(page)
+      for (let edit = 0; edit < EDITS_PER_PAGE; edit++)
+        at(fromMs + world.between(0, 1_200), () => this.#call(page, 'edit page'))
+    }
     await Promise.all(tasks)
   }
 

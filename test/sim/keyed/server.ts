@@ -16,6 +16,7 @@ export type Action =
   | 'append forbidden'
   | 'set alarm'
   | 'set alarm soon'
+  | 'edit page'
   | 'delete'
   | 'delete if even'
   | 'get'
@@ -63,6 +64,7 @@ export class Server {
       alarms: {
         close: (...args) => this.#handleAlarm('close', ...args),
         mail: (...args) => this.#handleAlarm('mail', ...args),
+        index: (...args) => this.#index(...args),
       },
       alarmConcurrency: world.pick([1, 10]),
     })
@@ -110,6 +112,7 @@ export class Server {
         const list = this.#read(before)
         const isOdd = before !== undefined && list.length % 2 === 1
         if (isOdd && action === 'reject') throw new Rejection(list)
+        if (action === 'edit page') return this.#edit(before, id)
         return isOdd && action === 'keep' ? before : this.#append(before, id)
       })
       if (database.hasFailedToSave(id)) world.counters.add('saved after a failed save')
@@ -161,6 +164,24 @@ export class Server {
       return { type: state.includes(id) ? 'updated' : 'unchanged', state }
     }
     await this.#record('alarm', world.begin({ ...fields, effect: 'append', updates: [id] }), remove())
+  }
+
+  #edit(before: Document | undefined, id: number): Document {
+    const index = id % 4 === 0 ? this.#parts.node.clock.wallTime() + 300 : 0
+    return withAlarms<Document>({ ...before, ...this.#append(before, id) }, { index })
+  }
+
+  /** Removes its alarm without any condition, so only shoal can keep the alarm of an edit that it has not seen. */
+  async #index(key: string, page: Document, { update }: AlarmContext<Document>): Promise<void> {
+    const { world, node } = this.#parts
+    const { history, counters } = world
+    const state = this.#read(page)
+    if (!(await node.clock.sleep(world.pick([0, 50, 500])))) return
+    history.indexings.push({ key, state, saveCount: history.saves.length })
+    const after = await update((current) => withAlarms(current, { index: undefined }))
+    if (this.#read(after).length === state.length) return
+    counters.add('alarm set again during its handler')
+    if (world.runsTwoMinors) counters.add('alarm set again while two minor versions run')
   }
 
   /** Never settles, because a process that has died does not return from its handler. */

@@ -1,9 +1,9 @@
 /** The two shapes in which the releases of the simulated service store a list. */
-import type { AlarmName, State } from './history.js'
+import type { AlarmTimes, State } from './history.js'
 
 export type Shape = 0 | 1
 export type Document = ({ readonly items: State } | { readonly newestFirst: State }) & {
-  readonly $alarms?: Partial<Record<AlarmName, number>>
+  readonly $alarms?: AlarmTimes
 }
 
 /** Omits `$alarms`, so changes and migrations rely on shoal to keep the alarms. */

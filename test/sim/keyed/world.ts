@@ -10,10 +10,12 @@ export class World {
   readonly history: History = emptyHistory()
   /** Every fourth seed uses `load` and `save`, and so has no deletions, alarms or migrations. */
   readonly usesStore: boolean
-  /** Whether the store has the option `trackAttempts`. Five of six seeds with a store have it. */
+  /** Whether the store tracks attempts, as it does in five of six seeds with a store. */
   readonly tracksAttempts: boolean
   /** The alarms of this key crash their node. */
   crashingKey: string | undefined
+  /** Whether a deploy between two minor versions is running. */
+  runsTwoMinors = false
   /** Undefined in a sweep, so that `log?.()` does not build its text. */
   readonly log: ((text: string) => void) | undefined
   readonly #random: Random
