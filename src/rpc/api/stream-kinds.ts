@@ -17,7 +17,9 @@ export interface NodeStream extends EmittingStream {
   readonly readableDidRead?: boolean
   readonly readableEnded?: boolean
   readonly readableFlowing?: boolean | null
+  readonly readableLength?: number
   readonly readableObjectMode?: boolean
+  listenerCount(event: 'data'): number
   prependOnceListener(event: 'close', listener: () => void): this
   removeListener(event: 'readable', listener: () => void): this
   unshift(item: unknown, encoding?: string): unknown
@@ -99,6 +101,17 @@ export function isReadOnce(stream: object): boolean {
 /** True for a read-only byte stream. A stream of objects or a `PassThrough` may be shared to divide work. */
 export function isIndivisible(stream: object): boolean {
   return isNodeStream(stream) && stream.readableObjectMode === false && !has(stream, 'write')
+}
+
+/**
+ * Whether a read-only byte stream has given bytes to another reader, and still flows or has ended. A paused stream does
+ * not count, because its owner may have peeked at it, or have skipped a header on purpose.
+ */
+export function hasLostItsStart(stream: object): boolean {
+  if (!isNodeStream(stream) || !isIndivisible(stream) || stream.readableDidRead !== true) return false
+  if (!isFlowing(stream)) return stream.readableEnded === true
+  // After `once('data')` and `unshift`, a stream flows, but keeps its bytes until the next turn of the event loop.
+  return stream.listenerCount('data') > 0 || stream.readableLength === 0
 }
 
 export function isNodeStream(value: object): value is NodeStream {

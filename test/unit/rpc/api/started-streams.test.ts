@@ -1,0 +1,98 @@
+/** Byte streams from which another reader has taken bytes before shoal receives them. */
+import { once } from 'node:events'
+import { PassThrough, Readable } from 'node:stream'
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+
+const REMEDY = /had taken bytes from it.*pipe it into a PassThrough/
+
+let net: TestNetwork
+beforeEach(() => {
+  net = createTestNetwork()
+})
+afterEach(() => net.close())
+
+/** Returns a read-only byte stream that holds the text `start`. */
+function openFile(): Readable {
+  const file = new Readable({ read() {} })
+  file.push('start')
+  return file
+}
+
+function endFile(file: Readable): void {
+  file.push(' end')
+  file.push(null)
+}
+
+async function textOf(bytes: AsyncIterable<unknown>): Promise<string> {
+  let text = ''
+  for await (const chunk of bytes) text += Buffer.from(chunk as Uint8Array)
+  return text
+}
+
+describe.each(['local', 'remote'])('with a %s handler', (place) => {
+  async function start(download: () => unknown = () => {}) {
+    const caller = await net.node()
+    await (place === 'local' ? caller : await net.node()).provide('files', { save: textOf, download })
+    await net.settled()
+    /** Passes `sent`, and then lets the rest of `file` arrive. */
+    const upload = (file: Readable, sent = file): Promise<unknown> => {
+      const call = caller.callCb('files', 'save', [sent])
+      if (!file.readableEnded) endFile(file)
+      return net.run(call)
+    }
+    return { caller, upload }
+  }
+
+  it('an upload fails if a listener has received its start', async () => {
+    const { upload } = await start()
+    const file = openFile().on('data', () => {})
+    await once(file, 'data')
+    await expect(upload(file)).rejects.toThrow(REMEDY)
+  })
+
+  it('an upload fails if it has been read to its end', async () => {
+    const { upload } = await start()
+    const file = openFile()
+    endFile(file)
+    await textOf(file)
+    await expect(upload(file)).rejects.toThrow(REMEDY)
+  })
+
+  it('a returned stream fails if a listener has received its start', async () => {
+    const { caller } = await start(async () => {
+      const file = openFile().on('data', () => {})
+      await once(file, 'data')
+      void net.sleep(10).then(() => endFile(file))
+      return file
+    })
+    await expect(net.run(textOf(caller.streamCb('files', 'download', [])))).rejects.toThrow(REMEDY)
+  })
+
+  it('an upload is whole if its listener was added just before the call', async () => {
+    const { upload } = await start()
+    expect(await upload(openFile().on('data', () => {}))).toBe('start end')
+  })
+
+  it('an upload is whole if its first chunk was put back', async () => {
+    const { upload } = await start()
+    const file = openFile()
+    const [chunk] = await once(file, 'data')
+    file.unshift(chunk)
+    expect(await upload(file)).toBe('start end')
+  })
+
+  it('an upload has the rest of a paused stream whose header was skipped', async () => {
+    const { upload } = await start()
+    const file = openFile()
+    file.read(2)
+    expect(await upload(file)).toBe('art end')
+  })
+
+  it('an upload has the rest of a live feed that is piped into a PassThrough', async () => {
+    const { upload } = await start()
+    const feed = openFile().on('data', () => {})
+    await once(feed, 'data')
+    expect(await upload(feed, feed.pipe(new PassThrough()))).toBe(' end')
+  })
+})
