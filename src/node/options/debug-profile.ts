@@ -24,5 +24,5 @@ export function callTimeoutMsMinOf(options: Pick<NodeOptions, 'profile'>): Direc
 export function rpcLimitsOf(options: Pick<NodeOptions, 'profile'>): RpcOptions['limits'] {
   const ms = timeoutMsMinOf(options)
   if (ms === 0) return undefined
-  return { pingMs: ms, probeMs: ms, silenceMs: ms, stallMs: ms, connectMs: ms, helloMs: ms, oneWayMs: ms }
+  return { pingMs: ms, probeMs: ms, silenceMs: ms, stallMs: ms, connectMs: ms, helloMs: ms }
 }

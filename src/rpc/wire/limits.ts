@@ -91,8 +91,6 @@ const DEFAULTS = {
    * sooner.
    */
   silenceMs: 10_000,
-  /** The longest deadline of an incoming one-way call, which keeps running after its caller has disconnected. */
-  oneWayMs: 30_000,
 }
 
 export type RpcLimits = { readonly [Name in keyof typeof DEFAULTS]: number }

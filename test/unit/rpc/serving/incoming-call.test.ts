@@ -20,12 +20,12 @@ describe('an incoming request', () => {
     expect(pair.arrived.map(({ call }) => call.args.length)).toEqual([255])
   })
 
-  it('may have the longest timeout of a timer, but a one-way call is capped because it outlives its connection', () => {
+  it('may have the longest timeout of a timer, even if it is a one-way call', () => {
     const pair = connected()
     for (const cast of [false, true]) pair.start({ cast, deadlineAt: 2 ** 31 + 5 })
     pair.start({ cast: true, deadlineAt: 20_000 })
     pair.deliver(1_000)
-    expect(pair.arrived.map(({ call }) => call.deadlineAt - 1_000)).toEqual([2 ** 31 - 1, 30_000, 20_000])
+    expect(pair.arrived.map(({ call }) => call.deadlineAt - 1_000)).toEqual([2 ** 31 - 1, 2 ** 31 - 1, 20_000])
   })
 
   it('cannot be one-way if it has a stream, because nobody could end the stream', () => {
