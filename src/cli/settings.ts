@@ -6,6 +6,7 @@
 import { statSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import { utf8Encode } from '../base/bytes.js'
+import { overrideHeaders } from '../base/header-collections.js'
 import { NAME_BYTES_MAX } from '../base/names.js'
 import { GOSSIP_PORT } from '../client/view-source.js'
 import { splitSeeds } from '../membership/seeds/seed-list.js'
@@ -146,13 +147,13 @@ function parseTls(cert: string | undefined, key: string | undefined, ca: string 
 
 /** Parses `name=value`, or `name: value` as in curl. Errors omit the input, because a header may contain a token. */
 function parseHeaders(lines: readonly string[]): Settings['headers'] {
-  const pairs = lines
+  const headers = lines
     .filter((line) => line.trim() !== '')
     .map((line) => {
       const [, name, value] = /^\s*([^=:\s]+)\s*[=:](.*)$/s.exec(line) ?? []
       if (name === undefined || value === undefined)
         throw new CliError('usage', 'a header must have the form name=value, as in --header user=ada')
-      return [name, value.trim()]
+      return { [name]: value.trim() }
     })
-  return pairs.length === 0 ? undefined : Object.fromEntries(pairs)
+  return headers.length === 0 ? undefined : headers.reduce(overrideHeaders)
 }

@@ -4,6 +4,7 @@
  * consumer span for each handler. Calls to shoal's own services have no spans.
  */
 import { asError, declaredCode, isRpcError } from '../base/errors.js'
+import { overrideHeaders } from '../base/header-collections.js'
 import { messageOf } from '../base/names.js'
 import type { PublishInSpan } from '../events/index.js'
 import { type CallSpans, currentCall, type IncomingCall, mergeHeaders, tryAddHeader } from '../rpc/index.js'
@@ -92,7 +93,7 @@ export function tracerSpans(
       const inherited = mergeHeaders(currentCall()?.headers, undefined) ?? {}
       // If the event has a `traceparent` of another trace, adding that header removes the inherited `tracestate`.
       const base = tryAddHeader(inherited, 'traceparent', own?.['traceparent']) ?? inherited
-      const carrier = new EventHeaders({ ...base, ...own })
+      const carrier = new EventHeaders(overrideHeaders(base, own))
       const context = contextOfCaller(carrier.headers)
       const attributes = { ...messagingAttributes('publish', 'send'), 'messaging.destination.name': event }
       const span = tracer.startSpan(`publish ${event}`, { kind: KINDS.producer, attributes }, context)

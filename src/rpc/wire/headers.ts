@@ -5,7 +5,7 @@
  */
 
 import { invalidArgument } from '../../base/errors.js'
-import { plainHeaders } from '../../base/header-collections.js'
+import { overrideHeaders, plainHeaders } from '../../base/header-collections.js'
 import { describe, nameProblem } from '../../base/names.js'
 import { OPERATOR_TOKEN_HEADER } from '../../base/operator-token.js'
 import { emptyHeaders, HEADER_COUNT_MAX, HEADERS_BYTES_MAX, NO_HEADERS } from './envelope.js'
@@ -32,7 +32,7 @@ export function addHeaders(base: Headers | undefined, own: unknown): Headers | u
   const names = Object.keys(copy)
   for (const name of names) checkHeader(name, copy[name])
   if (names.length === 0) return base
-  const merged = base === undefined ? copy : overlay(base, copy)
+  const merged = base === undefined && names.length === 1 ? copy : overlay(base ?? NO_HEADERS, copy)
   if (headersFit(merged, HEADERS_BYTES_MAX)) return Object.freeze(merged)
   throw invalidArgument(
     `${HEADERS_LIMIT}, including those inherited from the surrounding call; send larger data as an argument`,
@@ -85,7 +85,7 @@ function isEmpty(headers: Headers): boolean {
 }
 
 function overlay(base: Headers, own: Headers): Record<string, string> {
-  const merged = Object.assign(emptyHeaders(), base, own)
+  const merged = overrideHeaders(base, own)
   const trace = traceIdOf(own)
   if (trace === undefined) return merged
   // The call's own `traceparent` replaces the inherited one in any spelling. An inherited `tracestate` belongs to its

@@ -129,6 +129,7 @@ it('sends headers from --header and SHOAL_HEADERS, and passes numeric arguments 
   await api.provide('s', { who: () => currentCall()?.headers['user'], echo: (value: unknown) => value })
   const env = { SHOAL_HEADERS: 'token=a=b\nuser=bob' }
   expect((await cluster.shoal(['call', 's.who', '--header', 'user: 007'], env)).out).toBe('"007"')
+  expect((await cluster.shoal(['call', 's.who', '--header', 'User: ada'], env)).out).toBe('"ada"')
   expect([(await cluster.shoal('inspect api')).code, (await cluster.shoal('inspect api', env)).code]).toEqual([1, 0])
   expect((await cluster.shoal('call s.echo --json 12', env)).out).toBe('12')
   for (const line of [
