@@ -63,7 +63,8 @@ function ofNonError(thrown: unknown): RemoteFailure {
 /**
  * Recognizes a handler that refuses its call by throwing a new `RpcError` with `executed: 'no'`, which lets the caller
  * try another instance. An error that shoal created is about another operation, such as a nested call or `publish`, and
- * says nothing about the handler's own work. The same holds for a user's error that names a service or node.
+ * says nothing about the handler's own work. The same holds for a user's error that names a service or node, or that
+ * only rewords such an error, and so repeats the `code` and `executed` of its `cause`.
  *
  * `OVERLOADED` is changed to `UNAVAILABLE`. On the wire, `OVERLOADED` means that the service has no free slot, and
  * makes callers queue their other calls too. A handler can speak only for its own call.
@@ -72,7 +73,8 @@ export function tryRefusal(thrown: unknown): { readonly code: 'UNAVAILABLE'; rea
   return tryOrUndefined(() => {
     if (!isUserMadeRpcError(thrown) || thrown.executed !== 'no') return undefined
     const { code, service, node, message } = thrown
-    if (service !== undefined || node !== undefined) return undefined
+    const isReworded = isRpcError(thrown.cause, code) && thrown.cause.executed === 'no'
+    if (service !== undefined || node !== undefined || isReworded) return undefined
     const isRefusal = code === 'UNAVAILABLE' || code === 'OVERLOADED'
     return isRefusal ? { code: 'UNAVAILABLE', why: clipErrorText(String(message)) } : undefined
   })

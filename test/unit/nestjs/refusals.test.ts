@@ -14,6 +14,7 @@ const fromPublish = new InternalRpcError('OVERLOADED', 'too many events are held
 it.each([
   ['itself', fromPublish],
   ['spread into an object', { ...fromPublish }],
+  ['reworded', { code: fromPublish.code, executed: fromPublish.executed, message: 'no receipt', cause: fromPublish }],
   ['converted to JSON', JSON.parse(JSON.stringify(fromPublish))],
 ])('an error that shoal created does not refuse the call, when the payload is the error %s', (_form, payload) => {
   expect(tryRefusal(toProviderError(payload))).toBeUndefined()

@@ -78,6 +78,21 @@ describe('an error that user code constructed', () => {
     expect(await callWith(() => Promise.reject(error))).toMatchObject(REFUSED)
   })
 
+  it.each(['UNAVAILABLE', 'OVERLOADED'] as const)('is not a refusal if it rewords a cause with %s', async (code) => {
+    const cause = new InternalRpcError(code, 'busy', { executed: 'no', service: 'mail' })
+    const error = new RpcError(cause.code, 'the receipt was not sent', { executed: cause.executed, cause })
+    expect(await callWith(() => Promise.reject(error))).toMatchObject(RAN_ONCE)
+  })
+
+  it.each([
+    ['an error of a driver', new Error('connection refused')],
+    ['a call that failed with another code', new InternalRpcError('NO_INSTANCES', 'none', { executed: 'no' })],
+    ['a call that may have run', new InternalRpcError('UNAVAILABLE', 'down', { executed: 'maybe' })],
+  ])('refuses the call if its cause is %s', async (_kind, cause) => {
+    const error = new RpcError('UNAVAILABLE', 'the database is down', { executed: 'no', cause })
+    expect(await callWith(() => Promise.reject(error))).toMatchObject(REFUSED)
+  })
+
   it('refuses the call if it is of a subclass', async () => {
     class DatabaseDown extends RpcError {}
     const error = new DatabaseDown('UNAVAILABLE', 'the database is down', { executed: 'no' })
