@@ -16,7 +16,7 @@ export type Layer<Context> = (context: Context, next: () => Promise<unknown>) =>
 /**
  * Middleware for incoming calls. `await next()` runs the remaining middleware and the handler, and returns the result.
  * Return that result, or `null` to answer with nothing. Middleware that returns `undefined` in place of a result fails
- * the call, and an error of `next()` stands.
+ * the call, and an error of `next()` stands. To call `next()` from a callback, return a promise.
  *
  * @example
  * ```ts
@@ -49,6 +49,8 @@ interface WrappedStream {
 }
 
 const PENDING = Symbol('pending')
+const RETURNED_EARLY =
+  'because it returned undefined without calling next(); return the result of next(), a promise, or null for no result'
 
 /** Runs the middleware of one direction, and warns once about each middleware that drops a result. */
 export class MiddlewareRunner {
@@ -89,16 +91,20 @@ export class MiddlewareRunner {
         return outcome
       }
       let result: unknown
+      let returned: unknown
       try {
-        result = await (layer === undefined ? inner() : layer(call, next))
+        returned = layer === undefined ? inner() : layer(call, next)
+        result = await returned
       } catch (error) {
         // In `use`, an error after `next()` may come from an access check, so it still refuses the call.
         if (!isProtected || outcome === undefined || this.#option === 'use') throw error
       }
       if (outcome !== undefined && isProtected) result = await outcome
-      else if (outcome !== undefined && result === undefined) {
-        const report = (effect: string): ShoalError => this.#reportDropped(layer as Layer<Call>, index, call, effect)
-        await keepOutcome(outcome, call, stream, report)
+      else if (layer !== undefined && result === undefined) {
+        const report = (effect: string): ShoalError => this.#reportDropped(layer, index, call, effect)
+        if (outcome !== undefined) await keepOutcome(outcome, call, stream, report)
+        // A promise may resolve with a cached or shared result, which can be undefined.
+        else if (!call.cast && returned === undefined) throw report(RETURNED_EARLY)
       }
       results[index] = result
       stream?.onResult(result)

@@ -39,6 +39,37 @@ async function start(options: Options) {
   return { caller, provider, faults, call, list, inspect }
 }
 
+describe.each(['use', 'useOutgoing'])('middleware in %s that returns without calling next()', (option) => {
+  const forOrders =
+    (layer: Layer): Layer =>
+    (call, next) =>
+      call.service === 'orders' ? layer(call, next) : next()
+
+  it('fails a call and a stream if it returns undefined and calls next() from a callback', async () => {
+    const layer = forOrders((_call, next) => void net.sleep(5).then(next).catch(String))
+    const { call, list, faults } = await start({ [option]: [layer] })
+    await expect(call('echo', 7)).rejects.toThrow(/orders\.echo.*without calling next\(\); return the result/)
+    await expect(list(3)).rejects.toThrow('without calling next()')
+    expect(faults).toEqual(['RESULT_DROPPED'])
+  })
+
+  it.each([
+    ['null', null, null],
+    ['a promise of undefined', Promise.resolve(), undefined],
+  ])('answers the call with %s', async (_kind, returned, result) => {
+    const { call, faults } = await start({ [option]: [forOrders(() => returned)] })
+    expect(await call('echo', 7)).toBe(result)
+    expect(faults).toEqual([])
+  })
+
+  it('skips a one-way call without an error', async () => {
+    const { caller, faults } = await start({ [option]: [forOrders(() => {})] })
+    await net.run(caller.callCb('orders', 'fail', [], { oneWay: true }))
+    await net.advance(100)
+    expect(faults).toEqual([])
+  })
+})
+
 describe('middleware that does not return the outcome of next()', () => {
   describe.each(['use', 'useOutgoing'])('in %s', (option) => {
     it('fails a call whose result is dropped, does not reveal the result, and emits one fault', async () => {
