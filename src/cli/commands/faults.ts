@@ -71,7 +71,8 @@ export async function followFaults(action: Context): Promise<void> {
 async function read({ screen, settings }: Context, rpc: Rpc, subscription: Subscription): Promise<void> {
   const { node, count } = subscription
   const timeout = count === null ? settings.timeoutMs : Number.POSITIVE_INFINITY
-  const options = { nodes: [node], timeout, signal: screen.signal }
+  // With `onEnd`, a drain ends the stream without an error.
+  const options = { nodes: [node], timeout, signal: screen.signal, onEnd: () => {} }
   try {
     for await (const item of rpc.streamCb(NODE_MODULE, 'faults', [count], options)) {
       const batch = item as FaultBatch

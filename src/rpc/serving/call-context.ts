@@ -13,7 +13,8 @@ export interface CallContext {
   readonly signal: AbortSignal
   /**
    * Aborted when the service or its node starts to drain and waits for this call to finish. Use this signal to end an
-   * infinite stream. It is never aborted inside `detached`.
+   * endless stream. A stream with a finite timeout fails if its handler has read this signal and returns during a drain.
+   * The signal is never aborted inside `detached`.
    */
   readonly drainSignal: AbortSignal
   /** The headers that the caller sent. Calls that the handler makes inherit these headers. */

@@ -1,5 +1,6 @@
-/** The option `onEnd` of `streamCb`, which reports why a stream ended without an error. */
+/** How a stream ends for its reader during a drain, and the reason that the option `onEnd` of `streamCb` reports. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { createGateway } from '../../../../src/http/index.js'
 import { currentCall, defineService, type ShoalNode, type StreamEndReason, stream } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 
@@ -56,12 +57,101 @@ it.each([
   await node.provide(Relay, {
     async *count(passes) {
       for (let pass = 0; pass < passes; pass++) {
-        yield* node.stub(Counter).count(true)
+        yield* node.stub(Counter, { timeout: Number.POSITIVE_INFINITY }).count(true)
         await service.resume()
       }
     },
   })
   expect(await net.run(read(node, 'relay', passes, () => service.pause()))).toEqual([...items, reason])
+})
+
+const DRAINED = { code: 'REMOTE', executed: 'yes', remote: { code: 'UNAVAILABLE' } }
+
+/** Reads a stream, drains its provider after the first item, and returns the items and the error. */
+function readAndDrain(items: AsyncIterable<unknown>, service: { pause(): unknown }): Promise<unknown[]> {
+  const seen: unknown[] = []
+  const readAll = async (): Promise<void> => {
+    for await (const item of items) if (seen.push(item) === 1) void service.pause()
+  }
+  return net.run(readAll()).then(
+    () => seen,
+    (error: unknown) => [...seen, error],
+  )
+}
+
+describe.each(['the same node', 'another node', 'a client', 'a client with via'])('a reader on %s', (kind) => {
+  async function start() {
+    const provider = await net.node()
+    const service = await provideCounter(provider)
+    const other = kind === 'the same node' ? provider : await net.node()
+    await net.settled()
+    const reader = kind.includes('client')
+      ? await net.client(kind.includes('via') ? { via: provider.name } : {})
+      : other
+    return { reader, service }
+  }
+
+  it('gets an error after the items of a finite stream that a drain has ended', async () => {
+    const { reader, service } = await start()
+    expect(await readAndDrain(reader.stub(Counter).count(true), service)).toMatchObject([1, DRAINED])
+  })
+
+  it('gets no error if its call has timeout: Infinity', async () => {
+    const { reader, service } = await start()
+    const items = reader.stub(Counter, { timeout: Number.POSITIVE_INFINITY }).count(true)
+    expect(await readAndDrain(items, service)).toEqual([1])
+  })
+
+  it('gets all items of a finite stream whose handler does not read drainSignal', async () => {
+    const { reader, service } = await start()
+    expect(await readAndDrain(reader.stub(Counter).count(false), service)).toEqual([1, 2, 3])
+  })
+})
+
+it.each(['its contract', 'name'])('a drained feed that is read by %s with a timeout ends quietly', async (way) => {
+  const Feed = defineService('feed', { version: '1.0.0' }, { ticks: stream({ timeout: Number.POSITIVE_INFINITY }) })
+  const [reader, provider] = [await net.node(), await net.node()]
+  const service = await provider.provide(Feed, {
+    async *ticks() {
+      for (; !currentCall()?.drainSignal.aborted; await net.sleep(100)) yield 1
+    },
+  })
+  await net.settled()
+  const items = reader.streamCb(way === 'name' ? 'feed' : Feed, 'ticks', [], { timeout: 60_000 })
+  expect(await readAndDrain(items, service)).toEqual([1])
+})
+
+describe('a relay of two finite streams, of which a drain ends the first,', () => {
+  const Report = defineService('report', { version: '1.0.0' }, { get: stream({ http: 'GET /report' }) })
+
+  async function start() {
+    const node = await net.node()
+    const service = await provideCounter(node)
+    await node.provide(Report, {
+      async *get() {
+        for await (const item of node.stub(Counter).count(true)) {
+          void service.pause()
+          yield item
+        }
+        await service.resume()
+        yield* node.stub(Counter).count(true)
+      },
+    })
+    return node
+  }
+
+  it('passes the error on to its reader', async () => {
+    const items = (await start()).stub(Report).get()
+    expect(await readAndDrain(items, { pause() {} })).toMatchObject([1, DRAINED])
+  })
+
+  it('lets an EventSource reconnect', async () => {
+    const request = new Request('http://localhost/report', { headers: { accept: 'text/event-stream' } })
+    const response = await net.run(createGateway(await start(), [Report]).fetch(request))
+    const text = await net.run(response.text())
+    expect(text).toMatch(/event: error\ndata: .*"status":503/)
+    expect(text).not.toContain('event: end')
+  })
 })
 
 it('a stream that its reader closes during a read reports no reason', async () => {

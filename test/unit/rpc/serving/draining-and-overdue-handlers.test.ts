@@ -65,7 +65,7 @@ describe('a handler whose provider drains', () => {
       },
     })
     await net.settled()
-    const items = (reader === 'web' ? web : shop).streamCb(Feed, 'follow', [])
+    const items = (reader === 'web' ? web : shop).streamCb(Feed, 'follow', [], { timeout: Number.POSITIVE_INFINITY })
     const read = [(await items.next()).value]
     await net.advance(1_000)
     const startedAt = net.now()
@@ -84,7 +84,7 @@ describe('a handler whose provider drains', () => {
       },
     })
     await net.settled()
-    const items = web.streamCb('feed', 'follow', [])
+    const items = web.streamCb('feed', 'follow', [], { timeout: Number.POSITIVE_INFINITY })
     const read = [(await items.next()).value]
     await net.advance(1_000)
     const before = made
