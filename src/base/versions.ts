@@ -1,23 +1,27 @@
 /**
  * Compares the versions of contracts. As in npm, the first number that is not 0 marks a breaking change, so 0.1 and 0.2
- * are different major versions. Prerelease tags and build metadata are ignored, and a missing number counts as 0.
+ * are different major versions. An alpha, beta or release candidate lies just below its release. Other suffixes, such as
+ * those of `git describe`, are ignored, and a missing number counts as 0.
  */
 
-const NUMBERS = /^\s*v?(\d+)(?:\.(\d+))?(?:\.(\d+))?/
+const NUMBERS = /^\s*v?(\d+)(?:\.(\d+))?(?:\.(\d+))?(-(?:alpha|beta|rc)(?![a-z]))?/
 const VERSIONS_SHOWN = 8
 
 interface Level {
   /** The numbers that change with a breaking change, such as `1` or `0.3`. */
   readonly major: string
-  /** The number that grows with an addition. */
+  /** The number that grows with an addition. A prerelease lies halfway between two numbers. */
   readonly minor: number
 }
 
 function levelOf(version: string): Level | undefined {
-  const [, first, second = '0', third = '0'] = NUMBERS.exec(version) ?? []
+  const [, first, second = '0', third = '0', prerelease] = NUMBERS.exec(version) ?? []
   if (first === undefined) return undefined
-  if (first !== '0') return { major: first, minor: Number(second) }
-  return second === '0' ? { major: `0.0.${third}`, minor: 0 } : { major: `0.${second}`, minor: Number(third) }
+  const below = prerelease === undefined ? 0 : 0.5
+  // From 1.0 on, a patch adds nothing, so its prerelease lacks nothing.
+  if (first !== '0') return { major: first, minor: Number(second) - (third === '0' ? below : 0) }
+  if (second === '0') return { major: `0.0.${third}`, minor: -below }
+  return { major: `0.${second}`, minor: Number(third) - below }
 }
 
 /** Whether no breaking change lies between two versions. Text that is not a version matches only itself. */

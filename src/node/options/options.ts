@@ -159,8 +159,8 @@ export interface NodeOptions extends AdmissionHooks {
   /**
    * Which instances a call through a contract may reach: `any` version, only the contract's `major` version, or only
    * `compatible` versions. A compatible instance has the same major version and at least the same minor version. For
-   * 0.x, npm's caret rule applies. Prerelease tags are ignored. The `version` option of a call overrides this setting.
-   * Default `compatible`.
+   * 0.x, npm's caret rule applies. An alpha, beta or release candidate is older than its release. The `version` option
+   * of a call overrides this setting. Default `compatible`.
    */
   readonly versions?: 'any' | 'major' | 'compatible'
   /**

@@ -163,3 +163,28 @@ describe.each(['any', 'major', 'compatible'] as const)("on a node with versions:
 it('names the values of `versions` that a contract accepts', () => {
   expect(() => contract('1.0.0', 'all' as never)).toThrow(/versions must be .*'any'.*'major'.*'compatible', got 'all'/)
 })
+
+describe('a prerelease', () => {
+  it.each([
+    ['1.1.0-beta.1', '1.1.0', false],
+    ['1.1.0-alpha', '1.1.3', false],
+    ['1.0.0-rc1', '1.0.0', false],
+    ['0.2.1-rc.1', '0.2.1', false],
+    ['0.0.3-beta', '0.0.3', false],
+    ['1.0.9', '1.1.0-beta.1', false],
+    ['1.1.0-beta.1', '1.0.0', true],
+    ['1.1.1-beta.1', '1.1.1', true],
+    ['1.1.0', '1.1.0-rc.1', true],
+    ['1.1.0-beta.1', '1.1.0-rc.2', true],
+    ['1.1.0-3-gabc1234', '1.1.0', true],
+    ['1.1.0-rcs', '1.1.0', true],
+  ])('a provider with %s serves a caller with %s: %s', (provided, needed, isServed) => {
+    expect(isCompatible(provided, needed)).toBe(isServed)
+  })
+
+  it('gets no call from the callers of its release', async () => {
+    const { web } = await scene(['1.1.0-beta.1', '1.1.0'])
+    const calls = Array.from({ length: 20 }, () => web.stub(contract('1.1.0')).get())
+    expect(new Set(await net.run(Promise.all(calls)))).toEqual(new Set(['1.1.0']))
+  })
+})
