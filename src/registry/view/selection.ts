@@ -289,7 +289,7 @@ function byName(a: Candidate, b: Candidate): number {
 }
 
 /** Returns the first instance with the highest weight. */
-function firstByKey<T extends Candidate>(instances: readonly T[], key: string): T | undefined {
+export function firstByKey<T extends Candidate>(instances: readonly T[], key: string): T | undefined {
   const keyHash = hashOfKey(key)
   let best: T | undefined
   let bestWeight = -1

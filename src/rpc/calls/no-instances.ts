@@ -1,6 +1,7 @@
 import { RpcError, tryOrUndefined } from '../../base/errors.js'
 import { incompatibilityOf, listVersions } from '../../base/versions.js'
 import type { Directory, Selection } from '../api/directory.js'
+import { isKeyed } from '../balancing/query.js'
 import type { Call } from './call.js'
 
 const NODES_SHOWN = 8
@@ -17,6 +18,10 @@ export function noInstances(call: Call, directory: Directory, now: number): RpcE
     const message = `${service}.${method} may have run and was not repeated, because no running instance declares it as idempotent`
     return new RpcError('NO_INSTANCES', message, { executed: 'no' })
   }
+  if (isWaitingForMeta(name, selection, directory, now)) {
+    const message = `the instance of '${name}' for this key has a large meta that 'where' reads, and that has not arrived yet; retry the call`
+    return new RpcError('NO_INSTANCES', message, { executed: 'no' })
+  }
   const ofVersions = versionProblem(name, selection, directory, now)
   if (selection.nodes === undefined && directory.hasWeightZero?.(name, selection) === true) {
     const fix = 'raise a weight with registration.setWeight, or name a node in the option nodes (--node in the CLI)'
@@ -30,6 +35,12 @@ export function noInstances(call: Call, directory: Directory, now: number): RpcE
   const causes = [rejectedByWhere(name, selection, directory, now), cause].filter((each) => each !== undefined)
   const advice = causes.join('; ') || (directory.whyMissing?.(name) ?? suggestedFix(selection))
   return new RpcError('NO_INSTANCES', ofVersions ?? `${missing(name, selection)}; ${advice}`, { executed: 'no' })
+}
+
+/** A lookup without a method does not wait for a `meta`, so it finds the instances that a call with a key waits for. */
+function isWaitingForMeta(service: string, selection: Selection, directory: Directory, now: number): boolean {
+  if (selection.where === undefined || selection.nodes !== undefined || !isKeyed(selection)) return false
+  return directory.candidates(service, undefined, selection, now).length > 0
 }
 
 /** Counts the instances that pass all other filters. Their `meta` may contain secrets, so only the CLI shows it. */

@@ -86,6 +86,21 @@ it('a key stays with its instance while the meta of that instance is fetched', a
   expect(await callEachKey()).toEqual(whilePending)
 })
 
+it('a call with a key waits for the meta of its instance, and skips the instance if the filter rejects it', async () => {
+  const { net, search } = await discoverCanary()
+  const startedAt = net.now()
+  const calls = [...'abcdefgh'].map((key) => search.$with({ key, where: isStable, retryDelay: 5_000 }).find())
+  expect(new Set(await net.run(Promise.all(calls)))).toEqual(new Set(['stable']))
+  expect(net.now() - startedAt).toBeLessThan(1_000)
+})
+
+it('without retries, only the keys of the instance whose meta is missing fail', async () => {
+  const { net, search } = await discoverCanary()
+  const calls = [...'abcdefgh'].map((key) => search.$with({ key, where: isStable, retries: 0 }).find().catch(String))
+  const outcomes = [...new Set(await net.run(Promise.all(calls)))].sort()
+  expect(outcomes).toEqual([expect.stringMatching(/large meta.*has not arrived yet/), 'stable'])
+})
+
 it('a filter that throws on the complete meta of an instance with weight 0 fails the call', async () => {
   const { net, search } = await discoverCanary({ weight: 0 })
   await net.advance(3_000)
