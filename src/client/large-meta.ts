@@ -39,13 +39,14 @@ export class LargeMeta {
 
   /** Makes filters see the fetched metadata. A filter that reads missing metadata does not match. */
   applyTo(directory: Directory): Directory {
-    const { first, shortlist, hasWeightZero, candidates } = directory as Required<Directory>
+    const { first, shortlist, hasWeightZero, omitted, candidates } = directory as Required<Directory>
     return {
       ...directory,
       candidates: (service, method, given, now) => candidates(service, method, this.#withMeta(given), now),
       first: (service, method, given, now) => first(service, method, this.#withMeta(given), now),
       shortlist: (service, method, given, now) => shortlist(service, method, this.#withMeta(given), now),
       hasWeightZero: (service, given) => hasWeightZero(service, this.#withMeta(given)),
+      omitted: (service, method, given) => omitted(service, method, this.#withMeta(given)),
     }
   }
 

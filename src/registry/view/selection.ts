@@ -189,12 +189,12 @@ export function matches(instance: Instance, { version, major, compatibleWith, wh
   return where === undefined || isAccepted(instance, where)
 }
 
-/** Whether only its older minor version keeps an instance from serving the method. The user's filter is not run. */
+/** Whether only its older minor version keeps an instance from serving the method. Its weight and the user's filter are ignored. */
 export function isSkippedAsOlder(instance: Instance, { compatibleWith, method, inZone }: SelectionWish): boolean {
-  const { version, weight, methods } = instance
+  const { version, methods } = instance
   if (compatibleWith === undefined || version === compatibleWith || method === undefined) return false
   const isOlder = !isCompatible(version, compatibleWith) && isSameMajor(version, compatibleWith)
-  return isOlder && weight > 0 && methods.includes(method) && matches(instance, { inZone })
+  return isOlder && methods.includes(method) && matches(instance, { inZone })
 }
 
 /** Runs the user's filter. Throws INVALID_ARGUMENT if the filter throws or is async. */

@@ -84,7 +84,7 @@ it.each(['seeds', 'via'])('a client with %s logs one fault if a broadcast skips 
   const client = await net.client({ logger, ...(kind === 'via' && { via: old.name }) })
   const evict = (cache: typeof Cache) => net.run(client.stub(cache, { all: true }).evict())
   expect(await evict(contract('1.1.0', 'major'))).toMatchObject([{ value: 'old' }])
-  expect([await evict(Cache), await evict(Cache)]).toEqual([[], []])
+  expect([await evict(Cache), await evict(Cache)]).toMatchObject([[{ ok: false }], [{ ok: false }]])
   expect(lines.filter((line) => line.includes('CONTRACT_MISMATCH'))).toEqual([expect.stringMatching(REMEDY)])
 })
 

@@ -44,7 +44,6 @@ const CALLS: Record<string, (node: ShoalNode, index: number) => Promise<unknown>
   'calls with a filter': (node) => node.stub(Where, { where: () => true }).get(),
   'one-way calls': (node) => node.callCb('where', 'get', [], { oneWay: true }),
   'module calls': (node) => node.call('tools', 'get', [], { service: 'where' }),
-  'calls to all instances': (node) => node.callCbAll('where', 'get', []),
   'gateway requests': (node) => createGateway(node, [Where]).fetch(new Request('http://localhost/where')),
   streams: async (node) => {
     for await (const _ of node.stub(Where).list());
