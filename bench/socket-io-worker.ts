@@ -14,7 +14,7 @@ const [cluster = '', seed = '', count = ''] = process.argv.slice(2)
 
 for (let left = Number(count); left > 0; left--) {
   const node = await createNode({ cluster, name: `${process.pid}-${left}`, bind: '127.0.0.1:0', seeds: [seed] })
-  const io = new Server({ adapter: createAdapter(node) })
+  const io = new Server({ adapter: createAdapter(node, { name: 'chat' }) })
   // Each broadcast is encoded for the clients, even if there are none.
   let broadcasts = 0
   const encode = io.encoder.encode.bind(io.encoder)

@@ -13,7 +13,7 @@ import { machineMs } from '../lib/clock.js'
 import type { Bench, Suite } from '../lib/suite.js'
 import type { SocketIoRequests } from '../socket-io-worker.js'
 
-const SERVICE = 'shoal.socket.io.default'
+const SERVICE = 'shoal.socket.io.chat'
 const SIZES = [10, 100, 500]
 const MESSAGE = { user: 'ada', room: 'lobby', at: 1_735_689_600_000, text: 'x'.repeat(60) }
 const START_MS = 300_000
@@ -50,7 +50,7 @@ async function runSocketIo(bench: Bench): Promise<void> {
       bench.step(what)
       const cluster = `socket-io-${process.pid}-${Math.round(machineMs())}`
       const node = await createNode({ cluster, bind: '127.0.0.1:0' })
-      const io = new Server({ adapter: createAdapter(node) })
+      const io = new Server({ adapter: createAdapter(node, { name: 'chat' }) })
       const others = counts.map((count) =>
         bench.owner.fork<SocketIoRequests>(file, { args: [cluster, node.address, String(count)] }),
       )

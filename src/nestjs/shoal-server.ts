@@ -26,7 +26,15 @@ import { packException } from './exception-fields.js'
 import { HandlerResponses } from './handler-responses.js'
 import { internalError } from './nest-failure.js'
 import { NodeHandle, type NodeSource, type ShoalEvents } from './node-handle.js'
-import { DEFAULT_SERVICE, eventServiceOf, fromNats, methodNameOf, streamMethodOf, targetOf } from './pattern.js'
+import {
+  assertNamesService,
+  DEFAULT_SERVICE,
+  eventServiceOf,
+  fromNats,
+  methodNameOf,
+  streamMethodOf,
+  targetOf,
+} from './pattern.js'
 import { unchanged } from './plain-data.js'
 import { ShoalContext } from './shoal-context.js'
 
@@ -38,8 +46,8 @@ export interface ShoalServerOptions {
    */
   readonly node: NodeSource
   /**
-   * The service name for patterns that do not contain one, such as `{ cmd: 'sum' }`. Servers and clients must use the
-   * same value. Default `nest`.
+   * The service name for patterns that do not contain one, such as `{ cmd: 'sum' }`. A server with such a message
+   * pattern needs this option, and its clients must use the same value.
    */
   readonly service?: string | undefined
   /** Options passed to `node.provide` for each service, such as `version` and `healthCheck`. */
@@ -188,6 +196,7 @@ export class ShoalServer extends Server<ShoalEvents> implements CustomTransportS
     const services = new Map<string, Service>()
     for (const [route, run] of this.messageHandlers) {
       const isEvent = run.isEventHandler === true
+      if (!isEvent && this.#options.service === undefined) assertNamesService(route)
       const target = isEvent
         ? { service: eventServiceOf(defaultService), method: methodNameOf(route) }
         : targetOf(route, defaultService)

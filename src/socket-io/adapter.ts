@@ -5,7 +5,7 @@
  */
 import { Adapter, type BroadcastOptions, type Room, type Session } from 'socket.io-adapter'
 import { ChurnSet } from '../base/churn-map.js'
-import { asError } from '../base/errors.js'
+import { asError, invalidInput } from '../base/errors.js'
 import { checkOptions, checkValue, mustBe } from '../base/options.js'
 import type { ShoalNode } from '../index.js'
 import type { Command } from './message.js'
@@ -15,11 +15,8 @@ import { type SavedSession, Sessions } from './sessions.js'
 
 /** Options of {@link createAdapter}. */
 export interface AdapterOptions {
-  /**
-   * The application name, 1 to 64 characters. Servers exchange messages only with servers of the same name. Default
-   * `'default'`.
-   */
-  readonly name?: string
+  /** The application name, 1 to 64 characters. Servers share their rooms with all servers of the same name. */
+  readonly name: string
 }
 
 type Answer = (value: unknown) => void
@@ -33,6 +30,8 @@ const EVENT = 2
 const RESPONSE_TIMEOUT_MS = 5_000
 const nodeRule = mustBe('a node', (node) => typeof (node as ShoalNode)?.provide === 'function', 'await createNode()')
 const nameRule = mustBe('1 to 64 characters', (name) => typeof name === 'string' && /^.{1,64}$/.test(name))
+const NO_NAME =
+  "createAdapter needs the option 'name', because all servers with the same name share their rooms; give each application its own name, such as { name: 'shop' }. In a rolling deploy from shoal 1.x servers without a name, pass { name: 'default' }. The name is part of the service 'shoal.socket.io.<name>', so update authorize and waitForServices if you choose a new name"
 const applications = new WeakMap<ShoalNode, Map<string, Servers>>()
 
 /**
@@ -49,13 +48,14 @@ const applications = new WeakMap<ShoalNode, Map<string, Servers>>()
  *
  * @example
  * ```ts
- * const io = new Server(3000, { adapter: createAdapter(node) })
+ * const io = new Server(3000, { adapter: createAdapter(node, { name: 'chat' }) })
  * io.to('lobby').emit('news', 'Hello') // reaches clients on every server
  * ```
  */
-export function createAdapter(node: ShoalNode, options: AdapterOptions = {}): (nsp: unknown) => Adapter {
-  const { name = 'default' } = checkOptions('createAdapter', options, { name: nameRule })
+export function createAdapter(node: ShoalNode, options: AdapterOptions): (nsp: unknown) => Adapter {
+  const { name } = checkOptions<Partial<AdapterOptions>>('createAdapter', options ?? {}, { name: nameRule })
   const all = applications.get(checkValue('node', node, nodeRule)) ?? new Map<string, Servers>()
+  if (name === undefined) throw invalidInput(NO_NAME)
   if (all.size === 0) {
     const read = () =>
       [...all].flatMap(([name, { dropped }]) =>

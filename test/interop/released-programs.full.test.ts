@@ -20,7 +20,14 @@ interface Edit {
 
 const RELEASE = '1.8.1'
 /** All changes that the programs need. An edit without an upgrade step would hide a break. */
-const EDITS: readonly Edit[] = []
+const EDITS: readonly Edit[] = [
+  ...['a', 'b', 'node'].map((node) => ({
+    step: "Pass `{ name: 'default' }`",
+    file: 'docs/guide/socket-io.md',
+    from: `createAdapter(${node})`,
+    to: `createAdapter(${node}, { name: 'default' })`,
+  })),
+]
 
 const ROOT = resolve(import.meta.dirname, '../..')
 const COMPILER = join(ROOT, 'node_modules/tsc/bin/tsc')

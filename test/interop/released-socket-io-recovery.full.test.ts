@@ -12,14 +12,18 @@ describe.each(WIRE_RELEASES)('a cluster of release %s and this version', (releas
     const options = { cluster: 'mixed', bind: '127.0.0.1:0' }
     const oldNode = await released.createNode(options)
     const newNode = await createNode({ ...options, seeds: [oldNode.address] })
-    const oldServers = new SocketIoServers({ Server, createAdapter: released.createAdapter })
+    // The released server has no name, as before an upgrade.
+    const oldServers = new SocketIoServers({
+      Server,
+      createAdapter: (node) => released.createAdapter(node, {} as never),
+    })
     const newServers = new SocketIoServers()
     onTestFinished(async () => {
       await Promise.all([oldNode.close(), newNode.close()])
       await Promise.all([oldServers.close(), newServers.close()])
     })
     const sender = oldServers.serve(oldNode)
-    const io = newServers.serve(newNode, {}, { connectionStateRecovery: {} })
+    const io = newServers.serve(newNode, { name: 'default' }, { connectionStateRecovery: {} })
     const client = await newServers.connect(io)
     const [news, ticks] = [heard(client, 'news'), heard(client, 'tick')]
     await until('the client is known', async () => (await sender.fetchSockets().catch(() => [])).length === 1)

@@ -23,7 +23,7 @@ afterEach(async () => {
 /** Starts an application with these handlers on one node, and returns a client on another node. */
 async function startApp(...handlers: readonly HandlerEntry[]): Promise<ShoalClient> {
   const [server, web] = await nodes.startAll('server', 'web')
-  await apps.serve(moduleOf(...handlers), { strategy: new ShoalServer({ node: server }) })
+  await apps.serve(moduleOf(...handlers), { strategy: new ShoalServer({ node: server, service: 'nest' }) })
   const services = [...server.getServices().running.keys()]
   await web.waitForServices(services)
   return apps.client({ node: web })
@@ -303,7 +303,7 @@ it.each([
     moduleOf(['orders.placed', record('mail'), {}, EventPattern]),
     moduleOf(['orders.placed', record('bill'), {}, EventPattern], [{ cmd: 'sum' }, () => 3]),
   ]
-  for (const each of modules) await apps.serve(each, { strategy: new ShoalServer({ node }) })
+  for (const each of modules) await apps.serve(each, { strategy: new ShoalServer({ node, service: 'nest' }) })
   const client = apps.client({ node })
   await client.connect()
   expect(await firstValueFrom(client.emit('orders.placed', '1'))).toBe(2)

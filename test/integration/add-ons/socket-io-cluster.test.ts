@@ -18,7 +18,7 @@ interface TestServer {
   readonly faults: Error[]
 }
 
-const SERVICE = 'shoal.socket.io.default'
+const SERVICE = 'shoal.socket.io.chat'
 const all = new SocketIoServers()
 const real = new TestNodes()
 let net: TestNetwork
@@ -39,7 +39,7 @@ afterEach(async () => {
   await all.close()
 })
 
-function startServer(node: ShoalNode, name = 'default'): TestServer {
+function startServer(node: ShoalNode, name = 'chat'): TestServer {
   const io = all.serve(node, { name })
   io.on('who', (ack) => ack(node.name))
   return { node, io, news: heard(io, 'news'), faults: faultsOf(node) }
@@ -81,7 +81,7 @@ describe('participating servers', () => {
 
   it('a dynamic namespace takes part from its first client to its last', async () => {
     const a = startServer(await net.node())
-    const io = all.serve(await net.node(), {}, { cleanupEmptyChildNamespaces: true })
+    const io = all.serve(await net.node(), { name: 'chat' }, { cleanupEmptyChildNamespaces: true })
     io.of(/^\/team-\d+$/)
     await net.settled()
     for (let round = 0; round < 2; round++) {
@@ -108,7 +108,7 @@ describe('participating servers', () => {
 
   it('an adapter that io.adapter() has replaced receives no more messages', async () => {
     const [a, b] = await pair()
-    b.io.adapter(createAdapter(b.node))
+    b.io.adapter(createAdapter(b.node, { name: 'chat' }))
     a.io.serverSideEmit('news', 0)
     b.io.serverSideEmit('news', 1)
     expect([await who(a), await who(b)]).toEqual([['b'], ['a']])
@@ -117,16 +117,28 @@ describe('participating servers', () => {
 
   it('applications with different names are isolated from each other', async () => {
     const [a, b] = await pair()
-    const [chatA, chatB] = [startServer(a.node, 'chat'), startServer(b.node, 'chat')]
+    const [chatA, chatB] = [startServer(a.node, 'staff'), startServer(b.node, 'staff')]
     await net.settled()
     chatA.io.serverSideEmit('news', 0)
     expect([await who(chatA), await who(a)]).toEqual([['b'], ['b']])
     expect([a.news, b.news, chatB.news]).toEqual([[], [], [[0]]])
   })
 
+  it.each([undefined, {}])(
+    'createAdapter refuses the options %o, and gives the name for a rolling deploy',
+    async (options) => {
+      const node = await net.node()
+      expect(() => createAdapter(node, options as never)).toThrow(
+        /needs the option 'name'.*rolling deploy.*\{ name: 'default' \}.*authorize and waitForServices/,
+      )
+    },
+  )
+
   it('createAdapter rejects invalid arguments by name', async () => {
     const node = await net.node()
-    expect(() => createAdapter(Promise.resolve(node) as never)).toThrow(/node must be a node.*await createNode/)
+    expect(() => createAdapter(Promise.resolve(node) as never, { name: 'chat' })).toThrow(
+      /node must be a node.*await createNode/,
+    )
     expect(() => createAdapter(node, { name: '' })).toThrow(/name must be 1 to 64 characters/)
     expect(() => createAdapter(node, { key: 'x' } as never)).toThrow(/unknown option of createAdapter: 'key'/)
   })

@@ -16,8 +16,12 @@ describe.each(RELEASES)('with the %s Socket.IO', (_name, release) => {
 
   beforeEach(async () => {
     net = createTestNetwork()
-    io = all.serve(await net.node(), {}, { connectionStateRecovery: { maxDisconnectionDuration: 10_000 } })
-    other = all.serve(await net.node(), {}, { connectionStateRecovery: {} })
+    io = all.serve(
+      await net.node(),
+      { name: 'chat' },
+      { connectionStateRecovery: { maxDisconnectionDuration: 10_000 } },
+    )
+    other = all.serve(await net.node(), { name: 'chat' }, { connectionStateRecovery: {} })
     await net.settled()
     client = await all.connect(io)
     socket = io.sockets.sockets.get(client.id as string) as Socket
@@ -220,7 +224,7 @@ describe.each(RELEASES)('with the %s Socket.IO', (_name, release) => {
 
   it('a client does not recover on a server whose node has shut down, because that server misses events', async () => {
     const node = await net.node()
-    io = all.serve(node, {}, { connectionStateRecovery: {} })
+    io = all.serve(node, { name: 'chat' }, { connectionStateRecovery: {} })
     client = await all.connect(io)
     io.emit('welcome')
     await next(client, 'welcome')

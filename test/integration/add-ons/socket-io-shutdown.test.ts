@@ -24,9 +24,9 @@ describe.each(RELEASES)('with the %s Socket.IO', (_name, release) => {
   beforeEach(async () => {
     const [a, b] = await nodes.startAll('a', 'b')
     node = a
-    io = all.serve(a, {}, { pingInterval: TEN_MINUTES })
+    io = all.serve(a, { name: 'chat' }, { pingInterval: TEN_MINUTES })
     other = all.serve(b)
-    for (const each of [a, b]) await each.waitForServices(['shoal.socket.io.default'], { min: 2 })
+    for (const each of [a, b]) await each.waitForServices(['shoal.socket.io.chat'], { min: 2 })
   })
   afterEach(async () => {
     await nodes.close()

@@ -23,7 +23,7 @@ beforeEach(async () => {
   io = servers.serve(node)
   children = ['b', 'c'].map((name) => fork(program.file, [nodes.cluster, name, node.address], { execArgv: [] }))
   await Promise.all(children.map((child) => once(child, 'message')))
-  await node.waitForServices(['shoal.socket.io.default'], { min: 3 })
+  await node.waitForServices(['shoal.socket.io.chat'], { min: 3 })
 })
 afterEach(async () => {
   for (const child of children) child.kill('SIGKILL')

@@ -104,7 +104,7 @@ export const totals = keyedState<number>(node, Orders, { load: () => undefined, 
 export const feed = totals.watch('42')
 export const gateway = createGateway(node, [Orders])
 createServer(gateway.listener)
-export const adapter = createAdapter(node)
+export const adapter = createAdapter(node, { name: 'chat' })
 export const nest = { strategy: new ShoalServer({ node }), client: new ShoalClient({ node }) }
 `,
 }

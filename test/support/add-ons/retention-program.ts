@@ -32,8 +32,8 @@ const scenarios: Record<string, () => Promise<Operation>> = {
   async acknowledgements() {
     // Loaded at run time: a bundle would break its `require` of Node's modules.
     const { Server } = createRequire(import.meta.url)('socket.io') as typeof import('socket.io')
-    const sender = new Server({ adapter: createAdapter(node) })
-    const receiver = new Server({ adapter: createAdapter(node) })
+    const sender = new Server({ adapter: createAdapter(node, { name: 'chat' }) })
+    const receiver = new Server({ adapter: createAdapter(node, { name: 'chat' }) })
     receiver.on('echo', (payload, acknowledge) => void setImmediate(payload).then(acknowledge))
     while ((await sender.sockets.adapter.serverCount()) < 2) await setImmediate()
     return (payload) => sender.serverSideEmitWithAck('echo', payload)

@@ -19,7 +19,7 @@ const [cluster = '', name = '', ...seeds] = process.argv.slice(2)
 const node = await createNode({ cluster, name, bind: '127.0.0.1:0', seeds })
 const server = createServer()
 closeOnSignal(node, { server, drain: 60_000 })
-const io = new Server(server, { adapter: createAdapter(node) })
+const io = new Server(server, { adapter: createAdapter(node, { name: 'chat' }) })
 await once(server.listen(0, '127.0.0.1'), 'listening')
 connect(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, {
   transports: ['websocket'],

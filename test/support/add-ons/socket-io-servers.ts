@@ -29,7 +29,7 @@ export class SocketIoServers {
   }
 
   /** Creates a server, which starts listening at the first `connect`. */
-  serve(node: ShoalNode, options: AdapterOptions = {}, more: Partial<ServerOptions> = {}): Server {
+  serve(node: ShoalNode, options: AdapterOptions = { name: 'chat' }, more: Partial<ServerOptions> = {}): Server {
     const http = createServer()
     const io = new this.#release.Server(http, { ...more, adapter: this.#release.createAdapter(node, options) })
     this.#servers.set(io, http)

@@ -8,8 +8,8 @@ import { Server } from 'socket.io'
 
 async function main() {
   const node = await createNode({ cluster: 'bundled', bind: '127.0.0.1:0' })
-  const io = new Server(createServer(), { adapter: createAdapter(node), serveClient: false })
-  await node.waitForServices(['shoal.socket.io.default'])
+  const io = new Server(createServer(), { adapter: createAdapter(node, { name: 'chat' }), serveClient: false })
+  await node.waitForServices(['shoal.socket.io.chat'])
   const server = new ShoalServer({ node, service: 'math' })
   server.addHandler('double', async (n) => 2 * n)
   await new Promise((resolve) => server.listen(resolve))

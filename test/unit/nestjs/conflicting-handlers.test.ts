@@ -44,3 +44,32 @@ describe('handlers with the same pattern', () => {
     expect(await listen(await net.node(), allExtras)).toBeUndefined()
   })
 })
+
+describe('a server without the option service', () => {
+  async function listenTo(pattern: unknown, isEvent: boolean, service?: string): Promise<unknown> {
+    const server = new ShoalServer({ node: await net.node(), service })
+    server.addHandler(pattern, async () => {}, isEvent)
+    return net.run(new Promise((resolve) => server.listen(resolve)))
+  }
+
+  it.each(['findAll', { cmd: 'users.findAll' }, '*.get', '>'])(
+    'refuses the message pattern %o, which another application may have too',
+    async (pattern) => {
+      expect(await listenTo(pattern, false)).toMatchObject({
+        code: 'INVALID_ARGUMENT',
+        message: expect.stringMatching(
+          /names no service.*rolling deploy.*service: 'nest'.*authorize and waitForServices/,
+        ),
+      })
+      expect(await listenTo(pattern, false, 'nest')).toBeUndefined()
+    },
+  )
+
+  it.each([
+    ['orders.get', false],
+    ['orders.*', false],
+    ['placed', true],
+  ])('accepts the pattern %s (event: %s)', async (pattern, isEvent) => {
+    expect(await listenTo(pattern, isEvent)).toBeUndefined()
+  })
+})
