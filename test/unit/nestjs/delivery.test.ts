@@ -115,7 +115,10 @@ it.each(['local', 'remote'])('the first response of a %s feed arrives before a l
   expect(seen).toEqual(['snapshot', 'updated'])
 })
 
-it('lastValueFrom does not cancel a call that a finished local handler has started', async () => {
+it.each([
+  ['firstValueFrom', firstValueFrom],
+  ['lastValueFrom', lastValueFrom],
+])('%s does not cancel a call that a finished local handler has started', async (_name, read) => {
   let mail: Promise<unknown> | undefined
   const create = (id: number) => {
     mail = firstValueFrom(local.send('mails.send', id)).catch(({ code }) => code)
@@ -125,7 +128,7 @@ it('lastValueFrom does not cancel a call that a finished local handler has start
     { pattern: 'orders.create', isEvent: false, handle: create },
     { pattern: 'mails.send', isEvent: false, handle: () => net.sleep(50).then(() => 'sent') },
   )
-  await net.run(lastValueFrom(local.send('orders.create', 1)))
+  await net.run(read(local.send('orders.create', 1)))
   await net.advance(100)
   expect(await mail).toBe('sent')
 })
