@@ -6,7 +6,7 @@ import { defineService, type Method, method, type Stream, stream } from '../../s
 type Sum = { n: number }
 const input = z.object({ n: z.number() })
 
-type Refused = 'a route with arguments needs the option input, which converts the text of the URL'
+type Refused = { error: 'a route with arguments needs the option input, which converts the text of the URL' }
 
 // @ts-expect-error the handler would get n as text
 defineService('sums', { version: '1.0.0' }, { add: method<[Sum], number>({ http: 'GET /sum' }) })
